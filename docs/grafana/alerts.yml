@@ -134,6 +134,13 @@ groups:
         annotations:
           summary: '{{ $value }} messages were discarded in the last 10 minutes (reason: {{ $labels.reason }})'
           description: 'Run warrenctl list_queues name discarded_by_reason to find the queues. For delayed messages and half messages, run warrenctl message_totals. See docs/operate/missing-messages.md#warren-discarded-the-message'
+      - alert: WarrenHalfMessagesOverdue
+        expr: warren_messages_half_overdue > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value }} half messages whose transactions stay open'
+          description: 'Run warrenctl list_half_messages, and make sure that their status check queues exist and have consumers. See docs/use/half-messages.md#status-checks'
       # A burst of duplicates after a reconnect is normal. A steady flow can mean that new messages are being dropped.
       - alert: WarrenDuplicatesPersist
         expr: >-

@@ -20,6 +20,16 @@ tests:
       - eval_time: 18m
         alertname: WarrenMemberMissing
         exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a cannot reach 1 of the cluster members', description: 'Run warrenctl cluster_status to find the missing nodes, and start them. If a server is permanently lost, see docs/operate/membership.md#replace-a-failed-server'}}]
+  - name: transactions stay open for ten minutes
+    interval: 1m
+    input_series:
+      - {series: 'warren_messages_half_overdue{instance="a"}', values: '2x10 0x5'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WarrenHalfMessagesOverdue}
+      - eval_time: 6m
+        alertname: WarrenHalfMessagesOverdue
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'a has 2 half messages whose transactions stay open', description: 'Run warrenctl list_half_messages, and make sure that their status check queues exist and have consumers. See docs/use/half-messages.md#status-checks'}}]
+      - {eval_time: 12m, alertname: WarrenHalfMessagesOverdue}
   - name: one of five is away, and a node alone has nobody to miss
     interval: 1m
     input_series:

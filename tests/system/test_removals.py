@@ -177,11 +177,12 @@ def test_a_stalled_disk_abandons_no_half_message():
             checks = {"x-half-check-queue": "checks", "x-half-check-after": 500, "x-half-checks": 1}
             for transaction in ("committed", "abandoned"):
                 kit.publish(connection, "orders", [transaction.encode()], headers={"x-half-message": transaction, **checks})
-            kit.wait_for("each only check has expired three times", lambda: (removed(node, "checks", "expired") or 0) >= 6)
+            kit.consume(connection, "checks", 6)    # Each only check comes three times.
             kit.publish(connection, "orders", [b""], headers={"x-half-commit": "committed"})
             assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [b"committed"], "the committed message"
-        faults.of(stalled).clear()
-        kit.wait_for("the other transaction is abandoned", lambda: not node.get_json("/api/half-messages"))
+            faults.of(stalled).clear()
+            connection.call(1, "basic.consume", queue="checks", no_ack=True)
+            kit.wait_for("the other transaction is abandoned", lambda: not node.get_json("/api/half-messages"))
 
 
 def test_an_unavailable_meta_group_abandons_no_half_message():

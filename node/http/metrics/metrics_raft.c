@@ -272,6 +272,9 @@ bool scrape_own(struct scrape *s, struct exposition *outer)
     expose(e, "messages_postponed", "gauge", "Messages held by x-delayed-message exchanges until their delay expires",
            t->machines.postponed);
     expose(e, "messages_half", "gauge", "Half messages whose transactions are open", t->machines.halves);
+    expose(e, "messages_half_overdue", "gauge",
+           "Half messages whose transactions have been open for longer than all their status checks should take",
+           t->machines.overdue_halves);
     expose(e, "mqtt_sessions", "gauge", "MQTT sessions, with or without a connection", t->machines.mqtt_sessions);
     expose(e, "mqtt_retained_messages", "gauge", "Retained MQTT messages", t->machines.mqtt_retained);
     expose(e, "mqtt_retained_bytes", "gauge", "Size of the retained MQTT messages", t->machines.mqtt_retained_bytes);

@@ -32,7 +32,7 @@ static void gather_groups(struct totals *t, struct shard *s)
         if (!m) continue;
         queue_machine_figures(m, &machine_counts);
         if (broker_leader(b, g) != shard_settings(s)->node) {
-            machine_counts.timers = machine_counts.postponed = 0;
+            machine_counts.timers = machine_counts.postponed = machine_counts.overdue_halves = 0;
             machine_counts.mqtt_sessions = machine_counts.mqtt_retained = machine_counts.mqtt_retained_bytes = 0;
         }
         add_words(&t->machines, &machine_counts, sizeof machine_counts);

@@ -8,8 +8,10 @@
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/outbox.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/port/publish.h"
 #include "node/queue/port/reach.h"
+#include "router/members.h"
 
 enum {
     BACKOFF_MIN_MS = 10, /* after a refusal; doubles while the target takes nothing */
@@ -158,6 +160,10 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
 
 void forward_send_replied(struct host *h, const struct effect *e)
 {
+    if (e->code == FORWARD_DELIVERED) {
+        command_delivered_encode(host_system_writer(h), e->number);
+        return;
+    }
     struct sending_lane *lane = map_u64_get(&h->forwarding.sending.lanes, e->queue);
     if (!lane) return;
     bool progress = e->number > lane->taken;
@@ -207,6 +213,9 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_publish(&message, &publish);
     if (!publish.marks && (lane->target & FORWARD_TO_EXCHANGES)) publish.marks = &message.death.marks;
     if (forward_route_of_lane(h, lane->target, lane->group, details, &route)) publish.flags |= ENQUEUE_WHOLE;
+    if (pending_kind_has(record->code, PENDING_WANTS_REPORT) &&
+        topology_level(h->broker->params.topology) >= LEVEL_OF_VERSION_1)
+        publish.flags |= ENQUEUE_REPORT_DELIVERY;
     batch->number = record->number;
     unsigned shares = publish_shares(&route, &publish, false, add_share, batch);
     CHECK(shares == 1);

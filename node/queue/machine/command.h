@@ -70,6 +70,8 @@ enum command_type {
     COMMAND_MODIFY = 38, /* annotations.h; not replied */
     /* from ports, from level 12 on */
     COMMAND_MQTT = 39, /* mqtt_command.h */
+    /* from the system, from level 13 on */
+    COMMAND_DELIVERED = 40, /* forward_command.h */
     /* meta group (node/cluster/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
@@ -109,7 +111,8 @@ enum {
     ENQUEUE_WHOLE = 4,  /* all of the queues take it, or none */
     ENQUEUE_MANY = 8,   /* as many queues as there are; a program of level 1 refuses it */
     /* Only in COMMAND_FORWARD, where ENQUEUE_WHOLE means that the message waits while its queue is full. */
-    ENQUEUE_WAITS = 16, /* as ENQUEUE_WHOLE, unless the queue dead-letters what it rejects */
+    ENQUEUE_WAITS = 16,            /* as ENQUEUE_WHOLE, unless the queue dead-letters what it rejects */
+    ENQUEUE_REPORT_DELIVERY = 128, /* The source wants FORWARD_DELIVERED. */
     /* From level 5 on */
     ENQUEUE_JUDGED = 32,    /* it has been in a queue before, so its key does not make it a duplicate */
     ENQUEUE_WITH_ACKS = 64, /* of a transaction whose acks follow: a key that its port holds unacked is free */

@@ -9,7 +9,9 @@ struct dedup *dedup_create(void)
 {
     struct dedup *d = mem_zalloc(sizeof *d);
     list_init(&d->exchanges);
-    recall_init(&d->producers);
+    producers_init(&d->producers);
+    producers_init(&d->references);
+    recall_init(&d->late_keys);
     recall_init(&d->held);
     return d;
 }
@@ -27,7 +29,9 @@ void dedup_destroy(struct dedup *d)
 {
     if (!d) return;
     while (!list_empty(&d->exchanges)) drop_exchange(d, LIST_ITEM(d->exchanges.next, struct dedup_exchange, link));
-    recall_close(&d->producers);
+    producers_close(&d->producers);
+    producers_close(&d->references);
+    recall_close(&d->late_keys);
     recall_close(&d->held);
     map_u64_close(&d->places);
     mem_free(d);
@@ -76,10 +80,7 @@ static bool has_own_window(const struct queue_settings *s)
 bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                  uint64_t now_ms, uint64_t pending_ms)
 {
-    if (m->producer.data) {
-        const struct recall_entry *e = recall_find(&d->producers, m->producer);
-        if (e && m->sequence <= e->value) return true;
-    }
+    if (m->producer.data && producers_know(&d->producers, m->producer, m->sequence)) return true;
     if (!m->key.data) return false;
     if (windowed && in_window(d, m->window, m->key, now_ms, pending_ms)) return true;
     if (s->deduplicates && recall_find(&d->held, m->key)) return true;
@@ -116,18 +117,6 @@ static void remember_key(struct dedup *d, struct slice name, struct slice key, u
     recall_add(&x->window, key, key_end(ttl_ms, time));
 }
 
-static void remember_producer(struct dedup *d, struct slice producer, uint64_t sequence)
-{
-    struct recall_entry *e = recall_find(&d->producers, producer);
-    if (e) {
-        e->value = sequence;
-        recall_touch(&d->producers, e);
-        return;
-    }
-    if (recall_count(&d->producers) >= DEDUP_PRODUCERS_MAX) recall_remove(&d->producers, recall_oldest(&d->producers));
-    recall_add(&d->producers, producer, sequence);
-}
-
 static uint64_t limit(int64_t setting)
 {
     return setting > 0 ? (uint64_t)setting : 0;
@@ -136,7 +125,7 @@ static uint64_t limit(int64_t setting)
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                 uint64_t place, struct dedup_time time)
 {
-    if (m->producer.data) remember_producer(d, m->producer, m->sequence);
+    if (m->producer.data) producers_note_stored(&d->producers, m->producer, m->sequence);
     if (!m->key.data) return;
     if (windowed)
         remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, time);
@@ -154,34 +143,80 @@ void dedup_hold(struct dedup *d, struct slice key, uint64_t place)
 void dedup_gone(struct dedup *d, uint64_t place)
 {
     struct recall_entry *e = d->places.count ? map_u64_remove(&d->places, place) : NULL;
-    if (e) recall_remove(&d->held, e);
+    if (!e) return;
+    struct recall_entry *late = recall_find(&d->late_keys, slice_of(e->key, e->size));
+    if (late) recall_remove(&d->late_keys, late);
+    recall_remove(&d->held, e);
+}
+
+void dedup_note_late(struct dedup *d, uint64_t place, uint64_t pending_ms)
+{
+    const struct recall_entry *e = map_u64_get(&d->places, place);
+    if (e && !recall_find(&d->late_keys, slice_of(e->key, e->size)))
+        recall_add(&d->late_keys, slice_of(e->key, e->size), pending_ms);
+}
+
+uint64_t dedup_downtime_of(const struct dedup *d, struct slice key, uint64_t pending_ms)
+{
+    const struct recall_entry *late = recall_find(&d->late_keys, key);
+    if (!late) return pending_ms;
+    return pending_ms > late->value ? pending_ms - late->value : 0;
+}
+
+struct producers *dedup_references(struct dedup *d)
+{
+    return d->has_references ? &d->references : &d->producers;
+}
+
+void dedup_separate_references(struct dedup *d)
+{
+    static const char id_types[] = "ShitDdFA"; /* A producer ID begins with its type (node/queue/message/marks.c). */
+    if (d->has_references) return;
+    d->has_references = true;
+    LIST_FOR_SAFE(&d->producers.highest.order, link) {
+        struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        recall_add(&d->references.highest, slice_of(e->key, e->size), e->value);
+        if (!e->size || !memchr(id_types, e->key[0], sizeof id_types - 1)) recall_remove(&d->producers.highest, e);
+    }
 }
 
 size_t dedup_count(const struct dedup *d)
 {
-    size_t count = recall_count(&d->producers) + recall_count(&d->held);
+    size_t count = recall_count(&d->producers.highest) + recall_count(&d->references.highest) + recall_count(&d->held);
     LIST_FOR(&d->exchanges, link) count += recall_count(&LIST_ITEM(link, struct dedup_exchange, link)->window);
     return count;
 }
 
 /* --- manifest --- */
 
+/* These flags are added to the number of windows. They are set only from MACHINE_VERSION_1_0 on. */
+enum { HAS_REFUSALS = 128, HAS_REFERENCES = 256, HAS_LATE_KEYS = 512 };
+_Static_assert(DEDUP_EXCHANGES_MAX < (int)HAS_REFUSALS, "the flags lie above the number of windows");
+
 void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f)
 {
-    buf_put_varint(b, d->exchange_count);
+    unsigned flags = (d->producers.range_count ? HAS_REFUSALS : 0) | (d->has_references ? HAS_REFERENCES : 0) |
+                     (recall_count(&d->late_keys) ? HAS_LATE_KEYS : 0);
+    buf_put_varint(b, d->exchange_count | flags);
     LIST_FOR(&d->exchanges, link)
     {
         const struct dedup_exchange *x = LIST_ITEM(link, struct dedup_exchange, link);
         buf_put_counted(b, x->name);
         recall_encode(&x->window, b, f);
     }
-    recall_encode(&d->producers, b, f);
+    recall_encode(&d->producers.highest, b, f);
     recall_encode(&d->held, b, f);
+    if (flags & HAS_REFUSALS) producers_encode_refusals(&d->producers, b, f);
+    if (flags & HAS_REFERENCES) {
+        recall_encode(&d->references.highest, b, f);
+        producers_encode_refusals(&d->references, b, f);
+    }
+    if (flags & HAS_LATE_KEYS) recall_encode(&d->late_keys, b, f);
 }
 
-static void decode_exchanges(struct dedup *d, struct reader *r)
+static void decode_exchanges(struct dedup *d, uint64_t count, struct reader *r)
 {
-    for (uint64_t n = reader_varint(r); n && !r->failed; n--) {
+    for (uint64_t n = count; n && !r->failed; n--) {
         struct slice name = reader_counted(r);
         if (!name.data) name = slice_str("");
         if (r->failed || d->exchange_count == DEDUP_EXCHANGES_MAX || find_exchange(d, name)) {
@@ -195,9 +230,17 @@ static void decode_exchanges(struct dedup *d, struct reader *r)
 struct dedup *dedup_decode(struct reader *r)
 {
     struct dedup *d = dedup_create();
-    decode_exchanges(d, r);
-    recall_decode(&d->producers, r);
+    uint64_t head = reader_varint(r);
+    decode_exchanges(d, head & ~(uint64_t)(HAS_REFUSALS | HAS_REFERENCES | HAS_LATE_KEYS), r);
+    recall_decode(&d->producers.highest, r);
     recall_decode(&d->held, r);
+    if (head & HAS_REFUSALS) producers_decode_refusals(&d->producers, r);
+    d->has_references = head & HAS_REFERENCES;
+    if (d->has_references) {
+        recall_decode(&d->references.highest, r);
+        producers_decode_refusals(&d->references, r);
+    }
+    if (head & HAS_LATE_KEYS) recall_decode(&d->late_keys, r);
     LIST_FOR(&d->held.order, link)
     {
         struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);

@@ -8,12 +8,11 @@
 
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/command.h"
-#include "node/queue/machine/recall.h"
+#include "node/queue/machine/producers.h"
 
 enum {
-    DEDUP_WINDOW_MAX = 1 << 20,    /* keys in one window, whatever is asked for */
-    DEDUP_EXCHANGES_MAX = 64,      /* windows of one queue; the one that was used least recently goes */
-    DEDUP_PRODUCERS_MAX = 1 << 14, /* of one queue; the one that was heard least recently goes */
+    DEDUP_WINDOW_MAX = 1 << 20, /* keys in one window, whatever is asked for */
+    DEDUP_EXCHANGES_MAX = 64,   /* windows of one queue; the one that was used least recently goes */
 };
 
 struct dedup_exchange {
@@ -25,7 +24,11 @@ struct dedup_exchange {
 struct dedup {
     struct list exchanges; /* least recently used first */
     size_t exchange_count;
-    struct recall producers; /* value: the highest sequence; least recently heard first */
+    struct producers producers;  /* by x-producer-id */
+    struct producers references; /* of the stream protocol's publishers; see dedup_references() */
+    bool has_references;
+    /* Held keys whose message began its TTL while downtime was pending. The value is that downtime. */
+    struct recall late_keys;
     struct recall held;      /* value: the place of the message that has the key */
     struct map_u64 places;   /* the same, by place */
 };
@@ -52,12 +55,27 @@ void dedup_hold(struct dedup *d, struct slice key, uint64_t place);
 void dedup_gone(struct dedup *d, uint64_t place); /* the message there leaves the queue */
 size_t dedup_count(const struct dedup *d);        /* keys and producers */
 
+/* Returns the sequences of the stream protocol's publishers. In old data, they share the table of the producer IDs. */
+struct producers *dedup_references(struct dedup *d);
+/* Gives them their own table. An old name that could be of either kind continues in both. */
+void dedup_separate_references(struct dedup *d);
+
+/* Records that `pending_ms` of downtime is older than the message at `place`, if that message holds a key. */
+void dedup_note_late(struct dedup *d, uint64_t place, uint64_t pending_ms);
+/* Returns the part of the pending downtime that the holder of `key` has lived through. */
+uint64_t dedup_downtime_of(const struct dedup *d, struct slice key, uint64_t pending_ms);
+
 void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f);
 struct dedup *dedup_decode(struct reader *r); /* r->failed: damaged, and NULL */
 
 static inline uint64_t dedup_place(uint8_t level, uint64_t number)
 {
     return (uint64_t)level << 56 | number;
+}
+
+static inline uint8_t dedup_place_level(uint64_t place)
+{
+    return (uint8_t)(place >> 56);
 }
 
 #endif

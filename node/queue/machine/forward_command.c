@@ -102,3 +102,16 @@ bool command_forwarded_decode(struct slice payload, struct command_forwarded *c)
     c->deleted = reader_u8(&r);
     return !r.failed && !reader_left(&r);
 }
+
+void command_delivered_encode(struct chunk_writer *w, uint64_t number)
+{
+    chunk_writer_begin_command(w, 0, COMMAND_DELIVERED, sizeof number);
+    buf_put_le64(&w->bytes, number);
+}
+
+bool command_delivered_decode(struct slice payload, uint64_t *number)
+{
+    struct reader r = reader_of(payload);
+    *number = reader_le64(&r);
+    return !r.failed && !reader_left(&r) && *number;
+}

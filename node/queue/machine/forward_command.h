@@ -42,8 +42,8 @@ struct command_forward {
     struct slice batch;
 };
 
-/* The `code` of EFFECT_FORWARDED. */
-enum forward_status { FORWARD_TAKEN, FORWARD_REFUSED, FORWARD_MISSING };
+/* The `code` of EFFECT_FORWARDED. FORWARD_DELIVERED is no reply: a consumer has received the message `number`. */
+enum forward_status { FORWARD_TAKEN, FORWARD_REFUSED, FORWARD_MISSING, FORWARD_DELIVERED };
 
 void command_forward_encode(struct chunk_writer *w, const struct command_forward *c);
 bool command_forward_decode(struct slice payload, struct command_forward *c);
@@ -60,5 +60,10 @@ struct command_forwarded {
 
 void command_forwarded_encode(struct chunk_writer *w, const struct command_forwarded *c);
 bool command_forwarded_decode(struct slice payload, struct command_forwarded *c);
+
+/* --- COMMAND_DELIVERED: the source records a FORWARD_DELIVERED --- */
+
+void command_delivered_encode(struct chunk_writer *w, uint64_t number);
+bool command_delivered_decode(struct slice payload, uint64_t *number);
 
 #endif

@@ -40,6 +40,7 @@ enum pending_trait {
     PENDING_WAS_QUEUED = 2,     /* Deduplication has already let it into a queue. */
     PENDING_IS_INTERNAL = 4,    /* The broker has made it, so it is neither counted nor exported. */
     PENDING_DELAYS_CONFIRM = 8, /* Its publisher is confirmed once the message is in its queues. */
+    PENDING_WANTS_REPORT = 16,  /* Its source is told when a consumer receives it. */
 };
 
 struct pending_kind {

@@ -131,6 +131,7 @@ static void record_answer(struct connection *c, struct unconfirmed publish, bool
     else if (acked) m->confirmed_ms = swarm_now_ms(c->s);
     else m->nacked = true;
     if (acked && !publish.is_decision && c->handlers->confirmed) c->handlers->confirmed(c->owner, m);
+    if (!acked && !publish.is_decision && c->handlers->nacked) c->handlers->nacked(c->owner, m);
 }
 
 static void on_confirm(struct connection *c, uint64_t tag, bool multiple, bool acked)

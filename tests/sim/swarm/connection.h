@@ -24,6 +24,7 @@ struct connection_handlers {
     void (*method)(void *owner, const struct amqp_method *method);
     void (*message)(void *owner, const struct received *received);
     void (*confirmed)(void *owner, struct message *message);
+    void (*nacked)(void *owner, struct message *message);
     void (*closed)(void *owner);
 };
 

@@ -148,8 +148,8 @@ const struct event *history_next(const struct history *h, const struct event *af
 #define FOR_EVENTS(e, h, kind, subject, from_ms, until_ms) \
     for (const struct event *e = NULL; (e = history_next(h, e, kind, subject, from_ms, until_ms));)
 bool history_has(const struct history *h, enum event_kind kind, unsigned subject, uint64_t from_ms, uint64_t until_ms);
-/* Whether the cluster may have been below the current feature level at `at_ms` or later. The manual lists the faults
- * that remain until a rolling upgrade has finished. */
+/* Whether the cluster may have been below the current feature level at `at_ms` or later. The faults of the last
+ * release remain until a rolling upgrade has finished. */
 bool history_at_old_level(const struct history *h, uint64_t at_ms);
 unsigned history_count_faults(const struct history *h, uint64_t from_ms, uint64_t until_ms);
 

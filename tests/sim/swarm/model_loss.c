@@ -117,14 +117,12 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     return false;
 }
 
-/* docs/use/deduplication.md: a sequence number that a queue did not take may come again "as long as no later one was taken". */
+/* A queue remembers the sequence numbers that it has refused, but cannot know those that were not routed to it. */
 static bool may_be_overtaken(const struct search *s, enum exchange_kind exchange, unsigned queue)
 {
     const struct message *m = s->message;
     if (m->producer == NONE || m->attempts == 1) return false;
-    return may_refuse(s->h, queue, m->sent_ms, m->confirmed_ms) ||
-           history_has(s->h, EVENT_PAUSE, queue, m->sent_ms, m->confirmed_ms) ||
-           may_lack_route(s, exchange, queue, m->sent_ms, m->confirmed_ms);
+    return history_at_old_level(s->h, m->sent_ms) || may_lack_route(s, exchange, queue, m->sent_ms, m->confirmed_ms);
 }
 
 static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange, unsigned queue, uint64_t until_ms)

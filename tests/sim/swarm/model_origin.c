@@ -77,6 +77,16 @@ static bool may_be_committed(const struct message *m)
     return m->half.intent == WILL_COMMIT && m->half.sent_ms != NEVER && !(m->half.nacked && m->half.attempts == 1);
 }
 
+/* docs/use/half-messages.md: the last status check must have reached a consumer a whole interval earlier. */
+static uint64_t abandoned_from_ms(const struct history *h, const struct message *m)
+{
+    uint64_t due_ms = model_due_ms(h, m->sent_ms, (int64_t)m->half.check_after_ms * (m->half.checks + 1));
+    if (m->half.check_queue == NONE || history_at_old_level(h, m->sent_ms)) return due_ms;
+    const struct event *e = history_next(h, NULL, EVENT_SUBSCRIPTION, (unsigned)m->half.check_queue, m->sent_ms, NEVER);
+    uint64_t unanswered_ms = e ? model_due_ms(h, e->from_ms, m->half.check_after_ms) : NEVER;
+    return unanswered_ms > due_ms ? unanswered_ms : due_ms;
+}
+
 static void find_reach(struct reach *r)
 {
     const struct message *m = r->message;
@@ -86,9 +96,9 @@ static void find_reach(struct reach *r)
         reach_exchange(r, m->exchange, 1u << m->key,
                        m->delay_ms != NONE ? model_due_ms(r->h, at_ms, m->delay_ms) : at_ms);
     }
-    if (m->half.dead_letter_exchange != NONE)
-        reach_exchange(r, (enum exchange_kind)m->half.dead_letter_exchange, 1u << m->key,
-                       model_due_ms(r->h, m->sent_ms, (int64_t)m->half.check_after_ms * (m->half.checks + 1)));
+    uint64_t abandoned_ms = m->half.dead_letter_exchange != NONE ? abandoned_from_ms(r->h, m) : NEVER;
+    if (abandoned_ms != NEVER)
+        reach_exchange(r, (enum exchange_kind)m->half.dead_letter_exchange, 1u << m->key, abandoned_ms);
     while (r->changed) {
         r->changed = false;
         for (unsigned queue = 0; queue < r->h->plan->queue_count; queue++)

@@ -2,6 +2,8 @@
  *
  * After a publish timeout it sends less at once. The broker may still be working on what the closed connection sent, so
  * a publisher that repeated everything each time would overload a slow cluster for ever. */
+#include <stdlib.h>
+
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -42,6 +44,19 @@ static void on_confirmed(void *owner, struct message *m)
         add_pending(&p->decisions, m, swarm_soon_ms(p->s, (uint64_t)DRAW(p->s->random, 5, 100, 1000)));
 }
 
+/* By the time of the second attempt, the queue may have stored higher sequence numbers. */
+static void on_nacked(void *owner, struct message *m)
+{
+    struct publisher *p = owner;
+    if (m->producer != NONE && m->half.intent == NOT_HALF && m->attempts == 1) add_pending(&p->again, m, 0);
+}
+
+static int by_id(const void *left, const void *right)
+{
+    const struct pending *a = left, *b = right;
+    return a->message->id < b->message->id ? -1 : a->message->id > b->message->id;
+}
+
 static void on_method(void *owner, const struct amqp_method *m)
 {
     struct publisher *p = owner;
@@ -52,20 +67,17 @@ static void on_method(void *owner, const struct amqp_method *m)
 static void on_closed(void *owner)
 {
     struct publisher *p = owner;
-    struct pending_list unsent = p->again;
-    p->again = (struct pending_list){0};
     for (size_t i = p->connection.first_unconfirmed; i < p->connection.publish_count; i++) {
         struct unconfirmed publish = p->connection.publishes[i];
         if (publish.message) add_pending(publish.is_decision ? &p->decisions : &p->again, publish.message, 0);
     }
-    for (size_t i = 0; i < unsent.count; i++) add_pending(&p->again, unsent.items[i].message, 0);
-    mem_free(unsent.items);
+    if (p->again.count) qsort(p->again.items, p->again.count, sizeof *p->again.items, by_id);
 }
 
 struct publisher *publisher_create(struct swarm *s, unsigned number)
 {
     static const struct connection_handlers handlers = {
-        .confirmed = on_confirmed, .method = on_method, .closed = on_closed};
+        .confirmed = on_confirmed, .nacked = on_nacked, .method = on_method, .closed = on_closed};
     struct publisher *p = mem_zalloc(sizeof *p);
     p->s = s;
     p->number = number;
@@ -116,6 +128,8 @@ static void draw_half(struct publisher *p, struct message *m)
     m->half.check_after_ms = (uint32_t)DRAW(random, 300, 2000);
     m->half.checks = (uint32_t)DRAW(random, 1, 2);
     if (random_percent(random, 20)) m->half.check_queue = draw_queue(p);
+    /* A stream reports no deliveries, so the transaction could stay open for ever. */
+    if (m->half.check_queue != NONE && p->s->plan.queues[m->half.check_queue].is_stream) m->half.check_queue = NONE;
     if (random_percent(random, 30)) m->half.dead_letter_exchange = X_DIRECT;
 }
 

@@ -47,6 +47,15 @@ enum machine_change {
     SINCE_PENDING_DOWNTIME = MACHINE_VERSION_REPAIR,
     /* The last status check of a half message is repeated, and pending checks are bounded. */
     SINCE_REPEATED_CHECKS = MACHINE_VERSION_REPAIR,
+
+    /* A refused sequence number is no duplicate, and stream publishers share no sequence with producer IDs. */
+    SINCE_EXACT_SEQUENCES = MACHINE_VERSION_1_0,
+    /* An expired message that has not been removed yet holds no deduplication key. */
+    SINCE_EXPIRED_KEYS = MACHINE_VERSION_1_0,
+    /* A status check counts only when a consumer has received it. */
+    SINCE_DELIVERED_CHECKS = MACHINE_VERSION_1_0,
+    /* A stream keeps a segment without which it would be far below its size limit. */
+    SINCE_RETENTION_FLOOR = MACHINE_VERSION_1_0,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -35,7 +35,7 @@ static enum forward_status take_batch(struct queue_machine *m, struct queue *q, 
     if (q && !queue_accepts_forwarded(q)) return FORWARD_REFUSED;
     while (forward_batch_next(&r, &message)) {
         if (message.number <= taken_from(inbox, c->source)) continue;
-        if (!enqueue_forwarded(m, q, &message, chunk, effects)) return FORWARD_REFUSED;
+        if (!enqueue_forwarded(m, q, c->source, &message, chunk, effects)) return FORWARD_REFUSED;
         note_taken(inbox, c->source, message.number);
     }
     return r.failed ? FORWARD_REFUSED : FORWARD_TAKEN;

@@ -43,11 +43,26 @@ static void settle_place(struct halves *all, struct half *h)
     heap_update(&half_order, all->heap, all->count, h->place);
 }
 
+static void await_delivery(struct halves *all, struct half *h, uint64_t number)
+{
+    CHECK(!number || h->asked < h->checks);
+    if (h->undelivered_check) map_u64_remove(&all->by_check, h->undelivered_check);
+    h->undelivered_check = number;
+    if (number) map_u64_set(&all->by_check, number, h);
+}
+
+/* The last check has to be repeated, even if its delivery is reported later. */
+static void disregard_last_check(struct halves *all, struct half *h)
+{
+    if (h->asked + 1 == h->checks) await_delivery(all, h, 0);
+}
+
 void half_insert(struct halves *all, struct half *h)
 {
     CHECK(!map_str_get(&all->open, h->names.key));
     CHECK(h->message);
     map_str_set(&all->open, h->names.key, h);
+    await_delivery(all, h, h->undelivered_check);
     all->heap = heap_push(&half_order, all->heap, &all->count, &all->capacity, &h);
 }
 
@@ -56,6 +71,7 @@ static void take_out(struct halves *all, struct half *h)
 {
     CHECK(all->heap[h->place] == h);
     heap_remove(&half_order, all->heap, &all->count, h->place);
+    await_delivery(all, h, 0);
     map_str_remove(&all->open, h->names.key);
     mem_free(h);
 }
@@ -76,6 +92,7 @@ void halves_clear(struct queue_machine *m)
         pending_destroy(m, h->message);
         take_out(&m->held->halves, h);
     }
+    map_u64_close(&m->held->halves.by_check);
     map_str_close(&m->held->halves.open);
     recall_close(&m->held->halves.settled);
     mem_free(m->held->halves.heap);
@@ -175,6 +192,7 @@ void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
             continue;
         }
         pending_remove(m, h->message, REMOVED_EXCHANGE_DELETED);
+        await_delivery(all, h, 0);
         map_str_remove(&all->open, h->names.key);
         mem_free(h);
     }
@@ -246,6 +264,7 @@ static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, s
     }
     if (verb == HALF_WAIT) {
         /* The last check is answered, but not with an outcome, so another one has to follow. */
+        disregard_last_check(&m->held->halves, h);
         if (machine_has(m, SINCE_REPEATED_CHECKS) && h->asked && h->asked >= h->checks) h->asked--;
         h->due_ms = timer_end_ms(m, h->check_after_ms);
         settle_place(&m->held->halves, h);
@@ -317,16 +336,31 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
     bool is_put_off = machine_has(m, SINCE_REPEATED_CHECKS) &&
                       m->held->halves.checks_pending >= bound_or(m->bounds.half_open, HALF_OPEN_MAX);
     if (is_put_off && h->names.check_queue.data) return;
-    h->asked++;
+    uint32_t ordinal = h->asked + 1;
+    bool counts_on_delivery = h->names.check_queue.data && machine_has(m, SINCE_DELIVERED_CHECKS);
+    if (!counts_on_delivery) h->asked++;
     h->asked_ms = m->now_ms;
     if (!h->names.check_queue.data) return; /* the time passes all the same */
     struct pending_message *d = pending_create(DEAD_QUESTION);
     half_key_read(h->names.key, &user, &vhost, &id);
     d->owner = h->message->owner;
-    d->details.status_check = half_question(h->asked, h->check_after_ms);
+    d->details.status_check = half_question(ordinal, h->check_after_ms);
     d->kept.content = stored_copy(m, &h->message->kept.content);
     pending_set_destination(d, vhost, h->names.check_queue);
     pending_submit(m, d, effects);
+    if (counts_on_delivery) await_delivery(&m->held->halves, h, d->number);
+}
+
+void halves_note_delivered(struct queue_machine *m, uint64_t number)
+{
+    struct halves *all = &m->held->halves;
+    struct half *h = map_u64_get(&all->by_check, number);
+    if (!h) return;
+    CHECK(h->asked < h->checks);
+    await_delivery(all, h, 0);
+    if (++h->asked < h->checks) return;
+    h->due_ms = timer_end_ms(m, h->check_after_ms); /* The consumer gets a whole interval for its last answer. */
+    settle_place(all, h);
 }
 
 /* What is left over has its time in the past, and goes in the next turn. */
@@ -379,6 +413,7 @@ void halves_restart_last_checks(struct queue_machine *m)
     struct halves *all = &m->held->halves;
     for (size_t i = 0; i < all->count; i++) {
         struct half *h = all->heap[i];
+        disregard_last_check(all, h);
         if (h->asked < h->checks) continue;
         if (h->asked && (machine_has(m, SINCE_REPEATED_CHECKS) || h->due_ms <= m->now_ms)) h->asked--;
         else h->due_ms = timer_end_ms(m, h->check_after_ms);

@@ -28,6 +28,7 @@ struct half;
 
 struct halves {
     struct map_str open;
+    struct map_u64 by_check; /* those that have an `undelivered_check` */
     struct half **heap; /* the same, the next one that is due on top */
     size_t count, capacity;
     uint64_t serial;         /* of the newest */
@@ -44,6 +45,9 @@ uint64_t halves_discard(struct queue_machine *m, const struct content_range *ran
 void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below);
 /* After an outage, gives each half message that has had its last status check the full time to be answered. */
 void halves_restart_last_checks(struct queue_machine *m);
+
+/* Counts the status check with this number, unless a later one has replaced it. */
+void halves_note_delivered(struct queue_machine *m, uint64_t number);
 
 void halves_due(struct queue_machine *m, struct effects *effects);
 uint64_t halves_time(const struct halves *all); /* UINT64_MAX: nothing waits */
@@ -69,7 +73,8 @@ struct half {
     uint64_t asked_ms; /* when the last check was sent; 0: unknown. Not in checkpoints: only a leader reads it. */
     uint64_t check_after_ms;
     uint64_t likeness; /* a hash of exchange, key and body: the same message again is no other one */
-    uint32_t asked, checks;
+    uint64_t undelivered_check; /* the number of the latest check until a consumer receives it, or 0 */
+    uint32_t asked, checks;     /* `asked` does not include that one */
     size_t place;            /* in the heap */
     struct half_names names; /* owned, in one block with this */
 };

@@ -5,7 +5,7 @@
 #include "node/queue/machine/held/private.h"
 
 enum { COST_HALF = 400 /* ns, for the fiber */ };
-enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2 };
+enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2, HALF_HAS_UNDELIVERED_CHECK = 4 };
 
 bool halves_empty(const struct halves *all)
 {
@@ -18,6 +18,7 @@ static void encode(const struct half *h, struct buf *b)
     buf_put_counted(b, h->names.exchange);
     buf_put_counted(b, h->names.routing_key);
     buf_put_u8(b, (uint8_t)((h->names.check_queue.data ? HALF_HAS_CHECK_QUEUE : 0) |
+                            (h->undelivered_check ? HALF_HAS_UNDELIVERED_CHECK : 0) |
                             (h->names.dead_letter_exchange.data ? HALF_HAS_DEAD_LETTER_EXCHANGE : 0)));
     if (h->names.check_queue.data) buf_put_counted(b, h->names.check_queue);
     if (h->names.dead_letter_exchange.data) buf_put_counted(b, h->names.dead_letter_exchange);
@@ -28,6 +29,7 @@ static void encode(const struct half *h, struct buf *b)
     buf_put_le64(b, h->likeness);
     buf_put_varint(b, h->asked);
     buf_put_varint(b, h->checks);
+    if (h->undelivered_check) buf_put_le64(b, h->undelivered_check);
     buf_put_varint(b, h->message->kept.content.body);
 }
 
@@ -76,6 +78,13 @@ static void restore(struct queue_machine *m, struct reader *r)
     h->likeness = reader_le64(r);
     h->asked = (uint32_t)reader_varint(r);
     h->checks = (uint32_t)reader_varint(r);
+    if (which & HALF_HAS_UNDELIVERED_CHECK) {
+        uint64_t number = reader_le64(r);
+        bool is_valid = number && h->asked < h->checks && h->names.check_queue.data;
+        if (!is_valid || !machine_has(m, SINCE_DELIVERED_CHECKS) || map_u64_get(&m->held->halves.by_check, number))
+            reader_fail(r);
+        else h->undelivered_check = number;
+    }
     uint32_t body = (uint32_t)reader_varint(r);
     h->message = pending_create(DEAD_COMMITTED);
     kept_message_restore(m, r, &h->message->kept);
@@ -102,7 +111,7 @@ uint64_t halves_digest(const struct halves *all, struct fiber *f)
     for (size_t i = 0; i < all->count; i++) {
         const struct half *h = all->heap[i];
         uint64_t facts = h->serial ^ hash_u64(h->due_ms) ^ hash_u64(h->asked) ^ h->likeness ^ h->message->owner;
-        sum += hash_u64(facts ^ hash_slice(h->names.key));
+        sum += hash_u64((facts + h->undelivered_check) ^ hash_slice(h->names.key));
         fiber_worked(f, COST_HALF);
     }
     recall_encode(&all->settled, &b, f);

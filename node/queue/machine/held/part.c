@@ -1,4 +1,5 @@
 /* The held part, as the core sees it. */
+#include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/held/private.h"
 #include "node/queue/machine/queues/queues.h"
 
@@ -33,7 +34,12 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
                   struct effects *effects)
 {
     struct command_history c;
+    uint64_t number;
     (void)chunk;
+    if (!port && command->type == COMMAND_DELIVERED) {
+        if (command_delivered_decode(command->payload, &number)) halves_note_delivered(m, number);
+        return true;
+    }
     if (!port || command->type != COMMAND_HISTORY_BIND) return false;
     uint8_t code = command_history_decode(command->payload, &c) ? REPLY_OK : REPLY_INVALID;
     if (code == REPLY_OK) history_bind(m, &c, effects);
@@ -102,6 +108,11 @@ static void add_metrics(const struct queue_machine *m, struct queue_machine_figu
 {
     CHECK(m->held->halves.count == m->held->halves.open.count);
     figures->halves = m->held->halves.count;
+    figures->overdue_halves = 0;
+    for (size_t i = 0; i < m->held->halves.count; i++) {
+        const struct half *h = m->held->halves.heap[i];
+        figures->overdue_halves += m->now_ms > h->since_ms + (h->checks + 1) * h->check_after_ms;
+    }
 }
 
 const struct machine_part held_part = {

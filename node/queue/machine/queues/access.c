@@ -39,9 +39,11 @@ struct dedup *queue_dedup_of(const struct queue *q)
     return q->dedup;
 }
 
-void queue_open_dedup(struct queue *q)
+struct dedup *queue_open_dedup(const struct queue_machine *m, struct queue *q)
 {
     if (!q->dedup) q->dedup = dedup_create();
+    if (q->settings.is_log && machine_has(m, SINCE_EXACT_SEQUENCES)) dedup_separate_references(q->dedup);
+    return q->dedup;
 }
 
 void queue_count_enqueued(struct queue *q, uint64_t count)

@@ -156,6 +156,7 @@ void pump(struct queue_machine *m, struct queue *q, struct effects *effects)
             dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
             continue;
         }
+        if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
         struct consumer *c = next.consumer;
         uint64_t dseq = hand_out(m, q, c->port, c, next.level, next.number, next.slot);
         if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);

@@ -72,17 +72,45 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     const struct enqueue_marks *marks = &c->marks;
     bool keyed = marks->key.data && (windowed || q->settings.deduplicates);
     if (!keyed && !marks->producer.data) return;
-    if (!q->dedup) q->dedup = dedup_create();
+    queue_open_dedup(m, q);
     uint64_t place = dedup_place(level, number);
     struct dedup_time time = {m->now_ms, &m->clock, machine_has(m, SINCE_PENDING_DOWNTIME)};
     if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, time);
     else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
 }
 
-static bool is_duplicate(const struct queue_machine *m, const struct queue *q, const struct command_enqueue *c,
-                         bool windowed)
+/* A TTL that ends before the pending downtime is added was not extended by it (clock.h). */
+static void note_short_ttl(const struct queue_machine *m, struct queue *q, uint64_t place, uint64_t expires_ms)
+{
+    if (q->dedup && expires_ms <= m->clock.short_timers_ms && machine_has(m, SINCE_EXPIRED_KEYS))
+        dedup_note_late(q->dedup, place, m->clock.pending_ms);
+}
+
+static void note_refusal(const struct queue_machine *m, struct queue *q, const struct command_enqueue *c)
+{
+    if ((c->flags & ENQUEUE_MARKED) && c->marks.producer.data && machine_has(m, SINCE_EXACT_SEQUENCES))
+        producers_note_refused(&queue_open_dedup(m, q)->producers, c->marks.producer, c->marks.sequence);
+}
+
+/* An expired message stays while downtime is pending or its queue is suspended. If it kept its key, a new message would
+ * be dropped in favour of one that nobody receives. After an outage, an unacknowledged message has lost its consumer. */
+static void release_expired_key(const struct queue_machine *m, struct queue *q, struct slice key)
+{
+    const struct recall_entry *holder = recall_find(&q->dedup->held, key);
+    if (!holder) return;
+    uint8_t level = dedup_place_level(holder->value);
+    struct level *l = level < q->level_count ? q->levels[level] : NULL;
+    uint64_t downtime_ms = dedup_downtime_of(q->dedup, key, m->clock.pending_ms);
+    if (!l || (!downtime_ms && level_earliest(l) > m->now_ms)) return; /* This avoids reading the index. */
+    const struct slot *slot = level_slot(l, holder->value ^ dedup_place(level, 0), m->store);
+    bool is_expired = slot && slot->expires_ms && slot->expires_ms <= m->now_ms + downtime_ms;
+    if (is_expired && (downtime_ms || slot->state == SLOT_READY)) dedup_gone(q->dedup, holder->value);
+}
+
+static bool is_duplicate(const struct queue_machine *m, struct queue *q, const struct command_enqueue *c, bool windowed)
 {
     if (!q->dedup || (c->flags & (ENQUEUE_MARKED | ENQUEUE_JUDGED)) != ENQUEUE_MARKED) return false;
+    if (c->marks.key.data && machine_has(m, SINCE_EXPIRED_KEYS)) release_expired_key(m, q, c->marks.key);
     return dedup_knows(q->dedup, &q->settings, &c->marks, windowed, m->now_ms,
                        machine_has(m, SINCE_PENDING_DOWNTIME) ? m->clock.pending_ms : 0);
 }
@@ -118,6 +146,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     if (q->consumer_count) m->awaited += traffic_weight(content);
     if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
     if (slot->expires_ms) {
+        if (m->clock.pending_ms) note_short_ttl(m, q, dedup_place(level_of(q, c), number), slot->expires_ms);
         q->expiring++;
         queue_update_timer(m, q);
     }
@@ -293,7 +322,9 @@ void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, co
     for (uint32_t i = 0; i < c.queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
         if (q && port && (c.flags & ENQUEUE_WITH_ACKS)) release_own_key(q, port, &c);
-        refused |= !q || is_closed(q, port) || !put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects);
+        if (q && !is_closed(q, port) && put_or_refuse(m, q, &c, &content, is_windowed(&c, i), effects)) continue;
+        if (q) note_refusal(m, q, &c);
+        refused = true;
     }
     if (refused) machine_port_refuse(port, command, effects);
 }
@@ -318,8 +349,22 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
     return true;
 }
 
-bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct command *command, struct part chunk,
-                       struct effects *effects)
+/* The report is requested first, because the message may go straight to a consumer. */
+static bool put_with_report(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                            const struct stored *content, uint32_t source, uint64_t number, struct effects *effects)
+{
+    CHECK(!q->settings.is_log);
+    const struct level *l = queue_level(q, level_of(q, c));
+    uint64_t next = l->next, place = dedup_place(level_of(q, c), next);
+    delivery_reports_expire(q, m->now_ms);
+    delivery_report_request(q, place, source, number, m->now_ms + c->ttl_ms);
+    bool is_taken = put_or_refuse(m, q, c, content, is_windowed(c, 0), effects);
+    if (l->next == next) delivery_report_cancel(q, place);
+    return is_taken;
+}
+
+bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source, const struct command *command,
+                       struct part chunk, struct effects *effects)
 {
     struct command_enqueue c;
     struct content parsed;
@@ -335,7 +380,10 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct co
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
         return put_if_empty(m, q, &c, &content, effects);
     uint64_t accepted = q->parts.ledger.accepted;
-    if (put_or_refuse(m, q, &c, &content, windowed, effects)) return true;
+    bool wants_report = (c.flags & ENQUEUE_REPORT_DELIVERY) && !q->settings.is_log;
+    if (wants_report ? put_with_report(m, q, &c, &content, source, command->number, effects)
+                     : put_or_refuse(m, q, &c, &content, windowed, effects))
+        return true;
     if (waits_while_full(q, &c)) return false;
     if (q->parts.ledger.accepted != accepted) return true;
     ledger_discard_arrival(m, q, REMOVED_LENGTH_LIMIT, 1);

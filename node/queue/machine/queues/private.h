@@ -66,6 +66,7 @@ struct queue {
     size_t delayed_count, delayed_capacity;
     uint64_t delayed_bytes;
     struct dedup *dedup;         /* NULL: nothing to remember */
+    struct delivery_reports *reports; /* NULL: none is requested */
     struct groups *groups;       /* NULL: it has no message groups */
     struct annotated *annotated; /* NULL unless consumers have annotated some of its messages */
     uint64_t used_ms;            /* x-expires counts from here */
@@ -328,5 +329,12 @@ void fork_restore(struct queue_machine *m, struct reader *r);
 bool port_clients_exist(const struct queue_machine *m);
 void port_clients_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void port_clients_restore(struct queue_machine *m, struct reader *r);
+
+/* delivery_reports.c. A request names the message at `place`, which must have a TTL, by its source group and its number
+ * there. Call delivery_reports_expire() before each request; with UINT64_MAX, it frees them all. */
+void delivery_report_request(struct queue *q, uint64_t place, uint32_t source, uint64_t number, uint64_t until_ms);
+void delivery_report_send(struct queue *q, uint64_t place, struct effects *effects); /* if one is requested */
+void delivery_report_cancel(struct queue *q, uint64_t place);
+void delivery_reports_expire(struct queue *q, uint64_t now_ms);
 
 #endif

@@ -94,6 +94,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     groups_close(q);
     mem_free(q->delayed);
     dedup_destroy(q->dedup);
+    delivery_reports_expire(q, UINT64_MAX);
     annotations_close(q);
     queue_stream_destroy(m, q->parts.stream);
     size_t at = place_of(m, q->id);

@@ -41,7 +41,7 @@ uint64_t queue_messages(const struct queue *q);
 bool queue_has_message(struct queue_machine *m, struct queue *q, uint64_t place);
 /* Returns its deduplication state, which is NULL until it is opened. */
 struct dedup *queue_dedup_of(const struct queue *q);
-void queue_open_dedup(struct queue *q);
+struct dedup *queue_open_dedup(const struct queue_machine *m, struct queue *q);
 /* Counts messages that were appended to its stream, for the metrics. */
 void queue_count_enqueued(struct queue *q, uint64_t count);
 /* Call it whenever one of the queue's deadlines may have moved earlier. */
@@ -52,8 +52,8 @@ void queue_request_deletion(struct queue *q, struct effects *effects);
 bool queue_accepts_forwarded(const struct queue *q);
 /* Takes one message of a COMMAND_FORWARD into `q`, or into the exchanges that it names if `q` is NULL. Returns false if
  * the source has to keep it and try again. */
-bool enqueue_forwarded(struct queue_machine *m, struct queue *q, const struct command *command, struct part chunk,
-                       struct effects *effects);
+bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source, const struct command *command,
+                       struct part chunk, struct effects *effects);
 
 /* --- one port --- */
 

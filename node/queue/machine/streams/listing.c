@@ -63,13 +63,26 @@ bool queue_machine_log_ends(const struct queue_machine *m, uint64_t id, struct q
     return true;
 }
 
+/* `except` may be NULL. */
+static void list_names(const struct recall *names, const struct recall *except, queue_log_name *told, void *arg)
+{
+    LIST_FOR(&names->order, link) {
+        const struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        struct slice name = slice_of(e->key, e->size);
+        if (!except || !recall_find(except, name)) told(arg, name, e->value);
+    }
+}
+
 void queue_machine_log_names(const struct queue_machine *m, uint64_t id, bool offsets, queue_log_name *told, void *arg)
 {
     const struct queue *q = map_u64_get(&m->queues, id);
-    if (!q || !stream_of(q) || (!offsets && !queue_dedup_of(q))) return;
-    LIST_FOR(&(offsets ? &stream_of(q)->offsets : &queue_dedup_of(q)->producers)->order, link) {
-        const struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
-        told(arg, slice_of(e->key, e->size), e->value);
+    if (!q || !stream_of(q)) return;
+    const struct dedup *d = queue_dedup_of(q);
+    if (offsets) {
+        list_names(&stream_of(q)->offsets, NULL, told, arg);
+    } else if (d) {
+        list_names(&d->producers.highest, &d->references.highest, told, arg);
+        list_names(&d->references.highest, NULL, told, arg);
     }
 }
 

@@ -85,6 +85,15 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
     return r;
 }
 
+/* A segment from before the limit was set or lowered can hold most of what the limit is meant to keep. */
+static bool is_too_large(const struct queue_machine *m, const struct segment_list *segments, uint64_t limit)
+{
+    if (segments->count < 2 || segments->bytes <= limit) return false;
+    uint64_t oldest = run_size(segments->runs[0].run);
+    CHECK(oldest <= segments->bytes);
+    return segments->bytes - oldest >= limit - limit / LOG_RUN_SHARE || !machine_has(m, SINCE_RETENTION_FLOOR);
+}
+
 static bool is_too_old(const struct queue_machine *m, const struct queue *q)
 {
     int64_t age = queue_current_settings(q)->log_age_ms;
@@ -100,8 +109,7 @@ void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
     if (!l || queue_is_suspended(q)) return;
     uint64_t stored = queue_stream_messages(q);
     while (l->segments.count && !log_is_kept(q)) segment_list_drop_oldest(&l->segments);
-    while (l->segments.count > 1 && bytes >= 0 && l->segments.bytes > (uint64_t)bytes)
-        segment_list_drop_oldest(&l->segments);
+    while (bytes >= 0 && is_too_large(m, &l->segments, (uint64_t)bytes)) segment_list_drop_oldest(&l->segments);
     while (is_too_old(m, q)) segment_list_drop_oldest(&l->segments);
     ledger_remove(m, q, REMOVED_RETENTION, stored - queue_stream_messages(q));
     if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
@@ -191,14 +199,20 @@ static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, co
     s->packed = e->packed;
 }
 
-/* Remembers it, too. Most batches have no producer: nothing is made for them. */
-static bool is_repeated(struct queue_machine *m, struct queue *q, struct slice producer, uint64_t sequence)
+/* Remembers it, too. */
+static bool is_repeated(struct producers *references, struct slice reference, uint64_t sequence)
 {
-    struct enqueue_marks marks = {.producer = producer, .sequence = sequence};
-    if (dedup_knows(queue_dedup_of(q), queue_current_settings(q), &marks, false, m->now_ms, 0)) return true;
-    dedup_note(queue_dedup_of(q), queue_current_settings(q), &marks, false, 0,
-               (struct dedup_time){m->now_ms, &m->clock, false});
+    if (producers_know(references, reference, sequence)) return true;
+    producers_note_stored(references, reference, sequence);
     return false;
+}
+
+static void note_refusal(const struct queue_machine *m, struct queue *q, const struct command_append *c)
+{
+    if (!(c->flags & APPEND_PRODUCER) || !machine_has(m, SINCE_EXACT_SEQUENCES)) return;
+    struct producers *references = dedup_references(queue_open_dedup(m, q));
+    for (struct reader ids = reader_of(c->ids); reader_left(&ids) >= sizeof(uint64_t);)
+        producers_note_refused(references, c->producer, reader_le64(&ids));
 }
 
 /* Where a packed entry comes, and where one was dropped, a new stretch begins. */
@@ -207,10 +221,9 @@ static void put_entries(struct queue_machine *m, struct queue *q, const struct c
     struct reader r = reader_of(c->entries), ids = reader_of(c->ids);
     struct stretch s = {0};
     struct run_entry e;
-    bool known = c->flags & APPEND_PRODUCER;
-    if (known) queue_open_dedup(q);
+    struct producers *references = c->flags & APPEND_PRODUCER ? dedup_references(queue_open_dedup(m, q)) : NULL;
     for (const uint8_t *from = r.at; run_entry_next(&r, &e); from = r.at) {
-        bool repeated = known && is_repeated(m, q, c->producer, reader_le64(&ids));
+        bool repeated = references && is_repeated(references, c->producer, reader_le64(&ids));
         if (repeated || e.packed || s.packed || s.entries == RUN_ENTRIES_MAX) put(m, q, c, chunk, &s, 0);
         if (repeated) ledger_discard_arrival(m, q, REMOVED_DUPLICATE, e.messages);
         else extend(&s, from, r.at, &e);
@@ -242,6 +255,7 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
     bool from_client = port_id_node(port_base_of(port)->id) != PORT_NODE_GROUP;
     if (!q || !queue_current_settings(q)->is_log || (queue_current_settings(q)->publishes_paused && from_client) ||
         machine_port_is_refusing(port)) {
+        if (q && queue_current_settings(q)->is_log) note_refusal(m, q, &c);
         machine_port_refuse(port, command, effects);
         return;
     }

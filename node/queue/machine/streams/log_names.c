@@ -51,7 +51,7 @@ void log_recall(struct queue_machine *m, struct machine_port *port, const struct
     bool found = q && stream_of(q);
     const struct recall *names = !found                      ? NULL
                                  : c.memory == LOG_OFFSET_OF ? &stream_of(q)->offsets
-                                 : queue_dedup_of(q)         ? &queue_dedup_of(q)->producers
+                                 : queue_dedup_of(q)         ? &dedup_references(queue_dedup_of(q))->highest
                                                              : NULL;
     const struct recall_entry *e = names ? recall_find(names, c.name) : NULL;
     port_table_reply(port_base_of(port), command->number,

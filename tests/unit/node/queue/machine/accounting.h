@@ -23,6 +23,12 @@ static inline void sync_to(struct bench *b, uint64_t topology_index, bool resume
     end_system(b);
 }
 
+static inline void reach_version_1(struct bench *b)
+{
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1 = true});
+    end_system(b);
+}
+
 static inline void configure_at(struct bench *b, uint64_t topology_index, uint64_t queue, struct queue_settings s)
 {
     command_configure_encode(begin(b, 0), &(struct command_configure){queue, s, topology_index});

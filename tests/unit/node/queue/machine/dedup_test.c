@@ -1,6 +1,6 @@
 /* What a queue remembers of messages: keys that it holds, windows of exchanges, producers. */
 #include "node/queue/machine/dedup.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "tests/unit/node/queue/machine/accounting.h"
 
 static struct enqueue_marks keyed(const char *key)
 {
@@ -253,9 +253,34 @@ static void a_queue_looks_into_a_bounded_number_of_windows(void **state)
     restart(b);
 }
 
+static void a_refused_sequence_is_stored_once_after_a_higher_one(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings refusing[] = {plain_settings(), plain_settings(), plain_settings()};
+    refusing[0].overflow = OVERFLOW_REJECT_PUBLISH;
+    refusing[1].overflow = OVERFLOW_REJECT_PUBLISH_DLX;
+    refusing[0].max_length = refusing[1].max_length = 1;
+    refusing[2].publishes_paused = true;
+    reach_version_1(b);
+    declare(b, 1);
+    for (uint64_t i = 0, first = 0; i < 3; i++, first += 3) {
+        publish_marked(b, from("p", first));
+        configure(b, 1, refusing[i]);
+        publish_marked(b, from("p", first));
+        publish_marked(b, from("p", first + 1));
+        declare(b, 1);
+        publish_marked(b, from("p", first + 2));
+        ready(b, first + 2);
+        restart(b);
+        for (uint64_t again = 0; again < 6; again++) publish_marked(b, from("p", first + again % 3));
+        ready(b, first + 3);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(a_refused_sequence_is_stored_once_after_a_higher_one),
         BENCH_TEST(a_queue_drops_what_it_holds_until_it_holds_it_no_more),
         BENCH_TEST(a_message_that_leaves_in_any_way_frees_its_key),
         BENCH_TEST(a_queue_without_the_argument_takes_all),

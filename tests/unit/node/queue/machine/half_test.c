@@ -278,9 +278,61 @@ static void outcomes_are_remembered_up_to_a_bound(void **state)
     assert_int_equal(b->effects.items[0].a, HALF_UNKNOWN);
 }
 
+/* Returns the number of the status check that the next interval brings. */
+static uint64_t next_check(struct bench *b)
+{
+    pass(b, 100);
+    assert_int_equal(b->effects.count, 1);
+    assert_int_equal(b->effects.items[0].code, DEAD_QUESTION);
+    return b->effects.items[0].number;
+}
+
+static void report_delivery(struct bench *b, uint64_t number)
+{
+    command_delivered_encode(begin_system(b), number);
+    end_system(b);
+}
+
+static void only_delivered_checks_count(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1(b);
+    keep(b, "t", "m");
+    for (int i = 0; i < 10; i++) next_check(b);
+    uint64_t first = next_check(b);
+    report_delivery(b, first);
+    next_check(b);
+    report_delivery(b, first);
+    uint64_t last = next_check(b);
+    restart(b);
+    pass(b, 99);
+    report_delivery(b, last);
+    pass(b, 99);
+    assert_int_equal(queue_machine_halves(b->queues), 1);
+    pass(b, 1);
+    assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
+static void a_wait_that_overtakes_the_last_report_brings_another_check(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1(b);
+    keep(b, "t", "m");
+    report_delivery(b, next_check(b));
+    uint64_t last = next_check(b);
+    finish(b, HALF_WAIT, "t");
+    report_delivery(b, last);
+    last = next_check(b);
+    finish(b, HALF_COMMIT, "t");
+    report_delivery(b, last);
+    assert_int_equal(removed_in_group(b, REMOVED_ROLLED_BACK), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(only_delivered_checks_count),
+        BENCH_TEST(a_wait_that_overtakes_the_last_report_brings_another_check),
         BENCH_TEST(a_commit_sends_it_on_once),
         BENCH_TEST(a_rollback_stays_one_and_leaves_nothing),
         BENCH_TEST(an_id_belongs_to_its_user_and_to_one_message),

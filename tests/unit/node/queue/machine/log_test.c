@@ -1,7 +1,7 @@
 /* A log queue in the machine: what comes stays at its offset, until it is too old or too much. */
 #include "node/queue/machine/log_command.h"
 #include "replication/store/run.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "tests/unit/node/queue/machine/accounting.h"
 
 enum { LOG = 3, ENTRY_SIZE = 1000 };
 
@@ -317,9 +317,74 @@ static void a_machine_has_readers_as_long_as_it_has_a_log(void **state)
     assert_false(b->machine.ops->has_readers(b->machine.self));
 }
 
+static void a_new_size_limit_keeps_the_newest_messages(void **state)
+{
+    enum { BEFORE = 3000, LIMIT = 1000, BATCH = 10 };
+    struct bench *b = *state;
+    reach_version_1(b);
+    for (unsigned i = 0; i < BEFORE; i += BATCH) append(b, BATCH);
+    configure(b, LOG, log_settings((int64_t)LIMIT * ENTRY_SIZE, QUEUE_NO_LIMIT));
+    for (unsigned added = BATCH; added <= 2 * LIMIT; added += BATCH) {
+        append(b, BATCH);
+        assert_in_range(stat_of(b, LOG).log_messages, LIMIT - LIMIT / 8, added < LIMIT ? BEFORE + added : LIMIT);
+    }
+}
+
+static void append_by_reference(struct bench *b, const char *reference, uint8_t sequence)
+{
+    struct buf entries = {0};
+    const uint8_t id[8] = {sequence};
+    struct command_append c = {.flags = APPEND_PRODUCER, .producer = slice_str(reference), .ids = {id, sizeof id}};
+    put_entry(&entries, 'x', 1);
+    append_as(b, &c, &entries);
+}
+
+static void publish_by_id(struct bench *b, const char *id, uint64_t sequence)
+{
+    struct enqueue_marks marks = {.producer = slice_str(id), .sequence = sequence, .entry = slice_of("\0\0\0\1x", 5)};
+    struct content content = {.properties = slice_of("\0\0", 2)};
+    command_enqueue_marked_encode(begin(b, 0), 0, 0, 0, UINT64_MAX, &(uint64_t){LOG}, 1, &marks, &content);
+    end(b, 0);
+}
+
+static void a_reference_and_a_producer_id_share_only_their_past(void **state)
+{
+    struct bench *b = *state;
+    append_by_reference(b, "Sorders", 1);
+    reach_version_1(b);
+    publish_by_id(b, "Sorders", 9);
+    restart(b);
+    append_by_reference(b, "Sorders", 1);
+    holds(b, 0, 2);
+    append_by_reference(b, "Sorders", 2);
+    append_by_reference(b, "Sorders", 20);
+    publish_by_id(b, "Sorders", 10);
+    publish_by_id(b, "Sorders", 10);
+    holds(b, 0, 5);
+}
+
+static void what_a_paused_stream_has_refused_is_no_duplicate(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings paused = log_settings(QUEUE_NO_LIMIT, QUEUE_NO_LIMIT);
+    paused.publishes_paused = true;
+    reach_version_1(b);
+    configure(b, LOG, paused);
+    append_by_reference(b, "orders", 1);
+    configure(b, LOG, log_settings(QUEUE_NO_LIMIT, QUEUE_NO_LIMIT));
+    append_by_reference(b, "orders", 2);
+    restart(b);
+    append_by_reference(b, "orders", 1);
+    append_by_reference(b, "orders", 1);
+    holds(b, 0, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        LOG_TEST(a_new_size_limit_keeps_the_newest_messages),
+        LOG_TEST(a_reference_and_a_producer_id_share_only_their_past),
+        LOG_TEST(what_a_paused_stream_has_refused_is_no_duplicate),
         LOG_TEST(messages_get_offsets_in_the_order_in_which_they_come),
         LOG_TEST(a_packed_entry_counts_its_messages),
         LOG_TEST(a_producer_that_repeats_itself_makes_no_double),

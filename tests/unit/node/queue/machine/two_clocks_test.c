@@ -199,10 +199,75 @@ static void a_key_that_expired_in_an_outage_drops_nothing(void **state)
     assert_true(accepts_key(b, "short", 3000));
 }
 
+enum { KEYED = 9 };
+
+static bool stores_key(struct bench *b, const char *key, uint64_t ttl_ms)
+{
+    uint64_t before = stat_of(b, KEYED).ready;
+    struct enqueue_marks marks = {.key = slice_str(key)};
+    struct content content = {.properties = slice_of("\0\0", 2)};
+    command_enqueue_marked_encode(begin(b, 0), 0, 0, 0, ttl_ms, &(uint64_t){KEYED}, 1, &marks, &content);
+    end(b, 0);
+    return stat_of(b, KEYED).ready > before;
+}
+
+static void declare_keyed(struct bench *b)
+{
+    struct queue_settings s = plain_settings();
+    s.deduplicates = true;
+    reach_version_1(b);
+    configure(b, KEYED, s);
+}
+
+static void a_message_that_expired_in_an_outage_holds_no_key(void **state)
+{
+    struct bench *b = *state;
+    declare_keyed(b);
+    assert_true(stores_key(b, "unacked", MINUTE_MS));
+    get(b, 1, KEYED);
+    assert_true(stores_key(b, "expired", MINUTE_MS));
+    assert_true(stores_key(b, "lasting", 2L * HOUR_MS));
+    outage(b, HOUR_MS);
+    assert_false(stores_key(b, "lasting", MINUTE_MS));
+    assert_true(stores_key(b, "unacked", MINUTE_MS));
+    assert_true(stores_key(b, "expired", MINUTE_MS));
+    assert_false(stores_key(b, "expired", MINUTE_MS));
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    counts(b, KEYED, 3, 1);
+    assert_false(stores_key(b, "expired", MINUTE_MS)); /* The old message has not taken the key with it. */
+}
+
+static void only_a_later_outage_frees_a_key(void **state)
+{
+    struct bench *b = *state;
+    declare_keyed(b);
+    outage(b, HOUR_MS);
+    assert_true(stores_key(b, "short", 1000));
+    restart(b);
+    assert_false(stores_key(b, "short", 1000));
+    outage(b, HOUR_MS);
+    assert_true(stores_key(b, "short", 1000));
+}
+
+static void an_expired_message_of_a_suspended_queue_holds_no_key(void **state)
+{
+    struct bench *b = *state;
+    declare_keyed(b);
+    assert_true(stores_key(b, "key", 1000));
+    b->term++;
+    run_for(b, 999);
+    assert_false(stores_key(b, "key", 1000));
+    run_for(b, 1);
+    assert_true(stores_key(b, "key", 1000));
+}
+
 int main(void)
 {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, bench_tear_down)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_message_that_expired_in_an_outage_holds_no_key, set_up, bench_tear_down),
+        cmocka_unit_test_setup_teardown(only_a_later_outage_frees_a_key, set_up, bench_tear_down),
+        cmocka_unit_test_setup_teardown(an_expired_message_of_a_suspended_queue_holds_no_key, set_up, bench_tear_down),
         TEST(a_clock_that_is_ahead_after_an_outage_deletes_nothing),
         TEST(downtime_expires_only_what_is_older_than_the_outage),
         TEST(a_stream_does_not_keep_longer_what_came_while_the_clock_was_ahead),

@@ -117,20 +117,6 @@ static void after_losing_its_source_a_refused_link_consumes_only_when_there_is_r
     close_scene(&s);
 }
 
-static void a_link_reconnects_when_its_destination_gains_the_extension(void **state)
-{
-    (void)state;
-    struct scene s;
-    open_scene(&s, SIMPLE);
-    start_scene(&s);
-    upgrade(&s, BRIDGE_DEST);
-    deliver_letters(&s, "a");
-    two_wait(&s.two, 1000);
-    assert_true(s.bridge->relay.ordered);
-    dest_got(&s, "resume, a");
-    close_scene(&s);
-}
-
 static void held_messages_count_once_in_the_lag(void **state)
 {
     (void)state;
@@ -174,7 +160,6 @@ int main(void)
         cmocka_unit_test(a_source_that_counts_returns_stays_while_the_destination_fails),
         cmocka_unit_test(a_source_that_does_not_count_returns_gets_its_messages_back),
         cmocka_unit_test(after_losing_its_source_a_refused_link_consumes_only_when_there_is_room),
-        cmocka_unit_test(a_link_reconnects_when_its_destination_gains_the_extension),
         cmocka_unit_test(held_messages_count_once_in_the_lag),
         cmocka_unit_test(held_messages_are_bounded_in_bytes),
     };

@@ -1,4 +1,4 @@
-/* A shovel between two sessions whose queues the test plays. Both brokers start below feature level 6. */
+/* A shovel between two sessions whose queues the test plays. Both brokers start without the link extension. */
 #ifndef WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 #define WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 
