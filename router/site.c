@@ -16,6 +16,8 @@ enum {
     FLAG_TAKES_OVER = 128,
 };
 
+enum { SIDE_HAS_EXTENSION = 2 }; /* The clocks and the recovery follow the epoch floors. */
+
 /* --- roles --- */
 
 const struct site *topology_site(const struct topology *t)
@@ -111,6 +113,12 @@ static void classify_spares(struct topology *t)
     }
 }
 
+static void skip_queue_ids(struct topology *t, uint64_t seed)
+{
+    static const uint64_t least = UINT64_C(1) << 32, spread = UINT64_C(1) << 36;
+    t->last_queue_id += least + hash_u64(seed) % spread;
+}
+
 void site_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct site next;
@@ -121,6 +129,7 @@ void site_change(struct topology *t, const struct topology_command *c, bool chan
         return;
     }
     if (!change) return;
+    if (next.recovery.id && next.recovery.id != t->site->recovery.id) skip_queue_ids(t, next.recovery.id);
     *t->site = next;
     if (next.role != SITE_STANDBY && next.role != SITE_RESTORING) return;
     remove_queues(t, false);
@@ -189,10 +198,9 @@ void topology_take_over(struct topology *t, const struct topology *local, uint64
 
 void topology_skip_queue_ids(struct topology *t)
 {
-    static const uint64_t least = UINT64_C(1) << 32, spread = UINT64_C(1) << 36;
     /* The feature level itself may still be held back by the other site, and rises with the failover. */
     if (topology_level_of_members(t) < LEVEL_OF_FORK_IDS) return;
-    t->last_queue_id += least + hash_u64(t->site->home_id ^ t->index) % spread;
+    skip_queue_ids(t, t->site->home_id ^ t->index);
 }
 
 /* --- bytes --- */
@@ -222,8 +230,32 @@ void site_base_decode(struct site_base *base, struct reader *r)
     memcpy(base->nodes, nodes.data, nodes.size);
 }
 
+static void encode_extension(const struct site *site, struct buf *out)
+{
+    buf_put_varint(out, site->clocks.released_ms);
+    buf_put_varint(out, (uint64_t)site->clocks.peer_ahead_ms);
+    buf_put_varint(out, site->recovery.id);
+    buf_put_varint(out, site->recovery.step);
+    buf_put_le32(out, site->recovery.timeline);
+    buf_put_varint(out, site->recovery.cut);
+    buf_put_u8(out, site->recovery.needs_timeline);
+}
+
+static void decode_extension(struct site *site, struct reader *r)
+{
+    site->side &= (uint8_t)~SIDE_HAS_EXTENSION;
+    site->clocks.released_ms = reader_varint(r);
+    site->clocks.peer_ahead_ms = (int64_t)reader_varint(r);
+    site->recovery.id = reader_varint(r);
+    site->recovery.step = reader_varint(r);
+    site->recovery.timeline = reader_le32(r);
+    site->recovery.cut = reader_varint(r);
+    site->recovery.needs_timeline = reader_u8(r);
+}
+
 void site_encode(const struct site *site, struct buf *out)
 {
+    bool has_extension = site->clocks.released_ms || site->clocks.peer_ahead_ms || site->recovery.id;
     buf_put_varint(out, site->step);
     buf_put_u8(out, site->role);
     buf_put_u8(out, (site->has_standby ? FLAG_HAS_STANDBY : 0) |
@@ -234,7 +266,7 @@ void site_encode(const struct site *site, struct buf *out)
     buf_put_le64(out, site->home_id);
     buf_put_le64(out, site->pair);
     buf_put_le64(out, site->partner);
-    buf_put_u8(out, site->side);
+    buf_put_u8(out, site->side | (has_extension ? SIDE_HAS_EXTENSION : 0));
     buf_put_le32(out, site->timeline);
     buf_put_le32(out, site->peer_timeline);
     buf_put_le16(out, site->peer_level);
@@ -254,6 +286,7 @@ void site_encode(const struct site *site, struct buf *out)
     buf_put_le32(out, site->forked_timeline);
     buf_put_varint(out, site->resumed_wall_ms);
     for (unsigned node = 0; node < MEMBERS_MAX; node++) buf_put_varint(out, site->floors[node]);
+    if (has_extension) encode_extension(site, out);
 }
 
 static void decode_flags(struct site *site, struct reader *r)
@@ -305,5 +338,6 @@ void site_decode(struct site *site, struct reader *r)
     site->forked_timeline = reader_le32(r);
     site->resumed_wall_ms = reader_varint(r);
     for (unsigned node = 0; node < MEMBERS_MAX; node++) site->floors[node] = (uint32_t)reader_varint(r);
+    if (site->side & SIDE_HAS_EXTENSION) decode_extension(site, r);
     if (!site->step || site->role >= SITE_ROLES || site->side > 1 || site->gateway >= MEMBERS_MAX) reader_fail(r);
 }

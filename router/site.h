@@ -49,7 +49,7 @@ struct site {
     uint64_t pair;     /* a random number that both sites have; 0 for none */
     uint64_t partner;  /* the home_id of the other site; 0 until a primary has found its standby */
     uint8_t side;      /* 0 or 1. A site starts only timelines with this remainder, so no two sites start the same. */
-    uint32_t timeline; /* of the data. Each promotion starts a higher one. */
+    uint32_t timeline; /* of the data. A promotion, a restore and a forced recovery each start a higher one. */
     uint32_t peer_timeline;   /* the highest that the other site has reported */
     uint16_t peer_level;      /* the feature level that all nodes of the other site support; 0 if there is none */
     bool has_standby;         /* The other site may be promoted. */
@@ -80,6 +80,19 @@ struct site {
     bool skips_downtime;          /* The time since the cut does not count towards TTLs and delays. */
     bool is_opening;              /* The queue groups are being promoted. */
     uint32_t floors[MEMBERS_MAX]; /* by node: its epochs below this one ended when the site last stopped serving */
+
+    /* All of the following are 0 below LEVEL_OF_VERSION_1. */
+    struct site_clocks {
+        uint64_t released_ms;  /* this site's wall time when it set `released_wall_ms` */
+        int64_t peer_ahead_ms; /* the other site's wall time minus this one's, as last measured */
+    } clocks;
+    struct site_recovery { /* the last forced recovery since the site's promotion */
+        uint64_t id;       /* 0: there was none */
+        uint64_t step;
+        uint32_t timeline; /* with `cut`: the last cut that the forced Raft group had */
+        uint64_t cut;
+        bool needs_timeline; /* The new timeline has not started yet, so the standby gets no data. */
+    } recovery;
 };
 
 const struct site *topology_site(const struct topology *t); /* never NULL; all zero until it is first used */

@@ -39,7 +39,7 @@ class Backup:
         limit = time.monotonic() + SILENCE_MAX
         while True:
             try:
-                return BaseCopy(self.api, self.skips_lost_groups)
+                return BaseCopy(self.api, self.skips_lost_groups, self.folder.index)
             except (Unreachable, Refused) as error:
                 if not self.base_copies or time.monotonic() > limit or (isinstance(error, Refused) and error.status not in (401, 503)):
                     raise
@@ -49,7 +49,7 @@ class Backup:
     def _copy_from(self, base: BaseCopy, progress: Progress) -> Index:
         copier = Copier(base, self.folder, progress, self.skips_damage)
         try:
-            self.folder.claim(base.facts["cluster_id"], base.facts["timeline"])
+            self.folder.claim(base.facts["cluster_id"], base.facts["timeline"], base.facts.get("lacks_previous", False))
             return copier.run()
         finally:
             base.close()

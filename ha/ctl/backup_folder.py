@@ -178,15 +178,18 @@ class Folder:
                     if STORED_PATH.fullmatch(file.path) and file.size >= self.indexed.get(file.path, file).size:
                         self.complete[file.path] = file
 
-    def claim(self, cluster_id: str, timeline: int) -> None:
-        """Raises a Failure if the folder belongs to another cluster, or to a site that has replaced this one."""
+    def claim(self, cluster_id: str, timeline: int, lacks_previous: bool) -> None:
+        """Raises a Failure if the folder belongs to another cluster, or has a state that this cluster does not continue."""
         if self.cluster_id not in (None, cluster_id):
             name = f" ('{self.index['cluster_name']}')" if self.index else ""
             raise Failure(f"{self.path} has a backup of another cluster, with the ID {self.cluster_id}{name}. This cluster's ID "
                           f"is {cluster_id}; use another folder", DATA)
         if self.index and self.index["timeline"] > timeline:
             raise Failure(f"{self.path} has a backup of timeline {self.index['timeline']}, but this cluster has the older timeline "
-                          f"{timeline}; back up the site that is now the primary, or use another folder", DATA)
+                          f"{timeline}; back up the cluster that has replaced it, or use another folder", DATA)
+        if self.index and lacks_previous:
+            raise Failure(f"{self.path} has a backup from {time_of(self.index)} that is not in this cluster's history, so it may have "
+                          "messages that the cluster lacks after a restore or a forced recovery; use another folder", DATA)
         self.cluster_id = cluster_id
 
     def create(self, group: int, stem: str, extensions: list[str]) -> list[Stored]:

@@ -4,8 +4,10 @@ import contextlib
 import threading
 import time
 import typing
+import urllib.parse
 
 from .api import Api
+from .backup_folder import Index
 from .outcome import Failure, Unreachable
 
 BEGIN_TIMEOUT = 150.0   # seconds; the node gives up after 120
@@ -13,6 +15,7 @@ READ_TIMEOUT = 40.0     # seconds; the node gives up after 20
 END_TIMEOUT = 3.0
 KEEPS_PER_EXPIRY = 12   # A new base copy may replace one that has not been renewed for a quarter of that time.
 READ_SIZE = 2 << 20
+LEVEL_OF_HISTORY = 13   # A cluster does not remember the cuts that it took below this feature level.
 SIZE_FIELD = 8          # bytes with the file's size, at the start of each reply
 
 
@@ -23,11 +26,15 @@ class Incomplete(Failure):
 class BaseCopy:
     """A checkpoint of every Raft group at one cut, which the cluster keeps until close(). Threads may call read()."""
 
-    def __init__(self, api: Api, skips_lost_groups: bool = False) -> None:
+    def __init__(self, api: Api, skips_lost_groups: bool = False, previous: Index | None = None) -> None:
+        """`previous` is the backup that this copy is to replace."""
         self._api, self._local = api, threading.local()
         self._opened: list[Api] = []
         api.timeout = BEGIN_TIMEOUT
-        self.facts: dict[str, typing.Any] = api.post("/api/backup/begin" + ("?skip_lost_groups=true" if skips_lost_groups else ""))
+        query = {"skip_lost_groups": "true"} if skips_lost_groups else {}
+        if previous and previous["level"] >= LEVEL_OF_HISTORY:
+            query.update(previous_timeline=previous["timeline"], previous_cut=previous["cut"])
+        self.facts: dict[str, typing.Any] = api.post(f"/api/backup/begin?{urllib.parse.urlencode(query)}".rstrip("?"))
         api.timeout = READ_TIMEOUT
         self._name = {"base": self.facts["base"]}
         self._kept = time.monotonic()

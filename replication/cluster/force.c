@@ -36,10 +36,10 @@ static int force_group(const struct force_params *f, struct force_result *result
                                   .arg = f->arg};
     int code = store_open(&store, &params, err);
     if (code) return code;
-    uint64_t at = group_force_alone(log, store, id, f->node, &index);
+    group_force_alone(log, store, id, f->node, &index);
     store_close(store);
     if (!index) return 0;
-    *lsn = at;
+    *lsn = f->append_fork(log, id, f->random);
     result->count++;
     buf_printf(&result->record, " %u@%llu", id, (unsigned long long)index);
     return 0;

@@ -20,6 +20,9 @@ struct force_params {
     void (*wait)(void *arg);                          /* Returns when the executor has made progress. */
     void (*failed)(void *arg, const struct err *err); /* The disk has failed. It must not return. */
     void *arg;
+    /* Appends the entry that starts the group's new history, and returns the log's position after it. */
+    uint64_t (*append_fork)(struct log *log, uint32_t group, uint64_t random);
+    uint64_t random; /* identifies this recovery */
 };
 
 struct force_result {

@@ -7,6 +7,8 @@
  *
  * If a new leader has received no entry since its start, it continues from the time of the last applied entry and
  * marks its first entry as following an outage. The machine then derives the downtime from the wall time. */
+#include "replication/group/clock.h"
+
 #include "replication/group/group_internal.h"
 
 enum { ROUNDING_MS = 2 /* Both clocks count whole milliseconds, so their difference varies by this much. */ };
@@ -70,6 +72,11 @@ struct part clock_entry_header(struct group *g)
     struct entry_wall wall = {.ms = c->wall_ms, .after_outage = !c->runs, .after_freeze = c->was_frozen};
     c->was_frozen = false;
     return entry_header_with_wall(g->machine_ms, wall);
+}
+
+bool group_clock_runs(const struct group *g)
+{
+    return g->clock.runs;
 }
 
 void group_note_freeze(struct group *g)

@@ -95,6 +95,21 @@ static void fuzz_site(struct slice bytes)
     buf_close(&second);
 }
 
+static void fuzz_cut_history(struct slice bytes)
+{
+    struct reader r = reader_of(bytes);
+    struct buf again = {0};
+    struct cut_history history;
+    cut_history_decode(&history, &r);
+    if (r.failed || !history.count) return;
+    cut_history_encode(&history, &again);
+    CHECK(slice_equal(buf_slice(&again), bytes));
+    buf_close(&again);
+    struct cut_range middle = history.ranges[history.count / 2];
+    cut_history_truncate(&history, middle.timeline, middle.first);
+    CHECK(cut_history_contains(&history, middle.timeline, middle.first));
+}
+
 static void fuzz_messages(struct slice bytes)
 {
     struct part body = {blob_copy(bytes.data, bytes.size), 0, (uint32_t)bytes.size};
@@ -119,5 +134,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (data[0] % 4 < 2) fuzz_queue_group(bytes, data[0] % 4 == 0);
     else if (data[0] % 4 == 2) fuzz_site(bytes);
     else fuzz_messages(bytes);
+    fuzz_cut_history(bytes);
     return 0;
 }

@@ -53,7 +53,7 @@ static uint64_t io_now_ms(void *self)
 
 uint64_t node_clock_ms(const struct sim_node *n)
 {
-    return (uint64_t)((int64_t)(SIM_CLOCK_BASE_MS + n->w->now_ms) + n->clock_off_ms);
+    return (uint64_t)((int64_t)(SIM_CLOCK_BASE_MS + n->w->now_ms) + n->clock_off_ms + n->w->clock_skew_ms);
 }
 
 static uint64_t io_clock_ms(void *self)

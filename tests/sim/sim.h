@@ -437,6 +437,7 @@ struct site_hooks {
 struct world {
     struct sim_options options;
     struct swarm *swarm;                 /* NULL without --swarm */
+    int64_t clock_skew_ms;               /* All its wall clocks differ from those of other clusters by so much. */
     const struct site_hooks *site_hooks; /* NULL outside the pair simulator */
     char label[4];                       /* begins each line of its trace, where a run has several worlds */
     struct random random;

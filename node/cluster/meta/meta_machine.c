@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/cluster/meta/cut_history.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/port_table.h"
 #include "router/lives.h"
@@ -18,6 +19,7 @@ struct meta_machine {
     void (*applied)(void *arg, uint64_t index, struct slice command);
     void (*entry_applied)(void *arg); /* may be NULL */
     void *arg;
+    struct cut_history cuts;
 };
 
 static struct port_base *create_port(void *machine)
@@ -157,6 +159,7 @@ static void encode(struct meta_machine *m, void (*put_port)(const struct port_ba
     put_topology(m->topology, &topology, f);
     buf_put_counted(b, buf_slice(&topology));
     buf_close(&topology);
+    cut_history_encode(&m->cuts, b);
 }
 
 static void checkpoint(void *self, struct checkpoint *checkpoint)
@@ -200,6 +203,7 @@ static int restore(void *self, struct slice manifest, struct err *err)
     m->offset = version == VERSION_WITH_OFFSET ? reader_le64(&r) : 0;
     if (!restore_ports(m, &r)) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the port table is damaged");
     struct slice topology = reader_counted(&r);
+    cut_history_decode(&m->cuts, &r);
     if (r.failed) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the data is truncated");
     int code = topology_restore(m->topology, topology, err);
     if (!code) m->applied(m->arg, topology_index(m->topology), (struct slice){0});
@@ -284,6 +288,11 @@ void meta_machine_encode(struct meta_machine *m, struct buf *out, struct fiber *
 void meta_machine_encode_without_secret(struct meta_machine *m, struct buf *out)
 {
     encode(m, port_base_encode, topology_encode_without_secret, out, NULL);
+}
+
+struct cut_history *meta_machine_cuts(struct meta_machine *m)
+{
+    return &m->cuts;
 }
 
 uint64_t meta_machine_offset(const struct meta_machine *m)

@@ -35,6 +35,8 @@ void meta_machine_encode_without_secret(struct meta_machine *m, struct buf *out)
 /* Returns what is added to a Raft index to give a topology index. Queue groups remember the topology indexes of the
  * cluster whose state they have taken over, so these must continue to grow after a promotion. */
 uint64_t meta_machine_offset(const struct meta_machine *m);
+/* Returns the history of the data (cut_history.h). It is replicated, so change it only while applying an entry. */
+struct cut_history *meta_machine_cuts(struct meta_machine *m);
 /* Returns the lowest epoch of `node` whose ports are accepted. */
 uint32_t meta_machine_floor(const struct meta_machine *m, uint8_t node);
 /* Applies site_command() for the entry `raft_index`. `site` must be well-formed, and have the next step. */

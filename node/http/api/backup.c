@@ -1,6 +1,9 @@
 /* /api/backup: takes a base copy of the cluster and reads its files (docs/reference/http-api.md).
  *
  * The node keeps nothing between requests. The client names the base copy in each one, so any node can answer. */
+#include <errno.h>
+#include <stdlib.h>
+
 #include <microhttpd.h>
 
 #include "base/reader.h"
@@ -37,16 +40,18 @@ static void answer_stopping(struct answer *a)
 struct beginning {
     struct completion completion;
     const char *configured_name;
-    bool skips_lost_groups;
+    struct backup_options options;
+    bool lacks_previous;
     struct err failure;
     struct site_base base;
     struct cluster_identity identity;
     uint16_t level;
 };
 
-static void begun(void *arg, const struct site_base *base, const struct err *failure)
+static void begun(void *arg, const struct site_base *base, bool lacks_previous, const struct err *failure)
 {
     struct beginning *b = arg;
+    b->lacks_previous = lacks_previous;
     if (base) b->base = *base;
     else b->failure = *failure;
     completion_signal(&b->completion);
@@ -55,7 +60,7 @@ static void begun(void *arg, const struct site_base *base, const struct err *fai
 static void begin(struct shard *s, void *arg)
 {
     const struct beginning *b = arg;
-    standby_backup_begin(shard_standby(s), b->skips_lost_groups, begun, arg);
+    standby_backup_begin(shard_standby(s), b->options, begun, arg);
 }
 
 static void identify(struct shard *s, void *arg)
@@ -96,6 +101,7 @@ static json_t *beginning_json(const struct beginning *b)
         if (b->base.nodes[group]) json_array_append_new(groups, json_number(group));
     json_put(o, "groups", groups);
     json_put(o, "lost_groups", lost_groups_json(&b->base));
+    json_put(o, "lacks_previous", json_boolean(b->lacks_previous));
     json_put(o, "read_max", json_number(BACKUP_READ_MAX));
     json_put(o, "expires_ms", json_number(STANDBY_PIN_MS));
     buf_close(&encoded);
@@ -103,12 +109,27 @@ static json_t *beginning_json(const struct beginning *b)
     return o;
 }
 
+/* Reads an optional number from the query. Returns false if it has answered. */
+static bool query_number(struct request *r, const char *name, uint64_t max, uint64_t *number, struct answer *a)
+{
+    const char *text = request_query(r, name);
+    errno = 0;
+    *number = text ? strtoull(text, NULL, 10) : 0;
+    if (!text || (*text && !text[strspn(text, "0123456789")] && !errno && *number <= max)) return true;
+    answer_bad(a, "'%s' must be the number from the index of a backup", name);
+    return false;
+}
+
 void api_backup_begin(struct request *r, struct answer *a)
 {
+    uint64_t timeline, cut;
+    if (!query_number(r, "previous_timeline", UINT32_MAX, &timeline, a) ||
+        !query_number(r, "previous_cut", UINT64_MAX, &cut, a))
+        return;
     struct shard *shard = node_shard(r->http->params.node, 0);
     struct beginning *b = completion_create(sizeof *b, 1, NULL);
     const char *skips = request_query(r, "skip_lost_groups");
-    b->skips_lost_groups = skips && !strcmp(skips, "true");
+    b->options = (struct backup_options){skips && !strcmp(skips, "true"), (uint32_t)timeline, cut};
     b->configured_name = r->http->params.cluster_name;
     MHD_set_connection_option(r->connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned)BACKUP_BEGIN_TIMEOUT_S);
     shard_call_any(shard, begin, b);

@@ -46,6 +46,27 @@ uint64_t machine_clock_take(struct machine_clock *clock, uint64_t now_ms, struct
     return downtime_ms;
 }
 
+uint64_t machine_clock_reference_ms(const struct machine_clock *clock, uint64_t now_ms)
+{
+    struct machine_clock after = *clock;
+    begin_after_outage(&after);
+    return now_ms + (uint64_t)after.trusted_offset_ms;
+}
+
+void machine_clock_change_site(struct machine_clock *clock, uint64_t now_ms, int64_t skipped_ms, uint64_t wall_ms)
+{
+    /* Downtime that the other site had not confirmed counts only as far as this site's clock confirms it. */
+    uint64_t doubtful_ms = wall_ms && skipped_ms < 0 ? distance(skipped_ms, 0) : 0;
+    if (doubtful_ms > clock->pending_ms) doubtful_ms = clock->pending_ms;
+    clock->offset_ms = (int64_t)((uint64_t)clock->offset_ms + (uint64_t)skipped_ms);
+    clock->trusted_offset_ms = (int64_t)((uint64_t)clock->trusted_offset_ms + (uint64_t)skipped_ms + doubtful_ms);
+    if (!wall_ms) return;
+    begin_after_outage(clock);
+    clock->offset_ms = (int64_t)(wall_ms - now_ms);
+    distrust(clock, now_ms, clock->offset_ms);
+    clock->pending_is_used = true;
+}
+
 uint64_t machine_clock_wall_ms(const struct machine_clock *clock, uint64_t now_ms)
 {
     return now_ms + (uint64_t)clock->offset_ms;

@@ -37,6 +37,13 @@ struct machine_clock {
  * must now add to the elapsed time, which is usually 0. */
 uint64_t machine_clock_take(struct machine_clock *clock, uint64_t now_ms, struct entry_wall wall);
 
+/* Returns the wall time from which an outage that began at the elapsed time `now_ms` would be measured. */
+uint64_t machine_clock_reference_ms(const struct machine_clock *clock, uint64_t now_ms);
+
+/* Continues with the clock of another site, of which `skipped_ms` does not count as downtime. Unless `wall_ms` is 0, the
+ * downtime ends there, so that a later leader whose clock is ahead cannot add to it. */
+void machine_clock_change_site(struct machine_clock *clock, uint64_t now_ms, int64_t skipped_ms, uint64_t wall_ms);
+
 /* Returns the wall time that corresponds to the elapsed time `now_ms`. Use it for timestamps only. */
 uint64_t machine_clock_wall_ms(const struct machine_clock *clock, uint64_t now_ms);
 

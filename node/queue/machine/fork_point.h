@@ -1,6 +1,6 @@
-/* Where a queue's history branched at the last failover or restore. From there on, this cluster uses positions that the
- * former primary may have given to other messages. Shovels need to know that, because their stream offsets and their
- * deduplication keys rely on positions.
+/* Where a queue's history branched at the last failover, restore or forced recovery. From there on, this cluster uses
+ * positions that the former primary may have given to other messages. Shovels need to know that, because their stream
+ * offsets and their deduplication keys rely on positions.
  *
  * Pure; any thread. */
 #ifndef WARREN_NODE_QUEUE_FORK_POINT_H
@@ -15,6 +15,12 @@ struct fork_point {
     uint64_t id;          /* 0: there has been no fork at feature level 10 or higher */
     uint64_t previous_id; /* of the history that it branched from */
     uint64_t position;    /* the first one that the two histories do not share */
+};
+
+/* Where a stream continued after the last outage of its Raft group. All its disks may have been put back meanwhile. */
+struct restart_point {
+    uint64_t id; /* differs for each outage; 0: the source does not say */
+    uint64_t position;
 };
 
 /* Returns the ID that tells the message at `position` from those that other histories have there. */

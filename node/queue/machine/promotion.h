@@ -14,11 +14,18 @@ struct promotion {
     bool is_fork;       /* The other cluster may have gone on, and delivered messages that are still queued here. */
     uint64_t fork_id;   /* See fork_point.h. */
     int64_t skipped_ms; /* So much of the wall time since the last entry does not count towards TTLs and delays. */
+    uint64_t wall_ms;   /* The downtime ends at this wall time. It is 0 if the next entries decide that. */
+    bool is_recovery;   /* The group was forced and stays in its cluster, so only the fork applies. */
     uint32_t floors[PROMOTION_NODES_MAX]; /* by node of this cluster: the lowest epoch whose ports are accepted */
 };
 
 /* Closes the ports of the other cluster's nodes, and requeues their messages without counting a failed delivery. */
 void queue_machine_promote(struct queue_machine *m, const struct promotion *p);
+
+/* Returns whether a forced recovery forks the group. All replicas agree on that at each entry. */
+bool queue_machine_knows_recoveries(const struct queue_machine *m);
+/* Returns the group's wall clock (clock.h). */
+const struct machine_clock *queue_machine_clock(const struct queue_machine *m);
 
 /* Returns true if the group has neither queues nor messages, and never had a stream segment. */
 bool queue_machine_is_pristine(const struct queue_machine *m);

@@ -150,6 +150,7 @@ int engine_open(struct engine *e, struct err *err)
     if (!code) open_standby(e);
     if (!code) code = replicas_open(e, err);
     if (!code) scrub_open(e);
+    if (!code) e->clock_skew = clock_skew_open(e);
     return code;
 }
 
@@ -159,6 +160,7 @@ bool engine_idle(const struct engine *e)
         if (e->groups[id].group && (!group_idle(e->groups[id].group) || !store_idle(e->groups[id].store))) return false;
     if (e->standby && !standby_idle(e->standby)) return false;
     if (e->tokens.is_saving) return false;
+    if (!clock_skew_idle(e->clock_skew)) return false;
     return !e->removals && !e->stall.probing && log_idle(e->log) && reached_idle(&e->reached) && scrub_idle(e);
 }
 
@@ -173,6 +175,7 @@ bool engine_hurry(struct engine *e)
 void engine_close(struct engine *e)
 {
     scrub_close(e);
+    clock_skew_close(e->clock_skew);
     if (e->standby) standby_leave_broker(e->standby);
     broker_destroy(e->broker);
     for (uint32_t id = 0; id < e->params.placement->group_count; id++) replica_close(e, id);

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/ring.h"
+#include "node/runtime/engine/clock_skew.h"
 #include "node/runtime/engine/disk_watch.h"
 #include "node/runtime/engine/engine.h"
 #include "node/runtime/logger/logger.h"
@@ -116,6 +117,7 @@ struct engine {
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
     struct scrub *scrub;   /* NULL: the shard does not scrub */
+    struct clock_skew *clock_skew;
     struct bulk_memory bulk_memory;
     struct reached reached;          /* how far the log had come before this start */
     struct replica *replicas;        /* by group id, as on the disk */

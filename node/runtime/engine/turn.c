@@ -40,7 +40,7 @@ static void relieve_log(struct engine *e)
 static void groups_turn(struct engine *e, uint64_t clock)
 {
     for (uint32_t g = 0, count = e->params.placement->group_count; g < count; g++)
-        if (!rests(e, g)) group_turn(e->groups[g].group, e->now_ms, clock);
+        if (!rests(e, g)) group_turn(e->groups[g].group, e->now_ms, clock_skew_correct(e->clock_skew, g, clock));
 }
 
 bool engine_drains(const struct engine *e)
@@ -70,6 +70,7 @@ static void each_second(struct engine *e)
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
     scrub_second(e);
+    clock_skew_measure(e->clock_skew);
     if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);
     else leaders_second(e);
     replicas_ask(e);

@@ -11,6 +11,7 @@
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/start/force.h"
+#include "node/sites/standby/recovery.h"
 #include "replication/cluster/force.h"
 
 const char force_confirmation[] = "confirmed messages may be lost";
@@ -30,6 +31,9 @@ static void run_loop_once(void *loop)
 static int force_files(const struct node_settings *settings, const char *groups, struct force_result *result,
                        struct err *err)
 {
+    uint64_t random;
+    int code = uv_random(NULL, NULL, &random, sizeof random, 0, NULL);
+    if (code) return (int)err_set_errno(err, -code, "read random bytes");
     uv_loop_t loop;
     uv_loop_init(&loop);
     struct force_params params = {.fs = fs_posix(),
@@ -44,8 +48,10 @@ static int force_files(const struct node_settings *settings, const char *groups,
                                   .is_from_level_5 = queue_manifest_is_from_level_5,
                                   .wait = run_loop_once,
                                   .failed = on_failed,
-                                  .arg = &loop};
-    int code = force_replicas(&params, result, err);
+                                  .arg = &loop,
+                                  .append_fork = recovery_entry_append,
+                                  .random = random};
+    code = force_replicas(&params, result, err);
     executor_uv_close(params.executor);
     uv_run(&loop, UV_RUN_DEFAULT);
     uv_loop_close(&loop);

@@ -19,6 +19,7 @@ void base_adopt_receive(struct coordinator *c, const struct message *m)
         struct slice refusal = reader_counted(&r);
         if (!refusal.size) site_base_decode(&base, &r);
         if (!r.failed && base.group_count == b->params.group_count) c->wish.received = base;
+        c->wish.lacks_previous = reader_left(&r) && reader_u8(&r);
         if (!refusal.size) return;
         broker_note(c->standby->broker, LOG_WARN, "standby base_copy_refused reason=\"%.*s\"", (int)refusal.size,
                     (const char *)refusal.data);
@@ -98,6 +99,14 @@ static void track_offer(struct coordinator *c)
                     rounds + 1);
 }
 
+/* Returns the cut that a new base copy must continue, or zero if the site has nothing that the primary could lack. */
+static struct base_id state_to_replace(const struct coordinator *c)
+{
+    const struct site *site = site_of(c->standby);
+    struct cut_range last = cut_history_last(site_machine_cuts(&c->meta->machine));
+    return site->has_state && site->released_cut ? (struct base_id){last.timeline, last.last} : (struct base_id){0};
+}
+
 void base_adopt_turn(struct coordinator *c)
 {
     struct standby *s = c->standby;
@@ -113,7 +122,7 @@ void base_adopt_turn(struct coordinator *c)
         wish->keep_at_ms = now_of(s) + KEEP_EVERY_MS;
         read_tell_holders(s, address_in_other_site(s, 0, false), &site->offer, READ_KEEP);
     }
-    if (!needs_base(c)) {
+    if (!needs_base(c) || (wish->token && !base_id_equal(wish->replaces, state_to_replace(c)))) {
         wish->token = 0;
         wish->received.cut = 0;
     } else if (!wish->received.cut && now_of(s) >= wish->ask_at_ms) {
@@ -121,7 +130,10 @@ void base_adopt_turn(struct coordinator *c)
         if (!wish->token) wish->token = standby_token(s);
         wish->ask_at_ms = now_of(s) + REPEAT_MS;
         struct draft draft = message_begin(MESSAGE_BASE, 0, wish->token, true);
+        wish->replaces = state_to_replace(c);
         buf_put_le64(&draft.bytes, site->home_id);
+        buf_put_u8(&draft.bytes, false);
+        base_id_encode(wish->replaces, &draft.bytes);
         message_send(s, address_in_other_site(s, 0, true), &draft);
     }
 }
@@ -159,7 +171,7 @@ static bool may_adopt(struct coordinator *c, const struct site *site)
     return (!has_stragglers && !awaits_probes) || now_ms >= c->wish.majority_ms + STRAGGLERS_WAIT_MS;
 }
 
-static void adopt(struct site *next)
+static void adopt(const struct coordinator *c, struct site *next)
 {
     next->has_state = true;
     next->base_is_own = false;
@@ -167,7 +179,7 @@ static void adopt(struct site *next)
     next->timeline = next->base_timeline = next->offer.timeline;
     next->base_cut = next->released_cut = next->offer.cut;
     next->base_spares = next->offer.spares;
-    next->released_wall_ms = next->offer.wall_ms;
+    clocks_note_release(c->standby, next, next->offer.wall_ms);
     next->offer = (struct site_base){0};
 }
 
@@ -187,6 +199,12 @@ bool base_adopt_decide(struct coordinator *c, struct site *next)
         next->gateway = 0;
         return true;
     }
+    if (c->wish.received.cut && c->wish.lacks_previous) {
+        read_tell_holders(c->standby, address_in_other_site(c->standby, 0, false), &c->wish.received, READ_END);
+        next->has_diverged = true;
+        next->offer = (struct site_base){0};
+        return true;
+    }
     if (c->wish.received.cut) {
         next->offer = c->wish.received;
         next->spares |= next->offer.spares;
@@ -194,6 +212,6 @@ bool base_adopt_decide(struct coordinator *c, struct site *next)
         return true;
     }
     if (!next->offer.cut || !may_adopt(c, next)) return false;
-    adopt(next);
+    adopt(c, next);
     return true;
 }

@@ -74,6 +74,17 @@ void base_take_begin(struct coordinator *c, const struct marker *marker)
     }
 }
 
+/* All groups have just taken part in a cut, so the history allows for every forced recovery. An operator who has promoted
+ * this site has given up the rest of the old primary's timeline, and with it the backups from there. */
+static bool lacks_previous(const struct coordinator *c)
+{
+    const struct site *site = site_of(c->standby);
+    struct base_id id = c->order.replaces;
+    bool is_given_up = id.timeline && (id.timeline == site->forked_timeline || id.timeline == site->continues_timeline);
+    if (!id.cut || (is_given_up && !c->order.is_for_standby)) return false;
+    return !cut_history_contains(site_machine_cuts(&c->meta->machine), id.timeline, id.cut);
+}
+
 static void take_pinned(struct coordinator *c, const struct message *m)
 {
     struct base_order *order = &c->order;
@@ -92,8 +103,9 @@ static void take_pinned(struct coordinator *c, const struct message *m)
     if (order->base.nodes[m->group] || !order->is_included[m->group]) return;
     order->base.nodes[m->group] = m->from.node;
     if (--order->open) return;
-    c->results[c->next_result++ % BASE_RESULTS_MAX] = (struct base_result){order->request.token, order->base};
-    coordinator_reply(c, &order->request, "", &order->base);
+    struct base_result *result = &c->results[c->next_result++ % BASE_RESULTS_MAX];
+    *result = (struct base_result){order->request.token, order->base, lacks_previous(c)};
+    coordinator_reply(c, &order->request, "", result);
     order->request.token = 0;
     order->base = (struct site_base){0};
 }
@@ -103,7 +115,10 @@ static bool may_copy(const struct coordinator *c, bool is_for_standby, char refu
 {
     const struct site *site = site_of(c->standby);
     bool is_source = site->role == SITE_PRIMARY || site->role == SITE_DEMOTED;
-    if (!is_source && (is_for_standby || (site->role != SITE_ALONE && site->role != SITE_FENCED)))
+    if (is_for_standby && site->role == SITE_DEMOTED && site->recovery.needs_timeline)
+        snprintf(refusal, ERR_TEXT_SIZE,
+                 "the primary was forced during the switchover; run warrenctl standby failover");
+    else if (!is_source && (is_for_standby || (site->role != SITE_ALONE && site->role != SITE_FENCED)))
         snprintf(refusal, ERR_TEXT_SIZE,
                  "a cluster with the role '%s' cannot be copied; use the one that serves clients",
                  site_role_name(site->role));
@@ -123,13 +138,14 @@ static void take_request(struct coordinator *c, const struct message *m)
     if (topology_level(c->standby->broker->params.topology) < LEVEL_OLDEST_PEER) return;
     for (unsigned i = 0; i < BASE_RESULTS_MAX; i++) {
         if (c->results[i].token != m->token) continue;
-        coordinator_reply(c, m, "", &c->results[i].base);
+        coordinator_reply(c, m, "", &c->results[i]);
         return;
     }
     if (order->request.token && order->request.token != m->token) return;
     if (!order->request.token) {
         order->is_for_standby = is_for_standby;
-        order->skips_lost_groups = !is_for_standby && reader_left(&r) && reader_u8(&r);
+        order->skips_lost_groups = reader_left(&r) && reader_u8(&r) && !is_for_standby;
+        order->replaces = reader_left(&r) ? base_id_decode(&r) : (struct base_id){0};
         order->until_ms = now_ms + ORDER_TIMEOUT_MS;
     }
     order->request = *m;

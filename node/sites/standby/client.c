@@ -42,7 +42,7 @@ static void fail(struct call *c, const struct err *err)
 {
     list_remove(&c->link);
     if (c->done) c->done(c->arg, err);
-    if (c->based) c->based(c->arg, NULL, err);
+    if (c->based) c->based(c->arg, NULL, false, err);
     if (c->read) c->read(c->arg, (struct part){0}, 0, err);
     call_free(c);
 }
@@ -117,7 +117,7 @@ static void take_result(struct call *c, struct part body)
         return;
     }
     list_remove(&c->link);
-    if (c->based) c->based(c->arg, &base, NULL);
+    if (c->based) c->based(c->arg, &base, reader_left(&r) && reader_u8(&r), NULL);
     else c->done(c->arg, NULL);
     call_free(c);
 }
@@ -174,12 +174,13 @@ void standby_request(struct standby *s, const struct standby_request *request, s
 
 /* --- backups --- */
 
-void standby_backup_begin(struct standby *s, bool skips_lost_groups, standby_base_cb done, void *arg)
+void standby_backup_begin(struct standby *s, struct backup_options options, standby_base_cb done, void *arg)
 {
     struct call *c = call_begin(s, MESSAGE_BASE, ADDRESS_OF_COORDINATOR, arg);
     c->based = done;
     buf_put_le64(&c->body, 0); /* no standby */
-    if (skips_lost_groups) buf_put_u8(&c->body, true); /* Older versions ignore it, and wait for all groups. */
+    buf_put_u8(&c->body, options.skips_lost_groups);
+    base_id_encode((struct base_id){options.previous_timeline, options.previous_cut}, &c->body);
 }
 
 void standby_backup_keep(struct standby *s, const struct site_base *base)

@@ -121,6 +121,7 @@ static enum verdict enable(struct judgement *j)
     next->home_id = cluster_home_id(broker_of(j)->params.topology);
     next->side = 1;
     next->timeline = role_next_timeline(next, 0);
+    next->recovery.needs_timeline = false;
     j->coordinator->rival_timeline = 0;
     next->continues_timeline = next->forked_timeline = 0;
     return CHANGES;
@@ -214,7 +215,7 @@ static enum verdict check_standby(struct judgement *j)
     const struct broker *b = broker_of(j);
     uint64_t spares = standby_existing_spares(c->standby, b->params.topology);
     if (!coordinator_hears_peer(c) && b->now_ms < c->since_ms + PEER_VALID_MS) return WAITS;
-    if (!coordinator_hears_peer(c) || peer->role != SITE_STANDBY)
+    if (!coordinator_hears_standby(c))
         return refuse(j, "no standby is connected to this primary; check the other site with warrenctl standby status");
     if (peer->problem) return refuse(j, "%s", standby_problem_text(peer->problem));
     if (peer->rpo_ms == UINT64_MAX || peer->timeline != j->next->timeline)
@@ -226,7 +227,7 @@ static enum verdict check_standby(struct judgement *j)
     for (uint32_t group = 1; group < b->params.group_count; group++)
         if (standby_set_has(c->standby, spares, group) && !broker_group_is_led(b, group))
             return refuse(j, "Raft group %u has no leader, so the standby could not get its last entries", group);
-    return CHANGES;
+    return c->cut.current ? CHANGES : WAITS; /* A round of cuts has read the leaders' clocks. */
 }
 
 static enum verdict switch_over(struct judgement *j)
@@ -329,6 +330,7 @@ static enum verdict resume(struct judgement *j)
     if (next->role == SITE_ALONE && next->base_cut) return done_when_open(j);
     if (next->role != SITE_RESTORED) return refuse_role(j, "a cluster that has been restored from a backup");
     role_start_serving(next, SITE_ALONE);
+    next->timeline = role_next_timeline(next, 0);
     next->skips_downtime = !j->request->counts_downtime;
     return CHANGES;
 }

@@ -29,11 +29,14 @@ void coordinator_close(struct standby *s)
 }
 
 void coordinator_reply(struct coordinator *c, const struct message *request, const char *refusal,
-                       const struct site_base *base)
+                       const struct base_result *result)
 {
     struct draft reply = message_begin_reply(request);
     buf_put_counted(&reply.bytes, slice_str(refusal));
-    if (base) site_base_encode(base, &reply.bytes);
+    if (result) {
+        site_base_encode(&result->base, &reply.bytes);
+        buf_put_u8(&reply.bytes, result->lacks_previous);
+    }
     message_send(c->standby, request->from, &reply);
 }
 
@@ -48,6 +51,11 @@ bool coordinator_hears_peer(const struct coordinator *c)
 {
     return c->peer_heard_ms && now_of(c->standby) < c->peer_heard_ms + PEER_VALID_MS &&
            is_partner(site_of(c->standby), &c->peer);
+}
+
+bool coordinator_hears_standby(const struct coordinator *c)
+{
+    return coordinator_hears_peer(c) && c->peer.role == SITE_STANDBY && c->peer.partner == site_of(c->standby)->home_id;
 }
 
 uint8_t coordinator_check_primary(const struct coordinator *c, const struct standby_peer *peer)
@@ -103,23 +111,36 @@ static void describe(const struct coordinator *c, struct buf *out)
     }
     peer_encode(&self, out);
     /* A failover after a divergence records no fork, but it continued the timeline of its base copy. */
-    bool has_no_record = !site->forked_timeline && !site->continues_timeline;
-    buf_put_le32(out, has_no_record ? site->base_timeline : site->forked_timeline); /* Older versions ignore it. */
+    bool has_no_record = !site->forked_timeline && !site->continues_timeline && !site->recovery.id;
+    buf_put_le32(out, has_no_record ? site->base_timeline : site->forked_timeline);
+    buf_put_le32(out, site->peer_timeline);
+    buf_put_le64(out, clocks_site_wall_ms(c));
 }
 
 /* `sent_ms` is when this node sent the request that `m` answers. The other site's state is at least as new as that. */
-static void measure(struct coordinator *c, uint64_t sent_ms)
+static void measure(struct coordinator *c, uint64_t sent_ms, uint64_t peer_wall_ms)
 {
     struct standby *s = c->standby;
     const struct site *site = site_of(s);
     if (sent_ms > now_of(s) || !coordinator_hears_peer(c)) return;
+    clocks_measure_peer(c, sent_ms, peer_wall_ms);
     /* A primary whose newest cut is older than the released one may have returned to an older state. */
     bool is_behind = site->has_state && c->peer.timeline == site->timeline && c->peer.cut < site->released_cut;
     if (site->role == SITE_STANDBY && c->peer.cut && !is_behind && !site->has_diverged)
         release_add_sample(c, (struct base_id){c->peer.timeline, c->peer.cut}, (int64_t)(sent_ms - c->peer.cut_age_ms));
-    if (site->role == SITE_STANDBY || c->peer.role != SITE_STANDBY) return;
+    if (site->role == SITE_STANDBY || !coordinator_hears_standby(c)) return;
     s->view.is_fresh_known = c->peer.rpo_ms != UINT64_MAX;
     s->view.fresh_ms = (int64_t)(sent_ms - c->peer.rpo_ms);
+}
+
+/* A site that follows a third one, or was fenced, knows of a timeline whose primary this site may never hear itself. A
+ * standby without a state may still have the timeline of another pair. */
+static void note_hearsay(struct coordinator *c, const struct standby_peer *peer, uint32_t heard_timeline)
+{
+    bool follows_third_site = peer->role == SITE_STANDBY && peer->partner != site_of(c->standby)->home_id;
+    if (follows_third_site && !heard_timeline && peer->rpo_ms != UINT64_MAX) heard_timeline = peer->timeline;
+    if ((follows_third_site || peer->role == SITE_FENCED) && heard_timeline > c->rival_timeline)
+        c->rival_timeline = heard_timeline;
 }
 
 static void note_other_site(struct coordinator *c, const struct standby_peer *peer, bool is_reply)
@@ -138,7 +159,10 @@ static void take_status(struct coordinator *c, const struct message *m)
     struct standby_peer peer;
     peer_decode(&peer, &r);
     uint32_t forked_timeline = reader_left(&r) ? reader_le32(&r) : 0;
+    uint32_t heard_timeline = reader_left(&r) ? reader_le32(&r) : 0;
+    uint64_t wall_ms = reader_left(&r) ? reader_le64(&r) : 0;
     const struct site *site = site_of(s);
+    if (!r.failed && peer.pair == site->pair) note_hearsay(c, &peer, heard_timeline);
     bool is_outdated = coordinator_hears_peer(c) && (peer.pair != site->pair || peer.timeline < c->peer.timeline);
     if (!r.failed && peer.pair == site->pair && peer.id != site->partner) {
         note_other_site(c, &peer, m->type == MESSAGE_STATUS_REPLY);
@@ -147,7 +171,7 @@ static void take_status(struct coordinator *c, const struct message *m)
         c->peer_forked_timeline = forked_timeline;
         c->peer_heard_ms = now_of(s);
         if (m->type == MESSAGE_STATUS_REPLY && is_partner(site, &peer)) c->peer_replied_ms = now_of(s);
-        if (m->type == MESSAGE_STATUS_REPLY) measure(c, m->token);
+        if (m->type == MESSAGE_STATUS_REPLY) measure(c, m->token, wall_ms);
         s->view.has_heard = true;
         s->view.heard_ms = (int64_t)now_of(s);
         s->view.peer_role = peer.role;
@@ -220,6 +244,9 @@ void coordinator_receive(struct standby *s, const struct message *m)
     case MESSAGE_REPORT:
         take_report(c, m);
         return;
+    case MESSAGE_RECOVERY:
+        recovery_receive(c, m);
+        return;
     case MESSAGE_VIEW:
         view_answer(s, m);
         return;
@@ -277,8 +304,9 @@ static void decide(struct coordinator *c, const struct group_status *status)
 {
     struct site next = *site_of(c->standby);
     next.step++;
-    bool changes = role_follow_peer(c, &next) || command_decide(c, &next) || role_finish_opening(c, &next) ||
-                   release_decide(c, &next) || base_adopt_decide(c, &next);
+    bool changes = role_follow_peer(c, &next) || recovery_decide(c, &next) || command_decide(c, &next) ||
+                   role_finish_opening(c, &next) || clocks_decide(c, &next) || release_decide(c, &next) ||
+                   base_adopt_decide(c, &next);
     if (changes) propose(c, &next, status);
 }
 

@@ -17,6 +17,7 @@ struct group_view {
     uint8_t flags, fetch_status;
     uint64_t base_step, promoted_step, voters, last_cut;
     struct buf ranges; /* of its staged markers: le64 first cut, le64 last cut */
+    uint64_t recovery_id; /* the last one that this coordinator has confirmed as recorded */
     /* about the base copy that is on offer */
     uint64_t holders; /* bit per node */
     bool is_gone;
@@ -39,12 +40,16 @@ struct cut {
     bool is_partial; /* It leaves out a lost group. */
     uint64_t last_id;
     uint64_t current, current_spares, current_ms; /* The state at this cut was the current one at that time. */
+    /* clocks.c. An offset is the earliest wall time among the leaders, minus this node's monotonic time. */
+    int64_t round_behind_ms;
+    uint64_t round_offset_ms, offset_ms;
 };
 
 /* The base copy that is being taken (base_take.c). */
 struct base_order {
     struct message request; /* token 0: none */
     bool is_for_standby, skips_lost_groups;
+    struct base_id replaces; /* the state that the requester has; zero if it has none */
     uint64_t asked_ms, until_ms, keep_at_ms;
     struct site_base base; /* cut 0: the next cut is to be one */
     uint32_t open;         /* groups that have not pinned their checkpoint */
@@ -54,6 +59,7 @@ struct base_order {
 struct base_result {
     uint64_t token;
     struct site_base base;
+    bool lacks_previous; /* The state that it is to replace is not in this site's history. */
 };
 
 /* The standby's state at `cut` is the primary's current one at `time_ms`, by this node's clock. */
@@ -66,6 +72,8 @@ struct sample {
 struct base_wish {
     uint64_t token, since_ms, ask_at_ms; /* token 0: none is asked for */
     struct site_base received;
+    struct base_id replaces;  /* this site's state when it asked */
+    bool lacks_previous;      /* of `received`, as in struct base_result */
     struct site_base tracked; /* the offer that the groups' views are about */
     uint64_t keep_at_ms, majority_ms;
     unsigned rounds; /* that were too old to follow from */
@@ -83,6 +91,9 @@ struct coordinator {
     uint64_t peer_replied_ms; /* when the partner last answered at the addresses in site.peers */
     /* The timeline from which the peer's failover continued; 0 if there was none, or the peer does not say. */
     uint32_t peer_forked_timeline;
+    bool has_measured_peer;
+    int64_t peer_ahead_ms;         /* as in struct site_clocks */
+    struct site_recovery recovery; /* to be recorded, if its step is the next one */
     /* Other sites of the pair, such as a replaced standby or an old primary. */
     struct standby_peer candidate; /* a standby that answers at those addresses */
     uint64_t candidate_ms;
@@ -107,12 +118,13 @@ struct coordinator {
 
 /* coordinator.c */
 bool coordinator_hears_peer(const struct coordinator *c); /* its partner, a moment ago */
+bool coordinator_hears_standby(const struct coordinator *c); /* That partner follows this site, and no other. */
 /* Returns the problem that keeps a standby from following `peer`, or STANDBY_FINE. */
 uint8_t coordinator_check_primary(const struct coordinator *c, const struct standby_peer *peer);
 bool coordinator_has_report(const struct coordinator *c, uint32_t group); /* a recent one */
-/* Sends a reply that begins with a refusal, which is empty after a success. `base` may be NULL. */
+/* Sends a reply that begins with a refusal, which is empty after a success. `result` may be NULL. */
 void coordinator_reply(struct coordinator *c, const struct message *request, const char *refusal,
-                       const struct site_base *base);
+                       const struct base_result *result);
 
 /* roles.c. Those that take `next` change it, and those that return a bool say whether they did. */
 void role_stop_serving(const struct coordinator *c, struct site *next, enum site_role role);
@@ -124,6 +136,20 @@ bool role_finish_opening(struct coordinator *c, struct site *next);
 
 /* command.c. Answers the operator's request if it is done or impossible, and otherwise takes its next step. */
 bool command_decide(struct coordinator *c, struct site *next);
+
+/* recovery.c */
+void recovery_receive(struct coordinator *c, const struct message *m);
+bool recovery_decide(struct coordinator *c, struct site *next);
+
+/* clocks.c */
+void clocks_note_leader(struct coordinator *c, uint64_t wall_ms); /* of a group that has paused */
+void clocks_end_round(struct coordinator *c);
+/* Returns the wall time for a cut. No group's clock is behind it, so no group counts too much time up to the cut. */
+uint64_t clocks_site_wall_ms(const struct coordinator *c);
+void clocks_measure_peer(struct coordinator *c, uint64_t sent_ms, uint64_t peer_wall_ms);
+bool clocks_decide(struct coordinator *c, struct site *next);
+uint64_t clocks_pair_wall_ms(const struct standby *s); /* side 1's, which both sites can tell without talking */
+void clocks_note_release(const struct standby *s, struct site *next, uint64_t cut_wall_ms);
 
 /* release.c */
 bool release_decide(struct coordinator *c, struct site *next);

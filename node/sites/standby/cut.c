@@ -79,11 +79,13 @@ static void finish(struct coordinator *c)
 {
     struct standby *s = c->standby;
     struct cut *cut = &c->cut;
-    struct marker marker = {.wall_ms = standby_wall_ms(s), .spares = cut->spares};
+    struct marker marker = {.spares = cut->spares};
+    clocks_end_round(c);
     bool is_base = cut->is_for_base && base_take_is_wanted(c) && !(cut->answers & ~PAUSED_HAS_NEWS);
     if (cut->is_partial && !c->order.skips_lost_groups) is_base = false; /* Another request has taken its place. */
     bool has_changed = cut->answers & PAUSED_HAS_NEWS || cut->has_old_marker || cut->spares != cut->current_spares;
     if (is_base || (has_changed && follows_regularly(c))) marker.cut = cut->current = next_id(c);
+    marker.wall_ms = clocks_site_wall_ms(c);
     marker.starts_standby = is_base && c->order.is_for_standby;
     if (marker.cut || !has_changed) {
         cut->current_ms = cut->began_ms;
@@ -101,10 +103,11 @@ void cut_receive(struct coordinator *c, const struct message *m)
     struct cut *cut = &c->cut;
     struct reader r = reader_of(part_slice(m->body));
     uint8_t answer = reader_u8(&r);
-    uint64_t marker_cut = reader_le64(&r);
+    uint64_t marker_cut = reader_le64(&r), wall_ms = reader_left(&r) ? reader_le64(&r) : 0;
     if (r.failed || cut->stage != CUT_PAUSES_GROUPS || m->token != cut->round || c->groups[m->group].has_paused) return;
     c->groups[m->group].has_paused = true;
     cut->answers |= answer;
+    if (wall_ms) clocks_note_leader(c, wall_ms);
     cut->has_old_marker |= !marker_cut || marker_cut != cut->current;
     if (--cut->open) return;
     struct group_status meta;
@@ -130,6 +133,7 @@ static void pause_groups(struct coordinator *c, uint64_t meta_index)
     cut->spares = standby_existing_spares(s, s->broker->params.topology);
     cut->until_ms = now_of(s) + cut->timeout_ms;
     cut->open = cut->answers = 0;
+    cut->round_behind_ms = 0;
     cut->has_old_marker = cut->is_partial = false;
     cut->is_for_base = base_take_is_wanted(c);
     uint8_t flags = cut->is_for_base ? PAUSE_FOR_BASE | (cut->drains_chunks ? PAUSE_DRAINS_CHUNKS : 0) : 0;

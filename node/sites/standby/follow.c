@@ -57,15 +57,16 @@ static void write_adoption(const struct standby_group *g, struct buf *entry)
     buf_put_u8(entry, site->base_is_own ? ADOPTION_OF_OWN : is_included ? ADOPTION_OF_COPY : ADOPTION_OF_EMPTY);
     buf_put_le32(entry, site->base_timeline);
     buf_put_le64(entry, site->base_cut);
+    if (standby_is_at_version_1(g->standby)) buf_put_u8(entry, true);
 }
 
 static void write_promotion(const struct standby_group *g, struct buf *entry)
 {
     const struct site *site = site_of(g->standby);
-    struct promotion promotion = {.is_fork = !site->continues_timeline};
+    struct promotion promotion = {.is_fork = !site->continues_timeline || g->machine.recovery_id};
     if (promotion.is_fork)
         promotion.fork_id = (hash_u64(site->home_id ^ standby_wall_ms(g->standby)) & FORK_ID_MASK) | 1;
-    if (site->skips_downtime) promotion.skipped_ms = (int64_t)(standby_wall_ms(g->standby) - site->released_wall_ms);
+    clocks_time_promotion(g, &promotion);
     _Static_assert(sizeof promotion.floors == sizeof site->floors, "one floor for each node");
     memcpy(promotion.floors, site->floors, sizeof promotion.floors);
     site_entry_begin(entry, SITE_ENTRY_PROMOTE);
@@ -142,6 +143,7 @@ static void fetch(struct standby_group *g)
     struct follow *f = &g->follow;
     if (site->offer.cut || !standby_set_has(s, site->spares, g->id) || stage->last_cut == SITE_FINAL_CUT) return;
     if (site->has_diverged || (s->has_disk_alarm && !site->takes_over)) return;
+    if (g->machine.recovery_id) f->status = FETCH_NEEDS_BASE; /* Its state may not be the one that it follows from. */
     if (f->status == FETCH_NEEDS_BASE || now_of(s) < f->fetch_again_ms) return;
     if (stage->entries.bytes >= s->params.staged_bytes && !f->may_exceed) return;
     if (stage->entries.bytes >= STAGED_MAX_FACTOR * s->params.staged_bytes) {

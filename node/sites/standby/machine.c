@@ -8,6 +8,7 @@
 
 /* No inner state begins with this byte. The store takes it for a state of feature level 5 or higher, which is right. */
 enum { STATE_WRAPPED = 0x80 };
+enum { FLAG_FROZEN = 1, FLAG_UNTOUCHED = 2, FLAG_HAS_HISTORY = 4, FLAGS_KNOWN = 7 };
 
 static void reset(struct site_machine *m)
 {
@@ -16,6 +17,8 @@ static void reset(struct site_machine *m)
     m->gate = (struct host_gate){.is_untouched = true};
     m->base_step = m->adopted_step = m->start_index = m->end_index = m->command_index = 0;
     m->timeline = 0;
+    m->last_cut = (struct base_id){0};
+    m->recovery_id = 0;
 }
 
 void site_machine_init_queues(struct site_machine *m, struct queue_machine *queues, struct site_machine_events events)
@@ -53,12 +56,41 @@ static void apply_stage(struct site_machine *m, struct part payload)
     stage_add(&m->stage, (struct part){payload.blob, payload.offset + payload.size - size, size});
 }
 
+static bool records_recoveries(const struct site_machine *m)
+{
+    return m->queues ? queue_machine_knows_recoveries(m->queues) : topology_level(m->topology) >= LEVEL_OF_VERSION_1;
+}
+
+void machine_mark_history(struct site_machine *m, const struct entry *e)
+{
+    struct marker marker;
+    uint64_t id;
+    if (m->queues && recovery_of_entry(e, &id) && id && records_recoveries(m))
+        queue_machine_promote(m->queues, &(struct promotion){.is_fork = true, .fork_id = id, .is_recovery = true});
+    if (!marker_of_entry(e, &marker) || !marker.is_recorded) return;
+    if (m->queues) m->last_cut = (struct base_id){marker.timeline, marker.cut};
+    else cut_history_add(site_machine_cuts(m), marker.timeline, marker.cut);
+}
+
+/* A frozen group must stay equal to the other site's, so it forks only when it is promoted. */
+static void apply_marker(struct site_machine *m, const struct entry *e)
+{
+    struct marker marker;
+    uint64_t id;
+    if (marker_of_entry(e, &marker)) {
+        if (!site_machine_follows(m)) machine_mark_history(m, e);
+        m->events.marked(m->events.self, e, &marker);
+    } else if (recovery_of_entry(e, &id) && (!id || records_recoveries(m))) {
+        if (!m->gate.frozen) machine_mark_history(m, e);
+        m->recovery_id = id;
+    }
+}
+
 static void apply_site_entry(struct site_machine *m, const struct entry *e, uint8_t kind, struct part payload)
 {
     struct reader r = reader_of(part_slice(payload));
-    struct marker marker;
     if (kind == SITE_ENTRY_MARKER) {
-        if (marker_of_entry(e, &marker)) m->events.marked(m->events.self, e, &marker);
+        apply_marker(m, e);
     } else if (kind == SITE_ENTRY_STAGE) {
         apply_stage(m, payload);
     } else if (!(m->queues ? machine_queues_apply : machine_meta_apply)(m, e, kind, &r)) {
@@ -91,20 +123,29 @@ static const char *unknown(void *self)
 
 /* --- manifests --- */
 
+static bool has_history(const struct site_machine *m)
+{
+    return m->last_cut.cut || m->recovery_id;
+}
+
 static void encode_steps(const struct site_machine *m, struct buf *out)
 {
     buf_put_varint(out, m->adopted_step);
     buf_put_varint(out, m->base_step);
     buf_put_varint(out, m->gate.promoted_step);
-    buf_put_u8(out, m->gate.frozen);
+    buf_put_u8(out, (m->gate.frozen ? FLAG_FROZEN : 0) | (m->gate.is_untouched ? FLAG_UNTOUCHED : 0) |
+                        (has_history(m) ? FLAG_HAS_HISTORY : 0));
     buf_put_le32(out, m->timeline);
     buf_put_varint(out, m->start_index);
     buf_put_varint(out, m->end_index);
+    if (!has_history(m)) return;
+    base_id_encode(m->last_cut, out);
+    buf_put_le64(out, m->recovery_id);
 }
 
 void site_machine_encode(struct site_machine *m, struct buf *out, struct fiber *f)
 {
-    if (m->gate.is_untouched) return;
+    if (m->gate.is_untouched && !has_history(m)) return;
     buf_put_u8(out, STATE_WRAPPED);
     size_t size_at = out->size;
     buf_put_le32(out, 0);
@@ -135,14 +176,20 @@ struct slice site_machine_inner_state(struct slice state)
 
 static int decode(struct site_machine *m, struct reader *r, struct err *err)
 {
-    m->gate.is_untouched = false;
     m->adopted_step = reader_varint(r);
     m->base_step = reader_varint(r);
     m->gate.promoted_step = reader_varint(r);
-    m->gate.frozen = reader_u8(r);
+    uint8_t flags = reader_u8(r);
+    m->gate.frozen = flags & FLAG_FROZEN;
+    m->gate.is_untouched = flags & FLAG_UNTOUCHED;
     m->timeline = reader_le32(r);
     m->start_index = reader_varint(r);
     m->end_index = reader_varint(r);
+    if (flags & FLAG_HAS_HISTORY) {
+        m->last_cut = base_id_decode(r);
+        m->recovery_id = reader_le64(r);
+    }
+    if (flags & ~FLAGS_KNOWN) reader_fail(r);
     stage_decode(&m->stage, r);
     int code = m->meta && !r->failed ? topology_copy_decode(m, r, err) : 0;
     bool is_consistent = m->gate.frozen || !site_machine_follows(m);
@@ -181,7 +228,7 @@ static uint64_t digest_slowly(void *self, struct fiber *f)
 {
     struct site_machine *m = self;
     uint64_t value = m->inner.ops->digest_slowly(m->inner.self, f);
-    if (m->gate.is_untouched) return value;
+    if (m->gate.is_untouched && !has_history(m)) return value;
     struct buf b = {0};
     encode_steps(m, &b);
     stage_digest(&m->stage, &b);

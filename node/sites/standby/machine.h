@@ -6,6 +6,7 @@
 #ifndef WARREN_NODE_STANDBY_MACHINE_H
 #define WARREN_NODE_STANDBY_MACHINE_H
 
+#include "node/cluster/meta/cut_history.h"
 #include "node/queue/leader/leader.h"
 #include "node/sites/standby/stage.h"
 #include "replication/store/base_folder.h"
@@ -47,6 +48,8 @@ struct site_machine {
     uint32_t timeline;     /* that it follows */
     uint64_t start_index;  /* of the entry that promoted it; 0 if none did */
     uint64_t end_index;    /* of the entry that froze it after that; 0 if none did */
+    struct base_id last_cut; /* the last recorded one that a queue group has passed */
+    uint64_t recovery_id;    /* of a forced recovery that the site has not recorded yet; or 0 */
     struct stage stage;
     struct topology_copy copy;
     char unknown[48]; /* as for machine_ops.unknown */
@@ -67,13 +70,15 @@ static inline bool site_machine_follows(const struct site_machine *m)
     return m->base_step > m->gate.promoted_step;
 }
 
-/* Appends what precedes the inner machine's state in a manifest, which is nothing for a group that was never frozen. */
+/* Appends what precedes the inner machine's state in a manifest, which is nothing if the wrapper has no state. */
 void site_machine_encode(struct site_machine *m, struct buf *out, struct fiber *f);
 /* Returns the inner machine's part of a manifest's state. It is empty for an empty group, or if `state` is malformed. */
 struct slice site_machine_inner_state(struct slice state);
 
 /* Appends the state of the meta machine that has the cluster's definitions. */
 void site_machine_encode_definitions(struct site_machine *m, struct buf *out);
+/* Returns the history in that machine. */
+struct cut_history *site_machine_cuts(const struct site_machine *m);
 /* Checks that the copy can be restored from the state in a base copy's manifest. */
 int site_machine_check_definitions(const struct site_machine *m, struct slice state, struct err *err);
 /* Returns whether the whole manifest of the base copy `id` has arrived in the meta group. */
@@ -81,6 +86,8 @@ bool site_machine_has_base(const struct site_machine *m, struct base_id id);
 
 /* --- for machine.c --- */
 
+/* Applies a marker or a recovery entry to the data, be it the group's own entry or the primary's. */
+void machine_mark_history(struct site_machine *m, const struct entry *e);
 /* Apply the site entries that only one kind of group knows. They return false for an unknown kind. */
 bool machine_queues_apply(struct site_machine *m, const struct entry *e, uint8_t kind, struct reader *payload);
 bool machine_meta_apply(struct site_machine *m, const struct entry *e, uint8_t kind, struct reader *payload);

@@ -53,6 +53,11 @@ void site_machine_encode_definitions(struct site_machine *m, struct buf *out)
     meta_machine_encode_without_secret(m->copy.machine ? m->copy.machine : m->meta, out);
 }
 
+struct cut_history *site_machine_cuts(const struct site_machine *m)
+{
+    return meta_machine_cuts(m->copy.machine ? m->copy.machine : m->meta);
+}
+
 int site_machine_check_definitions(const struct site_machine *m, struct slice state, struct err *err)
 {
     struct topology_copy trial = {0};
@@ -169,6 +174,7 @@ static void apply_source(void *arg, const struct entry *e)
     uint8_t kind = site_entry_read(e, &payload);
     m->copy.index = e->index;
     if (!kind) copy.ops->apply(copy.self, e, NULL);
+    if (kind == SITE_ENTRY_MARKER) machine_mark_history(m, e);
     if (kind != SITE_ENTRY_TAKE_OVER) return;
     struct reader r = reader_of(part_slice(payload));
     if (!take_over_decode(&t, &r) || !merge_into_copy(m, &t)) return;
@@ -181,8 +187,7 @@ static void apply_source(void *arg, const struct entry *e)
 static void add_base_part(struct site_machine *m, struct reader *r)
 {
     struct topology_copy *copy = &m->copy;
-    struct base_id id = {.timeline = reader_le32(r)};
-    id.cut = reader_le64(r);
+    struct base_id id = base_id_decode(r);
     if (!id.cut) return;
     uint64_t size = reader_varint(r), offset = reader_varint(r);
     if (r->failed || !copy->machine || offset > size || reader_left(r) > size - offset) return;
@@ -205,6 +210,7 @@ static bool begin_following(struct site_machine *m, const struct site *next)
                          !open_machine(m, &m->copy, base.machine, NULL);
         if (!is_usable) return false;
         m->copy.index = base.index;
+        m->recovery_id = 0;
     }
     stage_close(&m->stage);
     m->stage.index = base.index;
@@ -240,6 +246,8 @@ static void change_state(struct site_machine *m, const struct entry *e, struct r
     if (next.base_step == next.step && !begin_following(m, &next)) return;
     if (!m->copy.machine && !site_owns_definitions(&next)) freeze(m, e);
     if (site_machine_follows(m)) stage_release(&m->stage, next.released_cut, apply_source, m);
+    if (next.recovery.step == next.step)
+        cut_history_truncate(site_machine_cuts(m), next.recovery.timeline, next.recovery.cut);
     if (next.role != now->role || next.has_standby != now->has_standby) m->role_index = e->index;
     meta_machine_change_site(m->meta, e->index, bytes);
 }

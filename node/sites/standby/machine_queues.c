@@ -19,8 +19,8 @@ static void adopt(struct site_machine *m, const struct entry *e, struct reader *
 {
     uint64_t step = reader_varint(r);
     uint8_t kind = reader_u8(r);
-    struct base_id id = {.timeline = reader_le32(r)};
-    id.cut = reader_le64(r);
+    struct base_id id = base_id_decode(r);
+    bool is_recorded = reader_left(r) && reader_u8(r);
     if (r->failed || m->gate.is_untouched || step <= m->base_step || step <= m->gate.promoted_step) return;
     m->gate.frozen = true;
     m->base_step = step;
@@ -28,6 +28,8 @@ static void adopt(struct site_machine *m, const struct entry *e, struct reader *
     m->start_index = m->end_index = 0;
     stage_close(&m->stage);
     if (kind == ADOPTION_OF_OWN) return;
+    m->last_cut = is_recorded ? id : (struct base_id){0};
+    m->recovery_id = 0;
     if (kind == ADOPTION_OF_EMPTY && queue_machine_is_pristine(m->queues)) {
         queue_machine_reset(m->queues, false);
         return;
@@ -71,6 +73,8 @@ static void apply_source(void *arg, const struct entry *e)
     if (!kind) {
         m->inner.ops->apply(m->inner.self, e, NULL);
         m->events.applied_source(m->events.self, e);
+    } else if (kind == SITE_ENTRY_MARKER) {
+        machine_mark_history(m, e);
     } else if (kind == SITE_ENTRY_BEGIN) {
         forget_if_unused(m);
     } else if (kind == SITE_ENTRY_PROMOTE) {

@@ -31,6 +31,8 @@ enum message_type {
     MESSAGE_VIEW_REPLY,
     MESSAGE_REQUEST,
     MESSAGE_REQUEST_REPLY,
+    MESSAGE_RECOVERY,
+    MESSAGE_RECOVERY_REPLY,
 };
 
 enum { CONNECTION_RESTORE = 2 /* stands for the program that reads a backup: standby_restore_watch() */ };

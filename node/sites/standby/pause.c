@@ -25,7 +25,7 @@ void pause_begin(struct standby_group *g, const struct message *m)
     struct group_status status;
     uint64_t pause_ms = reader_varint(&r);
     uint8_t flags = reader_u8(&r);
-    if (r.failed || pause_ms > PAUSE_MAX_MS || !standby_leads(g, &status)) return;
+    if (r.failed || pause_ms > PAUSE_MAX_MS || !standby_leads(g, &status) || g->machine.recovery_id) return;
     g->pause.round = m->token;
     group_pause_entries(g->group, now_of(g->standby) + pause_ms);
     bool has_news = g->machine.command_index > g->pause.marker_index || status.last_index > status.applied_index;
@@ -34,6 +34,7 @@ void pause_begin(struct standby_group *g, const struct message *m)
     buf_put_u8(&reply.bytes,
                (has_news ? PAUSED_HAS_NEWS : 0) | (flags & PAUSE_FOR_BASE ? prepare_for_base(g, flags) : 0));
     buf_put_le64(&reply.bytes, g->pause.marker_cut);
+    buf_put_le64(&reply.bytes, standby_wall_ms(g->standby));
     message_send(g->standby, m->from, &reply);
 }
 
@@ -56,6 +57,8 @@ void pause_end(struct standby_group *g, const struct message *m)
     struct base_id id = {reader_le32(&r), marker.cut};
     bool is_base = reader_u8(&r), is_marked = false;
     if (r.failed) return;
+    marker.is_recorded = standby_is_at_version_1(g->standby);
+    marker.timeline = id.timeline;
     if (g->group && m->token == g->pause.round) {
         if (is_base) g->pause.wanted_pin = id;
         is_marked = marker.cut && propose_marker(g, &marker);

@@ -21,7 +21,7 @@ void role_stop_serving(const struct coordinator *c, struct site *next, enum site
     next->role = (uint8_t)role;
     next->home_id = cluster_home_id(t);
     next->is_opening = next->awaits_confirmation = next->has_state = false;
-    next->released_wall_ms = standby_wall_ms(c->standby);
+    clocks_note_release(c->standby, next, clocks_site_wall_ms(c));
     next->spares = 0;
     topology_lives(t, raise_floor, next);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
@@ -40,6 +40,7 @@ void role_start_serving(struct site *next, enum site_role role)
     next->continues_timeline = next->forked_timeline = 0;
     next->offer = (struct site_base){0};
     next->gateway = 0;
+    next->recovery = (struct site_recovery){0};
 }
 
 uint32_t role_next_timeline(const struct site *site, uint32_t above)
@@ -49,12 +50,14 @@ uint32_t role_next_timeline(const struct site *site, uint32_t above)
     return highest + (highest % 2 == site->side ? 2 : 1);
 }
 
-/* A failover cannot know whether the other site was promoted too. The clock makes the later of the two win. */
-static uint32_t timeline_by_clock(const struct coordinator *c)
+/* A failover cannot know whether the other site was promoted too. The pair's clock makes the later of the two win. It
+ * also outranks a timeline that the other site has just started for a forced recovery. */
+static uint32_t failover_floor(const struct coordinator *c)
 {
-    uint64_t wall_s = standby_wall_ms(c->standby) / 1000;
-    uint64_t timeline = wall_s > TIMELINE_EPOCH_S ? 2 * (wall_s - TIMELINE_EPOCH_S) : 0;
-    return timeline < TIMELINE_BY_CLOCK_MAX ? (uint32_t)timeline : 0;
+    uint64_t wall_s = clocks_pair_wall_ms(c->standby) / 1000;
+    uint64_t by_clock = wall_s > TIMELINE_EPOCH_S ? 2 * (wall_s - TIMELINE_EPOCH_S) : 0;
+    uint32_t by_count = role_next_timeline(site_of(c->standby), 0);
+    return by_clock > by_count && by_clock < TIMELINE_BY_CLOCK_MAX ? (uint32_t)by_clock : by_count;
 }
 
 /* After a failover the other site is no standby, and cannot be promoted before it has become one. */
@@ -64,7 +67,7 @@ void role_promote(const struct coordinator *c, struct site *next, bool has_every
     bool has_diverged =
         next->has_diverged; /* The other site has reused numbers, so the marks of the fork prove nothing. */
     role_start_serving(next, SITE_PRIMARY);
-    next->timeline = role_next_timeline(next, has_everything ? 0 : timeline_by_clock(c));
+    next->timeline = role_next_timeline(next, has_everything ? 0 : failover_floor(c));
     next->continues_timeline = has_everything ? timeline : 0;
     next->forked_timeline = has_everything || has_diverged ? 0 : timeline;
     next->has_standby = has_everything;
@@ -100,7 +103,7 @@ static bool yield_to_successor(struct coordinator *c, struct site *next)
     const struct standby_peer *peer = &c->peer;
     if (peer->timeline <= next->timeline || peer->role == SITE_STANDBY) return false;
     next->peer_timeline = peer->timeline;
-    if (next->role == SITE_DEMOTED && peer->continues_timeline == next->timeline) {
+    if (next->role == SITE_DEMOTED && peer->continues_timeline == next->timeline && !next->recovery.needs_timeline) {
         become_standby_of_successor(next, peer);
     } else {
         fence(c, next, peer->timeline);
@@ -125,7 +128,7 @@ static bool choose_partner(const struct coordinator *c, struct site *next)
 static bool note_standby(struct coordinator *c, struct site *next)
 {
     const struct standby_peer *peer = &c->peer;
-    if (peer->role != SITE_STANDBY) return false;
+    if (!coordinator_hears_standby(c)) return false;
     bool changes = !next->has_standby || next->awaits_confirmation || next->peer_level != peer->members_level;
     if (!next->has_standby || next->awaits_confirmation) next->resumed_wall_ms = standby_wall_ms(c->standby);
     next->has_standby = true;

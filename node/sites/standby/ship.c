@@ -15,6 +15,7 @@ static bool is_source(const struct standby_group *g, const struct fetch_request 
     const struct site *site = site_of(g->standby);
     const struct site_machine *m = &g->machine;
     if (site->role != SITE_PRIMARY && site->role != SITE_DEMOTED) return false;
+    if (m->recovery_id || site->recovery.needs_timeline) return false;
     if (request->site_id != site->partner || request->timeline != site->timeline || site_machine_follows(m))
         return false;
     if (m->gate.frozen && site->role != SITE_DEMOTED) return false;

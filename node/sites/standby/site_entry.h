@@ -6,6 +6,7 @@
 #include "base/reader.h"
 #include "node/queue/machine/promotion.h"
 #include "replication/entry.h"
+#include "replication/store/base_folder.h"
 
 enum site_entry_kind {
     /* in every group */
@@ -29,17 +30,28 @@ void site_entry_begin(struct buf *out, enum site_entry_kind kind);
 /* Returns the kind and sets `payload`, which borrows from `e`. Returns 0 for an entry of another version. */
 uint8_t site_entry_read(const struct entry *e, struct part *payload);
 
+void base_id_encode(struct base_id id, struct buf *out);
+struct base_id base_id_decode(struct reader *r);
+
 struct marker {
     uint64_t cut;
     uint64_t wall_ms;
     uint64_t spares;     /* the spare groups that take part in the cut */
     uint64_t keep_index; /* The standby needs the log from this entry on; 0 if that is not known. */
     bool starts_standby; /* A standby gets a base copy at this cut, and needs the log from here on. */
+    bool is_recorded;    /* The group remembers the cut and its `timeline`. In entries only, from LEVEL_OF_VERSION_1. */
+    uint32_t timeline;
 };
 void marker_encode(const struct marker *marker, struct buf *out);
 void marker_decode(struct marker *marker, struct reader *r);
 /* Returns false if `e` is no well-formed marker. */
 bool marker_of_entry(const struct entry *e, struct marker *marker);
+
+/* A recovery entry says that the group was forced here, or, with the ID 0, that the site has recorded that. It is written
+ * offline, where the feature level is unknown, so it has the form of a marker without a cut, which all versions accept. */
+void recovery_entry_encode(uint64_t id, struct buf *entry);
+/* Returns false if `e` is no recovery entry. */
+bool recovery_of_entry(const struct entry *e, uint64_t *id);
 
 enum adoption_kind {
     ADOPTION_OF_COPY,  /* The replica's files are replaced by the base copy. */

@@ -240,6 +240,9 @@ static void deliver_to_group(struct standby_group *g, const struct message *m)
     case MESSAGE_READ:
         serve_read(g, m);
         return;
+    case MESSAGE_RECOVERY_REPLY:
+        recovery_receive_reply(g, m);
+        return;
     case MESSAGE_READ_REPLY:
         base_fetch_receive(g, m);
         return;
@@ -252,7 +255,7 @@ static void deliver(struct standby *s, const struct message *m)
 {
     bool for_group = m->type == MESSAGE_PAUSE || m->type == MESSAGE_MARK || m->type == MESSAGE_FETCH ||
                      m->type == MESSAGE_FETCH_REPLY || m->type == MESSAGE_FETCH_ON || m->type == MESSAGE_READ ||
-                     m->type == MESSAGE_READ_REPLY;
+                     m->type == MESSAGE_READ_REPLY || m->type == MESSAGE_RECOVERY_REPLY;
     if (client_receive(s, m)) return;
     if (for_group && s->groups[m->group]) deliver_to_group(s->groups[m->group], m);
     else if (m->type == MESSAGE_VIEW_REPLY) view_receive(s, m);
@@ -306,6 +309,7 @@ static void groups_turn(struct standby *s)
         s->is_used |= pins_turn(g);
         base_fetch_turn(g);
         if (!g->group) continue;
+        s->is_used |= recovery_turn(g);
         ship_turn(g);
         follow_turn(g);
     }
@@ -323,6 +327,7 @@ void standby_turn(struct standby *s)
     s->has_news = s->is_used = false;
     s->seen_step = site_of(s)->step;
     note_role(s);
+    clocks_turn(s);
     hosts_review_gates(s->broker);
     /* Unused queues and unanswered half messages must not expire because this site keeps its clients out. */
     if (site_of(s)->awaits_confirmation) leaders_note_clients(s->broker, false, false, now_of(s));

@@ -125,11 +125,20 @@ enum {
 };
 #define STANDBY_STREAM_FILE UINT32_C(0x80000000)
 
+struct backup_options {
+    /* A fenced site leaves out the groups that stay without a leader. They have no node in the base copy, which is then
+     * not a backup. */
+    bool skips_lost_groups;
+    uint32_t previous_timeline; /* with `previous_cut`: the backup that the new one is to replace; 0 for none */
+    uint64_t previous_cut;
+};
+
 /* Takes a cut, and keeps a checkpoint of every group at it. Works in the roles ALONE, PRIMARY, DEMOTED and FENCED. `base`
- * is NULL if it fails, which it does after 2 minutes at the latest. With `skips_lost_groups`, a fenced site leaves out
- * the groups that stay without a leader. They have no node in `base`, which is then not a backup. */
-typedef void (*standby_base_cb)(void *arg, const struct site_base *base, const struct err *failure);
-void standby_backup_begin(struct standby *s, bool skips_lost_groups, standby_base_cb done, void *arg);
+ * is NULL if it fails, which it does after 2 minutes at the latest. `lacks_previous` says that the previous backup may
+ * have data that this cluster never had or has lost. */
+typedef void (*standby_base_cb)(void *arg, const struct site_base *base, bool lacks_previous,
+                                const struct err *failure);
+void standby_backup_begin(struct standby *s, struct backup_options options, standby_base_cb done, void *arg);
 /* Keeps the checkpoints of all groups for another STANDBY_PIN_MS. */
 void standby_backup_keep(struct standby *s, const struct site_base *base);
 void standby_backup_end(struct standby *s, const struct site_base *base);

@@ -113,6 +113,7 @@ struct standby_group {
         uint64_t term, index;
     } outrun;
     struct follow follow;
+    uint64_t recovery_report_at_ms;
     struct base_fetch base;
     struct { /* at which the replica has stopped; index 0: it has not */
         uint64_t index, term;
@@ -146,6 +147,11 @@ struct standby {
     uint64_t turn_at_ms;
     uint64_t seen_step;
     uint64_t last_token;
+    struct {                                /* clocks.c */
+        uint64_t wall_ms;                   /* site.released_wall_ms */
+        uint64_t at_ms;                     /* when this shard saw it change */
+        bool precedes_start, had_caught_up; /* It came from the stored log; that log was applied at the last turn. */
+    } seen_release;
     /* shard 0 */
     struct coordinator *coordinator; /* NULL unless this node leads the meta group */
     uint8_t noted_role;
@@ -160,6 +166,12 @@ struct standby {
 static inline const struct site *site_of(const struct standby *s)
 {
     return topology_site(s->broker->params.topology);
+}
+
+/* Returns whether all nodes of both sites know the history of cuts, and the site's clocks and recovery. */
+static inline bool standby_is_at_version_1(const struct standby *s)
+{
+    return topology_level(s->broker->params.topology) >= LEVEL_OF_VERSION_1;
 }
 
 static inline uint64_t now_of(const struct standby *s)
@@ -218,6 +230,17 @@ bool follow_is_settled(const struct standby_group *g); /* The group has done all
 void follow_turn(struct standby_group *g);
 void follow_receive(struct standby_group *g, const struct message *m);
 void follow_close(struct standby_group *g);
+
+/* recovery.c */
+bool recovery_turn(struct standby_group *g); /* Returns whether the site has yet to record a forced recovery. */
+void recovery_receive_reply(struct standby_group *g, const struct message *m);
+
+/* clocks.c */
+void clocks_turn(struct standby *s);
+/* Sets the part of a promotion that decides how much time has passed for the messages. */
+void clocks_time_promotion(const struct standby_group *g, struct promotion *p);
+/* Returns how long ago the primary took the released cut, for a standby that has not heard from it since a restart. */
+uint64_t clocks_estimate_rpo_ms(const struct standby *s);
 
 /* base_fetch.c */
 void base_fetch_open(struct standby_group *g); /* blocks */

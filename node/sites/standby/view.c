@@ -59,7 +59,7 @@ void view_receive(struct standby *s, const struct message *m)
     if (v.key == s->view.key && !s->coordinator) s->view = v;
 }
 
-/* After a restart of all nodes, only the wall clocks of the two sites can tell a standby how old its state is. A primary
+/* After a restart of all nodes, only its wall clock can tell a standby how old its state is. A primary
  * cannot tell at all until its standby has said so. */
 static uint64_t rpo_ms(const struct standby *s)
 {
@@ -68,8 +68,7 @@ static uint64_t rpo_ms(const struct standby *s)
     bool is_source = (site->role == SITE_PRIMARY || site->role == SITE_DEMOTED) && site->has_standby;
     if (is_source ? !v->is_fresh_known : site->role != SITE_STANDBY || !site->has_state) return UINT64_MAX;
     if (v->is_fresh_known) return age_ms(s, v->fresh_ms);
-    uint64_t since_ms = age_ms(s, (int64_t)s->view_since_ms), wall_ms = standby_wall_ms(s);
-    uint64_t by_wall_ms = wall_ms > site->released_wall_ms ? wall_ms - site->released_wall_ms : 0;
+    uint64_t since_ms = age_ms(s, (int64_t)s->view_since_ms), by_wall_ms = clocks_estimate_rpo_ms(s);
     return by_wall_ms > since_ms ? by_wall_ms : since_ms;
 }
 

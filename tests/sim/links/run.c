@@ -53,6 +53,12 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     servers_node_gone((struct site *)s, node);
 }
 
+/* Deduplication keys survive only one fork (docs/operate/shovels.md). */
+void swarm_note_forced(struct swarm *s)
+{
+    s->plan.faults[FAULT_FORCED_RECOVERY] = false;
+}
+
 bool swarm_close_links(struct swarm *s, uint8_t node)
 {
     return host_close_links((struct site *)s, node);
@@ -80,6 +86,7 @@ static void open_site(struct run *r, struct site *s)
     struct world *w = s->cluster.w;
     snprintf(w->label, sizeof w->label, "%c ", site_letter(s->id));
     snprintf(s->name, sizeof s->name, r->scenario.same_names ? "warren" : "site-%c", site_letter(s->id));
+    w->clock_skew_ms = r->scenario.clock_skews_ms[s->id];
     w->session.cluster_name = s->name;
     w->session.heartbeat_s = HEARTBEAT_S;
     s->application_session = w->session;

@@ -245,6 +245,8 @@ static void draw_flow(struct drawing *d)
 
 /* --- clusters and faults --- */
 
+enum { CLOCK_SKEW_MS = 2 * 3600 * 1000 };
+
 static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault_percent)
 {
     plan_draw(cluster, random_u64(&d->random));
@@ -328,4 +330,9 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     if (s->body_bytes == 20 && !s->wan_crawls && !d->odds.full && !s->has_undeliverable && chance(d, 15))
         s->sources[0].flood = 3000;
     draw_protocols(d);
+    for (unsigned site = 0; site < s->site_count; site++) {
+        struct plan *cluster = &s->clusters[site];
+        cluster->faults[FAULT_FORCED_RECOVERY] = !cluster->faults[FAULT_BIT_FLIP] && chance(d, 15);
+        s->clock_skews_ms[site] = DRAW(&d->random, 0, 0, -CLOCK_SKEW_MS, CLOCK_SKEW_MS);
+    }
 }

@@ -71,6 +71,7 @@ enum link_fault {
 struct scenario {
     unsigned site_count;
     struct plan clusters[SITES_MAX]; /* only the cluster, its bounds and its faults are used */
+    int64_t clock_skews_ms[SITES_MAX];
     bool same_names;                 /* no cluster was given a name */
     struct place places[PLACES_MAX];
     struct edge edges[EDGES_MAX];

@@ -21,6 +21,7 @@ struct backup {
     struct site_base base; /* `base.cut` is 0 if there is none */
     struct cut_time time;
     bool is_restorable; /* It belongs to the timelines that the clients have used. */
+    bool is_of_frozen_site; /* The other site does not learn of its cut. */
     struct backup_file *files;
     size_t file_count, file_capacity;
 };
@@ -30,6 +31,8 @@ struct backups {
     struct backup complete, partial;
     struct sim_site *source; /* of the backup that is being taken; NULL if there is none */
     size_t files_read;
+    struct backup_options options; /* They name the backup that the new one would replace in a folder. */
+    struct site_base unshared;     /* the last one of the original, if it is newer than the one that was restored */
     uint32_t read_bytes; /* of each request */
     bool is_waiting, is_chosen;
     uint64_t next_ms, asked_ms, keep_ms;
@@ -101,7 +104,17 @@ static void note_failure(struct backups *b, const struct err *failure)
     if (failure->code != ERR_CLOSED) b->partial.base.cut = 0;
 }
 
-static void on_base(void *arg, const struct site_base *base, const struct err *failure)
+static void check_history(struct backups *b, bool lacks_previous)
+{
+    uint64_t cut = b->options.previous_cut;
+    bool is_continued = cut == b->complete.base.cut && b->complete.is_restorable && b->partial.is_restorable;
+    if (cut && cut == b->unshared.cut && !lacks_previous)
+        run_fail(b->run, "a restored cluster may replace a newer backup of the original");
+    if (is_continued && lacks_previous && !b->complete.is_of_frozen_site)
+        run_fail(b->run, "site %c may not replace a backup from its own history", site_letter(b->source->id));
+}
+
+static void on_base(void *arg, const struct site_base *base, bool lacks_previous, const struct err *failure)
 {
     struct backups *b = arg;
     struct run *r = b->run;
@@ -111,6 +124,9 @@ static void on_base(void *arg, const struct site_base *base, const struct err *f
         return;
     }
     run_trace(r, "backup: site %c has taken cut %" PRIu64, site_letter(b->source->id), base->cut);
+    check_history(b, lacks_previous);
+    if (b->is_chosen && b->source->id != RESTORED_SITE) b->unshared = *base;
+    b->partial.is_of_frozen_site = !site_runs_queues(&b->source->state);
     b->partial.base = *base;
     b->partial.time = checks_time_of_cut(r->checks, b->source, base->cut, base->wall_ms);
     b->files_read = 0;
@@ -144,7 +160,10 @@ static void begin(struct backups *b, struct sim_node *n)
     b->partial.is_restorable = b->source == r->serving;
     b->read_bytes = (uint32_t)DRAW(&r->random, 5000, STANDBY_READ_MAX, STANDBY_READ_MAX);
     b->is_waiting = true;
-    standby_backup_begin(node_standby(n), false, on_base, b);
+    bool tries_unshared = b->source->id == RESTORED_SITE && random_percent(&r->random, 50);
+    const struct site_base *previous = tries_unshared ? &b->unshared : &b->complete.base;
+    b->options = (struct backup_options){.previous_timeline = previous->timeline, .previous_cut = previous->cut};
+    standby_backup_begin(node_standby(n), b->options, on_base, b);
 }
 
 static void read_next(struct backups *b, struct sim_node *n)
@@ -221,8 +240,8 @@ static void take_backup(struct backups *b)
     struct run *r = b->run;
     if (b->is_waiting && r->now_ms > b->asked_ms + ANSWER_MAX_MS) run_fail(r, "a request for a backup gets no answer");
     if (b->is_waiting || r->now_ms < b->next_ms) return;
-    if (!b->source && r->clients.phase == PHASE_LOAD && r->scenario.takes_backups && !b->is_chosen)
-        b->source = &r->sites[random_below(&r->random, PAIRED_SITES)];
+    if (!b->source && r->clients.phase == PHASE_LOAD && r->scenario.takes_backups)
+        b->source = r->serving->id == RESTORED_SITE ? r->serving : &r->sites[random_below(&r->random, PAIRED_SITES)];
     if (b->source && !can_be_backed_up(b->source)) {
         b->source = NULL;
         clear_backup(&b->partial);

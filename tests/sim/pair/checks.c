@@ -96,6 +96,8 @@ static void note_state(struct checks *c, struct sim_site *s, const struct site *
         run_fail(r, "site %c needs a base copy after a switchover", site_letter(s->id));
     if (last->role == SITE_DEMOTED && next->role == SITE_FENCED && site_peer(s)->state.continues_timeline)
         run_fail(r, "site %c is fenced after a switchover", site_letter(s->id));
+    if (last->role == SITE_RESTORED && next->role == SITE_ALONE && next->timeline <= last->timeline)
+        run_fail(r, "a restore has started no new timeline");
     if (next->role == SITE_PRIMARY) note_writer(c, s, next->timeline);
     if (next->promoted_step != last->promoted_step) s->promoted_ms = r->now_ms;
     r->base_copies += stays_standby && next->base_step != last->base_step;
@@ -210,7 +212,7 @@ void checks_applied_source(struct sim_node *n, uint32_t group, uint32_t timeline
 /* A wrong wall clock is off by a known amount, which is longer than the load of a run. */
 static uint64_t true_time_ms(uint64_t wall_ms)
 {
-    return (wall_ms - SIM_CLOCK_BASE_MS + SWARM_CLOCK_ERROR_MS) % SWARM_CLOCK_ERROR_MS;
+    return (wall_ms - SIM_CLOCK_BASE_MS % SWARM_CLOCK_ERROR_MS) % SWARM_CLOCK_ERROR_MS;
 }
 
 struct cut_time checks_time_of_cut(struct checks *c, const struct sim_site *source, uint64_t cut, uint64_t wall_ms)
@@ -257,15 +259,19 @@ static uint64_t first_missing_ms(const struct checks *c, const struct sim_site *
     return first_ms;
 }
 
-/* After a restart of all its nodes, a standby has only the wall clocks to tell the age of its state, and it passes that
- * figure on to the primary. */
+/* After a restart of all its nodes, a standby has only its wall clock and the measured skew to tell the age of its state,
+ * and it passes that figure on to the primary. A lasting skew is no excuse. */
 static void note_wrong_clocks(struct checks *c, const struct sim_site *standby)
 {
+    if (!faults_clock_was_wrong(standby->cluster.faults) && !faults_clock_was_wrong(site_peer(standby)->cluster.faults))
+        return;
     for (uint8_t node = 1; node <= standby->cluster.w->node_count; node++) {
         const struct sim_node *n = standby->cluster.w->nodes[node];
-        uint64_t wall_ms = n->running ? topology_site(node_topology(n))->released_wall_ms : 0;
-        if (wall_ms && (n->clock_off_ms || wall_ms != SIM_CLOCK_BASE_MS + true_time_ms(wall_ms)))
-            c->wrong_clock_ms = c->run->now_ms;
+        const struct site *site = n->running ? topology_site(node_topology(n)) : NULL;
+        if (!site || !site->released_wall_ms) continue;
+        int64_t skew_ms = n->w->clock_skew_ms + (has_only_own_state(site) ? 0 : site->clocks.peer_ahead_ms);
+        uint64_t expected_ms = SIM_CLOCK_BASE_MS + true_time_ms(site->released_wall_ms) + (uint64_t)skew_ms;
+        if (n->clock_off_ms || site->released_wall_ms != expected_ms) c->wrong_clock_ms = c->run->now_ms;
     }
 }
 

@@ -4,8 +4,10 @@
  * step's goal is reached. It moves the clients as soon as the new site accepts them. */
 #include <inttypes.h>
 
+#include "node/sites/standby/machine.h"
 #include "router/members.h"
 #include "tests/sim/pair/run.h"
+#include "tests/sim/swarm/admin.h"
 
 enum {
     RETRY_MS = 200,
@@ -25,6 +27,8 @@ enum step {
     STEP_TAKE_BACK, /* The standby is lost in a switchover, and the demoted site is promoted again. */
     STEP_AWAIT_FENCING,
     STEP_FAIL_BACK,
+    STEP_FIND_SURVIVOR,
+    STEP_RECOVERY, /* until the standby has a new base copy */
     STEP_RESTORE,
     STEP_RESUME,
     STEP_END,
@@ -49,6 +53,8 @@ struct pair_operator {
     struct sim_site *to;    /* and the one that it takes them to */
     uint64_t promoted_step; /* of `to`, before the operation */
     struct repeated_command command, confirmation;
+    uint64_t base_step; /* of the standby, before a forced recovery */
+    uint32_t timeline;  /* that the standby must have reached after it */
     bool counts_downtime;
     const struct site_base *backup;
     struct cut_time backup_time;
@@ -233,7 +239,33 @@ static void begin_restore(struct pair_operator *o)
     site_open(r, RESTORED_SITE);
     choose_target(o, &r->sites[RESTORED_SITE]);
     o->counts_downtime = random_percent(&r->random, 50);
+    for (unsigned site = 0; site < PAIRED_SITES; site++) /* This option asks to trust the clocks of both clusters. */
+        o->counts_downtime &= r->scenario.clock_skews_ms[site] == r->scenario.clock_skews_ms[RESTORED_SITE];
     enter(o, STEP_RESTORE, 0);
+}
+
+/* A group without any cut cannot show that it has lost nothing. */
+static bool has_cuts_in_all_groups(struct sim_node *n)
+{
+    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
+        const struct site_machine *m = node_group(n, group) ? n->groups[group].inner.self : NULL;
+        if (m && !m->last_cut.cut) return false;
+    }
+    return true;
+}
+
+/* The survivor has every committed entry, so the pair must continue without a command. */
+static void begin_recovery(struct pair_operator *o)
+{
+    struct run *r = o->run;
+    struct sim_site *standby = site_peer(r->serving), *s = random_percent(&r->random, 70) ? r->serving : standby;
+    const struct plan *plan = &s->cluster.plan;
+    struct sim_node *n = site_draw_node(s);
+    if (!n || n->witness || plan->faults[FAULT_BIT_FLIP] || plan->forbids_degraded || standby->state.offer.cut) return;
+    if (!has_cuts_in_all_groups(n) || !forced_recovery_inject(&s->cluster, n)) return;
+    o->base_step = standby->state.base_step;
+    o->timeline = r->serving->state.timeline + (s == r->serving);
+    enter(o, STEP_RECOVERY, 0);
 }
 
 static void begin_operation(struct pair_operator *o)
@@ -243,6 +275,7 @@ static void begin_operation(struct pair_operator *o)
     enum operation operation = (enum operation)random_below(&r->random, OPERATIONS);
     if (!r->scenario.operations[operation] || o->heal_ms != NEVER) return;
     if (operation == OPERATION_PAIR_AGAIN) enter(o, STEP_DISABLE, 0);
+    if (operation == OPERATION_RECOVERY) enter(o, STEP_FIND_SURVIVOR, 1500);
     if (operation == OPERATION_OUTAGE) begin_outage(o);
     if (operation == OPERATION_RESTORE && random_percent(&r->random, 50)) begin_restore(o);
     if (operation > OPERATION_FAILOVER || standby->state.role != SITE_STANDBY || !standby->state.has_state) return;
@@ -369,6 +402,14 @@ static void take_step(struct pair_operator *o)
         if (other->role == SITE_STANDBY && other->timeline == r->serving->state.timeline) rest(o);
         else if (other->role == SITE_FENCED && is_due) enter(o, STEP_FAIL_BACK, 0);
         break;
+    case STEP_FIND_SURVIVOR:
+        if (is_due || !has_load) rest(o);
+        else begin_recovery(o);
+        break;
+    case STEP_RECOVERY:
+        if (other->has_diverged) run_fail(r, "the standby has diverged after a forced recovery that lost nothing");
+        if (other->base_step != o->base_step && other->timeline >= o->timeline) rest(o);
+        break;
     case STEP_RESTORE:
         if (o->to->state.role != SITE_RESTORED) repeat_restore(o);
         else if (!o->command.is_open) enter(o, STEP_RESUME, (uint64_t)DRAW(&r->random, 0, 1500));
@@ -419,6 +460,7 @@ const char *pair_operator_unfinished(const struct pair_operator *o)
         [STEP_TAKE_BACK] = "a demoted site is not promoted again",
         [STEP_AWAIT_FENCING] = "the other site neither follows nor is fenced",
         [STEP_FAIL_BACK] = "the old primary gets no base copy",
+        [STEP_RECOVERY] = "the standby does not follow after a forced recovery",
         [STEP_RESTORE] = "a restore does not finish",
         [STEP_RESUME] = "a restored cluster does not resume",
     };

@@ -54,6 +54,13 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     clients_node_gone(&r->clients, node);
 }
 
+void swarm_note_forced(struct swarm *s)
+{
+    struct run *r = ((struct sim_site *)s)->run;
+    r->recoveries++;
+    if (r->clients.w == s->w) fleet_note_fork(r->clients.fleet, (struct cut_time){r->now_ms, r->now_ms});
+}
+
 bool swarm_close_links(struct swarm *s, uint8_t node)
 {
     (void)s, (void)node; /* the sites have no shovels and no federation links */
@@ -257,10 +264,11 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
 
     bool passed = !r->failed;
     if (passed)
-        snprintf(
-            text, text_size,
-            "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u messages confirmed, %u excused",
-            r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, tally.confirmed, tally.excused);
+        snprintf(text, text_size,
+                 "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u forced recoveries, "
+                 "%u messages confirmed, %u excused",
+                 r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, r->recoveries,
+                 tally.confirmed, tally.excused);
     else snprintf(text, text_size, "%s", r->finding);
     if (passed) fleet_summarize(r->clients.fleet, text, text_size);
     if (!passed) print_finding(r, &finding);

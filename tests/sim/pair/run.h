@@ -37,7 +37,7 @@ struct run {
     struct pair_operator *pair_operator;
     struct backups *backups;
     struct checks *checks;
-    unsigned switchovers, failovers, base_copies, backup_count, restores;
+    unsigned switchovers, failovers, base_copies, backup_count, restores, recoveries;
     bool failed;
     char finding[512];
 };
@@ -117,7 +117,7 @@ void backups_tick(struct backups *b);
 bool backups_are_idle(const struct backups *b);
 /* Backups that were taken after the cut belong to a timeline that the clients have left, so they are never restored. */
 void backups_note_fork(struct backups *b, struct cut_time cut);
-/* Chooses the newest backup for a restore, and takes no further ones. Returns NULL if there is none. */
+/* Chooses the newest backup for a restore, and keeps no further ones. Returns NULL if there is none. */
 const struct site_base *backups_choose(struct backups *b, struct cut_time *cut);
 void backups_serve(struct backups *b, struct sim_node *gateway); /* answers the requests that arrive at that node */
 

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "tests/sim/swarm/swarm.h"
+
 enum { LARGE_BODY_BYTES = 12000, ZONES_PERCENT = 20 /* of the sites */ };
 
 static void draw_site(struct scenario *s, unsigned site, struct random *random)
@@ -49,6 +51,10 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     s->bytes_per_ms = (unsigned)DRAW(&random, 1000, 100000);
     s->wan_fault_gap_ms = (unsigned)DRAW(&random, 0, 1500, 5000);
     s->ambush_percent = (unsigned)DRAW(&random, 0, 15, 50);
+    if (random_percent(&random, 40))
+        for (unsigned site = 0; site < SITES; site++)
+            s->clock_skews_ms[site] = DRAW(&random, -2, 0, 2) * SWARM_CLOCK_ERROR_MS;
+    s->operations[OPERATION_RECOVERY] = random_percent(&random, 30);
 }
 
 static void print_site(const struct plan *plan, FILE *out)
@@ -66,10 +72,13 @@ static void print_site(const struct plan *plan, FILE *out)
 
 void scenario_print(const struct scenario *s, FILE *out)
 {
-    static const char *const names[OPERATIONS] = {"switchover", "failover", "outage", "pair-again", "restore"};
+    static const char *const names[OPERATIONS] = {"switchover", "failover", "outage",
+                                                  "pair-again", "restore",  "forced-recovery"};
     plan_print(&s->plans[0], out);
     for (unsigned site = 0; site < (s->operations[OPERATION_RESTORE] ? SITES : PAIRED_SITES); site++)
         print_site(&s->plans[site], out);
+    fprintf(out, "  clock skews: %" PRId64 " %" PRId64 " %" PRId64 "\n", s->clock_skews_ms[0], s->clock_skews_ms[1],
+            s->clock_skews_ms[2]);
     fprintf(out, "  WAN: latency=%u bytes-per-ms=%u fault-gap=%u\n", s->latency_ms, s->bytes_per_ms,
             s->wan_fault_gap_ms);
     fprintf(out, "  operations: gap=%u ambushes=%u%%%s%s%s", s->operation_gap_ms, s->ambush_percent,

@@ -12,6 +12,7 @@ enum operation {
     OPERATION_OUTAGE,     /* of the standby or of the WAN, often for longer than the primary's log reaches */
     OPERATION_PAIR_AGAIN, /* disable, enable, and follow with discards */
     OPERATION_RESTORE,    /* The clients move to the restored cluster, so it is the last operation. */
+    OPERATION_RECOVERY,   /* One node of either site is forced to continue. */
     OPERATIONS
 };
 
@@ -19,6 +20,7 @@ struct scenario {
     /* The clients use the queues and features of the first plan. The others add only a cluster and its faults. */
     struct plan plans[SITES];
     bool operations[OPERATIONS];
+    int64_t clock_skews_ms[SITES]; /* multiples of SWARM_CLOCK_ERROR_MS */
     bool takes_backups;
     bool pairs_with_backlog; /* The sites are paired under load, and not before it. */
     unsigned ambush_percent; /* of the changes of role or base copy, which a fault follows at once */

@@ -19,11 +19,15 @@ void site_open(struct run *r, unsigned id)
     s->id = id;
     s->cluster.plan = r->scenario.plans[id];
     options.seed = s->cluster.plan.seed;
+    s->cluster.plan.faults[FAULT_FORCED_RECOVERY] = r->scenario.operations[OPERATION_RECOVERY];
     cluster_open(&s->cluster, &options);
+    s->cluster.plan.faults[FAULT_FORCED_RECOVERY] =
+        false; /* The cluster is prepared, and the operator picks the time. */
     struct world *w = s->cluster.w;
     s->cluster.history.now_ms = w->now_ms = r->now_ms;
     s->cluster.faults = faults_create(&s->cluster);
     w->site_hooks = &hooks;
+    w->clock_skew_ms = r->scenario.clock_skews_ms[id];
     snprintf(w->label, sizeof w->label, "%c ", site_letter(id));
 }
 

@@ -1,7 +1,9 @@
 /* Loses a majority of the disks, and follows docs/operate/recovery.md with the shipped code. */
+#include "node/sites/standby/recovery.h"
 #include "replication/cluster/force.h"
 #include "router/members.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/hooks.h"
 
 static bool has_all_commits(const struct world *w, const struct sim_node *survivor, uint32_t group)
 {
@@ -39,7 +41,9 @@ static void force(struct world *w, struct sim_node *survivor)
                                   .is_from_level_5 = queue_manifest_is_from_level_5,
                                   .wait = run_job,
                                   .failed = on_failed,
-                                  .arg = executor};
+                                  .arg = executor,
+                                  .append_fork = recovery_entry_append,
+                                  .random = random_u64(w->swarm->random)};
     struct force_result result = {0};
     struct err err;
     disk_fail_next_sync_of(survivor->disk, NULL);
@@ -62,6 +66,7 @@ bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor)
         if (id != survivor->id && !w->nodes[id]->removed) wipes_inject(s->wipes, w->nodes[id]);
     node_die(survivor, DEATH_OF_ANY);
     force(w, survivor);
+    swarm_note_forced(s);
     survivor->start_at_ms = swarm_soon_ms(s, 300);
     return true;
 }

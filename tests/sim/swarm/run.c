@@ -30,6 +30,11 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     clients_node_gone(s, node);
 }
 
+void swarm_note_forced(struct swarm *s)
+{
+    fleet_note_fork(s->fleet, (struct cut_time){s->w->now_ms, s->w->now_ms});
+}
+
 bool swarm_close_links(struct swarm *s, uint8_t node)
 {
     (void)s, (void)node; /* a single cluster has none */

@@ -6,15 +6,16 @@
 #ifndef WARREN_NODE_AMQP_LINK_EXTENSION_H
 #define WARREN_NODE_AMQP_LINK_EXTENSION_H
 
-#include <stdint.h>
+#include "base/buf.h"
+#include "base/reader.h"
 
 #define AMQP_LINK_EXTENSION "warren_links"
 /* A client property: an integer other than 0 that is the same for all connections of one link. */
 #define AMQP_LINK_ID "warren_link_id"
 
 /* An argument of a passive queue.declare. For a stream, the reply's queue name is AMQP_LINK_STREAM_REPLY, followed by
- * the stream's ID and its next offset in hexadecimal. After a failover or a restore, the three numbers of
- * node/queue/machine/fork_point.h follow. With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */
+ * the stream's ID and its next offset in hexadecimal. The numbers of its fork point and its restart point may follow
+ * (node/queue/machine/fork_point.h). With AMQP_LINK_REPLAYS, an ordinary queue's replay log counts as a stream. */
 #define AMQP_LINK_STREAM_END "x-warren-stream-end"
 #define AMQP_LINK_REPLAYS "x-warren-replays"
 /* With this argument too, the offset is that of the last batch. The reply confirms that with a message count of 1. */
@@ -24,6 +25,15 @@
  * message in place of the stream's next offset. */
 #define AMQP_LINK_STREAM_PROPERTY "warren:stream"
 enum { AMQP_LINK_STREAM_DIGITS = 16 /* of each number */ };
+
+/* Appends that text. `points` is the text of the state machine's reply to a seek. */
+static inline void amqp_link_put_stream_reply(struct buf *out, uint64_t stream, uint64_t offset, struct slice points)
+{
+    buf_printf(out, AMQP_LINK_STREAM_REPLY "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)stream,
+               AMQP_LINK_STREAM_DIGITS, (unsigned long long)offset);
+    for (struct reader r = reader_of(points); reader_left(&r) >= sizeof(uint64_t);)
+        buf_printf(out, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)reader_le64(&r));
+}
 
 /* The largest frame that a broker takes from a link. It leaves room for the headers that were added to a message since
  * it was published, and stays below NET_KEPT_MAX. */

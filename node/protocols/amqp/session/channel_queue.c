@@ -52,11 +52,8 @@ void channel_queue_tell_stream_end(struct channel *ch, const struct question *q,
     fork->id = reader_le64(&r);
     fork->previous_id = reader_le64(&r);
     fork->position = reader_le64(&r);
-    const uint64_t numbers[] = {q->queue, reply->a, fork->id, fork->previous_id, fork->position};
     struct buf text = {0};
-    buf_put_slice(&text, slice_str(AMQP_LINK_STREAM_REPLY));
-    for (size_t i = 0; i < (fork->id ? sizeof numbers / sizeof *numbers : 2); i++)
-        buf_printf(&text, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)numbers[i]);
+    amqp_link_put_stream_reply(&text, q->queue, reply->a, reply->text);
     send_declare_ok(ch, buf_slice(&text), q->kind == QUESTION_LAST_BATCH, 0);
     buf_close(&text);
 }

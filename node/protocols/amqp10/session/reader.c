@@ -146,10 +146,7 @@ void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end)
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply)
 {
     struct buf text = {0};
-    buf_printf(&text, AMQP_LINK_STREAM_REPLY "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS,
-               (unsigned long long)r->link->queue, AMQP_LINK_STREAM_DIGITS, (unsigned long long)r->offset);
-    for (struct reader fork = reader_of(reply->text); reader_left(&fork) >= sizeof(uint64_t);)
-        buf_printf(&text, "%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)reader_le64(&fork));
+    amqp_link_put_stream_reply(&text, r->link->queue, r->offset, reply->text);
     size_t map = amqp10_open_map(out);
     amqp10_put_symbol(out, slice_str(AMQP_LINK_STREAM_PROPERTY));
     amqp10_put_string(out, buf_slice(&text));

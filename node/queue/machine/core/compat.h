@@ -56,6 +56,8 @@ enum machine_change {
     SINCE_DELIVERED_CHECKS = MACHINE_VERSION_1_0,
     /* A stream keeps a segment without which it would be far below its size limit. */
     SINCE_RETENTION_FLOOR = MACHINE_VERSION_1_0,
+    /* A forced recovery is a fork, and streams remember where they continued after an outage. */
+    SINCE_TIMELINES = MACHINE_VERSION_1_0,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -41,6 +41,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, wall);
     if (m->now_ms < m->fork.forwarding_until_ms) m->fork.forwarding_until_ms += downtime_ms;
     m->now_ms += downtime_ms;
+    if (wall.after_outage) streams_note_restart(m, wall.ms);
     if (wall.after_freeze) sync_suspend(m);
     if (downtime_ms) leases_restart(m);
     if (was_after_outage && !m->clock.after_outage) streams_correct_ages(m);

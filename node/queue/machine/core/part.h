@@ -36,6 +36,7 @@ enum block_id {
     BLOCK_TRACES,
     BLOCK_ANNOTATIONS,
     BLOCK_MQTT,
+    BLOCK_RESTART_POINTS,
     BLOCK_COUNT
 };
 
@@ -51,6 +52,7 @@ enum section {
     SECTION_TRACES = 8,
     SECTION_ANNOTATIONS = 9,
     SECTION_MQTT = 10,
+    SECTION_RESTART_POINTS = 20,
 };
 
 struct state_block {

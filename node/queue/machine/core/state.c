@@ -54,19 +54,33 @@ static uint64_t next_deadline_ms(const struct queue_machine *m)
 }
 
 /* Closing the ports can publish wills and dead letters, so it comes before the other parts note their marks. */
-static void promote(struct queue_machine *m, const struct promotion *p)
+static void change_cluster(struct queue_machine *m, const struct promotion *p)
 {
     sync_suspend(m);
     queues_close_node_ports(m);
     memset(m->ports.floor, 0, sizeof m->ports.floor);
     memcpy(m->ports.floor, p->floors, sizeof p->floors);
+    if (machine_has(m, SINCE_WALL_CLOCK)) machine_clock_change_site(&m->clock, m->now_ms, p->skipped_ms, p->wall_ms);
+}
+
+static void promote(struct queue_machine *m, const struct promotion *p)
+{
+    CHECK(p->is_fork || !p->is_recovery);
+    if (!p->is_recovery) change_cluster(m, p);
     if (p->is_fork)
         m->fork = (struct fork){.id = p->fork_id,
                                 .previous_id = p->fork_id ? m->fork.id : 0,
                                 .forwarding_until_ms = m->now_ms + FORK_FORWARDING_MS};
-    if (!machine_has(m, SINCE_WALL_CLOCK)) return;
-    m->clock.offset_ms = (int64_t)((uint64_t)m->clock.offset_ms + (uint64_t)p->skipped_ms);
-    m->clock.trusted_offset_ms = (int64_t)((uint64_t)m->clock.trusted_offset_ms + (uint64_t)p->skipped_ms);
+}
+
+bool queue_machine_knows_recoveries(const struct queue_machine *m)
+{
+    return machine_has(m, SINCE_TIMELINES);
+}
+
+const struct machine_clock *queue_machine_clock(const struct queue_machine *m)
+{
+    return &m->clock;
 }
 
 void queue_machine_fork_marks(const struct queue_machine *m, struct fork_marks *marks)

@@ -357,10 +357,7 @@ void log_seek(struct queue_machine *m, struct machine_port *port, const struct c
     bool found = q && log_is_kept(q);
     uint64_t ms = 0, offset = found ? place_of(m, stream_of(q), &c, &ms) : 0;
     struct buf fork = {0};
-    if (found && m->fork.id) {
-        fork_encode_ids(m, &fork);
-        buf_put_le64(&fork, queue_machine_fork_offset(m, c.queue));
-    }
+    if (found) stream_put_points(m, q, c.queue, &fork);
     port_table_reply(port_base_of(port), command->number, found ? REPLY_OK : REPLY_NOT_FOUND, offset, ms,
                      buf_slice(&fork), effects);
     buf_close(&fork);

@@ -94,4 +94,6 @@ const struct machine_part streams_part = {
     .promote = part_ignores_promotion,
     .blocks[BLOCK_STREAMS] = {SECTION_LOGS, logs_exist, encode_streams, logs_restore, digested_with_queues},
     .blocks[BLOCK_CONSUMER_GROUPS] = {SECTION_TEAMS, teams_exist, encode_groups, teams_restore, digested_with_queues},
+    .blocks[BLOCK_RESTART_POINTS] = {SECTION_RESTART_POINTS, restart_points_exist, NULL, restart_points_restore,
+                                     restart_points_digest},
 };

@@ -16,10 +16,12 @@ struct queue_stream {
     struct segment_list segments;
     struct recall offsets; /* that consumers have stored, by name; the least recently stored one first */
     struct list teams;     /* single-active-consumer groups (team.h) */
+    uint64_t restart_offset; /* the next offset after the last outage */
 };
 
 struct streams_state {
     size_t count; /* of the queues that have a stream */
+    uint64_t restart_ms; /* the wall time after the last outage, which only identifies it; 0 if there was none */
 };
 
 /* Returns NULL if the queue has no stream. */
@@ -64,5 +66,13 @@ void teams_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 void teams_restore(struct queue_machine *m, struct reader *r);
 void teams_digest(const struct list *teams, struct buf *b);
 bool teams_check(const struct list *teams, struct err *err);
+
+/* --- restart_point.c --- */
+
+/* Appends the fork point and the restart point of the stream `q`, whose ID is `id`, for the reply to a seek. */
+void stream_put_points(const struct queue_machine *m, const struct queue *q, uint64_t id, struct buf *b);
+bool restart_points_exist(const struct queue_machine *m);
+void restart_points_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void restart_points_restore(struct queue_machine *m, struct reader *r);
 
 #endif

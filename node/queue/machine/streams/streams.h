@@ -35,6 +35,8 @@ uint64_t queue_stream_deadline_ms(const struct queue *q);
 /* Call it when the wall clock is trusted again after an outage. If that clock was ahead, runs have times in the future,
  * and would be kept too long. */
 void streams_correct_ages(struct queue_machine *m);
+/* Call it before the commands of the first entry after an outage, with that entry's wall time. */
+void streams_note_restart(struct queue_machine *m, uint64_t wall_ms);
 /* Appends what replicas must agree on. NULL is allowed. */
 void queue_stream_digest(const struct queue_stream *l, struct buf *b, struct fiber *f);
 

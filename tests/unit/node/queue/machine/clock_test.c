@@ -143,6 +143,31 @@ static void a_correction_never_ends_a_new_timer_early(void **state)
         }
 }
 
+static void another_site_counts_only_the_time_that_it_has_measured(void **state)
+{
+    struct bench *b = *state;
+    for (int64_t skew_ms = -HOUR_MS; skew_ms <= HOUR_MS; skew_ms += HOUR_MS) {
+        b->added_ms = 0;
+        b->true_ms += OUTAGE_MS;
+        b->error_ms += skew_ms;
+        machine_clock_change_site(&b->clock, b->now_ms, skew_ms, b->true_ms + (uint64_t)b->error_ms);
+        entry(b, true);
+        b->error_ms += HOUR_MS; /* Another node takes over during the wait. */
+        run_for(b, 2 * (uint64_t)CLOCK_CONFIRM_LONG_MS);
+        assert_int_equal(b->added_ms, OUTAGE_MS);
+    }
+}
+
+static void another_site_does_not_confirm_a_wrong_downtime(void **state)
+{
+    struct bench *b = *state;
+    restart(b, OUTAGE_MS, HOUR_MS);
+    machine_clock_change_site(&b->clock, b->now_ms, -HOUR_MS, b->true_ms);
+    restart(b, 0, 0);
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    assert_int_equal(b->added_ms, OUTAGE_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -153,6 +178,8 @@ int main(void)
         cmocka_unit_test_setup(two_outages_in_a_row_both_count, set_up),
         cmocka_unit_test_setup(timers_that_start_after_the_outage_run_for_their_whole_duration, set_up),
         cmocka_unit_test_setup(a_correction_never_ends_a_new_timer_early, set_up),
+        cmocka_unit_test_setup(another_site_counts_only_the_time_that_it_has_measured, set_up),
+        cmocka_unit_test_setup(another_site_does_not_confirm_a_wrong_downtime, set_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,138 @@
+#include "node/runtime/engine/clock_skew.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "node/queue/machine/clock.h"
+#include "node/queue/machine/promotion.h"
+#include "node/runtime/engine/engine_internal.h"
+#include "replication/cluster/layout.h"
+#include "replication/group/clock.h"
+#include "replication/sys/checked_file.h"
+#include "router/site.h"
+
+enum { SKEW_TOLERANCE_MS = 5000 }; /* An entry that arrives late looks like a skew too. */
+
+struct group_skew {
+    uint64_t ahead_ms;
+    uint64_t start_index; /* the last one when the replica's clock was first seen running; 0 before that */
+    bool has_started;     /* That entry is applied, so the machine knows whether there was an outage. */
+};
+
+struct clock_skew {
+    struct engine *engine;
+    char path[LAYOUT_PATH_MAX];
+    struct job job;
+    struct buf text; /* that the job writes */
+    int code;        /* its result */
+    bool is_saving, is_unsaved;
+    uint32_t group_count;
+    struct group_skew groups[];
+};
+
+/* --- the file, which has one number for each group --- */
+
+struct clock_skew *clock_skew_open(struct engine *e)
+{
+    uint32_t count = e->params.placement->group_count;
+    struct clock_skew *s = mem_zalloc(sizeof *s + count * sizeof *s->groups);
+    struct checked_text found;
+    s->engine = e;
+    s->group_count = count;
+    snprintf(s->path, sizeof s->path, "%s/clock-%u", e->params.data_dir, e->params.shard);
+    if (checked_file_read(e->params.fs, s->path, &found, NULL)) return s;
+    char *at = found.text;
+    for (uint32_t group = 0; group < count; group++) s->groups[group].ahead_ms = strtoull(at, &at, 10);
+    mem_free(found.text);
+    return s;
+}
+
+bool clock_skew_idle(const struct clock_skew *s)
+{
+    return !s || !s->is_saving;
+}
+
+void clock_skew_close(struct clock_skew *s)
+{
+    CHECK(clock_skew_idle(s));
+    mem_free(s);
+}
+
+static void run_save(struct job *job)
+{
+    struct clock_skew *s = LIST_ITEM(job, struct clock_skew, job);
+    s->code = checked_file_write(s->engine->params.fs, s->path, buf_slice(&s->text), NULL);
+}
+
+static void on_saved(struct job *job)
+{
+    struct clock_skew *s = LIST_ITEM(job, struct clock_skew, job);
+    buf_close(&s->text);
+    s->is_saving = false;
+    s->is_unsaved |= s->code != 0;
+}
+
+static void save(struct clock_skew *s)
+{
+    for (uint32_t group = 0; group < s->group_count; group++)
+        buf_printf(&s->text, "%" PRIu64 "\n", s->groups[group].ahead_ms);
+    s->is_saving = true;
+    s->is_unsaved = false;
+    s->job = (struct job){.run = run_save, .done = on_saved};
+    executor_submit(s->engine->params.store_executor, &s->job);
+}
+
+/* --- measuring and correcting --- */
+
+static uint64_t present_skew_ms(const struct engine *e, uint32_t group, uint64_t wall_ms)
+{
+    const struct engine_group *g = &e->groups[group];
+    struct machine machine = queue_machine_as_machine(g->queues);
+    uint64_t applied_ms = machine.ops->time_ms(machine.self), now_ms = group_machine_ms_at(g->group, e->now_ms);
+    uint64_t reference_ms =
+        machine_clock_reference_ms(queue_machine_clock(g->queues), now_ms > applied_ms ? now_ms : applied_ms);
+    return wall_ms > reference_ms ? wall_ms - reference_ms : 0;
+}
+
+static bool may_count_downtime(const struct clock_skew *s, uint32_t group)
+{
+    return !s->groups[group].has_started || queue_machine_clock(s->engine->groups[group].queues)->after_outage;
+}
+
+static void watch_start(struct group_skew *skew, struct group *group)
+{
+    struct group_status status;
+    group_status(group, &status);
+    if (!group_clock_runs(group)) skew->start_index = 0;
+    else if (!skew->start_index) skew->start_index = status.last_index;
+    skew->has_started = skew->start_index && status.applied_index >= skew->start_index;
+}
+
+void clock_skew_measure(struct clock_skew *s)
+{
+    const struct engine *e = s->engine;
+    uint64_t wall_ms = e->io->clock_ms(e->io->self);
+    bool is_frozen = !site_runs_queues(topology_site(e->topology)); /* A promotion measures the time itself. */
+    for (uint32_t group = 1; group < s->group_count; group++) {
+        struct group_skew *skew = &s->groups[group];
+        if (!e->groups[group].group || !e->groups[group].queues) continue;
+        watch_start(skew, e->groups[group].group);
+        if (!is_frozen && may_count_downtime(s, group)) continue;
+        uint64_t ahead_ms = is_frozen ? 0 : present_skew_ms(e, group, wall_ms);
+        if (ahead_ms < SKEW_TOLERANCE_MS) ahead_ms = 0;
+        if (ahead_ms < skew->ahead_ms + SKEW_TOLERANCE_MS && skew->ahead_ms < ahead_ms + SKEW_TOLERANCE_MS) continue;
+        skew->ahead_ms = ahead_ms;
+        s->is_unsaved = true;
+    }
+    if (s->is_unsaved && !s->is_saving && !e->stopping) save(s);
+}
+
+uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms)
+{
+    uint64_t ahead_ms = s->groups[group].ahead_ms;
+    if (!ahead_ms || !s->engine->groups[group].queues || !may_count_downtime(s, group)) return wall_ms;
+    bool was_set_back = present_skew_ms(s->engine, group, wall_ms) + SKEW_TOLERANCE_MS < ahead_ms;
+    return was_set_back ? wall_ms : wall_ms - ahead_ms;
+}

@@ -1,0 +1,28 @@
+/* Lets a node measure an outage by its own wall clock (docs/internals/decisions/0024-two-clocks.md).
+ *
+ * A queue group's downtime is the new leader's wall time minus that of the last entry, which another node may have
+ * written. Each replica therefore stores how far its clock is ahead of the entries, and subtracts that until the group has
+ * counted the downtime. A node whose clock agrees with the others writes no file.
+ *
+ * Thread: the shard's. */
+#ifndef WARREN_NODE_RUNTIME_ENGINE_CLOCK_SKEW_H
+#define WARREN_NODE_RUNTIME_ENGINE_CLOCK_SKEW_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct engine;
+struct clock_skew;
+
+/* Blocks while it reads the shard's file. A missing or damaged file counts as no skew. */
+struct clock_skew *clock_skew_open(struct engine *e);
+/* Both accept NULL. Close it only when it is idle. */
+bool clock_skew_idle(const struct clock_skew *s);
+void clock_skew_close(struct clock_skew *s);
+
+/* Measures the skews, and stores them if they have changed. Call it once per second. */
+void clock_skew_measure(struct clock_skew *s);
+/* Returns the wall time for the entries of an open replica, given the node's. */
+uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms);
+
+#endif

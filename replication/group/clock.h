@@ -1,0 +1,10 @@
+/* What a replica knows about its group's elapsed time (clock.c). Thread: the group's shard. */
+#ifndef WARREN_REPLICATION_GROUP_CLOCK_H
+#define WARREN_REPLICATION_GROUP_CLOCK_H
+
+#include "replication/group/group.h"
+
+/* Returns false if the replica has received no time since it was opened, so that it would lead as after an outage. */
+bool group_clock_runs(const struct group *g);
+
+#endif
