@@ -87,15 +87,20 @@ LD_PRELOAD={shlex.quote(str(library))} exec {shlex.quote(os.path.abspath(kit.bin
     return launcher
 
 
+def install(made):
+    """Prepares a cluster that has not started yet, with every fault switched off."""
+    made.binary = str(write_launcher(made.nodes[0].dir.parent))
+    for node in made.nodes:
+        node.dir.mkdir(parents=True, exist_ok=True)
+        of(node).reset()
+
+
 @contextlib.contextmanager
 def cluster(nodes=3, settings=None, witness=None):
     """As kit.cluster(), with every fault switched off at first."""
     with places.prepared_cluster(nodes, False, "balance", kit.binary(), settings) as made, kit.explained(made):
         made.set_witness(witness)
-        made.binary = str(write_launcher(made.nodes[0].dir.parent))
-        for node in made.nodes:
-            node.dir.mkdir(parents=True, exist_ok=True)
-            of(node).reset()
+        install(made)
         try:
             kit.start(made, *made.nodes, timeout=kit.READY_TIMEOUT * kit.busyness())
             yield made

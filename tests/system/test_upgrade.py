@@ -14,6 +14,9 @@ from cluster import Cluster
 from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
+from test_backup_tools import DATA, depth
+from test_standby import Site, pair, prepared_site, wait_caught_up
+from test_timelines import publish, restore, running_site
 
 sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
 import contents  # noqa: E402
@@ -109,3 +112,44 @@ def test_rolling_upgrade() -> None:
         second.start()
         kit.wait_for("the release is refused", lambda: any(
             reason in kit.read_log(second)[before:] for reason in ("feature level", "does not support")))
+
+
+@pytest.mark.limit(600)
+def test_upgrade_of_a_pair() -> None:
+    """Sites of both versions follow each other, and a backup of the release can be restored and updated"""
+    def upgrade(site: Site) -> None:
+        kit.terminate(site.first)
+        site.made.binary = str(kit.binary())
+        site.start()
+        site.wait_healthy("member")
+
+    def switch_over(primary: Site, standby: Site) -> None:
+        primary.wait_healthy()
+        publish(primary, 1)
+        wait_caught_up(primary, standby)
+        primary.ctl("standby", "switchover")
+        standby.wait_healthy()
+
+    if not last_release.is_available():
+        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+    with prepared_site(1) as a, prepared_site(1) as b, running_site() as restored:
+        folder = a.made.dir / "backup"
+        for site in a, b:
+            site.made.binary = str(last_release.binary())
+            site.start()
+            site.wait_healthy()
+        pair(a, b)
+        publish(a, 1)
+        a.ctl("backup", folder)
+        restore(restored, folder)
+        upgrade(b)
+        switch_over(a, b)
+        switch_over(b, a)
+        assert level_of(a.made) == last_release.LEVEL
+        upgrade(a)
+        kit.wait_for("the next feature level", lambda: level_of(a.made) > last_release.LEVEL)
+        a.ctl("backup", folder)
+        switch_over(a, b)
+        b.ctl("backup", folder)
+        restored.ctl("backup", folder, code=DATA)
+        assert (depth(b.first, "q"), depth(restored.first, "q")) == (4, 1)

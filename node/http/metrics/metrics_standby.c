@@ -50,8 +50,8 @@ bool scrape_standby(struct scrape *s, struct exposition *outer)
     struct site_sample sample = {0};
     shard_call_any(node_shard(s->http->params.node, 0), sample_site, &sample);
     put_role(&own, &sample);
-    expose(&own, "site_timeline", "gauge", "The timeline of this site's data. Each promotion starts a higher one",
-           sample.timeline);
+    expose(&own, "site_timeline", "gauge",
+           "The timeline of this site's data. A promotion, restore or forced recovery raises it", sample.timeline);
     expose(&own, "site_awaiting_confirmation", "gauge",
            "1 while a restarted primary refuses clients because it has not heard from its standby",
            sample.awaits_confirmation);

@@ -111,13 +111,14 @@ static void on_count(struct bridge *l, uint64_t length)
 static void on_stream_end(struct bridge *l, struct slice reply)
 {
     struct stream_source seen = l->stream;
-    stream_source_looked(&seen, reply);
     bool has_consumer = l->subscription.state != SUBSCRIPTION_NONE && l->subscription.state != SUBSCRIPTION_WANTED;
+    if (has_consumer || in_hand(l)) seen.restart_id = 0; /* No connection outlives a return to older disks. */
+    stream_source_looked(&seen, reply);
     bool is_replaced = l->stream.id && seen.id != l->stream.id;
     if (is_replaced && (has_consumer || in_hand(l)))
         bridge_fail(l, "source: the stream was deleted and declared again");
     else if (seen.next < l->stream.next && (has_consumer || in_hand(l)))
-        bridge_fail(l, "source: the stream was rolled back by a failover or a restore");
+        bridge_fail(l, "source: the stream was rolled back by a failover, a restore or a forced recovery");
     else l->stream = seen;
 }
 

@@ -61,6 +61,18 @@ static void follow_fork(struct stream_source *s, struct reader *r)
     s->fork_id = fork.id;
 }
 
+/* A source that has restarted from older disks does not know that, but the shovel has then read beyond the offset at which
+ * the stream continued. */
+static void follow_restart(struct stream_source *s, struct reader *r)
+{
+    struct restart_point restart;
+    if (!read_hexadecimal(r, &restart.id) || !read_hexadecimal(r, &restart.position))
+        restart = (struct restart_point){0};
+    if (s->restart_id && restart.id && restart.id != s->restart_id && s->next > restart.position)
+        s->next = restart.position;
+    s->restart_id = restart.id;
+}
+
 void stream_source_looked(struct stream_source *s, struct slice reply)
 {
     struct reader r = reader_of(reply);
@@ -75,6 +87,7 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
         s->next = 0;
     }
     follow_fork(s, &r);
+    follow_restart(s, &r);
     s->kind = STREAM_CERTAIN;
     s->id = id;
     s->end = end;

@@ -34,6 +34,7 @@ struct stream_source {
     uint64_t end;     /* the offset of the next message that is published to the stream */
     uint64_t id;      /* of the stream at a Warren broker; 0: unknown */
     uint64_t fork_id; /* of the history that `next` belongs to (node/queue/machine/fork_point.h) */
+    uint64_t restart_id; /* likewise, of the restart point; 0: unknown */
 };
 
 /* Starts with what the shovel's consumer arguments say. */

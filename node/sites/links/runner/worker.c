@@ -168,7 +168,8 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .is_static = item->kind == PLAN_STATIC_SHOVEL,
                                        .saves_progress = *w->host->cluster_id != 0,
                                        .progress = item->progress,
-                                       .backup_ms = w->host->backup_ms};
+                                       .backup_ms = w->host->backup_ms,
+                                       .clock_id = w->host->clock_id};
     w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), wall_ms());
     w->bridge = shovel_bridge(w->shovel);
     return 0;

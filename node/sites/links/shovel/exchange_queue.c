@@ -3,7 +3,21 @@
 #include "base/mem.h"
 
 /* What was requested last. It is also the token of that request. */
-enum step { STEP_NONE, STEP_LOOK, STEP_DECLARE, STEP_BIND_NEW, STEP_BIND, STEP_BOUND, STEP_REBIND };
+enum step {
+    STEP_NONE,
+    STEP_LOOK,
+    STEP_DECLARE,
+    STEP_BIND_NEW,
+    STEP_BIND,
+    STEP_BOUND,
+    STEP_REBIND,
+    STEP_UNBIND,
+    STEP_UNBOUND,
+    STEP_POLL,
+};
+
+/* A reply does not count the deliveries that are on their way, and can overtake them. They arrive before the next one. */
+enum { EMPTY_POLLS = 2 };
 
 void exchange_queue_init(struct exchange_queue *q, const struct shovel_definition *definition, const char *durable_name)
 {
@@ -51,10 +65,35 @@ static void bind_queue(struct exchange_queue *q, struct client *source, enum ste
     request(q, source, &m, step);
 }
 
+static void unbind_queue(struct exchange_queue *q, struct client *source)
+{
+    const struct shovel_definition *d = q->definition;
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_UNBIND);
+    m.queue_unbind.queue = buf_slice(&q->name);
+    m.queue_unbind.exchange = slice_str(d->src_exchange);
+    m.queue_unbind.routing_key = slice_str(d->src_exchange_key ? d->src_exchange_key : "");
+    request(q, source, &m, STEP_UNBIND);
+}
+
+static void poll_queue(struct exchange_queue *q, struct client *source)
+{
+    struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
+    m.queue_declare = (struct amqp_queue_declare){.queue = buf_slice(&q->name), .passive = true};
+    request(q, source, &m, STEP_POLL);
+}
+
+/* Another consumer is an earlier connection of the shovel, which may still hold messages. */
+static void take_poll(struct exchange_queue *q, const struct amqp_queue_declare_ok *ok)
+{
+    if (ok->message_count || ok->consumer_count > q->own_consumers) q->empty_polls = 0;
+    else if (q->empty_polls < EMPTY_POLLS) q->empty_polls++;
+}
+
 /* A queue that exists is used as it is, so that a change of src-queue-args does not lock the shovel out of its backlog. */
 void exchange_queue_begin(struct exchange_queue *q, struct client *source)
 {
     q->refused = false;
+    q->empty_polls = 0;
     declare(q, source, is_durable(q) ? STEP_LOOK : STEP_DECLARE);
 }
 
@@ -85,16 +124,36 @@ enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct
         const struct amqp_queue_declare_ok *ok = &e->method->queue_declare_ok;
         buf_clear(&q->name);
         buf_put_slice(&q->name, ok->queue);
+        if (q->is_ending) {
+            unbind_queue(q, source);
+            return EXCHANGE_QUEUE_READY;
+        }
         bind_queue(q, source, e->token == STEP_DECLARE && !ok->message_count ? STEP_BIND_NEW : STEP_BIND);
         return EXCHANGE_QUEUE_BUSY;
     }
-    q->step = STEP_BOUND;
-    q->bound_ms = now_ms;
-    return e->token == STEP_REBIND ? EXCHANGE_QUEUE_BUSY : EXCHANGE_QUEUE_READY;
+    if (e->token == STEP_POLL) take_poll(q, &e->method->queue_declare_ok);
+    q->step = e->token >= STEP_UNBIND ? STEP_UNBOUND : STEP_BOUND;
+    q->replied_ms = now_ms;
+    return e->token >= STEP_REBIND ? EXCHANGE_QUEUE_BUSY : EXCHANGE_QUEUE_READY;
 }
 
 void exchange_queue_turn(struct exchange_queue *q, struct client *source, uint64_t now_ms)
 {
-    if (q->step != STEP_BOUND || now_ms < q->bound_ms + EXCHANGE_QUEUE_REBIND_MS) return;
+    if (q->step != STEP_BOUND || q->is_ending || now_ms < q->replied_ms + EXCHANGE_QUEUE_REBIND_MS) return;
     if (source && client_channel_is_open(source, EXCHANGE_QUEUE_CHANNEL)) bind_queue(q, source, STEP_REBIND);
+}
+
+bool exchange_queue_end(struct exchange_queue *q, const struct bridge *b)
+{
+    struct client *source = b->ends[BRIDGE_SOURCE].client;
+    bool is_open = source && client_channel_is_open(source, EXCHANGE_QUEUE_CHANNEL);
+    bool holds_messages = relay_pending(&b->relay) || b->relay.undeliverable.count;
+    if (!is_open || holds_messages || q->deliveries != b->deliveries) q->empty_polls = 0;
+    q->deliveries = b->deliveries;
+    q->own_consumers = b->subscription.state >= SUBSCRIPTION_ACTIVE;
+    q->is_ending = true;
+    if (!is_open) return !is_durable(q);
+    if (q->step == STEP_BOUND) unbind_queue(q, source);
+    if (q->step == STEP_UNBOUND && b->now_ms >= q->replied_ms + EXCHANGE_QUEUE_POLL_MS) poll_queue(q, source);
+    return q->empty_polls == EMPTY_POLLS;
 }

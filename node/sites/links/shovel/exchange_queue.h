@@ -8,12 +8,13 @@
 #ifndef WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H
 #define WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H
 
-#include "node/sites/links/client/client.h"
+#include "node/sites/links/bridge/bridge.h"
 #include "node/sites/links/shovel/definition.h"
 
 enum {
     EXCHANGE_QUEUE_CHANNEL = 2,
     EXCHANGE_QUEUE_REBIND_MS = 4000, /* less than LAG_LOOK_MS, the longest time between two turns of a shovel */
+    EXCHANGE_QUEUE_POLL_MS = 500,    /* between two checks whether an unbound queue is empty */
 };
 
 struct exchange_queue {
@@ -22,7 +23,11 @@ struct exchange_queue {
     struct buf name;    /* of the queue in use */
     uint8_t step;
     bool refused; /* The source did not permit the durable queue. */
-    uint64_t bound_ms;
+    uint64_t replied_ms;
+    bool is_ending;      /* The queue is unbound instead of bound, so that the shovel can empty it. */
+    uint8_t empty_polls; /* in a row, since the shovel last held a message */
+    uint8_t own_consumers;
+    uint64_t deliveries; /* of the bridge, at the last turn */
 };
 
 enum exchange_queue_result {
@@ -43,5 +48,8 @@ enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct
                                                 const struct client_event *e, uint64_t now_ms);
 /* Binds the queue again when that is due, because nothing tells a client that its binding or the exchange was deleted. */
 void exchange_queue_turn(struct exchange_queue *q, struct client *source, uint64_t now_ms);
+/* Unbinds the queue. Call it in every turn from then on, until it returns true: the shovel's bridge `b` has then moved all
+ * messages, so that deleting the queue loses nothing. */
+bool exchange_queue_end(struct exchange_queue *q, const struct bridge *b);
 
 #endif

@@ -62,6 +62,9 @@ void shovel_progress_read(struct shovel_progress *p, const char *text, const str
         read_part(o, "start", start_of(d), "began", &p->began_ms);
         read_part(o, "start", start_of(d), "stream", &p->stream_id);
         read_part(o, "start", start_of(d), "fork", &p->fork_id);
+        read_part(o, "start", start_of(d), "restart", &p->restart_id);
+        p->clock_id = (uint64_t)json_integer_value(json_object_get(o, "clock"));
+        p->wall_ms = (uint64_t)json_integer_value(json_object_get(o, "saved"));
         p->has_offset = read_part(o, "start", start_of(d), "offset", &p->offset);
     }
     json_decref(o);
@@ -91,10 +94,15 @@ char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_
     }
     if (p->has_offset || p->began_ms) put(o, "start", (uint64_t)start_of(d));
     if (p->began_ms) put(o, "began", p->began_ms);
+    if (p->clock_id && (p->ends_ms || p->began_ms)) {
+        put(o, "clock", p->clock_id);
+        put(o, "saved", p->wall_ms);
+    }
     if (p->has_offset) {
         put(o, "offset", p->offset);
         put(o, "stream", p->stream_id);
         if (p->fork_id) put(o, "fork", p->fork_id);
+        if (p->restart_id) put(o, "restart", p->restart_id);
     }
     char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(o);

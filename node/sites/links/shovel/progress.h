@@ -18,10 +18,12 @@ struct shovel_progress {
     uint64_t ends_ms;   /* wall time; 0: never */
     uint64_t backup_ms; /* `ends_ms` already allows for the downtime after the backup that has this wall time. */
     uint64_t began_ms;  /* wall time of the first start, while the shovel starts at an age and has no offset; or 0 */
+    uint64_t clock_id;  /* of the node whose wall times these are; 0 if an older version has saved them */
+    uint64_t wall_ms;   /* its wall time at the save */
     bool has_offset;
     uint64_t offset;    /* of the next message of the stream */
     uint64_t stream_id; /* 0: unknown */
-    uint64_t fork_id;   /* as in struct stream_source */
+    uint64_t fork_id, restart_id; /* as in struct stream_source */
 };
 
 /* Reads a stored value, which may be NULL. Leaves out each part that was saved for other settings than those of `d`. */

@@ -26,7 +26,7 @@ struct shovel {
     bool is_static;
     uint64_t wall_offset_ms;
     uint64_t ends_ms; /* wall time at which src-delete-after-duration is over; 0: never */
-    uint64_t backup_ms, began_ms; /* as in struct shovel_progress */
+    uint64_t backup_ms, began_ms, clock_id; /* as in struct shovel_progress */
     bool saves;       /* its progress */
     bool outdated;    /* The stored progress was saved for other settings. */
     bool is_saving;
@@ -52,14 +52,20 @@ static struct shovel *of(struct bridge *l)
     return (struct shovel *)(void *)l;
 }
 
-/* A restored shovel gets the time that it had left at the backup. Otherwise it would end at once, and a shovel from an
- * exchange would delete its queue with the restored messages. */
+static bool was_saved_elsewhere(const struct shovel *s)
+{
+    return s->saved.clock_id && s->saved.clock_id != s->clock_id;
+}
+
+/* A deadline by another node's clock means nothing here, so the shovel gets the time that it had left at the last save.
+ * Older versions do not save that, but after a restore it follows from the time of the backup. */
 static uint64_t deadline_of(const struct shovel *s, uint64_t wall_ms)
 {
     const struct shovel_progress *p = &s->saved;
     uint64_t duration_s = (uint64_t)s->definition.delete_after_duration_s;
     uint64_t duration_ms = (duration_s < DURATION_S_MAX ? duration_s : DURATION_S_MAX) * 1000;
     if (!p->ends_ms) return wall_ms + duration_ms;
+    if (p->clock_id) return was_saved_elsewhere(s) ? wall_ms + (p->ends_ms - p->wall_ms) : p->ends_ms;
     bool ran_at_backup = s->backup_ms && s->backup_ms < p->ends_ms && p->ends_ms - s->backup_ms <= duration_ms;
     return ran_at_backup && p->backup_ms != s->backup_ms ? wall_ms + (p->ends_ms - s->backup_ms) : p->ends_ms;
 }
@@ -80,12 +86,17 @@ static void restore_progress(struct shovel *s, const struct shovel_identity *ide
         s->counted = true;
     }
     s->backup_ms = identity->backup_ms;
+    s->clock_id = identity->clock_id;
     if (d->delete_after_duration_s) s->ends_ms = deadline_of(s, wall_ms);
     if (s->bridge.stream.age_ms) s->began_ms = p->began_ms ? p->began_ms : wall_ms;
+    /* A clock that is behind would make the shovel start too late. One that is ahead only adds older messages. */
+    if (s->began_ms && p->began_ms && was_saved_elsewhere(s) && wall_ms < p->wall_ms)
+        s->began_ms -= p->wall_ms - wall_ms;
     s->bridge.stream.began_ms = (int64_t)(s->began_ms - s->wall_offset_ms);
     if (p->has_offset) stream_source_advance(&s->bridge.stream, p->offset);
     s->bridge.stream.id = p->stream_id;
     s->bridge.stream.fork_id = p->fork_id;
+    s->bridge.stream.restart_id = p->restart_id;
     if (!s->saves || d->delete_after == SHOVEL_NEVER) return;
     s->bridge.relay.ack_allowance = 0;
     s->bridge.ack_delay_ms = SHOVEL_SAVE_COUNT_MS;
@@ -432,6 +443,11 @@ static void watch_duration(struct shovel *s, uint64_t now_ms)
         l->wake_ms = now_ms + (s->ends_ms - wall_ms);
         return;
     }
+    /* The shovel's own queue is deleted with it, so its backlog is moved first. */
+    if (s->definition.src_exchange && !exchange_queue_end(&s->exchange_queue, l)) {
+        l->wake_ms = now_ms + EXCHANGE_QUEUE_POLL_MS;
+        return;
+    }
     bridge_drain(l);
     l->wake_ms = now_ms + (s->ends_ms + SHOVEL_DRAIN_MS - wall_ms);
     if (!bridge_is_drained(l) && wall_ms < s->ends_ms + SHOVEL_DRAIN_MS) return;
@@ -480,9 +496,12 @@ static struct shovel_progress progress_of(const struct shovel *s)
     p.remaining -= confirmed < p.remaining ? confirmed : p.remaining;
     p.has_offset = bridge_stream_offset(&s->bridge, &p.offset);
     p.backup_ms = s->backup_ms;
+    p.clock_id = s->clock_id;
+    p.wall_ms = s->bridge.now_ms + s->wall_offset_ms;
     p.began_ms = p.has_offset ? 0 : s->began_ms;
     p.stream_id = p.has_offset ? s->bridge.stream.id : 0;
     p.fork_id = p.has_offset ? s->bridge.stream.fork_id : 0;
+    p.restart_id = p.has_offset ? s->bridge.stream.restart_id : 0;
     return p;
 }
 
@@ -496,8 +515,10 @@ enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
     bool acks_wait = !relay->ack_allowance && relay_settleable(relay);
     if (s->outdated || acks_wait || p.remaining != saved->remaining || p.ends_ms != saved->ends_ms ||
         p.has_offset != saved->has_offset || p.stream_id != saved->stream_id || p.fork_id != saved->fork_id ||
-        p.began_ms != saved->began_ms)
+        p.restart_id != saved->restart_id || p.began_ms != saved->began_ms)
         return SHOVEL_SAVE_NOW;
+    bool is_timed = p.clock_id && (p.began_ms || saved->wall_ms < p.ends_ms);
+    if (is_timed && !s->bridge.draining && now_ms >= s->saved_ms + SHOVEL_SAVE_TIME_MS) return SHOVEL_SAVE_SOON;
     if (!p.has_offset || p.offset == saved->offset) return SHOVEL_SAVE_NOTHING;
     if (s->bridge.draining) return bridge_is_drained(&s->bridge) ? SHOVEL_SAVE_NOW : SHOVEL_SAVE_NOTHING;
     return now_ms >= s->saved_ms + SHOVEL_SAVE_OFFSET_MS ? SHOVEL_SAVE_SOON : SHOVEL_SAVE_NOTHING;

@@ -17,6 +17,7 @@ struct shovel_identity { /* copied */
     bool saves_progress;  /* The host stores what shovel_save_begin() returns. */
     const char *progress; /* as it was stored last; NULL: nothing was */
     uint64_t backup_ms;   /* wall time of the backup that the cluster was restored from without its downtime; or 0 */
+    uint64_t clock_id;    /* differs between all nodes of all clusters */
 };
 
 /* `definition` moves into the shovel. `wall_ms` is the wall clock at now_ms, for headers and durations. */
@@ -39,6 +40,7 @@ void shovel_turn(struct shovel *s, uint64_t now_ms);
 enum {
     SHOVEL_SAVE_COUNT_MS = 50,    /* between two saves of the count, unless the user's prefetch makes acks urgent */
     SHOVEL_SAVE_OFFSET_MS = 2000, /* between two saves of a stream's offset */
+    SHOVEL_SAVE_TIME_MS = 5000,   /* between two saves of the time for which it has run */
     SHOVEL_SAVE_RETRY_MS = 1000,
     SHOVEL_DRAIN_MS = 1000, /* for outstanding confirms, when src-delete-after-duration is over */
 };

@@ -121,12 +121,14 @@ static void the_duration_runs_from_the_first_start(void **state)
 }
 
 /* Starts a timed shovel from the progress in `stored`, and returns the deadline that it saves there. */
-static uint64_t deadline_after_start(char stored[static TEXT_SIZE], uint64_t wall_ms, uint64_t backup_ms)
+static uint64_t deadline_after_start(char stored[static TEXT_SIZE], uint64_t wall_ms, uint64_t backup_ms,
+                                     uint64_t clock_id)
 {
     struct shovel_definition d;
     struct shovel_progress p;
     struct shovel_identity identity = {
         .name = "s1", .vhost = "/", .cluster_name = "home", .progress = stored, .backup_ms = backup_ms};
+    identity.clock_id = clock_id;
     json_t *json = json_loads("{" QUEUES ",\"src-delete-after-duration\":60}", 0, NULL);
     assert_int_equal(shovel_definition_read(&d, "s1", json, &(struct err){0}), 0);
     json_decref(json);
@@ -143,10 +145,20 @@ static void a_restore_postpones_the_deadline_once(void **state)
 {
     (void)state;
     char stored[TEXT_SIZE] = "{}";
-    assert_int_equal(deadline_after_start(stored, 100000, 0), 160000);
-    assert_int_equal(deadline_after_start(stored, 155000, 150000), 165000);
-    assert_int_equal(deadline_after_start(stored, 158000, 150000), 165000);
-    assert_int_equal(deadline_after_start(stored, 900000, 160000), 905000);
+    assert_int_equal(deadline_after_start(stored, 100000, 0, 0), 160000);
+    assert_int_equal(deadline_after_start(stored, 155000, 150000, 0), 165000);
+    assert_int_equal(deadline_after_start(stored, 158000, 150000, 0), 165000);
+    assert_int_equal(deadline_after_start(stored, 900000, 160000, 0), 905000);
+}
+
+static void another_clock_gets_the_remaining_time(void **state)
+{
+    (void)state;
+    char stored[TEXT_SIZE] = "{}";
+    assert_int_equal(deadline_after_start(stored, 100000, 0, 1), 160000);
+    assert_int_equal(deadline_after_start(stored, 120000, 0, 1), 160000);
+    assert_int_equal(deadline_after_start(stored, 900000, 0, 2), 940000);
+    assert_int_equal(deadline_after_start(stored, 5000, 0, 3), 45000);
 }
 
 static void a_shovel_that_another_node_has_overtaken_acknowledges_nothing(void **state)
@@ -294,6 +306,7 @@ int main(void)
         cmocka_unit_test(the_queue_length_is_counted_once),
         cmocka_unit_test(the_duration_runs_from_the_first_start),
         cmocka_unit_test(a_restore_postpones_the_deadline_once),
+        cmocka_unit_test(another_clock_gets_the_remaining_time),
         cmocka_unit_test(a_shovel_that_another_node_has_overtaken_acknowledges_nothing),
         cmocka_unit_test(a_stream_continues_at_the_oldest_unconfirmed_message),
         cmocka_unit_test(a_stream_that_is_replaced_under_its_consumer_is_read_from_the_start),

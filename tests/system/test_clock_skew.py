@@ -1,0 +1,107 @@
+"""Nothing expires early because the wall clocks of two machines differ."""
+
+import contextlib
+
+import pytest
+
+import faults
+import kit
+from test_backup_tools import HOUR_MS, depth
+from test_links import wait_state
+from test_standby import pair, prepared_site, wait_caught_up
+from test_timelines import publish, restore
+
+SKEW_S = 7200
+TIMED_SHOVEL = {"src-uri": "amqp://", "src-exchange": "amq.fanout", "src-exchange-key": "", "dest-uri": "amqp://", "dest-queue": "out",
+                "src-delete-after-duration": 3600}
+
+
+@contextlib.contextmanager
+def site_with_clocks(*shifts_s):
+    with prepared_site(len(shifts_s), **{"cluster.groups": 1}) as site:
+        faults.install(site.made)
+        for node, shift_s in zip(site.nodes, shifts_s):
+            faults.of(node).shift_clock(shift_s)
+        site.start()
+        site.wait_healthy()
+        yield site
+
+
+def fill(site, short_ttl_ms):
+    publish(site, 3, "long", {"x-message-ttl": HOUR_MS})
+    publish(site, 1, "short", {"x-message-ttl": short_ttl_ms})
+
+
+def check_expiry(site):
+    kit.wait_for("the short TTL has passed", lambda: depth(site.first, "short") == 0, 60)
+    assert depth(site.first, "long") == 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["switchover", "failover", "restore"])
+def test_a_site_whose_clock_is_ahead_takes_over(way):
+    with site_with_clocks(0) as a, site_with_clocks(SKEW_S) as b:
+        a.api.put("/parameters/shovel/%2F/timed", {"value": TIMED_SHOVEL})
+        wait_state(a.api, "timed", "running")
+        fill(a, 25_000)     # A wrong downtime would be counted after 20 s.
+        if way == "restore":
+            a.ctl("backup", a.made.dir / "backup")
+            restore(b, a.made.dir / "backup")
+        else:
+            pair(a, b)
+            (a if way == "switchover" else b).ctl("standby", way, *(["--yes"] if way == "failover" else []))
+        b.wait_healthy()
+        check_expiry(b)
+        wait_state(b.api, "timed", "running")
+
+
+@pytest.mark.parametrize("skew_s", [SKEW_S, -SKEW_S])
+def test_the_recovery_point_and_the_timeline_allow_for_the_skew(skew_s):
+    """Both standbys fail over from the same primary, and the later one wins whichever clock is ahead."""
+    with site_with_clocks(0) as a, site_with_clocks(skew_s) as b, site_with_clocks(0) as c:
+        pair(a, b)
+        wait_caught_up(a, b)
+        kit.kill(b.first)
+        pair(a, c)
+        kit.kill(a.first)
+        b.start()
+        b.wait(role="standby", stale=False)
+        assert 2000 < b.status()["rpo_ms"] < HOUR_MS
+        for site in b, c:
+            site.ctl("standby", "failover", "--yes")
+        assert 0 <= c.status()["timeline"] - b.status()["timeline"] < 600
+
+
+@pytest.mark.long
+def test_a_node_whose_clock_is_ahead_leads_after_an_outage():
+    with site_with_clocks(0, 0, 0) as site:
+        fill(site, 30_000)
+        leader = site.api.get("/queues/%2F/long")["leader"]
+        others = [node for node in site.nodes if node.name != leader]
+        assert len(others) == 2
+        for node in others:
+            faults.of(node).shift_clock(SKEW_S)
+        kit.wait_for("the skews are stored", lambda: all(list((node.dir / "data").glob("clock-?")) for node in others))
+        kit.kill(*site.nodes)
+        for node in others:
+            node.start()
+        site.first = others[0]
+        kit.wait_for("a node is ready", lambda: site.first.get("/health/ready")[0] == 200)
+        check_expiry(site)
+
+
+def test_an_overdue_shovel_moves_its_backlog_before_it_ends():
+    with site_with_clocks(0) as site:
+        site.api.put("/policies/%2F/full", {"pattern": "^out$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+        site.api.put("/parameters/shovel/%2F/timed", {"value": TIMED_SHOVEL})
+        wait_state(site.api, "timed", "running")
+        with kit.connected(site.first) as connection:
+            kit.publish(connection, "", kit.numbered(5), "amq.fanout")
+        kit.terminate(site.first)
+        faults.of(site.first).shift_clock(SKEW_S)
+        site.start()
+        site.wait_healthy()
+        kit.wait_for("the queue is unbound", lambda: not site.api.get("/exchanges/%2F/amq.fanout/bindings/source"))
+        site.api.delete("/policies/%2F/full")
+        kit.wait_for("the shovel's queue is deleted", lambda: [queue["name"] for queue in site.api.get("/queues")] == ["out"])
+        assert depth(site.first, "out") == 5

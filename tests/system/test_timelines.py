@@ -1,0 +1,159 @@
+"""Standbys, backups and shovels notice when a cluster is replaced, restored or forced."""
+
+import contextlib
+import shutil
+import subprocess
+
+import pytest
+
+import kit
+from test_backup_tools import STREAM, depth
+from test_links import wait_state
+from test_standby import DATA, pair, prepared_site, two_sites, wait_caught_up
+
+
+@contextlib.contextmanager
+def running_site(nodes=1, **settings):
+    with prepared_site(nodes, **settings) as site:
+        site.start()
+        site.wait_healthy()
+        yield site
+
+
+def publish(site, count, queue="q", arguments=None, body=b"the same body"):
+    with kit.connected(site.first) as connection:
+        kit.declare(connection, queue, arguments=arguments or {})
+        kit.publish(connection, queue, [body] * count)
+
+
+def force(node, *options):
+    subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", "--force-lost-majority", "confirmed messages may be lost",
+                    *options], check=True, capture_output=True)
+
+
+@contextlib.contextmanager
+def undone(site, is_forced):
+    """The site's only node loses what it does in the block, like a survivor that was behind or a disk that is put back."""
+    data, copy = site.first.dir / "data", site.first.dir / "copy"
+    kit.terminate(site.first)
+    shutil.copytree(data, copy)
+    site.start()
+    site.wait_healthy()
+    yield
+    kit.kill(site.first)
+    shutil.rmtree(data)
+    copy.rename(data)
+    if is_forced:
+        force(site.first)
+    site.start()
+
+
+def restore(site, folder):
+    site.ctl("restore", folder)
+    site.ctl("restore", "resume")
+
+
+def test_the_standby_of_a_third_site_fences_the_old_primary():
+    with two_sites() as (a, b), running_site() as c:
+        pair(a, b)
+        kit.kill(a.first)
+        b.ctl("standby", "failover", "--yes")
+        b.secret = a.secret
+        pair(b, c)
+        b.ctl("standby", "switchover")
+        a.start()
+        a.wait(role="fenced")
+        assert c.status()["serving"]
+
+
+def test_only_one_successor_updates_a_backup():
+    """The original and two restores continue one backup. The first to update a folder keeps it."""
+    with two_sites() as (original, first), running_site() as second:
+        shared, newer = original.made.dir / "shared", original.made.dir / "newer"
+        publish(original, 1)
+        original.ctl("backup", shared)
+        original.ctl("backup", newer)
+        restore(first, shared)
+        restore(second, shared)
+        assert first.status()["timeline"] > original.status()["timeline"]
+        assert "not in this cluster's history" in first.ctl("backup", newer, code=DATA)
+        first.ctl("backup", shared)
+        assert "older timeline" in original.ctl("backup", shared, code=DATA)
+        assert "not in this cluster's history" in second.ctl("backup", shared, code=DATA)
+        first.api("POST", "/backup/begin?previous_cut=-1", expect=400)
+
+
+def test_a_forced_survivor_keeps_the_backups_that_it_missed():
+    with running_site(3) as site:
+        before, missed = site.made.dir / "before", site.made.dir / "missed"
+        survivor = site.nodes[2]
+        site.ctl("backup", before)
+        publish(site, 1)
+        kit.terminate(survivor)
+        site.ctl("backup", missed)
+        kit.kill(*site.nodes[:2])
+        force(survivor)
+        survivor.start()
+        site.first = survivor
+        site.wait(timeline=2, serving=True)
+        assert "not in this cluster's history" in site.ctl("backup", missed, code=DATA)
+        site.ctl("backup", before)
+
+
+def test_a_standby_follows_a_recovery_that_lost_nothing():
+    with two_sites() as (a, b):
+        pair(a, b)
+        publish(a, 2)
+        timeline = a.status()["timeline"]
+        kit.terminate(a.first)
+        force(a.first, "--groups", "1,2")
+        a.start()
+        b.wait(timeline=timeline + 2, problem=None)
+        a.wait_healthy()
+        a.ctl("standby", "switchover")
+        b.wait_healthy()
+        assert depth(b.first, "q") == 2
+
+
+@pytest.mark.parametrize("is_forced", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_a_standby_keeps_newer_data_without_the_log(is_forced):
+    """The primary's log cannot show the loss, because it is trimmed before the standby returns."""
+    with two_sites(**{"cluster.groups": 1, "standby.wal_size": "1MiB", "checkpoint.log_bytes": "256KiB"}) as (a, b):
+        pair(a, b)
+        with undone(a, is_forced):
+            publish(a, 3)
+            wait_caught_up(a, b)
+            kit.terminate(b.first)
+        a.wait(awaits_confirmation=True)
+        a.ctl("standby", "confirm")
+        publish(a, 50, "filler", body=bytes(100_000))
+        b.start()
+        kit.wait_for("the divergence", lambda: "lacks data" in (b.status()["problem"] or ""))
+        b.ctl("standby", "failover", "--yes")
+        assert depth(b.first, "q") == 3
+        a.wait(role="fenced")
+
+
+@pytest.mark.parametrize("is_forced", [True, False])
+def test_a_shovel_reads_reused_offsets(is_forced):
+    """After a forced recovery, even equal messages get new deduplication keys."""
+    with two_sites() as (source, dest):
+        def expect(count):
+            kit.wait_for(f"{count} messages", lambda: depth(dest.first, "out") == count)
+
+        publish(source, 2, "events", STREAM)
+        dest.api.put("/parameters/shovel/%2F/s", {"value": {
+            "src-uri": f"amqp://127.0.0.1:{source.first.amqp_port}", "src-queue": "events", "reconnect-delay": 1,
+            "src-consumer-args": {"x-stream-offset": "first"}, "dest-uri": "amqp://", "dest-queue": "out",
+            "dest-add-deduplication": is_forced, "dest-queue-args": {"x-message-deduplication": True, "x-cache-size": 100}}})
+        wait_state(dest.api, "s", "running")
+        expect(2)
+        with undone(source, is_forced):
+            publish(source, 3, "events", STREAM)
+            expect(5)
+            kit.terminate(dest.first)
+        source.wait_healthy()
+        publish(source, 4, "events", STREAM)
+        dest.start()
+        dest.wait_healthy()
+        expect(9)
