@@ -112,12 +112,13 @@ void message_route(void *standby, struct mail *m)
 {
     struct standby *s = standby;
     struct broker *b = s->broker;
-    if (!m->term || m->term >= MEMBERS_MAX || m->group >= b->params.group_count || m->part.size < HEAD_SIZE) {
+    struct slice bytes = part_slice(m->part);
+    if (!m->term || m->term >= MEMBERS_MAX || m->group >= b->params.group_count || bytes.size < HEAD_SIZE) {
         mail_destroy(m);
         return;
     }
     bool is_here = m->term == b->params.node;
-    bool for_first_shard = is_here && (m->a || part_slice(m->part).data[FLAGS_AT] & FLAG_TO_FIRST_SHARD);
+    bool for_first_shard = is_here && (m->a || bytes.data[FLAGS_AT] & FLAG_TO_FIRST_SHARD);
     uint16_t shard = for_first_shard ? 0 : shard_of_group(b, m->group);
     if (shard != b->params.shard) b->io->post(b->io->self, shard, m);
     else if (!is_here) broker_send_mail(b, (uint8_t)m->term, m);
