@@ -53,6 +53,7 @@ static inline struct sim_node *swarm_meta_leader(const struct swarm *s)
 
 static inline struct sim_node *swarm_any_node(struct swarm *s)
 {
+    CHECK(s->w->node_count);
     return s->w->nodes[1 + random_below(s->random, s->w->node_count)];
 }
 
