@@ -34,7 +34,7 @@ bool custody_is_recoverable(const struct topology *t, uint32_t group);
  * with its deleted queues. The command is refused if the version has changed. */
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained);
 
-/* Returns the command that stops protecting a queue which was deleted while its group had no leader. */
+/* Returns the command that stops protecting a deleted queue, which has nothing to forward or was given up. */
 struct topology_command custody_give_up_command(uint32_t group, uint64_t queue_id);
 
 /* A digest of all facts in the topology on which the safety of a node's removal depends. */

@@ -333,6 +333,19 @@ static void change_replied(struct question *q, struct broker *b, const struct ef
     }
 }
 
+/* The client gets its reply when the topology knows that the queue has left nothing to protect, so that a node which fails
+ * right afterwards can be replaced. Returns false if there is nothing to tell. */
+static bool release_deleted_queue(struct question *q, struct broker *b)
+{
+    if (!custody_of(b->params.topology, q->group).deleted_queues) return false;
+    struct topology_command release = custody_give_up_command(q->group, q->queue_id);
+    buf_clear(&q->command);
+    topology_command_encode(&q->command, &release);
+    q->deletes_anyway = false;
+    question_change_again(q);
+    return true;
+}
+
 static void delete_replied(struct question *q, struct broker *b, const struct effect *e)
 {
     if (e->code == REPLY_IN_USE || e->code == REPLY_NOT_EMPTY) {
@@ -341,6 +354,7 @@ static void delete_replied(struct question *q, struct broker *b, const struct ef
     }
     q->deleted_messages = e->code == REPLY_OK ? e->a : 0;
     if (q->deletes_anyway) {
+        if (e->code == REPLY_OK && e->b && release_deleted_queue(q, b)) return;
         touch_and_answer(q, &(struct backend_reply){.a = q->deleted_messages});
         return;
     }

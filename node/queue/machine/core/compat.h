@@ -58,6 +58,8 @@ enum machine_change {
     SINCE_RETENTION_FLOOR = MACHINE_VERSION_1_0,
     /* A forced recovery is a fork, and streams remember where they continued after an outage. */
     SINCE_TIMELINES = MACHINE_VERSION_1_0,
+    /* The reply to a delete says whether the queue has left no messages to forward. */
+    SINCE_DELETE_REPORTS_PENDING = MACHINE_VERSION_1_0,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

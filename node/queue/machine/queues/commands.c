@@ -118,9 +118,10 @@ static void delete_queue(struct queue_machine *m, struct machine_port *port, con
     } else {
         uint64_t ready = q->ready + q->delayed_count;
         if (machine_has(m, SINCE_TOMBSTONES)) tombstone_create(m, q->id, &q->parts.inbox);
+        bool leaves_nothing = machine_has(m, SINCE_DELETE_REPORTS_PENDING) && !q->parts.pending;
         former_route_keep(m, q);
         queue_drop(m, q, effects);
-        reply(port, command, REPLY_OK, ready, 0, effects);
+        reply(port, command, REPLY_OK, ready, leaves_nothing, effects);
         if (machine_has(m, SINCE_TOMBSTONES)) delete_in_topology(&d, effects);
     }
     if (valid && !port) tombstone_confirm(m, d.queue);
