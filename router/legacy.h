@@ -17,11 +17,7 @@ enum {
     LEVEL_OF_NODE_IDS = 7,     /* The cluster assigns node IDs and records their history. */
     LEVEL_OF_FORK_IDS = 10,    /* A failover skips queue IDs. */
     LEVEL_OF_SAFE_SHRINK = 10, /* Orders and policies leave enough replicas. */
-    LEVEL_OF_TRACES = 10,      /* Policies can have trace keys. */
     LEVEL_OF_MQTT = 12         /* Bindings of an MQTT session's queue follow MQTT's rules. */
 };
-
-/* Returns false, and fills `r`, if the policy `item` has a key that the cluster's feature level refused. */
-bool legacy_check_policy(const struct topology *t, const struct registry_item *item, struct topology_result *r);
 
 #endif

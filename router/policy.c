@@ -4,7 +4,9 @@
 
 #include "base/field_table.h"
 #include "router/json.h"
+#include "router/members.h"
 #include "router/pattern.h"
+#include "router/setting_table.h"
 #include "router/topology_internal.h"
 
 enum target { CLASSIC_QUEUES = 1, QUORUM_QUEUES = 2, STREAMS = 4, EXCHANGES = 8 };
@@ -202,21 +204,6 @@ json_t *policy_effective_definition(const struct policy_match *m)
 
 /* --- with a queue's arguments --- */
 
-static void at_most(const struct policy_match *m, const char *key, int64_t *value)
-{
-    const json_t *limit = policy_key_value(m, key);
-    if (!json_is_integer(limit)) return;
-    int64_t most = json_integer_value(limit);
-    if (most >= 0 && (*value < 0 || most < *value)) *value = most;
-}
-
-/* A policy may say any number; a time has a bound. */
-static void time_at_most(const struct policy_match *m, const char *key, int64_t *value)
-{
-    at_most(m, key, value);
-    if (*value > QUEUE_TIME_MS_MAX) *value = QUEUE_TIME_MS_MAX;
-}
-
 static struct slice word(const struct policy_match *m, const char *key)
 {
     const json_t *value = policy_key_value(m, key);
@@ -224,82 +211,35 @@ static struct slice word(const struct policy_match *m, const char *key)
     return slice_of(json_string_value(value), json_string_length(value));
 }
 
-static bool has(const struct queue_record *queue, const char *argument)
-{
-    struct table_value ignored;
-    return table_find(queue->arguments, slice_str(argument), &ignored);
-}
-
-static uint8_t number_of(struct slice name, const char *const *names, uint8_t otherwise)
-{
-    for (uint8_t i = 0; names[i]; i++)
-        if (name.data && slice_is(name, names[i])) return i;
-    return otherwise;
-}
-
-static bool is_among(const char *key, const char *const *keys)
-{
-    while (*keys && strcmp(key, *keys) != 0) keys++;
-    return *keys != NULL;
-}
-
 static bool concerns_log(const json_t *definition)
 {
-    static const char *const known[] = {"max-age",
-                                        "max-length-bytes",
-                                        "stream-max-segment-size-bytes",
-                                        "stream-filter-size-bytes",
-                                        "initial-cluster-size",
-                                        "queue-leader-locator",
-                                        "trace-key", /* Adding these to a policy must not lift a stream's retention. */
-                                        "trace-age",
-                                        "trace-bytes",
-                                        NULL};
     const char *key;
     json_t *value;
     json_object_foreach((json_t *)definition, key, value)
-        if (!is_among(key, known)) return false;
+    {
+        const struct setting_row *row = setting_of_key(key);
+        if (!row || !(row->flags & IN_STREAM_POLICY)) return false;
+    }
     return definition != NULL;
 }
 
-/* A policy with a key that means nothing to a log does not concern it at all, as in RabbitMQ; else it goes before the
- * arguments, whichever is smaller. How long a run is was settled when the queue was made. */
-static void lay_over_log(const struct policy_match *m, struct queue_arguments *a)
+/* Returns a new object with the keys of `definition` that have one of the `flags`. */
+static json_t *keys_with(const json_t *definition, unsigned flags)
 {
-    const json_t *bytes = json_object_get(m->definition, "max-length-bytes"),
-                 *most = json_object_get(m->operator_definition, "max-length-bytes");
-    if (concerns_log(m->definition)) {
-        const char *age = json_string_value(json_object_get(m->definition, "max-age"));
-        if (age) queue_age_parse(slice_str(age), &a->log_age_ms);
-        if (json_is_integer(bytes)) a->max_length_bytes = json_integer_value(bytes);
-    }
-    if (json_is_integer(most) && (a->max_length_bytes < 0 || json_integer_value(most) < a->max_length_bytes))
-        a->max_length_bytes = json_integer_value(most);
-}
-
-/* Replica placement and federation read their keys from any policy of a stream. `also` is one more key to keep. */
-static json_t *keys_for_log(const json_t *definition, const char *also)
-{
-    static const char *const always[] = {"initial-cluster-size",
-                                         "target-group-size",
-                                         "ha-mode",
-                                         "ha-params",
-                                         "member-placement-tag",
-                                         "federation-upstream",
-                                         "federation-upstream-set",
-                                         "federation-upstream-pattern",
-                                         NULL};
     json_t *kept = json_object(), *value;
     const char *key;
     json_object_foreach((json_t *)definition, key, value)
-        if (is_among(key, always) || strcmp(key, also) == 0) json_object_set(kept, key, value);
+    {
+        const struct setting_row *row = setting_of_key(key);
+        if (row && (row->flags & flags)) json_object_set(kept, key, value);
+    }
     return kept;
 }
 
 static json_t *in_force_for_log(struct policy_match *m)
 {
-    json_t *own = keys_for_log(m->definition, "");
-    json_t *operators = keys_for_log(m->operator_definition, "max-length-bytes");
+    json_t *own = keys_with(m->definition, FROM_ANY_POLICY);
+    json_t *operators = keys_with(m->operator_definition, FROM_ANY_POLICY | FOR_STREAMS);
     struct policy_match kept = {.definition = concerns_log(m->definition) ? m->definition : own,
                                 .operator_definition = operators};
     json_t *all = policy_effective_definition(&kept);
@@ -314,63 +254,84 @@ json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m
 {
     if (queue->is_log) return in_force_for_log(m);
     json_t *all = policy_effective_definition(m);
-    json_object_del(all, "max-age");
-    json_object_del(all, "stream-max-segment-size-bytes");
-    json_object_del(all, "stream-filter-size-bytes");
+    FOR_SETTINGS(row)
+        if (row->key && setting_is_for_streams_only(row)) json_object_del(all, row->key);
     return all;
 }
 
-/* An ordinary queue keeps what came. */
-static void lay_replay_over(const struct policy_match *m, struct queue_arguments *a)
+/* Returns a negative number for a value that sets nothing, and 0 for any other string. */
+static int64_t number_of(const struct setting_row *row, const json_t *value, struct slice text)
 {
-    const json_t *bytes = policy_key_value(m, "replay-bytes");
-    struct slice age = word(m, "replay-age");
-    if (json_is_integer(bytes)) a->log_bytes = json_integer_value(bytes);
-    a->keeps = (age.data && queue_age_parse(age, &a->log_age_ms)) || a->log_bytes >= 0;
+    int64_t number = json_is_integer(value) ? json_integer_value(value) : QUEUE_NO_LIMIT;
+    if (setting_is_string(row)) return text.data && (int64_t)text.size >= row->min ? 0 : QUEUE_NO_LIMIT;
+    if (row->type == VALUE_BOOLEAN) return json_is_true(value);
+    if (row->type == VALUE_CHOICE) return setting_find_choice(row, text);
+    if (row->type == VALUE_AGE) return queue_age_parse(text, &number) ? number : QUEUE_NO_LIMIT;
+    return number < row->max ? number : row->max;
 }
 
-static void lay_trace_over(const struct policy_match *m, struct queue_arguments *a)
+static void merge_value(const struct setting_row *row, enum setting_merge rule, const json_t *value,
+                        struct queue_settings *settings)
+{
+    if (!value) return;
+    struct slice text = slice_of(json_string_value(value), json_string_length(value));
+    int64_t number = number_of(row, value, text);
+    int64_t limit = rule == MERGE_LOWEST ? setting_get(row, settings) : QUEUE_NO_LIMIT;
+    if (number >= 0 && (limit < 0 || number < limit)) setting_set(row, settings, number, text);
+}
+
+/* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. */
+static void merge_into_stream(const struct policy_match *m, struct queue_settings *settings)
+{
+    const json_t *own = concerns_log(m->definition) ? m->definition : NULL;
+    FOR_SETTINGS(row) {
+        if (!(row->flags & FOR_STREAMS) || !row->field || row->merge == MERGE_NONE) continue;
+        merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+        merge_value(row, row->merge, json_object_get(m->operator_definition, row->key), settings);
+    }
+}
+
+static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
+{
+    struct table_value v;
+    if (!table_find(queue->arguments, slice_str(row->argument), &v)) return false;
+    return !setting_is_string(row) || (v.type == 'S' && (int64_t)v.bytes.size >= row->min);
+}
+
+/* Any of the trace keys turns tracing on. */
+static void complete_trace(struct trace_settings *trace)
 {
     enum { DEFAULT_AGE_MS = 24 * 3600 * 1000, DEFAULT_BYTES = 1 << 30 };
-    const json_t *bytes = policy_key_value(m, "trace-bytes");
-    struct slice key = word(m, "trace-key"), age = word(m, "trace-age");
-    if (!key.data && !age.data && !bytes) return;
-    a->trace_key = key.size ? key : slice_str("message_id");
-    a->trace_bytes = json_is_integer(bytes) ? json_integer_value(bytes) : DEFAULT_BYTES;
-    if (!queue_age_parse(age, &a->trace_age_ms)) a->trace_age_ms = DEFAULT_AGE_MS;
+    if (!trace->key.size && !trace->age_ms && !trace->bytes) return;
+    if (!trace->key.size) trace->key = slice_str("message_id");
+    if (!trace->age_ms) trace->age_ms = DEFAULT_AGE_MS;
+    if (!trace->bytes) trace->bytes = DEFAULT_BYTES;
 }
 
-bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_arguments *a)
+static void merge_into_queue(const struct policy_match *m, const struct queue_record *queue,
+                             struct queue_settings *settings)
+{
+    FOR_SETTINGS(row) {
+        if (!(row->flags & FOR_QUEUES) || !row->field || row->merge == MERGE_NONE) continue;
+        if (row->merge == MERGE_ARGUMENT_FIRST && has_argument(queue, row)) continue;
+        merge_value(row, row->merge, policy_key_value(m, row->key), settings);
+    }
+    settings->has_dead_letter_exchange = settings->dead_letter_exchange.data != NULL;
+    settings->keeps = settings->log_age_ms >= 0 || settings->log_bytes >= 0;
+    if (queue->exclusive) settings->trace = (struct trace_settings){0};
+    complete_trace(&settings->trace);
+}
+
+bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out)
 {
     struct policy_match m;
-    struct topology_result ignored;
-    if (!queue_arguments_decode(queue->arguments, a, &ignored)) return false;
+    uint16_t level = topology_level(t);
+    if (!queue_arguments_decode(queue->arguments, out, NULL)) return false;
     policy_of_queue(t, queue, &m);
-    if (!m.definition && !m.operator_definition) return true;
-    if (a->is_log) {
-        lay_over_log(&m, a);
-        return true;
-    }
-    lay_replay_over(&m, a);
-    if (!queue->exclusive) lay_trace_over(&m, a);
-    time_at_most(&m, "message-ttl", &a->message_ttl_ms);
-    time_at_most(&m, "expires", &a->expires_ms);
-    at_most(&m, "max-length", &a->max_length);
-    at_most(&m, "max-length-bytes", &a->max_length_bytes);
-    at_most(&m, "delivery-limit", &a->delivery_limit);
-    time_at_most(&m, "consumer-timeout", &a->consumer_timeout_ms);
-    time_at_most(&m, "consumer-disconnected-timeout", &a->disconnected_timeout_ms);
-    time_at_most(&m, "delayed-retry-min", &a->delayed_retry_min_ms);
-    time_at_most(&m, "delayed-retry-max", &a->delayed_retry_max_ms);
-    if (!has(queue, "x-overflow")) a->overflow = number_of(word(&m, "overflow"), queue_overflow_names, a->overflow);
-    if (!has(queue, "x-delayed-retry-type"))
-        a->delayed_retry = number_of(word(&m, "delayed-retry-type"), queue_retry_names, a->delayed_retry);
-    if (!a->has_dead_letter_exchange) a->dead_letter_exchange = word(&m, "dead-letter-exchange");
-    if (!a->dead_letter_routing_key.data) a->dead_letter_routing_key = word(&m, "dead-letter-routing-key");
-    a->has_dead_letter_exchange = a->dead_letter_exchange.data != NULL;
-    if (!a->message_group.data && word(&m, "message-group").size) a->message_group = word(&m, "message-group");
-    if (!has(queue, "x-dead-letter-strategy"))
-        a->dead_letters_at_least_once = slice_is(word(&m, "dead-letter-strategy"), "at-least-once");
+    if (out->is_log) merge_into_stream(&m, out);
+    else if (m.definition || m.operator_definition) merge_into_queue(&m, queue, out);
+    FOR_SETTINGS(row) /* An older node stores an argument that it does not know. */
+        if (!setting_is_available(row, level)) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});
     return true;
 }
 

@@ -30,15 +30,16 @@ json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m
 json_t *policy_effective_definition(const struct policy_match *m);
 
 /* What a queue's arguments and its policies mean together. False: its arguments do not parse. */
-bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_arguments *out);
+bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out);
 /* Grows when what policies say may have changed; never 0. */
 uint64_t policy_version(const struct topology *t);
 
 /* Of a policy that is to be set; false: `r` (may be NULL) has 400 and RabbitMQ's words. */
 bool policy_check_definition(const json_t *definition, bool of_operator, struct topology_result *r);
-/* What older programs let pass, so that it is no part of applying a command (registry_check_patterns()). */
-bool policy_check_streams(const json_t *definition, struct topology_result *r);
-/* Refuses a placement tag that is too long to take effect. Like the check above, it is made before a policy is proposed. */
-bool policy_check_placement(const json_t *definition, struct topology_result *r);
+/* Checks the bounds that older versions did not have. Stored policies can exceed them, so this is called before a policy
+ * is proposed and never when it is applied. Fails like the check above. */
+bool policy_check_bounds(const json_t *definition, struct topology_result *r);
+/* Returns false, and fills `r`, if the policy `item` has a key that is too new for the cluster's feature level. */
+bool policy_check_level(const struct topology *t, const struct registry_item *item, struct topology_result *r);
 
 #endif

@@ -3,9 +3,8 @@
 #include <stdio.h>
 
 #include "base/field_table.h"
+#include "router/setting_table.h"
 
-const char *const queue_overflow_names[] = {"drop-head", "reject-publish", "reject-publish-dlx", NULL};
-const char *const queue_retry_names[] = {"disabled", "all", "failed", "returned", NULL};
 const char *const queue_pause_names[] = {"", "deliveries", "publishes", "both", NULL};
 
 static bool refuse(struct topology_result *result, const char *key, const char *why)
@@ -14,65 +13,6 @@ static bool refuse(struct topology_result *result, const char *key, const char *
     result->reply_code = 406;
     snprintf(result->text, sizeof result->text, "PRECONDITION_FAILED - invalid arg '%s': %s", key, why);
     return false;
-}
-
-/* `most`: so that a time added to a clock stays a time. */
-static bool limit(struct slice table, const char *key, int64_t most, int64_t *value, struct topology_result *result)
-{
-    struct table_value v;
-    *value = -1;
-    if (!table_find(table, slice_str(key), &v)) return true;
-    if (!table_value_is_integer(&v)) return refuse(result, key, "not an integer");
-    if (v.integer < 0 && strcmp(key, "x-delivery-limit")) return refuse(result, key, "negative");
-    if (v.integer > most) return refuse(result, key, "too large");
-    *value = v.integer < 0 ? -1 : v.integer;
-    return true;
-}
-
-static bool text(struct slice table, const char *key, struct slice *value, struct topology_result *result)
-{
-    struct table_value v;
-    *value = (struct slice){0};
-    if (!table_find(table, slice_str(key), &v)) return true;
-    if (v.type != 'S') return refuse(result, key, "not a string");
-    *value = v.bytes.data ? v.bytes : slice_str("");
-    return true;
-}
-
-/* One of some names, as its number; the first if it is not there. */
-static bool choice(struct slice table, const char *key, const char *const *names, uint8_t *number,
-                   struct topology_result *result)
-{
-    struct slice name;
-    *number = 0;
-    if (!text(table, key, &name, result)) return false;
-    if (!name.data) return true;
-    for (uint8_t i = 0; names[i]; i++)
-        if (slice_is(name, names[i])) {
-            *number = i;
-            return true;
-        }
-    return refuse(result, key, "invalid value");
-}
-
-static bool retry_of(struct slice t, struct queue_arguments *a, struct topology_result *result)
-{
-    return choice(t, "x-delayed-retry-type", queue_retry_names, &a->delayed_retry, result) &&
-           limit(t, "x-delayed-retry-min", QUEUE_TIME_MS_MAX, &a->delayed_retry_min_ms, result) &&
-           limit(t, "x-delayed-retry-max", QUEUE_TIME_MS_MAX, &a->delayed_retry_max_ms, result) &&
-           limit(t, "x-consumer-timeout", QUEUE_TIME_MS_MAX, &a->consumer_timeout_ms, result) &&
-           limit(t, "x-consumer-disconnected-timeout", QUEUE_TIME_MS_MAX, &a->disconnected_timeout_ms, result);
-}
-
-static bool window_of(struct slice t, struct queue_arguments *a, struct topology_result *result)
-{
-    struct table_value v;
-    a->window_size = a->window_ttl_ms = -1;
-    if (!table_find(t, slice_str("x-message-deduplication"), &v)) return true;
-    if (v.type != 't') return refuse(result, "x-message-deduplication", "not a boolean");
-    a->deduplicates = v.integer;
-    return limit(t, "x-cache-size", INT64_MAX, &a->window_size, result) &&
-           limit(t, "x-cache-ttl", QUEUE_TIME_MS_MAX, &a->window_ttl_ms, result);
 }
 
 bool queue_arguments_of_log(struct slice t)
@@ -100,60 +40,58 @@ bool queue_age_parse(struct slice text, int64_t *ms)
     return true;
 }
 
-static bool log_of(struct slice t, struct queue_arguments *a, struct topology_result *result)
+/* This function and the next two return NULL, or the reason why the value cannot be used. */
+static const char *read_number(const struct setting_row *row, const struct table_value *v, int64_t *number)
 {
-    struct slice age;
-    a->is_log = queue_arguments_of_log(t);
-    a->log_age_ms = a->log_run_bytes = a->log_bytes = -1;
-    if (!a->is_log) return true;
-    if (!text(t, "x-max-age", &age, result)) return false;
-    if (age.data && !queue_age_parse(age, &a->log_age_ms)) return refuse(result, "x-max-age", "invalid_max_age");
-    return limit(t, "x-stream-max-segment-size-bytes", INT64_MAX, &a->log_run_bytes, result);
+    bool checks_range = row->recheck != RECHECK_TYPE;
+    if (!table_value_is_integer(v)) return "not an integer";
+    *number = v->integer < 0 ? QUEUE_NO_LIMIT : v->integer;
+    if (*number < 0 && row->min >= 0) return "negative";
+    if (*number < row->min && checks_range) return "zero";
+    return *number > row->max && (checks_range || row->type == VALUE_DURATION) ? "too large" : NULL;
 }
 
-/* What they mean: replicas.h. */
-static bool replicas_of(struct slice t, struct topology_result *result)
+static const char *read_text(const struct setting_row *row, const struct table_value *v, int64_t *number)
 {
-    static const char *const keys[] = {"x-quorum-initial-group-size", "x-quorum-target-group-size",
-                                       "x-initial-cluster-size"};
-    int64_t size;
-    struct slice tag;
-    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-        if (!limit(t, keys[i], INT64_MAX, &size, result)) return false;
-        if (!size) return refuse(result, keys[i], "zero");
+    if (v->type != 'S') return "not a string";
+    if (row->type == VALUE_AGE) return queue_age_parse(v->bytes, number) ? NULL : "invalid_max_age";
+    if (row->type != VALUE_CHOICE) return (int64_t)v->bytes.size < row->min ? "too short" : NULL;
+    *number = setting_find_choice(row, v->bytes);
+    return *number < 0 ? "invalid value" : NULL;
+}
+
+static const char *read_value(const struct setting_row *row, const struct table_value *v, int64_t *number)
+{
+    if (setting_is_number(row)) return read_number(row, v, number);
+    if (row->type != VALUE_BOOLEAN) return read_text(row, v, number);
+    if (v->type != 't') return "not a boolean";
+    *number = v->integer != 0;
+    return NULL;
+}
+
+static bool find_argument(struct slice arguments, const struct setting_row *row, bool is_stream, struct table_value *v)
+{
+    if (!row->argument || (setting_is_for_streams_only(row) && !is_stream)) return false;
+    if (row->switch_name && !table_find(arguments, slice_str(row->switch_name), v)) return false;
+    return table_find(arguments, slice_str(row->argument), v);
+}
+
+bool queue_arguments_decode(struct slice arguments, struct queue_settings *out, struct topology_result *result)
+{
+    *out = (struct queue_settings){.is_log = queue_arguments_of_log(arguments)};
+    FOR_SETTINGS(row) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});
+    out->trace = (struct trace_settings){0};
+    if (!arguments.size) return true;
+    FOR_SETTINGS(row) {
+        struct table_value v = {0};
+        int64_t number = 0;
+        if (!find_argument(arguments, row, out->is_log, &v)) continue;
+        const char *why = read_value(row, &v, &number);
+        if (!why) setting_set(row, out, number, v.bytes.data ? v.bytes : slice_str(""));
+        else if (row->recheck != RECHECK_NOTHING) return refuse(result, row->argument, why);
     }
-    return text(t, "x-member-placement-tag", &tag, result);
-}
-
-bool queue_arguments_decode(struct slice t, struct queue_arguments *a, struct topology_result *result)
-{
-    *a = (struct queue_arguments){0};
-    int64_t priorities;
-    struct table_value v;
-    if (!limit(t, "x-message-ttl", QUEUE_TIME_MS_MAX, &a->message_ttl_ms, result) ||
-        !limit(t, "x-expires", QUEUE_TIME_MS_MAX, &a->expires_ms, result) ||
-        !limit(t, "x-max-length", INT64_MAX, &a->max_length, result) ||
-        !limit(t, "x-max-length-bytes", INT64_MAX, &a->max_length_bytes, result) ||
-        !limit(t, "x-delivery-limit", INT64_MAX, &a->delivery_limit, result) ||
-        !limit(t, "x-max-priority", UINT8_MAX, &priorities, result))
-        return false;
-    if (!text(t, "x-dead-letter-exchange", &a->dead_letter_exchange, result) ||
-        !text(t, "x-dead-letter-routing-key", &a->dead_letter_routing_key, result) ||
-        !choice(t, "x-overflow", queue_overflow_names, &a->overflow, result) || !retry_of(t, a, result) ||
-        !window_of(t, a, result) || !replicas_of(t, result) || !log_of(t, a, result))
-        return false;
-    if (!a->expires_ms) return refuse(result, "x-expires", "zero");
-    if (a->dead_letter_routing_key.data && !a->dead_letter_exchange.data)
+    out->has_dead_letter_exchange = out->dead_letter_exchange.data != NULL;
+    if (out->dead_letter_routing_key.data && !out->has_dead_letter_exchange)
         return refuse(result, "x-dead-letter-routing-key", "x-dead-letter-exchange is not set");
-    /* Release caa49d8 took anything for it, so nothing is refused here; sessions do. */
-    if (table_find(t, slice_str("x-message-group"), &v) && v.type == 'S' && v.bytes.size) a->message_group = v.bytes;
-    a->max_priority = priorities > 0 ? (uint8_t)priorities : 0;
-    a->has_dead_letter_exchange = a->dead_letter_exchange.data != NULL;
-    if (table_find(t, slice_str("x-dead-letter-strategy"), &v))
-        a->dead_letters_at_least_once = v.type == 'S' && slice_is(v.bytes, "at-least-once");
-    if (table_find(t, slice_str("x-single-active-consumer"), &v)) {
-        if (v.type != 't') return refuse(result, "x-single-active-consumer", "not a boolean");
-        a->single_active_consumer = v.integer;
-    }
     return true;
 }

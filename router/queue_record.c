@@ -3,6 +3,7 @@
 #include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
+#include "router/setting_table.h"
 
 bool topology_is_reply_queue(struct slice name)
 {
@@ -70,30 +71,21 @@ static bool others(const struct queue_entry *q, uint64_t connection)
     return q->base.exclusive && q->base.owner != connection;
 }
 
+static bool same_arguments(const struct topology *t, const struct queue_entry *q, const struct topology_command *c,
+                           enum setting_equivalence which, struct topology_result *r)
+{
+    FOR_SETTINGS(row) {
+        const char *const keys[] = {row->argument, NULL};
+        if (row->equivalence != which || topology_level(t) < row->level) continue;
+        if (!equivalent_arguments(t, r, "queue", c->name, c->vhost, keys, c->arguments, q->base.arguments))
+            return false;
+    }
+    return true;
+}
+
 static bool same_queue(const struct topology *t, const struct queue_entry *q, const struct topology_command *c,
                        struct topology_result *r)
 {
-    /* RabbitMQ's order: the first that differs is named. */
-    static const char *const keys[] = {"x-expires",
-                                       "x-message-ttl",
-                                       "x-dead-letter-exchange",
-                                       "x-dead-letter-routing-key",
-                                       "x-max-length",
-                                       "x-max-length-bytes",
-                                       "x-max-priority",
-                                       "x-overflow",
-                                       "x-single-active-consumer",
-                                       "x-delivery-limit",
-                                       "x-delayed-retry-type",
-                                       "x-delayed-retry-min",
-                                       "x-delayed-retry-max",
-                                       "x-consumer-timeout",
-                                       "x-consumer-disconnected-timeout",
-                                       NULL};
-    static const char *const newer[] = {"x-message-group", /* all replicas must judge alike */
-                                        "x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes",
-                                        NULL};
-    static const char *const labels[] = {"x-queue-mode", "x-queue-version", "x-queue-type", NULL};
     bool typed = c->compares_labels || (topology_level(t) >= LEVEL_OF_STREAMS &&
                                         q->base.is_log != queue_arguments_of_log(c->arguments));
     if (q->base.exclusive != c->exclusive) {
@@ -102,11 +94,7 @@ static bool same_queue(const struct topology *t, const struct queue_entry *q, co
     }
     return equivalent_flag(r, "queue", c->name, c->vhost, "durable", c->durable, q->base.durable) &&
            equivalent_flag(r, "queue", c->name, c->vhost, "auto_delete", c->auto_delete, q->base.auto_delete) &&
-           equivalent_arguments(t, r, "queue", c->name, c->vhost, keys, c->arguments, q->base.arguments) &&
-           (topology_level(t) < LEVEL_OF_STREAMS ||
-            equivalent_arguments(t, r, "queue", c->name, c->vhost, newer, c->arguments, q->base.arguments)) &&
-           (!typed ||
-            equivalent_arguments(t, r, "queue", c->name, c->vhost, labels, c->arguments, q->base.arguments));
+           same_arguments(t, q, c, COMPARE_ALWAYS, r) && (!typed || same_arguments(t, q, c, COMPARE_IF_STRICT, r));
 }
 
 uint32_t topology_group_queues(const struct topology *t, uint32_t group)
@@ -132,7 +120,7 @@ bool queue_is_of_mqtt_session(const struct topology *t, struct slice name)
 void queue_declare(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct vhost *v = vhost_find(t, c->vhost);
-    struct queue_arguments arguments;
+    struct queue_settings arguments;
     if (!v) {
         refuse(r, 530, "NOT_ALLOWED - vhost %.*s not found", SLICE_FORMAT(c->vhost));
         return;

@@ -1,10 +1,10 @@
 /* The commands of the registry: set, clear, seed, and what goes with a vhost or a user. */
-#include "router/legacy.h"
 #include "router/registry.h"
 
 #include "router/cluster_identity.h"
 #include "router/json.h"
 #include "router/members.h"
+#include "router/policy.h"
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
 
@@ -62,7 +62,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (item.kind != REGISTRY_VHOST && !registry_check_names(t, &item, r)) return;
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
     if (!shovel_progress_may_set(t, &item, r)) return;
-    if (is_policy(item.kind) && !legacy_check_policy(t, &item, r)) return;
+    if (is_policy(item.kind) && !policy_check_level(t, &item, r)) return;
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);

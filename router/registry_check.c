@@ -248,8 +248,7 @@ bool registry_check_patterns(const struct registry_item *item, struct topology_r
     if (!value) return no(r, "Could not parse JSON document");
     bool ok = compiles(value, "configure", false, r) && compiles(value, "write", false, r) &&
               compiles(value, "read", false, r) && compiles(value, "pattern", policy, r) &&
-              (!policy || policy_check_streams(json_object_get(value, "definition"), r)) &&
-              (!policy || policy_check_placement(json_object_get(value, "definition"), r));
+              (!policy || policy_check_bounds(json_object_get(value, "definition"), r));
     json_decref(value);
     return ok;
 }

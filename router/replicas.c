@@ -5,6 +5,7 @@
 #include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
+#include "router/setting_table.h"
 
 enum {
     CLASS_QUEUES = 4,    /* queues in each group of a class before it gets another group ... */
@@ -25,15 +26,13 @@ static void at_least(struct replica_wish *wish, int64_t count)
 
 static void of_arguments(struct slice arguments, const struct policy_match *policy, struct replica_wish *wish)
 {
-    static const char *const arguments_of_size[] = {"x-quorum-initial-group-size", "x-quorum-target-group-size",
-                                                    "x-initial-cluster-size"};
-    static const char *const keys_of_size[] = {"target-group-size", "initial-cluster-size"};
     struct table_value v;
-    for (size_t i = 0; i < sizeof arguments_of_size / sizeof *arguments_of_size; i++)
-        if (table_find(arguments, slice_str(arguments_of_size[i]), &v) && table_value_is_integer(&v))
+    FOR_SETTINGS(row) {
+        if (row->merge != MERGE_MOST_REPLICAS) continue;
+        if (table_find(arguments, slice_str(row->argument), &v) && table_value_is_integer(&v))
             at_least(wish, v.integer);
-    for (size_t i = 0; i < sizeof keys_of_size / sizeof *keys_of_size; i++)
-        at_least(wish, json_integer_value(policy_key_value(policy, keys_of_size[i])));
+        if (row->key) at_least(wish, json_integer_value(policy_key_value(policy, row->key)));
+    }
 }
 
 static void of_nodes(const struct topology *t, const json_t *names, struct replica_wish *wish)

@@ -1,14 +1,15 @@
-"""Checks that docs/reference/arguments.md lists the arguments, headers and policy keys of the broker's source, and no others."""
+"""Generates the tables of settings in docs/reference/arguments.md, and checks that the page has all other arguments and headers."""
 
 from __future__ import annotations
 
 import pathlib
 import re
 import subprocess
+import tempfile
 from collections.abc import Iterator
 
 PAGE = "docs/reference/arguments.md"
-POLICY_KEYS = "router/policy_check.c"
+PRINTER = ("tests/manual/setting_tables.c", "router/setting_table.c", "base/check.c")
 UNDOCUMENTED = {
     "x-half", "x-half-",    # prefixes
     "x-opt-mqtt-client-id", "x-reply-to-topic",     # docs/use/mqtt.md describes them
@@ -29,16 +30,11 @@ def names_in_source(root: pathlib.Path) -> set[str]:
     return {literal.strip('"') for literal in found.stdout.split()}
 
 
-def policy_keys_in_source(root: pathlib.Path) -> set[tuple[str, bool]]:
-    """Returns each policy key, and whether an operator policy can contain it."""
-    rows = re.findall(r'^    \{"([a-z-]+)", [A-Z_01]+, (true|false),', (root / POLICY_KEYS).read_text(encoding="utf-8"), re.MULTILINE)
-    return {(key, operator == "true") for key, operator in rows}
-
-
-def policy_keys_on_page(page: str) -> set[tuple[str, bool]]:
-    """Returns the same from the tables that have the column Operator."""
-    rows = re.findall(r"^\| ([^|]+) \|[^|]+\| (Yes|No) \|", page, re.MULTILINE)
-    return {(key, operator == "Yes") for keys, operator in rows for key in re.findall(r"`([^`]+)`", keys)}
+def tables(root: pathlib.Path) -> str:
+    """Returns router/setting_table.c as Markdown."""
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run(["cc", "-I.", "-D_GNU_SOURCE", "-o", f"{folder}/print", *PRINTER], cwd=root, check=True)
+        return subprocess.run([f"{folder}/print"], capture_output=True, text=True, check=True).stdout
 
 
 def faults(root: pathlib.Path) -> Iterator[str]:
@@ -49,5 +45,3 @@ def faults(root: pathlib.Path) -> Iterator[str]:
         yield f"{PAGE}: {name} has no row; add one, or add the name to UNDOCUMENTED in tests/manual/arguments.py"
     for name in sorted((set(re.findall(r"`(x-[a-z0-9-]+)`", page)) | UNDOCUMENTED) - names):
         yield f"{PAGE}: {name} is not in the source; remove it from the page or from tests/manual/arguments.py"
-    for key in sorted({key for key, _ in policy_keys_in_source(root) ^ policy_keys_on_page(page)}):
-        yield f"{PAGE}: the policy key {key} is missing, unknown, or has the wrong value under Operator; see {POLICY_KEYS}"

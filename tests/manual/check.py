@@ -70,6 +70,7 @@ def made_tables(program: str) -> dict[pathlib.Path, str]:
     """The pages with tables that are made from the source, as they should be."""
     made = {
         "reference/configuration.md": keys.tables(keys.printed(program)) + keys.aliases(ROOT),
+        "reference/arguments.md": arguments.tables(ROOT),
         "reference/metrics.md": metrics.tables(ROOT),
         "reference/command-line.md": ctl_commands.tables(),
         "internals/folders.md": rooms.table(ROOT),

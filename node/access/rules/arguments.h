@@ -11,9 +11,8 @@
 enum rule_result arguments_check_queue(struct principal *p, struct slice queue, struct slice arguments,
                                        struct refusal *refusal);
 
-/* Refuse the arguments of a new queue or exchange that exceed a bound of Warren. The topology reduces or ignores such
- * values, because older versions have stored them. Never wait. */
-enum rule_result arguments_check_queue_bounds(struct slice arguments, struct refusal *refusal);
+/* Refuses the arguments of a new exchange that exceed a bound of Warren. The topology reduces or ignores such values,
+ * because older versions have stored them. Never waits. */
 enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice arguments, struct refusal *refusal);
 
 /* Checks the segment size and filter size of a new stream, after arguments_check_queue(). Never waits. */

@@ -176,7 +176,6 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
     if (result == RULE_DONE)
         result = declare_check_forwarding(p, RESOURCE_QUEUE, c->name, c->arguments, "x-dead-letter-exchange", refusal);
     if (result == RULE_DONE) result = arguments_check_queue(p, c->name, c->arguments, refusal);
-    if (result == RULE_DONE) result = arguments_check_queue_bounds(c->arguments, refusal);
     if (result == RULE_DONE && queue_arguments_of_log(c->arguments)) {
         result = check_stream_flags(p, request, c->name, refusal);
         if (result == RULE_DONE) result = arguments_check_stream_sizes(c->arguments, refusal);

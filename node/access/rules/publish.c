@@ -199,7 +199,7 @@ static enum rule_result check_fits(struct publisher *publisher, uint64_t body_si
     publisher->retries = false;
     for (size_t i = 0; i < route->count; i++) {
         const struct queue_record *q = topology_queue_by_id(topology, route->targets[i].queue);
-        struct queue_arguments a;
+        struct queue_settings a;
         if (!q || q->is_log || !policy_queue_arguments(topology, q, &a) || a.overflow == OVERFLOW_DROP_HEAD) continue;
         if (a.max_length_bytes > 0 && body_size > (uint64_t)a.max_length_bytes)
             return rule_refuse(refusal, REFUSED_PRECONDITION,

@@ -27,7 +27,7 @@ static void find_queues(struct shard *s, void *arg)
     const struct queue_record *from = topology_queue(t, w->vhost, w->name), *to = topology_queue(t, w->vhost, w->to);
     w->found = from && (to || !w->to.size);
     if (!w->found) return;
-    struct queue_arguments arguments;
+    struct queue_settings arguments;
     w->keeps = from->is_log || (policy_queue_arguments(t, from, &arguments) && arguments.keeps);
     w->replayer.group = from->group;
     w->replayer.queue = from->id;

@@ -1,36 +1,20 @@
 /* The queues that SEND and SUBSCRIBE declare, and the headers that describe them. */
 #include "node/protocols/stomp/session_internal.h"
 #include "node/queue/message/table.h"
+#include "router/setting_table.h"
 
 enum { DECLARED_MAX = 65536 /* queues that a connection remembers; beyond that, it declares them again */ };
 
 /* A value that should be a number but is none stays text, so that the rules refuse it with the usual error. */
 static void put_arguments(struct buf *table, const struct stomp_frame *f)
 {
-    static const struct {
-        const char *name;
-        bool is_number;
-    } arguments[] = {
-        {"x-dead-letter-exchange", false},
-        {"x-dead-letter-routing-key", false},
-        {"x-dead-letter-strategy", false},
-        {"x-expires", true},
-        {"x-max-age", false},
-        {"x-max-length", true},
-        {"x-max-length-bytes", true},
-        {"x-max-priority", true},
-        {"x-message-ttl", true},
-        {"x-overflow", false},
-        {"x-queue-type", false},
-        {"x-stream-filter-size-bytes", true},
-        {"x-stream-max-segment-size-bytes", true},
-    };
-    for (size_t i = 0; i < sizeof arguments / sizeof *arguments; i++) {
-        struct slice text = split_trim(stomp_header(f, arguments[i].name));
+    FOR_SETTINGS(row) {
+        if (!(row->flags & IN_STOMP)) continue;
+        struct slice text = split_trim(stomp_header(f, row->argument));
         struct amqp_value number = {.type = 'l'};
-        if (arguments[i].is_number && stomp_parse_integer(text, INT64_MIN, INT64_MAX, &number.integer))
-            amqp_table_put_value(table, slice_str(arguments[i].name), &number);
-        else if (text.data) amqp_table_put_string(table, arguments[i].name, text);
+        if (setting_is_number(row) && stomp_parse_integer(text, INT64_MIN, INT64_MAX, &number.integer))
+            amqp_table_put_value(table, slice_str(row->argument), &number);
+        else if (text.data) amqp_table_put_string(table, row->argument, text);
     }
 }
 

@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/reader.h"
 #include "node/queue/machine/log_filter.h"
+#include "router/queue_settings.h"
 
 enum { CHUNK_VERSION = 1, CHUNK_HEADER_SIZE = 36, CHUNK_SPARSE = 1, CHUNK_FLAGS = CHUNK_SPARSE };
 #define COMMAND_TIME_MS_MAX UINT64_C(315360000000) /* ten years; of times that are added to a clock */
@@ -240,57 +241,6 @@ struct command_stat {
     uint64_t queue;
 };
 
-enum queue_overflow { OVERFLOW_DROP_HEAD = 0, OVERFLOW_REJECT_PUBLISH = 1, OVERFLOW_REJECT_PUBLISH_DLX = 2 };
-enum delayed_retry {
-    DELAYED_RETRY_DISABLED = 0,
-    DELAYED_RETRY_ALL = 1,
-    DELAYED_RETRY_FAILED = 2,
-    DELAYED_RETRY_RETURNED = 3,
-};
-enum { QUEUE_NO_LIMIT = -1 };
-/* Everything the machine knows of a queue's settings; limits are QUEUE_NO_LIMIT when not set. */
-struct queue_settings {
-    bool auto_delete;
-    bool single_active_consumer;
-    bool has_dead_letter_exchange; /* the exchange may be "" */
-    uint8_t max_priority;          /* 0: no priorities */
-    uint8_t overflow;              /* enum queue_overflow */
-    uint8_t delayed_retry;         /* enum delayed_retry: which of the messages that come back wait */
-    int64_t message_ttl_ms;
-    int64_t expires_ms;
-    int64_t max_length;
-    int64_t max_length_bytes;
-    int64_t delivery_limit;
-    int64_t delayed_retry_min_ms;    /* a message that came back for the n-th time waits n times as long ... */
-    int64_t delayed_retry_max_ms;    /* ... but no longer than this */
-    int64_t consumer_timeout_ms;     /* 0: none; not set: the consumer's */
-    int64_t disconnected_timeout_ms; /* consumers of a node that is out of reach for so long go */
-    bool deduplicates;               /* drops a message whose key one that it holds has ... */
-    int64_t window_size;             /* ... or one of the last so many that it held ... */
-    int64_t window_ttl_ms;           /* ... for so long */
-    bool deliveries_paused;          /* nobody gets a message */
-    bool publishes_paused;           /* clients' messages are refused; what the cluster brings itself comes in */
-    bool is_log;                     /* a log queue (log.h): of the others only max_length_bytes counts */
-    bool keeps;                      /* what comes also goes to a log, for who wants to read it again */
-    int64_t log_age_ms;              /* what is older goes */
-    int64_t log_bytes;               /* with `keeps`: what is more goes */
-    int64_t log_run_bytes;           /* of one run */
-    struct slice dead_letter_exchange;
-    struct slice dead_letter_routing_key; /* data NULL: keep the message's */
-    struct slice message_group;           /* the header whose value holds messages together; data NULL: none */
-    /* What dead letters need once the queue is deleted. Only with a dead-letter exchange, and from level 5 on. */
-    struct queue_origin {
-        struct slice vhost, queue; /* queue.data is NULL if there is no origin */
-        uint64_t vhost_id;
-        bool at_least_once;
-    } origin;
-    /* From level 10 on. The names let a trace be found after its queue is deleted. */
-    struct trace_settings {
-        struct slice key; /* as for message_key_find(); empty if the queue is not traced */
-        struct slice vhost, queue;
-        uint64_t vhost_id, age_ms, bytes;
-    } trace;
-};
 struct command_configure {
     uint64_t queue;
     struct queue_settings settings;

@@ -227,7 +227,7 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
     q->queue_id = record->id;
     q->group = record->group;
     q->deletes_anyway = !delete_flags;
-    struct queue_arguments arguments;
+    struct queue_settings arguments;
     q->dead_letters =
         policy_queue_arguments(b->params.topology, record, &arguments) && arguments.has_dead_letter_exchange;
     if (q->deletes_anyway) send_change(q, b);

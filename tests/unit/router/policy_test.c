@@ -107,7 +107,7 @@ static void arguments_and_policies_go_together(void **state)
     (void)state;
     struct topology *t = topology_create(1);
     struct buf table = {0};
-    struct queue_arguments a;
+    struct queue_settings a;
     put_integer(&table, "x-max-length", 5);
     put_integer(&table, "x-message-ttl", 100);
     put_text(&table, "x-overflow", "drop-head");
@@ -129,7 +129,7 @@ static void arguments_and_policies_go_together(void **state)
     assert_int_equal(a.overflow, 0); /* the argument's word */
     assert_true(slice_is(a.dead_letter_exchange, "mine"));
     assert_true(slice_is(a.dead_letter_routing_key, "k"));
-    assert_false(a.dead_letters_at_least_once);
+    assert_false(a.origin.at_least_once);
     assert_int_equal(a.consumer_timeout_ms, 8);
     assert_int_equal(a.disconnected_timeout_ms, 12);
     assert_int_equal(a.delayed_retry, 2);
@@ -139,7 +139,7 @@ static void arguments_and_policies_go_together(void **state)
     assert_true(policy_queue_arguments(t, &q, &a));
     assert_int_equal(a.overflow, 1);
     assert_true(a.has_dead_letter_exchange && slice_is(a.dead_letter_exchange, "theirs"));
-    assert_true(a.dead_letters_at_least_once);
+    assert_true(a.origin.at_least_once);
     q.name = S("other");
     assert_true(policy_queue_arguments(t, &q, &a));
     assert_false(a.has_dead_letter_exchange);
@@ -151,7 +151,7 @@ static void what_a_policy_says_of_time_has_a_bound(void **state)
 {
     (void)state;
     struct topology *t = topology_create(1);
-    struct queue_arguments a;
+    struct queue_settings a;
     struct queue_record q = {.vhost = S("/"), .name = S("q")};
     set_policy(t, "p", "queues", 0, "q",
                "{\"consumer-timeout\":9223372036854775807,\"consumer-disconnected-timeout\":315360000001,"
@@ -169,7 +169,7 @@ static void a_delivery_limit_of_minus_one_is_none(void **state)
     (void)state;
     struct topology *t = topology_create(1);
     struct buf table = {0};
-    struct queue_arguments a;
+    struct queue_settings a;
     struct queue_record q = {.vhost = S("/"), .name = S("q")};
     json_t *none = json_pack("{s:i}", "delivery-limit", -1);
     assert_true(policy_check_definition(none, false, NULL));
@@ -192,7 +192,7 @@ static void a_policy_lets_a_queue_keep_what_came(void **state)
 {
     (void)state;
     struct topology *t = topology_create(1);
-    struct queue_arguments a;
+    struct queue_settings a;
     struct queue_record q = {.vhost = S("/"), .name = S("q")};
     static const char *const wrong[] = {"{\"replay-age\":\"2 hours\"}", "{\"replay-age\":7}", "{\"replay-bytes\":0}"};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {

@@ -5,7 +5,7 @@
 static void a_queue_without_arguments_has_no_limits(void **state)
 {
     (void)state;
-    struct queue_arguments a;
+    struct queue_settings a;
     struct topology_result r = {0};
     assert_true(queue_arguments_decode((struct slice){0}, &a, &r));
     assert_true(a.message_ttl_ms == -1 && a.expires_ms == -1 && a.max_length == -1 && a.max_length_bytes == -1);
@@ -18,7 +18,7 @@ static void a_queue_without_arguments_has_no_limits(void **state)
 static void each_argument_is_understood(void **state)
 {
     (void)state;
-    struct queue_arguments a;
+    struct queue_settings a;
     struct topology_result r = {0};
     struct buf b = {0};
     put_text(&b, "x-queue-type", "quorum"); /* remembered elsewhere */
@@ -43,7 +43,7 @@ static void each_argument_is_understood(void **state)
 static void empty_names_are_names(void **state)
 {
     (void)state;
-    struct queue_arguments a;
+    struct queue_settings a;
     struct buf b = {0};
     put_text(&b, "x-dead-letter-routing-key", "");
     put_text(&b, "x-dead-letter-exchange", ""); /* the default exchange */
@@ -59,7 +59,7 @@ static void every_overflow_has_its_number(void **state)
     (void)state;
     static const char *const names[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
     for (size_t i = 0; i < 3; i++) {
-        struct queue_arguments a;
+        struct queue_settings a;
         struct buf b = {0};
         put_text(&b, "x-overflow", names[i]);
         assert_true(queue_arguments_decode(buf_slice(&b), &a, NULL));
@@ -82,7 +82,7 @@ static void integers_of_every_width_are_taken(void **state)
         BYTES("\x0cx-max-lengthL\0\0\0\0\0\0\0\7"),
     };
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
-        struct queue_arguments a;
+        struct queue_settings a;
         assert_true(queue_arguments_decode(tables[i], &a, NULL));
         assert_int_equal(a.max_length, 7);
     }
@@ -91,7 +91,7 @@ static void integers_of_every_width_are_taken(void **state)
 static void a_negative_delivery_limit_is_none(void **state)
 {
     (void)state;
-    struct queue_arguments a;
+    struct queue_settings a;
     struct buf b = {0};
     put_integer(&b, "x-delivery-limit", -5);
     assert_true(queue_arguments_decode(buf_slice(&b), &a, NULL));
@@ -101,7 +101,7 @@ static void a_negative_delivery_limit_is_none(void **state)
 
 static void refuse_table(struct buf *b, const char *key)
 {
-    struct queue_arguments a;
+    struct queue_settings a;
     struct topology_result r = {0};
     char start[128];
     snprintf(start, sizeof start, "PRECONDITION_FAILED - invalid arg '%s': ", key);

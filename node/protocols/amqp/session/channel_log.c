@@ -77,7 +77,7 @@ static bool check_replay(struct channel *ch, const struct amqp_basic_consume *co
                          struct slice name)
 {
     const struct backend *backend = ch->session->backend;
-    struct queue_arguments a;
+    struct queue_settings a;
     const char *why = NULL;
     if (!policy_queue_arguments(backend->topology(backend->self), q, &a) || !a.keeps)
         why = "it does not retain messages; set replay-age or replay-bytes in a policy";

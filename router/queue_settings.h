@@ -1,0 +1,66 @@
+/* The settings of a queue, as the router derives them from arguments and policies (setting_table.h) and as the queue's
+ * state machine stores them. Slices are borrowed, unless the settings come from queue_settings_copy(). */
+#ifndef WARREN_ROUTER_QUEUE_SETTINGS_H
+#define WARREN_ROUTER_QUEUE_SETTINGS_H
+
+#include "base/slice.h"
+
+#define QUEUE_TIME_MS_MAX INT64_C(315360000000) /* ten years, as in RabbitMQ */
+#define STREAM_SEGMENT_BYTES_MAX INT64_C(3000000000)
+
+enum { QUEUE_NO_LIMIT = -1 /* the value of an int64_t setting that is not set */ };
+
+enum queue_overflow { OVERFLOW_DROP_HEAD = 0, OVERFLOW_REJECT_PUBLISH = 1, OVERFLOW_REJECT_PUBLISH_DLX = 2 };
+
+enum delayed_retry {
+    DELAYED_RETRY_DISABLED = 0,
+    DELAYED_RETRY_ALL = 1,
+    DELAYED_RETRY_FAILED = 2,
+    DELAYED_RETRY_RETURNED = 3,
+};
+
+struct queue_settings {
+    bool auto_delete;
+    bool single_active_consumer;
+    bool has_dead_letter_exchange; /* The exchange can be "". */
+    uint8_t max_priority;          /* 0: no priorities */
+    uint8_t overflow;              /* enum queue_overflow */
+    uint8_t delayed_retry;         /* enum delayed_retry */
+    int64_t message_ttl_ms;
+    int64_t expires_ms;
+    int64_t max_length;
+    int64_t max_length_bytes;
+    int64_t delivery_limit;
+    int64_t delayed_retry_min_ms; /* The n-th retry waits n times as long. */
+    int64_t delayed_retry_max_ms;
+    int64_t consumer_timeout_ms; /* 0: no limit. If it is not set, the consumer's timeout applies. */
+    int64_t disconnected_timeout_ms;
+    bool deduplicates;
+    int64_t window_size; /* of the deduplication window */
+    int64_t window_ttl_ms;
+    bool deliveries_paused;
+    bool publishes_paused; /* Clients' messages are refused, but forwarded messages are accepted. */
+    bool is_log;           /* It is a stream. Of the limits above, only max_length_bytes applies. */
+    bool keeps;            /* The queue keeps copies for replay. */
+    int64_t log_age_ms;    /* the retention of a stream or of those copies */
+    int64_t log_bytes;     /* the maximum size of those copies */
+    int64_t log_run_bytes; /* the size of a stream segment */
+    /* In data of older versions, these three names can have any size. */
+    struct slice dead_letter_exchange;
+    struct slice dead_letter_routing_key; /* If its data is NULL, the message keeps its routing key. */
+    struct slice message_group;           /* The name of a header. Its data is NULL if there are no message groups. */
+    /* What dead letters need after the queue is deleted. It is stored only with a dead-letter exchange. */
+    struct queue_origin {
+        struct slice vhost, queue; /* queue.data is NULL if there is no origin. */
+        uint64_t vhost_id;
+        bool at_least_once;
+    } origin;
+    /* The names let a trace be found after its queue is deleted. */
+    struct trace_settings {
+        struct slice key; /* as for message_key_find(); empty if the queue is not traced */
+        struct slice vhost, queue;
+        uint64_t vhost_id, age_ms, bytes;
+    } trace;
+};
+
+#endif

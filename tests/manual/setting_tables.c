@@ -1,0 +1,98 @@
+/* Prints router/setting_table.c as the Markdown tables of docs/reference/arguments.md. arguments.py compiles it. */
+#include <stdio.h>
+
+#include "router/setting_table.h"
+
+enum section { QUEUES, STREAMS, EXCHANGES, WITHOUT_EFFECT };
+
+static bool is_in(const struct setting_row *row, enum section section)
+{
+    if (!row->meaning) return section == WITHOUT_EFFECT;
+    if (row->flags & FOR_EXCHANGES) return section == EXCHANGES;
+    return (section == QUEUES && (row->flags & FOR_QUEUES)) || (section == STREAMS && (row->flags & FOR_STREAMS));
+}
+
+static void print_number(int64_t number)
+{
+    int64_t scale = 1;
+    while (number / scale >= 1000) scale *= 1000;
+    printf("%lld", (long long)(number / scale));
+    for (scale /= 1000; scale; scale /= 1000) printf(",%03lld", (long long)(number / scale % 1000));
+}
+
+static void print_range(const char *type, const struct setting_row *row)
+{
+    printf("%s, %lld %s", type, (long long)row->min, row->max == INT64_MAX ? "or more" : "to ");
+    if (row->max != INT64_MAX) print_number(row->max);
+}
+
+static void print_choices(const struct setting_row *row)
+{
+    printf("`%s`%s", row->choices[0], row->field ? " (default)" : "");
+    for (size_t i = 1; row->choices[i]; i++) printf("%s`%s`", row->choices[i + 1] ? ", " : " or ", row->choices[i]);
+}
+
+static void print_values(const struct setting_row *row)
+{
+    static const char *const names[VALUE_TRIMMED + 1] = {
+        [VALUE_ANY] = "Any type", [VALUE_DURATION] = "Duration", [VALUE_AGE] = "Age", [VALUE_BOOLEAN] = "Boolean"};
+    if (names[row->type]) printf("%s", names[row->type]);
+    else if (row->type == VALUE_CHOICE) print_choices(row);
+    else print_range(setting_is_number(row) ? "Integer" : "String", row);
+    if (setting_is_string(row)) printf(" bytes");
+    if (row->type == VALUE_DURATION && row->min) printf(", at least %lld ms", (long long)row->min);
+    if (row->key && row->policy_min < row->min && !setting_is_for_streams_only(row)) printf("; a policy also takes 0");
+}
+
+static const char *merge_text(const struct setting_row *row, enum section section)
+{
+    static const char *const texts[] = {[MERGE_NONE] = "The key is ignored",
+                                        [MERGE_LOWEST] = "Lower",
+                                        [MERGE_ARGUMENT_FIRST] = "Argument",
+                                        [MERGE_POLICY_FIRST] = "Policy",
+                                        [MERGE_MOST_REPLICAS] = "Higher"};
+    if (!row->argument || !row->key) return "";
+    return texts[section == STREAMS && row->field && row->merge != MERGE_NONE ? MERGE_POLICY_FIRST : row->merge];
+}
+
+static void print_name(const char *name, bool has_star)
+{
+    if (name) printf("| `%s`%s ", name, has_star ? " \\*" : "");
+    else printf("| ");
+}
+
+static void print_row(const struct setting_row *row, enum section section)
+{
+    static const char *const compared[] = {[COMPARE_NEVER] = "No",
+                                           [COMPARE_ALWAYS] = "Yes",
+                                           [COMPARE_IF_STRICT] = "If strict",
+                                           [COMPARE_IF_GIVEN] = "If given"};
+    if (section != EXCHANGES) print_name(row->argument, false);
+    print_name(row->key, row->flags & IN_OPERATOR_POLICY);
+    printf("| ");
+    print_values(row);
+    if (section <= STREAMS)
+        printf(" | %s | %s", merge_text(row, section), row->argument ? compared[row->equivalence] : "");
+    if (row->meaning) printf(" | %s", row->meaning);
+    if (row->switch_name) printf(" It applies only with `%s`.", row->switch_name);
+    printf(" |\n");
+}
+
+static void print_section(enum section section, const char *title, const char *columns)
+{
+    printf("%s### %s\n\n| %s |\n| --- |", section ? "\n" : "", title, columns);
+    for (const char *bar = columns; (bar = strchr(bar, '|')); bar++) printf(" --- |");
+    printf("\n");
+    FOR_SETTINGS(row)
+        if (is_in(row, section)) print_row(row, section);
+}
+
+int main(void)
+{
+    static const char all[] = "Argument | Policy key | Type and range | If both are set | Compared | Meaning";
+    print_section(QUEUES, "Queue arguments", all);
+    print_section(STREAMS, "Stream arguments", all);
+    print_section(EXCHANGES, "Policies for exchanges and federation", "Policy key | Type and range | Meaning");
+    print_section(WITHOUT_EFFECT, "Settings without effect", "Argument | Policy key | Type and range");
+    return 0;
+}
