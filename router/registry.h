@@ -95,6 +95,8 @@ bool registry_check_value(const struct registry_item *item, struct topology_resu
 /* Regular expressions of a value compile, and streams could have what a policy says of them. Not part of applying a command, since nodes may have different versions of
  * the library: asked by whoever takes a change from a client, before it is proposed. */
 bool registry_check_patterns(const struct registry_item *item, struct topology_result *r);
+/* Makes that check, and those of all other bounds, for a command that a user wants to propose. Fails in the same way. */
+bool registry_check_proposal(const struct topology_command *c, struct topology_result *r);
 
 /* JSON text in the form that values have in the registry: compact, keys sorted. False: no JSON; `why` says where. */
 bool registry_canonical(struct slice json, struct buf *out, struct err *why);

@@ -50,13 +50,19 @@ static bool is_text(struct slice s)
     return text != NULL;
 }
 
+static bool names_fit(const struct registry_item *item, struct topology_result *r)
+{
+    if (item->vhost.size <= TOPOLOGY_NAME_MAX && item->name.size <= TOPOLOGY_NAME_MAX &&
+        item->detail.size <= TOPOLOGY_NAME_MAX)
+        return true;
+    return no(r, "a name of the %s is longer than %d bytes", registry_kind_word(item->kind), TOPOLOGY_NAME_MAX);
+}
+
 bool registry_check_name_sizes(const struct registry_item *item, struct topology_result *r)
 {
     unsigned shape = shapes[item->kind];
     const char *word = registry_kind_word(item->kind);
-    if (item->vhost.size > TOPOLOGY_NAME_MAX || item->name.size > TOPOLOGY_NAME_MAX ||
-        item->detail.size > TOPOLOGY_NAME_MAX)
-        return no(r, "a name of the %s is longer than %d bytes", word, TOPOLOGY_NAME_MAX);
+    if (!names_fit(item, r)) return false;
     if (!is_text(item->vhost) || !is_text(item->name) || !is_text(item->detail))
         return no(r, "a name of the %s is not UTF-8", word);
     if (!item->name.size) return no(r, "the %s has no name", word);
@@ -251,6 +257,26 @@ bool registry_check_patterns(const struct registry_item *item, struct topology_r
               (!policy || policy_check_bounds(json_object_get(value, "definition"), r));
     json_decref(value);
     return ok;
+}
+
+static bool cluster_name_fits(const struct registry_item *item, struct topology_result *r)
+{
+    if (item->kind != REGISTRY_GLOBAL_PARAMETER || !slice_is(item->name, "cluster_name")) return true;
+    json_t *name = json_of(item->value, NULL);
+    bool fits = json_string_length(name) < REGISTRY_CLUSTER_NAME_SIZE;
+    json_decref(name);
+    return fits || no(r, "the cluster name must be at most %d bytes long", REGISTRY_CLUSTER_NAME_SIZE - 1);
+}
+
+bool registry_check_proposal(const struct topology_command *c, struct topology_result *r)
+{
+    int kind = c->type == TOPOLOGY_SET || c->type == TOPOLOGY_CLEAR ? registry_kind_of(c->kind) : -1;
+    if (kind < 0) return true;
+    struct registry_item item = {(enum registry_kind)kind, c->vhost, c->name, c->source, c->arguments};
+    if (!names_fit(&item, r)) return false; /* No replica could decode the command. */
+    if (c->type == TOPOLOGY_CLEAR) return true;
+    if (item.value.size > REGISTRY_VALUE_MAX) return registry_check_value(&item, r); /* It stays out of the log. */
+    return cluster_name_fits(&item, r) && registry_check_patterns(&item, r);
 }
 
 bool registry_canonical(struct slice text, struct buf *out, struct err *why)

@@ -19,7 +19,7 @@ static void put_properties(struct buf *b, struct slice raw)
     if (!amqp_properties_decode(raw, &p)) {
         put_text(b, &p, AMQP_HAS_CONTENT_TYPE, "content_type", p.content_type);
         put_text(b, &p, AMQP_HAS_CONTENT_ENCODING, "content_encoding", p.content_encoding);
-        if (p.flags & AMQP_HAS_HEADERS)
+        if ((p.flags & AMQP_HAS_HEADERS) && amqp_table_fits_at(p.headers, 1))
             amqp_table_put_value(b, slice_str("headers"), &(struct amqp_value){.type = 'F', .bytes = p.headers});
         if (p.flags & AMQP_HAS_DELIVERY_MODE) amqp_table_put_integer(b, "delivery_mode", p.delivery_mode);
         if (p.flags & AMQP_HAS_PRIORITY) amqp_table_put_integer(b, "priority", p.priority);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/utf8.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
@@ -171,6 +172,8 @@ void api_stream_offset_put(struct request *r, struct answer *a)
     json_t *key = json_key(reference);
     if (!json_object_get(json_object_get(names, "offsets"), json_string_value(key))) {
         answer_error(a, 404, "not_found", "there is no stored offset for this reference");
+    } else if (reference.size > UINT8_MAX || !utf8_is_valid(reference)) { /* Listings replace such bytes. */
+        answer_bad(a, "this reference is not valid UTF-8; store its offset with a stream client");
     } else if (!json_is_integer(offset) || json_integer_value(offset) < 0) {
         answer_bad(a, "offset must be an integer of 0 or more");
     } else {

@@ -176,11 +176,10 @@ bool rehearsal_has_exchange(struct rehearsal *r, struct slice vhost, struct slic
 
 /* --- trying --- */
 
-static bool may_be_proposed(struct item_name n, struct slice value, struct refusal *why)
+static bool may_be_proposed(const struct topology_command *c, struct refusal *why)
 {
-    struct registry_item item = {n.kind, n.vhost, n.name, n.detail, value};
     struct topology_result result = {0};
-    if (registry_check_patterns(&item, &result)) return true;
+    if (registry_check_proposal(c, &result)) return true;
     why->code = result.reply_code;
     snprintf(why->text, sizeof why->text, "%s", result.text);
     return false;
@@ -193,8 +192,7 @@ bool rehearsal_set(struct rehearsal *r, struct item_name name, json_t *value, st
         bring_user(r, name.name);
     struct buf canonical = {0};
     struct topology_command c;
-    bool ok = item_command(r->http, name, value, &canonical, &c, why) &&
-              may_be_proposed(name, buf_slice(&canonical), why) && apply(r, &c, why);
+    bool ok = item_command(r->http, name, value, &canonical, &c, why) && may_be_proposed(&c, why) && apply(r, &c, why);
     buf_close(&canonical);
     return ok;
 }

@@ -89,7 +89,7 @@ static int64_t counted_before(const struct group *g, size_t items)
 {
     int64_t count = 0;
     if (g->size && !count_of(g->first, &count) && items > 1) count = g->size;
-    return count;
+    return count < INT64_MAX ? count : INT64_MAX - 1; /* A client can send any count, and one more is added. */
 }
 
 static void put_routing_keys(struct buf *b, const struct death_event *e)

@@ -13,6 +13,11 @@ unsigned amqp_table_validate(struct slice table)
     return validate_run(table, true, 0) ? 0 : AMQP_TABLE_INVALID;
 }
 
+bool amqp_table_fits_at(struct slice table, unsigned depth)
+{
+    return validate_run(table, true, depth + 1);
+}
+
 unsigned amqp_array_validate(struct slice items)
 {
     return validate_run(items, false, 0) ? 0 : AMQP_TABLE_INVALID;

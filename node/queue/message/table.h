@@ -35,6 +35,8 @@ struct amqp_value {
  * unvalidated bytes too (they end early); comparing and printing recurse and want validated ones. */
 unsigned amqp_table_validate(struct slice table);
 unsigned amqp_array_validate(struct slice items);
+/* Returns whether the table is still valid as a member of a table that is itself nested `depth` levels deep. */
+bool amqp_table_fits_at(struct slice table, unsigned depth);
 
 /* Walks: struct reader r = reader_of(table); while (amqp_table_next(&r, &key, &value)) ...; r.failed says "damaged". */
 bool amqp_table_next(struct reader *r, struct slice *key, struct amqp_value *value);

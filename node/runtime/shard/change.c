@@ -85,13 +85,10 @@ static bool wait_for(struct node_pending_change *w, uint64_t ms)
     return done;
 }
 
-static bool patterns_compile(const struct topology_command *c, struct node_change_result *r)
+static bool may_propose(const struct topology_command *c, struct node_change_result *r)
 {
-    int kind = c->type == TOPOLOGY_SET ? registry_kind_of(c->kind) : -1;
-    if (kind < 0) return true;
-    struct registry_item item = {(enum registry_kind)kind, c->vhost, c->name, c->source, c->arguments};
     struct topology_result why = {0};
-    if (registry_check_patterns(&item, &why)) return true;
+    if (registry_check_proposal(c, &why)) return true;
     r->reply_code = why.reply_code;
     memcpy(r->text, why.text, sizeof r->text);
     return false;
@@ -156,7 +153,7 @@ void node_change_together(struct node *n, const struct topology_command *command
     struct change_list list = {mem_zalloc(count * sizeof(struct node_pending_change *)), count};
     for (size_t i = 0; i < count; i++) {
         results[i] = (struct node_change_result){0};
-        if (patterns_compile(&commands[i], &results[i])) list.changes[i] = change_create(&commands[i]);
+        if (may_propose(&commands[i], &results[i])) list.changes[i] = change_create(&commands[i]);
     }
     shard_call_any(node_shard(n, 0), ask_all, &list);
     for (size_t i = 0; i < count; i++)
@@ -216,7 +213,7 @@ static void furnish(struct node *n, struct slice vhost)
 int node_change(struct node *n, const struct topology_command *c, struct node_change_result *r)
 {
     *r = (struct node_change_result){0};
-    if (!patterns_compile(c, r) || ask_and_wait(n, c, r)) return r->reply_code;
+    if (!may_propose(c, r) || ask_and_wait(n, c, r)) return r->reply_code;
     if (r->created && c->type == TOPOLOGY_SET && registry_kind_of(c->kind) == REGISTRY_VHOST) furnish(n, c->name);
     return 0;
 }

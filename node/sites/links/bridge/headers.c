@@ -29,12 +29,14 @@ bool headers_array(struct slice headers, const char *key, struct slice *items)
 
 static void put_invalid(struct buf *b, struct slice headers, const char *key, const struct amqp_value *value)
 {
-    struct amqp_value before;
+    struct amqp_value before, moved = *value;
+    /* The destination would close the connection for a table that is nested too deeply, and block the link. */
+    if (moved.type == 'F' && !amqp_table_fits_at(moved.bytes, 2)) moved.type = 'x';
     size_t at = amqp_table_open_table(b, "x-invalid-headers");
     if (amqp_table_find(headers, "x-invalid-headers", &before) && before.type == 'F')
         headers_without(b, before.bytes, key);
     size_t array = amqp_table_open_array(b, key);
-    amqp_array_put_value(b, value);
+    amqp_array_put_value(b, &moved);
     amqp_nested_close(b, array);
     amqp_nested_close(b, at);
 }

@@ -109,7 +109,7 @@ bool marks_put_queue(struct buf *b, struct slice properties, const struct marks_
     if (amqp_properties_decode(properties, &p)) return false;
     int64_t visits = prepare(&rest, &items, headers_of(&p), from, exchange, routing_key);
     put_source(&info, from);
-    amqp_table_put_integer(&info, "visit-count", visits + 1);
+    amqp_table_put_integer(&info, "visit-count", visits < INT64_MAX ? visits + 1 : visits);
     size_t array = amqp_table_open_array(&headers, RECEIVED_FROM);
     size_t table = amqp_array_open_table(&headers);
     buf_put_slice(&headers, buf_slice(&info));
@@ -142,6 +142,7 @@ static int64_t hops_left(struct slice arguments, const struct marks_downstream *
         if (first) amqp_table_find_integer(stop.bytes, "hops", &hops);
         if (federation_mark_is_of(stop.bytes, &upstream)) return 0;
     }
+    if (hops <= 0) return 0;
     return hops - 1 < d->max_hops ? hops - 1 : d->max_hops;
 }
 
@@ -154,7 +155,7 @@ bool marks_put_binding(struct buf *b, struct slice arguments, const struct marks
     put_text(&info, "cluster-id", d->cluster_id);
     amqp_table_put_string(&info, "vhost", d->vhost);
     amqp_table_put_string(&info, "exchange", d->exchange);
-    struct amqp_value value = {.type = 's', .integer = hops};
+    struct amqp_value value = {.type = 's', .integer = hops < INT16_MAX ? hops : INT16_MAX};
     amqp_table_put_value(&info, slice_str("hops"), &value);
     headers_prepend(b, arguments, BOUND_FROM, buf_slice(&info));
     buf_close(&info);

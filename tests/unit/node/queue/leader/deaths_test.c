@@ -147,9 +147,25 @@ static void other_shapes_are_taken_over_and_grow(void **state)
     close_letter(&l);
 }
 
+static void the_highest_count_does_not_overflow(void **state)
+{
+    (void)state;
+    struct letter l = {0};
+    size_t array = amqp_table_open_array(&l.headers, "x-death"), entry = amqp_array_open_table(&l.headers);
+    amqp_table_put_string(&l.headers, "queue", slice_str("a"));
+    amqp_table_put_string(&l.headers, "reason", slice_str("expired"));
+    amqp_table_put_integer(&l.headers, "count", INT64_MAX);
+    amqp_nested_close(&l.headers, entry);
+    amqp_nested_close(&l.headers, array);
+    dies(&l, "a", "expired");
+    has_deaths(&l, "a 9223372036854775807");
+    close_letter(&l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_highest_count_does_not_overflow),
         cmocka_unit_test(what_comes_back_by_itself_goes_round),
         cmocka_unit_test(what_a_client_sends_anew_is_new_but_its_counts_go_on),
         cmocka_unit_test(blind_copies_stay),

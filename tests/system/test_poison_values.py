@@ -1,0 +1,109 @@
+"""No name or value may stop a node, whether a user sends it or an older version has stored it. tests/sim/values draws many more."""
+
+import contextlib
+import struct
+import sys
+
+import pytest
+
+import kit
+import places
+import stream_client
+from http_api import Api, name as quoted
+from test_stream_protocol import create, settings
+
+sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
+import last_release  # noqa: E402
+
+NAME_KEYS = ("dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange", "half-check-queue", "half-dead-letter-exchange",
+             "message-group", "trace-key", "federation-upstream", "federation-upstream-set")
+GET = {"count": 1, "encoding": "auto", "ackmode": "ack_requeue_false"}
+
+
+def publish(api, queue, payload="x", **headers):
+    message = {"routing_key": queue, "properties": {"headers": headers, "delivery_mode": 2},
+               "payload": payload, "payload_encoding": "string"}
+    assert api.post("/exchanges/%2F/amq.default/publish", message).json["routed"]
+
+
+def take(api, queue):
+    return kit.wait_for(f"a message in {queue}", lambda: api.post(f"/queues/%2F/{queue}/get", GET).json)
+
+
+def test_long_names_are_refused(node):
+    api = Api(node)
+    for name, statuses in ("é" * 128, (400,)), ("x" * 255, (201, 204)):
+        for key in NAME_KEYS:
+            policy = {"name": "p", "pattern": "^none$", "definition": {key: name}}
+            assert api("POST", "/definitions/%2F", {"policies": [policy]}).status in statuses, key
+            assert api("POST", "/definitions/%2F?skip_refused=true", {"policies": [policy]}).status in statuses, key
+            assert api("PUT", "/policies/%2F/p", policy).status in statuses, key
+        for path, body in (
+            ("/queues/%2F/a", {"arguments": {"x-dead-letter-exchange": name}}),
+            ("/queues/%2F/b", {"arguments": {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": name}}),
+            ("/exchanges/%2F/x", {"type": "direct", "arguments": {"alternate-exchange": name}}),
+            ("/topic-permissions/%2F/guest", {"exchange": name, "write": "", "read": ""}),
+            ("/cluster-name", {"name": name}),
+        ):
+            assert api("PUT", path, body).status in statuses, path
+
+
+def test_headers_at_the_greatest_depth(node):
+    """The firehose tracer and shovels move headers into other tables, where they could be nested too deeply to be read"""
+    api, deep = Api(node), 1
+    for _ in range(31):
+        deep = {"k": deep}
+    for queue in "source", "target", "copies":
+        api.put(f"/queues/%2F/{queue}", {"durable": True})
+    api.post("/bindings/%2F/e/amq.rabbitmq.trace/q/copies", {"routing_key": "publish.#"}, expect=201)
+    api.put("/vhosts/%2F", {"tracing": True}, expect=204)
+    publish(api, "source", **{"x-shovelled": deep})
+    shovel = {"src-uri": "amqp://", "src-queue": "source", "dest-uri": "amqp://", "dest-queue": "target", "dest-add-forward-headers": True}
+    api.put("/parameters/shovel/%2F/s", {"value": shovel})
+    assert "x-shovelled" in take(api, "target")[0]["properties"]["headers"]["x-invalid-headers"]
+    assert take(api, "copies")[0]["properties"]["headers"]["routed_queues"] == ["source"]
+
+
+def test_stream_reference_that_is_not_text():
+    """Listings show each such byte as a character of three bytes, which makes the reference too long for a command"""
+    base, listeners = settings()
+    with kit.cluster(nodes=1, settings=listeners) as cluster:
+        client, api, reference = stream_client.Client("127.0.0.1", base + 1), Api(cluster.nodes[0]), b"\xff" * 100
+        create(client, "log")
+        client.send(stream_client.STORE_OFFSET, struct.pack(">h100s", 100, reference) + stream_client.text("log") + struct.pack(">Q", 7))
+        [listed] = kit.wait_for("the offset", lambda: api.get("/stream/%2F/log/tracking")["offsets"])
+        for spelling in reference, listed:
+            api.put(f"/stream/%2F/log/tracking/offsets/{quoted(spelling)}", {"offset": 0}, expect=400)
+        assert api.get("/stream/%2F/log/tracking")["offsets"] == {listed: 7}
+
+
+@pytest.mark.limit(600)     # The release may have to be built first.
+def test_data_that_stopped_the_last_release():
+    """Dead letters reach the target that they were waiting for, and later ones wait until the policy is corrected"""
+    if not last_release.is_available():
+        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+
+    def policy(exchange):
+        route = {"dead-letter-exchange": exchange, "dead-letter-routing-key": "full", "dead-letter-strategy": "at-least-once"}
+        return {"pattern": "^source$", "definition": {"max-length": 0, **route}}
+
+    with places.running_cluster(nodes=1, binary=str(last_release.binary())) as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        api.put("/queues/%2F/full", {"durable": True, "arguments": {"x-max-length": 1, "x-overflow": "reject-publish"}})
+        api.put("/queues/%2F/source", {"durable": True})
+        api.put("/policies/%2F/p", policy(""))
+        for payload in "first", "second":
+            publish(api, "source", payload)
+        kit.wait_for("a waiting dead letter", lambda: api.get("/queues/%2F/source")["messages_dlx"] == 1)
+        with contextlib.suppress(OSError):
+            api.put("/policies/%2F/p", policy("x" * 300), expect=204)
+        kit.wait_for("the release to abort", lambda: "s.size <= UINT8_MAX" in kit.read_log(node))
+        assert node.process.wait_gone(kit.PATIENCE)
+
+        cluster.binary = str(kit.binary())
+        kit.start(cluster, node)
+        publish(api, "source", "third")
+        assert [take(api, "full")[0]["payload"] for _ in range(2)] == ["first", "second"]
+        api.post("/definitions/%2F", api.get("/definitions/%2F"), expect=204)
+        api.put("/policies/%2F/p", policy(""), expect=204)
+        assert take(api, "full")[0]["payload"] == "third"
