@@ -126,3 +126,5 @@ sim_finds(accept-copies "${lost_entry}|was published to|${stalled_replica}" --se
 sim_finds(repair-12 "${stalled_replica}" --seeds 1-1500 --run 6000 --pressure --membership ONLY_IN long)
 sim_finds(repair-4 "${stalled_replica}" --seeds 1-1500 --run 20000 --membership ONLY_IN long)
 sim_finds(repair-9 "a publisher waits for confirms" --seeds 1-1500 --run 20000 --membership ONLY_IN long)
+
+add_subdirectory(values)

@@ -120,6 +120,7 @@ static void start(struct site *s, struct sim_node *sim)
                                          .name = "sim",
                                          .shard_count = sim->shard_count,
                                          .placement = sim->w->placement,
+                                         .password_rules.hashing = "rabbit_password_hashing_sha256",
                                          .session = sim->w->session};
     for (uint16_t i = 0; i < sim->shard_count; i++) n->shards[i] = (struct shard){n, i};
     loop_init(&n->thread.loop, (struct address){(uint8_t)s->id, sim->id}, s->run->now_ms);

@@ -1,68 +1,17 @@
-/* The phases of a run. This file implements swarm/hooks.h in place of swarm/run.c. */
+/* The phases of a run. With sites.c, this file implements swarm/hooks.h in place of swarm/run.c. */
 #include "tests/sim/links/run.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 
 #include "router/members.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum {
-    CHECK_MS = 100,
     QUIET_CHECKS = 3,  /* a phase is over when it has looked finished so many times in a row */
     STALL_MS = 150000, /* after the last fault; longer than any timeout or retry of a link */
     CRAWL_STALL_MS = 450000,
     PHASE_MAX_MS = 1500000,
-    OUTAGE_MAX_MS = 70000, /* the other sites run meanwhile, so an hour would take too long */
-    HEARTBEAT_S = 60,
 };
-
-void run_fail(struct run *r, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    if (!r->failed) vsnprintf(r->finding, sizeof r->finding, format, arguments);
-    va_end(arguments);
-    r->failed = true;
-}
-
-void site_trace(const struct site *s, const char *format, ...)
-{
-    if (!s->run->options.verbose) return;
-    va_list arguments;
-    va_start(arguments, format);
-    printf("%6" PRIu64 " %c ", s->run->now_ms, site_letter(s->id));
-    vprintf(format, arguments);
-    printf("\n");
-    va_end(arguments);
-}
-
-#define FOR_SITES(s, r) for (struct site * (s) = (r)->sites; (s) < (r)->sites + (r)->scenario.site_count; (s)++)
-
-/* --- hooks --- */
-
-void swarm_turn_end(struct swarm *s, const struct sim_shard *shard)
-{
-    servers_turn_end((struct site *)s, shard);
-}
-
-void swarm_node_gone(struct swarm *s, uint8_t node)
-{
-    history_note_health(&s->history, false);
-    host_node_gone((struct site *)s, node);
-    servers_node_gone((struct site *)s, node);
-}
-
-/* Deduplication keys survive only one fork (docs/operate/shovels.md). */
-void swarm_note_forced(struct swarm *s)
-{
-    s->plan.faults[FAULT_FORCED_RECOVERY] = false;
-}
-
-bool swarm_close_links(struct swarm *s, uint8_t node)
-{
-    return host_close_links((struct site *)s, node);
-}
 
 void swarm_print_plan(const struct sim_options *options)
 {
@@ -74,57 +23,18 @@ void swarm_print_plan(const struct sim_options *options)
 
 /* --- setting up --- */
 
-static void open_site(struct run *r, struct site *s)
-{
-    struct sim_options options = r->options;
-    s->run = r;
-    s->id = (unsigned)(s - r->sites);
-    s->cluster.plan = r->scenario.clusters[s->id];
-    options.seed = s->cluster.plan.seed;
-    cluster_open(&s->cluster, &options);
-    s->cluster.faults = faults_create(&s->cluster);
-    struct world *w = s->cluster.w;
-    snprintf(w->label, sizeof w->label, "%c ", site_letter(s->id));
-    snprintf(s->name, sizeof s->name, r->scenario.same_names ? "warren" : "site-%c", site_letter(s->id));
-    w->clock_skew_ms = r->scenario.clock_skews_ms[s->id];
-    w->session.cluster_name = s->name;
-    w->session.heartbeat_s = HEARTBEAT_S;
-    s->application_session = w->session;
-    s->application_session.frame_max *= 2;
-    for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node]->data_id[1] = (uint8_t)s->id;
-    r->now_ms = w->now_ms;
-    list_init(&s->servers);
-    loop_init(&s->loop, (struct address){(uint8_t)s->id, 0}, r->now_ms);
-    s->operator= site_operator_create(s);
-}
-
 static struct run *create(const struct sim_options *options)
 {
     struct run *r = mem_zalloc(sizeof *r);
     const struct scenario *scenario = &r->scenario;
-    r->options = *options;
-    r->random.state = random_u64(&(struct random){~options->seed});
     scenario_draw(&r->scenario, options->seed);
-    r->model.scenario = scenario;
-    r->network = (struct network){.buffer_bytes = scenario->socket_buffer_bytes, .accept = server_accept, .self = r};
-    network_open(&r->network);
+    run_open(r, options);
     link_faults_init(r);
-    FOR_SITES(s, r) open_site(r, s);
+    FOR_SITES(s, r) s->operator= site_operator_create(s);
     for (unsigned i = 0; i < scenario->source_count; i++) r->publishers[i] = link_publisher_create(r, i);
     for (unsigned i = 0; i < scenario->place_count; i++)
         if (scenario->places[i].consumption != CONSUME_NEVER) r->consumers[i] = link_consumer_create(r, i);
     return r;
-}
-
-static void close_site(struct site *s)
-{
-    struct world *w = s->cluster.w;
-    site_operator_disconnect(s->operator);
-    loop_finish(&s->loop);
-    for (uint8_t node = 1; node <= w->node_count; node++) swarm_node_gone(&s->cluster, node);
-    for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
-    site_operator_destroy(s->operator);
-    cluster_close(&s->cluster);
 }
 
 static void destroy(struct run *r)
@@ -133,9 +43,9 @@ static void destroy(struct run *r)
     for (unsigned i = 0; i < r->scenario.source_count; i++) link_publisher_destroy(r->publishers[i]);
     for (unsigned i = 0; i < r->scenario.place_count; i++)
         if (r->consumers[i]) link_consumer_destroy(r->consumers[i]);
-    FOR_SITES(s, r) close_site(s);
-    network_close(&r->network);
-    model_close(&r->model);
+    FOR_SITES(s, r) site_operator_disconnect(s->operator);
+    run_close(r);
+    FOR_SITES(s, r) site_operator_destroy(s->operator);
     mem_free(r);
 }
 
@@ -145,10 +55,7 @@ static void tick_applications(struct site *s)
 {
     struct run *r = s->run;
     const struct scenario *scenario = &r->scenario;
-    s->loop.now_ms = r->now_ms;
-    loop_enter(&s->loop);
-    loop_run_timers(&s->loop);
-    loop_run_watches(&s->loop);
+    site_enter_applications(s);
     if (r->phase != RUN_DECLARE || cluster_level(&s->cluster) + s->cluster.plan.levels_behind == LEVEL_NOW)
         site_operator_tick(s->operator);
     for (unsigned i = 0; i < scenario->source_count && r->phase > RUN_DECLARE; i++)
@@ -156,35 +63,6 @@ static void tick_applications(struct site *s)
     for (unsigned i = 0; i < scenario->place_count && r->phase > RUN_DECLARE; i++)
         if (r->consumers[i] && scenario->places[i].site == s->id) link_consumer_tick(r->consumers[i]);
     loop_enter(NULL);
-}
-
-/* An outage sets the cluster's clock forward to its end. The cluster then rests until the run has caught up. */
-static void shorten_outage(struct site *s)
-{
-    struct world *w = s->cluster.w;
-    if (w->now_ms <= s->run->now_ms + OUTAGE_MAX_MS) return;
-    uint64_t excess_ms = w->now_ms - s->run->now_ms - OUTAGE_MAX_MS;
-    w->now_ms -= excess_ms;
-    for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node]->start_at_ms -= excess_ms;
-}
-
-static void tick_cluster(struct site *s)
-{
-    struct run *r = s->run;
-    struct world *w = s->cluster.w;
-    if (w->now_ms >= r->now_ms) return;
-    s->cluster.history.now_ms = ++w->now_ms;
-    s->cluster.phase = r->phase < RUN_LOAD ? PHASE_SETUP : r->phase == RUN_LOAD ? PHASE_LOAD : PHASE_DRAIN;
-    faults_tick(s->cluster.faults);
-    shorten_outage(s);
-    if (!w->failed) {
-        net_tick(w);
-        hosts_tick(s);
-        servers_tick(s);
-    }
-    for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
-    if (w->failed) run_fail(r, "site %c: %s", site_letter(s->id), w->why);
-    else if (w->now_ms % CHECK_MS == 0) health_check(&s->cluster);
 }
 
 static bool faults_have_ended(struct run *r)
@@ -211,9 +89,9 @@ static void tick(struct run *r)
     FOR_SITES(s, r)
     {
         tick_applications(s);
-        tick_cluster(s);
+        site_tick_cluster(s);
     }
-    if (r->now_ms % CHECK_MS == 0) note_disturbance(r);
+    if (r->now_ms % RUN_CHECK_MS == 0) note_disturbance(r);
 }
 
 static bool collects_at_end(const struct scenario *s)
@@ -252,7 +130,7 @@ static void finish_phase(struct run *r, enum run_phase phase)
     site_trace(r->sites, "phase %d begins", phase);
     for (unsigned quiet = 0; !r->failed && quiet < QUIET_CHECKS;) {
         tick(r);
-        if (r->now_ms % CHECK_MS || r->failed) continue;
+        if (r->now_ms % RUN_CHECK_MS || r->failed) continue;
         const char *reason = unfinished(r);
         quiet = reason ? 0 : quiet + 1;
         if (arrivals != r->model.arrival_count) arrivals = r->model.arrival_count, progress_ms = r->now_ms;

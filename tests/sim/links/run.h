@@ -55,6 +55,14 @@ static inline uint64_t run_soon_ms(struct run *r, uint64_t mean_ms)
     return r->now_ms + random_below(&r->random, 2 * mean_ms + 1);
 }
 
+#define FOR_SITES(s, r) for (struct site * (s) = (r)->sites; (s) < (r)->sites + (r)->scenario.site_count; (s)++)
+
+/* --- sites.c --- */
+enum { RUN_CHECK_MS = 100 /* between two health checks */ };
+void run_open(struct run *r, const struct sim_options *options); /* creates the network and the sites of r->scenario */
+void run_close(struct run *r);                                   /* after the applications have disconnected */
+void site_enter_applications(struct site *s);                    /* runs their loop, and leaves it the current one */
+void site_tick_cluster(struct site *s);
 void run_fail(struct run *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void site_trace(const struct site *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

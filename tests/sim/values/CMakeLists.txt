@@ -1,0 +1,13 @@
+# The HTTP API brings node/runtime/shard with it. The linker takes the first definition of a function, so those of api.c
+# and ../links replace the shipped ones.
+file(GLOB sources CONFIGURE_DEPENDS *.c)
+set(shared application.c host.c loop.c model.c scenario.c scenario_print.c server.c sites.c syscalls.c tcp.c)
+list(TRANSFORM shared PREPEND ../links/)
+add_executable(warren-value-sim ${sources} ${shared})
+set_target_properties(warren-value-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests/sim)
+target_link_libraries(warren-value-sim sim_cluster node_sites_links_runner node_http)
+target_link_options(warren-value-sim PRIVATE $<TARGET_PROPERTY:warren-link-sim,LINK_OPTIONS>
+    LINKER:--allow-multiple-definition,--wrap=node_change,--wrap=pthread_cond_timedwait)
+
+add_dependencies(simulators warren-value-sim)
+sim_seeds(values 1 25 300 warren-value-sim)
