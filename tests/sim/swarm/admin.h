@@ -29,6 +29,9 @@ struct membership_changes {
 /* Stops nodes and asks the cluster to forget them, lets nodes leave, and adds removed ones again. */
 void membership_changes_tick(struct swarm *s, struct membership_changes *changes);
 
+/* Returns whether a group without a leader may stay so, because it was empty when one of its nodes was forgotten. */
+bool membership_may_have_lost(const struct swarm *s, const struct topology *t, uint32_t group);
+
 /* --- forced_recovery.c --- */
 /* Destroys the disks of all nodes but `survivor`, and forces that one to continue. Returns false, and does nothing, unless it
  * has every committed entry, so that the model can demand every confirmed message. */

@@ -47,6 +47,14 @@ static void continue_forgetting(struct swarm *s, const struct sim_node *n, struc
     request->asked = 0;
 }
 
+bool membership_may_have_lost(const struct swarm *s, const struct topology *t, uint32_t group)
+{
+    if (!s->plan.faults[FAULT_FORGET] || custody_holds_messages(t, group)) return false;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (custody_nodes(t, group) >> node & 1 && !member_is_current(topology_member(t, node))) return true;
+    return false;
+}
+
 static void leave(struct swarm *s, const struct sim_node *n)
 {
     const struct sim_node *leader = swarm_meta_leader(s);

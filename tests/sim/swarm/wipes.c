@@ -115,7 +115,7 @@ bool wipes_are_repaired(const struct wipes *wipes)
     for (uint32_t group = 0; group < wipes->w->placement.group_count; group++) {
         const struct placed *placed = topology_placed(node_topology(leader), group);
         struct group_status status;
-        if (!placed->count) continue;
+        if (!placed->count || membership_may_have_lost(wipes->s, node_topology(leader), group)) continue;
         if (!world_leader_of(wipes->w, group, &status)) return false;
         bool has_witness = false;
         for (uint32_t i = 0; i < status.member_count; i++) has_witness |= status.witness[i];
