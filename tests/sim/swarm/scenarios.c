@@ -4,7 +4,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
-enum { STEP_TIMEOUT_MS = 60000, REPLACE_FAILED_AFTER_MS = 1500, NODES = 5 };
+enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, NODES = 5 };
 
 struct script {
     struct swarm *s;
@@ -37,25 +37,27 @@ static struct broker *meta_leader(const struct swarm *s)
 static void late_queue(const struct script *script)
 {
     struct swarm *s = script->s;
+    /* Every new leader looks for deleted queues, so wait until the leaders are balanced. */
+    uint64_t settled_ms = swarm_now_ms(s) + SETTLE_MS;
+    AWAIT(script, swarm_now_ms(s) >= settled_ms);
     AWAIT(script, meta_leader(s) && broker_settled(meta_leader(s)));
     struct broker *meta = meta_leader(s);
     const struct topology *t = meta->params.topology;
     struct topology_command command = {
         .type = TOPOLOGY_QUEUE_DECLARE, .vhost = slice_str("/"), .name = slice_str("late"), .durable = true};
-    control_propose(meta, &command);
-    AWAIT(script, topology_queue(t, command.vhost, command.name));
-
-    struct queue_record record = *topology_queue(t, command.vhost, command.name);
-    record.vhost = command.vhost; /* The deletion frees the topology's strings. */
-    record.name = command.name;
+    struct queue_record record = {
+        .id = topology_last_queue_id(t) + 1, .group = 1, .vhost = command.vhost, .name = command.name, .durable = true};
     struct command_configure creation;
     CHECK(queue_record_configure(t, &record, &creation));
     AWAIT(script, inspector_find_leader(s, record.group));
     struct host *leader = inspector_find_leader(s, record.group)->hosts[record.group];
 
+    /* Both commands are in one entry, so that the leader has no time to create the queue by itself. */
+    command.group = record.group;
+    control_propose(meta, &command);
     command.type = TOPOLOGY_QUEUE_DELETE;
     control_propose(meta, &command);
-    AWAIT(script, !topology_queue_by_id(t, record.id));
+    AWAIT(script, topology_last_queue_id(t) >= record.id && !topology_queue_by_id(t, record.id));
     AWAIT(script, leader->reconciled_queue >= record.id && !leader->reconcile_wanted);
 
     struct queue_stat stat;
@@ -78,7 +80,7 @@ static void new_witness(const struct script *script)
     CHECK(witness->member != former);
 
     witness->start_at_ms = NEVER;
-    uint64_t end_ms = swarm_now_ms(s) + 10 * REPLACE_FAILED_AFTER_MS;
+    uint64_t end_ms = swarm_now_ms(s) + SETTLE_MS;
     AWAIT(script, swarm_now_ms(s) >= end_ms && meta_leader(s));
     CHECK(!witness->running);
     const struct member *member = topology_member(meta_leader(s)->params.topology, witness->member);
