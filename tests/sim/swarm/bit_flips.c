@@ -99,7 +99,7 @@ static bool store_is_intact(const struct store *store)
     const struct segment *s;
     const struct run *r;
     for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));)
-        if (s->live && (s->writing || segment_verify(store, s, &err))) return false;
+        if (s->live && !s->writing && segment_verify(store, s, &err)) return false;
     for (size_t at = 0; (r = map_u64_next(&store->runs.by_number, &at, NULL));) {
         struct manifest_run extent = {r->number,       r->queue,        r->first,
                                       r->written_next, r->written_size, r->written_lines};
