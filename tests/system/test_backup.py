@@ -9,6 +9,7 @@ import sys
 import tarfile
 import threading
 import time
+import zlib
 
 import backup_kit
 import kit
@@ -196,6 +197,11 @@ def test_only_what_is_new() -> None:
         with backup_kit.cluster(1, SMALL) as branch:
             backup_kit.restore_and_resume(branch.nodes[0], source.dir / "older")
             fill(branch.nodes[0], "stream", others[50:])
+            assert "not in this cluster's history" in ctl(branch.nodes[0], "backup", folder, code=65)
+            index = {**json.loads((folder / "backup.json").read_text()), "level": 12}   # Such a backup is in no history.
+            del index["checksum"]
+            index["checksum"] = zlib.crc32(json.dumps(index, sort_keys=True, separators=(",", ":")).encode())
+            (folder / "backup.json").write_text(json.dumps(index))
             assert back_up(branch.nodes[0], folder)["replaced_files"] == [], "files that were taken for damaged"
         with backup_kit.cluster(1, SMALL) as target:
             backup_kit.restore_and_resume(target.nodes[0], folder)

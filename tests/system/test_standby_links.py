@@ -174,7 +174,8 @@ def test_a_restored_shovel_keeps_its_remaining_time():
         time.sleep(45)  # The shortest duration is 60 s.
         a.ctl("backup", a.made.dir / "backup")
         b.ctl("restore", a.made.dir / "backup")
-        b.api.delete("/policies/%2F/full")
+        for site in a, b:
+            site.api.delete("/policies/%2F/full")
         kit.wait_for("the original has ended", lambda: not a.api.get("/parameters/shovel"), 60)
         b.ctl("restore", "resume")
         kit.wait_for("the messages have arrived", lambda: depth(b.first, "out") == 5)
