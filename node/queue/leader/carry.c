@@ -1,5 +1,6 @@
 /* Carries effects to the ports they are for: by call, by ring or by link. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/pending_kind.h"
 
 enum { CARRY_BYTES_MAX = 1 << 20 }; /* contents in one mail; more go in the next, so that a frame stays small */
 
@@ -119,7 +120,7 @@ static void carry_one(struct host *h, struct effect *e)
         forward_effect(h, e);
         return;
     case EFFECT_QUEUE_UNUSED:
-        /* A later command may have taken the report back, even in the same entry (machine_begin_accounting()). */
+        /* A later command may have taken the report back, even in the same entry (machine_upgrade()). */
         if (queue_machine_keeps_queue(h->queues, e->queue)) return;
         if (!lease_ignore_unused(h)) doomed_delete(h, e->queue);
         return;
@@ -136,12 +137,6 @@ static bool is_promise(const struct effect *e)
     return e->type == EFFECT_REPLY || (e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE);
 }
 
-/* Its publisher is confirmed once it is in its queues (committed.c). */
-static bool is_awaited(uint8_t reason)
-{
-    return reason == DEAD_COMMITTED || reason == DEAD_MQTT_PUBLISHED || reason == DEAD_MQTT_RETAINING;
-}
-
 void carry_effects(struct host *h, struct effects *effects)
 {
     uint64_t leaver = 0; /* the port whose consumer was the last of a queue that goes */
@@ -149,7 +144,7 @@ void carry_effects(struct host *h, struct effects *effects)
     for (size_t i = 0; i < effects->count; i++) {
         struct effect *e = &effects->items[i];
         if (e->type == EFFECT_QUEUE_UNUSED) leaver = e->a;
-        if (e->type == EFFECT_DEAD_LETTER && is_awaited(e->code)) letter = e->number;
+        if (e->type == EFFECT_DEAD_LETTER && pending_kind_has(e->code, PENDING_DELAYS_CONFIRM)) letter = e->number;
         if (e->type == EFFECT_REPLY && e->queue) { /* a declare: answered when it can make the queue anew */
             e->code = REPLY_NOT_FOUND;
             e->queue = 0;

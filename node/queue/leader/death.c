@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "node/protocols/mqtt/codec/details.h"
 #include "node/queue/leader/deaths.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/message/properties.h"
 #include "node/queue/message/table.h"
 
@@ -122,12 +123,20 @@ bool death_is_cycle(struct topology *t, const struct death *d, uint64_t queue)
     return record && deaths_are_cycle(d->headers, d->recent, record->name);
 }
 
+bool death_compose_pending(struct death *d, uint8_t kind, uint64_t details, struct slice names, struct slice content)
+{
+    const struct pending_kind *row = pending_kind_of(kind);
+    d->at_least_once = row->if_full == IF_FULL_WAIT;
+    if (row->origin == PENDING_FROM_MOVE) return death_compose_moved(d, content);
+    if (row->origin == PENDING_FROM_MQTT) return death_compose_mqtt(d, names, content, kind, details);
+    if (row->origin == PENDING_FROM_TRANSACTION) return death_compose_half(d, names, content, kind, details);
+    CHECK(row->origin == PENDING_FROM_EXCHANGE);
+    return death_compose_kept(d, names, content, kind == DEAD_DUE);
+}
+
 bool death_compose_for_reason(struct death *d, uint8_t reason, struct slice names,
                               const struct queue_settings *settings, struct slice content, uint64_t wall_ms)
 {
-    if (reason == DEAD_MOVED) return death_compose_moved(d, content);
-    if (reason >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(d, names, content, reason, 0);
-    if (reason >= DEAD_COMMITTED) return death_compose_half(d, names, content, reason, 0);
-    if (reason >= DEAD_DUE) return death_compose_kept(d, names, content, reason == DEAD_DUE);
+    if (!pending_kind_is_dead_letter(reason)) return death_compose_pending(d, reason, 0, names, content);
     return settings && death_compose(d, settings, content, reason, wall_ms);
 }

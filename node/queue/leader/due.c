@@ -63,7 +63,6 @@ bool death_compose_moved(struct death *d, struct slice bytes)
     if (!content_decode(bytes, &d->content) || amqp_properties_decode(d->content.properties, &p)) return false;
     /* An operator has asked for another attempt, so the same path through the queues is not a cycle. */
     d->content.bcc = deaths_without_recent(d->content.bcc);
-    d->at_least_once = true;
     d->persistent = p.delivery_mode == AMQP_DELIVERY_PERSISTENT;
     d->priority = p.priority;
     d->ttl_ms = death_ttl(p.expiration);

@@ -5,6 +5,7 @@
 #include "node/protocols/common/amqp10_content.h"
 #include "node/queue/leader/deaths.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/pending_kind.h"
 
 enum {
     RETRY_MS = 1000,
@@ -32,11 +33,8 @@ static bool compose_dead_letter(struct forward_message *m, struct host *h, struc
 static bool compose(struct forward_message *m, struct host *h, struct slice content)
 {
     const struct effect *e = m->record;
-    if (e->code == DEAD_MOVED) return death_compose_moved(&m->death, content);
-    if (e->code >= DEAD_MQTT_PUBLISHED) return death_compose_mqtt(&m->death, e->text, content, e->code, e->a);
-    if (e->code >= DEAD_COMMITTED) return death_compose_half(&m->death, e->text, content, e->code, e->a);
-    if (e->code >= DEAD_DUE) return death_compose_kept(&m->death, e->text, content, e->code == DEAD_DUE);
-    return compose_dead_letter(m, h, content);
+    if (pending_kind_is_dead_letter(e->code)) return compose_dead_letter(m, h, content);
+    return death_compose_pending(&m->death, e->code, e->a, e->text, content);
 }
 
 /* Returns the content with the annotations that consumers have added. */
@@ -77,8 +75,9 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
     struct death *d = &m->death;
     uint8_t reason = m->record->code;
     bool was_queued =
-        reason < DEAD_DUE || reason == DEAD_MOVED || m->record->redelivered || deaths_recent(d->content.bcc);
-    bool waits = reason == DEAD_DUE || (reason == DEAD_MQTT_PUBLISHED && d->persistent);
+        pending_kind_has(reason, PENDING_WAS_QUEUED) || m->record->redelivered || deaths_recent(d->content.bcc);
+    enum pending_if_full if_full = pending_kind_of(reason)->if_full;
+    bool waits = if_full == IF_FULL_WAIT_OR_DEAD_LETTER || (if_full == IF_FULL_WAIT_IF_PERSISTENT && d->persistent);
     d->marks.producer.size = 0;
     *publish =
         (struct publish){.vhost = d->vhost,
@@ -96,7 +95,7 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
 static struct slice fixed_targets(const struct effect *record)
 {
     struct reader r = reader_of(slice_of(record->text.data, record->text.size - record->annotations));
-    if (record->code >= DEAD_DUE) {
+    if (!pending_kind_is_dead_letter(record->code)) {
         reader_counted(&r);
         reader_counted(&r);
     }
@@ -115,7 +114,8 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
     struct reader r = reader_of(fixed_targets(record));
     while (reader_left(&r)) add_queue(t, reader_le64(&r), route);
     if (record->code == DEAD_HISTORY) add_queue(t, record->a, route);
-    if (record->code == DEAD_MOVED && !route->count) add_queue(t, record->queue, route);
+    if (pending_kind_of(record->code)->if_missing == IF_MISSING_RETURN && !route->count)
+        add_queue(t, record->queue, route);
 }
 
 /* An exchange or vhost that was created again under the same name gets none of the old one's messages. */
@@ -134,9 +134,9 @@ static bool owner_exists(const struct topology *t, const struct forward_message 
 static bool waits_for_route(const struct topology *t, const struct forward_message *m)
 {
     const struct death *d = &m->death;
-    if (!d->at_least_once) return false;
-    if (m->record->code < DEAD_DUE) return !m->former;
-    return d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
+    enum pending_if_missing if_missing = pending_kind_of(m->record->code)->if_missing;
+    if (if_missing == IF_MISSING_BY_STRATEGY) return d->at_least_once && !m->former;
+    return if_missing == IF_MISSING_AWAIT_EXCHANGE && d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
 }
 
 static void leave_out_cycles(struct topology *t, const struct death *death, struct route *route)
@@ -167,11 +167,12 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
 {
     struct topology *t = h->broker->params.topology;
     const struct effect *e = m->record;
-    bool dead = e->code < DEAD_DUE;
+    bool dead = pending_kind_is_dead_letter(e->code);
+    enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == DEAD_HISTORY && e->a)) {
         route_to_fixed_targets(t, e, route);
-        if (route->count || e->code == DEAD_MOVED || e->code == DEAD_HISTORY || e->code == DEAD_MQTT_COPY)
+        if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);

@@ -5,6 +5,7 @@
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/pending_kind.h"
 #include "router/members.h"
 
 enum { DETAILS_WAITS = 1 };
@@ -54,7 +55,7 @@ static int by_queue(const void *a, const void *b)
 static void put_destinations(struct buf *destinations, const struct host *h, const struct forward_message *m,
                              struct route *route)
 {
-    bool waits = m->record->code < DEAD_DUE && m->death.at_least_once;
+    bool waits = pending_kind_of(m->record->code)->if_full == IF_FULL_BY_STRATEGY && m->death.at_least_once;
     if (route->count > 1) qsort(route->targets, route->count, sizeof *route->targets, by_queue);
     for (size_t i = 0; i < route->count; i++) put_queue(destinations, route, &route->targets[i], waits);
     for (uint32_t group = 1; route->store_count && group < h->broker->params.group_count; group++)

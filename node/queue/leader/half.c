@@ -41,7 +41,6 @@ static void compose_message(struct death *d, const struct content *original, con
     d->content = *original;
     if (given_up) d->content.exchange = d->exchange;
     d->uses_cc = true;
-    d->at_least_once = true;
     d->persistent = p->delivery_mode == AMQP_DELIVERY_PERSISTENT;
     d->priority = p->priority;
     d->ttl_ms = death_ttl(p->expiration);
