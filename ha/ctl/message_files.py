@@ -18,7 +18,8 @@ from .message_search import PAYLOAD_MAX, Gone, Json, Search
 from .outcome import DATA, Failure
 
 # The other states are kinds too.
-KINDS = {"ready": "queued", "unacked": "queued", "retry": "queued", "forwarding": "forwarded", "arriving": "forwarded"}
+KINDS = {"ready": "queued", "unacked": "queued", "retry": "queued", "forwarding": "forwarded", "arriving": "forwarded",
+         "unrouted": "forwarded"}
 API_KEYS = frozenset(("id", "holder", "delivery_count", "payload", "payload_encoding", "payload_bytes"))
 
 

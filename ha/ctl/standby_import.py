@@ -52,7 +52,7 @@ class Import:
         self.call, self.path, self.remaining_path = call, path, pathlib.Path(f"{path}.remaining")
         self.begin: Line = {}
         self.queues: dict[Destination, Line] = {}
-        self.total = self.stored = self.unknown = 0
+        self.total = self.stored = self.unknown = self.wills = 0
         self.declared: dict[Destination, None] = {}
         self.destinations: dict[Destination, None] = {}     # those with messages, in the order of the file
         self.begun: set[Destination] = set()
@@ -62,7 +62,12 @@ class Import:
 
     def lines(self) -> typing.Iterator[tuple[Line, int]]:
         """Yields the lines as they are to be published."""
-        return read_lines(self.path)
+        self.wills = 0
+        for line, size in read_lines(self.path):
+            if line.get("kind") == "will":
+                self.wills += 1
+            else:
+                yield line, size
 
     def survey(self) -> None:
         """Reads the whole file once, so that nothing is published from a damaged one."""
@@ -162,5 +167,6 @@ def complete(work: Import) -> Report:
         raise Failure(f"{error.filename or work.remaining_path}: {error.strerror}. {plural(work.stored, 'message')} had been stored",
                       DATA) from None
     lines = [f"Imported {plural(work.stored, 'message')}.",
+             *([f"Left out {plural(work.wills, 'MQTT will')}, which clients set again when they connect."] if work.wills else []),
              *(escape.line(f"Declared queue '{queue}' in vhost '{vhost}', without bindings.") for vhost, queue in work.declared)]
     return Report("\n".join(lines), {"result": "ok", "messages": work.stored, "declared": [queue._asdict() for queue in work.declared]})

@@ -214,7 +214,7 @@ def check_history(nodes):
         kit.declare(connection, "late")
         connection.call(1, "queue.bind", queue="late", exchange="news")
         check_queue_has(cluster, "late", INTACT)
-        check_damage_ends(cluster, 0)  # The ledger does not count histories.
+        check_damage_ends(cluster, 1)
 
 
 def test_history_on_one_node():

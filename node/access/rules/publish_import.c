@@ -4,6 +4,9 @@
 #include "node/access/rules/publish_internal.h"
 #include "node/protocols/common/amqp10_content.h"
 #include "node/protocols/mqtt/codec/details.h"
+#include "node/protocols/mqtt/codec/packet.h"
+#include "node/protocols/mqtt/codec/topic.h"
+#include "node/queue/machine/mqtt_command.h"
 #include "router/members.h"
 
 struct import {
@@ -14,6 +17,20 @@ struct import {
     struct publish_plan plan;
     struct route route;
 };
+
+/* Subscribers get the topic and the properties as they are. */
+static bool mqtt_details_are_valid(struct slice bytes)
+{
+    struct mqtt_details details;
+    struct mqtt_property property;
+    if (!mqtt_details_read(bytes, &details)) return false;
+    if (details.topic.size && (!mqtt_is_string(details.topic) || !mqtt_topic_is_valid(details.topic))) return false;
+    struct reader r = reader_of(details.properties);
+    while (mqtt_property_next(&r, &property))
+        if (property.id == MQTT_TOPIC_ALIAS || property.id == MQTT_MESSAGE_EXPIRY || property.id == MQTT_WILL_DELAY)
+            return false;
+    return !r.failed && !reader_left(&r);
+}
 
 static enum rule_result check_content(struct import *i, struct refusal *refusal)
 {
@@ -27,6 +44,10 @@ static enum rule_result check_content(struct import *i, struct refusal *refusal)
     if (content->envelope.size && !content_envelope_is_valid(content))
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "the AMQP 1.0 envelope of the message does not match its body or its user_id");
+    if (content->mqtt.size && !mqtt_details_are_valid(content->mqtt))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "the MQTT details of the message are malformed");
+    if (i->message->kept_as == CONTENT_WILL)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "a will belongs to an MQTT session, and cannot be imported");
     i->brief.flags &= (uint16_t)~AMQP_HAS_USER_ID;
     i->request = (struct publish_request){.exchange = i->message->to_exchange,
                                           .routing_key = content->routing_key,
@@ -56,6 +77,37 @@ static bool has_route_when_due(struct topology *t, struct route_query query)
     return has_route;
 }
 
+/* The bound queues have had the message, so it returns only to the history. */
+static enum rule_result route_to_history(struct import *i, struct refusal *refusal)
+{
+    for (size_t n = 0; n < i->route.store_count; n++) {
+        struct route_store store = i->route.stores[n];
+        if (store.kind != ROUTE_STORE_HISTORY || !slice_equal(store.exchange, i->message->to_exchange)) continue;
+        publish_redirect(&i->plan, store);
+        i->plan.store.exchange = store.exchange;
+        return RULE_DONE;
+    }
+    return rule_refuse(refusal, REFUSED_PRECONDITION, "exchange '%.*s' keeps no history",
+                       SLICE_ARG(i->message->to_exchange));
+}
+
+static enum rule_result route_to_retained(struct import *i, struct refusal *refusal)
+{
+    struct principal *p = i->publisher->principal;
+    const struct topology *t = access_topology(p);
+    struct mqtt_details details;
+    if (!mqtt_details_read(i->message->content.mqtt, &details) || !details.retain)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "a retained message needs the 'mqtt_base64' of its export");
+    if (topology_level(t) < LEVEL_OF_VERSION_1)
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "importing retained messages requires feature level %d; upgrade all nodes first",
+                           LEVEL_OF_VERSION_1);
+    publish_redirect(&i->plan,
+                     (struct route_store){topology_retained_group(t, access_vhost(p)), ROUTE_STORE_RETAINED,
+                                          MQTT_RETAINED_IMPORT, .owner = topology_vhost_id(t, access_vhost(p))});
+    return RULE_DONE;
+}
+
 static enum rule_result route_by_exchange(struct import *i, struct refusal *refusal)
 {
     struct principal *p = i->publisher->principal;
@@ -77,6 +129,8 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
     p->backend->random_bytes(p->backend->self, &query.random, sizeof query.random);
     if (!route_find(access_topology(p), &query, &i->route))
         return declare_refuse_missing(p, RESOURCE_EXCHANGE, m->to_exchange, refusal);
+    if (m->kept_as == CONTENT_HISTORY) return route_to_history(i, refusal);
+    if (m->kept_as == CONTENT_RETAINED) return route_to_retained(i, refusal);
     if (i->route.count || has_route_when_due(access_topology(p), query)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
                        SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));

@@ -8,6 +8,7 @@
 #define WARREN_NODE_RULES_PUBLISH_IMPORT_H
 
 #include "node/access/rules/publish.h"
+#include "node/queue/machine/contents.h"
 #include "node/queue/machine/log_command.h"
 
 /* All slices are borrowed. Names have at most 255 bytes. */
@@ -18,6 +19,7 @@ struct imported_message {
     struct slice to_exchange;
     uint64_t delay_ms;      /* replaces its x-delay; 0: that header counts as usual */
     struct slice half_user; /* who owns its transaction; data NULL: it is not a half message */
+    uint8_t kept_as;        /* an enum content_kind from CONTENT_HISTORY on, or 0 */
     /* The stored form of a stream's message, which a stream gets instead of `content`. `entries` may be empty. */
     struct command_append batch;
     uint32_t batch_messages;

@@ -53,7 +53,7 @@ static bool take_number(const char **at, char end, uint64_t *number)
 
 static bool take_kind(const char **at, uint8_t *kind)
 {
-    for (*kind = 0; *kind <= CONTENT_RETAINED; ++*kind) {
+    for (*kind = 0; *kind < CONTENT_KINDS; ++*kind) {
         size_t size = strlen(content_kind_name(*kind));
         if (strncmp(*at, content_kind_name(*kind), size) != 0 || (*at)[size] != '-') continue;
         *at += size + 1;

@@ -97,6 +97,8 @@ static void read_content(struct decoder *d, struct content *content)
     content->bcc = read_base64(d, "bcc_base64");
     bool is_edited = !json_object_get(d->line, "properties_base64"); /* The envelope has the old properties. */
     if (!is_edited) content->envelope = read_base64(d, "envelope_base64");
+    if (!is_edited || slice_is(slice_json(json_object_get(d->line, "kind")), "retained"))
+        content->mqtt = read_base64(d, "mqtt_base64");
     if (!content->exchange.data) content->exchange = slice_str("");
     if (!content->routing_key.data) content->routing_key = slice_str("");
     struct reader keys = reader_of(content->bcc);
@@ -146,6 +148,8 @@ static void read_message(struct decoder *d, struct imported_message *m)
     if (m->batch.entries.data) read_entry(d, m);
     if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
     if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
+    for (unsigned kept = CONTENT_HISTORY; kept < CONTENT_KINDS; kept++)
+        if (slice_is(kind, content_kind_name(kept))) m->kept_as = kept;
 }
 
 static uint64_t wall_ms(void)

@@ -42,9 +42,9 @@ static json_t *group_marks(const struct queue_machine *m, uint32_t group)
 {
     struct fork_marks marks;
     queue_machine_fork_marks(m, &marks);
-    return json_pack("{s:o, s:o, s:o, s:o, s:[]}", "group", json_number(group), "forwarded",
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:[]}", "group", json_number(group), "forwarded",
                      json_number(marks.forwarded), "postponed", json_number(marks.postponed), "half",
-                     json_number(marks.half), "queues");
+                     json_number(marks.half), "retained", json_number(marks.retained), "queues");
 }
 
 /* On the group's shard: the marks of some more of its queues. */

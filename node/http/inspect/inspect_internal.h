@@ -1,10 +1,10 @@
-/* A SOURCE is a queue, a stream, the messages that leave or await a queue, an exchange's delayed or half messages in one
+/* A SOURCE is a queue, a stream, the messages that leave or await a queue, an exchange's messages of one state in one
  * Raft group, or a trace. It is a JSON object, because it travels between nodes:
  *
  *     key    orders the sources, and names one in cursors and message IDs
  *     kind   enum message_state, where MESSAGE_READY is a whole queue; or SOURCE_TRACE
  *     group, id, name, exclusive; and for exchanges vhost_id and routing_key, as in struct held_messages
- *     unrouted  set if it only stands for messages that cannot be listed
+ *     unrouted  set if it only stands for messages that cannot be listed during a rolling upgrade
  *     size   in messages or blocks
  *     end    the position after the newest message or block, so that the scan of a growing source ends
  *
@@ -24,13 +24,20 @@
 #include "node/queue/inspect/trace_lookup.h"
 
 enum {
-    SOURCE_TRACE = MESSAGE_STATES,
+    SOURCE_TRACE = MESSAGE_NONE,
     SOURCE_KEY_SIZE = 32,
     INSPECT_MS = 250,
     INSPECT_RESULTS_MAX = 1000,
     INSPECT_RESULT_BYTES = 4 << 20, /* A reply ends with the message that exceeds this. */
     INSPECT_REQUEST_BYTES_MAX = 64 << 10,
 };
+
+_Static_assert(MESSAGE_STATES <= 16, "a source's key has one digit for its kind");
+
+static inline bool source_is_exchange(uint64_t kind)
+{
+    return kind >= MESSAGE_DELAYED && kind != SOURCE_TRACE;
+}
 
 /* Positions use all 64 bits, so they travel as signed numbers. */
 static inline uint64_t number_at(const json_t *o, const char *key)

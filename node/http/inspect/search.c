@@ -63,8 +63,8 @@ static bool check_request(const struct request *r, struct answer *a)
     else if (!slice_is(encoding, "auto") && !slice_is(encoding, "base64"))
         answer_bad(a, "'encoding' must be auto or base64");
     else if (!message_states_of(json_object_get(r->body, "states")))
-        answer_bad(a,
-                   "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed and half");
+        answer_bad(a, "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed, half, "
+                      "unrouted, history, retained and will");
     else return true;
     return false;
 }

@@ -15,15 +15,17 @@ enum {
     ENTRY_TEXT_MAX = 24 << 20 /* bytes of base64, so that the reply fits PEERS_ANSWER_MAX */
 };
 
-static const char *const state_names[MESSAGE_STATES] = {"ready",      "unacked",  "retry",   "stream",
-                                                        "forwarding", "arriving", "delayed", "half"};
+static bool is_named(unsigned state, const json_t *name)
+{
+    return state != MESSAGE_NONE && slice_is(slice_json(name), message_state_name(state));
+}
 
 unsigned message_states_of(const json_t *names)
 {
     unsigned states = names ? 0 : (1U << MESSAGE_STATES) - 1;
     for (size_t i = 0; i < json_array_size(names); i++) {
         unsigned state = 0;
-        while (state < MESSAGE_STATES && !slice_is(slice_json(json_array_get(names, i)), state_names[state])) state++;
+        while (state < MESSAGE_STATES && !is_named(state, json_array_get(names, i))) state++;
         if (state == MESSAGE_STATES) return 0;
         states |= 1U << state;
     }
@@ -102,7 +104,7 @@ static void find_details(struct shard *shard, void *arg)
 
 static void put_state(struct search *s, json_t *o, const struct browsed_message *m)
 {
-    json_put(o, "state", json_string(state_names[m->state]));
+    json_put(o, "state", json_string(message_state_name(m->state)));
     export_put_name(o, m->state >= MESSAGE_DELAYED ? "to_exchange" : "queue", s->scan.name);
     json_put(o, "redelivered", json_boolean(m->redelivered));
     if (m->state < MESSAGE_STREAM) number_put(o, "delivery_count", m->delivery_count);
@@ -112,7 +114,7 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     if (m->state == MESSAGE_STREAM) number_put(o, "offset", m->position);
     if (m->state == MESSAGE_STREAM) number_put(o, "timestamp_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) number_put(o, "due_at_ms", m->wall_ms);
-    if (m->state == MESSAGE_HALF) export_put_name(o, "user", m->name);
+    if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_name(o, "user", m->name);
 }
 
 /* A text that was cut inside a character would be shown as binary. */
@@ -139,7 +141,7 @@ static void put_content(struct search *s, json_t *o, const struct content *conte
     number_put(o, "payload_bytes", content->body.size);
     bool as_base64 = slice_is(text_at(s->request, "encoding"), "base64");
     message_put_payload(o, as_base64 || !reader_left(&body) ? payload : whole_characters(payload), as_base64);
-    s->bytes += payload.size + content->properties.size + content->bcc.size;
+    s->bytes += payload.size + content->properties.size + content->bcc.size + content->mqtt.size;
 }
 
 /* A message of the stream protocol can have more than AMQP 0-9-1 shows. Returns false if that is too large. */

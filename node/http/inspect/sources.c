@@ -23,6 +23,8 @@ struct survey {
     uint64_t vhost_id; /* A deleted vhost's successor must see nothing of it. */
     bool leads, has_more;
     json_t *by_key;
+    struct slice mqtt_exchange;
+    struct map_u64 sizes; /* of sources that are counted message by message; only during a call on the shard */
 };
 
 /* Returns the source, which is borrowed. For an exchange, `id` is a hash. */
@@ -35,7 +37,7 @@ static json_t *add(const struct survey *v, unsigned kind, uint64_t id, struct sl
         source = json_pack("{s:s, s:i, s:i, s:I, s:i}", "key", key, "kind", (int)kind, "group", (int)v->group, "id",
                            (json_int_t)id, "end", -1);
         export_put_name(source, "name", name);
-        if (kind == MESSAGE_DELAYED || kind == MESSAGE_HALF) number_put(source, "vhost_id", v->vhost_id);
+        if (source_is_exchange(kind)) number_put(source, "vhost_id", v->vhost_id);
         json_put(v->by_key, key, source);
     }
     number_put(source, "size", size);
@@ -56,13 +58,40 @@ static void add_queue(const struct survey *v, const struct queue_stat *stat)
         number_put(add(v, MESSAGE_FORWARDING, q->id, q->name, stat->dead_letters_pending), "exclusive", q->exclusive);
 }
 
+/* Adds messages to a source. Returns the source if it is new, and otherwise NULL. */
+static json_t *add_more(struct survey *v, unsigned kind, uint64_t id, struct slice name, uint64_t messages)
+{
+    uint64_t key = hash_u64(id) + kind;
+    json_t *size = map_u64_get(&v->sizes, key);
+    if (size) {
+        json_integer_set(size, json_integer_value(size) + (json_int_t)messages);
+        return NULL;
+    }
+    json_t *source = add(v, kind, id, name, messages);
+    map_u64_set(&v->sizes, key, json_object_get(source, "size"));
+    return source;
+}
+
+/* A node of the last release would take the newer states for queues, and check the wrong permission. */
+static void add_of_exchange(void *arg, uint8_t state, struct slice exchange)
+{
+    struct survey *v = arg;
+    if (!exchange.data) exchange = v->mqtt_exchange;
+    if (topology_level(v->topology) >= LEVEL_OF_VERSION_1) {
+        add_more(v, state, hash_slice(exchange), exchange, 1);
+    } else if (state == MESSAGE_UNROUTED) {
+        json_t *source = add_more(v, MESSAGE_ARRIVING, 0, slice_str(""), 1);
+        if (source) number_put(source, "unrouted", true);
+    }
+}
+
 static void add_arriving(void *arg, uint64_t queue, uint64_t messages)
 {
-    const struct survey *v = arg;
+    struct survey *v = arg;
     const struct queue_record *q = topology_queue_by_id(v->topology, queue);
     if (!q || !slice_equal(q->vhost, v->vhost) || (v->only_queue && queue != v->only_queue)) return;
-    number_put(add(v, MESSAGE_ARRIVING, queue, q->name, messages), "exclusive",
-               q->exclusive || topology_is_reply_queue(q->name));
+    json_t *source = add_more(v, MESSAGE_ARRIVING, queue, q->name, messages);
+    if (source) number_put(source, "exclusive", q->exclusive || topology_is_reply_queue(q->name));
 }
 
 static void add_delayed(void *arg, struct slice vhost, struct slice exchange, uint64_t owner, bool is_delayed)
@@ -74,23 +103,15 @@ static void add_delayed(void *arg, struct slice vhost, struct slice exchange, ui
 }
 
 /* The default exchange has a source for each queue, because each needs its own permission. */
-static void add_halves(const struct survey *v)
+static void add_halves(struct survey *v)
 {
-    struct map_u64 sizes = {0};
     struct half_stat half;
     for (size_t cursor = 0; queue_machine_next_half(v->machine, &cursor, &half);) {
         if (!slice_equal(half.vhost, v->vhost) || half.vhost_id < v->vhost_id) continue;
         uint64_t id = half.exchange.size ? hash_slice(half.exchange) : ~hash_slice(half.routing_key);
-        json_t *size = map_u64_get(&sizes, id);
-        if (!size) {
-            json_t *source = add(v, MESSAGE_HALF, id, half.exchange, 0);
-            if (!half.exchange.size) export_put_name(source, "routing_key", half.routing_key);
-            size = json_object_get(source, "size");
-            map_u64_set(&sizes, id, size);
-        }
-        json_integer_set(size, json_integer_value(size) + 1);
+        json_t *source = add_more(v, MESSAGE_HALF, id, half.exchange, 1);
+        if (source && !half.exchange.size) export_put_name(source, "routing_key", half.routing_key);
     }
-    map_u64_close(&sizes);
 }
 
 static void add_traces(const struct survey *v)
@@ -132,8 +153,8 @@ static void survey_group(struct shard *s, void *arg)
     queue_machine_owners(v->machine, add_delayed, v);
     add_halves(v);
     queue_machine_browse_targets(v->machine, add_arriving, v);
-    uint64_t unrouted = v->only_queue ? 0 : queue_machine_browse_unrouted(v->machine, v->vhost);
-    if (unrouted) number_put(add(v, MESSAGE_ARRIVING, 0, slice_str(""), unrouted), "unrouted", true);
+    if (!v->only_queue) queue_machine_browse_sources(v->machine, v->vhost, v->vhost_id, add_of_exchange, v);
+    map_u64_close(&v->sizes);
 }
 
 json_t *sources_here(struct http *h, const json_t *task)
@@ -141,6 +162,7 @@ json_t *sources_here(struct http *h, const json_t *task)
     const struct node_settings *settings = node_settings(h->params.node);
     struct survey v = {text_at(task, "vhost"), number_at(task, "queue"), number_at(task, "of_traces")};
     json_t *groups = json_array();
+    v.mqtt_exchange = slice_str(settings->mqtt.exchange);
     for (v.group = 1; v.group < settings->placement.group_count; v.group++) {
         v.by_key = json_object();
         v.cursor = 0;

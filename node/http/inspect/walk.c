@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "node/http/inspect/inspect_internal.h"
+#include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
 
 enum { KEY_DIGITS = 20, GROUP_DIGITS = 3 };
@@ -51,7 +52,7 @@ struct walk {
 
 static bool is_exchange(const json_t *source)
 {
-    return number_at(source, "kind") == MESSAGE_DELAYED || number_at(source, "kind") == MESSAGE_HALF;
+    return source_is_exchange(number_at(source, "kind"));
 }
 
 static void skip(struct walk *w, const json_t *source, const char *reason, uint64_t messages)
@@ -87,6 +88,10 @@ static bool may_read_all_topics(struct request *r, const json_t *source)
 static const char *obstacle_of(struct request *r, const json_t *source)
 {
     if (number_at(source, "unrouted")) return "unrouted";
+    /* The default exchange leads to every queue, and only the content of such a message tells which one. */
+    if (number_at(source, "kind") == MESSAGE_UNROUTED && !text_at(source, "name").size &&
+        !caller_has(r, TAG_ADMINISTRATOR))
+        return "not_permitted";
     if (!may_read(r, source, "name", is_exchange(source) ? RESOURCE_EXCHANGE : RESOURCE_QUEUE) ||
         (is_exchange(source) && !may_read_all_topics(r, source)) ||
         (json_object_get(source, "routing_key") && !may_read(r, source, "routing_key", RESOURCE_QUEUE)))

@@ -6,6 +6,7 @@ const MEANINGS = {
     moved: "Moved to another queue",
     dead_lettered: "Dead-lettered to at least one queue",
     forwarded: "Delayed messages, half messages and copies that reached their queues",
+    superseded: "Retained messages, wills and messages of a history that were replaced or withdrawn",
     rejected: "Rejected by a consumer, with no dead-letter exchange",
     expired: "TTL expired, with no dead-letter exchange",
     length_limit: "Dropped because the queue reached its length limit",
@@ -17,7 +18,7 @@ const MEANINGS = {
     unroutable: "Dead letters, delayed messages and half messages that matched no queue",
     cycle: "Dropped to end a dead-letter cycle",
     rolled_back: "Half messages that were rolled back, or never committed",
-    exchange_deleted: "Delayed and half messages whose exchange or virtual host was deleted",
+    exchange_deleted: "Messages outside queues whose exchange or virtual host was deleted",
     damaged: "Discarded by an operator because no replica had a good copy",
 };
 

@@ -11,6 +11,8 @@ static const char queue_refused[] =
 static const char half_refused[] = "the half message was refused: its transaction has ended or has another message, or "
                                    "too many transactions are open";
 
+static const char retained_refused[] = "the vhost has reached a limit of its retained messages";
+
 struct importing {
     struct import_item *items;
     size_t count, next;
@@ -26,8 +28,10 @@ static void end_message(void *arg, const struct confirm *confirm)
     struct importing *i = arg;
     CHECK(confirm->tag - 1 < i->sent_count);
     struct import_item *item = i->sent[confirm->tag - 1];
-    if (confirm->outcome != CONFIRM_STORED)
-        item->failure = mem_strdup(item->message.half_user.data ? half_refused : queue_refused);
+    if (confirm->outcome == CONFIRM_STORED) return;
+    if (item->message.kept_as == CONTENT_RETAINED && !item->message.queue.data)
+        item->failure = mem_strdup(retained_refused);
+    else item->failure = mem_strdup(item->message.half_user.data ? half_refused : queue_refused);
 }
 
 /* The ordered port of a link gives the guarantees that an import needs (node/queue/machine/link_port.h). Half messages do not

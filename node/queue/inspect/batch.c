@@ -100,6 +100,8 @@ static void read_contents(struct batch *batch, struct store *store, uint64_t byt
         struct browsed_message *m = &list->items[count];
         if (m->name.data) m->name.data = (const uint8_t *)mem_strndup((const char *)m->name.data, m->name.size);
         if (m->content.blob) blob_ref(m->content.blob);
+        else if (m->bytes.size)
+            m->content = (struct part){blob_copy(m->bytes.data, m->bytes.size), 0, (uint32_t)m->bytes.size};
         else batch->reads[batch->read_count++] = (struct store_read){m->location};
         bytes += m->content.blob ? m->content.size : m->location.size;
     }
@@ -234,7 +236,8 @@ bool batch_next_message(struct batch *batch, struct slice name, struct browsed_m
     struct log_message entry;
     CHECK(batch_is_ready(batch));
     bool is_found = next_listed(batch, message, content);
-    if (is_found && (message->state == MESSAGE_FORWARDING || message->state == MESSAGE_ARRIVING))
+    if (is_found && (message->state == MESSAGE_FORWARDING || message->state == MESSAGE_ARRIVING ||
+                     message->state == MESSAGE_UNROUTED))
         compose_forwarded(batch, message, content);
     if (!is_found && next_in_piece(batch, &entry)) {
         *message = (struct browsed_message){entry.offset, MESSAGE_STREAM, .wall_ms = batch->line.ms};

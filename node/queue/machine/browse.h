@@ -5,9 +5,11 @@
 #define WARREN_NODE_QUEUE_BROWSE_H
 
 #include "base/map.h"
+#include "node/queue/machine/contents.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/port_client.h"
 
+/* The values are sent between nodes. */
 enum message_state {
     MESSAGE_READY,
     MESSAGE_UNACKED,
@@ -17,8 +19,14 @@ enum message_state {
     MESSAGE_ARRIVING, /* It waits for its target, and has no source queue, or one that has been deleted. */
     MESSAGE_DELAYED,
     MESSAGE_HALF,
-    MESSAGE_STATES
+    MESSAGE_NONE,     /* Reserved for traces, which are read in the same way. */
+    MESSAGE_UNROUTED, /* It has no source queue, and waits for a route or for an exchange that stores it. */
+    MESSAGE_KEPT,     /* The first of one state for each enum content_kind from CONTENT_HISTORY on. */
+    MESSAGE_STATES = MESSAGE_KEPT + CONTENT_KINDS - CONTENT_HISTORY
 };
+
+/* Returns the name of a state in the HTTP API, or NULL for MESSAGE_NONE. */
+const char *message_state_name(uint8_t state);
 
 struct browsed_message {
     uint64_t position; /* It stays the same while the message is there. In a queue, it is the place of move.h. */
@@ -27,10 +35,11 @@ struct browsed_message {
     bool redelivered;
     uint32_t delivery_count;
     uint64_t wall_ms;    /* when a delayed message is due, or when a stream accepted the message */
-    struct slice name;   /* the user of a half message, or the exchange of a forwarded one */
+    struct slice name;   /* the user of a half message or a will, or the exchange of a forwarded one */
     uint64_t source;     /* the queue that a forwarded message has left, or 0 */
     struct part content; /* Its blob is NULL if the content is only at `location`. */
     struct location location;
+    struct slice bytes; /* instead of both, if the manifest itself has the message */
 };
 
 /* It starts zeroed. The caller frees `items`. */
@@ -46,7 +55,7 @@ void queue_machine_browse(struct queue_machine *m, uint64_t queue, uint64_t from
 /* Returns the position that the next message of the lowest priority, or of the stream, will get. */
 uint64_t queue_machine_browse_end(const struct queue_machine *m, uint64_t queue);
 
-/* Messages that are in no queue: those that are leaving a queue or arriving at it, or an exchange's delayed or half messages. */
+/* Messages that are in no queue: those that are leaving a queue or arriving at it, or those of an exchange. */
 struct held_messages {
     uint8_t state; /* enum message_state */
     uint64_t queue;
@@ -58,11 +67,14 @@ struct held_messages {
 void queue_machine_browse_held(const struct queue_machine *m, const struct held_messages *wanted, uint64_t from,
                                size_t count_max, struct browsed_list *list);
 
-/* Calls `each` for every queue at which messages are arriving. */
+/* Calls `each` for every queue at which messages are arriving. It can report a queue in several calls. */
 void queue_machine_browse_targets(const struct queue_machine *m,
                                   void (*each)(void *arg, uint64_t queue, uint64_t messages), void *arg);
-/* Counts the messages of a vhost that cannot be listed, because they have neither a source queue nor a target queue. */
-uint64_t queue_machine_browse_unrouted(const struct queue_machine *m, struct slice vhost);
+/* Calls `each` for every message of the vhost whose state is MESSAGE_UNROUTED or higher. The data of `exchange` is NULL if
+ * the message is for MQTT subscribers. */
+typedef void message_source_cb(void *arg, uint8_t state, struct slice exchange);
+void queue_machine_browse_sources(const struct queue_machine *m, struct slice vhost, uint64_t vhost_id,
+                                  message_source_cb *each, void *arg);
 
 struct message_details {
     bool is_held; /* Otherwise it waits for a retry. */

@@ -14,8 +14,10 @@ enum content_kind {
     CONTENT_FORWARDED,                         /* a dead letter, or another message on its way to a queue */
     CONTENT_POSTPONED,                         /* a delayed message, or a forwarded one that waits for its retry */
     CONTENT_HALF,
-    CONTENT_HISTORY, /* `owner` is a hash of the exchange's name, and `number` the position in its history. */
+    CONTENT_HISTORY,  /* `owner` is a hash of the exchange's name, and `number` the position in its history. */
     CONTENT_RETAINED, /* an MQTT topic's retained message; from feature level 12 on */
+    CONTENT_WILL,     /* the will of an MQTT session, which is in the manifest itself */
+    CONTENT_KINDS
 };
 enum { CONTENT_PRIORITY_SHIFT = 56 };
 

@@ -3,8 +3,8 @@
  *     accepted = stored + removed
  *
  * holds after every entry, for each queue and for the whole group; machine_check() verifies it. A message that is being
- * forwarded stays in the ledger of its queue until its targets have it. Delayed messages, half messages and replayed
- * copies belong to no queue, so only the group's ledger has them. The ledger is replicated from feature level 5 on.
+ * forwarded stays in the ledger of its queue until its targets have it. Messages that belong to no queue, such as
+ * delayed or retained ones, are only in the group's ledger. The ledger is replicated from feature level 5 on.
  *
  * Thread: the machine's. */
 #ifndef WARREN_NODE_QUEUE_LEDGER_H
@@ -33,6 +33,8 @@ enum removal_reason {
     REMOVED_ROLLED_BACK,      /* a half message was rolled back, or none of its status checks was answered */
     REMOVED_EXCHANGE_DELETED, /* the exchange or vhost that held a delayed or half message was deleted */
     REMOVED_DAMAGED,          /* an operator gave it up (discard.h); from feature level 7 on */
+    /* This is no discard: a retained message, a will or a message in a history was replaced or withdrawn. */
+    REMOVED_SUPERSEDED,
     REMOVAL_REASONS
 };
 
@@ -47,7 +49,7 @@ const char *removal_reason_name(enum removal_reason reason);
 /* Returns true if a message that leaves for this reason was neither acked nor passed on. */
 static inline bool removal_discards(enum removal_reason reason)
 {
-    return reason >= REMOVED_REJECTED;
+    return reason >= REMOVED_REJECTED && reason != REMOVED_SUPERSEDED;
 }
 
 struct queue;

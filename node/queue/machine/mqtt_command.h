@@ -40,6 +40,8 @@ enum {
     MQTT_CONNECTED_LOW_IDS = 4, /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
 };
 
+/* As the value of ENQUEUE_STORE_RETAINED: the message replaces no other, and is not sent to current subscribers. */
+enum { MQTT_RETAINED_IMPORT = 1 };
 #define MQTT_NEVER_EXPIRES UINT32_MAX
 /* A port learns of a takeover as the cancellation of this consumer. */
 #define MQTT_TAKEOVER_CONSUMER UINT32_MAX

@@ -39,6 +39,7 @@ struct fork_marks {
     uint64_t forwarded; /* the last number of a forwarded message */
     uint64_t postponed; /* the last serial number of a postponed message */
     uint64_t half;      /* the last serial number of a half message */
+    uint64_t retained;  /* the last serial number of a retained MQTT message */
 };
 void queue_machine_fork_marks(const struct queue_machine *m, struct fork_marks *marks);
 /* Returns the next sequence number that a priority of the queue had at the last fork, or 0. */

@@ -6,6 +6,7 @@
 #ifndef WARREN_NODE_QUEUE_WALK_H
 #define WARREN_NODE_QUEUE_WALK_H
 
+#include "node/queue/machine/contents.h"
 #include "node/queue/machine/queue_machine.h"
 #include "replication/store/store.h"
 
@@ -26,28 +27,23 @@ typedef int walk_message_cb(void *arg, const struct walked_message *message, str
 int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_message_cb *visit, void *arg,
                              struct err *err);
 
-enum walked_place {
-    WALKED_FORWARDED, /* on its way to its targets */
-    WALKED_POSTPONED, /* delayed, or waiting for another attempt at forwarding */
-    WALKED_HALF,
-    WALKED_PLACES
-};
-
 /* A message that is in no queue. */
 struct walked_record {
-    uint8_t place;                /* enum walked_place */
-    uint8_t reason;               /* enum dead_letter_reason; not for a half message */
-    uint64_t number;              /* Each place has its own numbers. */
+    uint8_t kind;                 /* enum content_kind */
+    uint8_t reason;               /* enum dead_letter_reason; only if it is forwarded or postponed */
+    uint64_t number;              /* Each kind has its own numbers. */
     uint64_t source;              /* the queue that it left, or 0 */
     struct slice vhost, exchange; /* empty for a dead letter, and for a moved message */
-    struct slice user;            /* who owns the transaction of a half message */
+    struct slice user;            /* of a half message or a will */
     struct slice targets;         /* le64 targets of lanes (forward_command.h); empty if they are not decided yet */
     uint64_t due_wall_ms;         /* of a postponed message */
     struct location where;
+    struct slice bytes; /* instead of `where`, if the manifest itself has the message */
+    uint64_t owner;     /* the ID of its exchange or vhost */
 };
 typedef int walk_record_cb(void *arg, const struct walked_record *record, struct err *err);
 
-/* Visits them by place, and then by number. Leaves out status checks, outcomes and the histories of exchanges. */
+/* Visits them by kind, and then by name. Leaves out status checks and outcomes. */
 int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);
 
 #endif

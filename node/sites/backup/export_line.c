@@ -35,6 +35,7 @@ void export_put_content(json_t *line, const struct content *content)
     export_put_base64(line, "properties_base64", content->properties);
     if (content->bcc.size) export_put_base64(line, "bcc_base64", content->bcc);
     if (content->envelope.size) export_put_base64(line, "envelope_base64", content->envelope);
+    if (content->mqtt.size) export_put_base64(line, "mqtt_base64", content->mqtt);
 }
 
 /* A filter value from the stream protocol is stored only in the filter bits of its batch. */

@@ -1,5 +1,5 @@
-/* Exports the messages that are in no queue: delayed messages, half messages, and those that are being forwarded. The
- * last get the form in which their targets would have received them, such as a dead letter with x-death. */
+/* Exports the messages that are in no queue. Those that are being forwarded get the form in which their targets would
+ * have received them, such as a dead letter with x-death. */
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/walk.h"
@@ -71,24 +71,41 @@ static int export_forwarded(struct exporter *e, const struct walked_record *reco
     return code;
 }
 
+/* Histories and wills have no mark. The first are copies of routed messages, and the second end with their sessions. */
+static bool is_after_fork(const json_t *marks, const struct walked_record *record)
+{
+    if (record->kind == CONTENT_HISTORY || record->kind == CONTENT_WILL) return false;
+    const char *mark = record->kind == CONTENT_POSTPONED ? "postponed" : content_kind_name(record->kind);
+    return record->number > (uint64_t)json_integer_value(json_object_get(marks, mark));
+}
+
+static int read_record(struct exporter *e, const struct walked_record *record, struct content *content, struct err *err)
+{
+    if (!record->bytes.size) return export_read(e, record->where, content, err);
+    return content_decode(record->bytes, content)
+               ? 0
+               : (int)err_set(err, ERR_CORRUPT, "a message in the manifest is malformed");
+}
+
 static int export_record(void *arg, const struct walked_record *record, struct err *err)
 {
-    static const char *const marks[WALKED_PLACES] = {
-        [WALKED_FORWARDED] = "forwarded", [WALKED_POSTPONED] = "postponed", [WALKED_HALF] = "half"};
     const struct record_export *r = arg;
     struct exporter *e = r->exporter;
     struct content content;
-    if (record->number <= (uint64_t)json_integer_value(json_object_get(r->marks, marks[record->place]))) return 0;
-    int code = export_read(e, record->where, &content, err);
+    bool is_pending = record->kind < CONTENT_HALF;
+    if (r->marks && !is_after_fork(r->marks, record)) return 0;
+    if (!is_pending && record->owner < topology_vhost_id(e->backup->topology, record->vhost))
+        return 0; /* Its vhost is deleted. */
+    int code = read_record(e, record, &content, err);
     if (code) return export_skip_damage(e, code, NULL, true);
-    bool is_half = record->place == WALKED_HALF;
-    bool is_delayed = !is_half && record->reason == DEAD_DUE && !has_target_queues(e->backup->topology, record);
-    if (!is_half && !is_delayed) return export_forwarded(e, record, &content, err);
+    bool is_delayed = is_pending && record->reason == DEAD_DUE && !has_target_queues(e->backup->topology, record);
+    if (is_pending && !is_delayed) return export_forwarded(e, record, &content, err);
 
-    json_t *line = export_line_to_exchange(is_half ? "half" : "delayed", record->vhost, record->exchange);
-    uint64_t due_ms = record->place == WALKED_POSTPONED ? record->due_wall_ms : e->backup->index.taken_at_ms;
-    if (is_half) export_put_name(line, "user", record->user);
-    else json_put(line, "due_at_ms", json_number(due_ms));
+    json_t *line = export_line_to_exchange(is_delayed ? "delayed" : content_kind_name(record->kind), record->vhost,
+                                           record->exchange.data ? record->exchange : content.exchange);
+    uint64_t due_ms = record->kind == CONTENT_POSTPONED ? record->due_wall_ms : e->backup->index.taken_at_ms;
+    if (record->user.data) export_put_name(line, "user", record->user);
+    if (is_delayed) json_put(line, "due_at_ms", json_number(due_ms));
     return export_write_message(e, NULL, line, &content, err);
 }
 

@@ -17,6 +17,7 @@ struct verifier {
     bool needs_newer_version;
     uint64_t groups, files, bytes;
     uint64_t queued, in_streams, delayed, half, forwarded; /* messages */
+    uint64_t kept[CONTENT_KINDS];                          /* messages of the other kinds */
 };
 
 static void report(struct verifier *v, const char *path, const struct err *err)
@@ -135,8 +136,9 @@ static int count_record(void *arg, const struct walked_record *record, struct er
 {
     struct verifier *v = arg;
     (void)err;
-    if (record->place == WALKED_HALF) v->half++;
-    else if (record->place == WALKED_POSTPONED && record->reason == DEAD_DUE) v->delayed++;
+    if (record->kind >= CONTENT_HISTORY) v->kept[record->kind]++;
+    else if (record->kind == CONTENT_HALF) v->half++;
+    else if (record->kind == CONTENT_POSTPONED && record->reason == DEAD_DUE) v->delayed++;
     else v->forwarded++;
     return 0;
 }
@@ -233,6 +235,11 @@ static json_t *summarise(const struct verifier *v)
                        json_number(v->queued + v->in_streams + v->delayed + v->half + v->forwarded), "queued",
                        json_number(v->queued), "stream", json_number(v->in_streams), "delayed", json_number(v->delayed),
                        "half", json_number(v->half), "forwarded", json_number(v->forwarded)));
+    json_t *messages = json_object_get(summary, "messages"), *total = json_object_get(messages, "total");
+    for (unsigned kind = 0; kind < CONTENT_KINDS; kind++) {
+        if (v->kept[kind]) json_put(messages, content_kind_name(kind), json_number(v->kept[kind]));
+        json_integer_set(total, json_integer_value(total) + (json_int_t)v->kept[kind]);
+    }
     json_object_set(summary, "queues", v->queues);
     return summary;
 }

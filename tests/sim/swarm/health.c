@@ -3,6 +3,8 @@
 #include <inttypes.h>
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/core/core.h"
+#include "node/queue/machine/walk.h"
 #include "replication/group/group_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/admin.h"
@@ -174,6 +176,14 @@ bool health_is_forwarding(const struct swarm *s, uint32_t group)
     return false;
 }
 
+/* Histories, retained messages and wills stay when all consumers have caught up. */
+static int subtract_kept(void *backlog, const struct walked_record *record, struct err *err)
+{
+    (void)err;
+    *(uint64_t *)backlog -= record->kind >= CONTENT_HISTORY;
+    return 0;
+}
+
 uint64_t health_backlog(const struct swarm *s)
 {
     uint64_t backlog = 0;
@@ -182,6 +192,8 @@ uint64_t health_backlog(const struct swarm *s)
         struct queue_stat q;
         if (!machine) continue;
         backlog += count_stored(machine);
+        if (machine_has(machine, SINCE_COMPLETE_LEDGER))
+            queue_machine_walk_records(machine, subtract_kept, &backlog, NULL);
         for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);)
             if (queue_machine_settings(machine, q.id)->is_log) backlog -= q.log_messages;
     }

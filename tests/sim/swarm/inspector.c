@@ -69,11 +69,12 @@ static void begin(struct inspector *i)
     const struct queue_record *q = find_queue(s, inspector_find_leader(s, 1), i->queue);
     if (!q) return;
     uint8_t state = (uint8_t)DRAW(s->random, MESSAGE_READY, MESSAGE_READY, MESSAGE_READY, MESSAGE_FORWARDING,
-                                  MESSAGE_ARRIVING, MESSAGE_DELAYED, MESSAGE_HALF);
+                                  MESSAGE_ARRIVING, MESSAGE_DELAYED, MESSAGE_HALF, MESSAGE_UNROUTED, MESSAGE_KEPT);
+    unsigned exchange = state == MESSAGE_DELAYED ? X_DELAYED : state == MESSAGE_KEPT ? X_HISTORY : X_DIRECT;
     i->request = (struct batch_request){q->group,
                                         {q->is_log ? MESSAGE_STREAM : state, q->id,
                                          slice_str(plan_vhost_name(s->plan.queues[i->queue].vhost)),
-                                         slice_str(plan_exchange_name(state == MESSAGE_HALF ? X_DIRECT : X_DELAYED))}};
+                                         slice_str(plan_exchange_name(exchange))}};
     start_batch(i);
 }
 

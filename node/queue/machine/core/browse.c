@@ -7,6 +7,14 @@
 /* A forwarded message that waits for a route has a serial number instead of its own. */
 #define AWAITS_ROUTE (UINT64_C(1) << 63)
 
+const char *message_state_name(uint8_t state)
+{
+    static const char *const names[MESSAGE_KEPT] = {"ready",    "unacked", "retry", "stream", "forwarding",
+                                                    "arriving", "delayed", "half",  NULL,     "unrouted"};
+    CHECK(state < MESSAGE_STATES);
+    return state < MESSAGE_KEPT ? names[state] : content_kind_name(CONTENT_HISTORY + state - MESSAGE_KEPT);
+}
+
 void browsed_list_add(struct browsed_list *list, struct browsed_message message, const struct stored *content)
 {
     CHECK(message.state < MESSAGE_STATES);
@@ -40,29 +48,42 @@ static void keep_lowest(const struct selection *s)
     list->count = s->count_max;
 }
 
-static bool is_wanted(const struct selection *s, const struct visited_message *message)
+/* Returns the state of a message that belongs to an exchange, and completes its names. Otherwise returns MESSAGE_NONE. */
+static uint8_t state_in_exchange(const struct queue_machine *m, struct visited_message *message)
+{
+    uint8_t kind = message->name.kind;
+    CHECK(kind < CONTENT_KINDS);
+    if (!message->pending) return kind == CONTENT_HALF ? MESSAGE_HALF : MESSAGE_KEPT + kind - CONTENT_HISTORY;
+    if (kind == CONTENT_POSTPONED && message->pending->kind == DEAD_DUE) return MESSAGE_DELAYED;
+    return pending_describe_unrouted(m, message) ? MESSAGE_UNROUTED : MESSAGE_NONE;
+}
+
+static bool is_in_vhost(const struct visited_message *message, struct slice vhost, uint64_t vhost_id)
+{
+    return message->owner >= vhost_id && slice_equal(message->vhost, vhost);
+}
+
+static bool is_wanted(const struct selection *s, struct visited_message message)
 {
     const struct held_messages *wanted = s->wanted;
-    const struct pending_message *d = message->pending;
+    const struct pending_message *d = message.pending;
     if (wanted->state == MESSAGE_FORWARDING) return d && d->source == wanted->queue;
-    if (wanted->state == MESSAGE_ARRIVING)
-        return d && !pending_kind_has(d->kind, PENDING_IS_INTERNAL) && !map_u64_get(&s->machine->queues, d->source) &&
-               pending_is_in_lane(s->machine, d, wanted->queue);
-    if (message->owner < wanted->vhost_id || !slice_equal(message->vhost, wanted->vhost) ||
-        !slice_equal(message->exchange, wanted->exchange))
+    if (wanted->state == MESSAGE_ARRIVING) return d && pending_is_arriving(s->machine, d, wanted->queue);
+    if (state_in_exchange(s->machine, &message) != wanted->state ||
+        !is_in_vhost(&message, wanted->vhost, wanted->vhost_id))
         return false;
-    if (wanted->state == MESSAGE_DELAYED) return d && message->name.kind == CONTENT_POSTPONED && d->kind == DEAD_DUE;
-    return message->name.kind == CONTENT_HALF &&
-           (message->exchange.size || slice_equal(message->routing_key, wanted->routing_key));
+    if (message.exchange.data && !slice_equal(message.exchange, wanted->exchange)) return false;
+    return message.exchange.size || slice_equal(message.routing_key, wanted->routing_key);
 }
 
 static void select_message(void *arg, const struct visited_message *message)
 {
     const struct selection *s = arg;
     const struct pending_message *d = message->pending;
-    struct browsed_message item = {message->name.number, s->wanted->state, .name = message->user};
+    struct browsed_message item = {message->name.number, s->wanted->state, .name = message->user,
+                                   .bytes = message->bytes};
     if (message->name.kind == CONTENT_POSTPONED && item.state != MESSAGE_DELAYED) item.position |= AWAITS_ROUTE;
-    if (item.position < s->from || item.position >= s->list->next || !is_wanted(s, message)) return;
+    if (item.position < s->from || item.position >= s->list->next || !is_wanted(s, *message)) return;
     if (d) {
         item.reason = d->kind;
         item.source = d->source;
@@ -76,11 +97,35 @@ static void select_message(void *arg, const struct visited_message *message)
 void queue_machine_browse_held(const struct queue_machine *m, const struct held_messages *wanted, uint64_t from,
                                size_t count_max, struct browsed_list *list)
 {
-    CHECK(wanted->state > MESSAGE_STREAM);
+    CHECK(!list->count);
     struct selection s = {m, wanted, from, count_max, list};
     CHECK(count_max > 0);
     list->next = UINT64_MAX;
-    parts_visit_messages(m, select_message, &s);
+    if (wanted->state < MESSAGE_STATES && wanted->state != MESSAGE_NONE) parts_visit_messages(m, select_message, &s);
     keep_lowest(&s);
     CHECK(list->count <= count_max);
+}
+
+struct source_survey {
+    const struct queue_machine *machine;
+    struct slice vhost;
+    uint64_t vhost_id;
+    message_source_cb *each;
+    void *arg;
+};
+
+static void report_source(void *arg, const struct visited_message *visited)
+{
+    const struct source_survey *s = arg;
+    struct visited_message message = *visited;
+    uint8_t state = state_in_exchange(s->machine, &message);
+    CHECK(state < MESSAGE_STATES);
+    if (state >= MESSAGE_UNROUTED && is_in_vhost(&message, s->vhost, s->vhost_id))
+        s->each(s->arg, state, message.exchange);
+}
+
+void queue_machine_browse_sources(const struct queue_machine *m, struct slice vhost, uint64_t vhost_id,
+                                  message_source_cb *each, void *arg)
+{
+    parts_visit_messages(m, report_source, &(struct source_survey){m, vhost, vhost_id, each, arg});
 }

@@ -18,6 +18,7 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         m->version++;
         if (m->version == MACHINE_VERSION_ACCOUNTING) begin_accounting(m);
         if (m->version == MACHINE_VERSION_LINKS) queues_mark_upgrade(m);
+        if (m->version == MACHINE_VERSION_1_0) ledger_derive_accepted(m);
     }
 }
 

@@ -48,6 +48,10 @@ enum machine_change {
     /* The last status check of a half message is repeated, and pending checks are bounded. */
     SINCE_REPEATED_CHECKS = MACHINE_VERSION_REPAIR,
 
+    /* The ledger also counts histories, retained messages and wills. */
+    SINCE_COMPLETE_LEDGER = MACHINE_VERSION_1_0,
+    /* A fork notes which retained messages are older. */
+    SINCE_RETAINED_MARK = MACHINE_VERSION_1_0,
     /* A refused sequence number is no duplicate, and stream publishers share no sequence with producer IDs. */
     SINCE_EXACT_SEQUENCES = MACHINE_VERSION_1_0,
     /* An expired message that has not been removed yet holds no deduplication key. */

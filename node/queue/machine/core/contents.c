@@ -4,8 +4,10 @@
 
 const char *content_kind_name(uint8_t kind)
 {
-    static const char *const names[] = {"stream", "queued", "forwarded", "delayed", "half", "history", "retained"};
-    CHECK(kind <= CONTENT_RETAINED);
+    static const char *const names[] = {"stream", "queued",  "forwarded", "delayed",
+                                        "half",   "history", "retained",  "will"};
+    _Static_assert(sizeof names / sizeof *names == CONTENT_KINDS, "every kind has a name");
+    CHECK(kind < CONTENT_KINDS);
     return names[kind];
 }
 

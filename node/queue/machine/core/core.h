@@ -99,6 +99,9 @@ void fork_encode_ids(const struct queue_machine *m, struct buf *b);
 
 /* Counts messages that are confirmed to their sender but never stored. `q` may be NULL. */
 void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* These count a message of a kind from CONTENT_HISTORY on. */
+void ledger_accept_kept(struct queue_machine *m);
+void ledger_remove_kept(struct queue_machine *m, enum removal_reason reason);
 /* Write and read the removals of a ledger. Damaged bytes fail `r`. */
 void ledger_encode(const struct ledger_counts *ledger, struct buf *b);
 void ledger_decode(struct ledger_counts *ledger, struct reader *r);

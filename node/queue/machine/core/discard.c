@@ -28,7 +28,7 @@ bool command_discard_decode(struct slice payload, struct command_discard *c)
     c->range.first = reader_le64(&r);
     c->range.count = reader_le64(&r);
     bool is_range = c->range.count && c->range.count <= UINT64_MAX - c->range.first;
-    return !r.failed && !reader_left(&r) && c->request && c->range.kind <= CONTENT_RETAINED && is_range;
+    return !r.failed && !reader_left(&r) && c->request && c->range.kind < CONTENT_KINDS && is_range;
 }
 
 void discard_apply(struct queue_machine *m, const struct command *command, struct effects *effects)

@@ -20,7 +20,8 @@ const char *removal_reason_name(enum removal_reason reason)
                                                        [REMOVED_CYCLE] = "cycle",
                                                        [REMOVED_ROLLED_BACK] = "rolled_back",
                                                        [REMOVED_EXCHANGE_DELETED] = "exchange_deleted",
-                                                       [REMOVED_DAMAGED] = "damaged"};
+                                                       [REMOVED_DAMAGED] = "damaged",
+                                                       [REMOVED_SUPERSEDED] = "superseded"};
     CHECK(reason < REMOVAL_REASONS);
     return names[reason];
 }
@@ -45,17 +46,30 @@ void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum remov
     ledger_remove(m, q, reason, count);
 }
 
+void ledger_accept_kept(struct queue_machine *m)
+{
+    if (machine_has(m, SINCE_COMPLETE_LEDGER)) ledger_accept(m, NULL, 1);
+}
+
+void ledger_remove_kept(struct queue_machine *m, enum removal_reason reason)
+{
+    if (machine_has(m, SINCE_COMPLETE_LEDGER)) ledger_remove(m, NULL, reason, 1);
+}
+
 /* --- counting what is stored --- */
 
-static void count_message(void *count, const struct visited_message *message)
+static void count_message(void *by_kind, const struct visited_message *message)
 {
-    *(uint64_t *)count += message->is_counted;
+    CHECK(message->name.kind < CONTENT_KINDS);
+    ((uint64_t *)by_kind)[message->name.kind] += !message->is_internal;
 }
 
 static uint64_t stored_in_group(const struct queue_machine *m)
 {
-    uint64_t count = 0;
-    parts_visit_messages(m, count_message, &count);
+    uint64_t count = 0, by_kind[CONTENT_KINDS] = {0};
+    unsigned counted_kinds = machine_has(m, SINCE_COMPLETE_LEDGER) ? CONTENT_KINDS : CONTENT_HISTORY;
+    parts_visit_messages(m, count_message, by_kind);
+    for (unsigned kind = 0; kind < counted_kinds; kind++) count += by_kind[kind];
     for (size_t i = 0; i < m->queue_count; i++) count += queue_messages(m->order[i]);
     return count;
 }

@@ -36,6 +36,7 @@ enum block_id {
     BLOCK_TRACES,
     BLOCK_ANNOTATIONS,
     BLOCK_MQTT,
+    BLOCK_RETAINED_MARK,
     BLOCK_RESTART_POINTS,
     BLOCK_COUNT
 };
@@ -52,6 +53,7 @@ enum section {
     SECTION_TRACES = 8,
     SECTION_ANNOTATIONS = 9,
     SECTION_MQTT = 10,
+    SECTION_RETAINED_MARK = 11,
     SECTION_RESTART_POINTS = 20,
 };
 
@@ -73,10 +75,11 @@ struct state_block {
 struct visited_message {
     struct content_name name;
     struct stored content;
+    struct slice bytes;           /* instead of `content`, if the manifest itself has the message */
     struct slice vhost, exchange; /* Their data is NULL if the part does not know them. */
     struct slice routing_key, user;
     uint64_t owner;                        /* the ID of the exchange or the vhost */
-    bool is_counted;                       /* by the group's ledger */
+    bool is_internal;                      /* The broker has made it, so it is neither counted nor exported. */
     const struct pending_message *pending; /* NULL unless it is being forwarded or delayed */
 };
 typedef void message_visitor(void *arg, const struct visited_message *message);

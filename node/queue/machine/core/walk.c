@@ -7,7 +7,7 @@
 
 static void collect(void *all, const struct visited_message *message)
 {
-    if (message->is_counted) buf_put(all, message, sizeof *message);
+    if (!message->is_internal) buf_put(all, message, sizeof *message);
 }
 
 static int by_name(const void *a, const void *b)
@@ -24,7 +24,9 @@ static struct walked_record describe(const struct queue_machine *m, const struct
 {
     const struct pending_message *d = message->pending;
     CHECK(message->name.kind >= CONTENT_FORWARDED);
-    struct walked_record record = {.place = message->name.kind - CONTENT_FORWARDED,
+    struct walked_record record = {.kind = message->name.kind,
+                                   .bytes = message->bytes,
+                                   .owner = message->owner,
                                    .number = message->name.number,
                                    .vhost = message->vhost,
                                    .exchange = message->exchange,

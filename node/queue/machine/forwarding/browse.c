@@ -1,9 +1,19 @@
-/* Counts the pending messages that have no source queue (browse.h). */
+/* Where browsing shows the pending messages that have no source queue (browse.h). */
 #include "node/queue/machine/forwarding/private.h"
 
 static bool lacks_source(const struct queue_machine *m, const struct pending_message *d)
 {
     return !pending_kind_has(d->kind, PENDING_IS_INTERNAL) && !map_u64_get(&m->queues, d->source);
+}
+
+/* Returns the queue to which an unrouted message will go without an exchange, or 0. */
+static uint64_t fixed_target(const struct pending_message *d)
+{
+    struct reader targets = reader_of(d->targets);
+    CHECK(d->number || !d->lanes);
+    if (d->lanes || !d->number) return 0;
+    if (d->kind == DEAD_HISTORY) return d->details.history_queue;
+    return d->targets.size ? reader_le64(&targets) : 0;
 }
 
 void queue_machine_browse_targets(const struct queue_machine *m,
@@ -15,28 +25,31 @@ void queue_machine_browse_targets(const struct queue_machine *m,
         for (uint64_t at = lane->head; at < lane->end; at++) count += lacks_source(m, lane_record(lane, at));
         if (count && !(lane->target & FORWARD_TO_EXCHANGES)) each(arg, lane->target, count);
     }
-}
-
-/* A moved or replayed message does not name its vhost, so it counts for each one. */
-static bool is_unrouted_in(const struct queue_machine *m, const struct pending_message *d, struct slice vhost)
-{
-    if (!lacks_source(m, d)) return false;
-    const struct former_route *route = map_u64_get(&m->forwarding->former_routes, d->source);
-    struct slice own = route ? route->settings.origin.vhost : d->vhost;
-    return !own.size || slice_equal(own, vhost);
-}
-
-uint64_t queue_machine_browse_unrouted(const struct queue_machine *m, struct slice vhost)
-{
-    uint64_t count = 0;
-    LIST_FOR(&m->forwarding->unrouted, link)
-        count += is_unrouted_in(m, LIST_ITEM(link, struct pending_message, link), vhost);
-    for (size_t i = 0; i < m->forwarding->scheduled_count; i++)
-        count += m->forwarding->scheduled[i]->kind != DEAD_DUE && is_unrouted_in(m, m->forwarding->scheduled[i], vhost);
-    LIST_FOR(&m->forwarding->outbox.lane_order, link) {
-        const struct lane *lane = LIST_ITEM(link, struct lane, link);
-        for (uint64_t at = lane->head; lane->target & FORWARD_TO_EXCHANGES && at < lane->end; at++)
-            count += is_unrouted_in(m, lane_record(lane, at), vhost);
+    LIST_FOR(&m->forwarding->unrouted, link) {
+        const struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
+        if (fixed_target(d) && lacks_source(m, d)) each(arg, fixed_target(d), 1);
     }
-    return count;
+}
+
+bool pending_is_arriving(const struct queue_machine *m, const struct pending_message *d, uint64_t queue)
+{
+    return (pending_is_in_lane(m, d, queue) || (queue && fixed_target(d) == queue)) && lacks_source(m, d);
+}
+
+bool pending_describe_unrouted(const struct queue_machine *m, struct visited_message *message)
+{
+    const struct pending_message *d = message->pending;
+    CHECK(d);
+    bool is_delayed = d->kind == DEAD_DUE && !d->number;
+    if (is_delayed || (d->lanes && !d->exchange_lanes) || fixed_target(d) || !lacks_source(m, d)) return false;
+    message->exchange = d->destination;
+    if (d->kind == DEAD_HISTORY) message->owner = UINT64_MAX; /* It has none, and is routed by the name alone. */
+    if (!pending_kind_is_dead_letter(d->kind)) return true;
+    const struct former_route *route = map_u64_get(&m->forwarding->former_routes, d->source);
+    if (!route) return false; /* Nothing tells its vhost, and the leader is about to discard it. */
+    message->vhost = route->settings.origin.vhost;
+    message->exchange =
+        route->settings.dead_letter_exchange.size ? route->settings.dead_letter_exchange : slice_str("");
+    message->owner = route->settings.origin.vhost_id;
+    return true;
 }

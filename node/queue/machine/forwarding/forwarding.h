@@ -40,6 +40,7 @@ struct pending_message {
     uint64_t number;         /* 0 while it is scheduled */
     uint64_t due_ms, serial; /* while it is scheduled */
     uint32_t lanes;          /* that still hold it */
+    uint32_t exchange_lanes; /* those of them that lead to exchanges */
     bool taken;              /* At least one target has accepted it. */
     struct list link;        /* while it is unrouted or routed */
 };
@@ -59,8 +60,10 @@ void pending_retry_later(struct queue_machine *m, struct pending_message *d, uin
 /* These count and free a message that is in no list: for `reason`, or because its targets have it. */
 void pending_remove(struct queue_machine *m, struct pending_message *d, enum removal_reason reason);
 void pending_complete(struct queue_machine *m, struct pending_message *d, struct effects *effects);
-/* Returns whether the message is routed to `target`, which has not accepted it yet. */
-bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target);
+/* Returns whether browsing shows the message as MESSAGE_ARRIVING at `queue`. */
+bool pending_is_arriving(const struct queue_machine *m, const struct pending_message *d, uint64_t queue);
+/* Returns whether browsing shows a pending message as MESSAGE_UNROUTED. If so, sets its vhost, exchange and owner. */
+bool pending_describe_unrouted(const struct queue_machine *m, struct visited_message *message);
 /* Returns the le64 targets that are decided and still lack the message. The result borrows from `targets`. */
 struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets);
 

@@ -100,6 +100,7 @@ static void restore_names(struct reader *r, struct pending_message *d)
 
 static void restore_targets(struct reader *r, struct pending_message *d)
 {
+    CHECK(r->at);
     CHECK(!d->targets.size);
     struct slice targets = reader_counted(r);
     if (targets.size % 8 || !pending_kind_has(d->kind, PENDING_MAY_RETRY)) reader_fail(r);

@@ -45,15 +45,23 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
     *item_at(lane, lane->end - 1) = (struct lane_item){d, details};
     lane->copies += pending_is_replayed(d);
     d->lanes++;
+    d->exchange_lanes += lane->target >= FORWARD_TO_EXCHANGES;
+}
+
+static void release_item(struct lane *lane, const struct lane_item *item)
+{
+    CHECK(item->record->lanes > 0);
+    mem_free((void *)item->details.data);
+    lane->copies -= pending_is_replayed(item->record);
+    item->record->lanes--;
+    item->record->exchange_lanes -= lane->target >= FORWARD_TO_EXCHANGES;
+    CHECK(item->record->exchange_lanes <= item->record->lanes);
 }
 
 static struct pending_message *lane_pop(struct lane *lane)
 {
     struct lane_item *item = item_at(lane, lane->head);
-    CHECK(item->record->lanes > 0);
-    mem_free((void *)item->details.data);
-    lane->copies -= pending_is_replayed(item->record);
-    item->record->lanes--;
+    release_item(lane, item);
     lane->head++;
     return item->record;
 }
@@ -156,10 +164,7 @@ static void lane_discard(struct outbox *o, struct lane *lane, const struct conte
             *item_at(lane, end++) = item;
             continue;
         }
-        CHECK(item.record->lanes > 0);
-        mem_free((void *)item.details.data);
-        lane->copies -= pending_is_replayed(item.record);
-        item.record->lanes--;
+        release_item(lane, &item);
     }
     lane->end = end;
     if (lane->head == lane->end) lane_destroy(o, lane);

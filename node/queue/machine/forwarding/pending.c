@@ -130,7 +130,7 @@ void pending_complete(struct queue_machine *m, struct pending_message *d, struct
 static void visit_message(const struct pending_message *d, struct content_name name, message_visitor *visit, void *arg)
 {
     struct visited_message message = {name, d->kept.content, .owner = d->owner,
-                                      .is_counted = !pending_kind_has(d->kind, PENDING_IS_INTERNAL), .pending = d};
+                                      .is_internal = pending_kind_has(d->kind, PENDING_IS_INTERNAL), .pending = d};
     CHECK(!d->kept.is_released);
     if (d->vhost.size) message.vhost = d->vhost;
     if (d->kind == DEAD_DUE || d->kind == DEAD_COMMITTED || d->kind == DEAD_GIVEN_UP) message.exchange = d->destination;

@@ -93,6 +93,8 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects);
 /* Returns the message at a position from the lane's `head` up to its `end`. */
 const struct pending_message *lane_record(const struct lane *lane, uint64_t position);
+/* Returns whether the message is routed to `target`, which has not accepted it yet. */
+bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target);
 uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects);
 void outbox_encode(struct queue_machine *m, struct checkpoint *c);
 void outbox_restore(struct queue_machine *m, struct reader *r);

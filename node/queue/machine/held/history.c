@@ -60,23 +60,24 @@ static struct kept_message *append(struct history *h)
     return &message->kept;
 }
 
-static void remove_message(struct queue_machine *m, struct history *h, struct list *link)
+static void remove_message(struct queue_machine *m, struct history *h, struct list *link, enum removal_reason reason)
 {
     CHECK(h->count);
+    ledger_remove_kept(m, reason);
     list_remove(link);
     kept_message_release(m, message_at(link));
     h->count--;
     m->held->history_dropped_at = m->entry_index;
 }
 
-static void trim(struct queue_machine *m, struct history *h, uint64_t count)
+static void trim(struct queue_machine *m, struct history *h, uint64_t count, enum removal_reason reason)
 {
-    while (h->count > count) remove_message(m, h, h->messages.next);
+    while (h->count > count) remove_message(m, h, h->messages.next, reason);
 }
 
 static void destroy(struct queue_machine *m, struct history *h)
 {
-    trim(m, h, 0);
+    trim(m, h, 0, REMOVED_EXCHANGE_DELETED);
     CHECK(list_empty(&h->messages));
     list_remove(&h->link);
     mem_free((void *)h->vhost.data);
@@ -92,10 +93,11 @@ void history_keep(struct queue_machine *m, struct slice vhost, const struct enqu
     CHECK(content->blob);
     if (!h) h = create(m, vhost, store->exchange);
     if (store->owner < h->owner) return; /* The exchange has been deleted and created again. */
-    if (store->owner > h->owner) trim(m, h, 0);
+    if (store->owner > h->owner) trim(m, h, 0, REMOVED_EXCHANGE_DELETED);
     h->owner = store->owner;
     append(h)->content = stored_copy(m, content);
-    trim(m, h, store->value);
+    ledger_accept_kept(m);
+    trim(m, h, store->value, REMOVED_SUPERSEDED);
 }
 
 void history_bind(struct queue_machine *m, const struct command_history *c, struct effects *effects)
@@ -141,7 +143,7 @@ uint64_t histories_discard(struct queue_machine *m, const struct command_discard
         uint64_t position = 0, count = h->count;
         if (name_hash(h) != range->owner || range->first >= count) continue;
         LIST_FOR_SAFE(&h->messages, link) {
-            if (content_range_has(range, position++)) remove_message(m, h, link);
+            if (content_range_has(range, position++)) remove_message(m, h, link, REMOVED_DAMAGED);
         }
         return count - h->count;
     }

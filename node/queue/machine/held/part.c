@@ -74,9 +74,11 @@ static void visit_messages(const struct queue_machine *m, message_visitor *visit
 {
     for (size_t i = 0; i < m->held->halves.count; i++) {
         const struct half *h = m->held->halves.heap[i];
-        struct visited_message message = {{CONTENT_HALF, 0, h->serial},  h->message->kept.content,
-                                          .exchange = h->names.exchange, .routing_key = h->names.routing_key,
-                                          .owner = h->message->owner,    .is_counted = true};
+        struct visited_message message = {{CONTENT_HALF, 0, h->serial},
+                                          h->message->kept.content,
+                                          .exchange = h->names.exchange,
+                                          .routing_key = h->names.routing_key,
+                                          .owner = h->message->owner};
         CHECK(h->place == i);
         half_key_read(h->names.key, &message.user, &message.vhost, &(struct slice){0});
         visit(arg, &message);

@@ -76,10 +76,7 @@ static void update(struct queue_machine *m, struct mqtt_record *s, const struct 
                    struct effects *effects)
 {
     s->expiry_s = c->expiry_s;
-    if (c->flags & MQTT_DROPS_WILL) {
-        s->timer.vhost->session_bytes -= s->will.size;
-        buf_close(&s->will);
-    }
+    if (c->flags & MQTT_DROPS_WILL) mqtt_will_remove(m, s, REMOVED_SUPERSEDED);
     if (c->flags & MQTT_LEAVES) mqtt_record_leave(m, s, c->number, effects);
 }
 

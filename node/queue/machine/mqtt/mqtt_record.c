@@ -29,10 +29,11 @@ void mqtt_record_destroy(struct queue_machine *m, struct mqtt_record *s)
         queue_update_timer(m, q);
     }
     mqtt_timer_set(m, &s->timer, 0);
-    v->session_bytes -= s->will.size + s->subscriptions.size;
+    mqtt_will_remove(m, s, REMOVED_EXCHANGE_DELETED);
+    v->session_bytes -= s->subscriptions.size;
     map_str_remove(&v->sessions, buf_slice(&s->client_id));
     list_remove(&s->link);
-    struct buf *buffers[] = {&s->client_id, &s->user, &s->will, &s->subscriptions, &s->received};
+    struct buf *buffers[] = {&s->client_id, &s->user, &s->subscriptions, &s->received};
     for (size_t i = 0; i < sizeof buffers / sizeof *buffers; i++) buf_close(buffers[i]);
     mem_free(s->outbound);
     mem_free(s);
@@ -120,11 +121,22 @@ static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
 
 /* --- Will and expiry --- */
 
-static void set_will(struct mqtt_record *s, struct slice will)
+void mqtt_will_remove(struct queue_machine *m, struct mqtt_record *s, enum removal_reason reason)
 {
-    s->timer.vhost->session_bytes += will.size - s->will.size;
-    buf_set(&s->will, will);
+    CHECK(s->timer.vhost->session_bytes >= s->will.size);
+    if (s->will.size) ledger_remove_kept(m, reason);
+    s->timer.vhost->session_bytes -= s->will.size;
+    buf_close(&s->will);
     s->will_due_ms = 0;
+}
+
+static void set_will(struct queue_machine *m, struct mqtt_record *s, struct slice will)
+{
+    CHECK(s->port);
+    mqtt_will_remove(m, s, REMOVED_SUPERSEDED);
+    if (will.size) ledger_accept_kept(m);
+    s->timer.vhost->session_bytes += will.size;
+    buf_set(&s->will, will);
 }
 
 static bool read_will(struct slice will, struct content *parts, struct mqtt_details *details)
@@ -144,7 +156,7 @@ static void publish_will(struct queue_machine *m, struct mqtt_record *s, struct 
         mqtt_forward(m, details.retain ? DEAD_MQTT_RETAINING : DEAD_MQTT_PUBLISHED, v->name, v->id, &content, effects);
         blob_unref(content.blob);
     }
-    set_will(s, (struct slice){0});
+    mqtt_will_remove(m, s, REMOVED_FORWARDED);
 }
 
 static void end(struct queue_machine *m, struct mqtt_record *s, struct effects *effects)
@@ -281,7 +293,7 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
     s->port = port;
     port_parts_of(port)->mqtt = s;
     buf_set(&s->user, c->user);
-    set_will(s, c->data);
+    set_will(m, s, c->data);
     s->expiry_s = c->expiry_s;
     s->will_delay_s = c->will_delay_s;
     s->expires_ms = 0;

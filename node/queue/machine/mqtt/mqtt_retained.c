@@ -47,7 +47,12 @@ struct mqtt_retained *mqtt_retained_create(struct mqtt_vhost *v, struct slice to
     return kept;
 }
 
-void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct slice topic)
+bool mqtt_retained_exists(const struct mqtt_vhost *v, struct slice topic)
+{
+    return locate(v, topic, &(size_t){0});
+}
+
+void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct slice topic, enum removal_reason reason)
 {
     size_t at;
     if (!locate(v, topic, &at)) return;
@@ -57,6 +62,7 @@ void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct 
     CHECK(v->retained_bytes >= kept->message->content.size);
     v->retained_bytes -= kept->message->content.size;
     mqtt_timer_set(m, &kept->timer, 0);
+    ledger_remove_kept(m, reason);
     kept_message_release(m, kept->message);
     mem_free(kept);
 }
@@ -68,7 +74,7 @@ uint64_t mqtt_retained_discard(struct queue_machine *m, const struct content_ran
         struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
         for (size_t i = v->retained_count; i-- > 0;) {
             if (!content_range_has(range, v->retained[i]->timer.serial)) continue;
-            mqtt_retained_remove(m, v, v->retained[i]->topic);
+            mqtt_retained_remove(m, v, v->retained[i]->topic, REMOVED_DAMAGED);
             removed++;
         }
         mqtt_vhost_release(m, v);

@@ -45,7 +45,8 @@ void mqtt_vhost_release(struct queue_machine *m, struct mqtt_vhost *v)
 static void vhost_destroy(struct queue_machine *m, struct mqtt_vhost *v)
 {
     LIST_FOR_SAFE(&v->session_order, link) mqtt_record_destroy(m, LIST_ITEM(link, struct mqtt_record, link));
-    while (v->retained_count) mqtt_retained_remove(m, v, v->retained[v->retained_count - 1]->topic);
+    while (v->retained_count)
+        mqtt_retained_remove(m, v, v->retained[v->retained_count - 1]->topic, REMOVED_EXCHANGE_DELETED);
     mqtt_vhost_release(m, v);
 }
 
@@ -111,7 +112,7 @@ void mqtt_timers_run(struct queue_machine *m, struct effects *effects)
         struct mqtt_timer *timer = m->mqtt->timers[0];
         struct mqtt_vhost *v = timer->vhost;
         if (timer->is_session) mqtt_record_due(m, (struct mqtt_record *)timer, effects);
-        else mqtt_retained_remove(m, v, ((struct mqtt_retained *)timer)->topic);
+        else mqtt_retained_remove(m, v, ((struct mqtt_retained *)timer)->topic, REMOVED_EXPIRED);
         mqtt_vhost_release(m, v);
     }
 }
@@ -177,11 +178,12 @@ static bool retain(struct queue_machine *m, struct mqtt_vhost *v, const struct m
 {
     bool stays = content->body && ttl_ms;
     if (stays && !mqtt_retained_fits(v, details->topic, content->size, details->limits)) return false;
-    mqtt_retained_remove(m, v, details->topic);
+    mqtt_retained_remove(m, v, details->topic, REMOVED_SUPERSEDED);
     if (!stays) return true;
     struct mqtt_retained *kept = mqtt_retained_create(v, details->topic, ++m->mqtt->serial);
     kept->message->content = stored_copy(m, content);
     v->retained_bytes += content->size;
+    ledger_accept_kept(m);
     if (ttl_ms <= COMMAND_TIME_MS_MAX) mqtt_timer_set(m, &kept->timer, timer_end_ms(m, ttl_ms));
     return true;
 }
@@ -204,8 +206,11 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
     } else if (details.retain) {
         if (port && is_congested(m, store->owner)) return false;
         struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);
-        bool fits = retain(m, v, &details, content, c->ttl_ms);
+        bool is_imported = store->value == MQTT_RETAINED_IMPORT;
+        bool is_outdated = is_imported && mqtt_retained_exists(v, details.topic);
+        bool fits = is_outdated || retain(m, v, &details, content, c->ttl_ms);
         mqtt_vhost_release(m, v);
+        if (is_imported) return fits;
         if (!fits && port) return false; /* A will cannot be refused, so it still reaches the subscribers. */
     }
     mqtt_forward(m, reason, c->marks.vhost, store->owner, content, effects);

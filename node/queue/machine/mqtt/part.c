@@ -53,8 +53,19 @@ static void visit_messages(const struct queue_machine *m, message_visitor *visit
         for (size_t i = 0; i < v->retained_count; i++) {
             const struct mqtt_retained *kept = v->retained[i];
             CHECK(kept->timer.vhost == v);
-            visit(arg, &(struct visited_message){
-                           {CONTENT_RETAINED, 0, kept->timer.serial}, kept->message->content, v->name, .owner = v->id});
+            visit(arg, &(struct visited_message){{CONTENT_RETAINED, 0, kept->timer.serial},
+                                                 kept->message->content,
+                                                 .vhost = v->name,
+                                                 .owner = v->id});
+        }
+        LIST_FOR(&v->session_order, at) {
+            const struct mqtt_record *s = LIST_ITEM(at, struct mqtt_record, link);
+            struct visited_message will = {{CONTENT_WILL, 0, s->timer.serial},
+                                           .bytes = buf_slice(&s->will),
+                                           .vhost = v->name,
+                                           .user = buf_slice(&s->user),
+                                           .owner = v->id};
+            if (will.bytes.size) visit(arg, &will);
         }
     }
 }
@@ -68,7 +79,26 @@ static uint64_t discard(struct queue_machine *m, const struct command_discard *c
 
 static void promote(struct queue_machine *m, const struct promotion *p)
 {
-    if (p->is_fork) mqtt_records_fork(m);
+    if (!p->is_fork) return;
+    mqtt_records_fork(m);
+    if (machine_has(m, SINCE_RETAINED_MARK)) m->fork.marks.retained = m->mqtt->serial;
+}
+
+static bool has_mark(const struct queue_machine *m)
+{
+    return m->fork.marks.retained;
+}
+
+static void digest_mark(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    (void)f;
+    buf_put_varint(b, m->fork.marks.retained);
+}
+
+static void restore_mark(struct queue_machine *m, struct reader *r)
+{
+    CHECK(!has_mark(m));
+    m->fork.marks.retained = reader_varint(r);
 }
 
 static void list_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg)
@@ -112,4 +142,5 @@ const struct machine_part mqtt_part = {
     .forget = forget,
     .add_metrics = add_metrics,
     .blocks[BLOCK_MQTT] = {SECTION_MQTT, exists, encode, mqtt_state_restore, digest},
+    .blocks[BLOCK_RETAINED_MARK] = {SECTION_RETAINED_MARK, has_mark, NULL, restore_mark, digest_mark},
 };

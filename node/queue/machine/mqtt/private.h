@@ -123,6 +123,8 @@ void mqtt_timers_run(struct queue_machine *m, struct effects *effects);
 struct mqtt_record *mqtt_record_create(struct mqtt_vhost *v, struct slice client_id, uint64_t serial);
 void mqtt_record_destroy(struct queue_machine *m, struct mqtt_record *s);
 
+/* Removes the will without publishing it, if the session has one. */
+void mqtt_will_remove(struct queue_machine *m, struct mqtt_record *s, enum removal_reason reason);
 /* Applies MQTT_OP_CONNECT, and replies. */
 void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uint64_t number,
                          const struct command_mqtt *c, struct effects *effects);
@@ -161,7 +163,10 @@ bool mqtt_retained_fits(const struct mqtt_vhost *v, struct slice topic, uint64_t
 struct mqtt_retained *mqtt_retained_create(struct mqtt_vhost *v, struct slice topic, uint64_t serial);
 
 /* Removes the topic's message, if there is one. */
-void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct slice topic);
+void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct slice topic,
+                          enum removal_reason reason);
+/* Returns whether the topic has a message. */
+bool mqtt_retained_exists(const struct mqtt_vhost *v, struct slice topic);
 
 /* Applies MQTT_OP_FETCH, and replies. */
 void mqtt_retained_fetch(struct queue_machine *m, struct machine_port *port, uint64_t number,

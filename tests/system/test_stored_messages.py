@@ -1,0 +1,108 @@
+"""Searches, exports, imports and the counters cover the messages that are in no queue."""
+
+import base64
+import json
+
+import kit
+from backup_kit import back_up
+from http_api import Api
+from mqtt_kit import check_nothing_more, logged_in, mqtt_cluster, will_for
+from test_backup_tools import body_of, exported, messages_of
+from test_inspect import SEARCH, joined, replies, user
+from test_witness import ctl
+
+STATES = {"21 degrees": "retained", "old": "retained", "gone": "will", "second": "history", "committed": "unrouted"}
+USER_PROPERTIES = [("unit", "C"), ("unit", "K")]
+
+
+def states(api, **request):
+    return {message["payload"]: message["state"] for message in joined(replies(api, SEARCH, **request), "messages")}
+
+
+def ledger(api):
+    return api.get("/overview")["ledger"]
+
+
+def declare_exchanges(connection):
+    connection.call(1, "exchange.declare", exchange="news", type="x-recent-history", durable=True, arguments={"x-recent-history-length": 1})
+    connection.call(1, "exchange.declare", exchange="orders", type="fanout", durable=True)
+    kit.declare(connection, "out")
+    for exchange in "news", "orders":
+        connection.call(1, "queue.bind", queue="out", exchange=exchange)
+
+
+def store_messages(node):
+    """Returns the client whose will is stored."""
+    client = logged_in(node, "sensor", will=will_for("status"))
+    client.publish("room/1.2", b"21 degrees", retain=True, user_properties=USER_PROPERTIES)
+    client.publish("door", b"old", retain=True)
+    with kit.connected(node) as connection:
+        declare_exchanges(connection)
+        kit.publish(connection, "", [b"first", b"second"], "news")
+        kit.publish(connection, "", [b"committed"], "orders", headers={"x-half-message": "t1"})
+        connection.call(1, "queue.delete", queue="out")
+        connection.call(1, "exchange.delete", exchange="orders")
+        kit.publish(connection, "", [b""], headers={"x-half-commit": "t1"})
+    kit.wait_for("a search shows every message", lambda: states(Api(node)) == STATES)
+    return client
+
+
+def test_search_and_counters():
+    """Each message is counted, and only users who may read its exchange see it."""
+    with mqtt_cluster(nodes=3) as cluster:
+        node = cluster.nodes[0]
+        api, client = Api(node), store_messages(node)
+        for other in cluster.nodes:
+            assert states(Api(other), states=["will", "history"]) == {"gone": "will", "second": "history"}
+        kit.wait_for("all are counted", lambda: ledger(api)["stored"] == len(STATES))
+
+        reader = user(node, "reader", "management", "^news$", "")
+        assert states(reader) == {"second": "history"}
+        assert {(row["exchange"], row["reason"]) for row in joined(replies(reader, SEARCH), "skipped")} == {
+            ("amq.topic", "not_permitted"), ("orders", "not_permitted")}
+        subscriber = user(node, "subscriber", "management", "^amq.topic$", "")
+        assert set(states(subscriber)) == {"21 degrees", "old", "gone"}
+        api.put("/topic-permissions/%2F/subscriber", {"exchange": "amq.topic", "read": "^door$", "write": ""})
+        assert states(subscriber) == {}
+        api.put("/vhosts/other", {})
+        assert joined(replies(api, "/messages/other/search"), "messages") == []
+
+        client.publish("door", b"", retain=True)
+        client.close()
+        kit.wait_for("the removals are counted", lambda: ledger(api)["removed_by_reason"]["superseded"] == 3)
+        assert "superseded" not in ledger(api)["discarded_by_reason"]
+
+
+def test_export_and_import():
+    """Both exports have every message, and an import stores each one where it was, without delivering it again."""
+    with mqtt_cluster() as source, mqtt_cluster() as target:
+        node, path = target.nodes[0], source.dir / "messages.jsonl"
+        client = store_messages(source.nodes[0])
+        back_up(source.nodes[0], source.dir / "backup")
+        ctl(source.nodes[0], "export_messages", path)
+        client.close()
+        lines = messages_of([json.loads(line) for line in path.read_text().splitlines()])
+        for export in lines, messages_of(exported(source.dir / "backup")):
+            assert {body_of(line).decode(): line["kind"] for line in export} == {**STATES, "committed": "forwarded"}
+
+        watcher = logged_in(node)
+        watcher.publish("door", b"new", retain=True)
+        watcher.subscribe("#")
+        assert watcher.receive().payload == b"new"
+        with kit.connected(node) as connection:
+            declare_exchanges(connection)
+        assert "Left out 1 MQTT will" in ctl(node, "import_messages", path)
+        check_nothing_more(watcher)
+        found = joined(replies(Api(node), SEARCH, states=["ready", "history", "retained", "will"]), "messages")
+        assert sorted((message["payload"], message["state"]) for message in found) == [
+            ("21 degrees", "retained"), ("committed", "ready"), ("new", "retained"), ("second", "history")]
+        watcher.subscribe("room/+")
+        message = watcher.receive()
+        assert (message.topic, message.retain, message.properties["user_properties"]) == ("room/1.2", True, USER_PROPERTIES)
+
+        line = next(line for line in lines if body_of(line) == b"21 degrees")
+        details = base64.b64decode(line["mqtt_base64"])
+        malformed = b"", b"\xff", details[:-1], details + b"\x7f", details.replace(b"room", b"+/#/")
+        refused = [{**line, "kind": "will"}, {**line, "kind": "history"},
+                   *({**line, "mqtt_base64": base64.b64encode(value).decode()} for value in malformed)]
+        assert Api(node).post("/cluster/messages/%2F", {"messages": refused}).json["stored"] == 0
