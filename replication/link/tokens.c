@@ -63,6 +63,7 @@ void tokens_overrule_peers(struct tokens *t)
 {
     CHECK(t->stage == TOKEN_NONE);
     t->overruled = UINT64_MAX;
+    t->recovery = random_u64(&t->random) >> 32 | 1;
     t->has_changed = true;
 }
 
@@ -74,12 +75,6 @@ struct token_location tokens_swap_location(struct tokens *t, struct token_locati
     return previous;
 }
 
-void tokens_leave_behind(struct tokens *t, uint64_t nodes)
-{
-    CHECK(t->stage == TOKEN_NONE);
-    t->left_behind = nodes;
-}
-
 /* --- this node's tokens --- */
 
 static void take_token(struct tokens *t)
@@ -87,9 +82,11 @@ static void take_token(struct tokens *t)
     CHECK(t->stage == TOKEN_NONE || t->stage == TOKEN_SAVED);
     CHECK(t->is_open == (t->stage == TOKEN_SAVED));
     uint32_t number = t->count ? t->list[t->count - 1].number + 1 : 1;
+    uint64_t value = random_u64(&t->random);
+    if (t->recovery) value = t->recovery << 32 | value >> 32;
     if (t->count == TOKENS_KEPT) memmove(t->list, t->list + 1, --t->count * sizeof *t->list);
     t->list = mem_grow(t->list, &t->capacity, t->count + 1, sizeof *t->list);
-    t->list[t->count++] = (struct token_mark){.number = number, .holder = t->holder, .value = random_u64(&t->random)};
+    t->list[t->count++] = (struct token_mark){.number = number, .holder = t->holder, .value = value};
     t->is_open = t->has_changed = true;
     t->stage = TOKEN_UNSAVED;
     t->events++;
@@ -197,6 +194,13 @@ static void count_connection(struct tokens *t, struct token_peer *p, const struc
     if (t->stage == TOKEN_NONE) take_token(t);
 }
 
+/* A snapshot of a forced node must still yield to the members that have joined the node since. */
+static bool overrules(const struct tokens *t, uint8_t node, const struct offer *theirs)
+{
+    bool knows_recovery = theirs->seen.value >> 32 == t->recovery || theirs->heard.value >> 32 == t->recovery;
+    return t->overruled >> node & 1 && !knows_recovery;
+}
+
 enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice theirs, bool trusts, uint64_t *process)
 {
     struct offer other;
@@ -214,7 +218,7 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
          * connections end, and the other one is its restart. */
         p->must_renew = true;
         t->events++;
-    } else if (verdict == TOKEN_SELF_OUTDATED && trusts && !(t->overruled >> node & 1)) {
+    } else if (verdict == TOKEN_SELF_OUTDATED && trusts && !overrules(t, node, &other)) {
         t->is_outdated = true;
     }
     pthread_mutex_unlock(&t->lock);
@@ -242,14 +246,6 @@ bool tokens_are_outdated(const struct tokens *t)
 uint32_t tokens_events(const struct tokens *t)
 {
     return t->events;
-}
-
-uint64_t tokens_left_behind(struct tokens *t)
-{
-    pthread_mutex_lock(&t->lock);
-    uint64_t nodes = t->left_behind;
-    pthread_mutex_unlock(&t->lock);
-    return nodes;
 }
 
 void tokens_report(struct tokens *t, uint8_t node, uint16_t shard, uint64_t position, bool with_marks,
@@ -298,7 +294,6 @@ static void take_seen(struct tokens *t, uint8_t node, struct token_mark *mark)
     advance(t, &p->seen, mark);
     if (p->heard.number) p->heard = (struct token_mark){0};
     p->has_reported = true;
-    t->left_behind &= ~(UINT64_C(1) << node);
 }
 
 static void take_heard(struct tokens *t, struct reader *r)
@@ -313,7 +308,6 @@ static void take_heard(struct tokens *t, struct reader *r)
     /* Peers can remember different holders of a reused ID. Only one that is connected is known to be the latest. */
     bool is_same_holder = !p->heard.number || p->heard.holder == mark.holder;
     if (!p->connections && (is_same_holder || is_connected)) advance(t, &p->heard, &mark);
-    if (is_connected) t->left_behind &= ~(UINT64_C(1) << node);
 }
 
 void tokens_take_report(struct tokens *t, uint8_t node, struct slice report)

@@ -31,7 +31,7 @@ bool tokens_need_seal(struct tokens *t);
 /* Seals that token with the `ends` of the recovered WALs, if it needs that, and sets the layout of this process's WALs.
  * Call it before the WALs grow. */
 void tokens_seal(struct tokens *t, uint16_t shard_count, uint8_t side, const uint64_t *ends);
-/* For a forced recovery: no present member can declare this node outdated. */
+/* For a forced recovery: what the peers have seen before it cannot make this node outdated. */
 void tokens_overrule_peers(struct tokens *t);
 
 /* Hashes of the configured addresses */
@@ -40,10 +40,6 @@ struct token_location {
 };
 /* Stores `location`, and returns the previous one, which is all zero if it is unknown. */
 struct token_location tokens_swap_location(struct tokens *t, struct token_location location);
-/* Marks these nodes (a bitmap) as left behind: their stored addresses may lead to the cluster that this data was copied
- * from. The mark of a node ends when it reports to this node or to one of its peers. */
-void tokens_leave_behind(struct tokens *t, uint64_t nodes);
-uint64_t tokens_left_behind(struct tokens *t);
 
 /* --- the handshake --- */
 

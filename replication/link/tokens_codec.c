@@ -39,7 +39,7 @@ void tokens_encode(const struct tokens *t, struct buf *bytes)
     buf_put_u8(bytes, t->side);
     buf_put_le64(bytes, t->location.own);
     buf_put_le64(bytes, t->location.peers);
-    buf_put_le64(bytes, t->left_behind);
+    buf_put_le64(bytes, t->recovery);
     buf_put_le64(bytes, t->overruled);
     buf_put_varint(bytes, t->count);
     for (size_t i = 0; i < t->count; i++) token_mark_put(bytes, &t->list[i]);
@@ -76,7 +76,7 @@ bool tokens_load(struct tokens *t, struct slice bytes)
     t->side = reader_u8(&r);
     t->location.own = reader_le64(&r);
     t->location.peers = reader_le64(&r);
-    t->left_behind = reader_le64(&r);
+    t->recovery = reader_le64(&r);
     t->overruled = reader_le64(&r);
     if (!read_list(t, &r)) return false;
     for (unsigned node = 1; node < LINK_NODES_MAX; node++) {

@@ -52,7 +52,8 @@ struct tokens {
     bool is_open;              /* The last token is not sealed. */
     uint8_t shard_count, side; /* of the WALs that its positions refer to */
     struct token_location location;
-    uint64_t left_behind, overruled; /* node bitmaps */
+    uint64_t recovery;  /* The upper half of all token values since the last forced recovery, or 0. */
+    uint64_t overruled; /* node bitmap */
     struct token_peer peers[LINK_NODES_MAX];
 };
 

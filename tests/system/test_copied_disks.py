@@ -108,9 +108,23 @@ def test_a_clone_of_an_idle_member_joins_as_a_further_one():
         assert received(original) == SENT
 
 
+@contextlib.contextmanager
+def on_other_servers(cluster):
+    """Gives the stopped nodes new addresses. Nobody may dial the old ones."""
+    with contextlib.ExitStack() as stack:
+        production = [stack.enter_context(socket.create_server((node.host, node.link_port))) for node in cluster.nodes]
+        for node in cluster.nodes:
+            node.link_port += 5
+        yield
+        for listener in production:
+            listener.setblocking(False)
+            with pytest.raises(BlockingIOError):
+                listener.accept()
+
+
 def test_a_restore_on_other_servers_dials_only_those():
     """The copies form their own cluster, although the data has the address of a member that the cluster has admitted"""
-    with kit.cluster(settings=SMALL) as cluster, contextlib.ExitStack() as stack:
+    with kit.cluster(settings=SMALL) as cluster:
         replaced = cluster.nodes[2]
         wait_for_tokens(cluster)
         kit.kill(replaced)
@@ -120,17 +134,42 @@ def test_a_restore_on_other_servers_dials_only_those():
         cluster.wait_settled(kit.PATIENCE)
         kit.wait_for_saved_removal(cluster.nodes, 3)
         kit.terminate(*cluster.nodes)
-        production = [stack.enter_context(socket.create_server((node.host, node.link_port))) for node in cluster.nodes]
-        for node in cluster.nodes:
-            node.link_port += 5
-        kit.start(cluster, *cluster.nodes[:2])
-        kit.kill(cluster.nodes[0])
-        kit.start(cluster, *cluster.nodes)
-        assert received(replaced) == SENT
-        for listener in production:
-            listener.setblocking(False)
-            with pytest.raises(BlockingIOError):
-                listener.accept()
+        with on_other_servers(cluster):
+            kit.start(cluster, *cluster.nodes[:2])
+            kit.kill(cluster.nodes[0])
+            kit.start(cluster, *cluster.nodes)
+            assert received(replaced) == SENT
+
+
+def test_a_node_that_joins_a_partial_restore_learns_no_old_address():
+    """It neither asks nor dials the member that was not restored, also after a restart"""
+    with kit.cluster(settings=SMALL) as cluster:
+        publish(cluster.nodes[0])
+        wait_for_tokens(cluster)
+        kit.terminate(*cluster.nodes)
+        added = cluster.add_node()
+        with on_other_servers(cluster):
+            kit.start(cluster, *cluster.nodes[:2])
+            kit.start(cluster, added)
+            kit.terminate(added)
+            kit.start(cluster, added)
+            assert received(added) == SENT
+
+
+@pytest.mark.long
+def test_restored_members_that_nobody_lists_find_each_other():
+    """They get the new addresses from the nodes that both are connected to"""
+    with kit.cluster(settings=SMALL) as cluster:
+        for _ in range(2):
+            kit.start(cluster, cluster.add_node())
+        cluster.wait_settled(kit.PATIENCE)
+        wait_for_tokens(cluster)
+        kit.terminate(*cluster.nodes)
+        last = cluster.nodes[4]
+        logged = len(kit.read_log(last))
+        with on_other_servers(cluster):
+            kit.start(cluster, *cluster.nodes)
+            kit.wait_for("all links", lambda: all(f"link up node={n}" in kit.read_log(last)[logged:] for n in range(1, 5)))
 
 
 def test_servers_that_ran_alone_serve_only_as_one_cluster():

@@ -352,6 +352,9 @@ void admission_answer(struct broker *b, const struct roster *roster, struct slic
     self->known = true;
     self->generation = own->generation;
     memcpy(self->data_id, own->data_id, MEMBER_DATA_ID_SIZE);
+    /* This node has moved with the others. The applicant then keeps the address at which it has asked. */
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (roster->of[node].has_moved && strcmp(self->address, own->address) != 0) roster_mark_moved(self);
     if (admission_request_decode(request, address, &a->request)) {
         decide(a);
         admission_reply_encode(&a->reply, reply);

@@ -4,6 +4,8 @@
 
 #include "router/cluster_identity.h"
 
+enum { MOVED_PREFIX = '!' /* of an address in the file */ };
+
 bool roster_has_data_id(const struct roster_entry *entry)
 {
     static const uint8_t unknown[MEMBER_DATA_ID_SIZE];
@@ -13,7 +15,7 @@ bool roster_has_data_id(const struct roster_entry *entry)
 static bool is_address(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++)
-        if (text.data[i] <= ' ' || text.data[i] > '~' || strchr("#\"\\", text.data[i])) return false;
+        if (text.data[i] <= ' ' || text.data[i] > '~' || strchr("!#\"\\", text.data[i])) return false;
     return text.size <= TOPOLOGY_NAME_MAX;
 }
 
@@ -22,6 +24,12 @@ void roster_set_address(struct roster_entry *entry, const char *address)
     if (!is_address(slice_str(address))) return;
     memset(entry->address, 0, sizeof entry->address);
     memcpy(entry->address, address, strlen(address));
+}
+
+void roster_mark_moved(struct roster_entry *entry)
+{
+    entry->has_moved = true;
+    roster_set_address(entry, "");
 }
 
 static bool update_entry(struct roster_entry *entry, const struct member *m, bool is_current)
@@ -36,10 +44,11 @@ static bool update_entry(struct roster_entry *entry, const struct member *m, boo
     next.generation = m->history.generation;
     memcpy(next.data_id, m->data_id, sizeof next.data_id);
     if (is_same && !roster_has_data_id(&next)) memcpy(next.data_id, entry->data_id, sizeof next.data_id);
-    bool keeps_address = is_same && *entry->address && (!is_current || !*m->address);
+    next.has_moved = is_same && entry->has_moved && (!is_current || strcmp(entry->address, m->address) != 0);
+    bool keeps_address = next.has_moved || (is_same && *entry->address && (!is_current || !*m->address));
     if (!next.removed) roster_set_address(&next, keeps_address ? entry->address : m->address);
     bool changed = !is_same || next.removed != entry->removed || strcmp(next.address, entry->address) != 0 ||
-                   memcmp(next.data_id, entry->data_id, sizeof next.data_id) != 0;
+                   memcmp(next.data_id, entry->data_id, sizeof next.data_id) != 0 || next.has_moved != entry->has_moved;
     *entry = next;
     return changed;
 }
@@ -62,7 +71,8 @@ void roster_format(const struct roster *roster, bool for_level_6, struct buf *te
         buf_printf(text, "%u = ", node);
         for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++) buf_printf(text, "%02x", entry->data_id[i]);
         if (!for_level_6) buf_printf(text, " %u %s", entry->generation, entry->removed ? "removed" : "member");
-        if (!for_level_6 && *entry->address) buf_printf(text, " %s", entry->address);
+        if (!for_level_6 && entry->has_moved) buf_printf(text, " %c%s", MOVED_PREFIX, entry->address);
+        else if (!for_level_6 && *entry->address) buf_printf(text, " %s", entry->address);
         buf_put_u8(text, '\n');
     }
     buf_put_u8(text, '\n');
@@ -117,6 +127,8 @@ static bool parse_entry(struct slice *line, struct roster_entry *entry)
     if (!word.size) return true;
     struct slice state = next_word(line);
     struct slice address = next_word(line);
+    entry->has_moved = address.size && address.data[0] == MOVED_PREFIX;
+    if (entry->has_moved) address = slice_of(address.data + 1, address.size - 1);
     entry->removed = slice_is(state, "removed");
     if (!parse_number(word, UINT32_MAX, &generation) || !is_address(address)) return false;
     entry->generation = (uint32_t)generation;

@@ -11,6 +11,9 @@
 
 struct roster_entry {
     bool known, removed;
+    /* The topology's address may lead to the cluster that this data was copied from. Until the two agree, `address` is
+     * empty or comes from a connection. */
+    bool has_moved;
     uint32_t generation;
     uint8_t data_id[MEMBER_DATA_ID_SIZE]; /* all zero if it is not known */
     char address[TOPOLOGY_NAME_MAX + 1];  /* may be empty */
@@ -27,6 +30,9 @@ bool roster_update(struct roster *roster, const struct topology *t, bool is_curr
 
 /* Sets the entry's address, unless that has characters that no address has. */
 void roster_set_address(struct roster_entry *entry, const char *address);
+
+/* Sets `has_moved`, and forgets the address. */
+void roster_mark_moved(struct roster_entry *entry);
 
 bool roster_has_data_id(const struct roster_entry *entry);
 

@@ -1,6 +1,7 @@
 /* A shard's links to other nodes: how they are opened, and where what comes by them goes. */
 #include "node/runtime/shard/shard_internal.h"
 
+#include "node/runtime/shard/copied_data.h"
 #include "router/members.h"
 
 _Static_assert((int)LINK_LEVEL_TOKENS == (int)LEVEL_OF_VERSION_1, "tokens are a format of version 1.0");
@@ -39,6 +40,7 @@ static void on_frame(void *self, uint8_t node, uint8_t type, struct blob *blob, 
     if (type == LINK_FRAME_QUESTION || type == LINK_FRAME_ANSWER)
         question_frame(s, node, type, slice_of(blob->data + offset, size));
     else if (type == LINK_FRAME_ALARM && size) alarm_heard(s, node, slice_of(blob->data + offset, size));
+    else if (type == LINK_FRAME_ADDRESS) copied_data_address_frame(s, node, slice_of(blob->data + offset, size));
     else engine_frame(s->engine, node, type, blob, offset, size);
 }
 

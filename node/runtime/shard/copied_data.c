@@ -27,47 +27,81 @@ static unsigned list_contacts(const struct node_settings *s, const char *contact
 
 /* --- data that has moved to other servers --- */
 
-/* Returns the members that have a stored address, or none if the configuration has one of these addresses too. */
-static uint64_t members_elsewhere(const struct node_settings *s, const char *const *contacts, unsigned count)
+/* Marks all members as moved, unless the configuration has one of their stored addresses. */
+static int forget_addresses(const struct node_settings *s, const char *const *contacts, unsigned count, struct err *err)
 {
     struct roster *roster = mem_alloc(sizeof *roster);
-    uint64_t members = 0;
+    bool has_addresses = false;
     bool is_configured = false;
+    int code = 0;
     member_files_read_roster(s, roster, NULL);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        if (*roster->of[node].address) members |= UINT64_C(1) << node;
-        for (unsigned i = 0; i < count; i++) is_configured |= !strcmp(contacts[i], roster->of[node].address);
+        struct roster_entry *member = &roster->of[node];
+        if (!*member->address) continue;
+        for (unsigned i = 0; i < count; i++) is_configured |= !strcmp(contacts[i], member->address);
+        has_addresses = true;
+        roster_mark_moved(member);
+    }
+    if (has_addresses && !is_configured) {
+        logger_printf(s->logger, LOG_INFO, -1,
+                      "node stored_addresses_ignored action=\"the configuration has none of the members' stored "
+                      "addresses, so this node looks for them only at the configured ones\"");
+        code = member_files_write_roster(s, roster, err);
     }
     mem_free(roster);
-    return is_configured ? 0 : members;
+    return code;
 }
 
 /* An unchanged configuration proves nothing, because it may name only servers that were replaced long ago. */
-static void notice_move(const struct node_settings *s)
+static int notice_move(const struct node_settings *s, struct err *err)
 {
     const char *contacts[CONTACTS_MAX];
     unsigned count = list_contacts(s, contacts);
     struct token_location now = {.own = hash_slice(slice_str(s->cluster_address))};
     for (unsigned i = 0; i < count; i++) now.peers += hash_slice(slice_str(contacts[i]));
     struct token_location before = tokens_swap_location(s->tokens, now);
-    if (now.peers == before.peers || (!before.own && s->join[0])) return;
+    if (now.peers == before.peers || (!before.own && s->join[0])) return 0;
     bool may_have_moved = now.own != before.own || socket_address_is_wildcard(s->cluster_address);
-    uint64_t members = count && may_have_moved ? members_elsewhere(s, contacts, count) : 0;
-    tokens_leave_behind(s->tokens, members);
-    if (members)
-        logger_printf(s->logger, LOG_INFO, -1,
-                      "node stored_addresses_ignored action=\"the configuration has none of the members' stored "
-                      "addresses, so this node looks for them only at the configured ones\"");
+    return count && may_have_moved ? forget_addresses(s, contacts, count, err) : 0;
+}
+
+static struct tokens *create_tokens(const struct node_settings *s)
+{
+    uint64_t seed = 0;
+    CHECK(getrandom(&seed, sizeof seed, 0) == sizeof seed);
+    return tokens_create(slice_of(s->data_id, sizeof s->data_id), seed);
 }
 
 int copied_data_open(struct node_settings *s, struct err *err)
 {
-    uint64_t seed = 0;
-    CHECK(getrandom(&seed, sizeof seed, 0) == sizeof seed);
-    s->tokens = tokens_create(slice_of(s->data_id, sizeof s->data_id), seed);
+    s->tokens = create_tokens(s);
     int code = token_file_load(s->tokens, fs_posix(), s->data_dir, err);
-    if (!code && s->cluster_listen) notice_move(s);
-    return code;
+    return !code && s->cluster_listen ? notice_move(s, err) : code;
+}
+
+static bool lacks_address(const struct shard *s, uint8_t node)
+{
+    return link_has_peer(s->links, node) && !*link_peer_address(s->links, node);
+}
+
+void copied_data_ask_for_address(struct shard *s, uint8_t node)
+{
+    for (unsigned peer = 1; lacks_address(s, node) && peer < MEMBERS_MAX; peer++)
+        if (link_up(s->links, peer)) link_send(s->links, peer, LINK_FRAME_ADDRESS, slice_of(&node, 1), NULL, 0);
+}
+
+void copied_data_address_frame(struct shard *s, uint8_t peer, struct slice frame)
+{
+    char text[1 + LINK_NAME_MAX + 1] = "";
+    if (!frame.size || frame.size >= sizeof text) return;
+    uint8_t node = frame.data[0];
+    memcpy(text, frame.data, frame.size);
+    if (frame.size > 1 && lacks_address(s, node)) {
+        link_add_peer(s->links, node, text + 1);
+    } else if (frame.size == 1 && link_up(s->links, node) && !lacks_address(s, node)) {
+        snprintf(text + 1, sizeof text - 1, "%s", link_peer_address(s->links, node));
+        link_send(s->links, peer, LINK_FRAME_ADDRESS, slice_str(text), NULL, 0);
+    }
 }
 
 /* --- older copies --- */
@@ -92,7 +126,7 @@ void copied_data_seal(const struct node_settings *s)
 {
     struct err ignored;
     struct layout_change data = {fs_posix(), s->data_dir, s->placement.group_count, s->log_file_size};
-    struct tokens *t = tokens_create(slice_of(s->data_id, sizeof s->data_id), 0);
+    struct tokens *t = create_tokens(s);
     if (!token_file_load(t, fs_posix(), s->data_dir, &ignored))
         token_file_seal(t, &data, &(struct layout){s->shard_count, s->side}, &ignored);
     tokens_destroy(t);
@@ -101,12 +135,12 @@ void copied_data_seal(const struct node_settings *s)
 int copied_data_force(const struct node_settings *s, struct err *err)
 {
     char path[LAYOUT_PATH_MAX];
-    struct tokens *t = tokens_create(slice_of(s->data_id, sizeof s->data_id), 0);
+    struct tokens *t = create_tokens(s);
     marker_path(s, path);
     int code = token_file_load(t, fs_posix(), s->data_dir, err);
     if (code == ERR_CORRUPT) {
         tokens_destroy(t);
-        t = tokens_create(slice_of(s->data_id, sizeof s->data_id), 0);
+        t = create_tokens(s);
         code = 0;
     }
     if (!code && fs_exists(fs_posix(), path)) code = fs_posix()->unlink(fs_posix(), path, err);

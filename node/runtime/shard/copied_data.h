@@ -5,17 +5,25 @@
 #ifndef WARREN_NODE_SHARD_COPIED_DATA_H
 #define WARREN_NODE_SHARD_COPIED_DATA_H
 
+#include "node/runtime/engine/engine.h"
 #include "node/runtime/shard/shard.h"
 
 #define SINGLE_NODE_REFUSAL                                                                                          \
     "the data directory belongs to a single-node cluster, but the configuration names other nodes. Reset this node " \
     "so that it joins them, or start them empty so that they join it; see docs/operate/copied-disks.md"
 
+enum { LINK_FRAME_ADDRESS = MAIL_FRAME + 6 /* u8 node, and its address in a reply */ };
+
 /* Returns ERR_REFUSED if the cluster has recognised the data as an older copy. */
 int copied_data_check(const struct node_settings *s, struct err *err);
 
 /* Creates `s->tokens` from the data, after identity_check(). The caller destroys them, even after a failure. */
 int copied_data_open(struct node_settings *s, struct err *err);
+
+/* If the shard has no address for `node`, asks its peers. Only those that are connected to the node reply. */
+void copied_data_ask_for_address(struct shard *s, uint8_t node);
+/* Handles such a request or reply from `peer`. */
+void copied_data_address_frame(struct shard *s, uint8_t peer, struct slice frame);
 
 /* Before a forced recovery: keeps its writes from making an older copy look current. Does nothing to a damaged WAL. */
 void copied_data_seal(const struct node_settings *s);

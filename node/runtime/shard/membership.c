@@ -8,7 +8,6 @@
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/link/inquiry.h"
-#include "replication/link/tokens.h"
 #include "router/lives.h"
 #include "router/members.h"
 
@@ -46,9 +45,7 @@ static void follow_member(struct shard *s, uint8_t node)
         return;
     }
     s->cut_removed_at_ms[node] = 0;
-    bool is_left_behind = tokens_left_behind(s->settings->tokens) >> node & 1;
-    if (is_left_behind && !link_has_peer(s->links, node)) link_add_peer(s->links, node, "");
-    if (!is_left_behind && !*link_peer_address(s->links, node) && *m->address) link_add_peer(s->links, node, m->address);
+    if (!*link_peer_address(s->links, node) && (*m->address || m->has_moved)) link_add_peer(s->links, node, m->address);
     link_expect(s->links, node, m->data_id);
 }
 
@@ -103,7 +100,8 @@ static void update_roster(struct shard *s)
     /* A founder that listens on all addresses has none in the topology. */
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
         struct roster_entry *m = &s->roster.of[node];
-        if (!m->known || m->removed || *m->address || !link_up(s->links, node)) continue;
+        bool is_settled = m->has_moved ? !strcmp(m->address, link_peer_address(s->links, node)) : *m->address != '\0';
+        if (!m->known || m->removed || is_settled || !link_up(s->links, node)) continue;
         roster_set_address(m, link_peer_address(s->links, node));
         s->roster_is_unsaved |= *m->address != '\0';
     }
@@ -236,6 +234,7 @@ void membership_second(struct shard *s)
         if (node == s->settings->node) continue;
         if (s->id == 0 && knows_members(s)) take_in(s, node);
         follow_member(s, node);
+        copied_data_ask_for_address(s, node);
     }
 }
 

@@ -141,7 +141,7 @@ static bool add_former_peers(const struct node_settings *s, struct applicant *a)
     member_files_read_roster(s, roster, NULL);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         applicant_add_contact(a, roster->of[node].address, false);
-        has_peers |= *roster->of[node].address != '\0';
+        has_peers |= *roster->of[node].address || (roster->of[node].has_moved && !roster->of[node].removed);
     }
     if (!roster->cluster) has_peers = s->join[0] || s->placement.node_count > 1;
     mem_free(roster);

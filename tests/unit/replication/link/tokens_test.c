@@ -237,16 +237,17 @@ static void a_new_holder_of_the_id_owes_nothing(void **state)
     meet(&b->c, &b->b);
 }
 
-static void a_node_is_left_behind_until_a_peer_is_connected_to_it(void **state)
+static void a_copy_of_a_forced_node_yields_to_a_later_member(void **state)
 {
     struct bench *b = *state;
-    hang_up(&b->a, &b->b);
-    tokens_leave_behind(b->c.t, 1 << b->a.node | 1 << b->b.node);
-    meet(&b->c, &b->b);
-    assert_int_equal(tokens_left_behind(b->c.t), 1 << b->a.node);
-    meet(&b->a, &b->b);
-    report(&b->b, &b->c);
-    assert_int_equal(tokens_left_behind(b->c.t), 0);
+    restart(b, &b->a);
+    tokens_overrule_peers(b->a.t);
+    save(&b->a);
+    start_copy(b, &b->copy, &b->a);
+    restart(b, &b->a);
+    meet(&b->a, &b->c);
+    assert_int_equal(dial(&b->copy, &b->c), TOKEN_SELF_OUTDATED);
+    assert_true(tokens_are_outdated(b->copy.t));
 }
 
 static void all_damage_to_the_file_is_noticed(void **state)
@@ -276,7 +277,7 @@ int main(void)
         BENCH_TEST(a_copy_of_the_cluster_cannot_stop_the_original),
         BENCH_TEST(a_forced_copy_continues_but_is_not_accepted),
         BENCH_TEST(a_new_holder_of_the_id_owes_nothing),
-        BENCH_TEST(a_node_is_left_behind_until_a_peer_is_connected_to_it),
+        BENCH_TEST(a_copy_of_a_forced_node_yields_to_a_later_member),
         BENCH_TEST(all_damage_to_the_file_is_noticed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
