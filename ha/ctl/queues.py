@@ -196,7 +196,7 @@ def replay_messages(call: Call) -> Message:
                 print(escape.line(f"The replay was interrupted. Resume it with --id {name}{where}"), file=sys.stderr)
             raise
         found, looked_at = found + answer["messages" if dry else "copied"], looked_at + answer["looked_at"]
-        compressed += answer.get("compressed", 0)   # a node of an earlier release does not say
+        compressed += answer["compressed"]
         progress.count(looked_at, looked_at + answer["left"])
         if answer["next"] is None:
             progress.end()

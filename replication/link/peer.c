@@ -33,7 +33,8 @@ static struct link_peer *new_peer(struct links *l, uint8_t node)
 struct link_peer *link_peer_of_hello(struct links *l, const struct link_hello *h)
 {
     struct link_peer *p = link_peer_get(l, h->node);
-    bool welcome = l->open || h->joins || h->generation; /* We may not have heard of its admission yet. */
+    /* We may not have heard of its admission yet. A member that joined under an old release has no generation. */
+    bool welcome = l->open || h->joins || h->generation;
     bool may = h->node && h->node < LINK_NODES_MAX && h->node != l->params.node && welcome;
     if (p || !may) return p;
     p = new_peer(l, h->node);

@@ -4,7 +4,7 @@ import {h} from "./dom.js";
 
 const CHECKS_MAX = 200; // The API accepts so many checks in one request.
 
-// Behind a load balancer, a node with an older version may reply. The user's tags alone decide then.
+// If the request fails, the user's tags alone decide.
 const UNKNOWN = {permissions: null, queue_refusal: null, definitions_writable: true, accounts_writable: true};
 
 /** Returns what the user `me`, as /api/whoami describes it, may do on this node. Views receive it as `context.may`. */
@@ -36,12 +36,7 @@ export async function loadAccess(me) {
  */
 export async function checkPermissions(vhost, checks) {
     const keys = [...new Set(checks.map(check => JSON.stringify(check)))].slice(0, CHECKS_MAX);
-    let results = [];
-    try {
-        results = await call("POST", "whoami/access", {vhost, checks: keys.map(key => JSON.parse(key))});
-    } catch (error) {
-        if (error.status !== 404) throw error;
-    }
+    const results = await call("POST", "whoami/access", {vhost, checks: keys.map(key => JSON.parse(key))});
     const denied = new Set(keys.filter((key, at) => results[at] === false));
     return (...check) => !denied.has(JSON.stringify(check));
 }

@@ -11,8 +11,6 @@
 #include "router/lives.h"
 #include "router/members.h"
 
-enum { JOIN_AGAIN_MS = 5000 /* a change that was asked for and shows no effect is asked for again */ };
-
 enum { REMOVAL_GRACE_MS = 5000, REFUSAL_LOG_AGAIN_MS = 60000 };
 
 _Static_assert((int)MEMBER_DATA_ID_SIZE == (int)LINK_DATA_ID_SIZE, "the topology and the handshake use the same ID");
@@ -177,22 +175,6 @@ void membership_close_inquiries(struct shard *s)
     s->inquiries = NULL;
 }
 
-/* Who proved the secret and asked to join becomes a member; refused, it is cut off. */
-static void take_in(struct shard *s, uint8_t node)
-{
-    const uint8_t *data_id = link_peer_data_id(s->links, node);
-    bool strange = member_of(s, node)->state == MEMBER_UNKNOWN && link_up(s->links, node) && data_id;
-    if (!strange || link_peer_generation(s->links, node) || shard_now_ms(s) < s->join_again_ms[node]) return;
-    s->join_again_ms[node] = shard_now_ms(s) + JOIN_AGAIN_MS;
-    struct topology_command c =
-        member_tell_command(node, slice_str(shard_node_name(s, node)), slice_str(link_peer_address(s->links, node)),
-                            (struct slice){0}, slice_of(data_id, MEMBER_DATA_ID_SIZE));
-    c.group = link_peer_level(s->links, node);
-    logger_printf(s->settings->logger, LOG_INFO, s->id, "member asks_to_join node=%u address=%s", node,
-                  link_peer_address(s->links, node));
-    broker_change(shard_broker(s), &c, NULL, NULL);
-}
-
 static bool knows_members(const struct shard *s)
 {
     return topology_members_seeded(engine_topology(s->engine));
@@ -232,7 +214,6 @@ void membership_second(struct shard *s)
     topology_lives(engine_topology(s->engine), expect_epoch, s);
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
         if (node == s->settings->node) continue;
-        if (s->id == 0 && knows_members(s)) take_in(s, node);
         follow_member(s, node);
         copied_data_ask_for_address(s, node);
     }

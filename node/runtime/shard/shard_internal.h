@@ -135,7 +135,6 @@ struct shard {
     uint8_t alarm_bits;       /* of all nodes */
     const char *alarm_reason; /* NULL: no alarm anywhere */
     struct question_events questions;
-    uint64_t join_again_ms[64]; /* by node that asks to be a member; shard 0 */
     struct roster roster;
     bool roster_is_unsaved;
     bool started_alone;           /* copied_data.c: as the only member, although the configuration names others */
