@@ -28,7 +28,7 @@ def declare_delayed_exchange(connection, exchange, queue):
 
 
 def publish_in_sequence(connection, queue, headers_of=lambda number: {}, exchange=""):
-    """Publishes five messages of one producer, which a queue accepts only in ascending order."""
+    """Publishes five messages of one producer in ascending order."""
     for number, body in enumerate(kit.numbered(5)):
         headers = {"x-producer-id": "shop", "x-producer-sequence": number, **headers_of(number)}
         kit.publish(connection, queue, [body], exchange, headers=headers)
@@ -389,3 +389,31 @@ def test_a_move_ends_although_its_messages_return():
             request["from"], moved = reply["next"], moved + reply["moved"]
         assert moved == 2 * count, "moved messages"
         wait_for_messages(connection, "parked", 2 * count)
+
+
+def test_an_unroutable_sequence_is_stored_after_a_higher_one():
+    """A queue, a stream and a delayed exchange store a message once that was unroutable at first, also after a restart"""
+    def send(connection, number):
+        publisher = kit.Publisher(connection)
+        publisher.send("", b"%d" % number, "amq.fanout", headers={"x-producer-id": "shop", "x-producer-sequence": number, "x-delay": 1})
+        publisher.settle()
+
+    with kit.cluster(nodes=1) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "queue")
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
+            declare_delayed_exchange(connection, "later", "due")
+            for number, verb in enumerate(("unbind", "bind", "unbind", "bind")):
+                for queue in ("queue", "stream"):
+                    connection.call(1, f"queue.{verb}", queue=queue, exchange="amq.fanout")
+                connection.call(1, f"exchange.{verb}", destination="later", source="amq.fanout")
+                send(connection, number)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            for number in [*range(4), *range(5)]:
+                send(connection, number)
+            for queue in ("queue", "due"):
+                assert sorted(kit.bodies_of(kit.consume(connection, queue, 5))) == [b"%d" % number for number in range(5)]
+            kit.wait_for("the stream's messages", lambda: Api(node).get("/queues/%2F/stream")["messages"] == 5)

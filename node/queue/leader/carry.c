@@ -1,5 +1,6 @@
 /* Carries effects to the ports they are for: by call, by ring or by link. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/delivery_reports.h"
 #include "node/queue/machine/pending_kind.h"
 
 enum { CARRY_BYTES_MAX = 1 << 20 }; /* contents in one mail; more go in the next, so that a frame stays small */
@@ -106,6 +107,23 @@ void carry_effect(struct host *h, const struct effect *e)
     (*box)->b = bulk;
     if (bulk && e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE) bulk_forget_port(h, node, e->port);
     if ((*box)->a >= CARRY_BYTES_MAX) send_outbox(h, box, node, shard);
+}
+
+void carry_read_reports(struct host *h, uint64_t queue, uint64_t first, uint64_t end)
+{
+    struct effects reports;
+    effects_init(&reports);
+    queue_machine_report_read(h->queues, queue, first, end, &reports);
+    for (size_t i = 0; i < reports.count; i++) {
+        uint16_t shard = 0;
+        uint8_t node = node_of(h->broker, reports.items[i].port, &shard);
+        if (!node || node >= BROKER_NODES_MAX) continue;
+        struct mail *m = effects_mail(h, MAIL_EFFECTS);
+        m->term = h->broker->leaders[h->id].term; /* This replica may be a follower. */
+        mail_add_effect(m, &reports.items[i]);
+        send_off(h, m, node, shard);
+    }
+    effects_close(&reports);
 }
 
 static void carry_one(struct host *h, struct effect *e)

@@ -123,6 +123,8 @@ void carry_effects(struct host *h, struct effects *effects);
 void carry_welcome(struct host *h, uint64_t port, struct effects *effects);
 void carry_effect(struct host *h, const struct effect *e); /* one, to its port; goes out with carry_flush() */
 void carry_flush(struct host *h);
+/* Sends the delivery reports for the offsets of a stream that this replica gives to a reader. */
+void carry_read_reports(struct host *h, uint64_t queue, uint64_t first, uint64_t end);
 
 uint8_t carry_node(struct broker *b, uint64_t port); /* where it lives; 0: nobody knows */
 

@@ -87,6 +87,7 @@ static void give(struct host *h, struct fetch *f, struct read *r)
         return;
     }
     struct run_line last = run_piece_line(&p, p.lines - 1);
+    carry_read_reports(h, r->queue, r->offset, last.first + last.messages);
     answer(h, r, f->piece, last.first + last.messages);
 }
 

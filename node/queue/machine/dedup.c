@@ -125,7 +125,6 @@ static uint64_t limit(int64_t setting)
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                 uint64_t place, struct dedup_time time)
 {
-    if (m->producer.data) producers_note_stored(&d->producers, m->producer, m->sequence);
     if (!m->key.data) return;
     if (windowed)
         remember_key(d, m->window, m->key, m->window_size, m->key_ttl_ms ? m->key_ttl_ms : m->window_ttl_ms, time);
@@ -190,13 +189,13 @@ size_t dedup_count(const struct dedup *d)
 /* --- manifest --- */
 
 /* These flags are added to the number of windows. They are set only from MACHINE_VERSION_1_0 on. */
-enum { HAS_REFUSALS = 128, HAS_REFERENCES = 256, HAS_LATE_KEYS = 512 };
+enum { HAS_REFUSALS = 128, HAS_REFERENCES = 256, HAS_LATE_KEYS = 512, HAS_GAPS = 1024 };
 _Static_assert(DEDUP_EXCHANGES_MAX < (int)HAS_REFUSALS, "the flags lie above the number of windows");
 
 void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f)
 {
-    unsigned flags = (d->producers.range_count ? HAS_REFUSALS : 0) | (d->has_references ? HAS_REFERENCES : 0) |
-                     (recall_count(&d->late_keys) ? HAS_LATE_KEYS : 0);
+    unsigned flags = (d->producers.refusals.range_count ? HAS_REFUSALS : 0) | (d->has_references ? HAS_REFERENCES : 0) |
+                     (recall_count(&d->late_keys) ? HAS_LATE_KEYS : 0) | (d->producers.gaps.range_count ? HAS_GAPS : 0);
     buf_put_varint(b, d->exchange_count | flags);
     LIST_FOR(&d->exchanges, link)
     {
@@ -206,12 +205,13 @@ void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f)
     }
     recall_encode(&d->producers.highest, b, f);
     recall_encode(&d->held, b, f);
-    if (flags & HAS_REFUSALS) producers_encode_refusals(&d->producers, b, f);
+    if (flags & HAS_REFUSALS) range_table_encode(&d->producers.refusals, b, f);
     if (flags & HAS_REFERENCES) {
         recall_encode(&d->references.highest, b, f);
-        producers_encode_refusals(&d->references, b, f);
+        range_table_encode(&d->references.refusals, b, f);
     }
     if (flags & HAS_LATE_KEYS) recall_encode(&d->late_keys, b, f);
+    if (flags & HAS_GAPS) range_table_encode(&d->producers.gaps, b, f);
 }
 
 static void decode_exchanges(struct dedup *d, uint64_t count, struct reader *r)
@@ -231,16 +231,17 @@ struct dedup *dedup_decode(struct reader *r)
 {
     struct dedup *d = dedup_create();
     uint64_t head = reader_varint(r);
-    decode_exchanges(d, head & ~(uint64_t)(HAS_REFUSALS | HAS_REFERENCES | HAS_LATE_KEYS), r);
+    decode_exchanges(d, head & ~(uint64_t)(HAS_REFUSALS | HAS_REFERENCES | HAS_LATE_KEYS | HAS_GAPS), r);
     recall_decode(&d->producers.highest, r);
     recall_decode(&d->held, r);
-    if (head & HAS_REFUSALS) producers_decode_refusals(&d->producers, r);
+    if (head & HAS_REFUSALS) range_table_decode(&d->producers.refusals, r);
     d->has_references = head & HAS_REFERENCES;
     if (d->has_references) {
         recall_decode(&d->references.highest, r);
-        producers_decode_refusals(&d->references, r);
+        range_table_decode(&d->references.refusals, r);
     }
     if (head & HAS_LATE_KEYS) recall_decode(&d->late_keys, r);
+    if (head & HAS_GAPS) producers_decode_gaps(&d->producers, r);
     LIST_FOR(&d->held.order, link)
     {
         struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);

@@ -47,7 +47,7 @@ void dedup_destroy(struct dedup *d); /* NULL is fine */
  * would be confirmed and dropped. The key stays in its window, in case the wall clock is wrong. */
 bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                  uint64_t now_ms, uint64_t pending_ms);
-/* The queue took it, at this place. */
+/* Records the key of a message that the queue has stored at `place`. */
 void dedup_note(struct dedup *d, const struct queue_settings *s, const struct enqueue_marks *m, bool windowed,
                 uint64_t place, struct dedup_time time);
 /* A forwarded message with this key lies at `place`. It holds the key unless another message does. */

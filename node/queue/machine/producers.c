@@ -10,60 +10,90 @@ struct range {
     uint64_t first, last;
 };
 
-struct refusals {
+struct range_set {
     struct list link;
     struct buf name;
     struct range *ranges; /* ascending and disjoint */
     size_t count, capacity;
 };
 
-static struct refusals *add_refusals(struct producers *p, struct slice name)
+static struct range_set *add_set(struct range_table *t, struct slice name)
 {
-    CHECK(!map_str_get(&p->refusals, name));
-    struct refusals *r = mem_zalloc(sizeof *r);
+    CHECK(!map_str_get(&t->by_name, name));
+    struct range_set *r = mem_zalloc(sizeof *r);
     buf_reserve(&r->name, 1); /* An empty name needs an address, too. */
     buf_put_slice(&r->name, name);
-    map_str_set(&p->refusals, buf_slice(&r->name), r);
-    list_append(&p->refusal_order, &r->link);
+    map_str_set(&t->by_name, buf_slice(&r->name), r);
+    list_append(&t->order, &r->link);
     return r;
 }
 
-static void remove_refusals(struct producers *p, struct refusals *r)
+static void remove_set(struct range_table *t, struct range_set *r)
 {
-    CHECK(p->range_count >= r->count);
-    p->range_count -= r->count;
-    map_str_remove(&p->refusals, buf_slice(&r->name));
+    CHECK(t->range_count >= r->count);
+    t->range_count -= r->count;
+    map_str_remove(&t->by_name, buf_slice(&r->name));
     list_remove(&r->link);
     buf_close(&r->name);
     mem_free(r->ranges);
     mem_free(r);
 }
 
-static struct refusals *find_refusals(const struct producers *p, struct slice name)
+static struct range_set *find_set(const struct range_table *t, struct slice name)
 {
-    return p->range_count ? map_str_get(&p->refusals, name) : NULL;
+    return t->range_count ? map_str_get(&t->by_name, name) : NULL;
+}
+
+/* Finds or adds the set, and makes it the newest. */
+static struct range_set *touch_set(struct range_table *t, struct slice name)
+{
+    struct range_set *r = find_set(t, name);
+    if (!r) return add_set(t, name);
+    list_remove(&r->link);
+    list_append(&t->order, &r->link);
+    return r;
+}
+
+/* Returns the oldest set if the table exceeds its bounds, or NULL. */
+static struct range_set *excess_set(const struct range_table *t)
+{
+    if (t->range_count <= PRODUCERS_RANGES_MAX && t->by_name.count <= DEDUP_PRODUCERS_MAX) return NULL;
+    return LIST_ITEM(t->order.next, struct range_set, link);
+}
+
+static void init_table(struct range_table *t)
+{
+    *t = (struct range_table){0};
+    map_str_guard(&t->by_name);
+    list_init(&t->order);
+}
+
+static void close_table(struct range_table *t)
+{
+    LIST_FOR_SAFE(&t->order, link) remove_set(t, LIST_ITEM(link, struct range_set, link));
+    CHECK(!t->range_count);
+    map_str_close(&t->by_name);
 }
 
 void producers_init(struct producers *p)
 {
     *p = (struct producers){0};
     recall_init(&p->highest);
-    map_str_guard(&p->refusals);
-    list_init(&p->refusal_order);
+    init_table(&p->refusals);
+    init_table(&p->gaps);
 }
 
 void producers_close(struct producers *p)
 {
-    LIST_FOR_SAFE(&p->refusal_order, link) remove_refusals(p, LIST_ITEM(link, struct refusals, link));
-    CHECK(!p->range_count);
-    map_str_close(&p->refusals);
+    close_table(&p->refusals);
+    close_table(&p->gaps);
     recall_close(&p->highest);
 }
 
 /* --- ranges --- */
 
 /* Returns the index of the first range that does not end before `sequence`. */
-static size_t search(const struct refusals *r, uint64_t sequence)
+static size_t search(const struct range_set *r, uint64_t sequence)
 {
     size_t low = 0, high = r->count;
     while (low < high) {
@@ -74,14 +104,14 @@ static size_t search(const struct refusals *r, uint64_t sequence)
     return low;
 }
 
-static bool is_refused(const struct refusals *r, uint64_t sequence)
+static bool contains(const struct range_set *r, uint64_t sequence)
 {
     if (!r) return false;
     size_t at = search(r, sequence);
     return at < r->count && r->ranges[at].first <= sequence;
 }
 
-static void insert_range(struct producers *p, struct refusals *r, size_t at, struct range range)
+static void insert_range(struct range_table *t, struct range_set *r, size_t at, struct range range)
 {
     CHECK(range.first <= range.last);
     CHECK(!at || r->ranges[at - 1].last < range.first);
@@ -89,38 +119,70 @@ static void insert_range(struct producers *p, struct refusals *r, size_t at, str
     r->ranges = mem_grow(r->ranges, &r->capacity, r->count + 1, sizeof *r->ranges);
     memmove(r->ranges + at + 1, r->ranges + at, (r->count++ - at) * sizeof *r->ranges);
     r->ranges[at] = range;
-    p->range_count++;
+    t->range_count++;
 }
 
-static void remove_range(struct producers *p, struct refusals *r, size_t at)
+static void remove_range(struct range_table *t, struct range_set *r, size_t at)
 {
     CHECK(at < r->count);
     memmove(r->ranges + at, r->ranges + at + 1, (--r->count - at) * sizeof *r->ranges);
-    p->range_count--;
+    t->range_count--;
 }
+
+/* Returns the set that contained `sequence`, which may now be empty, or NULL. */
+static struct range_set *remove_number(struct range_table *t, struct slice name, uint64_t sequence)
+{
+    struct range_set *r = find_set(t, name);
+    if (!contains(r, sequence)) return NULL;
+    size_t at = search(r, sequence);
+    struct range range = r->ranges[at];
+    remove_range(t, r, at);
+    if (sequence < range.last) insert_range(t, r, at, (struct range){sequence + 1, range.last});
+    if (sequence > range.first) insert_range(t, r, at, (struct range){range.first, sequence - 1});
+    return r;
+}
+
+/* --- bounds --- */
 
 /* Nothing is stored between two ranges above the highest number, so joining those admits no duplicate. Otherwise the
  * oldest numbers are the least likely to be sent again. */
-static void join_two_ranges(struct producers *p, struct refusals *r)
+static void join_two_refusals(struct producers *p, struct range_set *r)
 {
     CHECK(r->count >= 2);
     const struct recall_entry *highest = recall_find(&p->highest, buf_slice(&r->name));
     size_t at = !highest || highest->value < r->ranges[r->count - 2].last ? r->count - 2 : 0;
     r->ranges[at].last = r->ranges[at + 1].last;
-    remove_range(p, r, at + 1);
+    remove_range(&p->refusals, r, at + 1);
+}
+
+static void forget_producer(struct producers *p, struct recall_entry *highest)
+{
+    struct range_set *gaps = find_set(&p->gaps, slice_of(highest->key, highest->size));
+    if (gaps) remove_set(&p->gaps, gaps);
+    recall_remove(&p->highest, highest);
 }
 
 /* May free `changed`. Refusals are never forgotten without the highest number, which would make them duplicates. */
-static void enforce_bounds(struct producers *p, struct refusals *changed)
+static void bound_refusals(struct producers *p, struct range_set *changed)
 {
-    if (changed->count > PRODUCER_RANGES_MAX) join_two_ranges(p, changed);
-    if (!changed->count) remove_refusals(p, changed);
-    if (p->range_count <= PRODUCERS_RANGES_MAX && p->refusals.count <= DEDUP_PRODUCERS_MAX) return;
-    struct refusals *oldest = LIST_ITEM(p->refusal_order.next, struct refusals, link);
+    if (changed->count > PRODUCER_RANGES_MAX) join_two_refusals(p, changed);
+    if (!changed->count) remove_set(&p->refusals, changed);
+    struct range_set *oldest = excess_set(&p->refusals);
+    if (!oldest) return;
     struct recall_entry *highest = recall_find(&p->highest, buf_slice(&oldest->name));
-    if (highest) recall_remove(&p->highest, highest);
-    remove_refusals(p, oldest);
-    CHECK(p->range_count <= PRODUCERS_RANGES_MAX);
+    if (highest) forget_producer(p, highest);
+    remove_set(&p->refusals, oldest);
+    CHECK(p->refusals.range_count <= PRODUCERS_RANGES_MAX);
+}
+
+/* May free `changed`. */
+static void bound_gaps(struct range_table *gaps, struct range_set *changed)
+{
+    if (changed->count > PRODUCER_GAPS_MAX) remove_range(gaps, changed, 0);
+    if (!changed->count) remove_set(gaps, changed);
+    struct range_set *oldest = excess_set(gaps);
+    if (oldest) remove_set(gaps, oldest);
+    CHECK(gaps->range_count <= PRODUCERS_RANGES_MAX);
 }
 
 /* --- messages --- */
@@ -128,49 +190,56 @@ static void enforce_bounds(struct producers *p, struct refusals *changed)
 bool producers_know(const struct producers *p, struct slice name, uint64_t sequence)
 {
     const struct recall_entry *highest = recall_find(&p->highest, name);
-    return highest && sequence <= highest->value && !is_refused(find_refusals(p, name), sequence);
+    return highest && sequence <= highest->value && !contains(find_set(&p->refusals, name), sequence) &&
+           !contains(find_set(&p->gaps, name), sequence);
 }
 
-void producers_note_stored(struct producers *p, struct slice name, uint64_t sequence)
+static void add_gap(struct range_table *gaps, struct slice name, struct range gap)
+{
+    struct range_set *r = touch_set(gaps, name);
+    insert_range(gaps, r, r->count, gap);
+    bound_gaps(gaps, r);
+}
+
+void producers_note_stored(struct producers *p, struct slice name, uint64_t sequence, bool keeps_gap)
 {
     struct recall_entry *highest = recall_find(&p->highest, name);
+    uint64_t expected = highest ? highest->value + 1 : 0;
+    bool is_late = highest && sequence <= highest->value;
     if (highest) {
-        if (sequence > highest->value) highest->value = sequence;
+        if (!is_late) highest->value = sequence;
         recall_touch(&p->highest, highest);
     } else {
-        if (recall_count(&p->highest) >= DEDUP_PRODUCERS_MAX) recall_remove(&p->highest, recall_oldest(&p->highest));
+        if (recall_count(&p->highest) >= DEDUP_PRODUCERS_MAX) forget_producer(p, recall_oldest(&p->highest));
         recall_add(&p->highest, name, sequence);
     }
-    struct refusals *r = find_refusals(p, name);
-    if (!is_refused(r, sequence)) return;
-    size_t at = search(r, sequence);
-    struct range range = r->ranges[at];
-    remove_range(p, r, at);
-    if (sequence < range.last) insert_range(p, r, at, (struct range){sequence + 1, range.last});
-    if (sequence > range.first) insert_range(p, r, at, (struct range){range.first, sequence - 1});
-    enforce_bounds(p, r);
+    if (is_late) {
+        struct range_set *gaps = remove_number(&p->gaps, name, sequence);
+        if (gaps) bound_gaps(&p->gaps, gaps);
+    } else if (keeps_gap && sequence > expected) {
+        add_gap(&p->gaps, name, (struct range){expected, sequence - 1});
+    }
+    struct range_set *refusals = remove_number(&p->refusals, name, sequence);
+    if (refusals) bound_refusals(p, refusals);
 }
 
 void producers_note_refused(struct producers *p, struct slice name, uint64_t sequence)
 {
-    struct refusals *r = find_refusals(p, name);
-    if (is_refused(r, sequence) || producers_know(p, name, sequence)) return;
-    if (!r) r = add_refusals(p, name);
-    list_remove(&r->link);
-    list_append(&p->refusal_order, &r->link);
+    if (contains(find_set(&p->refusals, name), sequence) || producers_know(p, name, sequence)) return;
+    struct range_set *r = touch_set(&p->refusals, name);
     size_t at = search(r, sequence);
     if (at && r->ranges[at - 1].last + 1 == sequence) r->ranges[at - 1].last = sequence;
-    else insert_range(p, r, at, (struct range){sequence, sequence});
-    enforce_bounds(p, r);
+    else insert_range(&p->refusals, r, at, (struct range){sequence, sequence});
+    bound_refusals(p, r);
 }
 
 /* --- manifest --- */
 
-void producers_encode_refusals(const struct producers *p, struct buf *b, struct fiber *f)
+void range_table_encode(const struct range_table *t, struct buf *b, struct fiber *f)
 {
-    buf_put_varint(b, p->refusals.count);
-    LIST_FOR(&p->refusal_order, link) {
-        const struct refusals *r = LIST_ITEM(link, struct refusals, link);
+    buf_put_varint(b, t->by_name.count);
+    LIST_FOR(&t->order, link) {
+        const struct range_set *r = LIST_ITEM(link, struct range_set, link);
         CHECK(r->count);
         buf_put_counted(b, buf_slice(&r->name));
         buf_put_varint(b, r->count);
@@ -182,24 +251,35 @@ void producers_encode_refusals(const struct producers *p, struct buf *b, struct 
     }
 }
 
-static void decode_ranges(struct producers *p, struct refusals *refusals, struct reader *r)
+static void decode_ranges(struct range_table *t, struct range_set *set, struct reader *r)
 {
     uint64_t count = reader_varint(r);
-    if (!count || count > PRODUCER_RANGES_MAX || p->range_count + count > PRODUCERS_RANGES_MAX) reader_fail(r);
+    if (!count || count > PRODUCER_RANGES_MAX || t->range_count + count > PRODUCERS_RANGES_MAX) reader_fail(r);
     for (size_t at = 0; at < count && !r->failed; at++) {
         struct range range = {.first = reader_varint(r)};
         range.last = reader_varint(r);
-        if (range.last < range.first || (at && range.first <= refusals->ranges[at - 1].last)) reader_fail(r);
-        else insert_range(p, refusals, at, range);
+        if (range.last < range.first || (at && range.first <= set->ranges[at - 1].last)) reader_fail(r);
+        else insert_range(t, set, at, range);
     }
 }
 
-void producers_decode_refusals(struct producers *p, struct reader *r)
+void range_table_decode(struct range_table *t, struct reader *r)
 {
-    CHECK(!p->range_count);
+    CHECK(!t->range_count);
     for (uint64_t count = reader_varint(r); count && !r->failed; count--) {
         struct slice name = reader_counted(r);
-        if (r->failed || find_refusals(p, name)) reader_fail(r);
-        else decode_ranges(p, add_refusals(p, name), r);
+        if (r->failed || find_set(t, name)) reader_fail(r);
+        else decode_ranges(t, add_set(t, name), r);
+    }
+}
+
+void producers_decode_gaps(struct producers *p, struct reader *r)
+{
+    range_table_decode(&p->gaps, r);
+    if (r->failed) return;
+    LIST_FOR(&p->gaps.order, link) {
+        const struct range_set *gaps = LIST_ITEM(link, struct range_set, link);
+        const struct recall_entry *highest = recall_find(&p->highest, buf_slice(&gaps->name));
+        if (!highest || highest->value <= gaps->ranges[gaps->count - 1].last) reader_fail(r);
     }
 }

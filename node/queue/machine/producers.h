@@ -1,7 +1,8 @@
-/* The sequence numbers of a queue's producers: the highest that was stored, and those that the queue has refused.
+/* The sequence numbers of a queue's producers: the highest that was stored, and the lower ones that were not.
  *
- * A refused number stays new until it is stored, even if higher ones are stored first. At each bound, the table errs
- * towards accepting a duplicate, never towards dropping a message.
+ * A number that the queue has refused stays new until it is stored; at a bound, the table rather accepts a duplicate.
+ * A gap stays new as well, because its message may have failed before it reached the queue. Many producers leave a gap
+ * with every message, so only the latest gaps are kept.
  *
  * This is replicated state. Pure; the machine's thread. All functions copy the names that they keep. */
 #ifndef WARREN_NODE_QUEUE_PRODUCERS_H
@@ -13,13 +14,19 @@ enum {
     DEDUP_PRODUCERS_MAX = 1 << 14,  /* The producer that has been idle longest is forgotten. */
     PRODUCER_RANGES_MAX = 1 << 12,  /* ranges of refused numbers for one producer; beyond that, two are joined */
     PRODUCERS_RANGES_MAX = 1 << 16, /* for all producers; beyond that, the one with the oldest refusal is forgotten */
+    PRODUCER_GAPS_MAX = 256,        /* for one producer; beyond that, the lowest is forgotten */
+};
+
+/* Ranges of sequence numbers for each producer, at most PRODUCERS_RANGES_MAX in all. */
+struct range_table {
+    struct map_str by_name;
+    struct list order; /* The producer whose last range is oldest comes first. */
+    size_t range_count;
 };
 
 struct producers {
-    struct recall highest;   /* by name, the longest idle first */
-    struct map_str refusals; /* by name */
-    struct list refusal_order;
-    size_t range_count;
+    struct recall highest; /* by name, the longest idle first */
+    struct range_table refusals, gaps;
 };
 
 void producers_init(struct producers *p);
@@ -27,13 +34,15 @@ void producers_close(struct producers *p);
 
 /* Returns true if a message with this sequence number is a duplicate. */
 bool producers_know(const struct producers *p, struct slice name, uint64_t sequence);
-/* Records that the queue has stored a message that was no duplicate. */
-void producers_note_stored(struct producers *p, struct slice name, uint64_t sequence);
+/* Records that the queue has stored a message that was no duplicate. With `keeps_gap`, the numbers that it skips stay new. */
+void producers_note_stored(struct producers *p, struct slice name, uint64_t sequence, bool keeps_gap);
 /* Records that the queue has refused a message. A duplicate stays a duplicate. */
 void producers_note_refused(struct producers *p, struct slice name, uint64_t sequence);
 
-/* The refusals in a manifest; `highest` has its own codec. `f` may be NULL. Decoding fails `r` if the bytes are invalid. */
-void producers_encode_refusals(const struct producers *p, struct buf *b, struct fiber *f);
-void producers_decode_refusals(struct producers *p, struct reader *r);
+/* A table in a manifest; `highest` has its own codec. `f` may be NULL. Decoding fails `r` if the bytes are invalid. */
+void range_table_encode(const struct range_table *t, struct buf *b, struct fiber *f);
+void range_table_decode(struct range_table *t, struct reader *r);
+/* Decodes `gaps`, and checks them against `highest`, which must be decoded first. */
+void producers_decode_gaps(struct producers *p, struct reader *r);
 
 #endif

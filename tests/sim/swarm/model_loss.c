@@ -7,6 +7,7 @@
 #include <inttypes.h>
 
 #include "base/mem.h"
+#include "node/queue/machine/producers.h"
 #include "tests/sim/swarm/model.h"
 
 enum {
@@ -117,12 +118,24 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     return false;
 }
 
-/* A queue remembers the sequence numbers that it has refused, but cannot know those that were not routed to it. */
+static size_t count_overtaking(const struct history *h, const struct message *m)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < h->message_count; i++) {
+        const struct message *other = h->messages[i];
+        count += other->producer == m->producer && other->id > m->id && other->sent_ms <= m->confirmed_ms;
+    }
+    return count;
+}
+
+/* A queue remembers the sequence numbers that it has refused, but only the latest of those that were not routed to it. */
 static bool may_be_overtaken(const struct search *s, enum exchange_kind exchange, unsigned queue)
 {
     const struct message *m = s->message;
     if (m->producer == NONE || m->attempts == 1) return false;
-    return history_at_old_level(s->h, m->sent_ms) || may_lack_route(s, exchange, queue, m->sent_ms, m->confirmed_ms);
+    if (history_at_old_level(s->h, m->sent_ms)) return true;
+    return may_lack_route(s, exchange, queue, m->sent_ms, m->confirmed_ms) &&
+           count_overtaking(s->h, m) >= PRODUCER_GAPS_MAX;
 }
 
 static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange, unsigned queue, uint64_t until_ms)

@@ -128,7 +128,7 @@ static void draw_half(struct publisher *p, struct message *m)
     m->half.check_after_ms = (uint32_t)DRAW(random, 300, 2000);
     m->half.checks = (uint32_t)DRAW(random, 1, 2);
     if (random_percent(random, 20)) m->half.check_queue = draw_queue(p);
-    /* A stream reports no deliveries, so the transaction could stay open for ever. */
+    /* The model does not know when a stream delivers a check. */
     if (m->half.check_queue != NONE && p->s->plan.queues[m->half.check_queue].is_stream) m->half.check_queue = NONE;
     if (random_percent(random, 30)) m->half.dead_letter_exchange = X_DIRECT;
 }

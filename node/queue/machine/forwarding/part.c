@@ -8,7 +8,7 @@ static void open_state(struct queue_machine *m)
     list_init(&m->forwarding->unrouted);
     outbox_init(&m->forwarding->outbox);
     tombstones_init(&m->forwarding->tombstones);
-    recall_init(&m->forwarding->delay_producers);
+    producers_init(&m->forwarding->delay_producers);
 }
 
 static void close_state(struct queue_machine *m)
@@ -91,7 +91,8 @@ static void digest_inboxes(const struct queue_machine *m, struct buf *b, struct 
 {
     CHECK(machine_has(m, SINCE_ACCOUNTING));
     inbox_encode(&m->forwarding->exchange_inbox, b);
-    recall_encode(&m->forwarding->delay_producers, b, f);
+    recall_encode(&m->forwarding->delay_producers.highest, b, f);
+    if (machine_has(m, SINCE_EXACT_SEQUENCES)) range_table_encode(&m->forwarding->delay_producers.gaps, b, f);
     tombstones_encode(&m->forwarding->tombstones, b);
 }
 
@@ -99,7 +100,8 @@ static void restore_inboxes(struct queue_machine *m, struct reader *r)
 {
     CHECK(!m->forwarding->exchange_inbox.count);
     inbox_decode(&m->forwarding->exchange_inbox, r);
-    recall_decode(&m->forwarding->delay_producers, r);
+    recall_decode(&m->forwarding->delay_producers.highest, r);
+    if (machine_has(m, SINCE_EXACT_SEQUENCES)) producers_decode_gaps(&m->forwarding->delay_producers, r);
     tombstones_decode(&m->forwarding->tombstones, r);
 }
 

@@ -142,14 +142,10 @@ bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks 
     buf_put_counted(&key, store->exchange);
     buf_put_counted(&key, routing_key);
     buf_put_slice(&key, marks->producer);
-    struct recall *producers = &m->forwarding->delay_producers;
-    struct recall_entry *known = recall_find(producers, buf_slice(&key));
-    bool duplicate = known && marks->sequence <= known->value;
-    if (!duplicate) {
-        if (known) recall_remove(producers, known);
-        if (recall_count(producers) >= DEDUP_PRODUCERS_MAX) recall_remove(producers, recall_oldest(producers));
-        recall_add(producers, buf_slice(&key), marks->sequence);
-    }
+    struct producers *producers = &m->forwarding->delay_producers;
+    bool duplicate = producers_know(producers, buf_slice(&key), marks->sequence);
+    if (!duplicate)
+        producers_note_stored(producers, buf_slice(&key), marks->sequence, machine_has(m, SINCE_EXACT_SEQUENCES));
     buf_close(&key);
     return duplicate;
 }
@@ -231,7 +227,7 @@ void postponed_clear(struct queue_machine *m)
     }
     CHECK(!m->forwarding->delayed_exchanges.count);
     map_str_close(&m->forwarding->delayed_exchanges);
-    recall_close(&m->forwarding->delay_producers);
+    producers_close(&m->forwarding->delay_producers);
     mem_free(m->forwarding->scheduled);
 }
 

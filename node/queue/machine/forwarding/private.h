@@ -5,7 +5,7 @@
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/forwarding/tombstone.h"
 #include "node/queue/machine/outbox.h"
-#include "node/queue/machine/recall.h"
+#include "node/queue/machine/producers.h"
 
 enum { POSTPONED_DUE_MAX = 4096 /* scheduled messages that one run of the timers releases */ };
 
@@ -51,7 +51,7 @@ struct forwarding_state {
     struct outbox outbox;
     struct map_u64 former_routes;     /* by queue */
     struct map_str delayed_exchanges; /* how many messages each of them has scheduled */
-    struct recall delay_producers;    /* the highest sequence of each producer of delayed messages */
+    struct producers delay_producers; /* the sequences of delayed messages */
     struct inbox exchange_inbox;      /* for the exchanges that store messages in this group */
     struct tombstones tombstones;
 };

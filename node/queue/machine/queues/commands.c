@@ -39,7 +39,8 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
         return;
     }
     CHECK(next.slot->state == SLOT_READY);
-    delivery_report_send(q, dedup_place(next.level, next.number), effects);
+    /* An operator who looks at a status check does not answer it. */
+    if (!(flags & GET_PAUSED)) delivery_report_send(q, dedup_place(next.level, next.number), effects);
     uint64_t dseq = hand_out(m, q, port, NULL, next.level, next.number, next.slot);
     q->counts.got_no_ack += flags & GET_NO_ACK;
     if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);

@@ -1,6 +1,8 @@
 /* Tells the source of a forwarded message when a consumer receives it. Status checks of half messages ask for this.
  *
  * The requests are not replicated, and cause nothing but an effect. If one is lost, the source sends another check. */
+#include "node/queue/machine/delivery_reports.h"
+
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/private.h"
@@ -64,4 +66,13 @@ void delivery_report_send(struct queue *q, uint64_t place, struct effects *effec
         e->number = r->number;
     }
     delivery_report_cancel(q, place);
+}
+
+void queue_machine_report_read(struct queue_machine *m, uint64_t id, uint64_t first, uint64_t end,
+                               struct effects *effects)
+{
+    struct queue *q = map_u64_get(&m->queues, id);
+    if (!q || !q->settings.is_log) return;
+    delivery_reports_expire(q, m->now_ms);
+    for (uint64_t offset = first; q->reports && offset < end; offset++) delivery_report_send(q, offset, effects);
 }

@@ -75,6 +75,9 @@ static void note_marks(struct queue_machine *m, struct queue *q, const struct co
     queue_open_dedup(m, q);
     uint64_t place = dedup_place(level, number);
     struct dedup_time time = {m->now_ms, &m->clock, machine_has(m, SINCE_PENDING_DOWNTIME)};
+    if (!(c->flags & ENQUEUE_JUDGED) && marks->producer.data)
+        producers_note_stored(&q->dedup->producers, marks->producer, marks->sequence,
+                              machine_has(m, SINCE_EXACT_SEQUENCES));
     if (!(c->flags & ENQUEUE_JUDGED)) dedup_note(q->dedup, &q->settings, marks, windowed, place, time);
     else if (keyed && q->settings.deduplicates) dedup_hold(q->dedup, marks->key, place);
 }
@@ -349,17 +352,22 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
     return true;
 }
 
+/* In a stream, the place is the offset. */
+static uint64_t next_place(struct queue *q, const struct command_enqueue *c)
+{
+    if (q->settings.is_log && q->parts.stream) return queue_stream_segments(q)->next;
+    return dedup_place(level_of(q, c), queue_level(q, level_of(q, c))->next);
+}
+
 /* The report is requested first, because the message may go straight to a consumer. */
 static bool put_with_report(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
                             const struct stored *content, uint32_t source, uint64_t number, struct effects *effects)
 {
-    CHECK(!q->settings.is_log);
-    const struct level *l = queue_level(q, level_of(q, c));
-    uint64_t next = l->next, place = dedup_place(level_of(q, c), next);
+    uint64_t place = next_place(q, c);
     delivery_reports_expire(q, m->now_ms);
     delivery_report_request(q, place, source, number, m->now_ms + c->ttl_ms);
     bool is_taken = put_or_refuse(m, q, c, content, is_windowed(c, 0), effects);
-    if (l->next == next) delivery_report_cancel(q, place);
+    if (next_place(q, c) == place) delivery_report_cancel(q, place);
     return is_taken;
 }
 
@@ -380,7 +388,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
         return put_if_empty(m, q, &c, &content, effects);
     uint64_t accepted = q->parts.ledger.accepted;
-    bool wants_report = (c.flags & ENQUEUE_REPORT_DELIVERY) && !q->settings.is_log;
+    bool wants_report = c.flags & ENQUEUE_REPORT_DELIVERY;
     if (wants_report ? put_with_report(m, q, &c, &content, source, command->number, effects)
                      : put_or_refuse(m, q, &c, &content, windowed, effects))
         return true;

@@ -199,11 +199,11 @@ static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, co
     s->packed = e->packed;
 }
 
-/* Remembers it, too. */
+/* Remembers it, too. The stream protocol defines a skipped publishing ID as a duplicate. */
 static bool is_repeated(struct producers *references, struct slice reference, uint64_t sequence)
 {
     if (producers_know(references, reference, sequence)) return true;
-    producers_note_stored(references, reference, sequence);
+    producers_note_stored(references, reference, sequence, false);
     return false;
 }
 

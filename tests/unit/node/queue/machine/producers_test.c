@@ -1,4 +1,4 @@
-/* Refused sequence numbers, within the table's bounds and beyond them. */
+/* Refused and skipped sequence numbers, within the table's bounds and beyond them. */
 #include "base/hash.h"
 #include "node/queue/machine/producers.h"
 #include "tests/unit/node/queue/machine/bench.h"
@@ -20,11 +20,30 @@ static void it_agrees_with_a_plain_model(void **state)
             producers_note_refused(&p, name, sequence);
             refused[sequence] = !is_duplicate;
         } else if (!is_duplicate) {
-            producers_note_stored(&p, name, sequence);
+            producers_note_stored(&p, name, sequence, false);
             refused[sequence] = false;
             if (sequence >= end) end = sequence + 1;
         }
     }
+    producers_close(&p);
+}
+
+static void with_gaps_only_stored_numbers_are_duplicates(void **state)
+{
+    (void)state;
+    enum { NUMBERS = 20000, WINDOW = PRODUCER_GAPS_MAX };
+    static bool stored[NUMBERS + WINDOW];
+    struct producers p;
+    struct slice name = slice_str("p");
+    producers_init(&p);
+    for (uint64_t step = 0; step < NUMBERS; step++) {
+        uint64_t sequence = step + hash_u64(step) % WINDOW;
+        assert_int_equal(producers_know(&p, name, sequence), stored[sequence]);
+        if (!stored[sequence]) producers_note_stored(&p, name, sequence, true);
+        stored[sequence] = true;
+    }
+    assert_in_range(p.gaps.range_count, 1, PRODUCER_GAPS_MAX);
+    for (uint64_t i = 0; i < NUMBERS; i++) assert_true(!stored[i] || producers_know(&p, name, i));
     producers_close(&p);
 }
 
@@ -35,9 +54,9 @@ static void check_bounds(uint32_t producer_count, uint64_t refusals)
     for (uint32_t id = 0; id < producer_count; id++)
         for (uint64_t i = 0; i < refusals; i++) {
             producers_note_refused(&p, slice_of(&id, sizeof id), 2 * i);
-            producers_note_stored(&p, slice_of(&id, sizeof id), 2 * i + 1);
+            producers_note_stored(&p, slice_of(&id, sizeof id), 2 * i + 1, true);
         }
-    assert_in_range(p.range_count, 1, producer_count * refusals - 1);
+    assert_in_range(p.refusals.range_count, 1, producer_count * refusals - 1);
     for (uint32_t id = 0; id < producer_count; id++)
         for (uint64_t i = 0; i < refusals; i++) assert_false(producers_know(&p, slice_of(&id, sizeof id), 2 * i));
     producers_close(&p);
@@ -62,10 +81,10 @@ static void damaged_bytes_are_refused_or_give_a_usable_table(void **state)
         struct reader r = reader_of(slice_of(bytes, sizeof bytes));
         struct producers p;
         producers_init(&p);
-        producers_decode_refusals(&p, &r);
+        range_table_decode(&p.refusals, &r);
         if (!r.failed) {
             accepted++;
-            producers_note_stored(&p, slice_str("\1"), 4);
+            producers_note_stored(&p, slice_str("\1"), 4, false);
             assert_true(producers_know(&p, slice_str("\1"), 4));
         }
         producers_close(&p);
@@ -77,6 +96,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_agrees_with_a_plain_model),
+        cmocka_unit_test(with_gaps_only_stored_numbers_are_duplicates),
         cmocka_unit_test(no_bound_turns_a_refused_number_into_a_duplicate),
         cmocka_unit_test(damaged_bytes_are_refused_or_give_a_usable_table),
     };
