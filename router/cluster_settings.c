@@ -27,6 +27,7 @@ static const struct {
     {"cluster_queue_limit", SETTING_COMPARED},
     {"consumer_timeout", SETTING_COMPARED},
     {"default_queue_type", SETTING_COMPARED},
+    {"default_vhost", SETTING_COMPARED},
     {"event_exchange.vhost", SETTING_COMPARED},
     {"max_message_size", SETTING_COMPARED},
     {"mqtt.escape_topics", SETTING_COMPARED},

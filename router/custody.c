@@ -49,6 +49,12 @@ bool custody_is_recoverable(const struct topology *t, uint32_t group)
     return deleted && deleted != hash_u64(UNKNOWN_QUEUES);
 }
 
+bool custody_overlooks_forwarding(const struct topology *t, uint32_t group)
+{
+    return topology_level(t) >= LEVEL_OF_VERSION_1 && !topology_group_is_usual(t, group) &&
+           topology_group_queues(t, group) && !custody_of(t, group).has_forwarded;
+}
+
 /* --- changes --- */
 
 void custody_note_placement(struct topology *t, uint32_t group, struct slice nodes)
@@ -84,10 +90,22 @@ struct topology_command custody_confirm_command(uint32_t group, uint64_t version
                                      .node = is_drained};
 }
 
-struct topology_command custody_give_up_command(uint32_t group, uint64_t queue_id)
+struct topology_command custody_release_command(uint32_t group, uint64_t queue_id)
 {
     return (struct topology_command){
-        .type = TOPOLOGY_MEMBERS, .epoch = ACTION_GIVE_UP_QUEUE, .group = group, .queue_id = queue_id};
+        .type = TOPOLOGY_MEMBERS, .epoch = ACTION_RELEASE_QUEUE, .group = group, .queue_id = queue_id};
+}
+
+struct topology_command custody_give_up_command(uint32_t group, uint64_t queue_id)
+{
+    struct topology_command command = custody_release_command(group, queue_id);
+    command.node = 1;
+    return command;
+}
+
+struct topology_command custody_forwarding_command(uint32_t group)
+{
+    return (struct topology_command){.type = TOPOLOGY_MEMBERS, .epoch = ACTION_NOTE_FORWARDING, .group = group};
 }
 
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
@@ -97,7 +115,10 @@ void custody_change(struct topology *t, const struct topology_command *c, bool c
         return;
     }
     struct custody *custody = &t->members->groups[c->group].custody;
-    if (c->epoch == ACTION_GIVE_UP_QUEUE) {
+    if (c->epoch == ACTION_NOTE_FORWARDING) {
+        if (change) custody->has_forwarded = true;
+    } else if (c->epoch == ACTION_RELEASE_QUEUE) {
+        if (c->node && custody->has_forwarded) return;
         /* Unlike a count, the sum cannot reach zero while another deleted queue is still part of it. */
         if (change && custody->deleted_queues) custody->deleted_queues -= hash_u64(c->queue_id);
     } else if (c->connection != custody->version) {
@@ -107,6 +128,7 @@ void custody_change(struct topology *t, const struct topology_command *c, bool c
         if (c->node) custody->deleted_queues = 0;
         else if (!custody_holds_messages(t, c->group)) custody_note_deletion(t, c->group, UNKNOWN_QUEUES);
     }
+    if (change && !custody_holds_messages(t, c->group)) custody->has_forwarded = false;
 }
 
 /* --- guards --- */
@@ -154,6 +176,7 @@ void custody_encode(const struct topology *t, struct buf *b)
         buf_put_varint(b, custody.version);
         buf_put_varint(b, custody.former_nodes);
         buf_put_varint(b, custody.deleted_queues);
+        buf_put_u8(b, custody.has_forwarded);
     }
 }
 
@@ -164,6 +187,7 @@ bool custody_restore(struct topology *t, struct reader *r)
         custody->version = reader_varint(r);
         custody->former_nodes = reader_varint(r);
         custody->deleted_queues = reader_varint(r);
+        custody->has_forwarded = reader_u8(r);
     }
     return !r->failed;
 }

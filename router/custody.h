@@ -16,6 +16,7 @@ struct custody {
     uint64_t version;        /* grows with each new placement and each deletion */
     uint64_t former_nodes;   /* They have left the placement, but may still have a replica. */
     uint64_t deleted_queues; /* of a spare group: the sum of the hashes of their IDs, or 0 if there are none */
+    bool has_forwarded;      /* of a spare group: since it was last empty */
 };
 
 /* Returns the record of a valid group. */
@@ -34,8 +35,18 @@ bool custody_is_recoverable(const struct topology *t, uint32_t group);
  * with its deleted queues. The command is refused if the version has changed. */
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained);
 
-/* Returns the command that stops protecting a deleted queue, which has nothing to forward or was given up. */
+/* Returns the command that stops protecting a deleted queue, which has nothing to forward. */
+struct topology_command custody_release_command(uint32_t group, uint64_t queue_id);
+
+/* Returns the command that gives up a queue which was deleted without a leader. It has no effect if the group has forwarded
+ * messages, because those that are still pending belong to other queues. */
 struct topology_command custody_give_up_command(uint32_t group, uint64_t queue_id);
+
+/* Returns true if the group's pending messages would be given up with its queues. */
+bool custody_overlooks_forwarding(const struct topology *t, uint32_t group);
+
+/* Returns the command that records that a group forwards messages. */
+struct topology_command custody_forwarding_command(uint32_t group);
 
 /* A digest of all facts in the topology on which the safety of a node's removal depends. */
 struct removal_guard {

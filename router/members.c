@@ -254,7 +254,8 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
         cluster_settings_record(t, c, change, r);
         return;
     case ACTION_CONFIRM_CUSTODY:
-    case ACTION_GIVE_UP_QUEUE:
+    case ACTION_RELEASE_QUEUE:
+    case ACTION_NOTE_FORWARDING:
         custody_change(t, c, change, r);
         return;
     case ACTION_TELL:

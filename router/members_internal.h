@@ -21,7 +21,8 @@ enum members_action {
     ACTION_WITNESS,
     ACTION_SETTINGS = 20,
     ACTION_CONFIRM_CUSTODY,
-    ACTION_GIVE_UP_QUEUE,
+    ACTION_RELEASE_QUEUE,
+    ACTION_NOTE_FORWARDING,
 };
 
 struct placed_group {

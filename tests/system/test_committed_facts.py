@@ -131,3 +131,71 @@ def test_one_file_does_not_turn_on_the_replacement_of_failed_nodes():
         assert time.monotonic() - began >= 10
         assert "member replacing" not in kit.read_log(odd) and failed.number in member_ids(odd)
         kit.kill(failed)
+
+
+def test_a_deletion_without_a_leader_does_not_give_up_moved_messages():
+    """The messages that wait for room in their target protect their node until it returns"""
+    with kit.cluster(settings={**SMALL, "publish_timeout_ms": 3000}) as cluster:
+        cluster.wait_settled(60)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "target", arguments={"x-overflow": "reject-publish", "x-max-length": 5})
+            kit.declare(connection, "source", arguments={"x-queue-type": "quorum", "x-quorum-initial-group-size": 1})
+            kit.publish(connection, "source", kit.numbered(8))
+            cluster.node(1).change("POST", "/api/queues/%2F/source/actions", body={"action": "move", "to": "target"})
+            kit.wait_for("the source is empty",
+                         lambda: not connection.call(1, "queue.declare", queue="source", passive=True).fields["message_count"])
+        holder = cluster.leader("source")
+        asked = kit.others(cluster, holder)[0]
+        kit.kill(holder)
+        kit.wait_for("the meta group has a leader", lambda: asked.get_json("/api/cluster/members")["leader"] not in (0, holder.number))
+        asked.change("DELETE", "/api/queues/%2F/source", timeout=60)
+        assert "deleted queues were still forwarding" in str(forget(asked, holder))
+        kit.start(cluster, holder)
+        with kit.connected(asked) as connection:
+            assert kit.bodies_of(kit.consume(connection, "target", 8, timeout=60)) == kit.numbered(8)
+
+
+def test_a_replica_stays_while_the_others_only_seem_to_be_a_majority():
+    """One follower has just frozen, and still counts as connected, when the other follower's replica is to be removed"""
+    with kit.cluster(settings={**SMALL, "cluster.groups": 1}) as cluster:
+        leader, frozen, removed = cluster.nodes
+        leader.change("PUT", "/api/global-parameters/preferred_leaders", body={"value": [leader.name]})
+        kit.wait_for("one node leads all groups", lambda: all(group["leader"] == leader.number for group in placements(cluster)), 60)
+        with kit.connected(leader) as connection:
+            kit.declare(connection, "orders")
+            frozen.process.send(signal.SIGSTOP)
+            leader.change("DELETE", "/api/queues/quorum/%2F/orders/replicas/delete", body={"node": removed.name})
+            kit.wait_for("the node counts as down", lambda: kit.metric(leader, "warren_members_up") == 2, 60)
+            kit.publish(connection, "orders", kit.numbered(1))
+        frozen.process.send(signal.SIGCONT)
+        kit.wait_for("the replica is removed", lambda: "replica_dropped" in kit.read_log(removed), 60)
+
+
+def test_a_founder_with_another_first_user_waits():
+    """An election would decide which password the administrator has"""
+    with places.prepared_cluster(binary=kit.binary(), settings={**SMALL, "default_pass": "other"}) as cluster, kit.explained(cluster):
+        odd, second, third = cluster.nodes
+        odd.start()
+        cluster.settings = SMALL
+        second.start()
+        wait_for_reason(odd, "default_user, default_pass or default_vhost differs")
+        kit.start(cluster, third)
+        wait_until_whole(cluster)
+
+
+def test_the_majority_of_an_empty_group_cannot_be_forgotten():
+    """The remaining replica would keep its node's log from being trimmed"""
+    with kit.cluster(nodes=5, settings={**SMALL, "cluster.groups": 1}) as cluster:
+        cluster.wait_settled(60)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "events", arguments={"x-queue-type": "stream"})
+            connection.call(1, "queue.delete", queue="events")
+        kit.wait_for("the group is empty", lambda: not placements(cluster)[-1]["may_hold_messages"])
+        _, usual, spare = (group["placement"] for group in placements(cluster))
+        asked = cluster.node(usual[0])
+        first, second = (cluster.node(number) for number in spare if number not in usual)
+        kit.kill(first, second)
+        kit.wait_for("the nodes are down", lambda: kit.metric(asked, "warren_members_up") == 3)
+        assert "no majority without it" in str(forget(asked, first))
+        kit.start(cluster, second)
+        kit.wait_for("the node is forgotten", lambda: forget(asked, first) is None)

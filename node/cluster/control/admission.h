@@ -25,6 +25,7 @@ struct admission_request {
     uint32_t group_count;
     uint8_t replicas;   /* its cluster.replicas; sent only with `founders` */
     uint64_t founders;  /* the numbers in its list of founders, as bits; 0 if it has none, or runs an older version */
+    uint32_t seed;      /* a digest of the first user and vhost that it would create, or 0; sent only with `founders` */
     uint32_t waited_ms; /* since it began to ask, or last heard that a member with its name is running */
     uint8_t data_id[MEMBER_DATA_ID_SIZE];
     char name[TOPOLOGY_NAME_MAX + 1];

@@ -34,6 +34,7 @@ void admission_request_encode(const struct admission_request *request, struct bu
     if (request->founders) {
         buf_put_u8(bytes, request->replicas);
         buf_put_le64(bytes, request->founders);
+        buf_put_le32(bytes, request->seed);
     }
 }
 
@@ -57,6 +58,7 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
     if (flags & FLAG_FOUNDERS) {
         request->replicas = reader_u8(&r);
         request->founders = reader_le64(&r);
+        request->seed = reader_le32(&r);
         if (!request->founders) reader_fail(&r);
     }
     memcpy(checked.data_id, request->data_id, sizeof checked.data_id);

@@ -361,13 +361,15 @@ void applicant_answer(const struct applicant *a, struct slice request, const cha
     struct admission_reply *r = mem_zalloc(sizeof *r);
     bool is_second_witness = other.is_witness && a->params.request.is_witness &&
                              memcmp(other.data_id, a->params.request.data_id, sizeof other.data_id) != 0;
+    bool seed_differs = other.seed && a->params.request.seed && other.seed != a->params.request.seed;
     const char *obstacle = other.group_count != a->params.request.group_count            ? "cluster.groups differs"
                            : !admission_founds_alike(&other, a->params.request.replicas) ? "cluster.replicas differs"
                            : is_second_witness         ? "it is a witness too, and a cluster can have only one"
                            : a->params.request.has_run ? "it has data that it cannot use"
                            : a->params.joins_only || find_cluster(a) ? "it is waiting to join a cluster"
-                           : !a->own_number                          ? "it is still starting"
-                                                                     : NULL;
+                           : seed_differs   ? "default_user, default_pass or default_vhost differs"
+                           : !a->own_number ? "it is still starting"
+                                            : NULL;
     r->verdict = obstacle ? ADMISSION_NO_MEMBER : ADMISSION_EMPTY;
     r->sender = a->own_number;
     r->founders = a->founders;

@@ -64,10 +64,20 @@ void removal_check_take_reply(struct broker *b, const struct mail *reply); /* on
 /* Repeats the open requests, and ends the checks that are outdated. */
 void removal_checks_tick(struct broker *b);
 
+/* replica_removal.c. The state starts as all zeros. */
+struct replica_removal {
+    uint8_t node;
+    uint64_t configuration, until_ms;
+    struct quorum_proof proof;
+};
+/* Removes `node` from a group that this shard leads, once that is proven safe. Call it each time the order is repeated. */
+void replica_removal_order(struct broker *b, struct group *group, uint8_t node, struct replica_removal *removal);
+
 /* custody_report.c. The state starts as all zeros. */
 struct custody_report {
     uint64_t version; /* of the topology's record when the proof began */
     struct quorum_proof proof;
+    uint64_t announce_ms; /* for broker_announce_forwarding() */
     bool is_sent;
 };
 /* Call it regularly for each group that this shard leads. */

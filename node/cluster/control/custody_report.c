@@ -1,6 +1,8 @@
 /* A group's leader tells the topology when its replicas have left their former nodes, and when its deleted queues have
  * forwarded their last message (router/custody.h). */
 #include "node/cluster/control/control_internal.h"
+#include "node/queue/leader/move.h"
+#include "node/queue/machine/replay.h"
 #include "router/custody.h"
 
 static uint64_t count_stored(const struct ledger_counts *ledger)
@@ -35,6 +37,8 @@ void custody_report_tick(struct broker *b, uint32_t group, struct custody_report
     const struct host *host = b->hosts[group];
     struct custody custody = custody_of(t, group);
     struct group_status status;
+    if (custody_overlooks_forwarding(t, group) && queue_machine_replays(host_queues(host)))
+        broker_announce_forwarding(b, group, &report->announce_ms);
     /* A group that was given up can return with messages, and is then protected again. */
     bool counts_as_empty = !custody_holds_messages(t, group);
     if (report->is_sent || (!custody.former_nodes && !custody.deleted_queues && !counts_as_empty)) return;

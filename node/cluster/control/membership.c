@@ -29,6 +29,7 @@ struct membership {
     struct removal_checks removal_checks;
     struct own_settings own_settings;
     struct custody_report *custody_reports; /* by group */
+    struct replica_removal *removals;       /* by group */
     bool settled;           /* nothing moves, and the plan wants nothing else */
     uint32_t moves_open;    /* groups that are not yet where they belong */
     uint32_t moves_running; /* of them, those whose new places can be filled */
@@ -41,6 +42,7 @@ void membership_open(struct broker *b)
     b->membership->params = b->params.membership;
     b->membership->reports = mem_zalloc(b->params.group_count * sizeof *b->membership->reports);
     b->membership->custody_reports = mem_zalloc(b->params.group_count * sizeof *b->membership->custody_reports);
+    b->membership->removals = mem_zalloc(b->params.group_count * sizeof *b->membership->removals);
     b->membership->wanted = wanted_open(b->params.group_count);
 }
 
@@ -49,6 +51,7 @@ void membership_close(struct broker *b)
     if (!b->membership) return;
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) removal_check_reset(b, node);
     mem_free(b->membership->custody_reports);
+    mem_free(b->membership->removals);
     mem_free(b->membership->reports);
     wanted_close(b->membership->wanted);
     mem_free(b->membership);
@@ -140,8 +143,10 @@ static void carry_out(struct broker *b, const struct mail *m)
     if (!h || !host_leads(h) || host_term(h) != m->term) return;
     group_status(host_group(h), &s);
     if (m->a == ORDER_HAND_OVER) group_transfer(host_group(h), (uint8_t)m->b, b->now_ms);
-    else if (s.configuration_index == m->port)
-        group_change(host_group(h), (enum group_change)m->a, (uint8_t)m->b, b->now_ms);
+    else if (s.configuration_index != m->port) return;
+    else if (m->a == ORDER_REMOVE)
+        replica_removal_order(b, host_group(h), (uint8_t)m->b, &b->membership->removals[m->group]);
+    else group_change(host_group(h), (enum group_change)m->a, (uint8_t)m->b, b->now_ms);
 }
 
 static void order(struct broker *b, uint32_t group, enum group_order what, uint8_t node)

@@ -97,11 +97,29 @@ static bool is_proven(const struct broker *b, const struct removal_check *check,
            (!is_involved || has_majority_without(t, possible, control_connected_nodes(b), check->node));
 }
 
+/* A replica that has lost its majority keeps its node's log from being trimmed, even if the group is empty. A group of two
+ * is exempt: an operator gives it up by deleting its queues. So is a group that was lost before. */
+static bool may_strand_replica(const struct broker *b, const struct removal_check *check, uint32_t group)
+{
+    const struct topology *t = b->params.topology;
+    const struct evidence *evidence = &check->groups[group];
+    uint64_t possible = possible_voters(b, group);
+    uint8_t leader = b->leaders[group].node;
+    if (custody_holds_messages(t, group) || !(possible >> check->node & 1) || topology_placed(t, group)->count <= 2)
+        return false;
+    if (evidence->members) return !has_majority_without(t, evidence->voters, evidence->stored, check->node);
+    if (leader) return true;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (possible >> node & 1 && !member_is_current(topology_member(t, node))) return false;
+    return !has_majority_without(t, possible, control_connected_nodes(b), check->node);
+}
+
 static void ask_leaders(struct broker *b, const struct removal_check *check)
 {
     for (uint32_t group = 0; group < b->params.group_count; group++) {
         const struct evidence *evidence = &check->groups[group];
-        bool is_done = is_proven(b, check, group) && !(evidence->connected >> check->node & 1);
+        bool is_done = is_proven(b, check, group) && !may_strand_replica(b, check, group) &&
+                       !(evidence->connected >> check->node & 1);
         if (is_done || !b->leaders[group].node) continue;
         struct mail *request = mail_create(MAIL_QUORUM_REQUEST);
         request->group = group;
@@ -146,17 +164,20 @@ struct removal_verdict removal_check_poll(struct broker *b, uint8_t node)
     CHECK(b->params.shard == 0);
     CHECK(node < MEMBERS_MAX);
     const struct removal_check *check = current_check(b, node);
-    struct removal_verdict verdict = {.guard = check->guard};
+    struct removal_verdict verdict = {.is_safe = true, .guard = check->guard};
     uint64_t connected = control_connected_nodes(b);
     ask_leaders(b, check);
     for (uint32_t group = 0; group < b->params.group_count; group++) {
         connected |= check->groups[group].connected;
-        if (is_proven(b, check, group)) continue;
+        bool keeps_messages = is_proven(b, check, group);
+        if (keeps_messages && !may_strand_replica(b, check, group)) continue;
+        verdict.is_safe &= keeps_messages;
         if (!verdict.unproven_groups) verdict.first_unproven = group;
         verdict.unproven_groups++;
     }
     verdict.is_running = connected >> node & 1;
-    verdict.is_safe = !verdict.is_running && !verdict.unproven_groups;
+    verdict.is_safe &= !verdict.is_running;
+    verdict.may_forget = verdict.is_safe && !verdict.unproven_groups;
     return verdict;
 }
 

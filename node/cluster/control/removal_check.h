@@ -15,7 +15,8 @@ struct broker;
 enum { REMOVAL_CHECK_MS = 5000 /* After this time, a check discards its evidence. */ };
 
 struct removal_verdict {
-    bool is_safe;
+    bool is_safe;               /* No message is at risk. That suffices if the node has lost its data anyway. */
+    bool may_forget;            /* In addition, the empty groups keep their majority. */
     bool is_running;            /* This node or a group's leader is connected to the node. */
     uint32_t unproven_groups;   /* They have not shown a majority without the node so far. */
     uint32_t first_unproven;    /* the lowest of these groups */

@@ -275,10 +275,10 @@ static void forget_if_safe(struct node *n, uint8_t node, struct answer *a)
         struct topology_command c = member_state_command(node, MEMBER_GONE);
         shard_call_any(node_shard(n, 0), poll_removal, &removal);
         removal_guard_attach(&removal.verdict.guard, &c);
-        if (removal.verdict.is_safe && node_change(n, &c, &result) != REMOVAL_GUARD_REFUSAL) break;
+        if (removal.verdict.may_forget && node_change(n, &c, &result) != REMOVAL_GUARD_REFUSAL) break;
         nanosleep(&(struct timespec){.tv_nsec = FORGET_POLL_MS * 1000000L}, NULL);
     }
-    if (removal.verdict.is_safe) answer_change(&result, a);
+    if (removal.verdict.may_forget) answer_change(&result, a);
     else if (removal.verdict.is_running) refuse_running_node(a);
     else refuse_unproven_removal(&removal.verdict, a);
 }

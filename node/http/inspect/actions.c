@@ -10,6 +10,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/leader/move.h"
 #include "node/queue/machine/take.h"
 #include "router/members.h"
 
@@ -19,6 +20,7 @@ struct taking {
     uint32_t group;
     struct command_take command;
     bool is_proposed;
+    uint64_t announce_ms;
     json_t *results;
 };
 
@@ -30,6 +32,8 @@ static enum work_state take_step(struct shard *s, void *arg, bool stops)
     (void)stops;
     if (!h) return WORK_OVER;
     if (!t->is_proposed) {
+        bool moves = t->command.messages[0].target != 0;
+        if (moves && !broker_announce_forwarding(shard_broker(s), t->group, &t->announce_ms)) return WORK_WAITS;
         command_take_encode(host_system_writer(h), &t->command);
         host_system_flush(h);
         t->is_proposed = true;

@@ -2,10 +2,12 @@
 
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/outbox.h"
+#include "router/custody.h"
 
 enum {
     MOVE_PENDING_MAX = 2048, /* messages on their way out of a queue; more wait in it */
     MOVE_ARRIVAL_MS = 1000,  /* how long the end of a move waits for a full or slow target */
+    ANNOUNCE_AGAIN_MS = 1000,
 };
 
 static void ignore(void *arg, struct part content, const struct err *err)
@@ -62,6 +64,16 @@ static size_t leave_out_arrivals(struct host *h, struct mover *mover, const stru
     return earlier;
 }
 
+bool broker_announce_forwarding(struct broker *b, uint32_t group, uint64_t *next_ms)
+{
+    if (!custody_overlooks_forwarding(b->params.topology, group)) return true;
+    if (b->now_ms < *next_ms) return false;
+    struct topology_command command = custody_forwarding_command(group);
+    *next_ms = b->now_ms + ANNOUNCE_AGAIN_MS;
+    question_housekeeping(b, &command);
+    return false;
+}
+
 enum mover_state broker_move(struct broker *b, struct mover *mover)
 {
     struct host *h = mover->group < b->params.group_count ? b->hosts[mover->group] : NULL;
@@ -72,6 +84,7 @@ enum mover_state broker_move(struct broker *b, struct mover *mover)
     mover->safe_place = mover->place;
     if (mover->place == MOVE_PLACE_END) return awaits_arrival(h, mover, &stat) ? MOVER_WAITS : MOVER_DONE;
     if (mover->stops) return MOVER_DONE;
+    if (!broker_announce_forwarding(b, mover->group, &mover->announce_ms)) return MOVER_WAITS;
     uint64_t pending = queue_machine_backlog_to(h->queues, mover->target, false, MOVE_PENDING_MAX);
     if (pending >= MOVE_PENDING_MAX) return MOVER_WAITS;
     uint64_t next = mover->place;

@@ -20,6 +20,7 @@ struct mover {
     bool stops;                   /* no more after those that are proposed */
     uint64_t looked, moved;       /* counted so far */
     uint64_t arrival_deadline_ms; /* until then the last messages are awaited at the target; 0: not yet set */
+    uint64_t announce_ms;         /* for broker_announce_forwarding() */
     struct command_move proposed; /* those that are not known to have left the queue */
 };
 
@@ -30,5 +31,9 @@ enum mover_state {
     MOVER_STRANGE /* this node does not lead the group, or the queue is gone */
 };
 enum mover_state broker_move(struct broker *b, struct mover *mover);
+
+/* Returns true once the messages that `group` forwards are protected even if their queue is deleted (router/custody.h).
+ * Until then, it tells the topology now and then. `*next_ms` starts as 0. */
+bool broker_announce_forwarding(struct broker *b, uint32_t group, uint64_t *next_ms);
 
 #endif

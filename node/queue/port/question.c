@@ -338,7 +338,7 @@ static void change_replied(struct question *q, struct broker *b, const struct ef
 static bool release_deleted_queue(struct question *q, struct broker *b)
 {
     if (!custody_of(b->params.topology, q->group).deleted_queues) return false;
-    struct topology_command release = custody_give_up_command(q->group, q->queue_id);
+    struct topology_command release = custody_release_command(q->group, q->queue_id);
     buf_clear(&q->command);
     topology_command_encode(&q->command, &release);
     q->deletes_anyway = false;

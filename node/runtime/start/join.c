@@ -1,9 +1,12 @@
 #include "node/runtime/start/join.h"
 
+#include <openssl/hmac.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/reader.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
@@ -46,6 +49,21 @@ static uint64_t cluster_of_data(const struct node_settings *s)
     return cluster;
 }
 
+/* Any server may be elected to create the first user. The digest is keyed, because it must not reveal the password. */
+static uint32_t digest_of_seed(const struct node_settings *s)
+{
+    struct buf text = {0};
+    uint8_t mac[EVP_MAX_MD_SIZE];
+    if (s->witness || !s->secret_size || !s->user) return 0;
+    buf_put_counted(&text, slice_str(s->default_vhost));
+    buf_put_counted(&text, slice_str(s->user));
+    buf_put_counted(&text, slice_str(*s->user ? s->password : ""));
+    CHECK(HMAC(EVP_sha256(), s->secret, (int)s->secret_size, text.data, text.size, mac, NULL));
+    buf_close(&text);
+    struct reader digest = reader_of(slice_of(mac, sizeof(uint32_t)));
+    return reader_le32(&digest) | 1;
+}
+
 static struct applicant *create_applicant(const struct join_params *p, const struct joining *joining, bool has_run)
 {
     const struct node_settings *s = p->settings;
@@ -59,6 +77,7 @@ static struct applicant *create_applicant(const struct join_params *p, const str
                                       .ordered_address = joining->address};
     params.request.has_run = has_run;
     params.request.replicas = (uint8_t)s->placement.replicas;
+    params.request.seed = digest_of_seed(s);
     params.request.is_witness = s->witness;
     if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
     struct applicant *a = applicant_create(&params, join_now_ms());

@@ -39,7 +39,7 @@ static void continue_forgetting(struct swarm *s, const struct sim_node *n, struc
     }
     if (now_ms == request->from_ms) removal_check_reset(node_broker(asked), n->member);
     struct removal_verdict verdict = removal_check_poll(node_broker(asked), n->member);
-    if (!verdict.is_safe) return;
+    if (!verdict.may_forget) return;
     world_say(s->w, "node %u forgets node %u", asked->id, n->id);
     struct topology_command command = member_state_command(n->member, MEMBER_GONE);
     removal_guard_attach(&verdict.guard, &command);

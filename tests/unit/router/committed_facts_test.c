@@ -158,11 +158,16 @@ static void a_group_holds_messages_until_it_reports_otherwise(void **state)
     assert_false(custody_holds_messages(t, SPARE));
     declare_and_delete_in_spare_group();
     struct topology_command outdated = custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, true);
-    must_apply(custody_give_up_command(SPARE, declare_and_delete_in_spare_group()));
+    must_apply(custody_release_command(SPARE, declare_and_delete_in_spare_group()));
     assert_int_equal(apply(outdated), 406);
     assert_true(custody_holds_messages(t, SPARE));
     must_apply(custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, true));
     assert_false(custody_holds_messages(t, SPARE));
+    uint64_t queue = declare_and_delete_in_spare_group();
+    must_apply(custody_forwarding_command(SPARE));
+    must_apply(custody_give_up_command(SPARE, queue));
+    assert_true(custody_holds_messages(t, SPARE));
+    must_apply(custody_release_command(SPARE, queue));
     must_apply(custody_give_up_command(SPARE, declare_and_delete_in_spare_group()));
     assert_false(custody_holds_messages(t, SPARE));
     must_apply(custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, false));
