@@ -17,7 +17,8 @@ struct group_view {
     uint8_t flags, fetch_status;
     uint64_t base_step, promoted_step, voters, last_cut;
     struct buf ranges; /* of its staged markers: le64 first cut, le64 last cut */
-    uint64_t recovery_id; /* the last one that this coordinator has confirmed as recorded */
+    uint64_t recovery_id; /* the last one that it has reported */
+    bool is_recovery_recorded, is_recovery_confirmed; /* The site's state has had that ID; the group has been told. */
     /* about the base copy that is on offer */
     uint64_t holders; /* bit per node */
     bool is_gone;

@@ -55,22 +55,32 @@ static bool limits_history(const struct standby *s, uint32_t group)
     return group && (standby_set_has(s, 0, group) || topology_group_queues(s->broker->params.topology, group));
 }
 
+/* Each forced node has its own recovery ID, but the site's state has only the last. They would displace each other forever. */
+static void note_recorded(struct coordinator *c)
+{
+    for (uint32_t group = 0; group < c->standby->group_count; group++)
+        c->groups[group].is_recovery_recorded |= c->groups[group].recovery_id == site_of(c->standby)->recovery.id;
+}
+
 void recovery_receive(struct coordinator *c, const struct message *m)
 {
     const struct site *site = site_of(c->standby);
     struct reader r = reader_of(part_slice(m->body));
     struct base_id last = base_id_decode(&r);
-    /* A repeated report that arrives late must not remove the cuts of the new timeline. */
-    bool is_known = c->groups[m->group].recovery_id == m->token;
+    struct group_view *g = &c->groups[m->group];
     if (r.failed || !m->token) return;
     if (!standby_is_at_version_1(c->standby) || site_machine_follows(&c->meta->machine)) return;
     if (!limits_history(c->standby, m->group)) last = (struct base_id){UINT32_MAX, UINT64_MAX};
     bool has_lost_cuts = cut_history_has_later(site_machine_cuts(&c->meta->machine), last.timeline, last.cut);
-    if (!is_known && (site->recovery.id != m->token || has_lost_cuts)) {
+    if (g->recovery_id != m->token) g->is_recovery_recorded = g->is_recovery_confirmed = false;
+    g->recovery_id = m->token;
+    note_recorded(c);
+    /* A repeated report that arrives late must not remove the cuts of the new timeline. */
+    if (!g->is_recovery_confirmed && (!g->is_recovery_recorded || has_lost_cuts)) {
         c->recovery = (struct site_recovery){m->token, site->step + 1, last.timeline, last.cut};
         return;
     }
-    c->groups[m->group].recovery_id = m->token;
+    g->is_recovery_confirmed = true;
     struct draft reply = message_begin_reply(m);
     message_send(c->standby, m->from, &reply);
 }
