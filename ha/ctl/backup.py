@@ -49,7 +49,7 @@ class Backup:
     def _copy_from(self, base: BaseCopy, progress: Progress) -> Index:
         copier = Copier(base, self.folder, progress, self.skips_damage)
         try:
-            self.folder.claim(base.facts["cluster_id"], base.facts["timeline"], base.facts.get("lacks_previous", False))
+            self.folder.claim(base.facts["cluster_id"], base.facts["timeline"], base.lacks_previous)
             return copier.run()
         finally:
             base.close()

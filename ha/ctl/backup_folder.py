@@ -189,7 +189,7 @@ class Folder:
                           f"{timeline}; back up the cluster that has replaced it, or use another folder", DATA)
         if self.index and lacks_previous:
             raise Failure(f"{self.path} has a backup from {time_of(self.index)} that is not in this cluster's history, so it may have "
-                          "messages that the cluster lacks after a restore or a forced recovery; use another folder", DATA)
+                          "messages that the cluster lacks after a failover, a restore or a forced recovery; use another folder", DATA)
         self.cluster_id = cluster_id
 
     def create(self, group: int, stem: str, extensions: list[str]) -> list[Stored]:

@@ -100,6 +100,38 @@ def test_a_forced_survivor_keeps_the_backups_that_it_missed():
         site.ctl("backup", before)
 
 
+def test_a_failover_keeps_a_backup_that_the_standby_missed():
+    with two_sites() as (a, b):
+        before, missed = a.made.dir / "before", a.made.dir / "missed"
+        pair(a, b)
+        a.ctl("backup", before)
+        wait_caught_up(a, b)
+        kit.terminate(b.first)
+        publish(a, 1)
+        a.ctl("backup", missed)
+        kit.kill(a.first)
+        b.start()
+        b.wait(role="standby", stale=False)
+        b.ctl("standby", "failover", "--yes")
+        assert "not in this cluster's history" in b.ctl("backup", missed, code=DATA)
+        b.ctl("backup", before)
+
+
+def test_groups_that_are_forced_on_several_survivors():
+    """Each survivor's recovery is recorded once, although their reports alternate."""
+    with running_site(3) as site:
+        folder = site.made.dir / "backup"
+        site.ctl("backup", folder)
+        kit.kill(*site.nodes)
+        site.nodes = site.nodes[:2]
+        for node, groups in zip(site.nodes, ("0,1", "2")):
+            force(node, "--groups", groups)
+        site.start()
+        site.wait_healthy()
+        site.ctl("backup", folder)
+        assert 0 < site.status()["timeline"] <= 2 * len(site.nodes)
+
+
 def test_a_standby_follows_a_recovery_that_lost_nothing():
     with two_sites() as (a, b):
         pair(a, b)

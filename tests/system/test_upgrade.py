@@ -16,7 +16,7 @@ from drill_ledger import Ledger
 from drill_traffic import Traffic
 from test_backup_tools import DATA, depth
 from test_standby import Site, pair, prepared_site, wait_caught_up
-from test_timelines import publish, restore, running_site
+from test_timelines import publish, restore, running_site, undone
 
 sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
 import contents  # noqa: E402
@@ -153,3 +153,21 @@ def test_upgrade_of_a_pair() -> None:
         b.ctl("backup", folder)
         restored.ctl("backup", folder, code=DATA)
         assert (depth(b.first, "q"), depth(restored.first, "q")) == (4, 1)
+
+
+@pytest.mark.limit(600)
+def test_disks_from_before_the_upgrade_keep_a_newer_backup() -> None:
+    if not last_release.is_available():
+        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+    with prepared_site(1) as site:
+        folder = site.made.dir / "backup"
+        site.made.binary = str(last_release.binary())
+        site.start()
+        site.wait_healthy()
+        site.made.binary = str(kit.binary())
+        with undone(site, is_forced=False):
+            kit.wait_for("the next feature level", lambda: level_of(site.made) > last_release.LEVEL)
+            site.ctl("backup", folder)
+            site.made.binary = str(last_release.binary())
+        site.wait_healthy()
+        assert "not in this cluster's history" in site.ctl("backup", folder, code=DATA)
