@@ -1,6 +1,7 @@
 """Nothing expires early because the wall clocks of two machines differ."""
 
 import contextlib
+import time
 
 import pytest
 
@@ -18,7 +19,7 @@ TIMED_SHOVEL = {"src-uri": "amqp://", "src-exchange": "amq.fanout", "src-exchang
 
 @contextlib.contextmanager
 def site_with_clocks(*shifts_s):
-    with prepared_site(len(shifts_s), **{"cluster.groups": 1}) as site:
+    with prepared_site(len(shifts_s), **{"cluster.groups": 1, "cluster.node_timeout_ms": 3000}) as site:
         faults.install(site.made)
         for node, shift_s in zip(site.nodes, shifts_s):
             faults.of(node).shift_clock(shift_s)
@@ -72,16 +73,59 @@ def test_the_recovery_point_and_the_timeline_allow_for_the_skew(skew_s):
         assert 0 <= c.status()["timeline"] - b.status()["timeline"] < 600
 
 
+def set_ahead(nodes):
+    assert len(nodes) == 2
+    for node in nodes:
+        faults.of(node).shift_clock(SKEW_S)
+    kit.wait_for("the skews are stored", lambda: all(list((node.dir / "data").glob("clock-?")) for node in nodes))
+    return nodes
+
+
+def followers(site):
+    leader = site.api.get("/queues/%2F/long")["leader"]
+    return [node for node in site.nodes if node.name != leader]
+
+
+def promote_on(site, nodes, *options):
+    kit.kill(*site.nodes)
+    for node in nodes:
+        node.start()
+    site.first = nodes[0]
+    site.wait(stale=False)
+    site.ctl("standby", "failover", "--yes", *options)
+
+
+@pytest.mark.long
+def test_a_restarted_standby_is_promoted_by_nodes_whose_clocks_are_ahead():
+    with site_with_clocks(0) as a, site_with_clocks(0, 0, 0) as b:
+        pair(a, b)
+        ahead = set_ahead([node for node in b.nodes if "base_copy_begins" not in kit.read_log(node)])
+        fill(a, 30_000)
+        wait_caught_up(a, b)
+        kit.kill(a.first)
+        promote_on(b, ahead)
+        check_expiry(b)
+
+
+@pytest.mark.long
+def test_a_fenced_site_is_resumed_by_nodes_whose_clocks_are_ahead():
+    with site_with_clocks(0, 0, 0) as a, site_with_clocks(0) as b:
+        pair(a, b)
+        fill(a, 35_000)
+        ahead = set_ahead(followers(a))
+        b.ctl("standby", "failover", "--yes")
+        a.wait(role="fenced")
+        time.sleep(2)   # The nodes measure once per second, and must keep their skews.
+        kit.kill(b.first)
+        promote_on(a, ahead, "--discard")
+        check_expiry(a)
+
+
 @pytest.mark.long
 def test_a_node_whose_clock_is_ahead_leads_after_an_outage():
     with site_with_clocks(0, 0, 0) as site:
         fill(site, 30_000)
-        leader = site.api.get("/queues/%2F/long")["leader"]
-        others = [node for node in site.nodes if node.name != leader]
-        assert len(others) == 2
-        for node in others:
-            faults.of(node).shift_clock(SKEW_S)
-        kit.wait_for("the skews are stored", lambda: all(list((node.dir / "data").glob("clock-?")) for node in others))
+        others = set_ahead(followers(site))
         kit.kill(*site.nodes)
         for node in others:
             node.start()

@@ -29,7 +29,7 @@ struct clock_skew {
     int code;        /* its result */
     bool is_saving, is_unsaved;
     uint32_t group_count;
-    struct group_skew groups[];
+    struct group_skew groups[]; /* The meta group has no clock, so its item is the skew to the primary. */
 };
 
 /* --- the file, which has one number for each group --- */
@@ -98,7 +98,8 @@ static uint64_t present_skew_ms(const struct engine *e, uint32_t group, uint64_t
 
 static bool may_count_downtime(const struct clock_skew *s, uint32_t group)
 {
-    return !s->groups[group].has_started || queue_machine_clock(s->engine->groups[group].queues)->after_outage;
+    const struct engine_group *g = &s->engine->groups[group];
+    return !s->groups[group].has_started || !group_clock_runs(g->group) || queue_machine_clock(g->queues)->after_outage;
 }
 
 static void watch_start(struct group_skew *skew, struct group *group)
@@ -110,23 +111,40 @@ static void watch_start(struct group_skew *skew, struct group *group)
     skew->has_started = skew->start_index && status.applied_index >= skew->start_index;
 }
 
+static void update(struct clock_skew *s, uint32_t group, uint64_t ahead_ms)
+{
+    struct group_skew *skew = &s->groups[group];
+    if (ahead_ms < SKEW_TOLERANCE_MS) ahead_ms = 0;
+    if (ahead_ms < skew->ahead_ms + SKEW_TOLERANCE_MS && skew->ahead_ms < ahead_ms + SKEW_TOLERANCE_MS) return;
+    skew->ahead_ms = ahead_ms;
+    s->is_unsaved = true;
+}
+
 void clock_skew_measure(struct clock_skew *s)
 {
     const struct engine *e = s->engine;
-    uint64_t wall_ms = e->io->clock_ms(e->io->self);
-    bool is_frozen = !site_runs_queues(topology_site(e->topology)); /* A promotion measures the time itself. */
+    const struct site *site = topology_site(e->topology);
+    uint64_t wall_ms = e->io->clock_ms(e->io->self), ahead_ms;
+    if (site->role == SITE_STANDBY && site->has_state && standby_measure_skew(e->standby, &ahead_ms))
+        update(s, 0, ahead_ms);
     for (uint32_t group = 1; group < s->group_count; group++) {
         struct group_skew *skew = &s->groups[group];
         if (!e->groups[group].group || !e->groups[group].queues) continue;
-        watch_start(skew, e->groups[group].group);
-        if (!is_frozen && may_count_downtime(s, group)) continue;
-        uint64_t ahead_ms = is_frozen ? 0 : present_skew_ms(e, group, wall_ms);
-        if (ahead_ms < SKEW_TOLERANCE_MS) ahead_ms = 0;
-        if (ahead_ms < skew->ahead_ms + SKEW_TOLERANCE_MS && skew->ahead_ms < ahead_ms + SKEW_TOLERANCE_MS) continue;
-        skew->ahead_ms = ahead_ms;
-        s->is_unsaved = true;
+        if (site_runs_queues(site)) {
+            watch_start(skew, e->groups[group].group);
+            if (!may_count_downtime(s, group)) update(s, group, present_skew_ms(e, group, wall_ms));
+        } else {
+            /* A site that resumes its own state has had an outage. With another site's, the promotion measures the time. */
+            *skew = (struct group_skew){.ahead_ms = skew->ahead_ms};
+            if (site->has_state) update(s, group, 0);
+        }
     }
     if (s->is_unsaved && !s->is_saving && !e->stopping) save(s);
+}
+
+uint64_t clock_skew_to_primary_ms(const struct clock_skew *s)
+{
+    return s->groups[0].ahead_ms;
 }
 
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms)

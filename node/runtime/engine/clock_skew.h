@@ -24,5 +24,7 @@ void clock_skew_close(struct clock_skew *s);
 void clock_skew_measure(struct clock_skew *s);
 /* Returns the wall time for the entries of an open replica, given the node's. */
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms);
+/* Returns how far the clock of a standby's node is ahead of the primary's cuts. */
+uint64_t clock_skew_to_primary_ms(const struct clock_skew *s);
 
 #endif

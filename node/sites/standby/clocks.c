@@ -96,15 +96,24 @@ uint64_t clocks_estimate_rpo_ms(const struct standby *s)
     return elapsed_ms(site->released_wall_ms, is_own_state ? standby_wall_ms(s) : peer_wall_ms(s));
 }
 
+bool standby_measure_skew(const struct standby *s, uint64_t *ahead_ms)
+{
+    if (!s->seen_release.wall_ms || s->seen_release.precedes_start) return false;
+    uint64_t age_ms = elapsed_ms(s->seen_release.at_ms, now_of(s));
+    *ahead_ms = elapsed_ms(s->seen_release.wall_ms + age_ms, standby_wall_ms(s));
+    return true;
+}
+
 /* Errs on the side of too short. The monotonic clock misses the time before this node's start. This site's wall clock
- * supplies that, but it may have been set meanwhile, so it counts only as far as the time of the cut agrees. */
+ * supplies that, but another node may have timed the release, so it counts only as far as the time of the cut agrees. */
 static uint64_t release_age_ms(const struct standby *s)
 {
     const struct site *site = site_of(s);
     uint64_t age_ms = elapsed_ms(s->seen_release.at_ms, now_of(s));
     if (!s->seen_release.precedes_start || !site->clocks.released_ms) return age_ms;
     uint64_t since_release_ms = elapsed_ms(site->clocks.released_ms, standby_wall_ms(s));
-    uint64_t since_cut_ms = elapsed_ms(site->released_wall_ms, standby_wall_ms(s));
+    uint64_t cut_ms = site->released_wall_ms + s->params.io.stored_skew_ms(s->params.io.self);
+    uint64_t since_cut_ms = elapsed_ms(cut_ms, standby_wall_ms(s));
     uint64_t by_wall_ms = since_release_ms < since_cut_ms ? since_release_ms : since_cut_ms;
     return by_wall_ms > age_ms ? by_wall_ms : age_ms;
 }
