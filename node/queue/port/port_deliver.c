@@ -107,6 +107,10 @@ void port_receipt(struct port *p)
 {
     bool due =
         p->received - p->received_told >= RECEIPT_EVERY || p->received_bytes - p->received_bytes_told >= RECEIPT_BYTES;
-    if (due && p->writer_open) port_hurry(p); /* each chunk tells it */
-    else if (due) command_empty_encode(port_write(p), COMMAND_RECEIPT);
+    if (due && p->writer_open) {
+        port_hurry(p); /* each chunk tells it */
+    } else if (due) {
+        command_empty_encode(port_write(p), COMMAND_RECEIPT);
+        p->only_settles_up_to = p->last_number;
+    }
 }

@@ -131,6 +131,28 @@ static void some_do_not_wait(void **state)
     end(p);
 }
 
+/* Otherwise the chunk of another channel, with the next publish of that key, can be sent first. */
+static void an_ack_that_frees_a_key_is_sent_at_once_behind_a_receipt(void **state)
+{
+    (void)state;
+    struct bench b;
+    struct port *p = begin(&b);
+    struct reach reach = {0};
+    b.ports.reach = &reach;
+    p->state = PORT_HELLO_SENT; /* Finished chunks stay in the port. */
+    p->received = p->prompt_up_to = 100000;
+    port_receipt(p);
+    assert_true(p->writer_open);
+    port_settle(p, SETTLE_ACK, 1, 1, 9);
+    assert_false(p->writer_open);
+    command_get_encode(port_write(p), 1, 0); /* Any other command may belong to a transaction. */
+    port_settle(p, SETTLE_ACK, 2, 2, 9);
+    port_settle(p, SETTLE_ACK, 3, 3, 9);
+    assert_true(p->writer_open);
+    port_sent_close(p);
+    end(p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -139,6 +161,7 @@ int main(void)
         cmocka_unit_test(it_goes_with_the_next_command),
         cmocka_unit_test(near_its_deadline_it_goes_with_what_another_port_sends),
         cmocka_unit_test(some_do_not_wait),
+        cmocka_unit_test(an_ack_that_frees_a_key_is_sent_at_once_behind_a_receipt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
