@@ -113,7 +113,7 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
 {
     struct reader r = reader_of(fixed_targets(record));
     while (reader_left(&r)) add_queue(t, reader_le64(&r), route);
-    if (record->code == DEAD_HISTORY) add_queue(t, record->a, route);
+    if (record->code == PENDING_HISTORY) add_queue(t, record->a, route);
     if (pending_kind_of(record->code)->if_missing == IF_MISSING_RETURN && !route->count)
         add_queue(t, record->queue, route);
 }
@@ -122,8 +122,8 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
 static bool owner_exists(const struct topology *t, const struct forward_message *m)
 {
     uint64_t id;
-    if (m->record->code == DEAD_HISTORY) return true;
-    if (m->record->code == DEAD_DUE) {
+    if (m->record->code == PENDING_HISTORY) return true;
+    if (m->record->code == PENDING_DELAYED) {
         if (!topology_exchange_id(t, m->death.vhost, m->death.exchange, &id)) return false;
         if (id == m->owner) return true;
     }
@@ -170,14 +170,14 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     bool dead = pending_kind_is_dead_letter(e->code);
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
-    if (fixed_targets(e).size || (e->code == DEAD_HISTORY && e->a)) {
+    if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->a)) {
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
-    if (e->code == DEAD_MQTT_RETAINING) return route_to_retained(t, m, route);
+    if (e->code == PENDING_MQTT_RETAINING) return route_to_retained(t, m, route);
     death_route(t, &m->death, route);
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);

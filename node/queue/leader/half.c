@@ -1,7 +1,8 @@
 /* What comes of a half message: itself, once its transaction is committed or given up; a question how it ended; the
  * outcome, for whoever ended it. None of them has headers that would make it a half message again. */
-#include "node/queue/leader/death.h"
 #include "node/queue/message/half.h"
+#include "node/queue/leader/death.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/message/properties.h"
 
 static const char *const outcomes[] = {[HALF_OPEN] = "open",
@@ -92,9 +93,9 @@ bool death_compose_half(struct death *d, struct slice names, struct slice bytes,
     d->exchange = reader_counted(&r);
     if (r.failed || !content_decode(bytes, &original) || amqp_properties_decode(original.properties, &p)) return false;
     struct buf headers = {0};
-    if (reason == DEAD_QUESTION) compose_question(d, &original, &p, &headers, value);
-    else if (reason == DEAD_OUTCOME) compose_outcome(d, &p, &headers, value);
-    else compose_message(d, &original, &p, &headers, reason == DEAD_GIVEN_UP);
+    if (reason == PENDING_STATUS_CHECK) compose_question(d, &original, &p, &headers, value);
+    else if (reason == PENDING_OUTCOME) compose_outcome(d, &p, &headers, value);
+    else compose_message(d, &original, &p, &headers, reason == PENDING_ABANDONED);
     buf_close(&headers);
     d->content.properties = buf_slice(&d->properties);
     return death_look_at_headers(d);

@@ -18,7 +18,7 @@ struct dead_letter {
     uint64_t number;
     uint64_t queue;
     uint8_t reason;
-    struct buf names; /* from DEAD_DUE on: vhost and exchange; then le64 ids of the only queues it goes to */
+    struct buf names; /* from PENDING_DELAYED on: vhost and exchange; then le64 ids of the only queues it goes to */
     uint64_t target;  /* effect.a */
     uint64_t owner;   /* effect.b */
     struct dead_letter_target *targets; /* if it may be tried again */

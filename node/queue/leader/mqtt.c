@@ -3,6 +3,7 @@
 #include "node/protocols/mqtt/codec/details.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/effect.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/message/properties.h"
 
 enum { SECOND_MS = 1000 };
@@ -29,7 +30,7 @@ bool death_compose_mqtt(struct death *d, struct slice names, struct slice conten
     if (amqp_properties_brief(d->content.properties, &brief)) return false;
     d->persistent = details.qos > 0;
     d->ttl_ms = death_ttl(brief.expiration);
-    if (reason == DEAD_MQTT_PUBLISHED) return death_look_at_headers(d);
-    if (reason == DEAD_MQTT_COPY) mark_as_copy(d, &details, value);
+    if (reason == PENDING_MQTT_PUBLISHED) return death_look_at_headers(d);
+    if (reason == PENDING_MQTT_COPY) mark_as_copy(d, &details, value);
     return true;
 }

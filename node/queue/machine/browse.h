@@ -31,7 +31,7 @@ const char *message_state_name(uint8_t state);
 struct browsed_message {
     uint64_t position; /* It stays the same while the message is there. In a queue, it is the place of move.h. */
     uint8_t state;     /* enum message_state */
-    uint8_t reason;    /* enum dead_letter_reason, if it is forwarding or arriving */
+    uint8_t reason;    /* a kind of pending_kind.h, if it is forwarding or arriving */
     bool redelivered;
     uint32_t delivery_count;
     uint64_t wall_ms;    /* when a delayed message is due, or when a stream accepted the message */

@@ -53,24 +53,12 @@ enum reply_code {
     REPLY_REFUSED,   /* topology: `text` says why, `a` is AMQP's reply code */
 };
 
+/* These are also the first kinds of pending messages. The others are in pending_kind.h. */
 enum dead_letter_reason {
     DEAD_REJECTED = 0,
     DEAD_EXPIRED = 1,
     DEAD_MAXLEN = 2,
     DEAD_DELIVERY_LIMIT = 3,
-    /* Not dead. `text`: counted vhost, counted exchange */
-    DEAD_DUE = 4,     /* an exchange kept it back, and its delay is over: it goes on from there */
-    DEAD_HISTORY = 5, /* an earlier message for a new binding: to queue `a`, or, if that is 0, to the exchange */
-    /* Half messages (half.c) */
-    DEAD_COMMITTED = 6, /* its transaction is over: it goes on from its exchange, until all queues there have it */
-    DEAD_GIVEN_UP = 7,  /* nobody said how its transaction ended: to the exchange that it named for this */
-    DEAD_QUESTION = 8,  /* how did it end? The exchange's name is that of the queue; `a`: half_question() */
-    DEAD_OUTCOME = 9,   /* to the one who said how it ended; `a`: enum half_outcome */
-    DEAD_MOVED = 10,    /* an operator moves it to another queue, as it is (move.h); the names are empty */
-    /* MQTT (mqtt.h), from level 12 on. For the first two, `a` is the publisher's mqtt_client_hash(). */
-    DEAD_MQTT_PUBLISHED = 11, /* a will, or a publish that is retained or has QoS 2: to its exchange */
-    DEAD_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
-    DEAD_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a`: mqtt_copy_value() */
 };
 
 /* The hash of the filter that a copy is for, and the seconds until it expires; 0: never. */
@@ -102,7 +90,7 @@ static inline uint64_t half_question(uint32_t asked, uint64_t after_ms)
 
 struct effect {
     uint8_t type; /* enum effect_type */
-    uint8_t code; /* enum reply_code or enum dead_letter_reason */
+    uint8_t code; /* enum reply_code, or a kind of pending_kind.h */
     bool redelivered; /* dead letter: pending_message.was_queued */
     uint32_t consumer;
     uint64_t port;

@@ -7,7 +7,22 @@
 
 #include "node/queue/machine/effect.h"
 
-enum { PENDING_KINDS = DEAD_MQTT_COPY + 1 };
+/* The kinds that follow those of enum dead_letter_reason. The values are stored in manifests. In their effects, `text` is
+ * the counted vhost and the counted exchange. */
+enum {
+    PENDING_DELAYED = 4,      /* It continues from its exchange when its delay is over. */
+    PENDING_HISTORY = 5,      /* a copy for a new binding: to queue `a`, or to the exchange if that is 0 */
+    PENDING_COMMITTED = 6,    /* a half message whose transaction is committed */
+    PENDING_ABANDONED = 7,    /* a half message whose status checks got no answer: to its dead-letter exchange */
+    PENDING_STATUS_CHECK = 8, /* The exchange's name is that of the queue, and `a` is half_question(). */
+    PENDING_OUTCOME = 9,      /* the reply to a commit or a rollback; `a` is an enum half_outcome */
+    PENDING_MOVED = 10,       /* It goes to another queue unchanged (move.h). The names are empty. */
+    /* For the next two, `a` is the publisher's mqtt_client_hash(). */
+    PENDING_MQTT_PUBLISHED = 11, /* a will, or a publish that is retained or has QoS 2: to its exchange */
+    PENDING_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
+    PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a` is mqtt_copy_value() */
+    PENDING_KINDS
+};
 
 /* Where the message comes from. This decides how the leader composes it. */
 enum pending_origin {
@@ -50,7 +65,7 @@ struct pending_kind {
     unsigned traits;
 };
 
-/* Returns the row of an enum dead_letter_reason, which must be below PENDING_KINDS. */
+/* Returns the row of a kind, which must be below PENDING_KINDS. */
 const struct pending_kind *pending_kind_of(uint8_t kind);
 
 static inline bool pending_kind_has(uint8_t kind, enum pending_trait trait)

@@ -30,7 +30,7 @@ int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_messa
 /* A message that is in no queue. */
 struct walked_record {
     uint8_t kind;                 /* enum content_kind */
-    uint8_t reason;               /* enum dead_letter_reason; only if it is forwarded or postponed */
+    uint8_t reason;               /* a kind of pending_kind.h; only if it is forwarded or postponed */
     uint64_t number;              /* Each kind has its own numbers. */
     uint64_t source;              /* the queue that it left, or 0 */
     struct slice vhost, exchange; /* empty for a dead letter, and for a moved message */

@@ -2,6 +2,7 @@
  * have received them, such as a dead letter with x-death. */
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/walk.h"
 #include "node/queue/port/port.h"
 #include "node/sites/backup/export_internal.h"
@@ -59,9 +60,9 @@ static int export_forwarded(struct exporter *e, const struct walked_record *reco
     if (has_target_queues(e->backup->topology, record)) {
         for (struct reader r = reader_of(record->targets); !code && reader_left(&r);)
             code = forward_to_queue(e, reader_le64(&r), content, err);
-    } else if (record->reason == DEAD_MOVED || (record->reason < DEAD_DUE && !is_composed)) {
+    } else if (record->reason == PENDING_MOVED || (record->reason < PENDING_DELAYED && !is_composed)) {
         code = forward_to_queue(e, record->source, content, err); /* It has no way on, so it returns. */
-    } else if ((record->reason != DEAD_HISTORY && record->reason != DEAD_MQTT_COPY) || !record->targets.size) {
+    } else if ((record->reason != PENDING_HISTORY && record->reason != PENDING_MQTT_COPY) || !record->targets.size) {
         json_t *line = is_composed ? export_line_to_exchange("forwarded", death.vhost, death.exchange)
                                    : export_line_to_exchange("forwarded", record->vhost, record->exchange);
         code = export_write_message(e, NULL, line, content, err);
@@ -98,7 +99,8 @@ static int export_record(void *arg, const struct walked_record *record, struct e
         return 0; /* Its vhost is deleted. */
     int code = read_record(e, record, &content, err);
     if (code) return export_skip_damage(e, code, NULL, true);
-    bool is_delayed = is_pending && record->reason == DEAD_DUE && !has_target_queues(e->backup->topology, record);
+    bool is_delayed =
+        is_pending && record->reason == PENDING_DELAYED && !has_target_queues(e->backup->topology, record);
     if (is_pending && !is_delayed) return export_forwarded(e, record, &content, err);
 
     json_t *line = export_line_to_exchange(is_delayed ? "delayed" : content_kind_name(record->kind), record->vhost,

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "node/http/request/json_amqp.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/walk.h"
 #include "node/sites/backup/backup.h"
 #include "node/sites/backup/group_fs.h"
@@ -138,7 +139,7 @@ static int count_record(void *arg, const struct walked_record *record, struct er
     (void)err;
     if (record->kind >= CONTENT_HISTORY) v->kept[record->kind]++;
     else if (record->kind == CONTENT_HALF) v->half++;
-    else if (record->kind == CONTENT_POSTPONED && record->reason == DEAD_DUE) v->delayed++;
+    else if (record->kind == CONTENT_POSTPONED && record->reason == PENDING_DELAYED) v->delayed++;
     else v->forwarded++;
     return 0;
 }

@@ -54,7 +54,7 @@ static uint8_t state_in_exchange(const struct queue_machine *m, struct visited_m
     uint8_t kind = message->name.kind;
     CHECK(kind < CONTENT_KINDS);
     if (!message->pending) return kind == CONTENT_HALF ? MESSAGE_HALF : MESSAGE_KEPT + kind - CONTENT_HISTORY;
-    if (kind == CONTENT_POSTPONED && message->pending->kind == DEAD_DUE) return MESSAGE_DELAYED;
+    if (kind == CONTENT_POSTPONED && message->pending->kind == PENDING_DELAYED) return MESSAGE_DELAYED;
     return pending_describe_unrouted(m, message) ? MESSAGE_UNROUTED : MESSAGE_NONE;
 }
 

@@ -12,7 +12,7 @@ static uint64_t fixed_target(const struct pending_message *d)
     struct reader targets = reader_of(d->targets);
     CHECK(d->number || !d->lanes);
     if (d->lanes || !d->number) return 0;
-    if (d->kind == DEAD_HISTORY) return d->details.history_queue;
+    if (d->kind == PENDING_HISTORY) return d->details.history_queue;
     return d->targets.size ? reader_le64(&targets) : 0;
 }
 
@@ -40,10 +40,10 @@ bool pending_describe_unrouted(const struct queue_machine *m, struct visited_mes
 {
     const struct pending_message *d = message->pending;
     CHECK(d);
-    bool is_delayed = d->kind == DEAD_DUE && !d->number;
+    bool is_delayed = d->kind == PENDING_DELAYED && !d->number;
     if (is_delayed || (d->lanes && !d->exchange_lanes) || fixed_target(d) || !lacks_source(m, d)) return false;
     message->exchange = d->destination;
-    if (d->kind == DEAD_HISTORY) message->owner = UINT64_MAX; /* It has none, and is routed by the name alone. */
+    if (d->kind == PENDING_HISTORY) message->owner = UINT64_MAX; /* It has none, and is routed by the name alone. */
     if (!pending_kind_is_dead_letter(d->kind)) return true;
     const struct former_route *route = map_u64_get(&m->forwarding->former_routes, d->source);
     if (!route) return false; /* Nothing tells its vhost, and the leader is about to discard it. */

@@ -13,11 +13,11 @@
 
 /* What only one kind of pending message has. */
 union pending_details {
-    uint64_t history_queue; /* DEAD_HISTORY: the newly bound queue, or 0 if an exchange was bound */
-    uint64_t status_check;  /* DEAD_QUESTION: half_question() */
-    uint64_t outcome;       /* DEAD_OUTCOME: enum half_outcome */
-    uint64_t publisher;     /* DEAD_MQTT_PUBLISHED and DEAD_MQTT_RETAINING: mqtt_client_hash() */
-    uint64_t retained_copy; /* DEAD_MQTT_COPY: mqtt_copy_value() */
+    uint64_t history_queue; /* PENDING_HISTORY: the newly bound queue, or 0 if an exchange was bound */
+    uint64_t status_check;  /* PENDING_STATUS_CHECK: half_question() */
+    uint64_t outcome;       /* PENDING_OUTCOME: enum half_outcome */
+    uint64_t publisher;     /* PENDING_MQTT_PUBLISHED and PENDING_MQTT_RETAINING: mqtt_client_hash() */
+    uint64_t retained_copy; /* PENDING_MQTT_COPY: mqtt_copy_value() */
     uint64_t encoded;       /* any of them, in manifests and effects */
 };
 
@@ -25,7 +25,7 @@ struct pending_message {
     struct kept_message kept;
 
     /* The sender sets these. */
-    uint8_t kind;    /* enum dead_letter_reason; see pending_kind.h */
+    uint8_t kind;    /* see pending_kind.h */
     bool was_queued; /* It came with ENQUEUE_JUDGED. */
     bool is_traced;
     uint64_t source;                 /* the queue that it has left, or 0 */

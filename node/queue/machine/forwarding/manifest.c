@@ -60,7 +60,7 @@ static void encode_postponed(struct queue_machine *m, struct checkpoint *c)
         struct pending_message *d = m->forwarding->scheduled[i];
         bool again = pending_kind_has(d->kind, PENDING_MAY_RETRY);
         fiber_worked(f, COST_ITEM);
-        CHECK(again || d->kind == DEAD_DUE);
+        CHECK(again || d->kind == PENDING_DELAYED);
         CHECK(!d->number);
         buf_put_le64(b, d->due_ms);
         buf_put_le64(b, again ? d->serial | SERIAL_IS_RETRY : d->serial);
@@ -147,7 +147,7 @@ void pending_list_restore(struct queue_machine *m, struct reader *r, struct list
 
 static void restore_postponed(struct queue_machine *m, struct reader *r)
 {
-    struct pending_message *d = pending_create(DEAD_DUE);
+    struct pending_message *d = pending_create(PENDING_DELAYED);
     d->due_ms = reader_le64(r);
     d->serial = reader_le64(r);
     bool again = d->serial & SERIAL_IS_RETRY;

@@ -271,7 +271,7 @@ struct slice pending_list_targets(const struct queue_machine *m, const struct pe
             if (pending_is_in_lane(m, d, lane->target)) buf_put_le64(targets, lane->target);
         }
         CHECK(targets->size == d->lanes * sizeof(uint64_t));
-    } else if (d->kind == DEAD_HISTORY && d->details.history_queue) {
+    } else if (d->kind == PENDING_HISTORY && d->details.history_queue) {
         buf_put_le64(targets, d->details.history_queue);
     } else {
         buf_put_slice(targets, d->targets);

@@ -133,7 +133,8 @@ static void visit_message(const struct pending_message *d, struct content_name n
                                       .is_internal = pending_kind_has(d->kind, PENDING_IS_INTERNAL), .pending = d};
     CHECK(!d->kept.is_released);
     if (d->vhost.size) message.vhost = d->vhost;
-    if (d->kind == DEAD_DUE || d->kind == DEAD_COMMITTED || d->kind == DEAD_GIVEN_UP) message.exchange = d->destination;
+    if (d->kind == PENDING_DELAYED || d->kind == PENDING_COMMITTED || d->kind == PENDING_ABANDONED)
+        message.exchange = d->destination;
     visit(arg, &message);
 }
 

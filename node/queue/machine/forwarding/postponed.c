@@ -45,7 +45,7 @@ static struct owner_count *count_of(struct delayed_exchange *k, uint64_t owner)
 static void count_delayed(struct queue_machine *m, const struct pending_message *d)
 {
     uint8_t space[EXCHANGE_KEY_MAX];
-    if (d->kind != DEAD_DUE) return;
+    if (d->kind != PENDING_DELAYED) return;
     struct slice name = exchange_key(space, d->vhost, d->destination);
     struct delayed_exchange *k = map_str_get(&m->forwarding->delayed_exchanges, name);
     if (!k) {
@@ -60,7 +60,7 @@ static void count_delayed(struct queue_machine *m, const struct pending_message 
 static void uncount_delayed(struct queue_machine *m, const struct pending_message *d)
 {
     uint8_t space[EXCHANGE_KEY_MAX];
-    if (d->kind != DEAD_DUE) return;
+    if (d->kind != PENDING_DELAYED) return;
     struct slice name = exchange_key(space, d->vhost, d->destination);
     struct delayed_exchange *k = map_str_get(&m->forwarding->delayed_exchanges, name);
     struct owner_count *count = count_of(k, d->owner);
@@ -118,7 +118,7 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
 {
     CHECK(store->kind == ENQUEUE_STORE_DELAY);
     CHECK(content->blob);
-    struct pending_message *d = pending_create(DEAD_DUE);
+    struct pending_message *d = pending_create(PENDING_DELAYED);
     ledger_accept(m, NULL, 1);
     d->owner = store->owner;
     d->was_queued = was_queued;
@@ -166,7 +166,8 @@ void postponed_forget(struct queue_machine *m, const struct command_forget *c)
     if (!any) return;
     for (size_t i = 0; i < m->forwarding->scheduled_count; i++) {
         struct pending_message *d = m->forwarding->scheduled[i];
-        bool named = d->kind == DEAD_DUE && slice_equal(d->vhost, c->vhost) && slice_equal(d->destination, c->exchange);
+        bool named =
+            d->kind == PENDING_DELAYED && slice_equal(d->vhost, c->vhost) && slice_equal(d->destination, c->exchange);
         if (!named || !is_forgotten(d->owner, c)) {
             m->forwarding->scheduled[kept++] = d;
             continue;

@@ -59,7 +59,7 @@ struct forwarding_state {
 /* Returns whether a replay has made the message. */
 static inline bool pending_is_replayed(const struct pending_message *d)
 {
-    return d->kind == DEAD_MOVED && !d->source;
+    return d->kind == PENDING_MOVED && !d->source;
 }
 
 /* --- pending.c --- */

@@ -145,9 +145,9 @@ static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct
 {
     const struct half_names *names = &h->names;
     remember(m, h, outcome);
-    if (outcome == HALF_COMMITTED) send_on(m, h, DEAD_COMMITTED, names->exchange, effects);
+    if (outcome == HALF_COMMITTED) send_on(m, h, PENDING_COMMITTED, names->exchange, effects);
     else if (outcome == HALF_GIVEN_UP && names->dead_letter_exchange.data)
-        send_on(m, h, DEAD_GIVEN_UP, names->dead_letter_exchange, effects);
+        send_on(m, h, PENDING_ABANDONED, names->dead_letter_exchange, effects);
     else pending_remove(m, h->message, REMOVED_ROLLED_BACK);
     take_out(&m->held->halves, h);
 }
@@ -246,7 +246,7 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     h->due_ms = timer_end_ms(m, h->check_after_ms);
     h->checks = wish->checks;
     h->likeness = likeness;
-    h->message = pending_create(DEAD_COMMITTED);
+    h->message = pending_create(PENDING_COMMITTED);
     h->message->owner = vhost_id;
     ledger_accept(m, NULL, 1);
     h->message->kept.content = *content;
@@ -286,7 +286,7 @@ static bool is_wanted(uint8_t verb, uint8_t outcome)
 static void tell(struct queue_machine *m, struct slice vhost, uint64_t vhost_id, const struct stored *content,
                  uint8_t outcome, struct effects *effects)
 {
-    struct pending_message *d = pending_create(DEAD_OUTCOME);
+    struct pending_message *d = pending_create(PENDING_OUTCOME);
     d->owner = vhost_id;
     d->details.outcome = outcome;
     d->kept.content = *content;
@@ -341,7 +341,7 @@ static void ask(struct queue_machine *m, struct half *h, struct effects *effects
     if (!counts_on_delivery) h->asked++;
     h->asked_ms = m->now_ms;
     if (!h->names.check_queue.data) return; /* the time passes all the same */
-    struct pending_message *d = pending_create(DEAD_QUESTION);
+    struct pending_message *d = pending_create(PENDING_STATUS_CHECK);
     half_key_read(h->names.key, &user, &vhost, &id);
     d->owner = h->message->owner;
     d->details.status_check = half_question(ordinal, h->check_after_ms);

@@ -1,9 +1,9 @@
 /* Half messages: each waits until its transaction is committed or rolled back, and the broker asks how it ended when it
  * hears nothing. A part of the queue machine's state, in the group that user, vhost and ID of the transaction decide.
  *
- *     half message ---> OPEN -- commit ----------------> a dead letter, DEAD_COMMITTED
+ *     half message ---> OPEN -- commit ----------------> a dead letter, PENDING_COMMITTED
  *                      ^    | - rollback --------------> gone
- *            question  |    | - no answer to the last -> a dead letter, DEAD_GIVEN_UP, or gone
+ *            question  |    | - no answer to the last -> a dead letter, PENDING_ABANDONED, or gone
  *                      +----+
  *
  * Thread: the machine's. Lifetime: halves_init() .. halves_clear(). */

@@ -86,7 +86,7 @@ static void restore(struct queue_machine *m, struct reader *r)
         else h->undelivered_check = number;
     }
     uint32_t body = (uint32_t)reader_varint(r);
-    h->message = pending_create(DEAD_COMMITTED);
+    h->message = pending_create(PENDING_COMMITTED);
     kept_message_restore(m, r, &h->message->kept);
     h->message->kept.content.body = body;
     if (machine_has(m, SINCE_ACCOUNTING)) h->message->owner = reader_varint(r);
@@ -123,7 +123,7 @@ uint64_t halves_digest(const struct halves *all, struct fiber *f)
 bool halves_check(const struct queue_machine *m, struct err *err)
 {
     const struct halves *all = &m->held->halves;
-    if (all->checks_pending != forwarding_count(m, 0, 1U << DEAD_QUESTION))
+    if (all->checks_pending != forwarding_count(m, 0, 1U << PENDING_STATUS_CHECK))
         return err_set(err, ERR_INVALID, "the count of pending status checks is wrong"), false;
     if (all->open.count != all->count)
         return err_set(err, ERR_INVALID, "%llu half messages are open, but %llu have a timer",

@@ -105,7 +105,7 @@ void history_bind(struct queue_machine *m, const struct command_history *c, stru
     struct history *h = find(m, c->vhost, c->exchange);
     if (!h || h->owner != c->owner) return;
     LIST_FOR(&h->messages, link) {
-        struct pending_message *d = pending_create(DEAD_HISTORY);
+        struct pending_message *d = pending_create(PENDING_HISTORY);
         d->details.history_queue = c->queue;
         d->kept.content = stored_copy(m, &message_at(link)->content);
         pending_set_destination(d, c->vhost, c->destination);

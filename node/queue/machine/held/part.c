@@ -49,7 +49,7 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
 
 void held_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
 {
-    if (d->kind != DEAD_QUESTION) return;
+    if (d->kind != PENDING_STATUS_CHECK) return;
     CHECK(is_pending || m->held->halves.checks_pending);
     if (is_pending) m->held->halves.checks_pending++;
     else m->held->halves.checks_pending--;

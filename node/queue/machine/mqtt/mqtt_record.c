@@ -153,7 +153,8 @@ static void publish_will(struct queue_machine *m, struct mqtt_record *s, struct 
         struct stored content = {.blob = blob_copy(s->will.data, s->will.size),
                                  .size = (uint32_t)s->will.size,
                                  .body = (uint32_t)parts.body.size};
-        mqtt_forward(m, details.retain ? DEAD_MQTT_RETAINING : DEAD_MQTT_PUBLISHED, v->name, v->id, &content, effects);
+        mqtt_forward(m, details.retain ? PENDING_MQTT_RETAINING : PENDING_MQTT_PUBLISHED, v->name, v->id, &content,
+                     effects);
         blob_unref(content.blob);
     }
     mqtt_will_remove(m, s, REMOVED_FORWARDED);

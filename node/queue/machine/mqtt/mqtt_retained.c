@@ -91,7 +91,7 @@ static unsigned copy_if_wanted(struct queue_machine *m, const struct mqtt_retain
 {
     uint64_t due_ms = kept->timer.due_ms;
     if ((due_ms && due_ms <= m->now_ms) || !mqtt_filter_matches(c->name, kept->topic)) return 0;
-    struct pending_message *d = pending_create(DEAD_MQTT_COPY);
+    struct pending_message *d = pending_create(PENDING_MQTT_COPY);
     uint32_t left_s = due_ms ? (uint32_t)((due_ms - m->now_ms + SECOND_MS - 1) / SECOND_MS) : 0;
     d->owner = c->vhost_id;
     d->details.retained_copy = mqtt_copy_value(mqtt_filter_hash(c->name), left_s);

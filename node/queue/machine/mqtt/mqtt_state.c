@@ -139,7 +139,7 @@ static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending
 
 void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
 {
-    if (d->kind != DEAD_MQTT_PUBLISHED && d->kind != DEAD_MQTT_RETAINING) return;
+    if (d->kind != PENDING_MQTT_PUBLISHED && d->kind != PENDING_MQTT_RETAINING) return;
     count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
     count_pending(&m->mqtt->pending, pending_key_of_vhost(d->owner), is_pending);
 }
@@ -193,7 +193,7 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
 {
     struct content parts;
     struct mqtt_details details;
-    uint8_t reason = DEAD_MQTT_PUBLISHED;
+    uint8_t reason = PENDING_MQTT_PUBLISHED;
     if (!content_decode(c->content, &parts) || !mqtt_details_read(parts.mqtt, &details)) return false;
     machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
     if (!m->mqtt->serial) m->mqtt->serial++;
@@ -202,7 +202,7 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
         if (mqtt_ids_have(&port_parts_of(port)->mqtt->received, (uint16_t)store->value)) return true;
         if (is_congested(m, store->owner)) return false;
         mqtt_ids_add(&port_parts_of(port)->mqtt->received, (uint16_t)store->value);
-        if (details.retain) reason = DEAD_MQTT_RETAINING;
+        if (details.retain) reason = PENDING_MQTT_RETAINING;
     } else if (details.retain) {
         if (port && is_congested(m, store->owner)) return false;
         struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);

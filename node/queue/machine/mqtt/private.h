@@ -94,7 +94,7 @@ void mqtt_state_close(struct queue_machine *m);
 void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                 struct effects *effects);
 
-/* Sends a message on to its exchange or, with DEAD_MQTT_RETAINING, to the retained messages. Takes a reference. */
+/* Sends a message on to its exchange or, with PENDING_MQTT_RETAINING, to the retained messages. Takes a reference. */
 void mqtt_forward(struct queue_machine *m, uint8_t reason, struct slice vhost, uint64_t vhost_id,
                   const struct stored *content, struct effects *effects);
 

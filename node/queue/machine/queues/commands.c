@@ -41,7 +41,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     CHECK(next.slot->state == SLOT_READY);
     /* An operator who looks at a status check does not answer it. */
     if (!(flags & GET_PAUSED)) delivery_report_send(q, dedup_place(next.level, next.number), effects);
-    uint64_t dseq = hand_out(m, q, port, NULL, next.level, next.number, next.slot);
+    uint64_t dseq = start_delivery(m, q, port, NULL, next.level, next.number, next.slot);
     q->counts.got_no_ack += flags & GET_NO_ACK;
     if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);
     reply(port, command, REPLY_OK, q->ready, 0, effects);
@@ -96,7 +96,7 @@ static bool is_empty(const struct queue_machine *m, const struct queue *q)
     if (q->ready || q->delayed_count) return false;
     if (machine_has(m, SINCE_STREAMS_NOT_EMPTY) && queue_stream_messages(q)) return false;
     return !machine_has(m, SINCE_MOVES_KEEP_SOURCE) || !q->parts.pending ||
-           !forwarding_count(m, q->id, 1U << DEAD_MOVED);
+           !forwarding_count(m, q->id, 1U << PENDING_MOVED);
 }
 
 static void delete_queue(struct queue_machine *m, struct machine_port *port, const struct command *command,
@@ -158,7 +158,7 @@ static void change_settings(struct queue_machine *m, struct queue *q, const stru
     trace_configure(m, q);
     if (queue_stream_messages(q) > in_stream) ledger_accept(m, q, queue_stream_messages(q) - in_stream);
     else ledger_remove(m, q, REMOVED_RETENTION, in_stream - queue_stream_messages(q));
-    if (regroup) groups_look_anew(m, q);
+    if (regroup) groups_rescan(m, q);
 }
 
 /* Settings from a topology older than one that the group has acted on change nothing, and create nothing: the queue
@@ -190,7 +190,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     queue_stream_apply_retention(m, q);
     consumers_watch(m, q);
     capacity_block(m, q, false); /* single active consumer may have gone */
-    pump(m, q, effects);
+    queue_deliver(m, q, effects);
     if (!outdated) drop_heads(m, q, effects);
     reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
     if (port) tell_doomed(q, effects);
@@ -227,7 +227,7 @@ static void limit(struct queue_machine *m, struct machine_port *port, const stru
     struct command_limit l;
     if (!command_limit_decode(command->payload, &l)) return;
     port->limit = l.prefetch;
-    port_may_take_more(m, port, effects);
+    machine_port_deliver(m, port, effects);
 }
 
 static bool apply_of_system(struct queue_machine *m, const struct command *command, struct effects *effects)

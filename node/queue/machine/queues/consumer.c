@@ -77,13 +77,13 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     if (a.flags & ATTACH_EXCLUSIVE) q->exclusive = c;
     if (!q->active) q->active = c;
     c->unacked = held_by(port, c);
-    if (c->unacked && q->groups) groups_look_anew(m, q);
+    if (c->unacked && q->groups) groups_rescan(m, q);
     if (c->unacked) consumers_watch(m, q);
     queue_used(m, q);
     if (port->link.id) link_port_take_over(m, port, q, effects);
     c->credit.told_active = true;
     if (q->settings.single_active_consumer) credit_tell(c, effects);
-    pump(m, q, effects);
+    queue_deliver(m, q, effects);
 }
 
 /* A client whose connection broke without a word may be back, and have declared the queue, before the old consumer is
@@ -153,7 +153,7 @@ void detach(struct queue_machine *m, struct machine_port *port, const struct com
     struct command_detach d;
     struct consumer *c = command_detach_decode(command->payload, &d) ? consumer_find(port, d.consumer) : NULL;
     if (c) {
-        stir(m, c->queue); /* another may be the active one now */
+        queue_mark_changed(m, c->queue); /* another may be the active one now */
         consumer_remove(m, c, effects);
     }
     port_table_reply(&port->base, command->number, c ? REPLY_OK : REPLY_NOT_FOUND, 0, 0, (struct slice){0}, effects);

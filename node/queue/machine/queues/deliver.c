@@ -92,8 +92,8 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     if (e->content.blob) effects_hold(effects, e->content.blob);
 }
 
-uint64_t hand_out(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
-                  uint8_t level, uint64_t number, struct slot *slot)
+uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
+                        uint8_t level, uint64_t number, struct slot *slot)
 {
     uint64_t dseq = port->next_dseq++;
     struct unacked_item *item = unacked_add(port, dseq);
@@ -146,7 +146,7 @@ static bool next_delivery(struct queue_machine *m, struct queue *q, struct group
     return queue_front(m, q, &next->level, &next->number, &next->slot);
 }
 
-void pump(struct queue_machine *m, struct queue *q, struct effects *effects)
+void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     struct group_choice next;
     yield(q);
@@ -158,49 +158,49 @@ void pump(struct queue_machine *m, struct queue *q, struct effects *effects)
         }
         if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
         struct consumer *c = next.consumer;
-        uint64_t dseq = hand_out(m, q, c->port, c, next.level, next.number, next.slot);
+        uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
         if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);
         rotate(q, c);
     }
 }
 
-void stir(struct queue_machine *m, struct queue *q)
+void queue_mark_changed(struct queue_machine *m, struct queue *q)
 {
-    if (q->stirred) return;
-    q->stirred = true;
-    m->queueing->stirred = mem_grow(m->queueing->stirred, &m->queueing->stirred_capacity,
-                                    m->queueing->stirred_count + 1, sizeof *m->queueing->stirred);
-    m->queueing->stirred[m->queueing->stirred_count++] = q->id;
+    if (q->is_changed) return;
+    q->is_changed = true;
+    m->queueing->changed = mem_grow(m->queueing->changed, &m->queueing->changed_capacity,
+                                    m->queueing->changed_count + 1, sizeof *m->queueing->changed);
+    m->queueing->changed[m->queueing->changed_count++] = q->id;
 }
 
-void trim_stirred(struct queue_machine *m, struct effects *effects)
+void queues_trim_changed(struct queue_machine *m, struct effects *effects)
 {
-    for (size_t i = 0; i < m->queueing->stirred_count; i++) {
-        struct queue *q = queue_find(m, m->queueing->stirred[i]);
+    for (size_t i = 0; i < m->queueing->changed_count; i++) {
+        struct queue *q = queue_find(m, m->queueing->changed[i]);
         if (q) drop_heads(m, q, effects);
     }
 }
 
 void queues_deliver_changed(struct queue_machine *m, struct effects *effects)
 {
-    trim_stirred(m, effects);
-    for (size_t i = 0; i < m->queueing->stirred_count; i++) {
-        struct queue *q = queue_find(m, m->queueing->stirred[i]);
+    queues_trim_changed(m, effects);
+    for (size_t i = 0; i < m->queueing->changed_count; i++) {
+        struct queue *q = queue_find(m, m->queueing->changed[i]);
         if (!q) continue;
-        q->stirred = false;
+        q->is_changed = false;
         capacity_block(m, q, false);
-        pump(m, q, effects);
+        queue_deliver(m, q, effects);
     }
-    m->queueing->stirred_count = 0;
+    m->queueing->changed_count = 0;
 }
 
-void port_may_take_more(struct queue_machine *m, struct machine_port *port, struct effects *effects)
+void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects)
 {
     LIST_FOR(&port->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
         struct queue *q = c->queue;
         capacity_block(m, q, false);
-        if (q->ready) pump(m, q, effects);
+        if (q->ready) queue_deliver(m, q, effects);
         if (c->credit.draining) credit_continue_drain(c, effects);
     }
 }

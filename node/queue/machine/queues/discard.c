@@ -14,7 +14,7 @@ static void take_back(struct queue_machine *m, struct machine_port *port, const 
     }
     CHECK(port->unacked <= unacked);
     if (port->unacked == unacked) return;
-    LIST_FOR(&port->consumers, link) stir(m, LIST_ITEM(link, struct consumer, port_link)->queue);
+    LIST_FOR(&port->consumers, link) queue_mark_changed(m, LIST_ITEM(link, struct consumer, port_link)->queue);
 }
 
 uint64_t queues_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
@@ -35,7 +35,7 @@ uint64_t queues_discard(struct queue_machine *m, const struct command_discard *c
         queue_discard(m, q, level, number, slot, REMOVED_DAMAGED);
         removed++;
     }
-    stir(m, q);
+    queue_mark_changed(m, q);
     queues_deliver_changed(m, effects);
     return removed;
 }

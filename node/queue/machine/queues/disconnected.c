@@ -35,7 +35,7 @@ static void take_from(struct queue_machine *m, struct machine_port *p, const str
     p->lost = true;
     LIST_FOR_SAFE(&p->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
-        if (goes(c, s)) consumer_give_up(m, c, s->silent_ms ? s->silent_ms : 1, SETTLE_FAIL, effects);
+        if (goes(c, s)) consumer_force_cancel(m, c, s->silent_ms ? s->silent_ms : 1, SETTLE_FAIL, effects);
     }
     p->lost = false;
     const struct unacked_item *item;
@@ -43,7 +43,7 @@ static void take_from(struct queue_machine *m, struct machine_port *p, const str
     while ((item = unacked_next(p, &dseq)))
         if (gives_back(m, p, item, s)) settle_range(m, p, dseq, dseq, SETTLE_FAIL, effects);
     LIST_FOR(&p->consumers, link) /* the port's own limit has room again */
-        stir(m, LIST_ITEM(link, struct consumer, port_link)->queue);
+        queue_mark_changed(m, LIST_ITEM(link, struct consumer, port_link)->queue);
 }
 
 void node_silent(struct queue_machine *m, const struct command_node_silent *s, struct effects *effects)

@@ -153,7 +153,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
         q->expiring++;
         queue_update_timer(m, q);
     }
-    if (!q->blocked) pump(m, q, effects);
+    if (!q->blocked) queue_deliver(m, q, effects);
     drop_heads(m, q, effects);
 }
 
@@ -280,7 +280,7 @@ static bool would_drop_head(struct queue_machine *m, struct queue *q, const stru
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
     if (q->ready) return true;
-    pump(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
+    queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q)) return true;
     return q->groups && !groups_may_deliver(q, group_key(q->settings.message_group, message->properties));
 }

@@ -160,7 +160,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         queue_stream_apply_retention(m, q);
         queue_update_timer(m, q);
     }
-    if (m->queueing->stirred_count > 1)
-        qsort(m->queueing->stirred, m->queueing->stirred_count, sizeof *m->queueing->stirred, by_id);
+    if (m->queueing->changed_count > 1)
+        qsort(m->queueing->changed, m->queueing->changed_count, sizeof *m->queueing->changed, by_id);
     queues_deliver_changed(m, effects);
 }

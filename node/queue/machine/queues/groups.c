@@ -320,7 +320,7 @@ void groups_find_held(struct queue_machine *m, struct queue *only)
     }
 }
 
-void groups_look_anew(struct queue_machine *m, struct queue *q)
+void groups_rescan(struct queue_machine *m, struct queue *q)
 {
     groups_close(q);
     for (unsigned i = 0; i < q->level_count; i++)
@@ -343,7 +343,7 @@ void groups_settled(struct queue_machine *m, struct queue *q, uint64_t key)
         find_owner(m, q, g);
     }
     file(q->groups, g);
-    stir(m, q); /* others may have it now */
+    queue_mark_changed(m, q); /* others may have it now */
 }
 
 void groups_delayed(struct queue *q, uint64_t key)

@@ -61,7 +61,7 @@ void groups_close(struct queue *q);
 /* Finds out who holds what, for one queue or (NULL) for all, and looks at its messages anew; a restored queue's are as
  * far looked at as they were. */
 void groups_find_held(struct queue_machine *m, struct queue *only);
-void groups_look_anew(struct queue_machine *m, struct queue *q);
+void groups_rescan(struct queue_machine *m, struct queue *q);
 
 void group_owner_init(struct group_owner *o, struct consumer *consumer);
 void group_owner_leave(struct group_owner *o); /* what it holds nobody gets until it is settled */

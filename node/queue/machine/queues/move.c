@@ -36,7 +36,7 @@ void move_message(struct queue_machine *m, struct queue *q, uint64_t place, stru
 {
     uint8_t targets[8], level = move_place_priority(place);
     for (unsigned i = 0; i < sizeof targets; i++) targets[i] = (uint8_t)(target >> 8 * i);
-    struct pending_message *d = pending_create(DEAD_MOVED);
+    struct pending_message *d = pending_create(PENDING_MOVED);
     d->source = q->id;
     d->annotations = annotations_take(q, dedup_place(level, move_place_number(place)));
     d->kept.content = queue_take(q, level, move_place_number(place), slot);

@@ -30,7 +30,7 @@ static void close_state(struct queue_machine *m)
     m->order_capacity = 0;
     mem_free(m->queueing->timers);
     mem_free(m->queueing->due);
-    mem_free(m->queueing->stirred);
+    mem_free(m->queueing->changed);
     pile_close(&m->queueing->pinned);
     mem_free((void *)m->queueing->indexed);
     mem_free(m->queueing);
@@ -50,7 +50,7 @@ static uint64_t next_deadline_ms(const struct queue_machine *m)
 
 static void restored(struct queue_machine *m)
 {
-    CHECK(!m->queueing->stirred_count);
+    CHECK(!m->queueing->changed_count);
     groups_find_held(m, NULL);
 }
 

@@ -52,7 +52,7 @@ static void received(void *machine, struct port_base *base, struct effects *effe
 {
     struct machine_port *port = (struct machine_port *)base;
     window_received(port);
-    port_may_take_more(machine, port, effects);
+    machine_port_deliver(machine, port, effects);
 }
 
 const struct port_table_ops machine_port_ops = {.create = machine_port_create,
@@ -108,7 +108,7 @@ void machine_port_remove_consumers(struct queue_machine *m, struct machine_port 
     LIST_FOR_SAFE(&port->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
         CHECK(c->port == port);
-        stir(m, c->queue); /* Another consumer may become active, or gain the port's prefetch. */
+        queue_mark_changed(m, c->queue); /* Another consumer may become active, or gain the port's prefetch. */
         if (queue == ALL_QUEUES || c->queue->id == queue) consumer_remove(m, c, effects);
     }
 }

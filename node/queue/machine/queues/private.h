@@ -56,7 +56,7 @@ struct queue {
     struct consumer *active; /* single active consumer */
     struct consumer *exclusive;
     bool blocked;        /* no consumer can take more: set by a vain search, cleared when one can again */
-    bool stirred;        /* in queue_machine.stirred */
+    bool is_changed;     /* It is in the list `changed`. */
     bool active_changed; /* Consumers with credit may have to be told; not part of the state. */
     bool had_consumers, unused_told;
     bool has_groups_or_trace; /* One test for both keeps the trace from costing other queues anything. */
@@ -136,8 +136,8 @@ struct pinned_slot {
 
 /* None of this is in the manifest. */
 struct queues_state {
-    uint64_t *stirred; /* the IDs of the queues that need a delivery attempt before the command ends */
-    size_t stirred_count, stirred_capacity;
+    uint64_t *changed; /* the IDs of the queues that need a delivery attempt before the command ends */
+    size_t changed_count, changed_capacity;
     struct timer *timers; /* a heap */
     size_t timer_count, timer_capacity;
     uint64_t *due; /* the IDs of the queues whose timers are being run */
@@ -190,7 +190,7 @@ void annotations_restore(struct queue_machine *m, struct reader *r);
 /* --- credit.c --- */
 void credit_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                   struct effects *effects);
-/* Ends the consumer's drain, unless ready messages still wait for room in its port's window. Call it after pump(). */
+/* Ends the consumer's drain, unless ready messages still wait for room in its port's window. Call it after queue_deliver(). */
 void credit_continue_drain(struct consumer *c, struct effects *effects);
 void credit_tell(struct consumer *c, struct effects *effects);
 void credit_tell_active(struct queue *q, struct effects *effects); /* To those for whom it has changed. */
@@ -217,15 +217,15 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
 bool port_has_room(const struct machine_port *p); /* in its window */
 bool consumer_can_take(const struct consumer *c);
 struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
-void pump(struct queue_machine *m, struct queue *q, struct effects *effects);
-void port_may_take_more(struct queue_machine *m, struct machine_port *port, struct effects *effects);
-/* A queue of other ports' consumers, too, may have to be looked at: noted now, pumped at the end of the command. */
-void stir(struct queue_machine *m, struct queue *q);
-void trim_stirred(struct queue_machine *m, struct effects *effects); /* what came back may be too much */
+void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects);
+void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects);
+/* Schedules a delivery attempt, which queues_deliver_changed() makes at the end of the command. */
+void queue_mark_changed(struct queue_machine *m, struct queue *q);
+void queues_trim_changed(struct queue_machine *m, struct effects *effects); /* to their length limits */
 void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t dseq, const struct unacked_item *item,
                    struct effects *effects);
-uint64_t hand_out(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
-                  uint8_t level, uint64_t number, struct slot *slot);
+uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine_port *port, struct consumer *consumer,
+                        uint8_t level, uint64_t number, struct slot *slot);
 
 /* --- consumer.c --- */
 void attach(struct queue_machine *m, struct machine_port *port, const struct command *command, struct effects *effects);
@@ -257,7 +257,7 @@ uint64_t retry_time(const struct queue *q); /* UINT64_MAX: nothing waits */
 uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed);
 void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
                  uint64_t delay_ms);
-void retry_due(struct queue_machine *m, struct queue *q); /* stirs the queue if anything got ready */
+void retry_due(struct queue_machine *m, struct queue *q); /* marks the queue as changed */
 void retry_all(struct queue_machine *m, struct queue *q); /* due or not */
 /* The same for the messages of one priority from `first` up to, but not including, `end`. */
 void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end);
@@ -270,8 +270,8 @@ void consumers_watch(struct queue_machine *m, struct queue *q);  /* the timeouts
 void consumers_time_out(struct queue_machine *m, struct queue *q, struct effects *effects);
 
 /* The consumer is cancelled; what it held goes back with this outcome, as if the client had settled it. */
-void consumer_give_up(struct queue_machine *m, struct consumer *c, uint64_t timeout_ms, uint8_t outcome,
-                      struct effects *effects);
+void consumer_force_cancel(struct queue_machine *m, struct consumer *c, uint64_t timeout_ms, uint8_t outcome,
+                           struct effects *effects);
 
 /* --- disconnected.c --- */
 void node_silent(struct queue_machine *m, const struct command_node_silent *s, struct effects *effects);

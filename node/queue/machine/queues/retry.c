@@ -65,7 +65,7 @@ void retry_due(struct queue_machine *m, struct queue *q)
         heap_remove(&retry_order, q->delayed, &q->delayed_count, 0);
         make_ready(m, q, &d);
     }
-    stir(m, q);
+    queue_mark_changed(m, q);
 }
 
 void retry_all(struct queue_machine *m, struct queue *q)

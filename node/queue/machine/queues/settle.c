@@ -77,7 +77,7 @@ static void put_back(struct queue_machine *m, struct queue *q, const struct unac
     q->ready++;
     q->ready_bytes += slot->content.body;
     if (slot->expires_ms) queue_update_timer(m, q);
-    stir(m, q);
+    queue_mark_changed(m, q);
 }
 
 /* The time that a consumer has asked for takes the place of the queue's delayed retry. */
@@ -99,7 +99,7 @@ static void requeue(struct queue_machine *m, struct queue *q, const struct unack
     uint64_t delay_ms = too_often ? 0 : delay_of(m, q, slot, outcome == SETTLE_FAIL);
     if (too_often) {
         dead_letter(m, q, item->level, item->number, slot, DEAD_DELIVERY_LIMIT, effects);
-        stir(m, q);
+        queue_mark_changed(m, q);
     } else if (delay_ms) {
         retry_later(m, q, item->level, item->number, slot, delay_ms);
         if (q->groups) groups_delayed(q, level_key(q->levels[item->level], item->number));
@@ -188,8 +188,8 @@ void settle_and_deliver(struct queue_machine *m, struct machine_port *port, stru
     window_received(port);
     settle_range(m, port, s.first, s.last, s.outcome, effects);
     m->queueing->deliver_at_ms = 0;
-    trim_stirred(m, effects);
-    port_may_take_more(m, port, effects);
+    queues_trim_changed(m, effects);
+    machine_port_deliver(m, port, effects);
     queues_deliver_changed(m, effects); /* what came back may go to consumers of other ports */
 }
 

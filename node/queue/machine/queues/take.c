@@ -45,7 +45,7 @@ static enum take_result take(struct queue_machine *m, struct queue *q, struct ta
             trace_add(m, q->parts.trace,
                       (struct trace_record){TRACE_DELETED, .position = trace_position(level, number)});
     }
-    stir(m, q); /* Its message group may have waited for it. */
+    queue_mark_changed(m, q); /* Its message group may have waited for it. */
     return TAKE_DONE;
 }
 

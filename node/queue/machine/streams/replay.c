@@ -33,7 +33,7 @@ static void send_copy(struct queue_machine *m, uint64_t target, struct slice byt
     uint8_t id[8];
     if (!content_decode(bytes, &parsed)) return;
     for (unsigned i = 0; i < sizeof id; i++) id[i] = (uint8_t)(target >> 8 * i);
-    struct pending_message *d = pending_create(DEAD_MOVED);
+    struct pending_message *d = pending_create(PENDING_MOVED);
     d->kept.content = (struct stored){.blob = blob_ref(chunk),
                                       .offset = (uint32_t)(bytes.data - chunk->data),
                                       .size = (uint32_t)bytes.size,

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/pending_kind.h"
 
 enum { NODE = 1, SHARDS = 2, OTHER_SHARD = 1, TOLD_MAX = 8, LETTER = 7 };
 
@@ -91,7 +92,7 @@ static void expect(const struct bench *b, const uint64_t *numbers, size_t count)
 static void a_commit_waits_for_its_queues(void **state)
 {
     struct bench *b = *state;
-    letter(b, DEAD_COMMITTED);
+    letter(b, PENDING_COMMITTED);
     applied(b, 1, 10);
     applied(b, 2, 20);
     carry(b);
@@ -111,7 +112,7 @@ static void other_letters_keep_nobody_waiting(void **state)
     struct bench *b = *state;
     letter(b, DEAD_REJECTED);
     applied(b, 1, 10);
-    letter(b, DEAD_GIVEN_UP);
+    letter(b, PENDING_ABANDONED);
     applied(b, 2, 20);
     carry(b);
     expect(b, (uint64_t[]){10, 20}, 2);
@@ -120,7 +121,7 @@ static void other_letters_keep_nobody_waiting(void **state)
 static void a_queue_out_of_reach_is_not_waited_for(void **state)
 {
     struct bench *b = *state;
-    letter(b, DEAD_COMMITTED);
+    letter(b, PENDING_COMMITTED);
     applied(b, 1, 10);
     carry(b);
     expect(b, NULL, 0);

@@ -5,6 +5,7 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/outbox.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/queues/page.h"
 #include "node/queue/machine/replay.h"
 #include "node/queue/machine/topology_sync.h"
@@ -173,7 +174,7 @@ static void route_forwarded(struct bench *b)
     assert_true(listed.count >= 6);
     for (size_t i = 0; i < listed.count - 2; i++) {
         struct command_route route = {1, listed.items[i].number, VERDICT_SEND, 0, buf_slice(&destinations)};
-        if (i % 3 == 0 && listed.items[i].code < DEAD_DUE)
+        if (i % 3 == 0 && listed.items[i].code < PENDING_DELAYED)
             route = (struct command_route){1, route.number, VERDICT_RETRY, i % 2 ? SOON_MS : LATE_MS};
         command_route_encode(system_chunk(b), &route);
         apply_system_chunk(b);

@@ -5,6 +5,7 @@
 #include "base/buf.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
+#include "node/queue/machine/pending_kind.h"
 
 enum { MODEL_HALVES = 1024, MODEL_HALF_CHECKS = 2, MODEL_HALF_MS = 120 };
 
@@ -31,11 +32,11 @@ static inline void model_half_look(struct model_half *h, unsigned id, uint64_t n
     if (h->asked < MODEL_HALF_CHECKS) {
         h->asked++;
         h->due_ms = now_ms + MODEL_HALF_MS;
-        buf_printf(said, "dead %u %llu; ", DEAD_QUESTION, message);
+        buf_printf(said, "dead %u %llu; ", PENDING_STATUS_CHECK, message);
         return;
     }
     h->outcome = HALF_GIVEN_UP;
-    if (model_half_has_exchange(id)) buf_printf(said, "dead %u %llu; ", DEAD_GIVEN_UP, message);
+    if (model_half_has_exchange(id)) buf_printf(said, "dead %u %llu; ", PENDING_ABANDONED, message);
 }
 
 /* The longest due first, then the oldest. */
@@ -64,7 +65,7 @@ static inline bool model_half_take(struct model_halves *all, unsigned id, uint8_
     if (h->outcome == HALF_OPEN && verb == HALF_ROLLBACK) h->outcome = HALF_ROLLED_BACK;
     if (h->outcome == HALF_OPEN && verb == HALF_COMMIT) {
         h->outcome = HALF_COMMITTED;
-        buf_printf(said, "dead %u %llu; ", DEAD_COMMITTED, (unsigned long long)h->message);
+        buf_printf(said, "dead %u %llu; ", PENDING_COMMITTED, (unsigned long long)h->message);
     }
     if (verb == HALF_COMMIT) return h->outcome == HALF_COMMITTED;
     if (verb == HALF_ROLLBACK) return h->outcome == HALF_ROLLED_BACK || h->outcome == HALF_GIVEN_UP;

@@ -1,5 +1,6 @@
 /* Half messages: kept until their transaction is over, which it is once. */
 #include "node/queue/machine/held/half.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/topology_sync.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
@@ -283,7 +284,7 @@ static uint64_t next_check(struct bench *b)
 {
     pass(b, 100);
     assert_int_equal(b->effects.count, 1);
-    assert_int_equal(b->effects.items[0].code, DEAD_QUESTION);
+    assert_int_equal(b->effects.items[0].code, PENDING_STATUS_CHECK);
     return b->effects.items[0].number;
 }
 

@@ -11,8 +11,9 @@
 #include "base/mem.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/machine/queues/groups.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/machine/queues/groups.h"
 #include "tests/unit/node/queue/machine/half_model.h"
 
 enum {
@@ -109,13 +110,13 @@ struct model {
     struct model_queue queues[MODEL_QUEUES];
     struct model_port ports[MODEL_PORTS];
     struct buf port_said[MODEL_PORTS], queue_said[MODEL_QUEUES];
-    unsigned stirred[MODEL_QUEUES], stirred_count;
+    unsigned changed[MODEL_QUEUES], changed_count;
 };
 
-static inline void model_pump(struct model *m, struct model_queue *q);
+static inline void model_deliver_ready(struct model *m, struct model_queue *q);
 static inline void model_drop_heads(struct model *m, struct model_queue *q);
-static inline void model_stir(struct model *m, unsigned queue);
-static inline void model_pump_stirred(struct model *m);
+static inline void model_mark_changed(struct model *m, unsigned queue);
+static inline void model_deliver_changed(struct model *m);
 static inline void model_settle_range(struct model *m, unsigned port, uint8_t outcome, uint64_t first, uint64_t last);
 static inline void model_remove_consumer(struct model *m, struct model_consumer *c);
 
@@ -210,8 +211,8 @@ static inline void model_time_out(struct model *m, struct model_consumer *c)
         if (model_holds(m, &gone, &p->items[i])) model_settle_range(m, gone.port, SETTLE_REQUEUE, dseq, dseq);
         else i++;
     }
-    model_stir(m, gone.queue);
-    for (unsigned i = 0; i < p->consumer_count; i++) model_stir(m, p->order[i]->queue);
+    model_mark_changed(m, gone.queue);
+    for (unsigned i = 0; i < p->consumer_count; i++) model_mark_changed(m, p->order[i]->queue);
 }
 
 static inline void model_expire_queue(struct model *m, struct model_queue *q)
@@ -220,7 +221,7 @@ static inline void model_expire_queue(struct model *m, struct model_queue *q)
         struct model_message *message = &q->messages[i];
         if (!message->waits_until_ms || message->waits_until_ms > m->now_ms) continue;
         message->waits_until_ms = 0;
-        model_stir(m, model_index(m, q));
+        model_mark_changed(m, model_index(m, q));
     }
     for (unsigned i = 0; i < q->consumer_count;) {
         if (model_is_overdue(m, q->consumers[i])) model_time_out(m, q->consumers[i]);
@@ -255,7 +256,7 @@ static inline void model_expire(struct model *m)
     uint64_t last = 0;
     size_t due = 0;
     while (due < m->postponed_count && m->postponed[due].due_ms <= m->now_ms)
-        buf_printf(&m->machine_said, "dead %u %llu; ", DEAD_DUE, (unsigned long long)m->postponed[due++].id);
+        buf_printf(&m->machine_said, "dead %u %llu; ", PENDING_DELAYED, (unsigned long long)m->postponed[due++].id);
     m->postponed_count -= due;
     if (due) memmove(m->postponed, m->postponed + due, m->postponed_count * sizeof *m->postponed);
     model_halves_expire(&m->halves, m->now_ms, &m->machine_said);
@@ -267,13 +268,13 @@ static inline void model_expire(struct model *m)
         last = next->id;
         model_expire_queue(m, next);
     }
-    for (unsigned i = 1; i < m->stirred_count; i++) /* by ids, too */
-        for (unsigned k = i; k && m->queues[m->stirred[k]].id < m->queues[m->stirred[k - 1]].id; k--) {
-            unsigned other = m->stirred[k];
-            m->stirred[k] = m->stirred[k - 1];
-            m->stirred[k - 1] = other;
+    for (unsigned i = 1; i < m->changed_count; i++) /* by ids, too */
+        for (unsigned k = i; k && m->queues[m->changed[k]].id < m->queues[m->changed[k - 1]].id; k--) {
+            unsigned other = m->changed[k];
+            m->changed[k] = m->changed[k - 1];
+            m->changed[k - 1] = other;
         }
-    model_pump_stirred(m);
+    model_deliver_changed(m);
 }
 
 /* --- deliveries --- */
@@ -407,7 +408,7 @@ static inline struct model_message *model_front_for(const struct model *m, struc
     return NULL;
 }
 
-static inline void model_pump(struct model *m, struct model_queue *q)
+static inline void model_deliver_ready(struct model *m, struct model_queue *q)
 {
     if (q->settings.single_active_consumer && q->active && !q->active->unacked && model_must_yield(q))
         q->active = q->consumers[0];
@@ -438,29 +439,29 @@ static inline void model_port_may_take_more(struct model *m, struct model_port *
     uint64_t bytes;
     for (unsigned i = 0; i < p->consumer_count; i++) {
         struct model_queue *q = &m->queues[p->order[i]->queue];
-        if (model_ready(q, &bytes)) model_pump(m, q);
+        if (model_ready(q, &bytes)) model_deliver_ready(m, q);
     }
 }
 
-static inline void model_stir(struct model *m, unsigned queue)
+static inline void model_mark_changed(struct model *m, unsigned queue)
 {
-    for (unsigned i = 0; i < m->stirred_count; i++)
-        if (m->stirred[i] == queue) return;
-    m->stirred[m->stirred_count++] = queue;
+    for (unsigned i = 0; i < m->changed_count; i++)
+        if (m->changed[i] == queue) return;
+    m->changed[m->changed_count++] = queue;
 }
 
-static inline void model_trim_stirred(struct model *m)
+static inline void model_trim_changed(struct model *m)
 {
-    for (unsigned i = 0; i < m->stirred_count; i++)
-        if (m->queues[m->stirred[i]].there) model_drop_heads(m, &m->queues[m->stirred[i]]);
+    for (unsigned i = 0; i < m->changed_count; i++)
+        if (m->queues[m->changed[i]].there) model_drop_heads(m, &m->queues[m->changed[i]]);
 }
 
-static inline void model_pump_stirred(struct model *m)
+static inline void model_deliver_changed(struct model *m)
 {
-    model_trim_stirred(m);
-    for (unsigned i = 0; i < m->stirred_count; i++)
-        if (m->queues[m->stirred[i]].there) model_pump(m, &m->queues[m->stirred[i]]);
-    m->stirred_count = 0;
+    model_trim_changed(m);
+    for (unsigned i = 0; i < m->changed_count; i++)
+        if (m->queues[m->changed[i]].there) model_deliver_ready(m, &m->queues[m->changed[i]]);
+    m->changed_count = 0;
 }
 
 static inline void model_received(struct model *m, unsigned port, uint64_t received)
@@ -567,7 +568,7 @@ static inline bool model_put(struct model *m, struct model_queue *q, struct mode
     model_note(m, q, marks);
     if (s->deduplicates) message.key = marks->key;
     q->messages[at] = message;
-    model_pump(m, q);
+    model_deliver_ready(m, q);
     model_drop_heads(m, q);
     return true;
 }
@@ -607,7 +608,7 @@ static inline void model_settle_message(struct model *m, struct model_queue *q, 
             message->waits_until_ms = message->expires_ms;
         return;
     }
-    model_stir(m, model_index(m, q));
+    model_mark_changed(m, model_index(m, q));
 }
 
 static inline void model_settle_item(struct model *m, struct model_port *p, size_t at, uint8_t outcome)
@@ -623,7 +624,7 @@ static inline void model_settle_item(struct model *m, struct model_port *p, size
     struct model_message *message = model_find(q, item.message);
     bool grouped = q->settings.message_group.data && message->group;
     model_settle_message(m, q, message, outcome);
-    if (grouped) model_stir(m, item.queue); /* others may have the group now */
+    if (grouped) model_mark_changed(m, item.queue); /* others may have the group now */
 }
 
 static inline void model_settle_range(struct model *m, unsigned port, uint8_t outcome, uint64_t first, uint64_t last)
@@ -640,9 +641,9 @@ static inline void model_settle(struct model *m, unsigned port, uint8_t outcome,
     struct model_port *p = &m->ports[port];
     if (last < p->next_dseq && last > p->received) p->received = last;
     model_settle_range(m, port, outcome, first, last);
-    model_trim_stirred(m);
+    model_trim_changed(m);
     model_port_may_take_more(m, p);
-    model_pump_stirred(m);
+    model_deliver_changed(m);
 }
 
 static inline void model_attach(struct model *m, unsigned port, unsigned queue, struct model_consumer wanted)
@@ -668,7 +669,7 @@ static inline void model_attach(struct model *m, unsigned port, unsigned queue, 
     q->unused_told = q->claimed = false;
     if (!q->active) q->active = c;
     q->used_ms = m->now_ms;
-    model_pump(m, q);
+    model_deliver_ready(m, q);
 }
 
 static inline void model_remove_consumer(struct model *m, struct model_consumer *c)
@@ -697,7 +698,7 @@ static inline void model_detach(struct model *m, unsigned port, uint32_t consume
     unsigned queue = c ? c->queue : 0;
     if (c) model_remove_consumer(m, c);
     model_reply(m, port, c ? REPLY_OK : REPLY_NOT_FOUND, 0, 0);
-    if (c) model_pump(m, &m->queues[queue]);
+    if (c) model_deliver_ready(m, &m->queues[queue]);
 }
 
 static inline void model_claim(struct model *m, unsigned queue)
@@ -776,7 +777,7 @@ static inline void model_configure(struct model *m, unsigned port, unsigned queu
     }
     q->settings = s;
     q->used_ms = m->now_ms;
-    model_pump(m, q);
+    model_deliver_ready(m, q);
     model_drop_heads(m, q);
     uint64_t ready = model_ready(q, &bytes);
     model_reply(m, port, REPLY_OK, ready, q->consumer_count);
@@ -800,7 +801,7 @@ static inline void model_leave(struct model *m, unsigned port)
 {
     struct model_port *p = &m->ports[port];
     while (p->consumer_count) {
-        model_stir(m, p->order[0]->queue);
+        model_mark_changed(m, p->order[0]->queue);
         model_remove_consumer(m, p->order[0]);
     }
 }
@@ -813,7 +814,7 @@ static inline void model_close_port(struct model *m, unsigned port, bool lost)
     model_leave(m, port);
     p->lost = false;
     model_settle_range(m, port, SETTLE_FAIL, 1, UINT64_MAX);
-    model_pump_stirred(m);
+    model_deliver_changed(m);
     p->limit = 0;
     p->next_dseq = 1;
     p->received = 0;

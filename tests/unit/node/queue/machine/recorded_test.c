@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "node/queue/machine/pending_kind.h"
 #include "tests/unit/node/queue/machine/workload.h"
 
 enum { STEPS_PER_ROUND = 50, ROUNDS = 80, DEEP_QUEUE = 99, DEEP_MESSAGES = 11 * 1024 };
@@ -113,7 +114,7 @@ static void entries_replay_as_in_the_last_release(void **state)
         assert_int_equal(r.versions, 0x1e);
         pending_kinds |= r.pending_kinds;
     }
-    assert_int_equal(pending_kinds, (2U << DEAD_MQTT_COPY) - 1);
+    assert_int_equal(pending_kinds, (2U << PENDING_MQTT_COPY) - 1);
 }
 
 int main(int argc, char **argv)

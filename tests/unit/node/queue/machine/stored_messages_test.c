@@ -1,5 +1,6 @@
 /* The ledger, backups and browsing must agree on the messages that are in no queue, whatever their kind. */
 #include "node/queue/machine/browse.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/walk.h"
 #include "tests/unit/node/queue/machine/workload.h"
 
@@ -26,7 +27,7 @@ static uint64_t stored_in_group(struct bench *b)
 static bool is_listed(struct totals *t, struct held_messages wanted, const struct walked_record *record)
 {
     struct browsed_list list = {0};
-    bool is_retry = record->kind == CONTENT_POSTPONED && record->reason != DEAD_DUE;
+    bool is_retry = record->kind == CONTENT_POSTPONED && record->reason != PENDING_DELAYED;
     uint64_t position = record->number | (uint64_t)is_retry << 63;
     queue_machine_browse_held(t->bench->queues, &wanted, position, 1, &list);
     bool is_found = list.count && list.items[0].position == position;
@@ -44,14 +45,15 @@ static int check_record(void *arg, const struct walked_record *record, struct er
     t->kinds |= 1U << record->kind;
     if (record->kind >= CONTENT_HISTORY) wanted.state = MESSAGE_KEPT + record->kind - CONTENT_HISTORY;
     else if (record->kind == CONTENT_HALF) wanted.state = MESSAGE_HALF;
-    else if (record->kind == CONTENT_POSTPONED && record->reason == DEAD_DUE) wanted.state = MESSAGE_DELAYED;
+    else if (record->kind == CONTENT_POSTPONED && record->reason == PENDING_DELAYED) wanted.state = MESSAGE_DELAYED;
     else if (queue_machine_settings(t->bench->queues, record->source)) wanted.state = MESSAGE_FORWARDING;
-    else if (record->reason < DEAD_DUE) wanted.exchange = slice_str("dlx");
+    else if (record->reason < PENDING_DELAYED) wanted.exchange = slice_str("dlx");
     if (is_listed(t, wanted, record)) return 0;
     struct reader targets = reader_of(record->targets);
     uint64_t target = reader_le64(&targets);
     /* Unlike a leader, the workload also postpones moved messages, and sends them to exchanges. */
-    if (record->reason == DEAD_MOVED && (record->kind == CONTENT_POSTPONED || !target || target & FORWARD_TO_EXCHANGES))
+    if (record->reason == PENDING_MOVED &&
+        (record->kind == CONTENT_POSTPONED || !target || target & FORWARD_TO_EXCHANGES))
         return 0;
     if (!is_listed(t, (struct held_messages){MESSAGE_ARRIVING, target}, record))
         fail_msg("a %s message with reason %u from queue %u is not listed", content_kind_name(record->kind),

@@ -1,4 +1,5 @@
 /* A queue group and a topology that may be outdated (docs/internals/decisions/0026-topology-and-queue-groups.md). */
+#include "node/queue/machine/pending_kind.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
 enum { QUEUE = 1 };
@@ -169,7 +170,7 @@ static void a_last_status_check_that_falls_into_an_outage_is_repeated(void **sta
     pass(b, 100);
     b->term++;
     pass(b, 5000);
-    assert_int_equal(b->effects.items[0].code, DEAD_QUESTION);
+    assert_int_equal(b->effects.items[0].code, PENDING_STATUS_CHECK);
     assert_int_equal(queue_machine_halves(b->queues), 1);
     pass(b, 100);
     assert_int_equal(removed_in_group(b, REMOVED_ROLLED_BACK), 1);
