@@ -19,7 +19,8 @@ Json = dict[str, typing.Any]
 COUNT_MAX = 1000            # messages in one reply
 PAYLOAD_MAX = 4 << 20       # bytes of one body in one reply
 LEADER_TIMEOUT = 15.0       # seconds for which a request is repeated during an election
-STATES = ("ready", "unacked", "retry", "stream", "forwarding", "arriving", "delayed", "half", "unrouted", "history", "retained", "will")
+STATES = ("ready", "unacked", "retry", "stream", "forwarding", "arriving", "delayed", "half", "unrouted", "history", "retained", "will",
+          "replay")
 TEXT_FILTERS = ("message-id", "correlation-id", "routing-key", "text")
 SWITCHES = {**dict.fromkeys(TEXT_FILTERS, str), "header": list, "headers": str, "state": list, "offset": int, "limit": int}
 DETAILS = [("--message-id, --correlation-id, --routing-key <value>", "select messages with exactly this value"),

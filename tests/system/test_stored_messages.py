@@ -106,3 +106,39 @@ def test_export_and_import():
         refused = [{**line, "kind": "will"}, {**line, "kind": "history"},
                    *({**line, "mqtt_base64": base64.b64encode(value).decode()} for value in malformed)]
         assert Api(node).post("/cluster/messages/%2F", {"messages": refused}).json["stored"] == 0
+
+        in_transit = {**next(line for line in lines if body_of(line) == b"old"), "kind": "forwarded"}
+        assert Api(node).post("/cluster/messages/%2F", {"messages": [in_transit]}).json["stored"] == 1
+        assert watcher.receive().payload == b"old"
+        assert set(states(Api(node), states=["retained"])) == {"21 degrees", "old"}
+
+
+def test_replay_copies():
+    """The copies that a queue keeps for replay are counted, and are searched and exported on request."""
+    with mqtt_cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, path = cluster.nodes[0], cluster.dir / "copies.jsonl"
+        api = Api(node)
+        api.put("/policies/%2F/keep", {"pattern": "^kept$", "definition": {"replay-age": "1h"}})
+        kit.declare(connection, "kept")
+        kit.publish(connection, "kept", [b"first"])
+        connection.call(1, "queue.purge", queue="kept")
+        kit.publish(connection, "kept", [b"second"])
+        kit.wait_for("the copies are found", lambda: states(api, states=["replay"]) == {"first": "replay", "second": "replay"})
+        kit.wait_for("the copies are counted", lambda: ledger(api)["stored"] == 3)
+        assert states(api) == {"second": "ready"}
+        found = joined(replies(api, "/queues/%2F/kept/peek", states=["replay"], count=1), "messages")
+        assert [(message["queue"], message["offset"]) for message in found] == [("kept", 0), ("kept", 1)]
+        assert states(api, id=found[0]["id"]) == {"first": "replay"}
+        outsider = user(node, "outsider", "management", "^other$", "")
+        assert states(outsider, states=["replay"]) == states(outsider, id=found[0]["id"]) == {}
+
+        back_up(node, cluster.dir / "backup")
+        ctl(node, "export_messages", path, "--state", "replay")
+        for export in map(json.loads, path.read_text().splitlines()), exported(cluster.dir / "backup", "--queue=kept", "--replay-copies"):
+            assert [(line["kind"], body_of(line)) for line in messages_of(export)] == [("replay", b"first"), ("replay", b"second")]
+        assert len(messages_of(exported(cluster.dir / "backup"))) == 1
+
+        connection.call(1, "queue.delete", queue="kept")
+        kit.wait_for("their end is no discard", lambda: ledger(api)["removed_by_reason"].get("superseded") == 2)
+        ctl(node, "import_messages", path)
+        assert states(api) == {"first": "ready", "second": "ready"}

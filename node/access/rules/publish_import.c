@@ -91,6 +91,25 @@ static enum rule_result route_to_history(struct import *i, struct refusal *refus
                        SLICE_ARG(i->message->to_exchange));
 }
 
+/* `mode` is 0 for a publish, or MQTT_RETAINED_IMPORT. */
+static enum rule_result redirect_to_retained(struct import *i, uint32_t mode)
+{
+    struct principal *p = i->publisher->principal;
+    const struct topology *t = access_topology(p);
+    publish_redirect(&i->plan, (struct route_store){topology_retained_group(t, access_vhost(p)), ROUTE_STORE_RETAINED,
+                                                    mode, .owner = topology_vhost_id(t, access_vhost(p))});
+    return RULE_DONE;
+}
+
+/* Returns whether it is a retained publish that has not reached its exchange yet. The retaining group forwards it to the
+ * exchange in its content, so that must be the one whose permission has been checked. */
+static bool is_retained_publish(const struct imported_message *m)
+{
+    struct mqtt_details details;
+    return m->content.mqtt.size && !m->delay_ms && !m->half_user.data && mqtt_details_read(m->content.mqtt, &details) &&
+           details.retain && !details.is_copy && slice_equal(m->to_exchange, m->content.exchange);
+}
+
 static enum rule_result route_to_retained(struct import *i, struct refusal *refusal)
 {
     struct principal *p = i->publisher->principal;
@@ -102,10 +121,7 @@ static enum rule_result route_to_retained(struct import *i, struct refusal *refu
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "importing retained messages requires feature level %d; upgrade all nodes first",
                            LEVEL_OF_VERSION_1);
-    publish_redirect(&i->plan,
-                     (struct route_store){topology_retained_group(t, access_vhost(p)), ROUTE_STORE_RETAINED,
-                                          MQTT_RETAINED_IMPORT, .owner = topology_vhost_id(t, access_vhost(p))});
-    return RULE_DONE;
+    return redirect_to_retained(i, MQTT_RETAINED_IMPORT);
 }
 
 static enum rule_result route_by_exchange(struct import *i, struct refusal *refusal)
@@ -131,6 +147,7 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
         return declare_refuse_missing(p, RESOURCE_EXCHANGE, m->to_exchange, refusal);
     if (m->kept_as == CONTENT_HISTORY) return route_to_history(i, refusal);
     if (m->kept_as == CONTENT_RETAINED) return route_to_retained(i, refusal);
+    if (is_retained_publish(m)) return redirect_to_retained(i, 0);
     if (i->route.count || has_route_when_due(access_topology(p), query)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_NOT_FOUND, "exchange '%.*s' in vhost '%.*s' has no route for the message",
                        SLICE_ARG(m->to_exchange), SLICE_ARG(p->vhost));

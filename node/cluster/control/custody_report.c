@@ -17,7 +17,7 @@ static bool is_drained(const struct topology *t, const struct queue_machine *mac
 {
     struct ledger_counts ledger;
     struct queue_stat queue;
-    uint64_t in_queues = 0;
+    uint64_t in_queues = queue_machine_counted_copies(machine);
     for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &queue);) {
         if (!topology_queue_by_id(t, queue.id)) return false;
         in_queues += count_stored(&queue.ledger);

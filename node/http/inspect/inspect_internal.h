@@ -36,7 +36,7 @@ _Static_assert(MESSAGE_STATES <= 16, "a source's key has one digit for its kind"
 
 static inline bool source_is_exchange(uint64_t kind)
 {
-    return kind >= MESSAGE_DELAYED && kind != SOURCE_TRACE;
+    return kind >= MESSAGE_DELAYED && kind != SOURCE_TRACE && kind != MESSAGE_REPLAY;
 }
 
 /* Positions use all 64 bits, so they travel as signed numbers. */

@@ -64,9 +64,17 @@ static bool check_request(const struct request *r, struct answer *a)
         answer_bad(a, "'encoding' must be auto or base64");
     else if (!message_states_of(json_object_get(r->body, "states")))
         answer_bad(a, "'states' must list some of ready, unacked, retry, stream, forwarding, arriving, delayed, half, "
-                      "unrouted, history, retained and will");
+                      "replay, unrouted, history, retained and will");
     else return true;
     return false;
+}
+
+/* Copies for replay repeat other messages. An export would have those twice, and a script would act on both. */
+static unsigned wanted_states(const json_t *request)
+{
+    const json_t *names = json_object_get(request, "states");
+    unsigned states = message_states_of(names);
+    return names || json_object_get(request, "id") ? states : states & ~(1U << MESSAGE_REPLAY);
 }
 
 static void keep_states(struct source_list *sources, unsigned states)
@@ -79,7 +87,8 @@ static void keep_states(struct source_list *sources, unsigned states)
     }
     json_decref(sources->items);
     sources->items = kept;
-    if (sources->queue && states < 1U << MESSAGE_ARRIVING) json_array_clear(sources->leaderless);
+    if (sources->queue && (states & ~(1U << MESSAGE_REPLAY)) < 1U << MESSAGE_ARRIVING)
+        json_array_clear(sources->leaderless);
 }
 
 void api_messages_search(struct request *r, struct answer *a)
@@ -89,7 +98,7 @@ void api_messages_search(struct request *r, struct answer *a)
     json_t *task = json_pack("{s:s, s:I}", "work", "search", "routed_to", (json_int_t)sources.queue), *reply = NULL;
     uint64_t count = number_at(r->body, "count");
     number_put(task, "shows_bcc", caller_has(r, TAG_ADMINISTRATOR));
-    keep_states(&sources, message_states_of(json_object_get(r->body, "states")));
+    keep_states(&sources, wanted_states(r->body));
     if (json_object_get(r->body, "offset") && !sources.is_stream) answer_bad(a, "'offset' applies only to one stream");
     else reply = walk_sources(r, &sources, task, count ? count : DEFAULT_COUNT, "messages", NULL, a);
     if (reply) answer_json(a, reply);

@@ -105,14 +105,14 @@ static void find_details(struct shard *shard, void *arg)
 static void put_state(struct search *s, json_t *o, const struct browsed_message *m)
 {
     json_put(o, "state", json_string(message_state_name(m->state)));
-    export_put_name(o, m->state >= MESSAGE_DELAYED ? "to_exchange" : "queue", s->scan.name);
+    export_put_name(o, source_is_exchange(m->state) ? "to_exchange" : "queue", s->scan.name);
     json_put(o, "redelivered", json_boolean(m->redelivered));
     if (m->state < MESSAGE_STREAM) number_put(o, "delivery_count", m->delivery_count);
     if (m->state == MESSAGE_UNACKED) json_put(o, "holder", holder_json(&(struct message_details){0}));
     if (m->state == MESSAGE_RETRY) json_put(o, "due_at_ms", json_null());
     if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_RETRY) map_u64_set(&s->incomplete, m->position, o);
-    if (m->state == MESSAGE_STREAM) number_put(o, "offset", m->position);
-    if (m->state == MESSAGE_STREAM) number_put(o, "timestamp_ms", m->wall_ms);
+    if (message_state_has_offset(m->state)) number_put(o, "offset", m->position);
+    if (message_state_has_offset(m->state)) number_put(o, "timestamp_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) number_put(o, "due_at_ms", m->wall_ms);
     if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_name(o, "user", m->name);
 }
@@ -189,7 +189,7 @@ static bool search_batch(struct search *s)
         if (m.position >= s->scan.end) return false;
         s->scan.scanned++;
         if (!(s->states >> m.state & 1) || !message_filter_matches(&s->filter, &content)) continue;
-        bool needs_route = m.state >= MESSAGE_DELAYED && s->routed_to;
+        bool needs_route = source_is_exchange(m.state) && s->routed_to;
         if (!needs_route || is_bound_for_queue(s, &content)) add_match(s, &m, &content);
         if (json_array_size(s->found) >= s->count_max || s->bytes >= INSPECT_RESULT_BYTES) return false;
         if (needs_route && node_uptime_ms(s->scan.http->params.node) > s->scan.until_ms + INSPECT_MS) return false;

@@ -44,6 +44,17 @@ static json_t *add(const struct survey *v, unsigned kind, uint64_t id, struct sl
     return source;
 }
 
+/* A node of the last release would take them for another state. */
+static void add_replay_copies(const struct survey *v, const struct queue_record *q)
+{
+    uint64_t first, next;
+    if (topology_level(v->topology) < LEVEL_OF_VERSION_1 || !queue_machine_log(v->machine, q->id, &first, &next))
+        return;
+    json_t *source = add(v, MESSAGE_REPLAY, q->id, q->name, next - first);
+    number_put(source, "end", next);
+    number_put(source, "exclusive", q->exclusive);
+}
+
 static void add_queue(const struct survey *v, const struct queue_stat *stat)
 {
     const struct queue_record *q = topology_queue_by_id(v->topology, stat->id);
@@ -54,6 +65,7 @@ static void add_queue(const struct survey *v, const struct queue_stat *stat)
         number_put(source, "end", queue_machine_browse_end(v->machine, q->id));
         number_put(source, "exclusive", q->exclusive);
     }
+    if (!q->is_log && stat->log_messages) add_replay_copies(v, q);
     if (stat->dead_letters_pending)
         number_put(add(v, MESSAGE_FORWARDING, q->id, q->name, stat->dead_letters_pending), "exclusive", q->exclusive);
 }

@@ -13,8 +13,11 @@ export const CRITERIA = [
     ["routing_key", "Routing key"],
     ["headers", "Header (name=value)"],
 ];
-const STATES = [["", "Any"], ...["ready", "unacked", "retry", "forwarding", "arriving", "delayed", "half",
-    "unrouted", "history", "retained", "will"].map(state => [state, state])];
+const STATES = [
+    [ "", "Any" ], ...["ready", "unacked", "retry", "forwarding", "arriving", "delayed", "half", "unrouted", "history",
+                       "retained", "will", "replay"]
+                       .map(state => [state, state])
+];
 const SKIP_REASONS = {
     unrouted: "they are between queues, and have no target yet",
     not_permitted: "you have no read permission",

@@ -28,6 +28,7 @@ struct batch {
     struct death composed;
 
     struct part piece_bytes; /* of a stream or a trace */
+    uint8_t piece_state;     /* enum message_state */
     struct run_piece piece;
     uint32_t line_at;
     struct run_line line;
@@ -157,8 +158,10 @@ struct batch *batch_start_messages(struct broker *b, const struct batch_request 
     if (!h) return NULL;
     struct queue_machine *m = host_queues(h);
     struct batch *batch = create(request->from);
-    uint32_t bytes = request->is_single ? 1 : source->state > MESSAGE_STREAM ? HELD_BATCH_BYTES : BATCH_BYTES;
-    if (source->state == MESSAGE_STREAM) {
+    bool is_held = source->state > MESSAGE_STREAM && !message_state_has_offset(source->state);
+    uint32_t bytes = request->is_single ? 1 : is_held ? HELD_BATCH_BYTES : BATCH_BYTES;
+    if (message_state_has_offset(source->state)) {
+        batch->piece_state = source->state;
         struct run *run = queue_machine_run(m, source->queue, request->from);
         uint64_t first, next;
         if (run && queue_machine_log(m, source->queue, &first, &next)) read_piece(batch, run, first, bytes);
@@ -168,7 +171,7 @@ struct batch *batch_start_messages(struct broker *b, const struct batch_request 
     if (source->state < MESSAGE_STREAM) queue_machine_browse(m, source->queue, request->from, &batch->list);
     else
         queue_machine_browse_held(m, source, request->from, request->is_single ? 1 : HELD_BATCH_MESSAGES, &batch->list);
-    if (source->state > MESSAGE_STREAM) copy_dead_letter_settings(batch, m);
+    if (is_held) copy_dead_letter_settings(batch, m);
     batch->wall_ms = b->io->clock_ms(b->io->self);
     read_contents(batch, host_store(h), bytes);
     return batch;
@@ -240,7 +243,7 @@ bool batch_next_message(struct batch *batch, struct slice name, struct browsed_m
                      message->state == MESSAGE_UNROUTED))
         compose_forwarded(batch, message, content);
     if (!is_found && next_in_piece(batch, &entry)) {
-        *message = (struct browsed_message){entry.offset, MESSAGE_STREAM, .wall_ms = batch->line.ms};
+        *message = (struct browsed_message){entry.offset, batch->piece_state, .wall_ms = batch->line.ms};
         log_message_read(&entry, name, &batch->scratch, content);
         batch->stored = entry;
         is_found = true;

@@ -20,10 +20,17 @@ enum message_state {
     MESSAGE_DELAYED,
     MESSAGE_HALF,
     MESSAGE_NONE,     /* Reserved for traces, which are read in the same way. */
+    MESSAGE_REPLAY,   /* a copy that an ordinary queue keeps for replay */
     MESSAGE_UNROUTED, /* It has no source queue, and waits for a route or for an exchange that stores it. */
     MESSAGE_KEPT,     /* The first of one state for each enum content_kind from CONTENT_HISTORY on. */
     MESSAGE_STATES = MESSAGE_KEPT + CONTENT_KINDS - CONTENT_HISTORY
 };
+
+/* Returns whether messages in this state are stored in stream segments, and have offsets. */
+static inline bool message_state_has_offset(uint64_t state)
+{
+    return state == MESSAGE_STREAM || state == MESSAGE_REPLAY;
+}
 
 /* Returns the name of a state in the HTTP API, or NULL for MESSAGE_NONE. */
 const char *message_state_name(uint8_t state);

@@ -27,4 +27,7 @@ uint64_t queue_machine_replays(const struct queue_machine *m); /* copies that ar
 bool queue_machine_seek(const struct queue_machine *m, uint64_t queue, uint8_t from, uint64_t value, uint64_t *offset,
                         uint64_t *ms);
 
+/* Returns how many copies for replay are in the group's ledger. They are not in the ledgers of their queues. */
+uint64_t queue_machine_counted_copies(const struct queue_machine *m);
+
 #endif

@@ -41,6 +41,7 @@ static const char help[] =
     "                      print the backup's messages as JSON lines, and exit\n"
     "  --queue NAME        export only this queue\n"
     "  --vhost NAME        the vhost of that queue (default: /)\n"
+    "  --replay-copies     export the copies that this queue keeps for replay, instead of its messages\n"
     "  --after-fork FILE   export only what came after the marks from GET /api/standby/fork\n"
     "  --skip-damaged      leave unreadable messages out of the export, and list them in its last line\n"
     "  --index FILE        read the backup's index from FILE instead of FOLDER/backup.json\n"
@@ -122,6 +123,7 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"export-backup", required_argument, NULL, 'E'},
                                           {"queue", required_argument, NULL, 'Q'},
                                           {"vhost", required_argument, NULL, 'H'},
+                                          {"replay-copies", no_argument, NULL, 'R'},
                                           {"after-fork", required_argument, NULL, 'A'},
                                           {"skip-damaged", no_argument, NULL, 'K'},
                                           {"help", no_argument, NULL, 'h'},
@@ -175,6 +177,9 @@ int options_read(int argc, char **argv, struct options *o)
             break;
         case 'A':
             backup.after_fork = optarg;
+            break;
+        case 'R':
+            backup.of_replay_copies = true;
             break;
         case 'K':
             backup.skips_damage = true;

@@ -95,7 +95,8 @@ static int export_queue(struct exporter *e, const struct queue_record *queue, co
     return export_skip_damage(e, code, queue, false);
 }
 
-static int export_one_queue(struct exporter *e, const struct queue_record *queue, struct err *err)
+static int export_one_queue(struct exporter *e, const struct queue_record *queue, bool of_replay_copies,
+                            struct err *err)
 {
     if (e->backup->index.groups[queue->group].is_lost)
         return (int)err_set(err, ERR_NOT_FOUND, "the queue is in Raft group %u, which this copy lacks", queue->group);
@@ -103,7 +104,7 @@ static int export_one_queue(struct exporter *e, const struct queue_record *queue
     if (code || !e->backup->index.groups[queue->group].file_count) return code;
     e->group = queue->group;
     code = backup_replica_open(&e->replica, e->backup, queue->group, err);
-    if (!code) code = export_queue(e, queue, NULL, err);
+    if (!code) code = of_replay_copies ? export_stream(e, queue, 0, err) : export_queue(e, queue, NULL, err);
     backup_replica_close(&e->replica);
     return code;
 }
@@ -205,7 +206,7 @@ int backup_export(const struct backup *b, const struct export_selection *selecti
         return (int)err_set(err, ERR_FORMAT, "the fork marks are not an answer of GET /api/standby/fork");
     if (selection->skips_damage) e.damage = json_array();
     int code = write_line(&e, first_line(b), NULL, err);
-    if (!code && only) code = export_one_queue(&e, only, err);
+    if (!code && only) code = export_one_queue(&e, only, selection->of_replay_copies, err);
     for (uint32_t group = 1; !code && !only && group < b->index.group_count; group++)
         if (b->index.groups[group].file_count)
             code = export_group(&e, group, marks_of_group(selection->fork, group), err);

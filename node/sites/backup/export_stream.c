@@ -16,7 +16,7 @@ struct stream_export {
 
 static json_t *start_line(const struct stream_export *s, const struct run_line *batch, uint64_t offset)
 {
-    json_t *line = export_line_to_queue("stream", s->stream);
+    json_t *line = export_line_to_queue(s->stream->is_log ? "stream" : "replay", s->stream);
     json_put(line, "offset", json_number(offset));
     json_put(line, "timestamp_ms", json_number(batch->ms));
     return line;

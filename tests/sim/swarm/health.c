@@ -4,6 +4,7 @@
 
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/core/core.h"
+#include "node/queue/machine/replay.h"
 #include "node/queue/machine/walk.h"
 #include "replication/group/group_internal.h"
 #include "router/members.h"
@@ -191,7 +192,7 @@ uint64_t health_backlog(const struct swarm *s)
         const struct queue_machine *machine = leading_machine(s, group);
         struct queue_stat q;
         if (!machine) continue;
-        backlog += count_stored(machine);
+        backlog += count_stored(machine) - queue_machine_counted_copies(machine);
         if (machine_has(machine, SINCE_COMPLETE_LEDGER))
             queue_machine_walk_records(machine, subtract_kept, &backlog, NULL);
         for (uint64_t cursor = 0; queue_machine_next(machine, &cursor, &q);)

@@ -9,8 +9,8 @@
 
 const char *message_state_name(uint8_t state)
 {
-    static const char *const names[MESSAGE_KEPT] = {"ready",    "unacked", "retry", "stream", "forwarding",
-                                                    "arriving", "delayed", "half",  NULL,     "unrouted"};
+    static const char *const names[MESSAGE_KEPT] = {"ready",   "unacked", "retry", "stream", "forwarding", "arriving",
+                                                    "delayed", "half",    NULL,    "replay", "unrouted"};
     CHECK(state < MESSAGE_STATES);
     return state < MESSAGE_KEPT ? names[state] : content_kind_name(CONTENT_HISTORY + state - MESSAGE_KEPT);
 }

@@ -48,8 +48,10 @@ enum machine_change {
     /* The last status check of a half message is repeated, and pending checks are bounded. */
     SINCE_REPEATED_CHECKS = MACHINE_VERSION_REPAIR,
 
-    /* The ledger also counts histories, retained messages and wills. */
+    /* The ledger also counts histories, retained messages, wills and the copies for replay. */
     SINCE_COMPLETE_LEDGER = MACHINE_VERSION_1_0,
+    /* When a link takes over a queue, the other consumers of its previous port gain the prefetch that is freed. */
+    SINCE_TAKEOVER_DELIVERS = MACHINE_VERSION_1_0,
     /* A fork notes which retained messages are older. */
     SINCE_RETAINED_MARK = MACHINE_VERSION_1_0,
     /* A refused sequence number is no duplicate, and stream publishers share no sequence with producer IDs. */

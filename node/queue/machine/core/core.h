@@ -99,7 +99,7 @@ void fork_encode_ids(const struct queue_machine *m, struct buf *b);
 
 /* Counts messages that are confirmed to their sender but never stored. `q` may be NULL. */
 void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
-/* These count a message of a kind from CONTENT_HISTORY on. */
+/* These count a message of a kind from CONTENT_HISTORY on, or a copy for replay. */
 void ledger_accept_kept(struct queue_machine *m);
 void ledger_remove_kept(struct queue_machine *m, enum removal_reason reason);
 /* Write and read the removals of a ledger. Damaged bytes fail `r`. */

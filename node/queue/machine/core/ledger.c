@@ -1,6 +1,7 @@
 /* The one entrance and the one exit of messages in the queue machine (ledger.h). */
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/replay.h"
 
 const char *removal_reason_name(enum removal_reason reason)
 {
@@ -71,7 +72,7 @@ static uint64_t stored_in_group(const struct queue_machine *m)
     parts_visit_messages(m, count_message, by_kind);
     for (unsigned kind = 0; kind < counted_kinds; kind++) count += by_kind[kind];
     for (size_t i = 0; i < m->queue_count; i++) count += queue_messages(m->order[i]);
-    return count;
+    return count + queue_machine_counted_copies(m);
 }
 
 static uint64_t removed_of(const struct ledger_counts *ledger)

@@ -90,7 +90,7 @@ static int restore(struct queue_machine *m, struct slice manifest, struct err *e
     if (!restore_blocks(m, &r))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the queue state in the manifest is damaged");
     ledger_derive_accepted(m);
-    if (!machine_check(m, &broken))
+    if (!parts_check(m, &broken))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the manifest is inconsistent: %s", broken.text);
     FOR_PARTS(part) {
         if (part->restored) part->restored(m);

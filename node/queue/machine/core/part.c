@@ -1,5 +1,6 @@
 /* The operations that are plain loops over the parts. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/queues/queues.h"
 
 bool part_has_no_commands(struct queue_machine *m, struct machine_port *port, const struct command *command,
                           struct part chunk, struct effects *effects)
@@ -69,12 +70,17 @@ void parts_visit_messages(const struct queue_machine *m, message_visitor *visit,
     FOR_PARTS(part) part->visit_messages(m, visit, arg);
 }
 
-bool machine_check(void *self, struct err *err)
+bool parts_check(struct queue_machine *m, struct err *err)
 {
     FOR_PARTS(part) {
-        if (!part->check(self, err)) return false;
+        if (!part->check(m, err)) return false;
     }
     return true;
+}
+
+bool machine_check(void *self, struct err *err)
+{
+    return parts_check(self, err) && queues_check_progress(self, err);
 }
 
 void queue_machine_promote(struct queue_machine *m, const struct promotion *p)

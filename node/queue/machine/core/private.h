@@ -12,6 +12,10 @@ uint64_t machine_digest(void *self);
 uint64_t machine_digest_slowly(void *self, struct fiber *f);
 bool machine_check(void *self, struct err *err);
 
+/* Checks that the state is consistent. Unlike machine_check(), it accepts a missed delivery, which is no reason to refuse
+ * a checkpoint. */
+bool parts_check(struct queue_machine *m, struct err *err);
+
 /* Applies COMMAND_DISCARD. */
 void discard_apply(struct queue_machine *m, const struct command *command, struct effects *effects);
 

@@ -14,6 +14,7 @@ bool halves_empty(const struct halves *all)
 
 static void encode(const struct half *h, struct buf *b)
 {
+    CHECK(h->message);
     buf_put_counted(b, h->names.key);
     buf_put_counted(b, h->names.exchange);
     buf_put_counted(b, h->names.routing_key);
@@ -35,6 +36,7 @@ static void encode(const struct half *h, struct buf *b)
 
 void halves_encode(struct queue_machine *m, struct checkpoint *c)
 {
+    CHECK(m->held->halves.count == m->held->halves.open.count);
     const struct halves *all = &m->held->halves;
     struct buf *b = checkpoint_manifest(c);
     struct fiber *f = checkpoint_fiber(c);

@@ -25,6 +25,7 @@ void mqtt_record_put_ids(const struct mqtt_record *s, struct buf *out)
 
 static void encode_session(const struct mqtt_record *s, struct buf *out)
 {
+    CHECK(!s->port || port_parts_of(s->port)->mqtt == s);
     buf_put_counted(out, buf_slice(&s->client_id));
     buf_put_varint(out, s->timer.serial);
     buf_put_counted(out, buf_slice(&s->user));
@@ -43,6 +44,7 @@ static void encode_session(const struct mqtt_record *s, struct buf *out)
 static void encode_vhost(struct queue_machine *m, const struct mqtt_vhost *v, struct checkpoint *c, struct buf *out,
                          struct fiber *f)
 {
+    CHECK(!v->sessions.count == list_empty(&v->session_order));
     buf_put_counted(out, v->name);
     buf_put_varint(out, v->id);
     buf_put_varint(out, v->sessions.count);
@@ -64,6 +66,7 @@ static void encode_vhost(struct queue_machine *m, const struct mqtt_vhost *v, st
 
 void mqtt_state_encode(struct queue_machine *m, struct checkpoint *c, struct buf *out, struct fiber *f)
 {
+    CHECK(!m->mqtt->vhosts.count == list_empty(&m->mqtt->vhost_order));
     buf_put_varint(out, m->mqtt->serial);
     buf_put_varint(out, m->mqtt->vhosts.count);
     LIST_FOR(&m->mqtt->vhost_order, link) encode_vhost(m, LIST_ITEM(link, struct mqtt_vhost, link), c, out, f);
@@ -84,6 +87,8 @@ void mqtt_state_encode(struct queue_machine *m, struct checkpoint *c, struct buf
 
 static void restore_owners(struct queue_machine *m, struct reader *r, struct mqtt_record *s)
 {
+    CHECK(!s->port);
+    CHECK(!s->queue);
     uint64_t port_id = reader_le64(r), queue_id = reader_varint(r);
     struct machine_port *port = port_id ? (struct machine_port *)port_table_find(&m->ports, port_id) : NULL;
     struct queue *q = queue_id ? queue_find(m, queue_id) : NULL;
@@ -98,6 +103,7 @@ static void restore_owners(struct queue_machine *m, struct reader *r, struct mqt
 
 static void restore_ids(struct reader *r, struct mqtt_record *s)
 {
+    CHECK(!s->outbound_count);
     struct reader received = reader_of(reader_counted(r)), outbound = reader_of(reader_counted(r));
     struct mqtt_outbound item;
     while (reader_left(&received)) mqtt_ids_add(&s->received, reader_le16(&received));
@@ -110,6 +116,7 @@ static void restore_ids(struct reader *r, struct mqtt_record *s)
 
 static void restore_session(struct queue_machine *m, struct reader *r, struct mqtt_vhost *v)
 {
+    CHECK(!v->retained_count);
     struct slice client_id = reader_counted(r);
     uint64_t serial = reader_varint(r);
     if (!client_id.size || serial > m->mqtt->serial || map_str_get(&v->sessions, client_id)) reader_fail(r);
@@ -157,6 +164,7 @@ static void restore_vhost(struct queue_machine *m, struct reader *r)
 
 void mqtt_state_restore(struct queue_machine *m, struct reader *r)
 {
+    CHECK(!m->mqtt->vhosts.count);
     m->mqtt->serial = reader_varint(r);
     if (!m->mqtt->serial || !machine_has(m, SINCE_ACCOUNTING)) reader_fail(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_vhost(m, r);

@@ -100,7 +100,7 @@ static bool check_groups(const struct queue *q, struct err *err)
     return true;
 }
 
-static bool check_queue(struct queue_machine *m, struct queue *q, struct err *err)
+static bool check_queue(struct queue *q, struct err *err)
 {
     struct tally t = {0};
     for (unsigned i = 0; i < q->level_count; i++) {
@@ -132,10 +132,6 @@ static bool check_queue(struct queue_machine *m, struct queue *q, struct err *er
     if (q->settings.single_active_consumer && consumers && !q->active)
         return err_set(err, ERR_INVALID, "queue %llu has no active consumer", (unsigned long long)q->id), false;
     if (q->groups && q->groups->indexed && !check_groups(q, err)) return false;
-    if (q->ready && next_consumer(q) && (!q->groups || groups_forgot(m, q)))
-        return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
-                       (unsigned long long)q->id),
-               false;
     uint64_t next_ms = timer_next(q);
     if (next_ms != UINT64_MAX && (!q->timer_ms || q->timer_ms > next_ms))
         return err_set(err, ERR_INVALID, "queue %llu has a timer that is set too late", (unsigned long long)q->id),
@@ -244,13 +240,25 @@ static bool check_port(struct queue_machine *m, struct machine_port *p, uint64_t
     return check_consumers(p, err);
 }
 
+bool queues_check_progress(struct queue_machine *m, struct err *err)
+{
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        if (q->ready && next_consumer(q) && (!q->groups || groups_forgot(m, q)))
+            return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
+                           (unsigned long long)q->id),
+                   false;
+    }
+    return true;
+}
+
 bool queues_check(struct queue_machine *m, struct err *err)
 {
     uint64_t held = 0, unacked = 0;
     bool sound = true;
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        if (!check_queue(m, q, err) || !check_delayed(m, q, err) || !check_dedup(q, err)) return false;
+        if (!check_queue(q, err) || !check_delayed(m, q, err) || !check_dedup(q, err)) return false;
         if (i && m->order[i]->id <= m->order[i - 1]->id)
             return err_set(err, ERR_INVALID, "queues are out of order"), false;
         unacked += m->order[i]->unacked;

@@ -153,6 +153,7 @@ static void encode_level(struct queue_machine *m, struct checkpoint *c, struct q
 
 static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct queue *q)
 {
+    CHECK(q->level_count || !q->ready);
     struct buf *b = checkpoint_manifest(c);
     bool deep = q->ready_bytes > DEEP_QUEUE_BYTES;
     if (deep) checkpoint_new_segment(c);

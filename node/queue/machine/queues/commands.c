@@ -151,13 +151,15 @@ static void change_settings(struct queue_machine *m, struct queue *q, const stru
 {
     CHECK(c->topology_index >= q->topology_index);
     bool regroup = !slice_equal(q->settings.message_group, c->settings.message_group);
-    uint64_t in_stream = queue_stream_messages(q);
+    uint64_t in_stream = queue_stream_messages(q), copies = queue_stream_counted_copies(m, q);
     q->active_changed |= q->settings.single_active_consumer != c->settings.single_active_consumer;
     queue_set(m, q, &c->settings);
     q->topology_index = c->topology_index;
     trace_configure(m, q);
     if (queue_stream_messages(q) > in_stream) ledger_accept(m, q, queue_stream_messages(q) - in_stream);
     else ledger_remove(m, q, REMOVED_RETENTION, in_stream - queue_stream_messages(q));
+    if (q->settings.is_log) ledger_remove(m, NULL, REMOVED_SUPERSEDED, copies);
+    else ledger_accept(m, NULL, queue_stream_counted_copies(m, q) - copies);
     if (regroup) groups_rescan(m, q);
 }
 

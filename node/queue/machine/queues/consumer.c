@@ -95,6 +95,7 @@ static bool is_awaited(const struct queue_machine *m, const struct queue *q, boo
 
 static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, struct effects *effects)
 {
+    CHECK(!q->consumer_count);
     q->claimed = false;
     queue_used(m, q);
     if (q->parts.mqtt_share) queue_update_timer(m, q);
@@ -108,6 +109,7 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
 
 void consumer_keep_cancelled(struct machine_port *port, struct cancelled what)
 {
+    CHECK(port->cancelled_count <= PORT_CANCELLED_KEPT);
     if (!port->cancelled) port->cancelled = mem_alloc(PORT_CANCELLED_KEPT * sizeof *port->cancelled);
     if (port->cancelled_count == PORT_CANCELLED_KEPT)
         memmove(port->cancelled, port->cancelled + 1, --port->cancelled_count * sizeof *port->cancelled);
@@ -134,6 +136,7 @@ void consumer_free(struct consumer *c)
 
 void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects *effects)
 {
+    CHECK(c->queue->consumer_count);
     struct queue *q = c->queue;
     uint64_t port = c->port->base.id;
     bool lost = c->port->lost;

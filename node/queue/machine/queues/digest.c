@@ -45,6 +45,7 @@ static uint64_t digest_delayed(const struct queue *q, struct fiber *f)
 
 static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
 {
+    CHECK(!q->consumer_count == list_empty(&q->consumers));
     fiber_worked(f, COST_QUEUE + q->consumer_count * COST_ITEM);
     buf_put_le64(b, q->id);
     queue_settings_encode(b, &q->settings);

@@ -85,6 +85,7 @@ static void expire_page(struct queue_machine *m, struct queue *q, unsigned level
  * past, and goes in the next turn. */
 static void expire_messages(struct queue_machine *m, struct queue *q, size_t *budget, struct effects *effects)
 {
+    CHECK(*budget <= EXPIRE_PAGES_MAX);
     uint64_t pages[EXPIRE_PAGES_MAX];
     for (unsigned i = 0; q->expiring && *budget && i < q->level_count; i++) {
         if (!q->levels[i]) continue;

@@ -23,6 +23,7 @@ void link_port_apply(struct queue_machine *m, struct machine_port *port, const s
 static void release(struct queue_machine *m, struct machine_port *previous, const struct queue *q,
                     struct effects *effects)
 {
+    CHECK(previous->link.id);
     const struct unacked_item *item;
     LIST_FOR_SAFE(&previous->consumers, at) {
         struct consumer *c = LIST_ITEM(at, struct consumer, port_link);
@@ -32,6 +33,8 @@ static void release(struct queue_machine *m, struct machine_port *previous, cons
     }
     for (uint64_t dseq = 0; (item = unacked_next(previous, &dseq));)
         if (item->queue == q->id) settle_range(m, previous, dseq, dseq, SETTLE_REQUEUE, effects);
+    if (!previous->limit || !machine_has(m, SINCE_TAKEOVER_DELIVERS)) return;
+    LIST_FOR(&previous->consumers, at) queue_mark_changed(m, LIST_ITEM(at, struct consumer, port_link)->queue);
 }
 
 void link_port_take_over(struct queue_machine *m, const struct machine_port *port, struct queue *q,
@@ -48,6 +51,7 @@ void link_port_take_over(struct queue_machine *m, const struct machine_port *por
 
 void link_port_encode(const struct link_port *link, struct buf *b)
 {
+    CHECK(!link->refusing || link->ordered);
     buf_put_varint(b, link->id);
     if (link->id) buf_put_u8(b, (link->ordered ? LINK_ORDERED : 0) | (link->refusing ? LINK_REFUSING : 0));
 }

@@ -52,6 +52,11 @@ static void restored(struct queue_machine *m)
 {
     CHECK(!m->queueing->changed_count);
     groups_find_held(m, NULL);
+    /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct queue *q = m->order[i];
+        if (q->ready && !q->groups && next_consumer(q)) capacity_block(m, q, true);
+    }
 }
 
 static void add_metrics(const struct queue_machine *m, struct queue_machine_figures *figures)

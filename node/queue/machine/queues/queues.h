@@ -116,6 +116,8 @@ void queues_close_node_ports(struct queue_machine *m);
 enum machine_listing queues_list_contents(struct queue_machine *m, uint32_t segment, struct content_name *cursor,
                                           struct buf *items);
 void queues_find_contents(struct queue_machine *m, struct content_item *items, size_t count);
+/* Returns false and fills `err` if a queue has missed a delivery. */
+bool queues_check_progress(struct queue_machine *m, struct err *err);
 /* Calls off the deletion of queues whose x-expires period has run out during the outage of an upgrade. */
 void queues_revive_expired(struct queue_machine *m);
 /* Notes which messages exist now, because they keep the deduplication keys with which links may have sent them. */

@@ -20,6 +20,12 @@ uint64_t queue_stream_messages(const struct queue *q)
                : 0;
 }
 
+uint64_t queue_stream_counted_copies(const struct queue_machine *m, const struct queue *q)
+{
+    if (!stream_of(q) || queue_current_settings(q)->is_log || !machine_has(m, SINCE_COMPLETE_LEDGER)) return 0;
+    return stream_of(q)->segments.next - segment_list_first(&stream_of(q)->segments);
+}
+
 void queue_stream_add_stat(const struct queue *q, struct queue_stat *s)
 {
     CHECK(s->id == queue_id_of(q));

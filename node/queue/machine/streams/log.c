@@ -101,17 +101,26 @@ static bool is_too_old(const struct queue_machine *m, const struct queue *q)
            m->now_ms >= stream_of(q)->segments.runs[0].last_ms + (uint64_t)age;
 }
 
+/* The end of a copy for replay is no discard, because its queue has had the message. */
+static void drop_oldest(struct queue_machine *m, struct queue *q, enum removal_reason reason)
+{
+    uint64_t messages = queue_stream_messages(q), copies = queue_stream_counted_copies(m, q);
+    CHECK(!messages || !copies);
+    segment_list_drop_oldest(&stream_of(q)->segments);
+    ledger_remove(m, q, reason, messages - queue_stream_messages(q));
+    ledger_remove(m, NULL, reason == REMOVED_RETENTION ? REMOVED_SUPERSEDED : reason,
+                  copies - queue_stream_counted_copies(m, q));
+}
+
 /* By size the newest run stays, as with others' brokers; by age everything goes. */
 void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
 {
     struct queue_stream *l = stream_of(q);
     int64_t bytes = bytes_kept(queue_current_settings(q));
     if (!l || queue_is_suspended(q)) return;
-    uint64_t stored = queue_stream_messages(q);
-    while (l->segments.count && !log_is_kept(q)) segment_list_drop_oldest(&l->segments);
-    while (bytes >= 0 && is_too_large(m, &l->segments, (uint64_t)bytes)) segment_list_drop_oldest(&l->segments);
-    while (is_too_old(m, q)) segment_list_drop_oldest(&l->segments);
-    ledger_remove(m, q, REMOVED_RETENTION, stored - queue_stream_messages(q));
+    while (l->segments.count && !log_is_kept(q)) drop_oldest(m, q, REMOVED_RETENTION);
+    while (bytes >= 0 && is_too_large(m, &l->segments, (uint64_t)bytes)) drop_oldest(m, q, REMOVED_RETENTION);
+    while (is_too_old(m, q)) drop_oldest(m, q, REMOVED_RETENTION);
     if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
 }
 
@@ -122,10 +131,8 @@ uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, s
     uint64_t end = c->range.first + c->range.count;
     (void)effects;
     if (c->range.owner & TRACE_OWNER || !discard_finds_prefix(m, &c->range, &prefix)) return 0;
-    uint64_t stored = queue_stream_messages(q);
-    while (segment_list_first(&stream_of(q)->segments) < end) segment_list_drop_oldest(&stream_of(q)->segments);
+    while (segment_list_first(&stream_of(q)->segments) < end) drop_oldest(m, q, REMOVED_DAMAGED);
     CHECK(segment_list_first(&stream_of(q)->segments) == end);
-    ledger_remove(m, q, REMOVED_DAMAGED, stored - queue_stream_messages(q));
     return prefix.count;
 }
 
@@ -294,6 +301,7 @@ void queue_stream_keep_for_replay(struct queue_machine *m, struct queue *q, cons
                             .flags = RUN_CONTENTS};
     run_append_message(r->run, &line, stored_part(content));
     count(l, 1, size);
+    ledger_accept_kept(m);
     queue_stream_apply_retention(m, q);
 }
 

@@ -17,6 +17,7 @@ bool logs_exist(const struct queue_machine *m)
 
 static void encode(const struct queue *q, bool stamped, struct buf *b, struct fiber *f)
 {
+    CHECK(stream_of(q));
     const struct queue_stream *l = stream_of(q);
     buf_put_le64(b, queue_id_of(q));
     buf_put_le64(b, l->segments.next);
@@ -27,6 +28,7 @@ static void encode(const struct queue *q, bool stamped, struct buf *b, struct fi
 
 void logs_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
+    CHECK(count_logs(m) == m->streams->count);
     buf_put_u8(b, machine_has(m, SINCE_WALL_CLOCK) ? LOGS_VERSION_STAMPED : LOGS_VERSION);
     buf_put_le64(b, m->run_number);
     buf_put_varint(b, count_logs(m));

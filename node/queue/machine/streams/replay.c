@@ -58,6 +58,13 @@ void replay_messages(struct queue_machine *m, const struct command *command, str
     log_note_offset(stream_of(q), c.name, c.next - 1);
 }
 
+uint64_t queue_machine_counted_copies(const struct queue_machine *m)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->queue_count; i++) count += queue_stream_counted_copies(m, m->order[i]);
+    return count;
+}
+
 uint64_t queue_machine_replayed(const struct queue_machine *m, uint64_t queue, struct slice name)
 {
     const struct queue *q = map_u64_get(&m->queues, queue);

@@ -20,6 +20,8 @@ size_t streams_count(const struct queue_machine *m);
 const struct segment_list *queue_stream_segments(const struct queue *q);
 /* Returns the number of messages in a stream, and 0 for an ordinary queue. */
 uint64_t queue_stream_messages(const struct queue *q);
+/* Returns the number of copies that an ordinary queue keeps for replay, once the ledger counts them. */
+uint64_t queue_stream_counted_copies(const struct queue_machine *m, const struct queue *q);
 /* Adds the sizes of the queue's stream, if it has one. */
 void queue_stream_add_stat(const struct queue *q, struct queue_stat *s);
 

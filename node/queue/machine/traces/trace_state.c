@@ -22,6 +22,7 @@ static void encode(const struct trace *t, struct buf *b, struct fiber *f)
 
 void traces_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
+    CHECK(m->traces->ended_count <= m->traces->by_queue.count);
     buf_put_varint(b, m->traces->by_queue.count);
     LIST_FOR(&m->traces->active, link) encode(LIST_ITEM(link, struct trace, link), b, f);
     LIST_FOR(&m->traces->ended, link) encode(LIST_ITEM(link, struct trace, link), b, f);
@@ -49,6 +50,7 @@ static bool restore(struct queue_machine *m, struct reader *r)
 
 void traces_restore(struct queue_machine *m, struct reader *r)
 {
+    CHECK(!m->traces->by_queue.count);
     for (uint64_t count = reader_varint(r); count && !r->failed; count--)
         if (!restore(m, r)) reader_fail(r);
     m->traces->due_ms = m->now_ms; /* The next entry computes it. */

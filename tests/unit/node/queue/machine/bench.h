@@ -43,6 +43,7 @@ struct bench {
     uint64_t sent[BENCH_PORTS]; /* last command number per port */
     bool checkpoint_failed;
     bool unchecked; /* no machine_check() after each entry: it looks at every message */
+    bool breaks_invariants; /* Not even checkpoints are checked. */
     struct buf line;
 };
 
@@ -120,7 +121,7 @@ static inline int bench_tear_down(void **state)
 static inline void bench_check(struct bench *b)
 {
     struct err err = {0};
-    if (!b->machine.ops->check(b->machine.self, &err))
+    if (!b->breaks_invariants && !b->machine.ops->check(b->machine.self, &err))
         fail_msg("after entry %llu: %s", (unsigned long long)b->index, err.text);
 }
 

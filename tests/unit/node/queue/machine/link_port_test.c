@@ -1,6 +1,6 @@
 /* Ports of shovels and federation links. */
 #include "node/queue/machine/link_port.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "tests/unit/node/queue/machine/accounting.h"
 
 static void mark(struct bench *b, unsigned port, uint64_t link, bool ordered)
 {
@@ -81,11 +81,49 @@ static void nothing_overtakes_a_refused_message(void **state)
     counts(b, 1, 1, 1);
 }
 
+/* Port 1 has a prefetch of one for two queues, and loses its message of queue 1 to port 2. */
+static void take_over_from_a_full_port(struct bench *b)
+{
+    mark(b, 1, 7, false);
+    limit(b, 1, 1);
+    for (uint32_t queue = 1; queue <= 2; queue++) {
+        declare(b, queue);
+        attach(b, 1, queue, queue, 0);
+        publish(b, queue, "a");
+    }
+    counts(b, 2, 1, 0);
+    mark(b, 2, 7, false);
+    attach(b, 2, 1, 1, 0);
+}
+
+static void a_takeover_frees_the_prefetch_of_the_previous_port(void **state)
+{
+    reach_version_1(*state);
+    take_over_from_a_full_port(*state);
+    counts(*state, 2, 0, 1);
+}
+
+static void an_old_checkpoint_with_a_missed_delivery_is_restored(void **state)
+{
+    struct bench *b = *state, *running = bench_create();
+    b->breaks_invariants = running->breaks_invariants = true;
+    take_over_from_a_full_port(b);
+    take_over_from_a_full_port(running);
+    counts(b, 2, 1, 0);
+    restart(b);
+    publish(b, 2, "b");
+    publish(running, 2, "b");
+    assert_int_equal(digest(b), digest(running));
+    bench_destroy(running);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(returns_of_a_link_do_not_spend_the_delivery_limit),
         BENCH_TEST(a_link_takes_over_from_its_previous_connection),
+        BENCH_TEST(a_takeover_frees_the_prefetch_of_the_previous_port),
+        BENCH_TEST(an_old_checkpoint_with_a_missed_delivery_is_restored),
         BENCH_TEST(nothing_overtakes_a_refused_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

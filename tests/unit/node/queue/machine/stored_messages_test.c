@@ -77,11 +77,31 @@ static void every_stored_message_is_counted_walked_and_listed(void **state)
         t.walked = 0;
         queue_machine_walk_records(w.bench->queues, check_record, &t, NULL);
         for (uint64_t cursor = 0; queue_machine_next(w.bench->queues, &cursor, &queues);)
-            t.walked += queues.ready + queues.unacked + queues.delayed;
+            t.walked += queues.ready + queues.unacked + queues.delayed +
+                        (queues.id == WORKLOAD_STREAM ? 0 : queues.log_messages);
         assert_int_equal(t.walked, stored_in_group(w.bench));
     }
     assert_int_equal(t.kinds, (1U << CONTENT_KINDS) - (1U << CONTENT_FORWARDED));
-    assert_int_equal(t.states, (1U << MESSAGE_STATES) - (1U << MESSAGE_FORWARDING) - (1U << MESSAGE_NONE));
+    assert_int_equal(t.states, (1U << MESSAGE_STATES) - (1U << MESSAGE_FORWARDING) - (1U << MESSAGE_NONE) -
+                                   (1U << MESSAGE_REPLAY));
+}
+
+/* The bench checks all invariants after each entry. From level 13 on, links also get a prefetch for their whole port. */
+static void the_invariants_hold_across_an_upgrade(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct workload w = {bench_create(), {seed}, 12};
+        sync_to(w.bench, 0, true);
+        for (unsigned i = 0; i < 500; i++) workload_step(&w);
+        upgrade(w.bench);
+        w.level = 13;
+        for (unsigned i = 0; i < 3000; i++) workload_step(&w);
+        workload_begin_checkpoint(&w);
+        checkpoint_end(w.bench);
+        restart(w.bench);
+        bench_destroy(w.bench);
+    }
 }
 
 static void retain(struct bench *b, const char *topic, uint64_t ttl_ms)
@@ -136,6 +156,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(every_stored_message_is_counted_walked_and_listed),
+        cmocka_unit_test(the_invariants_hold_across_an_upgrade),
         BENCH_TEST(retained_messages_leave_for_a_reason),
         BENCH_TEST(a_fork_tells_newer_retained_messages_from_older_ones),
     };

@@ -165,7 +165,7 @@ static inline void step_of_port(struct workload *w, unsigned port)
     else if (kind < 62) command_queue_encode(out, of_queue[kind - 56], queue);
     else if (kind < 71) put_any_stream_command(w, out);
     else if (kind == 71) command_close_encode(out, die(w, 3, 2));
-    else if (kind == 72) command_limit_encode(out, w->level < 6 && !port ? die(w, 3, 4) : 0);
+    else if (kind == 72) command_limit_encode(out, w->level >= 13 || (w->level < 6 && !port) ? die(w, 3, 4) : 0);
     else if (kind == 73) command_delete_encode(out, queue, 1 + die(w, 3, 3));
     else if (kind == 74)
         command_history_encode(
