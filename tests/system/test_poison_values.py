@@ -7,9 +7,13 @@ import sys
 import pytest
 
 import kit
+import amqp
+import amqp10_kit
 import places
 import stream_client
+from amqp10_codec import APPLICATION_PROPERTIES, Encoded
 from http_api import Api, name as quoted
+from test_amqp10_messages import VALUE, receive, sections, send
 from test_stream_protocol import create, settings
 
 sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
@@ -75,6 +79,55 @@ def test_stream_reference_that_is_not_text():
         for spelling in reference, listed:
             api.put(f"/stream/%2F/log/tracking/offsets/{quoted(spelling)}", {"offset": 0}, expect=400)
         assert api.get("/stream/%2F/log/tracking")["offsets"] == {listed: 7}
+
+
+def empty_lists(arrays):
+    """Returns an AMQP 1.0 array of arrays, each of which takes three bytes and has 255 empty lists."""
+    return Encoded(struct.pack(">BIIB", 0xf0, 5 + 3 * arrays, arrays, 0xe0) + b"\x02\xff\x45" * arrays)
+
+
+def test_arrays_that_expand_in_a_table():
+    """As a field table, such an array is 427 times as large, so reading one stream entry could use up a node's memory"""
+    base, listeners = settings()
+    value = {"k": empty_lists(17)}
+    with kit.cluster(nodes=1, settings=listeners) as cluster:
+        node, api, client = cluster.nodes[0], Api(cluster.nodes[0]), stream_client.Client("127.0.0.1", base + 1)
+        entry = sections((APPLICATION_PROPERTIES, value))
+        create(client, "log")
+        client.declare(1, "log")
+        client.publish(1, 1, [entry])
+        [message] = kit.wait_for("the entry", lambda: api.post("/queues/%2F/log/peek").json["messages"])
+        size = message["payload_bytes"]
+        assert size == len(entry), "the entry is passed on as a body"
+        with pytest.raises(amqp.Closed, match="decode"):
+            amqp10_kit.Client(node.host, node.amqp_port).request("PUT", "/queues/q", {"arguments": value})
+        api.put("/queues/%2F/q", {"durable": True})
+        send(node, "/queues/q", [sections((VALUE, value))])
+        assert receive(node, "q", 1)[0].endswith(sections((VALUE, value))), "a body is not converted, and has no such limit"
+
+
+def test_replay_of_entries_that_expand():
+    """The copies of one batch of 70 KB take 20 MB, so they need several commands. None is skipped or repeated."""
+    base, listeners = settings()
+    with kit.cluster(nodes=1, settings=listeners) as cluster:
+        api, client = Api(cluster.nodes[0]), stream_client.Client("127.0.0.1", base + 1)
+        create(client, "log")
+        client.declare(1, "log")
+        client.publish(1, 1, [sections((APPLICATION_PROPERTIES, {"k": empty_lists(16)}))] * 1000)
+        api.put("/queues/%2F/q", {"durable": True})
+        request = {"action": "replay", "to": "q", "id": "once", "from": 0}
+        while request["from"] is not None:
+            request["from"] = api.post("/queues/%2F/log/actions", request).json["next"]
+        kit.wait_for("the copies", lambda: api.get("/queues/%2F/q").get("messages") == 1000)
+
+
+def test_get_is_bounded_in_bytes(node):
+    api = Api(node)
+    api.put("/queues/%2F/wide", {"durable": True})
+    for number in range(100):
+        publish(api, "wide", str(number), filler="x" * 100_000)
+    first, rest = ([int(m["payload"]) for m in api.post("/queues/%2F/wide/get", {**GET, "count": 100}).json] for _ in range(2))
+    assert (first, rest) == (list(range(84)), list(range(84, 100)))
 
 
 @pytest.mark.limit(600)     # The release may have to be built first.

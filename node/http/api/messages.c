@@ -155,6 +155,7 @@ static bool fetch(struct api_session *s, struct slice queue, struct getting *g, 
 {
     static const uint8_t outcomes[ACKMODES] = {SETTLE_REQUEUE, SETTLE_ACK, SETTLE_REQUEUE, SETTLE_REJECT};
     struct fetch_request request = {.queue = queue, .each = add_message, .arg = g};
+    request.truncate = g->truncate < 0 ? UINT64_MAX : (uint64_t)g->truncate;
     if (g->count > 0) request.count = g->count < GET_MESSAGES_MAX ? (uint64_t)g->count : GET_MESSAGES_MAX;
     if (!g->offset) return operation_get(s, &request, outcomes[g->ackmode], why);
     json_t *start = json_pack("{s:O}", "x-stream-offset", g->offset);

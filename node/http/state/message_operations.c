@@ -82,7 +82,14 @@ struct fetching {
     struct slice arguments;
     uint64_t offset; /* Of the first message that is wanted from a stream. */
     bool at_end;
+    uint64_t properties_bytes, body_bytes; /* that the caller keeps */
 };
+
+static bool wants_more(const struct fetching *f)
+{
+    return f->count < f->request->count && f->properties_bytes < FETCH_PROPERTIES_BYTES_MAX &&
+           f->body_bytes < FETCH_BODY_BYTES_MAX;
+}
 
 static void take(struct api_client *c, struct fetching *f, const struct session_delivery *d)
 {
@@ -95,6 +102,8 @@ static void take(struct api_client *c, struct fetching *f, const struct session_
     buf_put_varint(&f->copies, d->ready_left);
     buf_put_varint(&f->copies, d->place);
     f->count++;
+    f->properties_bytes += d->content.properties.size;
+    f->body_bytes += d->content.body.size < f->request->truncate ? d->content.body.size : f->request->truncate;
     c->stats.redeliver += d->redelivered;
     if (c->principal.traced) publish_trace_delivery(&c->publisher, f->queue, d);
 }
@@ -185,7 +194,7 @@ bool operation_get(struct api_session *s, const struct fetch_request *request, u
     do {
         done = api_session_run(s, &get, &f, refusal);
         pass_on(&f);
-    } while (done && !f.at_end && f.count < request->count);
+    } while (done && !f.at_end && wants_more(&f));
     /* Once the acknowledgement is sent, it may take effect. The caller must get the messages whatever the reply is. */
     if (done && f.count) api_session_run(s, &settle, &f, refusal);
     buf_close(&f.copies);
@@ -240,12 +249,12 @@ static void take_piece(struct api_client *c, void *arg, struct part bytes, uint6
     struct buf scratch = {0};
     (void)next;
     if (!run_piece_open(bytes, &piece)) return;
-    for (uint32_t i = 0; i < piece.lines && f->count < f->request->count; i++) {
+    for (uint32_t i = 0; i < piece.lines && wants_more(f); i++) {
         struct run_line line = run_piece_line(&piece, i);
         struct log_line_reader messages;
         struct log_message m;
         log_line_open(&messages, &piece, &line);
-        while (f->count < f->request->count && log_line_next(&messages, &m)) {
+        while (wants_more(f) && log_line_next(&messages, &m)) {
             if (m.offset < f->offset) continue;
             struct session_delivery d = {.place = m.offset};
             log_message_read(&m, f->request->queue, &scratch, &d.content);
@@ -264,7 +273,7 @@ bool operation_read_stream(struct api_session *s, const struct fetch_request *re
         .start = start_read_more, .piece = take_piece, .timeout_ms = STREAM_SILENCE_MS};
     struct fetching f = {.request = request, .arguments = arguments};
     if (!api_session_run(s, &seek, &f, refusal)) return false;
-    while (f.count < request->count && api_session_run(s, &read_more, &f, refusal)) pass_on(&f);
+    while (wants_more(&f) && api_session_run(s, &read_more, &f, refusal)) pass_on(&f);
     buf_close(&f.copies);
     return true;
 }

@@ -25,12 +25,16 @@ struct fetched_message {
     uint64_t offset;    /* In a stream. */
 };
 
+/* A fetch ends with the message that reaches one of these totals, because its caller keeps them all in memory. */
+enum { FETCH_PROPERTIES_BYTES_MAX = 8 << 20, FETCH_BODY_BYTES_MAX = 256 << 20 };
+
 struct fetch_request {
     struct slice queue;
     uint64_t count; /* At most so many messages. */
     /* Called on the request's thread for each message, which is borrowed. Discard them if the operation fails. */
     void (*each)(void *arg, const struct fetched_message *message);
     void *arg;
+    uint64_t truncate; /* The caller keeps at most so many bytes of each body. */
 };
 
 /* Takes messages from a queue, and then settles them all with `outcome` (enum settle_outcome). If it returns false, none

@@ -8,7 +8,8 @@
 
 enum {
     REPLAY_PENDING_MAX = 2048, /* copies on their way out of a group; then more wait */
-    REPLAY_PIECE_BYTES = 256 << 10
+    REPLAY_PIECE_BYTES = 256 << 10,
+    REPLAY_COPY_BYTES = 4 << 20 /* A command ends with the copy that exceeds this. Copies can outgrow their entries. */
 };
 
 /* Outlives its replayer if that one is gone when the disk answers. */
@@ -84,9 +85,9 @@ static struct slice content_of(const struct host *h, const struct replayer *r, c
     return buf_slice(&scratch[1]);
 }
 
-/* Those of the line that are wanted. */
-static void choose_of_line(const struct host *h, struct replayer *r, const struct run_piece *p,
-                           const struct run_line *line, struct buf *contents)
+/* Those of the line that are wanted. Returns the offset behind the last that was looked at. */
+static uint64_t choose_of_line(const struct host *h, struct replayer *r, const struct run_piece *p,
+                               const struct run_line *line, struct buf *contents)
 {
     struct buf scratch[3] = {0};
     struct log_line_reader rest;
@@ -102,12 +103,14 @@ static void choose_of_line(const struct host *h, struct replayer *r, const struc
         if (r->wants && !r->wants(r->arg, content)) continue;
         r->copies++;
         if (!r->counts) buf_put_counted(contents, content);
+        if (contents->size >= REPLAY_COPY_BYTES) end = m.offset + 1;
     }
     r->looked += end > begin ? end - begin : 0;
     r->compressed += end > begin + seen ? end - begin - seen : 0;
     buf_close(&scratch[0]);
     buf_close(&scratch[1]);
     buf_close(&scratch[2]);
+    return end;
 }
 
 /* Those of the piece that are wanted, and the offset behind the last that was looked at. */
@@ -117,11 +120,10 @@ static uint64_t choose(const struct host *h, struct replayer *r, struct buf *con
     uint64_t at = r->piece->end;
     r->copies = 0;
     if (!run_piece_open(r->piece->part, &p)) return at;
-    for (uint32_t i = 0; i < p.lines; i++) {
+    for (uint32_t i = 0; i < p.lines && contents->size < REPLAY_COPY_BYTES; i++) {
         struct run_line line = run_piece_line(&p, i);
         if (line.first >= r->end.offset) break;
-        choose_of_line(h, r, &p, &line, contents);
-        at = line.first + line.messages;
+        at = choose_of_line(h, r, &p, &line, contents);
     }
     return at < r->end.offset ? at : r->end.offset;
 }
@@ -184,12 +186,13 @@ enum replayer_state broker_replay(struct broker *b, struct replayer *r)
 {
     struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
     uint64_t first, next;
-    if (!h || !h->leads || !h->queues || !queue_machine_log(h->queues, r->queue, &first, &next)) return REPLAYER_STRANGE;
+    if (!h || !h->leads || !h->queues || !queue_machine_log(h->queues, r->queue, &first, &next))
+        return REPLAYER_STRANGE;
     /* After a restart the caller may have found an earlier queue of the target's name, whose copies would be discarded. */
     if (!r->counts && !settings_are_confirmed(h)) return REPLAYER_WAITS;
     if (!r->counts && target_is_deleted(h, r)) return REPLAYER_STRANGE;
     if (!find(h, r, &r->next) || !find(h, r, &r->end) || !is_settled(h, r)) return REPLAYER_WAITS;
-    if (r->next.offset < first) r->next.offset = first; /* the rest is too old by now */
+    if (r->next.offset < first) r->next.offset = first;             /* the rest is too old by now */
     if (r->counts && !r->wants && r->next.offset < r->end.offset) { /* offsets have no gaps */
         r->copied = r->end.offset - r->next.offset;
         r->next = r->end;

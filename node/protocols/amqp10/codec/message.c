@@ -78,7 +78,8 @@ bool amqp10_message_read(struct slice bytes, struct amqp10_message *m)
         struct slice whole = slice_of(at, (size_t)(r.at - at));
         bool again = section == last && (section == AMQP10_DATA || section == AMQP10_SEQUENCE);
         if (!section || (section <= last && !again)) return false;
-        if (v.type >= AMQP10_LIST && !amqp10_is_valid(whole)) return false;
+        bool is_body = section >= AMQP10_DATA && section <= AMQP10_ONE_VALUE;
+        if (v.type >= AMQP10_LIST && !(is_body ? amqp10_is_valid_body(whole) : amqp10_is_valid(whole))) return false;
         if (!take_section(m, section, &v, whole)) return false;
         if (section >= AMQP10_PROPERTIES && !m->bare.data)
             m->bare = slice_of(at, (size_t)(bytes.data + bytes.size - at));

@@ -235,6 +235,11 @@ bool amqp10_next(struct reader *r, struct amqp10_value *v)
     return read_value(r, code, v);
 }
 
+static bool takes_no_bytes(uint8_t code)
+{
+    return code >> 4 == CODE_NULL >> 4;
+}
+
 bool amqp10_array_open(const struct amqp10_value *array, struct amqp10_array *a)
 {
     struct amqp10_value described;
@@ -243,8 +248,7 @@ bool amqp10_array_open(const struct amqp10_value *array, struct amqp10_array *a)
     a->left = array->count;
     a->code = reader_u8(&a->items);
     if (a->code == CODE_DESCRIBED && read_descriptor(&a->items, &described)) a->code = reader_u8(&a->items);
-    bool empty = a->code >> 4 == CODE_NULL >> 4;
-    return !a->items.failed && (!empty || a->left <= AMQP10_EMPTY_ITEMS_MAX);
+    return !a->items.failed && (!takes_no_bytes(a->code) || a->left <= AMQP10_EMPTY_ITEMS_MAX);
 }
 
 bool amqp10_array_next(struct amqp10_array *a, struct amqp10_value *v)
@@ -255,38 +259,53 @@ bool amqp10_array_next(struct amqp10_array *a, struct amqp10_value *v)
     return read_value(&a->items, a->code, v);
 }
 
-static bool is_whole(const struct amqp10_value *v, unsigned depth);
+static bool is_whole(const struct amqp10_value *v, unsigned depth, uint64_t *empty_items);
 
-static bool are_whole(struct slice values, uint32_t count, unsigned depth)
+static bool are_whole(struct slice values, uint32_t count, unsigned depth, uint64_t *empty_items)
 {
     struct reader r = reader_of(values);
     struct amqp10_value v;
     uint32_t found = 0;
     for (; amqp10_next(&r, &v); found++)
-        if (!is_whole(&v, depth)) return false;
+        if (!is_whole(&v, depth, empty_items)) return false;
     return !r.failed && found == count;
 }
 
-static bool is_whole(const struct amqp10_value *v, unsigned depth)
+static bool is_whole(const struct amqp10_value *v, unsigned depth, uint64_t *empty_items)
 {
     struct amqp10_array a;
     struct amqp10_value item;
     if (v->type < AMQP10_LIST) return true;
     if (depth >= AMQP10_DEPTH_MAX || (v->type == AMQP10_MAP && v->count % 2)) return false;
-    if (v->type != AMQP10_ARRAY) return are_whole(v->bytes, v->count, depth + 1);
+    if (v->type != AMQP10_ARRAY) return are_whole(v->bytes, v->count, depth + 1, empty_items);
     if (!amqp10_array_open(v, &a)) return false;
+    if (takes_no_bytes(a.code) && a.left) {
+        *empty_items += a.left;
+        a.left = 1; /* They are all the same. */
+    }
     while (amqp10_array_next(&a, &item))
-        if (!is_whole(&item, depth + 1)) return false;
+        if (!is_whole(&item, depth + 1, empty_items)) return false;
     return !a.items.failed && !reader_left(&a.items);
 }
 
-bool amqp10_is_valid(struct slice values)
+static bool validate(struct slice values, uint64_t *empty_items)
 {
     struct reader r = reader_of(values);
     struct amqp10_value v;
     while (amqp10_next(&r, &v))
-        if (!is_whole(&v, 0)) return false;
+        if (!is_whole(&v, 0, empty_items)) return false;
     return !r.failed;
+}
+
+bool amqp10_is_valid(struct slice values)
+{
+    uint64_t empty_items = 0;
+    return validate(values, &empty_items) && empty_items <= AMQP10_EMPTY_ITEMS_TOTAL_MAX;
+}
+
+bool amqp10_is_valid_body(struct slice values)
+{
+    return validate(values, &(uint64_t){0});
 }
 
 void amqp10_put_null(struct buf *b)

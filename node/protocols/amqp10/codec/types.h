@@ -15,6 +15,9 @@ enum {
     AMQP10_EMPTY_ITEMS_MAX = 256 /* items of an array that take no bytes, so that a few bytes cannot mean a billion */
 };
 
+/* The same for all arrays of a value together. In a field table, three bytes of such an array can become 1,280. */
+enum { AMQP10_EMPTY_ITEMS_TOTAL_MAX = 4096 };
+
 enum amqp10_type {
     AMQP10_NULL,
     AMQP10_BOOLEAN,
@@ -61,6 +64,8 @@ struct amqp10_value {
 bool amqp10_next(struct reader *r, struct amqp10_value *v);
 /* Everything in it is whole, down to the innermost value, and counts are true. */
 bool amqp10_is_valid(struct slice values);
+/* The same without AMQP10_EMPTY_ITEMS_TOTAL_MAX, for a message's body, which is never converted. */
+bool amqp10_is_valid_body(struct slice values);
 
 /* The items of an array share one constructor. */
 struct amqp10_array {
