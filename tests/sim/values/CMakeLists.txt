@@ -3,11 +3,11 @@
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 set(shared application.c host.c loop.c model.c scenario.c scenario_print.c server.c sites.c syscalls.c tcp.c)
 list(TRANSFORM shared PREPEND ../links/)
-add_executable(warren-value-sim ${sources} ${shared})
+add_executable(warren-value-sim ${sources} ${shared} ../mqtt/packets.c ../mqtt/socket.c ../mqtt/transcript.c)
 set_target_properties(warren-value-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests/sim)
-target_link_libraries(warren-value-sim sim_cluster node_sites_links_runner node_http)
+target_link_libraries(warren-value-sim sim_cluster node_sites_links_runner node_http node_protocols_mqtt_session)
 target_link_options(warren-value-sim PRIVATE $<TARGET_PROPERTY:warren-link-sim,LINK_OPTIONS>
-    LINKER:--allow-multiple-definition,--wrap=node_change,--wrap=pthread_cond_timedwait)
+    LINKER:--allow-multiple-definition,--wrap=node_change,--wrap=pthread_cond_timedwait,--wrap=wait_end)
 
 add_dependencies(simulators warren-value-sim)
 sim_seeds(values 1 25 300 warren-value-sim)

@@ -8,6 +8,7 @@
 #include "node/queue/port/port.h"
 #include "node/runtime/shard/local_client.h"
 #include "node/sites/links/runner/runner.h"
+#include "replication/sys/wait.h"
 #include "tests/sim/values/fuzzer.h"
 
 enum { REPLY_MAX_MS = 60000, SHOWN_BYTES = 1500 };
@@ -91,6 +92,7 @@ struct node_change_result api_commit(struct fuzzer *f, const struct topology_com
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
 __typeof__(node_change) __wrap_node_change, __real_node_change;
 __typeof__(pthread_cond_timedwait) __wrap_pthread_cond_timedwait;
+__typeof__(wait_end) __wrap_wait_end;
 
 int __wrap_node_change(struct node *n, const struct topology_command *c, struct node_change_result *r)
 {
@@ -105,13 +107,21 @@ int __wrap_node_change(struct node *n, const struct topology_command *c, struct 
     return r->reply_code;
 }
 
+struct timespec __wrap_wait_end(uint64_t ms)
+{
+    uint64_t end_ms = current->run.now_ms + ms;
+    return (struct timespec){.tv_sec = (time_t)(end_ms / 1000), .tv_nsec = (long)(end_ms % 1000 * 1000000)};
+}
+
 int __wrap_pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *until)
 {
-    (void)condition, (void)until;
+    uint64_t until_ms = (uint64_t)until->tv_sec * 1000 + (uint64_t)until->tv_nsec / 1000000;
+    (void)condition;
     pthread_mutex_unlock(lock);
     fuzzer_wait(current, 1);
     pthread_mutex_lock(lock);
-    return current->run.failed || current->run.now_ms > deadline_ms ? ETIMEDOUT : 0;
+    if (current->run.now_ms > deadline_ms) run_fail(&current->run, "a request gets no reply");
+    return current->run.failed || current->run.now_ms >= until_ms ? ETIMEDOUT : 0;
 }
 // NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
 

@@ -1,6 +1,7 @@
 /* The queues and messages that the drawn values meet. Settings come from policies, so that drawn ones replace them. */
 #include "node/http/api/handlers.h"
 #include "node/http/definitions/definitions.h"
+#include "node/queue/machine/walk.h"
 #include "tests/sim/values/fuzzer.h"
 
 static const char vhosts[] = "[{'vhosts': [{'name': 'v'}, {'name': 'upstream'}, {'name': 'bystander'}],"
@@ -50,16 +51,25 @@ static struct queue_stat stat_of(const struct fuzzer *f, const char *queue)
     return stat;
 }
 
+static int note_kind(void *kinds, const struct walked_record *record, struct err *err)
+{
+    (void)err;
+    *(unsigned *)kinds |= 1U << record->kind;
+    return 0;
+}
+
 static bool has_every_state(const struct fuzzer *f)
 {
     const struct swarm *cluster = &f->run.sites->cluster;
-    size_t halves = 0;
+    struct err err;
+    unsigned kinds = 0;
     for (uint32_t group = 1; group <= cluster->plan.groups; group++)
-        halves += queue_machine_halves(node_queues(cluster->w->nodes[1], group));
-    return halves && health_postponed(cluster) && stat_of(f, "sorted").ready && stat_of(f, "held").unacked &&
-           stat_of(f, "retried").delayed && stat_of(f, "blocked").dead_letters_pending &&
-           stat_of(f, "lost").dead_letters_pending && stat_of(f, "plain").log_messages &&
-           stat_of(f, "stream").log_messages;
+        queue_machine_walk_records(node_queues(cluster->w->nodes[1], group), note_kind, &kinds, &err);
+    for (unsigned kind = CONTENT_POSTPONED; kind < CONTENT_KINDS; kind++)
+        if (!(kinds >> kind & 1)) return false;
+    return stat_of(f, "sorted").ready && stat_of(f, "held").unacked && stat_of(f, "retried").delayed &&
+           stat_of(f, "blocked").dead_letters_pending && stat_of(f, "lost").dead_letters_pending &&
+           stat_of(f, "plain").log_messages && stat_of(f, "stream").log_messages;
 }
 
 void fixture_create(struct fuzzer *f)
@@ -67,6 +77,8 @@ void fixture_create(struct fuzzer *f)
     require(f, api_definitions_post, vhosts, "");
     require(f, api_definitions_post, topology, "");
     f->run.phase = RUN_LINK; /* The clients connect. */
+    for (unsigned device = 0; device < DEVICE_COUNT; device++)
+        if (!devices_visit(f, device)) run_fail(&f->run, "an MQTT client does not get its messages");
     publish(f, "bystander", "amq.default", "kept", "");
     for (int i = 0; i < 3; i++)
         publish(f, VHOST, "amq.default", "plain",

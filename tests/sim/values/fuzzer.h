@@ -48,6 +48,14 @@ void requests_store_names(struct fuzzer *f);
 void fuzzer_clients_init(struct fuzzer *f);
 void fuzzer_clients_send_any(struct fuzzer *f);
 
+/* --- devices.c --- */
+
+enum { DEVICE_COUNT = 2 };
+
+/* An MQTT client connects, subscribes, publishes and breaks its connection. Needs a healthy cluster. Returns whether
+ * it has left a message unfinished at QoS 2 in each direction. */
+bool devices_visit(struct fuzzer *f, unsigned device);
+
 /* --- api.c. Both functions block while the cluster runs, and need a healthy cluster. --- */
 
 /* Calls the handler as an administrator on a random node. `parts` is an array of the path's captures followed by the

@@ -14,7 +14,7 @@ static const struct {
     {"$exchange", "['amq.fanout', 'amq.topic', 'amq.headers', 'delayed', 'history', '$name']"},
     {"$name", "['a', 'b', 'c', 'd', 'e', '$text']"},
     {"$string", "['$queue', '$exchange', '', 'group', '$text', '$text', '$text']"},
-    {"$pattern", "['', '', '$queue', '$exchange']"},
+    {"$pattern", "['', '', '$queue', '$exchange', 'mqtt']"},
     {"$boolean", "[true, false]"},
     {"$age", "['1s', '1h', '10Y', '11Y', '99999999999999999999999D', '0s']"},
     {"$any", "['$number', '$number', '$text', '$text', '$string', '$age', '$boolean', '$nested', null, 0.5, 1e308,"

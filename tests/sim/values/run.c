@@ -73,6 +73,7 @@ static void send_requests(struct fuzzer *f, uint64_t ms)
         if (choice < 6) requests_send_any(f);
         else if (choice < 9) fuzzer_clients_send_any(f);
         else requests_store_unchecked(f);
+        if (random_percent(&r->random, 2)) devices_visit(f, (unsigned)random_below(&r->random, DEVICE_COUNT));
         fuzzer_wait(f, 1 + random_below(&r->random, 30));
     }
 }
