@@ -3,8 +3,9 @@
 #include "base/mem.h"
 #include "replication/link/tokens_internal.h"
 
-enum { OFFER_IS_REPLY = 1, OFFER_LACKS_MARK = 2, OFFER_SEES_DUPLICATE = 4 };
+enum { OFFER_IS_REPLY = 1, OFFER_LACKS_MARK = 2, OFFER_SEES_DUPLICATE = 4, OFFER_WAS_FORCED = 8, OFFER_OVERRULES = 16 };
 enum { REPORT_RENEW = 1 };
+enum { MARK_IS_CONNECTED = 1, MARK_WAS_FORCED = 2 };
 
 struct offer {
     uint8_t flags;
@@ -67,12 +68,15 @@ void tokens_overrule_peers(struct tokens *t)
     t->has_changed = true;
 }
 
-struct token_location tokens_swap_location(struct tokens *t, struct token_location location)
+struct token_location tokens_location(const struct tokens *t)
+{
+    return t->location;
+}
+
+void tokens_set_location(struct tokens *t, struct token_location location)
 {
     CHECK(t->stage == TOKEN_NONE);
-    struct token_location previous = t->location;
     t->location = location;
-    return previous;
 }
 
 /* --- this node's tokens --- */
@@ -154,9 +158,32 @@ static bool read_offer(struct slice bytes, struct offer *offer)
     return !r.failed && offer->process;
 }
 
+static bool follows_recovery(const struct tokens *t, const struct token_mark *mark)
+{
+    return t->recovery && mark->value >> 32 == t->recovery;
+}
+
+static bool knows_recovery(const struct tokens *t, const struct offer *theirs)
+{
+    return follows_recovery(t, &theirs->seen) || follows_recovery(t, &theirs->heard);
+}
+
+/* Once the peer's cluster has accepted this node's forced recovery, earlier marks are void. */
+static bool lacks(const struct tokens *t, const struct offer *theirs, const struct token_mark *mark)
+{
+    return !has_reached(t, mark) && (follows_recovery(t, mark) || !knows_recovery(t, theirs));
+}
+
+/* A snapshot of a forced node must still yield to the members that have joined the node since. */
+static uint8_t recovery_flags(const struct tokens *t, uint8_t node, const struct offer *theirs)
+{
+    bool overrules = t->overruled >> node & 1 && !t->is_outdated && !knows_recovery(t, theirs);
+    return (t->recovery ? OFFER_WAS_FORCED : 0) | (overrules ? OFFER_OVERRULES : 0);
+}
+
 static uint8_t reply_flags(const struct tokens *t, const struct token_peer *p, const struct offer *theirs)
 {
-    bool lacks_mark = t->is_outdated || !has_reached(t, &theirs->seen) || !has_reached(t, &theirs->heard);
+    bool lacks_mark = t->is_outdated || lacks(t, theirs, &theirs->seen) || lacks(t, theirs, &theirs->heard);
     bool sees_duplicate = p->connections && p->holder == theirs->holder && p->process != theirs->process;
     return OFFER_IS_REPLY | (lacks_mark ? OFFER_LACKS_MARK : 0) | (sees_duplicate ? OFFER_SEES_DUPLICATE : 0);
 }
@@ -166,7 +193,7 @@ void tokens_offer(struct tokens *t, uint8_t node, struct slice theirs, struct bu
     struct offer other;
     const struct token_peer *p = peer_of(t, node);
     pthread_mutex_lock(&t->lock);
-    buf_put_u8(offer, read_offer(theirs, &other) ? reply_flags(t, p, &other) : 0);
+    buf_put_u8(offer, read_offer(theirs, &other) ? reply_flags(t, p, &other) | recovery_flags(t, node, &other) : 0);
     buf_put_le64(offer, t->holder);
     buf_put_le64(offer, t->process);
     token_mark_put(offer, &p->seen);
@@ -176,8 +203,10 @@ void tokens_offer(struct tokens *t, uint8_t node, struct slice theirs, struct bu
 
 static enum token_verdict verdict_of(uint8_t own, uint8_t theirs)
 {
-    if (own & OFFER_LACKS_MARK) return theirs & OFFER_LACKS_MARK ? TOKEN_DIVERGED : TOKEN_SELF_OUTDATED;
-    if (theirs & OFFER_LACKS_MARK) return TOKEN_PEER_OUTDATED;
+    if (!(own & theirs & OFFER_OVERRULES)) { /* Otherwise the operator has chosen both disks, whatever they lack. */
+        if (own & OFFER_LACKS_MARK) return theirs & OFFER_LACKS_MARK ? TOKEN_DIVERGED : TOKEN_SELF_OUTDATED;
+        if (theirs & OFFER_LACKS_MARK) return TOKEN_PEER_OUTDATED;
+    }
     if (own & OFFER_SEES_DUPLICATE) return TOKEN_PEER_DUPLICATE;
     return theirs & OFFER_SEES_DUPLICATE ? TOKEN_SELF_DUPLICATE : TOKEN_ACCEPTED;
 }
@@ -191,14 +220,12 @@ static void count_connection(struct tokens *t, struct token_peer *p, const struc
     p->holder = theirs->holder;
     p->process = theirs->process;
     p->connections++;
+    p->was_forced = theirs->flags & OFFER_WAS_FORCED;
+    if (theirs->flags & OFFER_LACKS_MARK && !p->has_reported) {
+        p->seen = p->heard = (struct token_mark){0};
+        t->has_changed = true;
+    }
     if (t->stage == TOKEN_NONE) take_token(t);
-}
-
-/* A snapshot of a forced node must still yield to the members that have joined the node since. */
-static bool overrules(const struct tokens *t, uint8_t node, const struct offer *theirs)
-{
-    bool knows_recovery = theirs->seen.value >> 32 == t->recovery || theirs->heard.value >> 32 == t->recovery;
-    return t->overruled >> node & 1 && !knows_recovery;
 }
 
 enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice theirs, bool trusts, uint64_t *process)
@@ -207,18 +234,19 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
     struct token_peer *p = peer_of(t, node);
     if (!read_offer(theirs, &other) || !(other.flags & OFFER_IS_REPLY)) return TOKEN_MALFORMED;
     pthread_mutex_lock(&t->lock);
-    enum token_verdict verdict = verdict_of(reply_flags(t, p, &other), other.flags);
+    uint8_t flags = reply_flags(t, p, &other) | recovery_flags(t, node, &other);
+    enum token_verdict verdict = verdict_of(flags, other.flags);
     if (verdict == TOKEN_ACCEPTED) {
         count_connection(t, p, &other);
         *process = other.process;
-        t->overruled &= ~(UINT64_C(1) << node);
+        if (knows_recovery(t, &other)) t->overruled &= ~(UINT64_C(1) << node);
         t->events++;
     } else if (verdict == TOKEN_PEER_DUPLICATE) {
         /* If the connected process is alive, its next token makes the other one an older copy. If it is dead, its
          * connections end, and the other one is its restart. */
         p->must_renew = true;
         t->events++;
-    } else if (verdict == TOKEN_SELF_OUTDATED && trusts && !overrules(t, node, &other)) {
+    } else if (verdict == TOKEN_SELF_OUTDATED && trusts && !(flags & OFFER_OVERRULES)) {
         t->is_outdated = true;
     }
     pthread_mutex_unlock(&t->lock);
@@ -265,7 +293,8 @@ void tokens_report(struct tokens *t, uint8_t node, uint16_t shard, uint64_t posi
     for (unsigned other = 1; with_marks && other < LINK_NODES_MAX; other++) {
         if (other == node || !t->peers[other].seen.number) continue;
         buf_put_u8(report, (uint8_t)other);
-        buf_put_u8(report, t->peers[other].has_reported);
+        uint8_t flags = MARK_IS_CONNECTED | (t->peers[other].was_forced ? MARK_WAS_FORCED : 0);
+        buf_put_u8(report, t->peers[other].has_reported ? flags : 0);
         token_mark_put(report, &t->peers[other].seen);
     }
     pthread_mutex_unlock(&t->lock);
@@ -286,11 +315,19 @@ static void advance(struct tokens *t, struct token_mark *known, const struct tok
     }
 }
 
+/* `mark` is of a forced node, whose token numbers may have gone back. */
+static void forget_before_recovery(struct token_peer *p, const struct token_mark *mark)
+{
+    if (p->seen.value >> 32 != mark->value >> 32) p->seen = (struct token_mark){0};
+    if (p->heard.value >> 32 != mark->value >> 32) p->heard = (struct token_mark){0};
+}
+
 static void take_seen(struct tokens *t, uint8_t node, struct token_mark *mark)
 {
     struct token_peer *p = peer_of(t, node);
     mark->holder = p->holder;
     if (!p->has_reported || mark->number > p->seen.number) t->events++;
+    if (p->was_forced) forget_before_recovery(p, mark);
     advance(t, &p->seen, mark);
     if (p->heard.number) p->heard = (struct token_mark){0};
     p->has_reported = true;
@@ -300,14 +337,16 @@ static void take_heard(struct tokens *t, struct reader *r)
 {
     struct token_mark mark;
     uint8_t node = reader_u8(r);
-    bool is_connected = reader_u8(r);
+    uint8_t flags = reader_u8(r);
     token_mark_read(r, &mark);
     if (node >= LINK_NODES_MAX || !mark.number) reader_fail(r);
     if (r->failed) return;
     struct token_peer *p = peer_of(t, node);
+    if (p->connections) return;
+    if (flags & MARK_WAS_FORCED) forget_before_recovery(p, &mark);
     /* Peers can remember different holders of a reused ID. Only one that is connected is known to be the latest. */
     bool is_same_holder = !p->heard.number || p->heard.holder == mark.holder;
-    if (!p->connections && (is_same_holder || is_connected)) advance(t, &p->heard, &mark);
+    if (is_same_holder || flags & MARK_IS_CONNECTED) advance(t, &p->heard, &mark);
 }
 
 void tokens_take_report(struct tokens *t, uint8_t node, struct slice report)

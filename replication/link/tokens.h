@@ -38,8 +38,10 @@ void tokens_overrule_peers(struct tokens *t);
 struct token_location {
     uint64_t own, peers;
 };
-/* Stores `location`, and returns the previous one, which is all zero if it is unknown. */
-struct token_location tokens_swap_location(struct tokens *t, struct token_location location);
+/* Returns the stored location, which is all zero if it is unknown. */
+struct token_location tokens_location(const struct tokens *t);
+/* The next save stores `location`. */
+void tokens_set_location(struct tokens *t, struct token_location location);
 
 /* --- the handshake --- */
 

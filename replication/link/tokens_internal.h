@@ -27,6 +27,7 @@ struct token_peer {
     uint64_t holder, process; /* of the connections */
     unsigned connections;
     bool has_reported; /* on these connections */
+    bool was_forced;   /* The upper half of its token values identifies a forced recovery. */
     bool must_renew;   /* A second process has claimed to be this node. */
 };
 

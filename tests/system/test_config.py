@@ -253,9 +253,11 @@ class Resolver:
     def set(self, hosts):
         self.file.write_text("127.0.0.1 localhost\n" + "".join(f"{host} {self.name}\n" for host in hosts))
 
+    def launcher(self):
+        return ["unshare", "--mount", "sh", "-c", f'mount --bind {self.file} /etc/hosts && exec "$@"', "sh"]
+
     def start(self, *command):
-        inner = f'mount --bind {self.file} /etc/hosts && exec "$@"'
-        return subprocess.Popen(["unshare", "--mount", "sh", "-c", inner, "sh", *command], stderr=subprocess.PIPE, text=True)
+        return subprocess.Popen([*self.launcher(), *command], stderr=subprocess.PIPE, text=True)
 
 
 def test_name_with_too_many_addresses():

@@ -1,6 +1,7 @@
 """Snapshots, clones and machine images of a node's disk never harm its cluster."""
 
 import contextlib
+import re
 import shutil
 import signal
 import socket
@@ -8,9 +9,12 @@ import subprocess
 
 import pytest
 
+import faults
 import kit
+from test_config import Resolver
 
 SMALL = {"cluster.groups": 2, "shards": 2, "wal.file_size": "1MiB"}
+NO_PEERS = dict.fromkeys(f"cluster.peers.{number}" for number in (1, 2, 3))
 SENT = kit.numbered(50)
 
 
@@ -28,13 +32,13 @@ def restore(node, copy):
     shutil.copytree(copy, node.dir / "data")
 
 
-def start_with(node, settings):
+def start_with(node, settings, launcher=()):
     """Starts the node with its usual configuration, except for `settings`. None removes a key."""
     node.write_config()
     path = node.dir / "warren.conf"
     usual = dict(line.split(" = ", 1) for line in path.read_text().splitlines() if not line.startswith("#"))
     path.write_text("".join(f"{key} = {value}\n" for key, value in (usual | settings).items() if value is not None))
-    node.process.start([node.cluster.binary, "--config", str(path)], node.netns)
+    node.process.start([*launcher, node.cluster.binary, "--config", str(path)], node.netns)
 
 
 def publish(node):
@@ -46,6 +50,11 @@ def publish(node):
 def received(node):
     with kit.connected(node) as connection:
         return kit.bodies_of(kit.consume(connection, "kept", len(SENT)))
+
+
+def force(node, *options):
+    subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", "--force-lost-majority", "confirmed messages may be lost",
+                    *options], check=True, timeout=kit.PATIENCE)
 
 
 def wait_for_reason(node, text):
@@ -114,7 +123,7 @@ def on_other_servers(cluster):
     with contextlib.ExitStack() as stack:
         production = [stack.enter_context(socket.create_server((node.host, node.link_port))) for node in cluster.nodes]
         for node in cluster.nodes:
-            node.link_port += 5
+            node.host = f"127.0.1.{node.number}"
         yield
         for listener in production:
             listener.setblocking(False)
@@ -141,12 +150,16 @@ def test_a_restore_on_other_servers_dials_only_those():
             assert received(replaced) == SENT
 
 
-def test_a_node_that_joins_a_partial_restore_learns_no_old_address():
+@pytest.mark.parametrize("is_early", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_node_that_joins_a_partial_restore_learns_no_old_address(is_early):
     """It neither asks nor dials the member that was not restored, also after a restart"""
     with kit.cluster(settings=SMALL) as cluster:
         publish(cluster.nodes[0])
         wait_for_tokens(cluster)
         kit.terminate(*cluster.nodes)
+        if is_early:    # Just after the founding, only the topology has the addresses.
+            for path in cluster.dir.glob("*/data/members"):
+                path.write_text("\n".join(re.findall(r"^\d+ = \w+", path.read_text(), re.MULTILINE)) + "\n\n")
         added = cluster.add_node()
         with on_other_servers(cluster):
             kit.start(cluster, *cluster.nodes[:2])
@@ -154,6 +167,79 @@ def test_a_node_that_joins_a_partial_restore_learns_no_old_address():
             kit.terminate(added)
             kit.start(cluster, added)
             assert received(added) == SENT
+
+
+@pytest.mark.long
+def test_a_restore_that_cannot_write_its_members_starts():
+    """It ignores the stored addresses at every start, although it cannot erase them"""
+    with faults.cluster(nodes=2, settings=SMALL) as cluster:
+        added = cluster.add_node()
+        first = cluster.nodes[0]
+        publish(first)
+        added.write_config()
+        faults.of(added).reset()
+        kit.start(cluster, added)
+        cluster.wait_settled(kit.PATIENCE)
+        wait_for_tokens(cluster)
+        faults.of(first).fill_disk("data/members")
+        kit.terminate(*cluster.nodes)
+        with on_other_servers(cluster):
+            kit.start(cluster, *cluster.nodes[:2])
+            kit.kill(first)
+            kit.start(cluster, first)
+            assert received(first) == SENT
+
+
+@pytest.mark.parametrize("tokens", ["absent", pytest.param("damaged", marks=pytest.mark.long)])
+def test_a_restore_with_cluster_join_needs_no_stored_location(tokens):
+    """Data of a release without tokens dials only the new servers, and so does data that asks to be replaced"""
+    with kit.cluster(settings=SMALL) as cluster:
+        last = cluster.nodes[2]
+        publish(last)
+        wait_for_tokens(cluster)
+        kit.wait_for("saved addresses", lambda: all((node.dir / "data" / "members").read_text().count(":") == 2 for node in cluster.nodes))
+        kit.terminate(*cluster.nodes)
+        for node in cluster.nodes:
+            (node.dir / "data" / "tokens").unlink()
+        if tokens == "damaged":
+            (last.dir / "data" / "tokens").write_text("damaged")
+        with on_other_servers(cluster):
+            for node in cluster.nodes:
+                others = ",".join(f"{other.host}:{other.link_port}" for other in kit.others(cluster, node))
+                start_with(node, NO_PEERS | {"cluster.join": others})
+            cluster.wait_ready(kit.PATIENCE)
+            assert received(last) == SENT
+
+
+def test_a_restore_with_dns_discovery_asks_dns_again():
+    """It refuses to start while the name lists the original servers, and otherwise finds the new ones"""
+    with kit.cluster(settings=SMALL) as cluster:
+        first = cluster.nodes[0]
+        resolver = Resolver(cluster.dir, "warren.test")
+        discovery = {"peer_discovery_backend": "dns", "dns.hostname": resolver.name, "target_cluster_size_hint": 3,
+                     "port": first.link_port, "discovery_retry_limit": 1}
+        settings = NO_PEERS | {"node.id": None} | {f"cluster_formation.{key}": value for key, value in discovery.items()}
+
+        def list_and_start():
+            resolver.set([node.host for node in cluster.nodes])
+            for node in cluster.nodes:
+                start_with(node, settings, resolver.launcher())
+            cluster.wait_ready(kit.PATIENCE)
+
+        kit.kill(*cluster.nodes)
+        for node in cluster.nodes:
+            shutil.rmtree(node.dir / "data")
+            node.host, node.link_port = f"127.0.2.{9 - node.number}", first.link_port
+        list_and_start()
+        publish(first)
+        wait_for_tokens(cluster)
+        kit.terminate(*cluster.nodes)
+        with on_other_servers(cluster):
+            start_with(first, settings, resolver.launcher())
+            assert first.process.wait_gone(kit.PATIENCE)
+            assert "does not list this server" in kit.read_log(first)
+            list_and_start()
+            assert received(first) == SENT
 
 
 @pytest.mark.long
@@ -267,11 +353,81 @@ def test_an_operator_can_continue_with_an_older_copy(remedy):
         wait_until_outdated(reverted)
         kit.kill(*cluster.nodes)
         if remedy == "force":
-            subprocess.run([kit.binary(), "--config", reverted.dir / "warren.conf", "--force-lost-majority",
-                            "confirmed messages may be lost"], check=True, timeout=kit.PATIENCE)
+            force(reverted)
         else:
             for path in *cluster.dir.glob("*/data/tokens"), reverted.dir / "data" / "outdated":
                 path.unlink()
         other.start()
         kit.start(cluster, reverted)
         assert received(reverted) == SENT
+
+
+def groups_of(node):
+    return {path.name for path in (node.dir / "data" / "groups").iterdir()}
+
+
+@pytest.mark.long
+def test_five_snapshots_from_different_moments_recover_by_force():
+    """Survivors that are forced with --groups are accepted, although the newest one has seen them write more"""
+    with kit.cluster(nodes=5, settings=SMALL | {"cluster.groups": 5, "shards": 1}) as cluster:
+        newest = cluster.nodes[4]
+        queues = [f"queue-{number}" for number in range(10)]
+        wait_for_tokens(cluster)
+        with kit.connected(newest) as connection:
+            for queue in queues:
+                kit.declare(connection, queue)
+                kit.publish(connection, queue, SENT)
+            for node in cluster.nodes:
+                for _ in range(2):
+                    tokens = node.dir / "data" / "tokens"
+                    saved = tokens.read_bytes()
+                    for queue in queues:
+                        kit.publish(connection, queue, [b"later"])
+                    kit.wait_for("newer marks", lambda: tokens.read_bytes() != saved)
+                snapshot(node)
+        kit.kill(*cluster.nodes)
+        for node in cluster.nodes:
+            restore(node, node.dir / "snapshot")
+        force(newest)
+        forced = [newest]
+        for node in cluster.nodes:
+            if missing := groups_of(node).difference(*map(groups_of, forced)):
+                force(node, "--groups", ",".join(missing))
+                forced.append(node)
+        assert len(forced) > 1
+        kit.start(cluster, *forced)
+        kit.start(cluster, *cluster.nodes)
+        for queue in queues:
+            with kit.connected(newest) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kept", ["original", "restored"])
+def test_a_restored_majority_stops_for_newer_data_and_the_operator_chooses(kept):
+    """Both histories have confirmed messages, and neither is deleted before one is forced"""
+    with kit.cluster(settings=SMALL) as cluster:
+        *restored, original = cluster.nodes
+        wait_for_tokens(cluster)
+        kit.terminate(*restored)
+        copies = [snapshot(node) for node in restored]
+        kit.start(cluster, *restored)
+        kit.terminate(restored[0])
+        publish(original)
+        kit.start(cluster, restored[0])
+        kit.terminate(*cluster.nodes)
+        for node, copy in zip(restored, copies):
+            restore(node, copy)
+        kit.start(cluster, *restored)
+        with kit.connected(restored[0]) as connection:
+            kit.declare(connection, "kept")
+            kit.publish(connection, "kept", SENT[::-1])
+        original.start()
+        for node in restored:
+            wait_until_outdated(node)
+        kit.kill(*cluster.nodes)
+        force(original if kept == "original" else restored[0])
+        if kept == "restored":
+            shutil.rmtree(original.dir / "data")
+        kit.start(cluster, *cluster.nodes)
+        assert received(original) == (SENT if kept == "original" else SENT[::-1])

@@ -27,42 +27,63 @@ static unsigned list_contacts(const struct node_settings *s, const char *contact
 
 /* --- data that has moved to other servers --- */
 
-/* Marks all members as moved, unless the configuration has one of their stored addresses. */
-static int forget_addresses(const struct node_settings *s, const char *const *contacts, unsigned count, struct err *err)
-{
-    struct roster *roster = mem_alloc(sizeof *roster);
-    bool has_addresses = false;
-    bool is_configured = false;
-    int code = 0;
-    member_files_read_roster(s, roster, NULL);
-    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        struct roster_entry *member = &roster->of[node];
-        if (!*member->address) continue;
-        for (unsigned i = 0; i < count; i++) is_configured |= !strcmp(contacts[i], member->address);
-        has_addresses = true;
-        roster_mark_moved(member);
-    }
-    if (has_addresses && !is_configured) {
-        logger_printf(s->logger, LOG_INFO, -1,
-                      "node stored_addresses_ignored action=\"the configuration has none of the members' stored "
-                      "addresses, so this node looks for them only at the configured ones\"");
-        code = member_files_write_roster(s, roster, err);
-    }
-    mem_free(roster);
-    return code;
-}
-
-/* An unchanged configuration proves nothing, because it may name only servers that were replaced long ago. */
-static int notice_move(const struct node_settings *s, struct err *err)
+static struct token_location configured_location(const struct node_settings *s)
 {
     const char *contacts[CONTACTS_MAX];
     unsigned count = list_contacts(s, contacts);
-    struct token_location now = {.own = hash_slice(slice_str(s->cluster_address))};
-    for (unsigned i = 0; i < count; i++) now.peers += hash_slice(slice_str(contacts[i]));
-    struct token_location before = tokens_swap_location(s->tokens, now);
-    if (now.peers == before.peers || (!before.own && s->join[0])) return 0;
-    bool may_have_moved = now.own != before.own || socket_address_is_wildcard(s->cluster_address);
-    return count && may_have_moved ? forget_addresses(s, contacts, count, err) : 0;
+    struct token_location location = {.own = hash_slice(slice_str(s->cluster_address))};
+    for (unsigned i = 0; i < count; i++) location.peers += hash_slice(slice_str(contacts[i]));
+    return location;
+}
+
+static bool is_configured(const struct node_settings *s, const char *address)
+{
+    const char *contacts[CONTACTS_MAX];
+    for (unsigned i = list_contacts(s, contacts); i--;)
+        if (!strcmp(contacts[i], address)) return true;
+    return false;
+}
+
+static bool has_run(const struct node_settings *s)
+{
+    char path[LAYOUT_PATH_MAX];
+    snprintf(path, sizeof path, "%s/groups", s->data_dir);
+    return fs_exists(fs_posix(), path);
+}
+
+/* If the data has moved since it was at `before`, marks all members as moved and returns true. An unchanged configuration
+ * proves nothing, because it may name only servers that were replaced long ago. */
+static bool forget_addresses(const struct node_settings *s, struct token_location before, struct roster *roster)
+{
+    struct token_location now = configured_location(s);
+    bool has_marked = false;
+    if (!now.peers || now.peers == before.peers || (!before.own && !has_run(s))) return false;
+    if (now.own == before.own && !socket_address_is_wildcard(s->cluster_address)) return false;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (is_configured(s, roster->of[node].address)) return false;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        struct roster_entry *member = &roster->of[node];
+        /* The topology can have an address that the roster still lacks. */
+        if (!member->known || member->removed || (!before.own && !*member->address)) continue;
+        has_marked = true;
+        roster_mark_moved(member);
+    }
+    return has_marked;
+}
+
+/* If the roster cannot record a move, the old location stays, so that copied_data_read_roster() notices the move again. */
+static void record_location(const struct node_settings *s)
+{
+    struct roster *roster = mem_alloc(sizeof *roster);
+    bool is_recorded = !member_files_read_roster(s, roster, NULL);
+    if (forget_addresses(s, tokens_location(s->tokens), roster)) {
+        logger_printf(s->logger, LOG_INFO, -1,
+                      "node stored_addresses_ignored action=\"the configuration has none of the members' stored "
+                      "addresses, so this node looks for them only at the configured ones\"");
+        is_recorded = roster->cluster && !member_files_write_roster(s, roster, NULL);
+    }
+    if (is_recorded) tokens_set_location(s->tokens, configured_location(s));
+    mem_free(roster);
 }
 
 static struct tokens *create_tokens(const struct node_settings *s)
@@ -76,7 +97,25 @@ int copied_data_open(struct node_settings *s, struct err *err)
 {
     s->tokens = create_tokens(s);
     int code = token_file_load(s->tokens, fs_posix(), s->data_dir, err);
-    return !code && s->cluster_listen ? notice_move(s, err) : code;
+    if (!code && s->cluster_listen) record_location(s);
+    return code;
+}
+
+static struct token_location stored_location(const struct node_settings *s)
+{
+    if (s->tokens) return tokens_location(s->tokens);
+    struct tokens *t = create_tokens(s);
+    token_file_load(t, fs_posix(), s->data_dir, NULL); /* After a failure, the location is unknown. */
+    struct token_location location = tokens_location(t);
+    tokens_destroy(t);
+    return location;
+}
+
+int copied_data_read_roster(const struct node_settings *s, struct roster *roster, struct err *err)
+{
+    int code = member_files_read_roster(s, roster, err);
+    if (s->cluster_listen) forget_addresses(s, stored_location(s), roster);
+    return code;
 }
 
 static bool lacks_address(const struct shard *s, uint8_t node)

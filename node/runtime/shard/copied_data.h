@@ -5,6 +5,7 @@
 #ifndef WARREN_NODE_SHARD_COPIED_DATA_H
 #define WARREN_NODE_SHARD_COPIED_DATA_H
 
+#include "node/cluster/control/roster.h"
 #include "node/runtime/engine/engine.h"
 #include "node/runtime/shard/shard.h"
 
@@ -19,6 +20,9 @@ int copied_data_check(const struct node_settings *s, struct err *err);
 
 /* Creates `s->tokens` from the data, after identity_check(). The caller destroys them, even after a failure. */
 int copied_data_open(struct node_settings *s, struct err *err);
+
+/* Like member_files_read_roster(), but without the addresses from before a move. Use it to dial members. Thread: any. */
+int copied_data_read_roster(const struct node_settings *s, struct roster *roster, struct err *err);
 
 /* If the shard has no address for `node`, asks its peers. Only those that are connected to the node reply. */
 void copied_data_ask_for_address(struct shard *s, uint8_t node);

@@ -116,7 +116,7 @@ static bool is_still_founder(const struct shard *s, uint8_t node)
 int membership_find_peers(struct shard *s, struct err *err)
 {
     const struct node_settings *settings = s->settings;
-    int code = member_files_read_roster(settings, &s->roster, err);
+    int code = copied_data_read_roster(settings, &s->roster, err);
     if (code) return code;
     tell_links(s);
     copied_data_find_single_node(s);

@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "replication/sys/checked_file.h"
+#include "replication/sys/socket.h"
 
 enum { ADDRESSES_MAX = 63, HOST_SIZE = 64, PATH_SIZE = CONFIG_TEXT_MAX + 16, FORMATION_MAX = 64 << 10 };
 
@@ -122,10 +123,15 @@ static int remember(struct config *c, struct err *err)
 
 /* --- the first start --- */
 
-static void wait_for_addresses(const struct config *c, size_t wanted, struct found *f, void (*note)(const char *text))
+static void wait_interval(const struct config *c)
 {
     struct timespec pause = {.tv_sec = c->discovery_interval_ms / 1000,
                              .tv_nsec = c->discovery_interval_ms % 1000 * 1000000};
+    nanosleep(&pause, NULL);
+}
+
+static void wait_for_addresses(const struct config *c, size_t wanted, struct found *f, void (*note)(const char *text))
+{
     char text[2 * CONFIG_TEXT_MAX];
     for (int64_t i = 0;; i++) {
         size_t before = f->count;
@@ -133,7 +139,7 @@ static void wait_for_addresses(const struct config *c, size_t wanted, struct fou
         if (f->count >= wanted || i >= c->discovery_limit) return;
         snprintf(text, sizeof text, "%s has %zu addresses, waiting for %zu", c->formation_dns, f->count, wanted);
         if (i == 0 || f->count != before) note(text);
-        nanosleep(&pause, NULL);
+        wait_interval(c);
     }
 }
 
@@ -180,13 +186,56 @@ static int join_cluster(struct config *c, const struct found *f, struct err *err
                                 c->formation_dns);
 }
 
+/* --- later starts --- */
+
+/* Returns true if this node cannot be reached at the host of `address`, which is numeric. */
+static bool is_elsewhere(const struct config *c, const char *address)
+{
+    struct socket_address stored;
+    struct socket_address listener;
+    struct found f;
+    if (socket_address_parse(address, &stored, NULL)) return false;
+    look_up(stored.host, &f);
+    if (!own_place(c, &f)) return true;
+    if (socket_address_parse(c->cluster_listen, &listener, NULL) || socket_address_is_wildcard(c->cluster_listen))
+        return false;
+    look_up(listener.host, &f);
+    return f.count == 1 && strcmp(f.items[0].text, stored.host) != 0;
+}
+
+/* The saved addresses may belong to the cluster that the data was copied from, or to pods that are gone. */
+static int refresh(struct config *c, struct found *f, void (*note)(const char *text), struct err *err)
+{
+    if (!*c->cluster_join && !is_elsewhere(c, c->cluster_peers[c->node_id])) return 0;
+    bool has_other_founders = *c->cluster_peers[2];
+    look_up(c->formation_dns, f);
+    for (int64_t i = 0; has_other_founders && i < c->discovery_limit && (f->count < 2 || !own_place(c, f)); i++) {
+        if (i == 0) note("this node's address has changed, waiting for DNS to list it and another node");
+        wait_interval(c);
+        look_up(c->formation_dns, f);
+    }
+    bool is_listed = own_place(c, f) != 0;
+    if (has_other_founders && !is_listed)
+        return (int)err_set(err, ERR_INVALID,
+                            "the data directory comes from %s, and cluster_formation.dns.hostname = %s does not list "
+                            "this server. Use a name that does, or set cluster.join; see docs/operate/copied-disks.md",
+                            c->cluster_peers[c->node_id], c->formation_dns);
+    bool lists_others = f->count > (is_listed ? 1U : 0U);
+    if (!lists_others && !has_other_founders && !*c->cluster_join) return 0; /* a single node */
+    memset(c->cluster_peers, 0, sizeof c->cluster_peers);
+    if (lists_others) return join_cluster(c, f, err);
+    snprintf(c->cluster_join, sizeof c->cluster_join, "%.*s:%u", CONFIG_TEXT_MAX - (int)sizeof ":65535",
+             c->formation_dns, (uint16_t)c->formation_port);
+    return 0;
+}
+
 int discovery_run(struct config *c, void (*note)(const char *text), struct err *err)
 {
     struct found found = {0};
     if (!*c->formation_dns || *c->cluster_join || *c->cluster_peers[c->node_id]) return 0;
     bool later = c->node_id > c->formation_size;
     int code = later ? ERR_NOT_FOUND : remember(c, err);
-    if (code != ERR_NOT_FOUND) return code;
+    if (code != ERR_NOT_FOUND) return code ? code : refresh(c, &found, note, err);
     wait_for_addresses(c, later ? 1 : (size_t)c->formation_size, &found, note);
     bool has_grown = found.count > (size_t)c->formation_size && found.count <= ADDRESSES_MAX;
     if (!later && !has_grown) return found_cluster(c, &found, err);

@@ -157,7 +157,7 @@ static bool add_former_peers(const struct node_settings *s, struct applicant *a)
 {
     struct roster *roster = mem_alloc(sizeof *roster);
     bool has_peers = false;
-    member_files_read_roster(s, roster, NULL);
+    copied_data_read_roster(s, roster, NULL);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         applicant_add_contact(a, roster->of[node].address, false);
         has_peers |= *roster->of[node].address || (roster->of[node].has_moved && !roster->of[node].removed);
@@ -278,7 +278,7 @@ static bool peer_confirms_removal(const struct node_settings *s)
     uint64_t until_ms = join_now_ms() + JOIN_REMOVAL_CHECK_MS;
     unsigned first = (unsigned)(until_ms % MEMBERS_MAX); /* A silent peer must not hide the others every time. */
     bool is_removed = false;
-    member_files_read_roster(s, roster, NULL);
+    copied_data_read_roster(s, roster, NULL);
     for (unsigned i = 0; i < MEMBERS_MAX && !is_removed && join_now_ms() < until_ms; i++) {
         const char *address = roster->of[(first + i) % MEMBERS_MAX].address;
         if (!*address || ask(s, address, reply, NULL) || reply->roster.cluster != roster->cluster) continue;

@@ -250,6 +250,43 @@ static void a_copy_of_a_forced_node_yields_to_a_later_member(void **state)
     assert_true(tokens_are_outdated(b->copy.t));
 }
 
+/* `b` and `c` have seen a token that the copy of `a` lacks. Then the copy and `b` are forced. */
+static void force_two_survivors(struct bench *b)
+{
+    start_copy(b, &b->copy, &b->a);
+    hang_up(&b->a, &b->b);
+    restart(b, &b->a);
+    meet(&b->a, &b->b);
+    meet(&b->a, &b->c);
+    restart(b, &b->b);
+    restart(b, &b->c);
+    tokens_overrule_peers(b->copy.t);
+    tokens_overrule_peers(b->b.t);
+}
+
+static void forced_survivors_accept_each_other_and_convince_the_rest(void **state)
+{
+    struct bench *b = *state;
+    force_two_survivors(b);
+    meet(&b->copy, &b->b);
+    assert_int_equal(dial(&b->copy, &b->c), TOKEN_SELF_OUTDATED);
+    meet(&b->b, &b->c);
+    meet(&b->copy, &b->c);
+    assert_int_equal(dial(&b->a, &b->b), TOKEN_SELF_OUTDATED);
+    assert_int_equal(dial(&b->a, &b->c), TOKEN_SELF_OUTDATED);
+}
+
+static void a_mark_from_before_the_recovery_does_not_come_back(void **state)
+{
+    struct bench *b = *state;
+    force_two_survivors(b);
+    meet(&b->b, &b->copy);
+    hang_up(&b->b, &b->copy);
+    meet(&b->b, &b->c);
+    restart(b, &b->copy);
+    meet(&b->copy, &b->b);
+}
+
 static void all_damage_to_the_file_is_noticed(void **state)
 {
     struct buf *file = &((struct bench *)*state)->a.file;
@@ -278,6 +315,8 @@ int main(void)
         BENCH_TEST(a_forced_copy_continues_but_is_not_accepted),
         BENCH_TEST(a_new_holder_of_the_id_owes_nothing),
         BENCH_TEST(a_copy_of_a_forced_node_yields_to_a_later_member),
+        BENCH_TEST(forced_survivors_accept_each_other_and_convince_the_rest),
+        BENCH_TEST(a_mark_from_before_the_recovery_does_not_come_back),
         BENCH_TEST(all_damage_to_the_file_is_noticed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
