@@ -5,6 +5,7 @@
  * so on), leading to a client that received the message or to an exit that a client asked for. All queues are drained
  * before the model runs, so a message without such a continuation is lost. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "node/queue/machine/producers.h"
@@ -342,13 +343,13 @@ static bool leaves_queue(struct search *s, struct place place)
     return leaves_queue_entered_at(s, place, place.at_ms);
 }
 
-static bool copy_is_accounted_for(const struct history *h, const struct message *copy);
+static bool copy_is_accounted_for(const struct search *original, const struct message *copy);
 
 static bool explain_delivery(struct search *s, const struct delivery *d)
 {
     const struct message *m = s->message;
     /* If the ack of a relay has survived a fork, so has the copy that was confirmed before it. */
-    if (d->in_doubt && d->outcome == ACKED && d->relayed) return copy_is_accounted_for(s->h, d->relayed);
+    if (d->in_doubt && d->outcome == ACKED && d->relayed) return copy_is_accounted_for(s, d->relayed);
     if (d->outcome == ACKED || d->outcome > READ) return true;
     struct place place = {.queue = d->queue,
                           .key = d->key,
@@ -390,9 +391,10 @@ static struct place place_of_publish(const struct message *m)
     return (struct place){.queue = m->key, .key = m->key, .has_ttl = m->ttl_ms != NONE, .at_ms = m->sent_ms};
 }
 
-static bool copy_is_accounted_for(const struct history *h, const struct message *copy)
+static bool copy_is_accounted_for(const struct search *original, const struct message *copy)
 {
-    struct search s = {.h = h, .message = copy, .vhost = h->plan->queues[copy->key].vhost};
+    struct search s = {.h = original->h, .message = copy, .vhost = original->h->plan->queues[copy->key].vhost};
+    memcpy(s.oldest_remaining_ms, original->oldest_remaining_ms, sizeof s.oldest_remaining_ms);
     explain_deliveries(&s);
     s.tried_count = 0;
     bool is_accounted_for = passes_exchange(&s, copy->exchange, PUBLISHED, place_of_publish(copy), NEVER);
