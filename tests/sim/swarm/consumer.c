@@ -175,6 +175,10 @@ static void draw_behaviour(struct consumer *c)
     c->mode = c->number ? READ_ALL : CONSUME;
     c->hold_ms = c->reject_percent = c->requeue_percent = 0;
     c->leave_ms = NEVER;
+    /* A transaction stays open until its status checks are delivered (docs/use/half-messages.md). With a TTL of 0, they
+     * only reach a consumer that has credit when they arrive. */
+    if (c->mode == CONSUME && s->plan.uses[USE_HALF_MESSAGES] && s->plan.uses[USE_QUEUE_TTL])
+        c->connection.amqp10.drains = false;
 }
 
 static void put_read_position(struct consumer *c, struct buf *arguments)
