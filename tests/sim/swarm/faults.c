@@ -377,6 +377,8 @@ const char *faults_admin_unfinished(const struct faults *f)
     FOR_NODES(n, f)
         if (leader && !member_counts(topology_member(node_topology(leader), n->member)))
             return "a node does not finish leaving";
+    /* faults_restart() waits for a checkpoint to drop the files that may be damaged, and an idle group takes none. */
+    if (pair_is_damaged(f)) return NULL;
     return config_files_are_applied(f->s, &f->files) ? NULL : "a setting that all files have does not take effect";
 }
 
