@@ -55,6 +55,11 @@ bool group_has_voter(const struct group *g, uint8_t node)
     return at >= 0 && g->members[at].role == GROUP_VOTER;
 }
 
+bool group_has_member(const struct group *g, uint8_t node)
+{
+    return find(g->members, g->member_count, node) >= 0;
+}
+
 /* --- the leader's side --- */
 
 /* A configuration whose majority is not in touch would not be committed, and nothing could be undone meanwhile. */
@@ -98,6 +103,10 @@ static int next_configuration(const struct group *g, enum group_change change, u
         if (at < 0 || node == g->params.node) return ERR_INVALID;
         memmove(members + at, members + at + 1, (--*count - (uint32_t)at) * sizeof *members);
         return 0;
+    case GROUP_CHANGE_DEMOTE:
+        if (!group_has_voter(g, node) || node == g->params.node) return ERR_INVALID;
+        members[at].role = GROUP_STANDBY;
+        return __builtin_popcountll(core_voters(g->core)) == 2 ? 0 : ERR_INVALID;
     }
     return ERR_INVALID;
 }
@@ -126,7 +135,7 @@ static bool dismiss_former_replica(struct group *g, uint8_t node)
 
 int group_change(struct group *g, enum group_change change, uint8_t node, uint64_t now_ms)
 {
-    static const char *const names[] = {"add", "promote", "remove"};
+    static const char *const names[] = {"add", "promote", "remove", "demote"};
     struct group_member members[GROUP_MEMBERS_MAX];
     uint32_t count = g->member_count;
     if (now_ms > g->now_ms) g->now_ms = now_ms;

@@ -259,8 +259,14 @@ bool group_transfer_predates_damage(struct group *g, uint8_t node);
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a
  *                 standby has not caught up, the member to be removed has the only copy without known damage
- *   ERR_INVALID   there is no such member, or it is one already; the leader itself (hand over first); too many */
-enum group_change { GROUP_CHANGE_ADD /* as a standby */, GROUP_CHANGE_PROMOTE, GROUP_CHANGE_REMOVE };
+ *   ERR_INVALID   there is no such member, or it is one already; the leader itself (hand over first); too many
+ * A demotion makes a voter a standby, and is valid only if the leader is the only other voter. */
+enum group_change {
+    GROUP_CHANGE_ADD /* as a standby */,
+    GROUP_CHANGE_PROMOTE,
+    GROUP_CHANGE_REMOVE,
+    GROUP_CHANGE_DEMOTE
+};
 int group_change(struct group *g, enum group_change change, uint8_t node, uint64_t now_ms);
 /* Asks the node that is known to lead whether this replica is still wanted, if no leader was heard for a while. Cheap;
  * call every second or so. */
@@ -318,6 +324,8 @@ uint64_t group_leader_contact_ms(const struct group *g);
 /* Returns the state machine for a witness's replica of a queue group. It has no state, and needs no cleanup. */
 struct machine group_witness_machine(void);
 bool group_has_voter(const struct group *g, uint8_t node); /* in the committed configuration */
+/* The same for a voter or a standby. */
+bool group_has_member(const struct group *g, uint8_t node);
 /* For tests: majorities are those of the newest configuration in the log. */
 bool group_counts_as_logged(const struct group *g);
 uint32_t group_id(const struct group *g);

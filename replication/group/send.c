@@ -8,9 +8,17 @@ static struct group_io const *io(const struct group *g)
     return g->params.io;
 }
 
+/* A voter must not store its demotion before the leader has. After a crash, it would neither stand for election nor vote
+ * for the former leader, whose log is shorter. */
+static bool is_being_demoted(const struct group *g, uint8_t node)
+{
+    return core_changing(g->core) && core_state(g->core) == CORE_LEADER &&
+           core_voters(g->core) == UINT64_C(1) << g->params.node && group_has_voter(g, node);
+}
+
 bool send_reaches(const struct group *g, uint8_t node)
 {
-    return io(g)->connected(io(g)->self, node) && !witness_is_excluded(g, node);
+    return io(g)->connected(io(g)->self, node) && !witness_is_excluded(g, node) && !is_being_demoted(g, node);
 }
 
 static void send_head(struct group *g, uint8_t to, struct slice head)

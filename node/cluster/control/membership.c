@@ -213,6 +213,20 @@ static bool is_placed(const struct placed *p, uint8_t node)
     return memchr(p->nodes, node, p->count) != NULL;
 }
 
+static uint32_t count_voters(const struct report *r)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < r->count; i++) voters += r->members[i].role == GROUP_VOTER;
+    return voters;
+}
+
+/* Returns true if let_go() would take this node's vote away again. */
+static bool leaves_without_vote(const struct broker *b, uint32_t group, uint8_t node)
+{
+    return !group && count_voters(&b->membership->reports[0]) == 1 &&
+           topology_member(b->params.topology, node)->state == MEMBER_LEAVING;
+}
+
 /* True: the group is not yet where it belongs. */
 static bool step(struct broker *b, uint32_t group)
 {
@@ -232,7 +246,7 @@ static bool step(struct broker *b, uint32_t group)
     bool complete = true;
     for (uint32_t i = 0; i < p->count; i++) {
         int at = find_member(r, p->nodes[i]);
-        if (at >= 0 && r->members[at].role == GROUP_VOTER) continue;
+        if (at >= 0 && (r->members[at].role == GROUP_VOTER || leaves_without_vote(b, group, p->nodes[i]))) continue;
         if (!complete && broker_is_witness(b, p->nodes[i])) continue; /* It is added after the servers. */
         complete = false;
         bool here = p->nodes[i] == b->params.node || b->io->connected(b->io->self, p->nodes[i]);
@@ -348,7 +362,11 @@ static void let_go(struct broker *b)
             holds = !fresh || find_member(r, node) >= 0 || custody_nodes(b->params.topology, g) >> node & 1;
         }
         if (holds || b->leaders[0].node == node || !works_without(meta, node)) continue;
-        control_propose_removal(b, node);
+        /* A removed node cannot start again, so the last other voter must not depend on it by then. */
+        struct group *group = host_group(b->hosts[0]);
+        if (count_voters(meta) == 2 && group_has_voter(group, node))
+            group_change(group, GROUP_CHANGE_DEMOTE, node, b->now_ms);
+        else if (!meta->changing) control_propose_removal(b, node);
         return;
     }
 }

@@ -111,14 +111,14 @@ static void retire(struct shard *s)
                   "--reset; see docs/operate/recovery.md\"");
 }
 
-void node_removed(struct shard *s, bool still_votes)
+void node_removed(struct shard *s, bool is_in_meta_group)
 {
     struct node *n = s->node;
     if (!atomic_exchange(&n->removed, true)) {
         retire(s);
         n->exit_at_ms = shard_now_ms(s) + REMOVED_VOTER_STAYS_MS;
     }
-    if (!n->exit_at_ms || (still_votes && shard_now_ms(s) < n->exit_at_ms)) return;
+    if (!n->exit_at_ms || (is_in_meta_group && shard_now_ms(s) < n->exit_at_ms)) return;
     n->exit_at_ms = 0;
     kill(getpid(), SIGTERM);
 }

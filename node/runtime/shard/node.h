@@ -42,8 +42,8 @@ uint8_t node_cut_off_from_any(struct node *n);
 bool node_disk_hangs_any(struct node *n);
 uint64_t node_disk_stalls_any(struct node *n); /* how often it has stalled since the start */
 void node_serve(struct shard *s);              /* from shard 0's thread */
-/* From shard 0's thread, every second once the cluster has let this node go. `still_votes`: in the meta group. */
-void node_removed(struct shard *s, bool still_votes);
+/* From shard 0's thread, every second once the cluster has let this node go. */
+void node_removed(struct shard *s, bool is_in_meta_group);
 bool node_removed_any(const struct node *n);
 
 /* --- while it runs: any thread that is no shard's --- */

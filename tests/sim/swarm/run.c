@@ -148,7 +148,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
     if (!options->wipes && !options->scenario) plan_draw_administration(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
-    if (options->scenario) scenario_adjust_plan(plan);
+    if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 
 void swarm_print_plan(const struct sim_options *options)

@@ -4,7 +4,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
-enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, NODES = 5 };
+enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, SLOW_WRITE_MS = 200, NODES = 5 };
 
 struct script {
     struct swarm *s;
@@ -14,6 +14,7 @@ struct script {
 struct scenario {
     const char *name;
     void (*run)(const struct script *script);
+    bool has_witness; /* Four servers and a witness, or else three servers. */
 };
 
 /* Lets time pass until the condition holds. Returns from the script if the run fails first. */
@@ -89,20 +90,65 @@ static void new_witness(const struct script *script)
     AWAIT(script, witness->running && wipes_are_repaired(s->wipes));
 }
 
+static void ask_to_leave(const struct sim_node *n)
+{
+    struct topology_command command = member_state_command(n->member, MEMBER_LEAVING);
+    broker_change(node_broker(n), &command, NULL, NULL);
+}
+
+static struct group_status meta_status(const struct sim_node *n)
+{
+    struct group_status status = {0};
+    if (node_group(n, 0)) group_status(node_group(n, 0), &status);
+    return status;
+}
+
+static bool knows_of_removal(const struct sim_node *observer, const struct sim_node *n)
+{
+    return observer->running && topology_member(node_topology(observer), n->member)->state == MEMBER_GONE;
+}
+
+/* One of two nodes leaves. The other one loses its power while it writes the new configuration, and again as soon as the
+ * removal is committed. It must still be elected. */
+static void last_leaver(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct sim_node *survivor = s->w->nodes[1];
+    struct sim_node *leaver = s->w->nodes[2];
+    ask_to_leave(s->w->nodes[3]);
+    AWAIT(script, meta_status(survivor).member_count == 2 && !meta_status(survivor).changing);
+    ask_to_leave(leaver);
+    AWAIT(script, meta_status(survivor).changing || knows_of_removal(survivor, leaver));
+    if (!knows_of_removal(survivor, leaver)) {
+        uint64_t cut_ms = swarm_now_ms(s) + SLOW_WRITE_MS;
+        survivor->hang_until_ms = cut_ms + 1;
+        AWAIT(script, swarm_now_ms(s) >= cut_ms);
+        node_die(survivor, DEATH_OF_MACHINE);
+    }
+    AWAIT(script, knows_of_removal(survivor, leaver));
+    node_die(survivor, DEATH_OF_MACHINE);
+    node_die(leaver, DEATH_OF_MACHINE);
+    leaver->removed = true;
+    AWAIT(script, meta_status(survivor).leads && meta_status(survivor).member_count == 1);
+}
+
 const struct scenario *scenario_find(const char *name)
 {
-    static const struct scenario scenarios[] = {{"late-queue", late_queue}, {"new-witness", new_witness}};
+    static const struct scenario scenarios[] = {
+        {"late-queue", late_queue, true}, {"new-witness", new_witness, true}, {"last-leaver", last_leaver, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
 }
 
-void scenario_adjust_plan(struct plan *plan)
+void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
 {
     memset(plan->faults, 0, sizeof plan->faults);
     plan_for_many_wipes(plan);
-    plan->zones = true;
-    plan->nodes = plan->witness = NODES;
+    plan->zones = scenario->has_witness;
+    plan->nodes = scenario->has_witness ? NODES : 3;
+    plan->witness = scenario->has_witness ? NODES : 0;
+    plan->faults[FAULT_WIPE] = scenario->has_witness;
     plan->node_id_max = plan->levels_behind = 0;
     plan->forbids_degraded = plan->copies = false;
     plan->replace_failed_after_ms = REPLACE_FAILED_AFTER_MS;

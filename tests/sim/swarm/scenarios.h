@@ -9,8 +9,8 @@ struct swarm;
 
 /* Returns NULL if no scenario has this name. */
 const struct scenario *scenario_find(const char *name);
-/* Changes a drawn plan to the cluster that the scripts need: four servers and a witness. */
-void scenario_adjust_plan(struct plan *plan);
+/* Changes a drawn plan to the cluster that the script needs. */
+void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan);
 /* Runs the script. It calls `tick` to let one millisecond pass. */
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s));
 
