@@ -124,7 +124,8 @@ void custody_change(struct topology *t, const struct topology_command *c, bool c
     } else if (c->connection != custody->version) {
         refuse(r, 406, "PRECONDITION_FAILED - the report of Raft group %u is outdated", c->group);
     } else if (change) {
-        custody->former_nodes &= c->queue_id;
+        const struct placed *placed = topology_placed(t, c->group);
+        custody->former_nodes = c->queue_id & ~set_of(slice_of(placed->nodes, placed->count));
         if (c->node) custody->deleted_queues = 0;
         else if (!custody_holds_messages(t, c->group)) custody_note_deletion(t, c->group, UNKNOWN_QUEUES);
     }

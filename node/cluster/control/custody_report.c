@@ -41,11 +41,15 @@ void custody_report_tick(struct broker *b, uint32_t group, struct custody_report
         broker_announce_forwarding(b, group, &report->announce_ms);
     /* A group that was given up can return with messages, and is then protected again. */
     bool counts_as_empty = !custody_holds_messages(t, group);
-    if (report->is_sent || (!custody.former_nodes && !custody.deleted_queues && !counts_as_empty)) return;
+    if (report->is_sent || topology_level(t) < LEVEL_OF_VERSION_1) return;
     group_status(host_group(host), &status);
-    uint64_t members = group_status_nodes(&status, false);
+    uint64_t recorded = custody_nodes(t, group);
+    uint64_t members = group_status_nodes(&status, false) & (recorded | ~b->witnesses);
+    bool has_unrecorded = group && members & ~recorded; /* A move began before the upgrade. */
+    if (!custody.former_nodes && !custody.deleted_queues && !counts_as_empty && !has_unrecorded) return;
     bool has_drained = !topology_group_is_usual(t, group) && is_drained(t, host_queues(host));
-    bool has_news = (has_drained ? custody.deleted_queues != 0 : counts_as_empty) || (custody.former_nodes & ~members);
+    bool has_news = (has_drained ? custody.deleted_queues != 0 : counts_as_empty) ||
+                    (custody.former_nodes & ~members) || has_unrecorded;
     if (!has_news || report->version != custody.version) *report = (struct custody_report){.version = custody.version};
     if (!has_news || !group_prove_quorum(host_group(host), &report->proof, b->now_ms)) return;
     struct topology_command command = custody_confirm_command(group, custody.version, members, has_drained);

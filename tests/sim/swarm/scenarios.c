@@ -1,6 +1,7 @@
 #include "tests/sim/swarm/scenarios.h"
 
 #include "node/cluster/control/control_internal.h"
+#include "node/cluster/control/removal_check.h"
 #include "node/queue/leader/leader_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -15,6 +16,7 @@ struct scenario {
     const char *name;
     void (*run)(const struct script *script);
     bool has_witness; /* Four servers and a witness, or else three servers. */
+    unsigned levels_behind;
 };
 
 /* Lets time pass until the condition holds. Returns from the script if the run fails first. */
@@ -132,10 +134,52 @@ static void last_leaver(const struct script *script)
     AWAIT(script, meta_status(survivor).leads && meta_status(survivor).member_count == 1);
 }
 
+static bool is_recorded_on(const struct sim_node *observer, uint32_t group, const struct sim_node *n)
+{
+    return observer->running && custody_nodes(node_topology(observer), group) >> n->member & 1;
+}
+
+/* Before an upgrade, a group's only replica is ordered off a node that is down. That node must not be forgotten, and the
+ * upgraded cluster must learn that it has the replica. */
+static void old_move(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct group_status status;
+    const uint32_t group = 1;
+    struct topology_command command = members_count_replicas_command(group, 1);
+    broker_change(node_broker(s->w->nodes[1]), &command, NULL, NULL);
+    AWAIT(script, world_leader_of(s->w, group, &status) && status.member_count == 1 && meta_leader(s) &&
+                      broker_settled(meta_leader(s)));
+    struct sim_node *holder = s->w->nodes[status.leader];
+    const struct sim_node *asked = s->w->nodes[holder->id == 1 ? 2 : 1];
+    node_die(holder, DEATH_OF_PROCESS);
+    holder->start_at_ms = NEVER;
+    AWAIT(script, meta_leader(s));
+    command = members_add_replica_command(group, asked->member);
+    control_propose(meta_leader(s), &command);
+    AWAIT(script, is_recorded_on(asked, group, asked) && meta_leader(s));
+    command = members_remove_replica_command(group, holder->member);
+    control_propose(meta_leader(s), &command);
+    AWAIT(script, !is_recorded_on(asked, group, holder));
+
+    uint64_t end_ms = swarm_now_ms(s) + REMOVAL_CHECK_MS;
+    AWAIT(script, swarm_now_ms(s) >= end_ms || removal_check_poll(node_broker(asked), holder->member).is_safe);
+    if (swarm_now_ms(s) < end_ms) world_fail(s->w, "the node with the only replica may be forgotten");
+
+    for (uint8_t id = 1; id <= s->w->node_count; id++) {
+        s->w->nodes[id]->upgrade_ms = 0;
+        node_die(s->w->nodes[id], DEATH_OF_PROCESS);
+        s->w->nodes[id]->start_at_ms = swarm_now_ms(s);
+    }
+    AWAIT(script, asked->running && custody_of(node_topology(asked), group).former_nodes >> holder->member & 1);
+}
+
 const struct scenario *scenario_find(const char *name)
 {
-    static const struct scenario scenarios[] = {
-        {"late-queue", late_queue, true}, {"new-witness", new_witness, true}, {"last-leaver", last_leaver, false}};
+    static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
+                                                {"new-witness", new_witness, true, 0},
+                                                {"last-leaver", last_leaver, false, 0},
+                                                {"old-move", old_move, false, LEVEL_NOW - LEVEL_OLDEST_PEER}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
@@ -149,9 +193,10 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->nodes = scenario->has_witness ? NODES : 3;
     plan->witness = scenario->has_witness ? NODES : 0;
     plan->faults[FAULT_WIPE] = scenario->has_witness;
-    plan->node_id_max = plan->levels_behind = 0;
+    plan->node_id_max = 0;
+    plan->levels_behind = scenario->levels_behind;
     plan->forbids_degraded = plan->copies = false;
-    plan->replace_failed_after_ms = REPLACE_FAILED_AFTER_MS;
+    plan->replace_failed_after_ms = scenario->levels_behind ? 0 : REPLACE_FAILED_AFTER_MS;
 }
 
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))
