@@ -76,6 +76,10 @@ def call(test, directory):
 
     os.setsid()
     os.environ["TMPDIR"] = tempfile.tempdir = str(directory)
+    # The tools must not find the developer's own cluster, in ./.cluster or through the environment.
+    os.chdir(directory)
+    for name in ("WARREN_DIR", "WARREN_URL", "WARREN_CONFIG"):
+        os.environ.pop(name, None)
     os.environ.pop("CI", None)  # With it, a failed assertion compares lists of any length line by line.
     signal.signal(signal.SIGTERM, interrupt)
     signal.pthread_sigmask(signal.SIG_SETMASK, [])
