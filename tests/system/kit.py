@@ -115,6 +115,12 @@ def binary():
     return os.environ.get("WARREN_BINARY") or places.DEFAULT_BINARY
 
 
+def load_generator(name):
+    """Returns the program beside the warrend under test, or else the one in build/."""
+    beside = pathlib.Path(binary()).with_name(name)
+    return beside if beside.exists() else places.DEFAULT_BINARY.with_name(name)
+
+
 def read_log(node):
     """What a node has said, once it pauses: lines are written a moment after the thing that they tell of."""
     said = None

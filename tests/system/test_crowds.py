@@ -4,10 +4,9 @@ import pytest
 
 import kit
 import crowds
-from places import ROOT
 
 EACH_MAX = 6 << 10      # bytes of a node's memory for a connection with a channel
-PROGRAM = ROOT / "build" / "warren-crowd"
+PROGRAM = kit.load_generator("warren-crowd")
 
 
 def room_for(clients: int) -> None:

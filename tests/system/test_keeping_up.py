@@ -6,7 +6,6 @@ import subprocess
 import pytest
 
 import kit
-from places import ROOT
 
 SIZES = (1024, 16384)     # of smaller ones so many come that the processors decide who is ahead
 SECONDS = 4
@@ -16,7 +15,7 @@ SHARE_BEHIND = 0.3        # of what was confirmed, beside what is on its way
 
 def behind(uri: str, size: int) -> tuple[int, int]:
     """Messages confirmed within the time, and how many of them had not been consumed at its end."""
-    command = [ROOT / "build" / "warren-bench", "--uri", uri, "--quiet", "--json", "-", "--size", size, "--time", SECONDS,
+    command = [kit.load_generator("warren-bench"), "--uri", uri, "--quiet", "--json", "-", "--size", size, "--time", SECONDS,
                "--queue-pattern", f"size-{size}", "--confirm", WINDOW, "--prefetch", WINDOW, "--multi-ack-every", 10,
                "--flag", "persistent", "--drain", 60]
     ran = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
@@ -27,7 +26,7 @@ def behind(uri: str, size: int) -> tuple[int, int]:
 
 
 def keep_up(nodes: int) -> None:
-    if kit.is_sanitized() or not (ROOT / "build" / "warren-bench").exists():
+    if kit.is_sanitized() or not kit.load_generator("warren-bench").exists():
         raise kit.Skip("this needs warren-bench and a program without sanitizers")
     with kit.cluster(nodes=nodes) as cluster:
         node = cluster.nodes[0]

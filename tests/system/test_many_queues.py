@@ -8,7 +8,6 @@ import time
 import pytest
 
 import kit
-from places import ROOT
 
 IDLE_SECONDS = 4.0
 IDLE_CPU = 0.03          # of a core
@@ -73,7 +72,8 @@ def many_queues(count, declare_limit, restart_limit):
 
 def bench(node, *words):
     """What warren-bench tells at its end."""
-    command = [ROOT / "build" / "warren-bench", "--uri", f"amqp://guest:guest@{node.host}:{node.amqp_port}", "--quiet", "--json", "-",
+    uri = f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+    command = [kit.load_generator("warren-bench"), "--uri", uri, "--quiet", "--json", "-",
                *words]
     ran = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
     assert ran.returncode == 0, f"{ran.stdout[-300:]}{ran.stderr}: exit code"
