@@ -104,7 +104,6 @@ sim_finds(confirm-before-sync "${lost_entry}" --seeds 1-1500)
 sim_finds(skip-sync "${lost_write}" --seeds 1-1500)
 sim_finds(skip-resend "a publisher waits for confirms" --seeds 1-1500)
 sim_finds(drop-acks "came back after its ack" --seeds 1-1500)
-sim_finds(send-before-vote "as leader, others|${lost_write}" --seeds 1-1500)
 sim_finds(trust-cache "${lost_write}" --seeds 1-1500)
 sim_finds(ignore-dedup "was delivered twice" --seeds 1-200 --features)
 sim_finds(ignore-delayed "came before its time" --seeds 1-200 --features)
@@ -121,7 +120,8 @@ sim_finds(repair-3 "does not catch up|${stalled_replica}" --seeds 1-40 --run 200
 sim_finds(repair-5 "nobody leads" --seeds 1-40 --run 20000 --trap old-term)
 sim_finds(repair-8 "as leader, others" --seeds 1-40)
 sim_finds(repair-11 "counts majorities by another configuration" --seeds 1-400 --run 20000 --membership)
-# Only about one seed in a hundred shows these faults.
+# At most about one seed in a hundred shows these faults.
+sim_finds(send-before-vote "as leader, others" --seeds 1-10000 ONLY_IN long)
 sim_finds(accept-copies "${lost_entry}|was published to|${stalled_replica}" --seeds 1-1500 ONLY_IN long)
 sim_finds(repair-12 "${stalled_replica}" --seeds 1-1500 --run 6000 --pressure --membership ONLY_IN long)
 sim_finds(repair-4 "${stalled_replica}" --seeds 1-1500 --run 20000 --membership ONLY_IN long)
