@@ -28,6 +28,7 @@ static struct tombstone *add(struct tombstones *all, uint64_t queue, bool confir
 
 static void destroy(struct tombstones *all, struct tombstone *t)
 {
+    CHECK(!t->confirmed || all->confirmed_count);
     all->confirmed_count -= t->confirmed;
     map_u64_remove(&all->by_queue, t->queue);
     list_remove(&t->link);
@@ -109,6 +110,7 @@ static void encode_list(const struct list *tombstones, struct buf *b)
 
 void tombstones_encode(const struct tombstones *all, struct buf *b)
 {
+    CHECK(all->confirmed_count <= all->by_queue.count);
     buf_put_varint(b, all->by_queue.count);
     encode_list(&all->open, b);
     encode_list(&all->confirmed, b);

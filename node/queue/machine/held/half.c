@@ -40,6 +40,7 @@ static const struct heap_order half_order = {sizeof(struct half *), before, plac
 /* Its time has changed. */
 static void settle_place(struct halves *all, struct half *h)
 {
+    CHECK(all->heap[h->place] == h);
     heap_update(&half_order, all->heap, all->count, h->place);
 }
 
@@ -133,6 +134,7 @@ static void remember(struct queue_machine *m, const struct half *h, uint8_t outc
 static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, struct slice exchange,
                     struct effects *effects)
 {
+    CHECK(reason == PENDING_COMMITTED || reason == PENDING_ABANDONED);
     struct slice user, vhost, id;
     half_key_read(h->names.key, &user, &vhost, &id);
     h->message->kind = reason;
@@ -143,6 +145,7 @@ static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, str
 /* The only way out: once, and for good. */
 static void end(struct queue_machine *m, struct half *h, uint8_t outcome, struct effects *effects)
 {
+    CHECK(outcome != HALF_GIVEN_UP || h->asked >= h->checks);
     const struct half_names *names = &h->names;
     remember(m, h, outcome);
     if (outcome == HALF_COMMITTED) send_on(m, h, PENDING_COMMITTED, names->exchange, effects);
@@ -198,6 +201,7 @@ void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
     }
     all->count = kept;
     heap_build(&half_order, all->heap, kept);
+    CHECK(all->count == all->open.count);
 }
 
 /* Drops what an earlier vhost of the same name has left under `key`. Returns false if the key belongs to a later one. */
@@ -257,6 +261,7 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
 
 static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, struct effects *effects)
 {
+    CHECK(verb != HALF_KEEP);
     struct half *h = map_str_get(&m->held->halves.open, key);
     if (!h) {
         const struct recall_entry *settled = recall_find(&m->held->halves.settled, key);

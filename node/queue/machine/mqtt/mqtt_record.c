@@ -21,6 +21,7 @@ struct mqtt_record *mqtt_record_create(struct mqtt_vhost *v, struct slice client
 
 void mqtt_record_destroy(struct queue_machine *m, struct mqtt_record *s)
 {
+    CHECK(map_str_get(&s->timer.vhost->sessions, buf_slice(&s->client_id)) == s);
     struct mqtt_vhost *v = s->timer.vhost;
     struct queue *q = s->queue ? queue_find(m, s->queue) : NULL;
     if (s->port) port_parts_of(s->port)->mqtt = NULL;
@@ -76,6 +77,7 @@ bool mqtt_queue_adopt(struct queue_machine *m, struct machine_port *port, struct
  * the next message with that ID for a duplicate. */
 static void release_orphans(struct queue_machine *m, struct mqtt_record *s)
 {
+    CHECK(s->port);
     struct queue *q = s->queue ? queue_find(m, s->queue) : NULL;
     for (struct mqtt_outbound *o = s->outbound; s->outbound_count && o < s->outbound + s->outbound_count; o++) {
         if (o->place && !queue_has_message(m, q, o->place - 1)) o->place = 0;
@@ -108,6 +110,7 @@ static bool receives_at_qos_2(const struct mqtt_record *s)
  * session no longer uses the others at QoS 2. */
 static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
 {
+    CHECK(s->is_forked);
     struct buf known = {0};
     s->is_forked = false;
     if (!receives_at_qos_2(s)) return;
@@ -117,6 +120,7 @@ static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
         if (!mqtt_ids_have(&known, (uint16_t)id))
             s->outbound[s->outbound_count++] = (struct mqtt_outbound){(uint16_t)id, 0};
     buf_close(&known);
+    CHECK(s->outbound_count <= s->outbound_capacity);
 }
 
 /* --- Will and expiry --- */
@@ -146,6 +150,7 @@ static bool read_will(struct slice will, struct content *parts, struct mqtt_deta
 
 static void publish_will(struct queue_machine *m, struct mqtt_record *s, struct effects *effects)
 {
+    CHECK(!s->port);
     const struct mqtt_vhost *v = s->timer.vhost;
     struct content parts;
     struct mqtt_details details;
@@ -158,6 +163,7 @@ static void publish_will(struct queue_machine *m, struct mqtt_record *s, struct 
         blob_unref(content.blob);
     }
     mqtt_will_remove(m, s, REMOVED_FORWARDED);
+    CHECK(!s->will.size);
 }
 
 static void end(struct queue_machine *m, struct mqtt_record *s, struct effects *effects)
@@ -232,6 +238,7 @@ void mqtt_port_leave(struct queue_machine *m, struct machine_port *port, struct 
 
 void mqtt_record_leave(struct queue_machine *m, struct mqtt_record *s, uint64_t last_sent, struct effects *effects)
 {
+    CHECK(s->port);
     struct mqtt_vhost *v = s->timer.vhost;
     machine_port_remove_consumers(m, s->port, s->queue, effects);
     go_offline(m, s, last_sent, effects);
@@ -242,6 +249,7 @@ void mqtt_record_leave(struct queue_machine *m, struct mqtt_record *s, uint64_t 
 /* From here on, the port's acknowledgements find nothing, and its MQTT commands are refused. */
 static struct mqtt_record *take_over(struct queue_machine *m, struct mqtt_record *s, struct effects *effects)
 {
+    CHECK(s->port);
     machine_port_tell_cancelled(s->port, MQTT_TAKEOVER_CONSUMER, effects);
     machine_port_remove_consumers(m, s->port, ALL_QUEUES, effects);
     return go_offline(m, s, UINT64_MAX, effects);
@@ -249,6 +257,7 @@ static struct mqtt_record *take_over(struct queue_machine *m, struct mqtt_record
 
 static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_record *s, const struct command_mqtt *c)
 {
+    CHECK(!s || s->timer.vhost == v);
     struct content parts;
     struct mqtt_details details;
     if (!c->name.size || c->name.size > MQTT_KEY_MAX) return REPLY_INVALID;
@@ -261,6 +270,8 @@ static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_recor
 static void reply_connected(struct queue_machine *m, struct mqtt_record *s, uint64_t number, bool is_present,
                             struct effects *effects)
 {
+    CHECK(!s->is_forked);
+    CHECK(!s->expires_ms);
     bool is_pending = mqtt_pending(m, mqtt_client_hash(buf_slice(&s->client_id))) > 0;
     uint64_t flags = (is_present ? MQTT_CONNECTED_PRESENT : 0) | (is_pending ? MQTT_CONNECTED_PENDING : 0);
     struct buf text = {0};

@@ -89,6 +89,7 @@ uint64_t mqtt_retained_discard(struct queue_machine *m, const struct content_ran
 static unsigned copy_if_wanted(struct queue_machine *m, const struct mqtt_retained *kept, const struct command_mqtt *c,
                                struct effects *effects)
 {
+    CHECK(c->queue);
     uint64_t due_ms = kept->timer.due_ms;
     if ((due_ms && due_ms <= m->now_ms) || !mqtt_filter_matches(c->name, kept->topic)) return 0;
     struct pending_message *d = pending_create(PENDING_MQTT_COPY);
@@ -119,6 +120,7 @@ static bool begins_with(struct slice topic, struct slice prefix)
 static struct slice fetch(struct queue_machine *m, const struct mqtt_vhost *v, const struct command_mqtt *c,
                           struct effects *effects)
 {
+    CHECK(mqtt_filter_is_valid(c->name));
     struct slice prefix = literal_prefix(c->name);
     bool has_wildcard = prefix.size < c->name.size;
     size_t at, copies = 0;

@@ -8,6 +8,7 @@ struct tally {
 
 static bool check_slots(const struct page *p, struct tally *t, uint64_t *ready, uint64_t *live, struct err *err)
 {
+    CHECK(!p->paged_out);
     uint16_t expiring = 0;
     for (uint16_t i = 0; p->slots && i < p->count; i++) {
         const struct slot *s = &p->slots[i];
@@ -84,6 +85,7 @@ static bool check_memory(const struct queue *q, const struct tally *t, struct er
 /* What groups have passed over is what is ready up to there. */
 static bool check_groups(const struct queue *q, struct err *err)
 {
+    CHECK(q->groups->indexed);
     for (unsigned i = 0; i < q->level_count; i++) {
         const struct level *l = q->levels[i];
         uint64_t passed = 0;

@@ -35,6 +35,7 @@ static uint8_t refusal(const struct queue *q, const struct command_attach *a)
  * is after a restore, too. */
 static uint32_t held_by(struct machine_port *port, const struct consumer *c)
 {
+    CHECK(c->port == port);
     uint32_t count = 0;
     uint64_t dseq = 0;
     for (uint64_t left = port->held; left; left--) {
@@ -90,6 +91,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
  * missed. What it declared is there when it consumes: for a while the queue waits for that (expire.c). */
 static bool is_awaited(const struct queue_machine *m, const struct queue *q, bool lost)
 {
+    CHECK(!q->consumer_count);
     return lost && q->claimed && q->used_ms + QUEUE_CLAIM_MS > m->now_ms;
 }
 

@@ -32,6 +32,7 @@ static bool gives_back(struct queue_machine *m, struct machine_port *p, const st
 static void take_from(struct queue_machine *m, struct machine_port *p, const struct command_node_silent *s,
                       struct effects *effects)
 {
+    CHECK(is_silent(p, s));
     p->lost = true;
     LIST_FOR_SAFE(&p->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);

@@ -72,6 +72,8 @@ void timer_restore(struct queue_machine *m, struct queue *q, uint64_t at_ms)
 static void expire_page(struct queue_machine *m, struct queue *q, unsigned level, uint64_t page,
                         struct effects *effects)
 {
+    CHECK(level < q->level_count);
+    CHECK(!q->suspended);
     struct level *l = q->levels[level];
     for (uint64_t number = page * PAGE_SLOTS; number < (page + 1) * PAGE_SLOTS; number++) {
         struct slot *slot = level_slot(l, number, m->store);
@@ -154,6 +156,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
     collect_due(m);
     for (size_t i = 0; i < m->queueing->due_count; i++) {
         struct queue *q = queue_find(m, m->queueing->due[i]);
+        CHECK(q);
         retry_due(m, q);
         consumers_time_out(m, q, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);

@@ -167,6 +167,7 @@ static void file(struct groups *gs, struct message_group *g)
 
 void groups_open(struct queue *q)
 {
+    CHECK(!q->groups);
     struct groups *gs = mem_zalloc(sizeof *gs);
     list_init(&gs->getters);
     list_init(&gs->spare);
@@ -215,6 +216,7 @@ void group_owner_leave(struct group_owner *o)
     }
     mem_free(o->waiting.items);
     o->waiting = (struct group_heap){0};
+    CHECK(list_empty(&o->held));
 }
 
 static struct getter *find_getter(const struct groups *gs, uint64_t port)
@@ -292,6 +294,8 @@ static void find_deliveries(struct queue_machine *m, const struct queue *only)
 /* Of a mixed group: one of those who held it may be left. A port that goes is in the list no more, and settles all. */
 static void find_owner(struct queue_machine *m, struct queue *q, struct message_group *g)
 {
+    CHECK(g->mixed);
+    CHECK(g->unacked);
     struct group_owner *owner = NULL;
     bool found = false;
     g->mixed = false;
@@ -510,6 +514,7 @@ bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *
 
 bool groups_forgot(struct queue_machine *m, struct queue *q)
 {
+    CHECK(q->groups);
     struct group_choice choice;
     struct search s = {.groups = q->groups, .choice = &choice};
     if (q->groups->indexed) consider_passed(m, q, &s);

@@ -63,6 +63,8 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
 static uint64_t look_at_page(struct queue_machine *m, struct level *l, unsigned level, uint64_t number,
                              struct waiting_message *messages, size_t *count, size_t count_max)
 {
+    CHECK(number < l->next);
+    CHECK(*count < count_max);
     const struct page *p = level_page(l, number);
     uint64_t end = (number / PAGE_SLOTS + 1) * PAGE_SLOTS;
     struct location locations[PAGE_SLOTS];

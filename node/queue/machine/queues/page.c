@@ -31,6 +31,7 @@ static void free_page(struct page *p)
 /* Room for `more` places. True: they are new, and so empty. */
 static bool reserve_places(struct level *l, uint64_t more)
 {
+    CHECK(l->page_count <= l->capacity);
     size_t capacity = l->capacity ? l->capacity : 4;
     if (l->page_count + more <= l->capacity) return false;
     while (capacity < l->page_count + more) capacity *= 2;
@@ -59,6 +60,7 @@ static void skip_to(struct level *l, uint64_t page)
     bool empty = reserve_places(l, more);
     for (uint64_t i = 0; i < more && !empty; i++) *at(l, l->page_count + i) = NULL;
     l->page_count += more;
+    CHECK(l->page_count <= l->capacity);
 }
 
 static void add_page(struct level *l)
@@ -270,6 +272,8 @@ uint64_t page_body_bytes(const struct page *p)
 
 void level_drop_page(struct level *l, struct page *p, struct store *store)
 {
+    CHECK(p->level == l);
+    CHECK(l->pages_out);
     CHECK(page_may_go_unread(p));
     page_release_out(p, store);
     page_drop_index(p, store);

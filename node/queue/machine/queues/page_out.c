@@ -14,6 +14,7 @@ bool page_may_go_out(const struct page *p)
 
 static bool note_segments(struct page *p, const struct location *places)
 {
+    CHECK(p->count == PAGE_SLOTS);
     memset(p->segments, 0, sizeof p->segments);
     p->bytes = 0;
     for (uint16_t i = 0; i < p->count; i++) {
@@ -58,6 +59,8 @@ void page_drop_index(struct page *p, struct store *store)
 
 void page_out(struct page *p)
 {
+    CHECK(page_may_go_out(p));
+    CHECK(!p->orphan);
     for (uint16_t i = 0; i < p->count; i++) {
         level_memory_drop(p->level, &p->slots[i]);
         blob_unref(p->slots[i].content.blob);
@@ -69,6 +72,8 @@ void page_out(struct page *p)
 
 static void allocate_slots(struct page *p)
 {
+    CHECK(p->paged_out);
+    CHECK(!p->slots);
     p->slots = mem_zalloc(PAGE_SLOTS * sizeof *p->slots);
     if (p->keyed) p->keys = mem_zalloc(PAGE_SLOTS * sizeof *p->keys);
     p->base = 0;
@@ -77,6 +82,8 @@ static void allocate_slots(struct page *p)
 
 static void note_paged_in(struct page *p, struct store *store)
 {
+    CHECK(p->slots);
+    CHECK(p->level->pages_out);
     p->paged_out = p->read_ahead = false;
     p->level->pages_out--;
     page_drop_index(p, store);
@@ -144,6 +151,7 @@ void page_in(struct page *p, struct store *store)
         p->slots[i].expires_ms = i < p->expiring ? p->earliest_ms : 0;
     }
     note_paged_in(p, store);
+    CHECK(!p->paged_out);
 }
 
 void page_read_ahead(const struct page *p, struct store *store)
@@ -163,6 +171,7 @@ uint32_t page_index_size(const struct page *p)
 
 void page_release_out(struct page *p, struct store *store)
 {
+    CHECK(p->paged_out);
     for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
         if (p->segments[i].segment) store_release_bytes(store, p->segments[i].segment, p->segments[i].bytes);
 }

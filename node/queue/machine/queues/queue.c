@@ -25,6 +25,7 @@ static size_t place_of(const struct queue_machine *m, uint64_t id)
 
 struct queue *queue_make(struct queue_machine *m, uint64_t id)
 {
+    CHECK(!map_u64_get(&m->queues, id));
     struct queue *q = mem_zalloc(sizeof *q);
     q->id = id;
     q->used_ms = m->now_ms;
@@ -100,6 +101,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     annotations_close(q);
     queue_stream_destroy(m, q->parts.stream);
     size_t at = place_of(m, q->id);
+    CHECK(m->order[at] == q);
     memmove(&m->order[at], &m->order[at + 1], (m->queue_count - at - 1) * sizeof(struct queue *));
     m->queue_count--;
     map_u64_remove(&m->queues, q->id);
@@ -144,6 +146,8 @@ bool queue_may_drop_page(const struct queue *q, const struct page *p)
 static void drop_slots(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
                        enum removal_reason reason)
 {
+    CHECK(level < q->level_count);
+    CHECK(first % PAGE_SLOTS == 0);
     for (uint64_t number = first; number < first + PAGE_SLOTS; number++) {
         struct slot *slot = level_slot(q->levels[level], number, m->store);
         CHECK(slot);

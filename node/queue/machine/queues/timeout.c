@@ -51,6 +51,7 @@ static bool holds(const struct consumer *c, const struct unacked_item *item)
 /* When the oldest delivery went out that it still holds. */
 static uint64_t oldest(const struct consumer *c)
 {
+    CHECK(c->unacked);
     const struct unacked_item *item;
     uint64_t dseq = 0;
     while ((item = unacked_next(c->port, &dseq)))

@@ -62,6 +62,8 @@ bool command_leave_decode(struct slice payload, struct command_leave *c)
 
 static void tell(const struct member *who, bool active, struct effects *effects)
 {
+    CHECK(who->team->active == who);
+    CHECK(active == !who->team->stopping);
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_ACTIVATE, port_base_of(who->port)->id);
     e->consumer = who->reader;
@@ -71,6 +73,7 @@ static void tell(const struct member *who, bool active, struct effects *effects)
 /* On a plain log the active one stays; of a super stream's n-th partition it is the n-th member, counted in circles. */
 static struct member *choose(const struct team *t)
 {
+    CHECK(t->count);
     if (!t->place && t->active) return t->active;
     struct list *link = t->members.next;
     for (uint32_t n = t->place ? (t->place - 1) % t->count : 0; n; n--) link = link->next;
@@ -79,6 +82,7 @@ static struct member *choose(const struct team *t)
 
 static void look(struct team *t, struct effects *effects)
 {
+    CHECK(!list_empty(&t->members));
     struct member *next = choose(t);
     if (!t->active) {
         t->active = next;
@@ -87,10 +91,12 @@ static void look(struct team *t, struct effects *effects)
         t->stopping = true;
         tell(t->active, false, effects);
     }
+    CHECK(t->active);
 }
 
 static void team_free(struct team *t)
 {
+    CHECK(list_empty(&t->members));
     list_remove(&t->link);
     mem_free((void *)t->name.data);
     mem_free(t);
@@ -106,12 +112,14 @@ static void member_free(struct member *who)
 /* The turn is free: somebody else's, or again its own if nobody else is there. */
 static void stop(struct team *t)
 {
+    CHECK(t->active);
     t->active = NULL;
     t->stopping = false;
 }
 
 static void remove_member(struct member *who, struct effects *effects)
 {
+    CHECK(who->team->count);
     struct team *t = who->team;
     if (t->active == who) stop(t);
     t->count--;
@@ -146,6 +154,7 @@ static struct team *team_of(struct list *teams, struct slice name)
 
 static struct member *add_member(struct team *t, struct machine_port *port, uint32_t reader)
 {
+    CHECK(reader);
     struct member *who = mem_zalloc(sizeof *who);
     *who = (struct member){.team = t, .port = port, .reader = reader};
     list_append(&t->members, &who->team_link);
@@ -227,6 +236,8 @@ static uint32_t place_of_active(const struct team *t)
 
 static void team_encode(const struct team *t, struct buf *b)
 {
+    CHECK(t->count);
+    CHECK(t->active);
     buf_put_short(b, t->name);
     buf_put_le32(b, t->place);
     buf_put_le32(b, place_of_active(t));
