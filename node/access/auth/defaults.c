@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "router/json.h"
 #include "router/pattern.h"
+#include "router/setting_table.h"
 
 /* One user, operator policy or set of limits, and the vhosts it is for. */
 struct item {
@@ -120,7 +121,8 @@ static int set_policy(struct line *l, struct err *err)
     char key[CONFIG_TEXT_MAX];
     int64_t number;
     policy_key(l->key, key, sizeof key);
-    bool is_time = !strcmp(key, "expires") || !strcmp(key, "message-ttl");
+    const struct setting_row *row = setting_of_key(key);
+    bool is_time = row && row->type == VALUE_DURATION;
     if (!strcmp(key, "queue-pattern")) {
         int code = set_pattern(&looked_at, l->value, err);
         pattern_destroy(looked_at);

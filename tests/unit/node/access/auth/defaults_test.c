@@ -139,6 +139,17 @@ static void operator_policies_have_keys_with_dashes(void **state)
     auth_defaults_destroy(d);
 }
 
+static void every_duration_can_have_a_unit(void **state)
+{
+    (void)state;
+    struct auth_defaults *d = defaults_of("default_policies.operator.p.consumer_timeout = 1h\n");
+    struct topology *t = seeded(d, "orders");
+    assert_value(t, REGISTRY_OPERATOR_POLICY, "orders", "p",
+                 "{\"apply-to\":\"all\",\"definition\":{\"consumer-timeout\":3600000},\"pattern\":\".*\",\"priority\":0}");
+    topology_destroy(t);
+    auth_defaults_destroy(d);
+}
+
 static void the_first_limits_that_fit_count(void **state)
 {
     (void)state;
@@ -219,6 +230,7 @@ int main(void)
         cmocka_unit_test(a_user_has_password_tags_and_permissions),
         cmocka_unit_test(a_user_that_is_there_keeps_its_password),
         cmocka_unit_test(operator_policies_have_keys_with_dashes),
+        cmocka_unit_test(every_duration_can_have_a_unit),
         cmocka_unit_test(the_first_limits_that_fit_count),
         cmocka_unit_test(what_is_wrong_is_told_with_its_key),
         cmocka_unit_test(new_passwords_are_judged_as_configured),
