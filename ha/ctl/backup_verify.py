@@ -61,9 +61,10 @@ def report(folder: Path) -> Report:
     summary = verify(folder)
     messages = summary["messages"]
     kinds = ", ".join(f"{count} {kind}" for kind, count in messages.items() if count and kind != "total")
+    copies = [f"Replay:   {summary['replay_copies']} copies"] if "replay_copies" in summary else []
     return Report("\n".join([f"The backup in {os.fspath(folder)} is complete and undamaged.",
                              f"Cluster:  {escape.line(str(summary['cluster_name']))}",
                              f"Taken at: {backup_folder.time_of(summary)}",
                              f"Size:     {size(summary['bytes'])} in {summary['files']} files",
                              f"Queues:   {len(summary['queues'])}",
-                             f"Messages: {messages['total']}" + (f" ({kinds})" if kinds else "")]), summary)
+                             f"Messages: {messages['total']}" + (f" ({kinds})" if kinds else ""), *copies]), summary)

@@ -112,6 +112,14 @@ def test_export_and_import():
         assert watcher.receive().payload == b"old"
         assert set(states(Api(node), states=["retained"])) == {"21 degrees", "old"}
 
+        importer = user(node, "importer", "administrator", "", ".*")
+        Api(node).put("/topic-permissions/%2F/importer", {"exchange": "amq.topic", "read": "", "write": "^door$"})
+        edits = {}, {"routing_key": "door"}, {"exchange": "orders", "to_exchange": "orders"}
+        forbidden = [{**line, **edit, "kind": kind} for edit in edits for kind in ("retained", "forwarded")]
+        forbidden.append({**in_transit, "bcc_base64": base64.b64encode(b"S\0\0\0\4room").decode()})
+        failed = importer.post("/cluster/messages/%2F", {"messages": [*forbidden, in_transit]}).json["failed"]
+        assert [(row["index"], "topic 'room" in row["reason"]) for row in failed] == [(n, True) for n in range(len(forbidden))]
+
 
 def test_replay_copies():
     """The copies that a queue keeps for replay are counted, and are searched and exported on request."""
@@ -133,6 +141,7 @@ def test_replay_copies():
         assert states(outsider, states=["replay"]) == states(outsider, id=found[0]["id"]) == {}
 
         back_up(node, cluster.dir / "backup")
+        assert "Messages: 1 (1 queued)\nReplay:   2 copies" in ctl(node, "backup", "verify", cluster.dir / "backup")
         ctl(node, "export_messages", path, "--state", "replay")
         for export in map(json.loads, path.read_text().splitlines()), exported(cluster.dir / "backup", "--queue=kept", "--replay-copies"):
             assert [(line["kind"], body_of(line)) for line in messages_of(export)] == [("replay", b"first"), ("replay", b"second")]

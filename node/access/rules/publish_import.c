@@ -124,6 +124,27 @@ static enum rule_result route_to_retained(struct import *i, struct refusal *refu
     return redirect_to_retained(i, MQTT_RETAINED_IMPORT);
 }
 
+/* A line gives its MQTT topic and its BCC keys apart from its routing key and headers. Retained messages belong to the
+ * vhost, so MQTT's exchange guards them, whichever exchange the line names. */
+static enum rule_result check_other_keys(struct principal *p, const struct imported_message *m, struct refusal *refusal)
+{
+    struct mqtt_name space;
+    struct amqp_value bcc;
+    enum rule_result result = RULE_DONE;
+    for (struct reader r = reader_of(m->content.bcc); result == RULE_DONE && amqp_array_next(&r, &bcc);)
+        if (bcc.type == 'S') result = access_check_topic(p, AUTH_WRITE, m->to_exchange, bcc.bytes, refusal);
+    struct slice topic = mqtt_details_topic(m->content.mqtt);
+    if (result != RULE_DONE || !topic.size) return result;
+    struct slice key = mqtt_topic_to_key(topic, m->mqtt_key_style, &space);
+    if (!key.data)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "the MQTT topic's routing key is longer than %d bytes",
+                           MQTT_KEY_MAX);
+    bool is_retained = m->kept_as == CONTENT_RETAINED || is_retained_publish(m);
+    struct slice exchange = is_retained ? m->mqtt_exchange : m->to_exchange;
+    result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange, refusal);
+    return result == RULE_DONE ? access_check_topic(p, AUTH_WRITE, exchange, key, refusal) : result;
+}
+
 static enum rule_result route_by_exchange(struct import *i, struct refusal *refusal)
 {
     struct principal *p = i->publisher->principal;
@@ -140,6 +161,7 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
     enum rule_result result = RULE_DONE;
     if (access_has_topic_permissions(p, m->to_exchange))
         result = publish_check_keys(p, m->to_exchange, &i->request, refusal);
+    if (result == RULE_DONE) result = check_other_keys(p, m, refusal);
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* A store cannot tell that it is deleted. */
     if (result != RULE_DONE) return result;
     p->backend->random_bytes(p->backend->self, &query.random, sizeof query.random);

@@ -23,6 +23,9 @@ struct imported_message {
     /* The stored form of a stream's message, which a stream gets instead of `content`. `entries` may be empty. */
     struct command_append batch;
     uint32_t batch_messages;
+    /* The MQTT settings of the importing node, which decide the permissions that an MQTT topic needs. */
+    struct slice mqtt_exchange;
+    unsigned mqtt_key_style;
 };
 
 /* Checks, routes and sends the message. After RULE_DONE it has the publisher's next tag, and may be complete already. A

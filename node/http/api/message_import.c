@@ -173,6 +173,11 @@ static void import(struct request *r, struct import_item *items, size_t count, s
 {
     struct api_session *s = api_session_open(r, r->captures[0]);
     struct refusal why;
+    const struct node_settings *settings = node_settings(r->http->params.node);
+    for (size_t i = 0; i < count; i++) {
+        items[i].message.mqtt_exchange = slice_str(settings->mqtt.exchange);
+        items[i].message.mqtt_key_style = settings->mqtt.key_style;
+    }
     if (operation_import(s, items, count, &why)) answer_json(a, outcome_json(items, count));
     else answer_refusal(a, &why);
     api_session_close(s);

@@ -19,6 +19,7 @@ struct verifier {
     uint64_t groups, files, bytes;
     uint64_t queued, in_streams, delayed, half, forwarded; /* messages */
     uint64_t kept[CONTENT_KINDS];                          /* messages of the other kinds */
+    uint64_t replay_copies;
 };
 
 static void report(struct verifier *v, const char *path, const struct err *err)
@@ -179,6 +180,7 @@ static int verify_queues(struct verifier *v, uint32_t group, struct queue_machin
         if (code) return code;
         record = t ? topology_queue_by_id(t, stat.id) : NULL;
         if (record) list_queue(v, record, record->is_log ? stat.log_messages : messages);
+        if (record && !record->is_log) v->replay_copies += stat.log_messages;
     }
     for (uint64_t cursor = 0; t && (record = topology_next_queue(t, &cursor));)
         if (record->group == group && !queue_machine_settings(m, record->id)) list_queue(v, record, 0);
@@ -241,6 +243,7 @@ static json_t *summarise(const struct verifier *v)
         if (v->kept[kind]) json_put(messages, content_kind_name(kind), json_number(v->kept[kind]));
         json_integer_set(total, json_integer_value(total) + (json_int_t)v->kept[kind]);
     }
+    if (v->replay_copies) json_put(summary, "replay_copies", json_number(v->replay_copies));
     json_object_set(summary, "queues", v->queues);
     return summary;
 }
