@@ -1,6 +1,9 @@
 """No name or value may stop a node, whether a user sends it or an older version has stored it. tests/sim/values draws many more."""
 
+import base64
 import contextlib
+import http.client
+import json
 import struct
 import sys
 
@@ -128,6 +131,35 @@ def test_get_is_bounded_in_bytes(node):
         publish(api, "wide", str(number), filler="x" * 100_000)
     first, rest = ([int(m["payload"]) for m in api.post("/queues/%2F/wide/get", {**GET, "count": 100}).json] for _ in range(2))
     assert (first, rest) == (list(range(84)), list(range(84, 100)))
+
+
+def test_get_encodes_large_payloads_in_blocks(node):
+    text = ("".join(map(chr, range(128))) + "€😀" * 101) * 500
+    api = Api(node)
+    with kit.connected(node) as connection:
+        kit.declare(connection, "blocks")
+        kit.publish(connection, "blocks", [text.encode(), b"", text.encode() + b"\xff"])
+    payloads = [m["payload"] for m in api.post("/queues/%2F/blocks/get", {**GET, "count": 3}).json]
+    assert payloads == [text, "", base64.b64encode(text.encode() + b"\xff").decode()]
+
+
+@pytest.mark.parametrize("kind", ["quorum", "stream"])
+def test_unread_replies_to_get_share_a_limit(kind):
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1, "shards": 1, "vm_memory_high_watermark.absolute": "256MiB"}) as cluster:
+        api, path = Api(cluster.nodes[0]), "/queues/%2F/q"
+        request = GET | {"count": 16, "ackmode": "ack_requeue_true"} | ({"offset": 0} if kind == "stream" else {})
+        api.put(path, {"durable": True, "arguments": {"x-queue-type": kind}})
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.publish(connection, "q", [bytes(1 << 20)] * 16)
+        with contextlib.ExitStack() as stack:
+            replies = []
+            for _ in range(9):
+                client = stack.enter_context(contextlib.closing(http.client.HTTPConnection(*api.address, timeout=kit.PATIENCE)))
+                client.request("POST", f"/api{path}/get", json.dumps(request), {"Authorization": api.login})
+                replies.append(client.getresponse())
+            assert [reply.status for reply in replies] == [200] * 8 + [503]
+            assert [m["payload_bytes"] for m in api.post(f"{path}/get", request | {"truncate": 10}).json] == [1 << 20] * 16
+        kit.wait_for("free memory", lambda: api.post(f"{path}/get", request | {"count": 1}, expect=None).status == 200)
 
 
 @pytest.mark.limit(600)     # The release may have to be built first.

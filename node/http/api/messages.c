@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "node/http/api/families.h"
+#include "node/http/api/get_reply.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
@@ -79,7 +80,8 @@ struct getting {
     json_int_t count, truncate; /* truncate -1: not at all */
     enum ackmode ackmode;
     bool base64;
-    json_t *messages; /* those fetched so far */
+    struct get_reply *reply;
+    size_t fetched;
 };
 
 static bool read_getting(const struct request *r, struct getting *g, struct answer *a)
@@ -134,27 +136,25 @@ void message_put_payload(json_t *message, struct slice payload, bool as_base64)
 
 static void add_message(void *arg, const struct fetched_message *m)
 {
-    const struct getting *g = arg;
+    struct getting *g = arg;
     json_t *o = json_object(), *properties = json_properties(m->content.properties);
-    struct slice payload = m->content.body;
     if (m->delivery_count) put_header(properties, "x-delivery-count", m->delivery_count);
     if (g->offset) put_header(properties, "x-stream-offset", m->offset);
-    json_put(o, "payload_bytes", json_number(payload.size));
+    json_put(o, "payload_bytes", json_number(m->body_size));
     json_put(o, "redelivered", json_boolean(m->redelivered));
     json_put(o, "exchange", json_slice(m->content.exchange));
     json_put(o, "routing_key", json_slice(m->content.routing_key));
     json_put(o, "message_count", json_number(m->remaining));
     json_put(o, "properties", properties);
-    if (g->truncate >= 0 && payload.size > (size_t)g->truncate) payload.size = (size_t)g->truncate;
-    message_put_payload(o, payload, g->base64);
-    json_array_append_new(g->messages, o);
+    get_reply_add(g->reply, o, m->content.body, g->base64);
+    g->fetched++;
 }
 
 /* RabbitMQ has no `offset`. With one, a stream is read from there, and nothing is removed. */
 static bool fetch(struct api_session *s, struct slice queue, struct getting *g, struct refusal *why)
 {
     static const uint8_t outcomes[ACKMODES] = {SETTLE_REQUEUE, SETTLE_ACK, SETTLE_REQUEUE, SETTLE_REJECT};
-    struct fetch_request request = {.queue = queue, .each = add_message, .arg = g};
+    struct fetch_request request = {.queue = queue, .each = add_message, .arg = g, .budget = get_reply_budget(g->reply)};
     request.truncate = g->truncate < 0 ? UINT64_MAX : (uint64_t)g->truncate;
     if (g->count > 0) request.count = g->count < GET_MESSAGES_MAX ? (uint64_t)g->count : GET_MESSAGES_MAX;
     if (!g->offset) return operation_get(s, &request, outcomes[g->ackmode], why);
@@ -172,16 +172,19 @@ static bool fetch(struct api_session *s, struct slice queue, struct getting *g, 
 
 void api_queue_messages_get(struct request *r, struct answer *a)
 {
-    struct getting g;
+    struct getting g = {0};
     struct refusal why;
     if (!vhost_answer(r, r->captures[0], a) || !name_fits(r->captures[1], a) || !read_getting(r, &g, a)) return;
     struct api_session *s = api_session_open(r, r->captures[0]);
-    g.messages = json_array();
-    if (fetch(s, r->captures[1], &g, &why)) answer_json(a, json_incref(g.messages));
-    else answer_refusal(a, &why);
-    if (g.count > GET_MESSAGES_MAX && json_array_size(g.messages) == GET_MESSAGES_MAX)
+    g.reply = get_reply_create(r->http);
+    if (fetch(s, r->captures[1], &g, &why)) {
+        get_reply_send(g.reply, a);
+    } else {
+        get_reply_destroy(g.reply);
+        answer_refusal(a, &why);
+    }
+    if (g.count > GET_MESSAGES_MAX && g.fetched == GET_MESSAGES_MAX)
         logger_printf(node_settings(r->http->params.node)->logger, LOG_WARN, -1,
                       "node limit_applied key=count asked=%lld limit=%d", (long long)g.count, GET_MESSAGES_MAX);
-    json_decref(g.messages);
     api_session_close(s);
 }

@@ -106,6 +106,7 @@ struct http {
     struct lobby *lobby;          /* connections of all ports but the local one */
     struct closer *closer;
     atomic_uint sign_ons; /* api/single_sign_on.c: requests that wait for the identity provider */
+    atomic_ullong fetched_bytes; /* api/get_reply.c: of the replies that have not been sent yet */
     atomic_bool closing;
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */
     _Atomic(struct https *) https;       /* NULL: no port with TLS */

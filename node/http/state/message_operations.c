@@ -80,30 +80,57 @@ struct fetching {
     uint8_t outcome;
 
     struct slice arguments;
-    uint64_t offset; /* Of the first message that is wanted from a stream. */
+    uint64_t offset;    /* Of the first message that is wanted from a stream. */
+    uint64_t next, end; /* The stream is known to have unread messages between these offsets. */
     bool at_end;
     uint64_t properties_bytes, body_bytes; /* that the caller keeps */
+    bool is_over_budget; /* It stays set, because the rest of a stream's read range has been dropped. */
 };
 
-static bool wants_more(const struct fetching *f)
+void fetch_budget_charge(struct fetch_budget *budget, uint64_t bytes)
 {
-    return f->count < f->request->count && f->properties_bytes < FETCH_PROPERTIES_BYTES_MAX &&
+    budget->own_bytes += bytes;
+    atomic_fetch_add(budget->node_bytes, bytes);
+}
+
+static bool check_budget(struct fetching *f)
+{
+    const struct fetch_budget *budget = f->request->budget;
+    if (budget && atomic_load(budget->node_bytes) >= budget->node_bytes_max)
+        f->is_over_budget |= f->request->truncate > FETCH_SMALL_BYTES || budget->own_bytes >= FETCH_SMALL_BYTES;
+    return !f->is_over_budget;
+}
+
+static enum rule_result refuse_over_budget(struct refusal *refusal)
+{
+    return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN, /* This code is answered with 503. */
+                       "no message was fetched, because other replies on this node use too much memory; try again, or "
+                       "set 'truncate' to at most %d",
+                       FETCH_SMALL_BYTES);
+}
+
+static bool wants_more(struct fetching *f)
+{
+    return check_budget(f) && f->count < f->request->count && f->properties_bytes < FETCH_PROPERTIES_BYTES_MAX &&
            f->body_bytes < FETCH_BODY_BYTES_MAX;
 }
 
 static void take(struct api_client *c, struct fetching *f, const struct session_delivery *d)
 {
+    size_t kept = d->content.body.size < f->request->truncate ? d->content.body.size : f->request->truncate;
     buf_put_counted(&f->copies, d->content.exchange);
     buf_put_counted(&f->copies, d->content.routing_key);
     buf_put_counted(&f->copies, d->content.properties);
-    buf_put_counted(&f->copies, d->content.body);
+    buf_put_counted(&f->copies, slice_of(d->content.body.data, kept));
+    buf_put_varint(&f->copies, d->content.body.size);
     buf_put_varint(&f->copies, d->redelivered);
     buf_put_varint(&f->copies, d->delivery_count);
     buf_put_varint(&f->copies, d->ready_left);
     buf_put_varint(&f->copies, d->place);
     f->count++;
     f->properties_bytes += d->content.properties.size;
-    f->body_bytes += d->content.body.size < f->request->truncate ? d->content.body.size : f->request->truncate;
+    f->body_bytes += kept;
+    if (f->request->budget) fetch_budget_charge(f->request->budget, d->content.properties.size + kept);
     c->stats.redeliver += d->redelivered;
     if (c->principal.traced) publish_trace_delivery(&c->publisher, f->queue, d);
 }
@@ -116,6 +143,7 @@ static void pass_on(struct fetching *f)
         m.content.routing_key = reader_counted(&r);
         m.content.properties = reader_counted(&r);
         m.content.body = reader_counted(&r);
+        m.body_size = reader_varint(&r);
         m.redelivered = reader_varint(&r);
         m.delivery_count = reader_varint(&r);
         m.remaining = reader_varint(&r);
@@ -148,6 +176,7 @@ static enum rule_result start_get(struct api_client *c, void *arg, struct refusa
     enum rule_result result = f->queue ? RULE_DONE : find_queue(c, f, QUEUE_USE_GET, &is_stream, refusal);
     f->at_end = true;
     if (result != RULE_DONE || !f->request->count) return result;
+    if (!f->count && !check_budget(f)) return refuse_over_budget(refusal);
     c->submitted = true;
     backend->get(backend->self, c->publisher.channel, f->group, f->queue, false);
     return RULE_DONE;
@@ -231,6 +260,24 @@ static enum rule_result end_read(struct api_client *c, void *arg, const struct b
 {
     struct fetching *f = arg;
     if (reply->a > f->offset) f->offset = reply->a;
+    f->next = reply->b ? UINT64_MAX : f->offset; /* A reader that starts at a time may skip all messages. */
+    return declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
+}
+
+static enum rule_result start_find_end(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct fetching *f = arg;
+    (void)refusal;
+    c->submitted = true;
+    c->principal.backend->stream_end(c->principal.backend->self, c->publisher.channel, f->group, f->queue, false);
+    return RULE_DONE;
+}
+
+static enum rule_result take_end(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                 struct refusal *refusal)
+{
+    struct fetching *f = arg;
+    f->end = reply->a;
     return declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
 }
 
@@ -253,6 +300,7 @@ static void take_piece(struct api_client *c, void *arg, struct part bytes, uint6
         struct run_line line = run_piece_line(&piece, i);
         struct log_line_reader messages;
         struct log_message m;
+        f->next = line.first + line.messages;
         log_line_open(&messages, &piece, &line);
         while (wants_more(f) && log_line_next(&messages, &m)) {
             if (m.offset < f->offset) continue;
@@ -269,11 +317,14 @@ bool operation_read_stream(struct api_session *s, const struct fetch_request *re
                            struct refusal *refusal)
 {
     static const struct api_operation seek = {.start = start_read, .reply = end_read};
-    static const struct api_operation read_more = {
+    static const struct api_operation find_end = {.start = start_find_end, .reply = take_end};
+    static const struct api_operation read_stored = {.start = start_read_more, .piece = take_piece};
+    static const struct api_operation read_new = {
         .start = start_read_more, .piece = take_piece, .timeout_ms = STREAM_SILENCE_MS};
     struct fetching f = {.request = request, .arguments = arguments};
-    if (!api_session_run(s, &seek, &f, refusal)) return false;
-    while (wants_more(&f) && api_session_run(s, &read_more, &f, refusal)) pass_on(&f);
+    if (!api_session_run(s, &seek, &f, refusal) || !api_session_run(s, &find_end, &f, refusal)) return false;
+    while (wants_more(&f) && api_session_run(s, f.next < f.end ? &read_stored : &read_new, &f, refusal)) pass_on(&f);
     buf_close(&f.copies);
-    return true;
+    if (f.is_over_budget) refuse_over_budget(refusal);
+    return f.count || (!f.is_over_budget && f.next >= f.end);
 }

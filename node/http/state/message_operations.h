@@ -22,11 +22,25 @@ struct fetched_message {
     bool redelivered;
     uint64_t delivery_count;
     uint64_t remaining; /* Ready messages that were left in the queue. */
+    uint64_t body_size; /* Before `truncate`. */
     uint64_t offset;    /* In a stream. */
 };
 
 /* A fetch ends with the message that reaches one of these totals, because its caller keeps them all in memory. */
 enum { FETCH_PROPERTIES_BYTES_MAX = 8 << 20, FETCH_BODY_BYTES_MAX = 256 << 20 };
+
+/* While all fetches of a node hold the first amount, only those with a small `truncate` continue, up to the second. */
+enum { FETCH_NODE_BYTES_MAX = 512 << 20, FETCH_SMALL_BYTES = 1 << 20 };
+
+/* One request's share of the memory for fetched messages. Its owner subtracts `own_bytes` when it frees them. */
+struct fetch_budget {
+    atomic_ullong *node_bytes;
+    uint64_t node_bytes_max;
+    uint64_t own_bytes;
+};
+
+/* Adds to the share, even beyond the limit. */
+void fetch_budget_charge(struct fetch_budget *budget, uint64_t bytes);
 
 struct fetch_request {
     struct slice queue;
@@ -34,7 +48,9 @@ struct fetch_request {
     /* Called on the request's thread for each message, which is borrowed. Discard them if the operation fails. */
     void (*each)(void *arg, const struct fetched_message *message);
     void *arg;
-    uint64_t truncate; /* The caller keeps at most so many bytes of each body. */
+    uint64_t truncate; /* The caller gets at most so many bytes of each body. */
+    /* May be NULL. If it is used up, the fetch ends early, or is refused if it has no message yet. */
+    struct fetch_budget *budget;
 };
 
 /* Takes messages from a queue, and then settles them all with `outcome` (enum settle_outcome). If it returns false, none

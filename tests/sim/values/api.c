@@ -59,6 +59,10 @@ bool api_call(struct fuzzer *f, request_handler *handler, json_t *parts, const c
     struct answer answer = {0};
     trace(f, parts);
     if (!f->run.failed) handler(request, &answer);
+    if (answer.stream.self) {
+        while (answer.stream.next(answer.stream.self, &answer.body)) continue;
+        answer.stream.close(answer.stream.self, false, answer.body.size, answer.body.size);
+    }
     buf_put_u8(&answer.body, 0);
     const char *reply = (const char *)answer.body.data;
     site_trace(site, "reply: %u %.*s", answer.status, SHOWN_BYTES, reply);
