@@ -196,11 +196,7 @@ def test_a_restore_with_cluster_join_needs_no_stored_location(tokens):
     with kit.cluster(settings=SMALL) as cluster:
         last = cluster.nodes[2]
         publish(last)
-        wait_for_tokens(cluster)
-        kit.wait_for("saved addresses", lambda: all((node.dir / "data" / "members").read_text().count(":") == 2 for node in cluster.nodes))
-        kit.terminate(*cluster.nodes)
-        for node in cluster.nodes:
-            (node.dir / "data" / "tokens").unlink()
+        stop_and_delete_tokens(cluster)
         if tokens == "damaged":
             (last.dir / "data" / "tokens").write_text("damaged")
         with on_other_servers(cluster):
@@ -209,6 +205,36 @@ def test_a_restore_with_cluster_join_needs_no_stored_location(tokens):
                 start_with(node, NO_PEERS | {"cluster.join": others})
             cluster.wait_ready(kit.PATIENCE)
             assert received(last) == SENT
+
+
+def stop_and_delete_tokens(cluster):
+    """Leaves the data without a stored location, as release 89d7b1b4 does."""
+    wait_for_tokens(cluster)
+    kit.wait_for("saved addresses", lambda: all((node.dir / "data" / "members").read_text().count(":") == 2 for node in cluster.nodes))
+    kit.terminate(*cluster.nodes)
+    for node in cluster.nodes:
+        (node.dir / "data" / "tokens").unlink()
+
+
+def test_an_upgrade_with_outdated_peers_uses_the_stored_addresses():
+    """The same data on other servers does not, and says what to correct"""
+    with kit.cluster(settings=SMALL) as cluster:
+        first = cluster.nodes[0]
+        outdated = NO_PEERS | {"cluster.join": f"127.0.3.1:{first.link_port + 5}"}
+        publish(first)
+        for host in first.host, "0.0.0.0":
+            stop_and_delete_tokens(cluster)
+            for node in cluster.nodes:
+                start_with(node, outdated | {"cluster.listen": f"{host}:{node.link_port}"})
+            cluster.wait_ready(kit.PATIENCE)
+        stop_and_delete_tokens(cluster)
+        with on_other_servers(cluster):
+            for node in cluster.nodes:
+                start_with(node, outdated | ({"cluster.listen": f"0.0.0.0:{node.link_port + 6}"} if node is first else {}))
+                wait_for_reason(node, "put their current addresses in cluster.peers or cluster.join")
+            kit.kill(*cluster.nodes)
+            kit.start(cluster, *cluster.nodes)
+            assert received(first) == SENT
 
 
 def test_a_restore_with_dns_discovery_asks_dns_again():

@@ -19,7 +19,7 @@ struct health {
     uint32_t leaderless; /* a group that has been without a known leader for a while */
     bool stopping, drains;
     bool is_witness;
-    bool has_single_node_data;
+    bool has_single_node_data, finds_no_member;
     bool needs_witness; /* This server reaches the witness and exactly half of the servers. */
     bool level_open; /* the cluster does not use yet what its members can do */
     bool behind;     /* what is known of drains, for one, may be of a time before the node was started */
@@ -41,6 +41,7 @@ static void learn_role(struct shard *s, struct health *health)
 {
     struct redundancy r = redundancy_of(s);
     health->has_single_node_data = copied_data_is_single_node(s);
+    health->finds_no_member = copied_data_finds_no_member(s);
     health->is_witness = shard_settings(s)->witness;
     health->needs_witness = !health->is_witness && r.reaches_witness &&
                             2 * __builtin_popcountll(r.missing_servers) == __builtin_popcountll(r.servers);
@@ -92,6 +93,7 @@ static const char *not_serving(const struct http *h, const struct health *health
 {
     if (health->stopping) return "this node is shutting down";
     if (health->has_single_node_data) return SINGLE_NODE_REFUSAL;
+    if (!health->ready && health->finds_no_member && !*health->refusal) return NO_MEMBER_FOUND;
     if (!node_serving_any(h->params.node)) return "this node is joining the cluster";
     if (!health->ready && *health->refusal) return health->refusal;
     if (!health->ready && health->needs_witness) return why_witness_does_not_help(h);

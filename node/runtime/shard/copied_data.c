@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "node/runtime/engine/token_file.h"
+#include "node/runtime/shard/former_address.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/sys/socket.h"
@@ -72,14 +73,17 @@ static bool forget_addresses(const struct node_settings *s, struct token_locatio
 }
 
 /* If the roster cannot record a move, the old location stays, so that copied_data_read_roster() notices the move again. */
-static void record_location(const struct node_settings *s)
+void copied_data_record_location(const struct node_settings *s, const struct engine *engine)
 {
+    struct token_location before = tokens_location(s->tokens);
     struct roster *roster = mem_alloc(sizeof *roster);
     bool is_recorded = !member_files_read_roster(s, roster, NULL);
-    if (forget_addresses(s, tokens_location(s->tokens), roster)) {
+    if (forget_addresses(s, before, roster) &&
+        (before.own || !former_address_is_local(engine, s->node, s->cluster_listen))) {
         logger_printf(s->logger, LOG_INFO, -1,
                       "node stored_addresses_ignored action=\"the configuration has none of the members' stored "
-                      "addresses, so this node looks for them only at the configured ones\"");
+                      "addresses, so this node looks for them only at the configured ones. If it finds none, put "
+                      "their current addresses in cluster.peers or cluster.join, and restart it\"");
         is_recorded = roster->cluster && !member_files_write_roster(s, roster, NULL);
     }
     if (is_recorded) tokens_set_location(s->tokens, configured_location(s));
@@ -97,7 +101,9 @@ int copied_data_open(struct node_settings *s, struct err *err)
 {
     s->tokens = create_tokens(s);
     int code = token_file_load(s->tokens, fs_posix(), s->data_dir, err);
-    if (!code && s->cluster_listen) record_location(s);
+    /* A new member has just received its roster. Once its engine has opened, it would look like older data. */
+    if (!code && s->cluster_listen && !tokens_location(s->tokens).own && !has_run(s))
+        tokens_set_location(s->tokens, configured_location(s));
     return code;
 }
 
@@ -121,6 +127,17 @@ int copied_data_read_roster(const struct node_settings *s, struct roster *roster
 static bool lacks_address(const struct shard *s, uint8_t node)
 {
     return link_has_peer(s->links, node) && !*link_peer_address(s->links, node);
+}
+
+bool copied_data_finds_no_member(const struct shard *s)
+{
+    bool has_ignored = false;
+    for (unsigned node = 1; s->links && node < MEMBERS_MAX; node++) {
+        const struct roster_entry *member = &s->roster.of[node];
+        if (link_up(s->links, node)) return false;
+        has_ignored |= node != s->settings->node && member->has_moved && !member->removed && !*member->address;
+    }
+    return has_ignored;
 }
 
 void copied_data_ask_for_address(struct shard *s, uint8_t node)

@@ -13,6 +13,10 @@
     "the data directory belongs to a single-node cluster, but the configuration names other nodes. Reset this node " \
     "so that it joins them, or start them empty so that they join it; see docs/operate/copied-disks.md"
 
+#define NO_MEMBER_FOUND                                                                                             \
+    "this node reaches no other member, and ignores their stored addresses because its data may have moved. Start " \
+    "them, or put their current addresses in cluster.peers or cluster.join and restart this node"
+
 enum { LINK_FRAME_ADDRESS = MAIL_FRAME + 6 /* u8 node, and its address in a reply */ };
 
 /* Returns ERR_REFUSED if the cluster has recognised the data as an older copy. */
@@ -20,6 +24,11 @@ int copied_data_check(const struct node_settings *s, struct err *err);
 
 /* Creates `s->tokens` from the data, after identity_check(). The caller destroys them, even after a failure. */
 int copied_data_open(struct node_settings *s, struct err *err);
+
+/* Erases the stored addresses if the data has moved. Call it when the engine of shard 0 has opened, before any dialling. */
+void copied_data_record_location(const struct node_settings *s, const struct engine *engine);
+/* Returns true if NO_MEMBER_FOUND applies. */
+bool copied_data_finds_no_member(const struct shard *s);
 
 /* Like member_files_read_roster(), but without the addresses from before a move. Use it to dial members. Thread: any. */
 int copied_data_read_roster(const struct node_settings *s, struct roster *roster, struct err *err);

@@ -116,6 +116,7 @@ static bool is_still_founder(const struct shard *s, uint8_t node)
 int membership_find_peers(struct shard *s, struct err *err)
 {
     const struct node_settings *settings = s->settings;
+    if (s->id == 0) copied_data_record_location(settings, s->engine);
     int code = copied_data_read_roster(settings, &s->roster, err);
     if (code) return code;
     tell_links(s);
