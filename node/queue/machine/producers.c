@@ -175,14 +175,31 @@ static void bound_refusals(struct producers *p, struct range_set *changed)
     CHECK(p->refusals.range_count <= PRODUCERS_RANGES_MAX);
 }
 
-/* May free `changed`. */
+/* Joins the lowest gaps so that at most `kept` remain. The stored numbers between them become new again. */
+static void join_lowest_gaps(struct range_table *gaps, struct range_set *r, size_t kept)
+{
+    CHECK(kept);
+    if (r->count <= kept) return;
+    size_t removed = r->count - kept;
+    struct range *ranges = mem_alloc(kept * sizeof *ranges);
+    memcpy(ranges, r->ranges + removed, kept * sizeof *ranges);
+    ranges[0].first = r->ranges[0].first;
+    mem_free(r->ranges);
+    r->ranges = ranges;
+    r->count = r->capacity = kept;
+    gaps->range_count -= removed;
+}
+
+/* May free `changed`. Many producers leave a gap with every message, so each step makes room for many more. A full
+ * table forgets no producer, because a few active ones can fill it, and their latest numbers are the ones they repeat. */
 static void bound_gaps(struct range_table *gaps, struct range_set *changed)
 {
-    if (changed->count > PRODUCER_GAPS_MAX) remove_range(gaps, changed, 0);
+    if (changed->count > PRODUCER_RANGES_MAX) join_lowest_gaps(gaps, changed, PRODUCER_GAPS_KEPT);
     if (!changed->count) remove_set(gaps, changed);
-    struct range_set *oldest = excess_set(gaps);
-    if (oldest) remove_set(gaps, oldest);
-    CHECK(gaps->range_count <= PRODUCERS_RANGES_MAX);
+    if (gaps->range_count <= PRODUCERS_RANGES_MAX) return;
+    size_t share = PRODUCERS_GAPS_KEPT / gaps->by_name.count;
+    LIST_FOR(&gaps->order, link) join_lowest_gaps(gaps, LIST_ITEM(link, struct range_set, link), share);
+    CHECK(gaps->range_count <= PRODUCERS_GAPS_KEPT);
 }
 
 /* --- messages --- */
@@ -276,6 +293,7 @@ void range_table_decode(struct range_table *t, struct reader *r)
 void producers_decode_gaps(struct producers *p, struct reader *r)
 {
     range_table_decode(&p->gaps, r);
+    if (p->gaps.by_name.count > DEDUP_PRODUCERS_MAX) reader_fail(r);
     if (r->failed) return;
     LIST_FOR(&p->gaps.order, link) {
         const struct range_set *gaps = LIST_ITEM(link, struct range_set, link);

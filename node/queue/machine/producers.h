@@ -1,8 +1,7 @@
 /* The sequence numbers of a queue's producers: the highest that was stored, and the lower ones that were not.
  *
- * A number that the queue has refused stays new until it is stored; at a bound, the table rather accepts a duplicate.
- * A gap stays new as well, because its message may have failed before it reached the queue. Many producers leave a gap
- * with every message, so only the latest gaps are kept.
+ * A number that the queue has refused stays new until it is stored. A gap stays new as well, because its message may
+ * have failed before it reached the queue. At every bound, the table accepts a duplicate rather than lose a message.
  *
  * This is replicated state. Pure; the machine's thread. All functions copy the names that they keep. */
 #ifndef WARREN_NODE_QUEUE_PRODUCERS_H
@@ -12,9 +11,10 @@
 
 enum {
     DEDUP_PRODUCERS_MAX = 1 << 14,  /* The producer that has been idle longest is forgotten. */
-    PRODUCER_RANGES_MAX = 1 << 12,  /* ranges of refused numbers for one producer; beyond that, two are joined */
-    PRODUCERS_RANGES_MAX = 1 << 16, /* for all producers; beyond that, the one with the oldest refusal is forgotten */
-    PRODUCER_GAPS_MAX = 256,        /* for one producer; beyond that, the lowest is forgotten */
+    PRODUCER_RANGES_MAX = 1 << 12,  /* ranges of one producer in a table; beyond that, some are joined */
+    PRODUCERS_RANGES_MAX = 1 << 16, /* ranges of all producers in a table */
+    PRODUCER_GAPS_KEPT = 4000,      /* what remains when a producer has too many gaps */
+    PRODUCERS_GAPS_KEPT = 60000,    /* what the producers share equally when the table has too many */
 };
 
 /* Ranges of sequence numbers for each producer, at most PRODUCERS_RANGES_MAX in all. */

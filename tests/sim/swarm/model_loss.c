@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "node/queue/machine/producers.h"
 #include "tests/sim/swarm/model.h"
 
 enum {
@@ -119,29 +118,16 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     return false;
 }
 
-static size_t count_overtaking(const struct history *h, const struct message *m)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < h->message_count; i++) {
-        const struct message *other = h->messages[i];
-        count += other->producer == m->producer && other->id > m->id && other->sent_ms <= m->confirmed_ms;
-    }
-    return count;
-}
-
-/* A queue remembers the sequence numbers that it has refused, but only the latest of those that were not routed to it. */
-static bool may_be_overtaken(const struct search *s, enum exchange_kind exchange, unsigned queue)
+/* The previous release remembers only the highest sequence number. */
+static bool may_be_overtaken(const struct search *s)
 {
     const struct message *m = s->message;
-    if (m->producer == NONE || m->attempts == 1) return false;
-    if (history_at_old_level(s->h, m->sent_ms)) return true;
-    return may_lack_route(s, exchange, queue, m->sent_ms, m->confirmed_ms) &&
-           count_overtaking(s->h, m) >= PRODUCER_GAPS_MAX;
+    return m->producer != NONE && m->attempts != 1 && history_at_old_level(s->h, m->sent_ms);
 }
 
 static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange, unsigned queue, uint64_t until_ms)
 {
-    return may_repeat_key(s, exchange, queue, until_ms) || may_be_overtaken(s, exchange, queue);
+    return may_repeat_key(s, exchange, queue, until_ms) || may_be_overtaken(s);
 }
 
 /* --- steps --- */

@@ -31,7 +31,7 @@ static void it_agrees_with_a_plain_model(void **state)
 static void with_gaps_only_stored_numbers_are_duplicates(void **state)
 {
     (void)state;
-    enum { NUMBERS = 20000, WINDOW = PRODUCER_GAPS_MAX };
+    enum { NUMBERS = 2 * PRODUCER_GAPS_KEPT, WINDOW = 256 };
     static bool stored[NUMBERS + WINDOW];
     struct producers p;
     struct slice name = slice_str("p");
@@ -42,7 +42,7 @@ static void with_gaps_only_stored_numbers_are_duplicates(void **state)
         if (!stored[sequence]) producers_note_stored(&p, name, sequence, true);
         stored[sequence] = true;
     }
-    assert_in_range(p.gaps.range_count, 1, PRODUCER_GAPS_MAX);
+    assert_in_range(p.gaps.range_count, 1, PRODUCER_RANGES_MAX);
     for (uint64_t i = 0; i < NUMBERS; i++) assert_true(!stored[i] || producers_know(&p, name, i));
     producers_close(&p);
 }
@@ -68,6 +68,34 @@ static void no_bound_turns_a_refused_number_into_a_duplicate(void **state)
     check_bounds(1, PRODUCER_RANGES_MAX + 100);
     check_bounds(PRODUCERS_RANGES_MAX / 100 + 10, 100);
     check_bounds(DEDUP_PRODUCERS_MAX + 10, 1);
+}
+
+/* The producers take turns to store odd numbers. The last `remembered` of each must remain duplicates. */
+static void check_gap_bounds(uint32_t producer_count, uint64_t gaps, uint64_t remembered)
+{
+    struct producers p;
+    producers_init(&p);
+    for (uint64_t i = 0; i < gaps; i++)
+        for (uint32_t id = 0; id < producer_count; id++)
+            producers_note_stored(&p, slice_of(&id, sizeof id), 2 * i + 1, true);
+    assert_in_range(p.gaps.range_count, 1, producer_count * gaps - 1);
+    for (uint32_t id = 0; id < producer_count; id++) {
+        struct slice name = slice_of(&id, sizeof id);
+        for (uint64_t i = gaps - remembered; i < gaps; i++) assert_true(producers_know(&p, name, 2 * i + 1));
+        for (uint64_t i = 0; i < gaps; i++) {
+            assert_false(producers_know(&p, name, 2 * i));
+            producers_note_stored(&p, name, 2 * i, true);
+        }
+    }
+    producers_close(&p);
+}
+
+static void no_bound_turns_a_skipped_number_into_a_duplicate(void **state)
+{
+    (void)state;
+    check_gap_bounds(1, 10000, PRODUCER_GAPS_KEPT);
+    check_gap_bounds(100, 1000, PRODUCERS_GAPS_KEPT / 100);
+    check_gap_bounds(DEDUP_PRODUCERS_MAX, 8, PRODUCERS_GAPS_KEPT / DEDUP_PRODUCERS_MAX);
 }
 
 static void damaged_bytes_are_refused_or_give_a_usable_table(void **state)
@@ -98,6 +126,7 @@ int main(void)
         cmocka_unit_test(it_agrees_with_a_plain_model),
         cmocka_unit_test(with_gaps_only_stored_numbers_are_duplicates),
         cmocka_unit_test(no_bound_turns_a_refused_number_into_a_duplicate),
+        cmocka_unit_test(no_bound_turns_a_skipped_number_into_a_duplicate),
         cmocka_unit_test(damaged_bytes_are_refused_or_give_a_usable_table),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
