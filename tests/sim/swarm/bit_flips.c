@@ -24,12 +24,18 @@ static struct engine *engine_of(const struct sim_node *n, uint32_t group)
     return n->shards[group % n->shard_count].engine;
 }
 
+/* In a group of two servers and the witness, damage on one server and an outage of the other are two faults. faults.c
+ * keeps these apart only in a cluster of three nodes, so the witness does not count in larger ones. */
 static bool has_three_voters(struct world *w, uint32_t group)
 {
     struct group_status status;
     unsigned voters = 0;
     if (!world_leader_of(w, group, &status)) return false;
-    for (uint32_t i = 0; i < status.member_count; i++) voters += status.members[i].role == GROUP_VOTER;
+    for (uint32_t i = 0; i < status.member_count; i++) {
+        uint8_t node = world_node_of_member(w, status.members[i].node);
+        if (node && w->nodes[node]->witness && w->node_count > 3) continue;
+        voters += status.members[i].role == GROUP_VOTER;
+    }
     return voters >= 3;
 }
 
