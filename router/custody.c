@@ -3,9 +3,11 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "router/members_internal.h"
+#include "router/registry.h"
 #include "router/site.h"
 
 #define UNKNOWN_QUEUES UINT64_MAX /* stands in for the IDs of deletions that were not recorded */
+#define UNKNOWN_NODES UINT64_C(1) /* stands in for former nodes that were not recorded; no node has the ID 0 */
 
 static uint32_t last_group(const struct topology *t)
 {
@@ -37,7 +39,12 @@ static uint64_t set_of(struct slice nodes)
 uint64_t custody_nodes(const struct topology *t, uint32_t group)
 {
     const struct placed *placed = topology_placed(t, group);
-    return set_of(slice_of(placed->nodes, placed->count)) | custody_of(t, group).former_nodes;
+    return set_of(slice_of(placed->nodes, placed->count)) | (custody_of(t, group).former_nodes & ~UNKNOWN_NODES);
+}
+
+bool custody_knows_all_nodes(const struct topology *t, uint32_t group)
+{
+    return topology_level(t) >= LEVEL_OF_VERSION_1 && !(custody_of(t, group).former_nodes & UNKNOWN_NODES);
 }
 
 bool custody_is_recoverable(const struct topology *t, uint32_t group)
@@ -61,7 +68,7 @@ void custody_note_placement(struct topology *t, uint32_t group, struct slice nod
 {
     struct custody *custody = &t->members->groups[group].custody;
     if (topology_level(t) < LEVEL_OF_VERSION_1) return;
-    custody->former_nodes = custody_nodes(t, group) & ~set_of(nodes);
+    custody->former_nodes = (custody->former_nodes | custody_nodes(t, group)) & ~set_of(nodes);
     custody->version++;
 }
 
@@ -78,6 +85,35 @@ void custody_note_unknown_past(struct topology *t)
     for (uint32_t group = t->group_count + 1; group <= last_group(t); group++)
         if (topology_group_is_there(t, group) && !custody_of(t, group).deleted_queues)
             custody_note_deletion(t, group, UNKNOWN_QUEUES);
+}
+
+void custody_note_upgrade(struct topology *t, uint16_t old_level)
+{
+    if (!old_level || old_level >= LEVEL_OF_VERSION_1 || topology_level(t) < LEVEL_OF_VERSION_1) return;
+    for (uint32_t group = 1; group <= last_group(t); group++)
+        if (topology_group_is_there(t, group)) t->members->groups[group].custody.former_nodes |= UNKNOWN_NODES;
+}
+
+static bool has_dead_letter_policy(const struct topology *t, struct slice vhost)
+{
+    static const char key[] = "\"dead-letter-exchange\"";
+    const struct registry_item *policy;
+    for (uint64_t cursor = 0; (policy = registry_next(t, REGISTRY_POLICY, &cursor));)
+        if (slice_equal(policy->vhost, vhost) && memmem(policy->value.data, policy->value.size, key, sizeof key - 1))
+            return true;
+    return false;
+}
+
+/* A queue can lose its dead-letter exchange before its group has reported the first dead letter. Patterns are ignored,
+ * because replicated state must not depend on a node's library for regular expressions. */
+void custody_note_policy_change(struct topology *t, struct slice vhost)
+{
+    const struct queue_record *queue;
+    if (!has_dead_letter_policy(t, vhost)) return;
+    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
+        if (!queue->is_log && queue->group <= last_group(t) && custody_overlooks_forwarding(t, queue->group) &&
+            slice_equal(queue->vhost, vhost))
+            t->members->groups[queue->group].custody.has_forwarded = true;
 }
 
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained)

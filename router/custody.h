@@ -14,9 +14,9 @@
 /* What a group has yet to confirm. All zero below LEVEL_OF_VERSION_1. */
 struct custody {
     uint64_t version;        /* grows with each new placement and each deletion */
-    uint64_t former_nodes;   /* They have left the placement, but may still have a replica. */
+    uint64_t former_nodes;   /* They have left the placement, but may still have a replica. Bit 0: any node may. */
     uint64_t deleted_queues; /* of a spare group: the sum of the hashes of their IDs, or 0 if there are none */
-    bool has_forwarded;      /* of a spare group: since it was last empty */
+    bool has_forwarded;      /* of a spare group: it may have, since it was last empty */
 };
 
 /* Returns the record of a valid group. */
@@ -27,6 +27,9 @@ bool custody_holds_messages(const struct topology *t, uint32_t group);
 
 /* Returns the servers that have, are getting or may still have a replica of the group. */
 uint64_t custody_nodes(const struct topology *t, uint32_t group);
+
+/* Returns false if custody_nodes() may lack a node that a replica began to move from before an upgrade. */
+bool custody_knows_all_nodes(const struct topology *t, uint32_t group);
 
 /* Returns true if the group is known to have deleted queues, and all nodes that may have their messages are still members. */
 bool custody_is_recoverable(const struct topology *t, uint32_t group);

@@ -236,7 +236,9 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
                c->group);
     if (r->reply_code || !change) return;
     if (t->members->level < LEVEL_OF_LINKS && c->group >= LEVEL_OF_LINKS) cluster_identity_create(t);
+    uint16_t old_level = t->members->level;
     t->members->level = (uint16_t)c->group;
+    custody_note_upgrade(t, old_level);
     custody_note_unknown_past(t);
     policy_changed(t); /* arguments of queues may mean more from here on */
 }

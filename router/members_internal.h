@@ -40,7 +40,7 @@ struct members {
     uint16_t level;
     struct member of[MEMBERS_MAX];
     struct slice settings[MEMBERS_MAX]; /* owned lists (cluster_settings.h): the cluster's, then by node */
-    struct placed_group *groups; /* the meta group and the spare groups included */
+    struct placed_group *groups;        /* the meta group and the spare groups included */
 };
 
 /* members.c: copies as much of `text` as fits into `size` bytes with a terminating zero. */
@@ -68,6 +68,8 @@ void custody_note_placement(struct topology *t, uint32_t group,
                             struct slice nodes); /* before it replaces the old one */
 void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id);
 void custody_note_unknown_past(struct topology *t); /* Any spare group may have deleted queues. */
+void custody_note_upgrade(struct topology *t, uint16_t old_level);
+void custody_note_policy_change(struct topology *t, struct slice vhost); /* Call it before the change. */
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 bool removal_guard_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r);
 void custody_encode(const struct topology *t, struct buf *b);

@@ -3,7 +3,7 @@
 
 #include "router/cluster_identity.h"
 #include "router/json.h"
-#include "router/members.h"
+#include "router/members_internal.h"
 #include "router/policy.h"
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
@@ -68,8 +68,10 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);
     bool new_words =
         !r->created && !slice_equal(registry_find(t, item.kind, item.vhost, item.name, item.detail)->value, item.value);
+    bool changes_policy = (r->created || new_words) && is_policy(item.kind);
+    if (changes_policy) custody_note_policy_change(t, item.vhost);
     registry_put(t, &item);
-    if ((r->created || new_words) && is_policy(item.kind)) policy_changed(t);
+    if (changes_policy) policy_changed(t);
 }
 
 static void not_there(struct topology_result *r, const struct registry_item *item)
@@ -124,6 +126,7 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     shovel_progress_forget(t, &key);
     if (key.kind == REGISTRY_VHOST) clear_vhost(t, key.name);
     if (key.kind == REGISTRY_USER) clear_user(t, key.name);
+    if (is_policy(key.kind)) custody_note_policy_change(t, key.vhost);
     registry_remove(t, &key);
     if (is_policy(key.kind) || key.kind == REGISTRY_VHOST) policy_changed(t);
 }

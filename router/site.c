@@ -161,6 +161,7 @@ static void take_members(struct topology *t, const struct topology *local)
         groups[i].class = source.class;
         groups[i].class.nodes = 0; /* These are node IDs of the other cluster. */
     }
+    custody_note_upgrade(t, local->members->level);
     custody_note_unknown_past(t);
 }
 

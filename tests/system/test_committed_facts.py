@@ -4,6 +4,7 @@ import concurrent.futures
 import shutil
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -133,6 +134,17 @@ def test_one_file_does_not_turn_on_the_replacement_of_failed_nodes():
         kit.kill(failed)
 
 
+def check_that_deletion_keeps_pending_messages(cluster, holder):
+    asked = kit.others(cluster, holder)[0]
+    kit.kill(holder)
+    kit.wait_for("the meta group has a leader", lambda: asked.get_json("/api/cluster/members")["leader"] not in (0, holder.number))
+    asked.change("DELETE", "/api/queues/%2F/source", timeout=60)
+    assert "deleted queues were still forwarding" in str(forget(asked, holder))
+    kit.start(cluster, holder)
+    with kit.connected(asked) as connection:
+        assert kit.bodies_of(kit.consume(connection, "target", 8, timeout=60)) == kit.numbered(8)
+
+
 def test_a_deletion_without_a_leader_does_not_give_up_moved_messages():
     """The messages that wait for room in their target protect their node until it returns"""
     with kit.cluster(settings={**SMALL, "publish_timeout_ms": 3000}) as cluster:
@@ -144,15 +156,22 @@ def test_a_deletion_without_a_leader_does_not_give_up_moved_messages():
             cluster.node(1).change("POST", "/api/queues/%2F/source/actions", body={"action": "move", "to": "target"})
             kit.wait_for("the source is empty",
                          lambda: not connection.call(1, "queue.declare", queue="source", passive=True).fields["message_count"])
-        holder = cluster.leader("source")
-        asked = kit.others(cluster, holder)[0]
-        kit.kill(holder)
-        kit.wait_for("the meta group has a leader", lambda: asked.get_json("/api/cluster/members")["leader"] not in (0, holder.number))
-        asked.change("DELETE", "/api/queues/%2F/source", timeout=60)
-        assert "deleted queues were still forwarding" in str(forget(asked, holder))
-        kit.start(cluster, holder)
-        with kit.connected(asked) as connection:
-            assert kit.bodies_of(kit.consume(connection, "target", 8, timeout=60)) == kit.numbered(8)
+        check_that_deletion_keeps_pending_messages(cluster, cluster.leader("source"))
+
+
+def test_a_deletion_without_a_leader_does_not_give_up_replayed_copies():
+    """The node fails as soon as the first copy has arrived"""
+    with kit.cluster(settings={**SMALL, "publish_timeout_ms": 3000}) as cluster, ThreadPoolExecutor() as pool:
+        cluster.wait_settled(60)
+        with kit.connected(cluster.node(1)) as connection:
+            kit.declare(connection, "target", arguments={"x-overflow": "reject-publish", "x-max-length": 5})
+            kit.declare(connection, "source", arguments={"x-queue-type": "stream", "x-initial-cluster-size": 1})
+            kit.publish(connection, "source", kit.numbered(8))
+            holder = cluster.leader("source")
+            pool.submit(holder.change, "POST", "/api/queues/%2F/source/actions", body={"action": "replay", "to": "target", "id": "all"})
+            kit.wait_for("a copy arrives",
+                         lambda: connection.call(1, "queue.declare", queue="target", passive=True).fields["message_count"])
+        check_that_deletion_keeps_pending_messages(cluster, holder)
 
 
 def test_a_replica_stays_while_the_others_only_seem_to_be_a_majority():
@@ -171,14 +190,15 @@ def test_a_replica_stays_while_the_others_only_seem_to_be_a_majority():
         kit.wait_for("the replica is removed", lambda: "replica_dropped" in kit.read_log(removed), 60)
 
 
-def test_a_founder_with_another_first_user_waits():
-    """An election would decide which password the administrator has"""
-    with places.prepared_cluster(binary=kit.binary(), settings={**SMALL, "default_pass": "other"}) as cluster, kit.explained(cluster):
+@pytest.mark.parametrize("key", ["default_pass", "default_user_tags.monitoring", "default_permissions.read"])
+def test_a_founder_with_another_first_user_waits(key):
+    """An election would decide which password and rights the administrator has"""
+    with places.prepared_cluster(binary=kit.binary(), settings={**SMALL, key: "true"}) as cluster, kit.explained(cluster):
         odd, second, third = cluster.nodes
         odd.start()
         cluster.settings = SMALL
         second.start()
-        wait_for_reason(odd, "default_user, default_pass or default_vhost differs")
+        wait_for_reason(odd, "default_user, its password, tags or permissions, or default_vhost differs")
         kit.start(cluster, third)
         wait_until_whole(cluster)
 

@@ -367,7 +367,7 @@ void applicant_answer(const struct applicant *a, struct slice request, const cha
                            : is_second_witness         ? "it is a witness too, and a cluster can have only one"
                            : a->params.request.has_run ? "it has data that it cannot use"
                            : a->params.joins_only || find_cluster(a) ? "it is waiting to join a cluster"
-                           : seed_differs   ? "default_user, default_pass or default_vhost differs"
+                           : seed_differs ? "default_user, its password, tags or permissions, or default_vhost differs"
                            : !a->own_number ? "it is still starting"
                                             : NULL;
     r->verdict = obstacle ? ADMISSION_NO_MEMBER : ADMISSION_EMPTY;

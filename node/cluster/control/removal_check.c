@@ -91,7 +91,7 @@ static bool is_proven(const struct broker *b, const struct removal_check *check,
     if (evidence->members)
         return !is_involved || has_majority_without(t, evidence->voters, evidence->stored, check->node);
     /* An older version does not record the nodes that a replica is still moving from. */
-    if (!leader) return !is_involved && topology_level(t) >= LEVEL_OF_VERSION_1;
+    if (!leader) return !is_involved && custody_knows_all_nodes(t, group);
     /* A failed node must be removable during an upgrade, when a leader of the older version does not reply. */
     return topology_member(t, leader)->level < LEVEL_OF_VERSION_1 &&
            b->now_ms >= check->began_ms + OLD_LEADER_WAIT_MS &&

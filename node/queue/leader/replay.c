@@ -2,6 +2,7 @@
 
 #include "node/protocols/common/amqp10_content.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/move.h"
 #include "node/queue/machine/outbox.h"
 #include "replication/store/run.h"
 #include "router/members.h"
@@ -200,6 +201,7 @@ enum replayer_state broker_replay(struct broker *b, struct replayer *r)
     uint64_t pending = r->counts ? 0 : copies_pending(h, r);
     if (r->next.offset >= r->end.offset) return pending ? REPLAYER_WAITS : REPLAYER_DONE;
     if (r->stops) return REPLAYER_DONE;
+    if (!r->counts && !broker_announce_forwarding(b, r->group, &r->announce_ms)) return REPLAYER_WAITS;
     if (pending >= REPLAY_PENDING_MAX) return REPLAYER_WAITS;
     return fetch(h, r, r->next.offset, 0, REPLAY_PIECE_BYTES) ? go_on(h, r) : REPLAYER_WAITS;
 }

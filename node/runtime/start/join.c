@@ -49,6 +49,18 @@ static uint64_t cluster_of_data(const struct node_settings *s)
     return cluster;
 }
 
+/* The order of the tags in the file does not matter. */
+static uint64_t hash_of_tags(const char *tags)
+{
+    uint64_t sum = 0;
+    while (*tags) {
+        size_t size = strcspn(tags, ",");
+        sum += hash_bytes(tags, size, 0);
+        tags += size + (tags[size] == ',');
+    }
+    return sum;
+}
+
 /* Any server may be elected to create the first user. The digest is keyed, because it must not reveal the password. */
 static uint32_t digest_of_seed(const struct node_settings *s)
 {
@@ -57,7 +69,11 @@ static uint32_t digest_of_seed(const struct node_settings *s)
     if (s->witness || !s->secret_size || !s->user) return 0;
     buf_put_counted(&text, slice_str(s->default_vhost));
     buf_put_counted(&text, slice_str(s->user));
-    buf_put_counted(&text, slice_str(*s->user ? s->password : ""));
+    if (*s->user) {
+        buf_put_counted(&text, slice_str(s->password));
+        buf_put_le64(&text, hash_of_tags(s->default_tags));
+        for (size_t i = 0; i < AUTH_PERMISSION_COUNT; i++) buf_put_counted(&text, slice_str(s->default_permissions[i]));
+    }
     CHECK(HMAC(EVP_sha256(), s->secret, (int)s->secret_size, text.data, text.size, mac, NULL));
     buf_close(&text);
     struct reader digest = reader_of(slice_of(mac, sizeof(uint32_t)));

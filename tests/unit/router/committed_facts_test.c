@@ -9,6 +9,7 @@
 #include "router/cluster_settings.h"
 #include "router/custody.h"
 #include "router/members.h"
+#include "router/registry.h"
 
 enum { GROUPS = 1, SPARE = 2 /* the only spare group */ };
 
@@ -136,7 +137,8 @@ static void place(uint32_t group, uint8_t node)
     must_apply(members_place_command(group, &(struct placed){1, {node}}));
 }
 
-static uint64_t declare_and_delete_in_spare_group(void)
+/* Returns the command that deletes the queue. */
+static struct topology_command declare_in_spare_group(void)
 {
     static const char one_replica[] = "\x1bx-quorum-initial-group-sizeb\1";
     struct topology_command command = {.type = TOPOLOGY_QUEUE_DECLARE,
@@ -147,7 +149,12 @@ static uint64_t declare_and_delete_in_spare_group(void)
     must_apply(command);
     assert_int_equal(topology_group_queues(t, SPARE), 1);
     command.type = TOPOLOGY_QUEUE_DELETE;
-    must_apply(command);
+    return command;
+}
+
+static uint64_t declare_and_delete_in_spare_group(void)
+{
+    must_apply(declare_in_spare_group());
     return topology_last_queue_id(t);
 }
 
@@ -195,6 +202,49 @@ static void a_node_holds_a_replica_until_its_group_reports_the_move(void **state
     assert_int_equal(custody_nodes(t, 1), 1 << 2 | 1 << 3);
 }
 
+static void any_node_may_hold_a_replica_until_its_group_reports_after_an_upgrade(void **state)
+{
+    (void)state;
+    place(1, 1);
+    assert_false(custody_knows_all_nodes(t, 1));
+    must_apply(members_level_command(LEVEL_OF_VERSION_1));
+    place(1, 2);
+    assert_false(custody_knows_all_nodes(t, 1));
+    assert_int_equal(custody_nodes(t, 1), 1 << 1 | 1 << 2);
+    must_apply(custody_confirm_command(1, custody_of(t, 1).version, 1 << 3, false));
+    must_apply(members_level_command(LEVEL_OF_VERSION_1));
+    assert_true(custody_knows_all_nodes(t, 1));
+    assert_int_equal(custody_nodes(t, 1), 1 << 2 | 1 << 3);
+}
+
+static bool is_protected_after(struct topology_command policy, struct topology_command change)
+{
+    must_apply(custody_confirm_command(SPARE, custody_of(t, SPARE).version, 1 << 1, true));
+    must_apply(policy);
+    struct topology_command deletion = declare_in_spare_group();
+    must_apply(change);
+    must_apply(deletion);
+    must_apply(custody_give_up_command(SPARE, topology_last_queue_id(t)));
+    return custody_holds_messages(t, SPARE);
+}
+
+static void dead_letters_stay_protected_without_their_policy(void **state)
+{
+    (void)state;
+    struct topology_command clear =
+        registry_clear_command(REGISTRY_POLICY, slice_str("/"), slice_str("p"), slice_str(""));
+    struct topology_command limit = registry_set_command(
+        REGISTRY_POLICY, clear.vhost, clear.name, slice_str(""),
+        slice_str("{\"apply-to\":\"all\",\"definition\":{\"max-length\":1},\"pattern\":\"q\",\"priority\":0}"));
+    struct topology_command dead_letters = limit;
+    dead_letters.arguments = slice_str(
+        "{\"apply-to\":\"all\",\"definition\":{\"dead-letter-exchange\":\"x\"},\"pattern\":\"q\",\"priority\":0}");
+    place(SPARE, 1);
+    assert_true(is_protected_after(dead_letters, clear));
+    assert_true(is_protected_after(dead_letters, limit));
+    assert_false(is_protected_after(limit, clear));
+}
+
 static uint16_t remove_guarded(uint8_t node, struct removal_guard guard)
 {
     struct topology_command command = member_state_command(node, MEMBER_GONE);
@@ -236,6 +286,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_group_holds_messages_until_it_reports_otherwise, found, destroy),
         cmocka_unit_test_setup_teardown(a_group_is_lost_only_with_a_node_of_its_own, found, destroy),
         cmocka_unit_test_setup_teardown(a_node_holds_a_replica_until_its_group_reports_the_move, found, destroy),
+        cmocka_unit_test_setup_teardown(any_node_may_hold_a_replica_until_its_group_reports_after_an_upgrade,
+                                        found_at_previous_level, destroy),
+        cmocka_unit_test_setup_teardown(dead_letters_stay_protected_without_their_policy, found, destroy),
         cmocka_unit_test_setup_teardown(a_removal_is_refused_if_its_check_is_outdated, found, destroy),
         cmocka_unit_test_setup_teardown(a_mixed_cluster_applies_commands_as_the_older_version_does,
                                         found_at_previous_level, destroy),
