@@ -117,6 +117,22 @@ def test_a_failover_keeps_a_backup_that_the_standby_missed():
         b.ctl("backup", before)
 
 
+def test_a_switchover_keeps_a_backup_that_the_primary_had_lost():
+    with two_sites() as (a, b):
+        before, lost = a.made.dir / "before", a.made.dir / "lost"
+        a.ctl("standby", "enable", "--peer", b.peers, "--secret-file", a.secret)
+        a.ctl("backup", before)
+        with undone(a, is_forced=False):
+            publish(a, 1)
+            a.ctl("backup", lost)
+        a.wait_healthy()
+        pair(a, b)
+        a.ctl("standby", "switchover")
+        b.wait_healthy()
+        assert "not in this cluster's history" in b.ctl("backup", lost, code=DATA)
+        b.ctl("backup", before)
+
+
 def test_groups_that_are_forced_on_several_survivors():
     """Each survivor's recovery is recorded once, although their reports alternate."""
     with running_site(3) as site:

@@ -1,6 +1,11 @@
 #include "node/cluster/meta/cut_history.h"
 
 #include "base/check.h"
+#include "router/site.h"
+
+/* A demoted site takes cuts for backups, which its successor never sees. They have the same data as the final cut, and
+ * continue the last range. The cuts of any other history start at a random number, so they are much further away. */
+enum { DEMOTED_CUTS_MAX = 4096 };
 
 static bool starts_after(const struct cut_range *range, uint32_t timeline, uint64_t cut)
 {
@@ -21,8 +26,11 @@ void cut_history_add(struct cut_history *h, uint32_t timeline, uint64_t cut)
 
 bool cut_history_contains(const struct cut_history *h, uint32_t timeline, uint64_t cut)
 {
-    for (const struct cut_range *range = h->ranges; range < h->ranges + h->count; range++)
-        if (range->timeline == timeline && range->first <= cut && cut <= range->last) return true;
+    for (const struct cut_range *range = h->ranges, *end = range + h->count; range < end; range++) {
+        if (range->timeline != timeline || cut < range->first) continue;
+        bool precedes_final = range + 1 < end && range[1].timeline == timeline && range[1].first == SITE_FINAL_CUT;
+        if (cut <= range->last || (precedes_final && cut - range->last <= DEMOTED_CUTS_MAX)) return true;
+    }
     return h->count == CUT_HISTORY_RANGES_MAX && starts_after(&h->ranges[0], timeline, cut);
 }
 

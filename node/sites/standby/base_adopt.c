@@ -104,7 +104,8 @@ static struct base_id state_to_replace(const struct coordinator *c)
 {
     const struct site *site = site_of(c->standby);
     struct cut_range last = cut_history_last(site_machine_cuts(&c->meta->machine));
-    return site->has_state && site->released_cut ? (struct base_id){last.timeline, last.last} : (struct base_id){0};
+    bool is_at_cut = site->released_cut || last.last == SITE_FINAL_CUT;
+    return site->has_state && is_at_cut ? (struct base_id){last.timeline, last.last} : (struct base_id){0};
 }
 
 void base_adopt_turn(struct coordinator *c)

@@ -74,15 +74,11 @@ void base_take_begin(struct coordinator *c, const struct marker *marker)
     }
 }
 
-/* All groups have just taken part in a cut, so the history allows for every forced recovery. A switchover brings
- * all data, but not the cuts of the backups that the demoted site took meanwhile. */
+/* All groups have just taken part in a cut, so the history allows for every forced recovery. */
 static bool lacks_previous(const struct coordinator *c)
 {
-    const struct site *site = site_of(c->standby);
     struct base_id id = c->order.replaces;
-    bool is_taken_over = id.timeline && id.timeline == site->continues_timeline;
-    if (!id.cut || (is_taken_over && !c->order.is_for_standby)) return false;
-    return !cut_history_contains(site_machine_cuts(&c->meta->machine), id.timeline, id.cut);
+    return id.cut && !cut_history_contains(site_machine_cuts(&c->meta->machine), id.timeline, id.cut);
 }
 
 static void take_pinned(struct coordinator *c, const struct message *m)

@@ -142,14 +142,24 @@ static bool is_next_state(const struct topology *t, struct slice bytes, struct s
     return !r.failed && !reader_left(&r) && next->step == topology_site(t)->step + 1;
 }
 
+/* Both sites record a completed switchover. `level` is that of the definitions at the final cut, on which they agree. */
+static void record_final_cut(struct site_machine *m, uint16_t level)
+{
+    if (level >= LEVEL_OF_VERSION_1)
+        cut_history_add(site_machine_cuts(m), topology_site(m->topology)->timeline, SITE_FINAL_CUT);
+}
+
 static void take_over(struct site_machine *m, const struct entry *e, struct reader *r)
 {
     struct take_over t;
     struct site next;
     struct buf merged = {0};
     if (!take_over_decode(&t, r) || t.index != e->index || !is_next_state(m->topology, t.site, &next)) return;
-    if (!m->copy.machine || !site_owns_definitions(&next) || !merge_into_copy(m, &t)) return;
-    if (!next.continues_timeline) topology_skip_queue_ids(m->copy.topology);
+    if (!m->copy.machine || !site_owns_definitions(&next)) return;
+    uint16_t level = topology_level(m->copy.topology);
+    if (!merge_into_copy(m, &t)) return;
+    if (next.continues_timeline) record_final_cut(m, level);
+    else topology_skip_queue_ids(m->copy.topology);
     meta_machine_encode(m->copy.machine, &merged, NULL);
     int code = m->inner.ops->restore(m->inner.self, buf_slice(&merged), NULL);
     CHECK(!code);
@@ -204,7 +214,9 @@ static bool begin_following(struct site_machine *m, const struct site *next)
 {
     struct manifest base = {0};
     if (!m->copy.machine) return false;
-    if (!next->base_is_own) {
+    if (next->base_is_own) {
+        record_final_cut(m, topology_level(m->copy.topology));
+    } else {
         bool is_usable = site_machine_has_base(m, (struct base_id){next->base_timeline, next->base_cut}) &&
                          !manifest_decode(buf_slice(&m->copy.incoming), &base, NULL) &&
                          !open_machine(m, &m->copy, base.machine, NULL);

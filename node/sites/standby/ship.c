@@ -120,6 +120,8 @@ static void add_final_marker(const struct standby_group *g, struct buf *records,
 {
     struct marker marker = {.cut = SITE_FINAL_CUT, .wall_ms = site_of(g->standby)->released_wall_ms};
     struct buf bytes = {0};
+    marker.timeline = site_of(g->standby)->timeline;
+    marker.is_recorded = g->id && standby_is_at_version_1(g->standby); /* The meta group waits for the promotion. */
     if (!g->id) marker.spares = standby_existing_spares(g->standby, g->machine.copy.topology);
     site_entry_begin(&bytes, SITE_ENTRY_MARKER);
     marker_encode(&marker, &bytes);
