@@ -82,10 +82,7 @@ struct site {
     uint32_t floors[MEMBERS_MAX]; /* by node: its epochs below this one ended when the site last stopped serving */
 
     /* All of the following are 0 below LEVEL_OF_VERSION_1. */
-    struct site_clocks {
-        uint64_t released_ms;  /* this site's wall time when it set `released_wall_ms` */
-        int64_t peer_ahead_ms; /* the other site's wall time minus this one's, as last measured */
-    } clocks;
+    int64_t peer_ahead_ms; /* the other site's wall time minus this one's, as last measured */
     struct site_recovery { /* the last forced recovery since the site's promotion */
         uint64_t id;       /* 0: there was none */
         uint64_t step;

@@ -1,6 +1,7 @@
 """Nothing expires early because the wall clocks of two machines differ."""
 
 import contextlib
+import re
 import time
 
 import pytest
@@ -73,11 +74,17 @@ def test_the_recovery_point_and_the_timeline_allow_for_the_skew(skew_s):
         assert 0 <= c.status()["timeline"] - b.status()["timeline"] < 600
 
 
+def has_stored_skew(node):
+    numbers = [int(number) for path in (node.dir / "data").glob("clock-?") for number in re.findall(rb"\d+", path.read_bytes())]
+    return any(abs(number / 1000 - SKEW_S) < 10 for number in numbers)
+
+
 def set_ahead(nodes):
     assert len(nodes) == 2
     for node in nodes:
         faults.of(node).shift_clock(SKEW_S)
-    kit.wait_for("the skews are stored", lambda: all(list((node.dir / "data").glob("clock-?")) for node in nodes))
+    kit.wait_for("the skews are stored", lambda: all(map(has_stored_skew, nodes)))
+    time.sleep(1)   # Each shard stores its own, once per second.
     return nodes
 
 
@@ -92,7 +99,9 @@ def promote_on(site, nodes, *options):
         node.start()
     site.first = nodes[0]
     site.wait(stale=False)
+    rpo_ms = site.status()["rpo_ms"]
     site.ctl("standby", "failover", "--yes", *options)
+    return rpo_ms
 
 
 @pytest.mark.long
@@ -103,8 +112,28 @@ def test_a_restarted_standby_is_promoted_by_nodes_whose_clocks_are_ahead():
         fill(a, 30_000)
         wait_caught_up(a, b)
         kit.kill(a.first)
-        promote_on(b, ahead)
+        assert promote_on(b, ahead) < HOUR_MS, "the RPO"
         check_expiry(b)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_reading", [True, False])
+def test_a_standby_counts_only_the_downtime_that_its_own_clock_has_measured(has_reading):
+    """With a reading, the shift of the clock is the length of the outage. Without one, it may be a skew."""
+    with site_with_clocks(0) as a, site_with_clocks(0) as b:
+        fill(a, 30_000)
+        pair(a, b)
+        kit.kill(a.first)
+        time.sleep(2)   # The node stores its readings once per second.
+        kit.kill(b.first)
+        for path in [] if has_reading else list((b.first.dir / "data").glob("clock-?")):
+            path.unlink()
+        faults.of(b.first).shift_clock(SKEW_S)
+        promote_on(b, b.nodes)
+        if has_reading:
+            kit.wait_for("the outage is counted", lambda: depth(b.first, "long") == 0, 60)
+        else:
+            check_expiry(b)
 
 
 @pytest.mark.long

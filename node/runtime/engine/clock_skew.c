@@ -8,6 +8,7 @@
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/promotion.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "node/sites/standby/clock_readings.h"
 #include "replication/cluster/layout.h"
 #include "replication/group/clock.h"
 #include "replication/sys/checked_file.h"
@@ -28,11 +29,12 @@ struct clock_skew {
     struct buf text; /* that the job writes */
     int code;        /* its result */
     bool is_saving, is_unsaved;
+    struct clock_readings readings;
     uint32_t group_count;
-    struct group_skew groups[]; /* The meta group has no clock, so its item is the skew to the primary. */
+    struct group_skew groups[]; /* The meta group has no clock, so its item is unused. */
 };
 
-/* --- the file, which has one number for each group --- */
+/* --- the file, which has one number for each queue group, and then the readings --- */
 
 struct clock_skew *clock_skew_open(struct engine *e)
 {
@@ -44,7 +46,13 @@ struct clock_skew *clock_skew_open(struct engine *e)
     snprintf(s->path, sizeof s->path, "%s/clock-%u", e->params.data_dir, e->params.shard);
     if (checked_file_read(e->params.fs, s->path, &found, NULL)) return s;
     char *at = found.text;
-    for (uint32_t group = 0; group < count; group++) s->groups[group].ahead_ms = strtoull(at, &at, 10);
+    for (uint32_t group = 1; group < count; group++) s->groups[group].ahead_ms = strtoull(at, &at, 10);
+    s->readings.cut = strtoull(at, &at, 10);
+    s->readings.cut_wall_ms = strtoull(at, &at, 10);
+    s->readings.seen_wall_ms = strtoull(at, &at, 10);
+    s->readings.peer = strtoull(at, &at, 10);
+    s->readings.peer_ahead_ms = strtoll(at, &at, 10);
+    standby_load_readings(e->standby, &s->readings);
     mem_free(found.text);
     return s;
 }
@@ -76,8 +84,11 @@ static void on_saved(struct job *job)
 
 static void save(struct clock_skew *s)
 {
-    for (uint32_t group = 0; group < s->group_count; group++)
+    for (uint32_t group = 1; group < s->group_count; group++)
         buf_printf(&s->text, "%" PRIu64 "\n", s->groups[group].ahead_ms);
+    const struct clock_readings *r = &s->readings;
+    buf_printf(&s->text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRId64 "\n", r->cut, r->cut_wall_ms,
+               r->seen_wall_ms, r->peer, r->peer_ahead_ms);
     s->is_saving = true;
     s->is_unsaved = false;
     s->job = (struct job){.run = run_save, .done = on_saved};
@@ -124,9 +135,8 @@ void clock_skew_measure(struct clock_skew *s)
 {
     const struct engine *e = s->engine;
     const struct site *site = topology_site(e->topology);
-    uint64_t wall_ms = e->io->clock_ms(e->io->self), ahead_ms;
-    if (site->role == SITE_STANDBY && site->has_state && standby_measure_skew(e->standby, &ahead_ms))
-        update(s, 0, ahead_ms);
+    uint64_t wall_ms = e->io->clock_ms(e->io->self);
+    s->is_unsaved |= standby_renew_readings(e->standby, &s->readings);
     for (uint32_t group = 1; group < s->group_count; group++) {
         struct group_skew *skew = &s->groups[group];
         if (!e->groups[group].group || !e->groups[group].queues) continue;
@@ -140,11 +150,6 @@ void clock_skew_measure(struct clock_skew *s)
         }
     }
     if (s->is_unsaved && !s->is_saving && !e->stopping) save(s);
-}
-
-uint64_t clock_skew_to_primary_ms(const struct clock_skew *s)
-{
-    return s->groups[0].ahead_ms;
 }
 
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms)

@@ -2,7 +2,7 @@
  *
  * A queue group's downtime is the new leader's wall time minus that of the last entry, which another node may have
  * written. Each replica therefore stores how far its clock is ahead of the entries, and subtracts that until the group has
- * counted the downtime. A node whose clock agrees with the others writes no file.
+ * counted the downtime. The same file has the readings of a paired site's node (node/sites/standby/clock_readings.h).
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_RUNTIME_ENGINE_CLOCK_SKEW_H
@@ -24,7 +24,5 @@ void clock_skew_close(struct clock_skew *s);
 void clock_skew_measure(struct clock_skew *s);
 /* Returns the wall time for the entries of an open replica, given the node's. */
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms);
-/* Returns how far the clock of a standby's node is ahead of the primary's cuts. */
-uint64_t clock_skew_to_primary_ms(const struct clock_skew *s);
 
 #endif

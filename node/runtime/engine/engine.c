@@ -98,12 +98,6 @@ static void on_applied_source(void *self, uint32_t group, uint32_t timeline, con
     if (e->io->applied_source) e->io->applied_source(e->io->self, group, timeline, entry);
 }
 
-static uint64_t stored_skew_ms(void *self)
-{
-    const struct engine *e = self;
-    return clock_skew_to_primary_ms(e->clock_skew);
-}
-
 static void open_standby(struct engine *e)
 {
     struct standby_params params = {
@@ -117,7 +111,7 @@ static void open_standby(struct engine *e)
         .saves_space = &e->saves_room,
         .wal_bytes = e->params.standby_wal_bytes,
         .staged_bytes = e->params.standby_staged_bytes,
-        .io = {e, send_to_site, on_adopts, on_applied_source, stored_skew_ms},
+        .io = {e, send_to_site, on_adopts, on_applied_source},
     };
     e->standby = standby_create(&params);
 }

@@ -172,7 +172,7 @@ static bool may_adopt(struct coordinator *c, const struct site *site)
     return (!has_stragglers && !awaits_probes) || now_ms >= c->wish.majority_ms + STRAGGLERS_WAIT_MS;
 }
 
-static void adopt(const struct coordinator *c, struct site *next)
+static void adopt(struct site *next)
 {
     next->has_state = true;
     next->base_is_own = false;
@@ -180,7 +180,7 @@ static void adopt(const struct coordinator *c, struct site *next)
     next->timeline = next->base_timeline = next->offer.timeline;
     next->base_cut = next->released_cut = next->offer.cut;
     next->base_spares = next->offer.spares;
-    clocks_note_release(c->standby, next, next->offer.wall_ms);
+    next->released_wall_ms = next->offer.wall_ms;
     next->offer = (struct site_base){0};
 }
 
@@ -213,6 +213,6 @@ bool base_adopt_decide(struct coordinator *c, struct site *next)
         return true;
     }
     if (!next->offer.cut || !may_adopt(c, next)) return false;
-    adopt(c, next);
+    adopt(next);
     return true;
 }

@@ -5,6 +5,9 @@
 enum {
     PRECISION_MS = 1000,      /* Differences between clocks are rounded, so that latency is not taken for one. */
     ROUND_TRIP_MAX_MS = 1000, /* of a measurement. Half of it is the error, which the rounding must hide. */
+    /* A stored reading dates only the cuts that closely follow it, because the primary's clock may have been set since. */
+    READING_VALID_MS = 60000,
+    READING_VALID_CUTS = 1000,
 };
 
 static uint64_t elapsed_ms(uint64_t from_ms, uint64_t until_ms)
@@ -44,26 +47,43 @@ uint64_t clocks_site_wall_ms(const struct coordinator *c)
 
 /* --- the other site's clock --- */
 
-void clocks_measure_peer(struct coordinator *c, uint64_t sent_ms, uint64_t peer_wall_ms)
+static bool differ(uint64_t a_ms, uint64_t b_ms)
 {
-    uint64_t round_trip_ms = now_of(c->standby) - sent_ms;
-    if (!peer_wall_ms || round_trip_ms >= ROUND_TRIP_MAX_MS) return;
-    c->peer_ahead_ms = difference_ms(peer_wall_ms + round_trip_ms / 2, standby_wall_ms(c->standby));
-    c->has_measured_peer = true;
+    return a_ms - b_ms + PRECISION_MS > 2 * (uint64_t)PRECISION_MS;
+}
+
+bool clocks_measure_peer(struct standby *s, uint64_t sent_ms, uint64_t peer_wall_ms)
+{
+    uint64_t round_trip_ms = now_of(s) - sent_ms;
+    if (!peer_wall_ms || round_trip_ms >= ROUND_TRIP_MAX_MS) return false;
+    s->readings.peer = site_of(s)->partner;
+    s->readings.peer_ahead_ms = difference_ms(peer_wall_ms + round_trip_ms / 2, standby_wall_ms(s));
+    return true;
+}
+
+int64_t standby_peer_ahead_ms(const struct standby *s)
+{
+    const struct site *site = site_of(s);
+    return s->readings.peer == site->partner ? s->readings.peer_ahead_ms : site->peer_ahead_ms;
 }
 
 bool clocks_decide(struct coordinator *c, struct site *next)
 {
-    uint64_t change_ms = (uint64_t)c->peer_ahead_ms - (uint64_t)next->clocks.peer_ahead_ms;
-    bool is_rounding = change_ms + PRECISION_MS <= 2 * (uint64_t)PRECISION_MS;
-    if (!c->has_measured_peer || is_rounding || !standby_is_at_version_1(c->standby)) return false;
-    next->clocks.peer_ahead_ms = c->peer_ahead_ms;
+    int64_t ahead_ms = standby_peer_ahead_ms(c->standby);
+    if (!c->has_measured_peer || !standby_is_at_version_1(c->standby)) return false;
+    if (!differ((uint64_t)ahead_ms, (uint64_t)next->peer_ahead_ms)) return false;
+    next->peer_ahead_ms = ahead_ms;
     return true;
 }
 
 static uint64_t peer_wall_ms(const struct standby *s)
 {
-    return standby_wall_ms(s) + (uint64_t)site_of(s)->clocks.peer_ahead_ms;
+    return standby_wall_ms(s) + (uint64_t)standby_peer_ahead_ms(s);
+}
+
+uint64_t clocks_share_peer_ms(const struct standby *s)
+{
+    return s->coordinator && s->coordinator->has_measured_peer ? peer_wall_ms(s) : 0;
 }
 
 uint64_t clocks_pair_wall_ms(const struct standby *s)
@@ -73,14 +93,12 @@ uint64_t clocks_pair_wall_ms(const struct standby *s)
 
 /* --- the age of the released cut --- */
 
-void clocks_note_release(const struct standby *s, struct site *next, uint64_t cut_wall_ms)
-{
-    next->released_wall_ms = cut_wall_ms;
-    next->clocks.released_ms = standby_is_at_version_1(s) ? standby_wall_ms(s) : 0;
-}
-
 void clocks_turn(struct standby *s)
 {
+    if (!s->start_wall_ms) {
+        s->start_wall_ms = standby_wall_ms(s);
+        s->start_ms = now_of(s);
+    }
     bool was_replaying = !s->seen_release.had_caught_up;
     s->seen_release.had_caught_up = s->broker->has_caught_up;
     if (s->seen_release.wall_ms == site_of(s)->released_wall_ms) return;
@@ -96,26 +114,53 @@ uint64_t clocks_estimate_rpo_ms(const struct standby *s)
     return elapsed_ms(site->released_wall_ms, is_own_state ? standby_wall_ms(s) : peer_wall_ms(s));
 }
 
-bool standby_measure_skew(const struct standby *s, uint64_t *ahead_ms)
+/* Returns the latest time, by this node's clock, at which the released cut can have been taken; or 0 if `r` does not tell. */
+static uint64_t date_release_ms(const struct clock_readings *r, const struct site *site, uint64_t valid_ms)
 {
-    if (!s->seen_release.wall_ms || s->seen_release.precedes_start) return false;
+    uint64_t later_ms = site->released_wall_ms - r->cut_wall_ms;
+    bool is_valid = r->seen_wall_ms && site->released_cut - r->cut < READING_VALID_CUTS && later_ms < valid_ms;
+    return is_valid ? r->seen_wall_ms + later_ms : 0;
+}
+
+/* Errs on the side of too short. The monotonic clock misses the time before this node's start, which counts only if the
+ * node has a reading of its own. If its wall clock was set since the start, the earlier of the two times applies. */
+static uint64_t release_age_ms(const struct standby *s)
+{
     uint64_t age_ms = elapsed_ms(s->seen_release.at_ms, now_of(s));
-    *ahead_ms = elapsed_ms(s->seen_release.wall_ms + age_ms, standby_wall_ms(s));
+    uint64_t taken_ms = date_release_ms(&s->readings, site_of(s), READING_VALID_MS);
+    if (!s->seen_release.precedes_start || !taken_ms) return age_ms;
+    uint64_t wall_ms = standby_wall_ms(s), steady_ms = s->start_wall_ms + elapsed_ms(s->start_ms, now_of(s));
+    uint64_t by_wall_ms = elapsed_ms(taken_ms, wall_ms < steady_ms ? wall_ms : steady_ms);
+    return by_wall_ms > age_ms ? by_wall_ms : age_ms;
+}
+
+void standby_load_readings(struct standby *s, const struct clock_readings *stored)
+{
+    s->readings = *stored;
+}
+
+static bool renew_cut_reading(const struct standby *s, struct clock_readings *stored)
+{
+    const struct site *site = site_of(s);
+    if (site->role != SITE_STANDBY || !site->has_state) return false;
+    if (!s->seen_release.had_caught_up || s->seen_release.wall_ms != site->released_wall_ms) return false;
+    uint64_t seen_wall_ms = standby_wall_ms(s) - release_age_ms(s);
+    if (!differ(seen_wall_ms, date_release_ms(stored, site, READING_VALID_MS / 2))) return false;
+    stored->cut = site->released_cut;
+    stored->cut_wall_ms = site->released_wall_ms;
+    stored->seen_wall_ms = seen_wall_ms;
     return true;
 }
 
-/* Errs on the side of too short. The monotonic clock misses the time before this node's start. This site's wall clock
- * supplies that, but another node may have timed the release, so it counts only as far as the time of the cut agrees. */
-static uint64_t release_age_ms(const struct standby *s)
+bool standby_renew_readings(const struct standby *s, struct clock_readings *stored)
 {
-    const struct site *site = site_of(s);
-    uint64_t age_ms = elapsed_ms(s->seen_release.at_ms, now_of(s));
-    if (!s->seen_release.precedes_start || !site->clocks.released_ms) return age_ms;
-    uint64_t since_release_ms = elapsed_ms(site->clocks.released_ms, standby_wall_ms(s));
-    uint64_t cut_ms = site->released_wall_ms + s->params.io.stored_skew_ms(s->params.io.self);
-    uint64_t since_cut_ms = elapsed_ms(cut_ms, standby_wall_ms(s));
-    uint64_t by_wall_ms = since_release_ms < since_cut_ms ? since_release_ms : since_cut_ms;
-    return by_wall_ms > age_ms ? by_wall_ms : age_ms;
+    const struct clock_readings *r = &s->readings;
+    bool has_changed = renew_cut_reading(s, stored);
+    if (stored->peer == r->peer && !differ((uint64_t)stored->peer_ahead_ms, (uint64_t)r->peer_ahead_ms))
+        return has_changed;
+    stored->peer = r->peer;
+    stored->peer_ahead_ms = r->peer_ahead_ms;
+    return true;
 }
 
 /* The group counts this site's wall time minus that of its last entry, less what is skipped. What remains is the time up

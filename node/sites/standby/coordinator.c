@@ -123,7 +123,7 @@ static void measure(struct coordinator *c, uint64_t sent_ms, uint64_t peer_wall_
     struct standby *s = c->standby;
     const struct site *site = site_of(s);
     if (sent_ms > now_of(s) || !coordinator_hears_peer(c)) return;
-    clocks_measure_peer(c, sent_ms, peer_wall_ms);
+    c->has_measured_peer |= clocks_measure_peer(s, sent_ms, peer_wall_ms);
     /* A primary whose newest cut is older than the released one may have returned to an older state. */
     bool is_behind = site->has_state && c->peer.timeline == site->timeline && c->peer.cut < site->released_cut;
     if (site->role == SITE_STANDBY && c->peer.cut && !is_behind && !site->has_diverged)

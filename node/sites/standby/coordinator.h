@@ -93,7 +93,6 @@ struct coordinator {
     /* The timeline from which the peer's failover continued; 0 if there was none, or the peer does not say. */
     uint32_t peer_forked_timeline;
     bool has_measured_peer;
-    int64_t peer_ahead_ms;         /* as in struct site_clocks */
     struct site_recovery recovery; /* to be recorded, if its step is the next one */
     /* Other sites of the pair, such as a replaced standby or an old primary. */
     struct standby_peer candidate; /* a standby that answers at those addresses */
@@ -147,10 +146,8 @@ void clocks_note_leader(struct coordinator *c, uint64_t wall_ms); /* of a group 
 void clocks_end_round(struct coordinator *c);
 /* Returns the wall time for a cut. No group's clock is behind it, so no group counts too much time up to the cut. */
 uint64_t clocks_site_wall_ms(const struct coordinator *c);
-void clocks_measure_peer(struct coordinator *c, uint64_t sent_ms, uint64_t peer_wall_ms);
 bool clocks_decide(struct coordinator *c, struct site *next);
 uint64_t clocks_pair_wall_ms(const struct standby *s); /* side 1's, which both sites can tell without talking */
-void clocks_note_release(const struct standby *s, struct site *next, uint64_t cut_wall_ms);
 
 /* release.c */
 bool release_decide(struct coordinator *c, struct site *next);

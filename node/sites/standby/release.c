@@ -69,7 +69,7 @@ bool release_decide(struct coordinator *c, struct site *next)
         return has_new_spares;
     }
     next->released_cut = stored.cut;
-    clocks_note_release(c->standby, next, stored.wall_ms);
+    next->released_wall_ms = stored.wall_ms;
     next->offer = (struct site_base){0}; /* The primary has vouched only for the previous state. */
     return true;
 }

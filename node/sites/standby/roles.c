@@ -21,7 +21,7 @@ void role_stop_serving(const struct coordinator *c, struct site *next, enum site
     next->role = (uint8_t)role;
     next->home_id = cluster_home_id(t);
     next->is_opening = next->awaits_confirmation = next->has_state = false;
-    clocks_note_release(c->standby, next, clocks_site_wall_ms(c));
+    next->released_wall_ms = clocks_site_wall_ms(c);
     next->spares = 0;
     topology_lives(t, raise_floor, next);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "node/runtime/logger/logger.h"
+#include "node/sites/standby/clock_readings.h"
 #include "node/sites/standby/machine.h"
 #include "node/sites/standby/message.h"
 #include "node/sites/standby/standby_shard.h"
@@ -152,6 +153,8 @@ struct standby {
         uint64_t at_ms;                     /* when this shard saw it change */
         bool precedes_start, had_caught_up; /* It came from the stored log; that log was applied at the last turn. */
     } seen_release;
+    struct clock_readings readings; /* Those of the cut are from before this node's start. */
+    uint64_t start_wall_ms, start_ms; /* both clocks at the first turn */
     /* shard 0 */
     struct coordinator *coordinator; /* NULL unless this node leads the meta group */
     uint8_t noted_role;
@@ -237,6 +240,10 @@ void recovery_receive_reply(struct standby_group *g, const struct message *m);
 
 /* clocks.c */
 void clocks_turn(struct standby *s);
+/* Takes the other site's wall time, or 0, from the reply to a request of `sent_ms`. Returns false if it is unusable. */
+bool clocks_measure_peer(struct standby *s, uint64_t sent_ms, uint64_t peer_wall_ms);
+/* Returns the other site's wall time if this node is the coordinator and has measured it, and otherwise 0. */
+uint64_t clocks_share_peer_ms(const struct standby *s);
 /* Sets the part of a promotion that decides how much time has passed for the messages. */
 void clocks_time_promotion(const struct standby_group *g, struct promotion *p);
 /* Returns how long ago the primary took the released cut, for a standby that has not heard from it since a restart. */

@@ -13,8 +13,6 @@ struct standby_io {
     /* The replica has stopped at a base copy. The owner calls standby_adoption_begin() when the replica is idle. */
     void (*adopts)(void *self, uint32_t group);
     void (*applied_source)(void *self, uint32_t group, uint32_t timeline, const struct entry *e);
-    /* Returns the last result of standby_measure_skew(), also after a restart. */
-    uint64_t (*stored_skew_ms)(void *self);
 };
 
 struct standby_params {
@@ -35,9 +33,6 @@ void standby_stop(struct standby *s);                                /* It start
 bool standby_idle(const struct standby *s);                          /* No job is running. */
 void standby_leave_broker(struct standby *s); /* Fails open calls. Only standby_detach() and the next one may follow. */
 void standby_destroy(struct standby *s);      /* It must be idle, and have no replicas. */
-
-/* Measures how far this node's wall clock is ahead of the primary's cuts. Returns false if it has seen no release yet. */
-bool standby_measure_skew(const struct standby *s, uint64_t *ahead_ms);
 
 /* Puts the wrapper around the machine of a replica that is about to open, and completes `params`. */
 void standby_wrap(struct standby *s, struct queue_machine *queues, struct meta_machine *meta,

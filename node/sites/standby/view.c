@@ -40,6 +40,7 @@ void view_answer(struct standby *s, const struct message *request)
     buf_put_u8(&draft.bytes, v->problem);
     buf_put_varint(&draft.bytes, v->copied_bytes);
     buf_put_varint(&draft.bytes, v->copy_bytes);
+    buf_put_varint(&draft.bytes, clocks_share_peer_ms(s));
     message_send(s, request->from, &draft);
 }
 
@@ -55,8 +56,11 @@ void view_receive(struct standby *s, const struct message *m)
     v.problem = reader_u8(&r);
     v.copied_bytes = reader_varint(&r);
     v.copy_bytes = reader_varint(&r);
+    uint64_t peer_wall_ms = reader_left(&r) ? reader_varint(&r) : 0;
     if (r.failed || asked_ms > now_of(s) || v.problem >= STANDBY_PROBLEMS) return;
-    if (v.key == s->view.key && !s->coordinator) s->view = v;
+    if (v.key != s->view.key || s->coordinator) return;
+    s->view = v;
+    clocks_measure_peer(s, asked_ms, peer_wall_ms);
 }
 
 /* After a restart of all nodes, only its wall clock can tell a standby how old its state is. A primary

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/hash.h"
+#include "node/sites/standby/clock_readings.h"
 #include "node/sites/standby/machine.h"
 #include "router/registry.h"
 #include "tests/sim/pair/run.h"
@@ -269,7 +270,7 @@ static void note_wrong_clocks(struct checks *c, const struct sim_site *standby)
         const struct sim_node *n = standby->cluster.w->nodes[node];
         const struct site *site = n->running ? topology_site(node_topology(n)) : NULL;
         if (!site || !site->released_wall_ms) continue;
-        int64_t skew_ms = n->w->clock_skew_ms + (has_only_own_state(site) ? 0 : site->clocks.peer_ahead_ms);
+        int64_t skew_ms = n->w->clock_skew_ms + (has_only_own_state(site) ? 0 : standby_peer_ahead_ms(node_standby(n)));
         uint64_t expected_ms = SIM_CLOCK_BASE_MS + true_time_ms(site->released_wall_ms) + (uint64_t)skew_ms;
         if (n->clock_off_ms || site->released_wall_ms != expected_ms) c->wrong_clock_ms = c->run->now_ms;
     }
