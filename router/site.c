@@ -233,6 +233,7 @@ void site_base_decode(struct site_base *base, struct reader *r)
 
 static void encode_extension(const struct site *site, struct buf *out)
 {
+    buf_put_varint(out, site->unfenced);
     buf_put_varint(out, (uint64_t)site->peer_ahead_ms);
     buf_put_varint(out, site->recovery.id);
     buf_put_varint(out, site->recovery.step);
@@ -244,6 +245,7 @@ static void encode_extension(const struct site *site, struct buf *out)
 static void decode_extension(struct site *site, struct reader *r)
 {
     site->side &= (uint8_t)~SIDE_HAS_EXTENSION;
+    site->unfenced = reader_varint(r);
     site->peer_ahead_ms = (int64_t)reader_varint(r);
     site->recovery.id = reader_varint(r);
     site->recovery.step = reader_varint(r);
@@ -254,7 +256,7 @@ static void decode_extension(struct site *site, struct reader *r)
 
 void site_encode(const struct site *site, struct buf *out)
 {
-    bool has_extension = site->peer_ahead_ms || site->recovery.id;
+    bool has_extension = site->unfenced || site->peer_ahead_ms || site->recovery.id;
     buf_put_varint(out, site->step);
     buf_put_u8(out, site->role);
     buf_put_u8(out, (site->has_standby ? FLAG_HAS_STANDBY : 0) |

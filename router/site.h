@@ -82,6 +82,9 @@ struct site {
     uint32_t floors[MEMBERS_MAX]; /* by node: its epochs below this one ended when the site last stopped serving */
 
     /* All of the following are 0 below LEVEL_OF_VERSION_1. */
+    /* The home_id of a former partner that a failover has replaced, and that may still take itself for the primary; or 0.
+     * Until it is fenced, even a site that is alone keeps `pair`, `secret` and `peers`. */
+    uint64_t unfenced;
     int64_t peer_ahead_ms; /* the other site's wall time minus this one's, as last measured */
     struct site_recovery { /* the last forced recovery since the site's promotion */
         uint64_t id;       /* 0: there was none */

@@ -166,7 +166,9 @@ def follow(call: Call) -> Report:
 
 
 def disable(call: Call) -> Report:
-    return report(post(call, "disable"), "This cluster is no longer paired with another site.")
+    status = post(call, "disable")
+    fencing = "It keeps listening for the old primary, to fence it. If that site is permanently lost, repeat the command with --discard."
+    return report(status, "This cluster is no longer paired with another site.", *([fencing] if status.get("fences_old_primary") else []))
 
 
 # --- changing roles ---
@@ -273,7 +275,7 @@ SUBCOMMANDS = {
     "switchover": Subcommand(switchover, "on the primary: exchange the roles without losing anything. It can be repeated"),
     "failover": Subcommand(failover, "on the standby: take over with the state that it has", ("yes", "discard")),
     "confirm": Subcommand(confirm, "on a restarted primary that cannot reach its standby: declare that the standby was not promoted"),
-    "disable": Subcommand(disable, "on the primary: end the pairing"),
+    "disable": Subcommand(disable, "on the primary: end the pairing", ("discard",)),
     "export": Subcommand(standby_export.run, "on a fenced site: write the messages that only it has into <file>",
                          ("primary", "primary-username", "primary-password", "skip-lost-groups", "skip-damaged"), 1),
     "import": Subcommand(standby_import.run, "on the primary: publish the messages in <file>", (), 1),
@@ -299,7 +301,7 @@ def check_usage(call: Call) -> None:
          details=[*((name, subcommand.about) for name, subcommand in SUBCOMMANDS.items()),
                   ("--peer", "the standby.listen addresses of the other site's nodes; the default port is 25673"),
                   ("--secret-file", "the secret that both sites share. enable creates the file if it is missing"),
-                  ("--discard", "accept that data is given up: this site's with follow, and the other site's with failover"),
+                  ("--discard", "accept that data is given up: this site's with follow, and the other site's with failover or disable"),
                   ("--no-wait", "follow returns before the base copy is complete"),
                   ("--yes", "failover does not ask for confirmation"),
                   ("--primary", "for export: the management URL of a node of the site that has taken over"),

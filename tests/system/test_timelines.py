@@ -66,6 +66,34 @@ def test_the_standby_of_a_third_site_fences_the_old_primary():
         assert c.status()["serving"]
 
 
+@pytest.mark.parametrize("pairs_again", [False, True])
+def test_the_old_primary_is_fenced_after_the_pair_is_disabled(pairs_again):
+    with two_sites() as (a, b), running_site() as c:
+        pair(a, b)
+        kit.kill(a.first)
+        b.ctl("standby", "failover", "--yes")
+        b.ctl("standby", "disable")
+        b.wait(role="alone", peers=[], fences_old_primary=True)
+        if pairs_again:
+            b.secret = a.secret
+            pair(b, c)
+            b.ctl("standby", "disable")
+        b.refuses("needs a standby", "failover", "--yes", "--discard")
+        a.start()
+        a.wait(role="fenced")
+        b.wait(role="alone", serving=True, fences_old_primary=False)
+
+
+def test_a_lost_primary_is_given_up():
+    with two_sites() as (a, b):
+        pair(a, b)
+        kit.kill(a.first)
+        b.ctl("standby", "failover", "--yes")
+        assert "--discard" in b.ctl("standby", "disable")
+        b.ctl("standby", "disable", "--discard")
+        b.wait(role="alone", fences_old_primary=False)
+
+
 def test_only_one_successor_updates_a_backup():
     """The original and two restores continue one backup. The first to update a folder keeps it."""
     with two_sites() as (original, first), running_site() as second:

@@ -36,7 +36,7 @@ static json_t *peers_json(const struct site *site)
 {
     struct site_peers peers;
     json_t *list = json_array();
-    if (site_peers_parse(slice_str(site->peers), &peers, NULL)) return list;
+    if (site->role == SITE_ALONE || site_peers_parse(slice_str(site->peers), &peers, NULL)) return list;
     for (unsigned i = 0; i < peers.count; i++) json_array_append_new(list, json_string(peers.addresses[i]));
     return list;
 }
@@ -71,6 +71,7 @@ static json_t *status_json(struct http *h)
     json_put(o, "refusal", text_or_null(v.refusal));
     json_put(o, "witness", json_boolean(node_settings(h->params.node)->witness));
     json_put(o, "peers", peers_json(site));
+    json_put(o, "fences_old_primary", json_boolean(site->unfenced != 0));
     json_put(o, "has_standby", json_boolean(site->has_standby));
     json_put(o, "awaits_confirmation", json_boolean(site->awaits_confirmation));
     json_put(o, "has_state", json_boolean(site->has_state));
@@ -86,7 +87,7 @@ static json_t *status_json(struct http *h)
     json_put(o, "resumed_time_ms", json_number(site->resumed_wall_ms));
     shard_call_any(node_shard(h->params.node, 0), put_history_stamp, o);
     json_put(o, "listen_problem", text_or_null(v.link.listen_failure.text));
-    json_put(o, "connection_problem", text_or_null(v.link.dial_failure.text));
+    json_put(o, "connection_problem", text_or_null(site->role == SITE_ALONE ? NULL : v.link.dial_failure.text));
     return o;
 }
 
@@ -206,6 +207,7 @@ static void pair(struct request *r, uint8_t action, struct answer *a)
     enum site_failure failure;
     struct err why;
     site_view_read(r->http, &v);
+    if (v.site.role == SITE_ALONE) v.site.pair = 0; /* It keeps its former pair only for fencing. */
     if (!body_bool(r, "discard", false, &request.discards, a) || !read_peers(r, &v.site, &peers, a) ||
         !read_secret(r, &v.site, request.secret, a))
         return;

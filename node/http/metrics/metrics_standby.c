@@ -17,7 +17,7 @@ static void sample_site(struct shard *s, void *arg)
 {
     struct site_sample *sample = arg;
     const struct site *site = topology_site(broker_topology(shard_broker(s)));
-    sample->pair = site->pair;
+    sample->pair = site->role == SITE_ALONE ? 0 : site->pair;
     sample->timeline = site->timeline;
     sample->role = site->role;
     sample->side = site->side;

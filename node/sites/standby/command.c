@@ -75,7 +75,8 @@ static enum verdict stop_if_empty(struct judgement *j, enum site_role role)
         return refuse(j, "this cluster is not empty, because it has %s; delete them, or use a new cluster", contents);
     if (!standby_leads(j->coordinator->meta, &status) || status.applied_index < status.last_index) return WAITS;
     role_stop_serving(j->coordinator, j->next, role);
-    j->next->timeline = j->next->peer_timeline = 0;
+    role_unpair(j->next);
+    j->next->timeline = 0;
     return CHANGES;
 }
 
@@ -98,28 +99,22 @@ static enum verdict take_connection(struct judgement *j)
     return new_secret || new_peers ? CHANGES : DONE;
 }
 
-static void unpair(struct site *next)
-{
-    next->pair = next->partner = 0;
-    next->peer_level = 0;
-    next->peer_timeline = 0;
-    next->has_standby = next->awaits_confirmation = false;
-    memset(next->secret, 0, sizeof next->secret);
-    memset(next->peers, 0, sizeof next->peers);
-}
-
 static enum verdict enable(struct judgement *j)
 {
     struct site *next = j->next;
-    if (next->pair) return take_connection(j);
+    if (next->pair && next->role != SITE_ALONE) return take_connection(j);
     if (next->role != SITE_ALONE) return refuse_role(j, "a cluster that serves clients");
     if (!has_secret(j->request) || !*j->request->peers)
         return refuse(j, "the addresses of the standby's nodes and a secret are required");
+    /* The pair continues if a site that is not fenced yet can still connect. */
+    if (memcmp(next->secret, j->request->secret, sizeof next->secret) != 0) {
+        role_unpair(next);
+        next->pair = standby_random(j->coordinator->standby) | 1;
+        next->side = 1;
+    }
     take_connection(j);
     next->role = SITE_PRIMARY;
-    next->pair = standby_random(j->coordinator->standby) | 1;
     next->home_id = cluster_home_id(broker_of(j)->params.topology);
-    next->side = 1;
     next->timeline = role_next_timeline(next, 0);
     next->recovery.needs_timeline = false;
     j->coordinator->rival_timeline = 0;
@@ -179,7 +174,7 @@ static enum verdict follow(struct judgement *j)
     }
     take_connection(j);
     next->role = SITE_STANDBY;
-    if (next->pair != peer->pair) j->coordinator->rival_timeline = 0;
+    if (next->pair != peer->pair) next->unfenced = j->coordinator->rival_timeline = 0;
     next->pair = peer->pair;
     next->partner = peer->id;
     next->side = !peer->side;
@@ -195,14 +190,17 @@ static enum verdict disable(struct judgement *j)
     struct site *next = j->next;
     bool is_unfilled =
         (next->role == SITE_STANDBY && !next->timeline) || (next->role == SITE_RESTORING && !next->has_state);
-    if (next->role == SITE_ALONE) return done_when_open(j);
+    if (next->role == SITE_ALONE && !(next->pair && j->request->discards)) return done_when_open(j);
     if (next->role == SITE_RESTORING && !is_unfilled)
         return refuse(j, "the restore is too far advanced to be cancelled");
-    if (next->role != SITE_PRIMARY && !is_unfilled)
+    if (!site_runs_queues(next) && !is_unfilled)
         return refuse_role(j, "a primary, or a cluster that has received no data yet");
     if (is_unfilled) role_start_serving(next, SITE_ALONE);
+    else role_change_partner(j->coordinator, next, 0);
     next->role = SITE_ALONE;
-    unpair(next);
+    next->peer_level = 0;
+    next->has_standby = next->awaits_confirmation = false;
+    if (!next->unfenced || j->request->discards) role_unpair(next);
     return CHANGES;
 }
 
@@ -252,7 +250,7 @@ static enum verdict fail_over(struct judgement *j)
     if (next->role == SITE_PRIMARY && next->awaits_confirmation)
         return refuse(j, "this site is the primary already, and waits for warrenctl standby confirm");
     if (next->role == SITE_PRIMARY) return done_when_open(j);
-    if (!next->pair) return refuse_role(j, "a standby");
+    if (!next->pair || next->role == SITE_ALONE) return refuse_role(j, "a standby");
     if (next->role == SITE_STANDBY && !next->timeline)
         return refuse(j, "this standby has no complete copy of the primary yet, so it cannot be promoted");
     if (hears_unpaired_primary(j->coordinator))

@@ -163,6 +163,8 @@ static void take_status(struct coordinator *c, const struct message *m)
     uint64_t wall_ms = reader_left(&r) ? reader_le64(&r) : 0;
     const struct site *site = site_of(s);
     if (!r.failed && peer.pair == site->pair) note_hearsay(c, &peer, heard_timeline);
+    if (!r.failed && peer.id == site->unfenced && (peer.role == SITE_FENCED || peer.role == SITE_STANDBY))
+        c->fenced = peer.id;
     bool is_outdated = coordinator_hears_peer(c) && (peer.pair != site->pair || peer.timeline < c->peer.timeline);
     if (!r.failed && peer.pair == site->pair && peer.id != site->partner) {
         note_other_site(c, &peer, m->type == MESSAGE_STATUS_REPLY);
@@ -187,10 +189,9 @@ static void send_status(struct coordinator *c)
     struct standby *s = c->standby;
     const struct site *site = site_of(s);
     uint64_t key = (uint64_t)site->timeline << 8 | site->role;
-    if (site->role == SITE_ALONE || (now_of(s) < c->status_at_ms && key == c->told_role)) return;
+    if (!site->pair || (now_of(s) < c->status_at_ms && key == c->told_role)) return;
     c->status_at_ms = now_of(s) + STATUS_EVERY_MS;
     c->told_role = key;
-    if (!site->pair) return;
     struct draft draft = message_begin(MESSAGE_STATUS, 0, now_of(s), true);
     describe(c, &draft.bytes);
     message_send(s, address_in_other_site(s, 0, true), &draft);

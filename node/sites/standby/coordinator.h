@@ -97,6 +97,7 @@ struct coordinator {
     /* Other sites of the pair, such as a replaced standby or an old primary. */
     struct standby_peer candidate; /* a standby that answers at those addresses */
     uint64_t candidate_ms;
+    uint64_t fenced;            /* site.unfenced, once that site has said that it is no primary */
     uint32_t rival_timeline;    /* the highest that one of them has started */
     uint64_t chosen_ms, led_ms; /* of a standby: when it was last its primary's partner, and all groups had leaders */
     uint64_t status_at_ms, told_role;
@@ -131,6 +132,9 @@ void role_stop_serving(const struct coordinator *c, struct site *next, enum site
 void role_promote(const struct coordinator *c, struct site *next, bool has_everything);
 void role_start_serving(struct site *next, enum site_role role);
 uint32_t role_next_timeline(const struct site *site, uint32_t above);
+/* Replaces a primary's partner, and remembers the previous one if it still has to be fenced. */
+void role_change_partner(const struct coordinator *c, struct site *next, uint64_t partner);
+void role_unpair(struct site *next);
 bool role_follow_peer(struct coordinator *c, struct site *next);
 bool role_finish_opening(struct coordinator *c, struct site *next);
 

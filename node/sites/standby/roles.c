@@ -74,6 +74,21 @@ void role_promote(const struct coordinator *c, struct site *next, bool has_every
     if (!has_everything) next->peer_level = 0;
 }
 
+void role_change_partner(const struct coordinator *c, struct site *next, uint64_t partner)
+{
+    bool was_replaced = next->promoted_step && !next->has_standby;
+    if (was_replaced && !next->unfenced && standby_is_at_version_1(c->standby)) next->unfenced = next->partner;
+    next->partner = partner;
+}
+
+void role_unpair(struct site *next)
+{
+    next->pair = next->partner = next->unfenced = 0;
+    next->peer_timeline = 0;
+    memset(next->secret, 0, sizeof next->secret);
+    memset(next->peers, 0, sizeof next->peers);
+}
+
 /* --- what the other site's state calls for --- */
 
 static void become_standby_of_successor(struct site *next, const struct standby_peer *peer)
@@ -120,7 +135,7 @@ static bool choose_partner(const struct coordinator *c, struct site *next)
         c->candidate.pair == next->pair && c->candidate.id != next->partner && now_ms < c->candidate_ms + REPEAT_MS;
     if (!has_candidate || next->role != SITE_PRIMARY || next->awaits_confirmation) return false;
     if (next->partner && now_ms < replied_ms + PEER_VALID_MS) return false;
-    next->partner = c->candidate.id;
+    role_change_partner(c, next, c->candidate.id);
     return true;
 }
 
@@ -181,9 +196,20 @@ static bool note_divergence(const struct coordinator *c, struct site *next)
     return true;
 }
 
+static bool note_fenced(struct coordinator *c, struct site *next)
+{
+    bool is_fenced = next->unfenced && next->unfenced == c->fenced;
+    c->fenced = 0;
+    if (!is_fenced) return false;
+    next->unfenced = 0;
+    if (next->role == SITE_ALONE) role_unpair(next);
+    return true;
+}
+
 bool role_follow_peer(struct coordinator *c, struct site *next)
 {
     if (!next->pair) return false;
+    if (note_fenced(c, next)) return true;
     if (next->role == SITE_STANDBY)
         return note_divergence(c, next) || (coordinator_hears_peer(c) && note_primary(c, next));
     if (next->role != SITE_PRIMARY && next->role != SITE_DEMOTED) return false;

@@ -318,7 +318,7 @@ static void groups_turn(struct standby *s)
 static bool needs_timer(const struct standby *s)
 {
     const struct site *site = site_of(s);
-    return s->is_used || site->role != SITE_ALONE || site->is_opening;
+    return s->is_used || site->role != SITE_ALONE || site->pair || site->is_opening;
 }
 
 void standby_turn(struct standby *s)
