@@ -129,7 +129,9 @@ def test_a_standby_counts_only_the_downtime_that_its_own_clock_has_measured(has_
         for path in [] if has_reading else list((b.first.dir / "data").glob("clock-?")):
             path.unlink()
         faults.of(b.first).shift_clock(SKEW_S)
-        promote_on(b, b.nodes)
+        b.start()
+        b.wait(stale=False)
+        b.ctl("standby", "failover", "--yes")
         if has_reading:
             kit.wait_for("the outage is counted", lambda: depth(b.first, "long") == 0, 60)
         else:

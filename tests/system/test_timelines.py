@@ -3,6 +3,7 @@
 import contextlib
 import shutil
 import subprocess
+import time
 
 import pytest
 
@@ -208,6 +209,36 @@ def test_a_standby_keeps_newer_data_without_the_log(is_forced):
         b.ctl("standby", "failover", "--yes")
         assert depth(b.first, "q") == 3
         a.wait(role="fenced")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("loses_data", [True, False])
+def test_a_primary_is_forced_before_the_first_cut_after_a_switchover(loses_data):
+    """The new standby stops at once. The new primary's queue group is then forced on a survivor."""
+    with two_sites(1, 3, **{"cluster.groups": 1}) as (a, b):
+        pair(a, b)
+        publish(a, 1)
+        wait_caught_up(a, b)
+        survivor = b.nodes[2]
+        if loses_data:
+            kit.terminate(survivor)
+        publish(a, 2)
+        wait_caught_up(a, b)
+        a.api("POST", "/standby/switchover", {})
+        deadline = time.monotonic() + kit.PATIENCE
+        while a.status()["role"] != "standby":      # The first cut follows within moments.
+            assert time.monotonic() < deadline
+        kit.kill(a.first)
+        b.wait(serving=True)
+        kit.terminate(*(b.nodes[:2] if loses_data else b.nodes))
+        force(survivor, "--groups", "1")
+        b.nodes = [b.first, survivor]
+        b.start()
+        a.start()
+        if loses_data:
+            kit.wait_for("the data is kept", lambda: "lacks data" in (a.status()["problem"] or ""))
+        else:
+            a.wait(timeline=4, problem=None)
 
 
 @pytest.mark.parametrize("is_forced", [True, False])

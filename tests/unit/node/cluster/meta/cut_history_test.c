@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "node/cluster/meta/cut_history.h"
+#include "router/site.h"
 
 static void add_cuts(struct cut_history *h, uint32_t timeline, uint64_t first, uint64_t last)
 {
@@ -58,12 +59,31 @@ static void a_full_history_accepts_only_what_precedes_it(void **state)
     assert_false(cut_history_contains(&h, 0, 25));
 }
 
+static void the_final_cut_stands_only_for_the_cuts_of_the_demoted_site(void **state)
+{
+    (void)state;
+    struct cut_history h = {0};
+    add_cuts(&h, 1, 10, 20);
+    add_cuts(&h, 1, 100, 110);
+    cut_history_add(&h, 1, SITE_FINAL_CUT);
+    add_cuts(&h, 2, 50, 60);
+    cut_history_truncate(&h, 1, SITE_FINAL_CUT);
+    assert_true(cut_history_contains(&h, 1, SITE_FINAL_CUT));
+    assert_true(cut_history_contains(&h, 1, 111));
+    assert_false(cut_history_contains(&h, 1, 21));
+    assert_false(cut_history_contains(&h, 1, 1000000));
+    cut_history_truncate(&h, 1, 110);
+    assert_false(cut_history_contains(&h, 1, SITE_FINAL_CUT));
+    assert_false(cut_history_contains(&h, 1, 111));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_copy_has_exactly_the_cuts_that_were_added),
         cmocka_unit_test(lost_cuts_stay_out_when_the_same_leader_continues),
         cmocka_unit_test(a_full_history_accepts_only_what_precedes_it),
+        cmocka_unit_test(the_final_cut_stands_only_for_the_cuts_of_the_demoted_site),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
