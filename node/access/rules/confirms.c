@@ -14,7 +14,7 @@ struct outstanding_publish {
     uint16_t exchange;
     uint8_t state;   /* enum publish_state */
     uint8_t outcome; /* enum confirm_outcome */
-    bool definite;
+    bool definite, is_barrier;
 };
 
 void confirms_init(struct confirms *c)
@@ -43,7 +43,7 @@ static struct outstanding_publish *publish_at(const struct confirms *c, uint64_t
 
 static bool is_reported(const struct confirms *c, uint64_t tag)
 {
-    return c->enabled && tag > c->base;
+    return c->enabled && tag > c->base && !publish_at(c, tag)->is_barrier;
 }
 
 uint64_t confirms_add(struct confirms *c, uint64_t now_ms, uint32_t bytes, uint16_t exchange, bool definite)
@@ -81,6 +81,13 @@ bool confirms_expect(struct confirms *c, uint64_t tag, unsigned groups)
     if (p->remaining) return false;
     complete(c, tag);
     return true;
+}
+
+void confirms_add_barrier(struct confirms *c, uint64_t now_ms, unsigned groups)
+{
+    uint64_t tag = confirms_add(c, now_ms, 0, 0, true);
+    publish_at(c, tag)->is_barrier = true;
+    confirms_expect(c, tag, groups);
 }
 
 bool confirms_reply(struct confirms *c, uint64_t tag, bool stored)

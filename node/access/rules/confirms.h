@@ -73,6 +73,10 @@ uint64_t confirms_add(struct confirms *c, uint64_t now_ms, uint32_t bytes, uint1
  * publish is now complete. */
 bool confirms_expect(struct confirms *c, uint64_t tag, unsigned groups);
 
+/* Takes the next tag for something other than a message. It is outstanding until `groups` have replied, and times out like a
+ * `definite` publish, but confirms_next() skips it. */
+void confirms_add_barrier(struct confirms *c, uint64_t now_ms, unsigned groups);
+
 /* Takes one group's reply. Replies for tags that are not outstanding are ignored. Returns true if the publish is now
  * complete. */
 bool confirms_reply(struct confirms *c, uint64_t tag, bool stored);

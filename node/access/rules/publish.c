@@ -324,6 +324,14 @@ bool publish_send(struct publisher *publisher, const struct outgoing *message, u
     return confirms_expect(&publisher->confirms, tag, groups);
 }
 
+void publish_await_settlements(struct publisher *publisher, uint64_t now_ms)
+{
+    const struct backend *backend = publisher->principal->backend;
+    if (!backend->confirm_settlements) return;
+    unsigned groups = backend->confirm_settlements(backend->self, publisher->channel, publisher->confirms.next);
+    if (groups) confirms_add_barrier(&publisher->confirms, now_ms, groups);
+}
+
 bool publish_next_confirm(struct publisher *publisher, struct confirm *confirm)
 {
     if (!confirms_next(&publisher->confirms, confirm)) return false;

@@ -92,6 +92,21 @@ void publish_plan_close(struct publish_plan *plan);
  * publish_is_returned(), the protocol gives the message back to the client before it reports the confirm. */
 bool publish_send(struct publisher *publisher, const struct outgoing *message, uint64_t now_ms);
 
+/* The head of a block that has everything that the message borrowed, except for the name of its vhost. */
+struct outgoing_copy {
+    struct outgoing message;
+    struct route route;
+};
+
+/* Copies a message that is no half message, and returns the size of the block. Call it with NULL first to learn the size. */
+size_t publish_copy(const struct outgoing *message, struct outgoing_copy *copy);
+
+/* Removes the queues that no longer exist from the route of a copy. */
+void publish_forget_deleted_queues(const struct publisher *publisher, struct route *route);
+
+/* Keeps confirms_outstanding() above 0 until the settlements that the backend has been given are committed. May take a tag. */
+void publish_await_settlements(struct publisher *publisher, uint64_t now_ms);
+
 /* Returns true for a mandatory message that has no route. */
 static inline bool publish_is_returned(const struct outgoing *message)
 {

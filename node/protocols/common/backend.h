@@ -124,6 +124,9 @@ struct backend {
                    uint8_t outcome, uint32_t spare);
     /* Like settle(), with annotations or a time for the next delivery. */
     void (*modify)(void *self, struct backend_channel *c, uint32_t group, const struct command_modify *modify);
+    /* Returns the number of groups that have not yet committed the channel's settlements and stored offsets. Each of them
+     * calls session_confirm() for `tag` when it has, but not from inside this call. NULL: they take effect at once. */
+    unsigned (*confirm_settlements)(void *self, struct backend_channel *c, uint64_t tag);
     /* Sets the credit of a consumer with ATTACH_CREDIT, at any time after the call to attach(). session_credit() answers. */
     void (*credit)(void *self, struct backend_channel *c, uint32_t group, const struct command_credit *credit);
     /* basic.qos global: over all consumers of the channel; told to every group the channel talks to, now and later. */

@@ -50,14 +50,12 @@ bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct 
     *info = (struct session_channel_info){
         .number = STOMP_CHANNEL,
         .confirm = s->receipts.requested > 0,
-        .transactional = s->transactions.open.count > 0,
         .consumers = s->subscriptions.count,
         .unacked = s->acks.unacked.count,
         .unconfirmed = confirms_outstanding(&s->publisher.confirms),
-        .uncommitted = s->transactions.sends,
-        .acks_uncommitted = s->transactions.acks,
         .stats = stats_of(s),
     };
+    stomp_transactions_describe(s, info);
     return true;
 }
 

@@ -88,6 +88,6 @@ enum stomp_progress stomp_reject(struct stomp_session *s, const char *message, c
     stomp_put_error(&s->output.bytes, &error, slice_str(body));
     free(body);
     stomp_emit(s, start);
-    s->transactions.failed = true; /* A running COMMIT must not get a receipt. */
+    if (s->transactions.committing) transaction_fail(s->transactions.committing, message);
     return STOMP_DONE;
 }

@@ -6,10 +6,9 @@
 
 enum { DECLARE_QUEUE, DECLARE_TEMP_QUEUE, ATTACH_TEMP_QUEUE };
 
-static void await_confirm(struct stomp_session *s)
+void stomp_await_confirm(struct stomp_session *s, struct slice id)
 {
     struct stomp_receipts *r = &s->receipts;
-    struct slice id = stomp_take_receipt(s);
     buf_put_varint(&r->ids.bytes, id.data ? id.size + 1 : 0);
     if (id.data) buf_put_slice(&r->ids.bytes, id);
     r->requested += id.data != NULL;
@@ -35,8 +34,8 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
     if (result == RULE_DONE) result = publish_prepare(&s->publisher, &request, s->now_ms, &plan, &refusal);
     if (result != RULE_DONE) return stomp_follow(s, result, &refusal);
     if (plan.message.publish.marks) stomp_acks_flush(s); /* An earlier ACK may have freed the deduplication key. */
-    if (plan.message.publish.marks && s->transactions.removes) plan.message.publish.flags |= ENQUEUE_WITH_ACKS;
-    await_confirm(s);
+    if (s->transactions.committing) transaction_mark_message(s->transactions.committing, &plan.message);
+    stomp_await_confirm(s, stomp_take_receipt(s));
     publish_send(&s->publisher, &plan.message, s->now_ms);
     publish_plan_close(&plan);
     return STOMP_DONE;

@@ -12,19 +12,18 @@
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
 #include "node/protocols/common/protocol.h"
+#include "node/protocols/common/transaction.h"
 #include "node/protocols/stomp/destination.h"
 #include "node/protocols/stomp/frame.h"
 #include "node/protocols/stomp/session.h"
 
 enum {
     STOMP_CHANNEL = 1,
-    STOMP_LOGIN_BYTES_MAX = 64 << 10,      /* of a frame, and of unread output, before the login */
-    STOMP_OUTPUT_MAX = 4 << 20,            /* bytes of unread output, beyond which the client's input waits */
-    STOMP_DELIVERED_MAX = 64 << 20,        /* bytes of unread deliveries that do not count towards that */
-    STOMP_RECEIPT_BYTES_MAX = 4 << 20,     /* of outstanding receipt IDs, beyond which a SEND waits */
-    STOMP_SUBSCRIPTIONS_MAX = 65536,       /* unless consumer_max_per_channel is set */
-    STOMP_TRANSACTIONS_MAX = 1024,         /* open at the same time */
-    STOMP_TRANSACTION_BYTES_MAX = 64 << 20 /* of the frames in all open transactions */
+    STOMP_LOGIN_BYTES_MAX = 64 << 10,  /* of a frame, and of unread output, before the login */
+    STOMP_OUTPUT_MAX = 4 << 20,        /* bytes of unread output, beyond which the client's input waits */
+    STOMP_DELIVERED_MAX = 64 << 20,    /* bytes of unread deliveries that do not count towards that */
+    STOMP_RECEIPT_BYTES_MAX = 4 << 20, /* of outstanding receipt IDs, beyond which a SEND waits */
+    STOMP_SUBSCRIPTIONS_MAX = 65536,   /* unless consumer_max_per_channel is set */
 };
 
 enum stomp_phase {
@@ -118,13 +117,10 @@ struct stomp_acks {
 
 struct stomp_transactions {
     struct map_str open;
-    size_t bytes, sends, acks; /* Held in `open`. */
+    size_t bytes;
     /* While a COMMIT runs, the held frames are processed before the input, where the COMMIT itself stays. */
-    bool committing, failed;
-    bool removes; /* The transaction takes a message out of its queue. */
+    struct transaction *committing;
     struct stomp_fifo replay;
-    struct buf settlements; /* Its ACK and NACK frames, until its messages are stored. */
-    uint64_t first_tag;
 };
 
 struct stomp_session {
@@ -275,6 +271,8 @@ bool stomp_is_durable(const struct stomp_frame *f);
 
 /* --- send.c --- */
 
+/* Notes the receipt ID for a new tag of the publisher. Its data is NULL if there is none. */
+void stomp_await_confirm(struct stomp_session *s, struct slice id);
 /* Sends the receipts of the SEND frames that are complete. */
 void stomp_flush_receipts(struct stomp_session *s);
 /* Applies the publish timeout. Call it at `receipts.check_at_ms`. */
@@ -364,6 +362,7 @@ void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct 
 
 /* Holds a SEND, ACK or NACK in the transaction that it names. */
 stomp_handler stomp_transaction_hold;
+void stomp_transactions_describe(const struct stomp_session *s, struct session_channel_info *info);
 void stomp_transactions_close(struct stomp_session *s);
 
 /* --- listing.c --- */

@@ -1,11 +1,10 @@
-/* BEGIN, COMMIT and ABORT. A transaction holds its frames as the client sent them. COMMIT is not atomic, so it
- * processes ACK and NACK only after every SEND is stored. A failure can then duplicate a message, but not lose it. */
+/* BEGIN, COMMIT and ABORT, on top of node/protocols/common/transaction.h. A transaction holds its frames as the client sent
+ * them, and COMMIT passes them to their usual handlers. */
 #include "node/protocols/stomp/session_internal.h"
 
-struct transaction {
-    struct buf name, messages, settlements;
-    size_t sends, acks;
-    bool removes;
+struct named_transaction {
+    struct transaction held;
+    struct buf name;
 };
 
 /* Sends ERROR and returns false if the frame names no transaction. */
@@ -19,42 +18,27 @@ static bool read_name(struct stomp_session *s, const struct stomp_frame *f, stru
 }
 
 /* Sends ERROR and returns NULL unless the frame names an open transaction. */
-static struct transaction *find(struct stomp_session *s, const struct stomp_frame *f)
+static struct named_transaction *find(struct stomp_session *s, const struct stomp_frame *f)
 {
     struct slice name;
     if (!read_name(s, f, &name)) return NULL;
-    struct transaction *t = map_str_get(&s->transactions.open, name);
+    struct named_transaction *t = map_str_get(&s->transactions.open, name);
     if (!t) stomp_reject(s, "Bad transaction", NULL, "Invalid transaction identifier: \"%.*s\"\n", SLICE_ARG(name));
     return t;
 }
 
-/* Closes the connection and returns false at the limit. If it stayed open, the client could commit only a part. */
-static bool reserve(struct stomp_session *s, size_t bytes)
+static enum stomp_progress fail_too_large(struct stomp_session *s)
 {
-    s->transactions.bytes += bytes;
-    if (s->transactions.bytes <= STOMP_TRANSACTION_BYTES_MAX) return true;
-    stomp_fail(s, "Transaction too large", "The open transactions hold more than %d bytes",
-               STOMP_TRANSACTION_BYTES_MAX);
-    return false;
+    return stomp_fail(s, "Transaction too large", "The open transactions hold more than %d bytes",
+                      TRANSACTION_BYTES_MAX);
 }
 
-/* Frees the transaction, except for its frames. */
-static void forget(struct stomp_transactions *all, struct transaction *t)
+static void discard(struct stomp_transactions *all, struct named_transaction *t)
 {
     map_str_remove(&all->open, buf_slice(&t->name));
-    all->bytes -= t->name.size + t->messages.size + t->settlements.size;
-    all->sends -= t->sends;
-    all->acks -= t->acks;
+    transaction_close(&t->held);
     buf_close(&t->name);
     mem_free(t);
-}
-
-static void discard(struct stomp_transactions *all, struct transaction *t)
-{
-    struct buf messages = t->messages, settlements = t->settlements;
-    forget(all, t);
-    buf_close(&messages);
-    buf_close(&settlements);
 }
 
 enum stomp_progress stomp_on_begin(struct stomp_session *s, const struct stomp_frame *f)
@@ -63,14 +47,14 @@ enum stomp_progress stomp_on_begin(struct stomp_session *s, const struct stomp_f
     if (!read_name(s, f, &name)) return STOMP_DONE;
     if (map_str_get(&s->transactions.open, name))
         return stomp_reject(s, "Bad transaction", NULL, "Transaction \"%.*s\" is already open\n", SLICE_ARG(name));
-    if (s->transactions.open.count == STOMP_TRANSACTIONS_MAX)
+    if (s->transactions.open.count == TRANSACTIONS_MAX)
         return stomp_reject(s, "Transaction limit exceeded", NULL, "Too many concurrent transactions (limit %d)",
-                            STOMP_TRANSACTIONS_MAX);
-    if (!reserve(s, name.size)) return STOMP_DONE;
-    struct transaction *t = mem_zalloc(sizeof *t);
+                            TRANSACTIONS_MAX);
+    struct named_transaction *t = mem_zalloc(sizeof *t);
+    transaction_init(&t->held, &s->publisher, &s->transactions.bytes);
     buf_set(&t->name, name);
     map_str_set(&s->transactions.open, buf_slice(&t->name), t);
-    return STOMP_DONE;
+    return transaction_reserve(&t->held, name.size) ? STOMP_DONE : fail_too_large(s);
 }
 
 enum stomp_progress stomp_transaction_hold(struct stomp_session *s, const struct stomp_frame *f)
@@ -78,79 +62,66 @@ enum stomp_progress stomp_transaction_hold(struct stomp_session *s, const struct
     bool is_send = slice_is(f->command, "SEND");
     s->blocked_by_alarm = is_send && s->alarm;
     if (s->blocked_by_alarm) return STOMP_BLOCKED;
-    struct transaction *t = find(s, f);
-    if (!t || !reserve(s, f->bytes.size)) return STOMP_DONE;
-    buf_put_slice(is_send ? &t->messages : &t->settlements, f->bytes);
-    t->removes |= !is_send && !stomp_requeues(s, f);
-    t->sends += is_send;
-    t->acks += !is_send;
-    s->transactions.sends += is_send;
-    s->transactions.acks += !is_send;
-    if (is_send) stomp_take_receipt(s); /* It is sent when the message is stored. */
+    struct named_transaction *t = find(s, f);
+    if (!t) return STOMP_DONE;
+    if (!is_send) /* A consumer timeout closes the connection, so the transaction need not know the consumer. */
+        return transaction_add_settlement(&t->held, f->bytes, !stomp_requeues(s, f), 0) ? STOMP_DONE
+                                                                                        : fail_too_large(s);
+    void *copy = transaction_add_message(&t->held, f->bytes.size);
+    if (!copy) return fail_too_large(s);
+    memcpy(copy, f->bytes.data, f->bytes.size);
+    stomp_take_receipt(s); /* It is sent when the message is stored. */
     return STOMP_DONE;
 }
 
 enum stomp_progress stomp_on_abort(struct stomp_session *s, const struct stomp_frame *f)
 {
-    struct transaction *t = find(s, f);
+    struct named_transaction *t = find(s, f);
     if (t) discard(&s->transactions, t);
     return STOMP_DONE;
 }
 
-/* Takes over `frames`. The COMMIT begins again after them. */
-static enum stomp_progress replay(struct stomp_session *s, struct buf frames)
+/* The COMMIT begins again after the frames. Every SEND is replayed even if one fails, because each may be owed a receipt. */
+static enum stomp_progress replay(struct stomp_session *s, struct transaction *t, enum transaction_step step)
 {
-    buf_close(&s->transactions.replay.bytes);
-    s->transactions.replay = (struct stomp_fifo){.bytes = frames};
+    struct buf *frames = &s->transactions.replay.bytes;
+    if (step == TRANSACTION_SETTLE) buf_put_slice(frames, buf_slice(&t->settlements));
+    for (struct transaction_message *m; (m = transaction_next_message(t, NULL)); transaction_drop_message(t))
+        buf_put(frames, m->bytes, m->size);
     s->request.begun = false;
     return STOMP_AGAIN;
-}
-
-static bool has_failed(const struct stomp_session *s)
-{
-    return s->transactions.failed || s->publisher.confirms.last_failed >= s->transactions.first_tag;
-}
-
-/* After a failure, closing the connection requeues the messages that the client believes it has settled. */
-static enum stomp_progress settle(struct stomp_session *s)
-{
-    const struct confirms *confirms = &s->publisher.confirms;
-    struct buf frames = s->transactions.settlements;
-    if (confirms->next > s->transactions.first_tag && confirms_outstanding(confirms)) return STOMP_BLOCKED;
-    if (has_failed(s))
-        return stomp_fail(s, "Transaction incomplete",
-                          "A SEND of the transaction was refused, so its ACK and NACK frames have no effect.\n");
-    s->transactions.settlements = (struct buf){0};
-    return replay(s, frames);
-}
-
-static enum stomp_progress finish_commit(struct stomp_session *s)
-{
-    struct stomp_transactions *all = &s->transactions;
-    const struct confirms *confirms = &s->publisher.confirms;
-    if (s->request.owes_receipt && confirms_outstanding(confirms)) return STOMP_BLOCKED;
-    buf_close(&all->replay.bytes);
-    all->replay.taken = 0;
-    all->committing = all->removes = false;
-    if (!s->request.owes_receipt || !has_failed(s)) return STOMP_DONE;
-    return stomp_reject(s, "Transaction incomplete", NULL,
-                        "A frame of the transaction was refused. The other frames have taken effect.\n");
 }
 
 enum stomp_progress stomp_on_commit(struct stomp_session *s, const struct stomp_frame *f)
 {
     struct stomp_transactions *all = &s->transactions;
-    if (all->committing) return all->settlements.size ? settle(s) : finish_commit(s);
-    struct transaction *t = find(s, f);
-    if (!t) return STOMP_DONE;
-    struct buf messages = t->messages;
-    all->settlements = t->settlements;
-    all->removes = t->removes;
-    forget(all, t);
-    all->committing = true;
-    all->failed = false;
-    all->first_tag = s->publisher.confirms.next;
-    return replay(s, messages);
+    struct named_transaction *named = find(s, f);
+    if (!named) return STOMP_DONE;
+    struct transaction *t = all->committing = &named->held;
+    uint64_t next_tag = s->publisher.confirms.next;
+    buf_close(&all->replay.bytes);
+    all->replay.taken = 0;
+    stomp_acks_flush(s);
+    enum transaction_step step = transaction_commit(t, s->now_ms);
+    if (step < TRANSACTION_WAIT) return replay(s, t, step);
+    if (s->publisher.confirms.next > next_tag) stomp_await_confirm(s, (struct slice){0});
+    bool holds_acks = t->settlement_count && !t->has_settled;
+    if (step == TRANSACTION_WAIT && (s->request.owes_receipt || holds_acks || t->message_count)) return STOMP_BLOCKED;
+    all->committing = NULL;
+    discard(all, named);
+    if (holds_acks) /* Closing the connection requeues the messages that the client believes it has settled. */
+        return stomp_fail(s, "Transaction incomplete",
+                          "A SEND of the transaction was refused, so its ACK and NACK frames have no effect.\n");
+    if (step != TRANSACTION_FAILED || !s->request.owes_receipt) return STOMP_DONE;
+    return stomp_reject(s, "Transaction incomplete", NULL,
+                        "A frame of the transaction was refused. The other frames have taken effect.\n");
+}
+
+void stomp_transactions_describe(const struct stomp_session *s, struct session_channel_info *info)
+{
+    const struct named_transaction *t;
+    struct slice name;
+    for (size_t at = 0; (t = map_str_next(&s->transactions.open, &at, &name));) transaction_describe(&t->held, info);
 }
 
 void stomp_transactions_close(struct stomp_session *s)
@@ -159,6 +130,5 @@ void stomp_transactions_close(struct stomp_session *s)
     struct slice name;
     while (all->open.count) discard(all, map_str_next(&all->open, &(size_t){0}, &name));
     map_str_close(&all->open);
-    buf_close(&all->settlements);
     buf_close(&all->replay.bytes);
 }

@@ -309,7 +309,21 @@ static void backend_modify(void *self, struct backend_channel *c, uint32_t group
     (void)self;
     struct port *p = channel_port(c, group);
     command_modify_encode(port_write(p), modify);
+    p->last_settlement = p->last_number;
     port_written(p);
+}
+
+static unsigned backend_confirm_settlements(void *self, struct backend_channel *c, uint64_t tag)
+{
+    unsigned groups = 0;
+    for (uint32_t group = 1; group < broker_of(self)->params.group_count; group++) {
+        struct port *p = channel_port_or_null(c, group);
+        if (!p || p->last_settlement <= p->applied) continue;
+        port_tag(p, tag);
+        port_hurry(p);
+        groups++;
+    }
+    return groups;
 }
 
 static void backend_credit(void *self, struct backend_channel *c, uint32_t group, const struct command_credit *credit)
@@ -545,6 +559,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .moves = backend_moves,
         .settle = backend_settle,
         .modify = backend_modify,
+        .confirm_settlements = backend_confirm_settlements,
         .credit = backend_credit,
         .mqtt = backend_mqtt,
         .limit = backend_limit,

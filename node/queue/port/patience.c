@@ -14,11 +14,12 @@ void port_settle(struct port *p, uint8_t outcome, uint64_t first, uint64_t last,
     bool only_settles = !p->writer_open || p->only_settles_up_to == p->last_number;
     if (!p->writer_open) p->settles_waiting = p->acks_due_ms = 0;
     command_settle_encode(port_write(p), outcome, first, last);
+    p->last_settlement = p->last_number;
     if (only_settles) p->only_settles_up_to = p->last_number;
     p->settles_waiting += last - first + 1;
     p->patient =
         alone && outcome == SETTLE_ACK && p->settles_waiting <= spare && p->settles_waiting <= PATIENT_SETTLES_MAX;
-    /* The next publish may need the deduplication key. A chunk with other commands may be a transaction's. */
+    /* The next publish may need the deduplication key. */
     if (only_settles && first <= p->prompt_up_to) port_send_now(p);
     else port_written(p);
 }

@@ -66,6 +66,7 @@ struct port {
     port_confirmed_cb confirmed;     /* PORT_OF_DEAD_LETTERS */
     void *confirmed_arg;
     uint64_t last_number; /* of the last command written */
+    uint64_t last_settlement; /* The number of the last command that settles deliveries or stores an offset. */
     uint64_t applied;
     uint64_t in_hand;  /* dseq of the last delivery taken */
     uint64_t retold;   /* up to here a gap is no loss, but what was settled meanwhile ... */

@@ -22,7 +22,7 @@ struct channel *channel_open(struct amqp_session *s, uint16_t number)
     list_init(&ch->held);
     list_init(&ch->log_places);
     map_str_guard(&ch->consumer_tags);
-    channel_tx_init(&ch->tx);
+    transaction_init(&ch->tx.open, &ch->publisher, &ch->tx.bytes);
     session_place_channel(s, number, ch);
     s->channel_count++;
     s->open_channel_count++;
@@ -55,7 +55,7 @@ void channel_release(struct channel *ch)
     log_places_close(ch);
     channel_unacked_close(&ch->unacked);
     publisher_close(&ch->publisher);
-    channel_tx_close(&ch->tx);
+    transaction_close(&ch->tx.open);
     channel_publishing_close(ch);
     ch->question.kind = QUESTION_NONE; /* its buffers stay: the method in hand may be read from them */
 }

@@ -36,7 +36,7 @@ void channel_unacked_push(struct unacked *u, const struct unacked_entry *entry)
     u->live++;
 }
 
-void channel_unacked_restore(struct unacked *u, struct tx_settle *settles, size_t count)
+void channel_unacked_restore(struct unacked *u, struct unacked_entry *settles, size_t count)
 {
     if (!count) return;
     struct unacked old = *u;
@@ -47,17 +47,14 @@ void channel_unacked_restore(struct unacked *u, struct tx_settle *settles, size_
         const struct unacked_entry *e = old.head < old.tail ? &old.entries[old.head] : NULL;
         if (e && e->settled) old.head++;
         else if (i == count || (e && e->tag < settles[i].tag)) u->entries[u->tail++] = *e, old.head++;
-        else {
-            const struct tx_settle *back = &settles[i++];
-            u->entries[u->tail++] = (struct unacked_entry){back->tag, back->dseq, back->group, back->counts, back->counted, false};
-        }
+        else u->entries[u->tail++] = settles[i++];
     }
     mem_free(old.entries);
 }
 
 static int compare_tags(const void *a, const void *b)
 {
-    uint64_t x = ((const struct tx_settle *)a)->tag, y = ((const struct tx_settle *)b)->tag;
+    uint64_t x = ((const struct unacked_entry *)a)->tag, y = ((const struct unacked_entry *)b)->tag;
     return x < y ? -1 : x > y;
 }
 
@@ -94,9 +91,12 @@ bool channel_unacked_take(struct unacked *u, uint64_t tag)
     return true;
 }
 
-void channel_acks_count(struct channel *ch, uint16_t counts)
+void channel_acks_apply(struct channel *ch, const struct unacked_entry *e, uint8_t outcome)
 {
-    struct session_queue_counts *q = counts_queue(&ch->counts, counts);
+    ch->counted -= e->counted;
+    channel_settle_add(ch, e->group, e->dseq, outcome);
+    if (outcome != SETTLE_ACK) return;
+    struct session_queue_counts *q = counts_queue(&ch->counts, e->counts);
     ch->stats.ack++;
     if (q) q->ack++;
 }
@@ -106,9 +106,7 @@ static void settle_entry(struct channel *ch, struct unacked_entry *e, uint8_t ou
     if (e->settled) return;
     e->settled = true;
     ch->unacked.live--;
-    ch->counted -= e->counted;
-    if (outcome == SETTLE_ACK) channel_acks_count(ch, e->counts);
-    channel_settle_add(ch, e->group, e->dseq, outcome);
+    channel_acks_apply(ch, e, outcome);
 }
 
 /* What the client settles: in a transaction it is held. */

@@ -208,7 +208,7 @@ static void record(struct channel *ch, const struct session_delivery *d, uint64_
     if (!no_ack) {
         bool counted = d->consumer != 0;
         ch->counted += counted;
-        channel_unacked_push(&ch->unacked, &(struct unacked_entry){tag, d->dseq, d->group, counts, counted, false});
+        channel_unacked_push(&ch->unacked, &(struct unacked_entry){tag, d->dseq, d->group, counts, counted, false, d->consumer});
     } else if (ch->owed_count || !amqp_session_wants_deliveries(ch->session)) owe(ch, d);
     else channel_settle_add(ch, d->group, d->dseq, SETTLE_ACK);
 }

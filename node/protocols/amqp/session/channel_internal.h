@@ -103,13 +103,13 @@ void channel_unacked_close(struct unacked *u);
 void channel_unacked_push(struct unacked *u, const struct unacked_entry *entry);
 bool channel_unacked_take(struct unacked *u, uint64_t tag); /* false: it is not there */
 /* Puts back what a rollback frees; sorts `settles` by tag. */
-void channel_unacked_restore(struct unacked *u, struct tx_settle *settles, size_t count);
+void channel_unacked_restore(struct unacked *u, struct unacked_entry *settles, size_t count);
 /* Settles what the client names, at once or at tx.commit; 406 for an unknown tag. */
 void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_t outcome);
 void channel_acks_requeue_all(struct channel *ch);
 /* Drops the unacked deliveries of cancelled log consumers if there are too many. No timeout would free them. */
 void channel_acks_forget_abandoned(struct channel *ch);
-void channel_acks_count(struct channel *ch, uint16_t counts); /* an ack of a message of that queue */
+void channel_acks_apply(struct channel *ch, const struct unacked_entry *e, uint8_t outcome);
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome);
 void channel_settle_flush(struct channel *ch); /* before every question, and at the end of the turn */
 
@@ -149,8 +149,7 @@ void channel_held_show(struct channel *ch);                                /* wh
 void channel_held_give_back(struct channel *ch, const struct consumer *c); /* it goes; NULL: all go */
 
 /* --- channel_tx.c --- */
-void channel_tx_init(struct tx *tx);
-void channel_tx_close(struct tx *tx); /* drops all that is held */
+void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer);
 void channel_tx_select(struct channel *ch);
 void channel_tx_commit(struct channel *ch);
 void channel_tx_rollback(struct channel *ch);

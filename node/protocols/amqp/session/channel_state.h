@@ -10,11 +10,11 @@
 #include "node/access/rules/publish.h"
 #include "node/protocols/amqp/codec/frame.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/protocols/common/transaction.h"
 #include "node/queue/message/properties.h"
 
 enum {
     SESSION_CONSUMERS_MAX = 65536,      /* of one channel */
-    SESSION_TX_BYTES_MAX = 64 << 20,    /* what a channel holds until tx.commit, with its bookkeeping */
     SESSION_CONTENT_KEPT_MAX = 1 << 20, /* bytes of a content buffer that a channel keeps for its next message */
     SESSION_ABANDONED_MAX = 65536,      /* unacked deliveries of a channel's cancelled log consumers */
     SESSION_DECLARES_AHEAD_MAX =
@@ -31,6 +31,9 @@ struct unacked_entry {
     uint16_t counts; /* counts_queue() */
     bool counted;    /* a consumer's: basic.qos with global counts it */
     bool settled;    /* taken out of order; goes when it reaches the front or at the next compaction */
+    uint32_t consumer;
+    uint8_t outcome; /* While a transaction holds it. */
+    bool timed_out;  /* The queue has taken it back. */
 };
 
 /* Ascending by tag, from `head` to `tail`. Tags are nearly dense, so an entry is found by
@@ -67,22 +70,10 @@ struct publishing {
 
 /* --- channel_tx.c: what waits for tx.commit --- */
 
-struct tx_settle {
-    uint64_t tag;
-    uint64_t dseq;
-    uint32_t group;
-    uint16_t counts;
-    bool counted;
-    uint8_t outcome;
-};
-
 struct tx {
-    bool selected;             /* tx.select was seen */
-    uint64_t first;            /* committing: the first publish's tag */
-    size_t bytes;              /* held, all in all */
-    struct list publishes;     /* struct tx_publish, in the client's order */
-    struct tx_settle *settles; /* in the client's order */
-    size_t settle_count, settle_capacity;
+    bool selected, is_too_large;
+    size_t bytes;
+    struct transaction open; /* It holds struct outgoing_copy and struct unacked_entry. */
 };
 
 /* --- channel_consumers.c, channel_question.c --- */
@@ -121,7 +112,7 @@ enum question_kind {
     QUESTION_DETACH,
     QUESTION_GET,
     QUESTION_REPLY_QUEUE, /* the queue behind direct reply-to, before its consumer is attached */
-    QUESTION_TX_COMMIT,   /* no question to the broker: answered when all publishes of the transaction are */
+    QUESTION_TX_COMMIT,   /* no question to the broker: channel_tx_continue() ends it */
 };
 
 /* What the channel waits for; one at a time. */

@@ -34,14 +34,12 @@ bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, s
         .prefetch = ch->prefetch,
         .global_prefetch = ch->global_prefetch,
         .confirm = ch->publisher.confirms.enabled,
-        .transactional = ch->tx.selected,
         .consumers = ch->consumers.count,
         .unacked = ch->unacked.live,
         .unconfirmed = ch->publisher.confirms.enabled ? confirms_outstanding(&ch->publisher.confirms) : 0,
-        .acks_uncommitted = ch->tx.settle_count,
         .stats = ch->stats,
     };
-    if (ch->tx.selected) LIST_FOR(&ch->tx.publishes, link) info->uncommitted++;
+    if (ch->tx.selected) transaction_describe(&ch->tx.open, info);
     return true;
 }
 

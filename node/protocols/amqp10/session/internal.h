@@ -305,6 +305,8 @@ void amqp10_transaction_hold_outcome(struct amqp10_transaction *t, struct amqp10
 void amqp10_transaction_doom(struct amqp10_session *s, uint64_t number, const char *reason);
 /* Takes the outcome of a publish of the commit. */
 void amqp10_transaction_confirm(struct amqp10_transaction *t, bool stored);
+/* Fails the transactions that have accepted a delivery of this consumer. */
+void amqp10_transactions_time_out(struct amqp10_session *s, uint32_t consumer);
 /* Rolls back the transactions that `controller` has declared. */
 void amqp10_transactions_roll_back(struct amqp10_link *controller);
 /* Adds the numbers of held messages and outcomes to `info`. */

@@ -1,6 +1,7 @@
 /* A message from a publisher: where it goes, and why it may be refused. */
 #include "node/protocols/amqp10/codec/operand.h"
 #include "node/protocols/amqp10/session/internal.h"
+#include "node/protocols/common/transaction.h"
 
 enum { DECLARE_QUEUE = 1, QUEUE_DECLARED, PUBLISH };
 enum { NOT_JMS = -1, JMS_QUEUE, JMS_TOPIC, JMS_TEMPORARY_QUEUE, JMS_TEMPORARY_TOPIC };
@@ -115,7 +116,7 @@ static void hold(struct amqp10_link *link, const struct amqp10_address *to, bool
     } else {
         amqp10_arrival_reject(link,
                               FAULT(CONDITION_LIMIT_EXCEEDED, "the open transactions would hold more than %d bytes",
-                                    AMQP10_TRANSACTION_BYTES_MAX));
+                                    TRANSACTION_BYTES_MAX));
     }
 }
 

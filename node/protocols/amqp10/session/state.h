@@ -15,15 +15,13 @@
 #include "node/protocols/common/protocol.h"
 
 enum {
-    AMQP10_LOGIN_FRAME_MAX = 8192,           /* bytes of a frame before open, unless initial_frame_max is higher */
-    AMQP10_UNREAD_MAX = 4 << 20,             /* bytes of unread output besides deliveries, beyond which input waits */
-    AMQP10_ALARM_BYTES_MAX = 16 << 20,       /* of messages that were on their way when an alarm closed the window */
-    AMQP10_PARTIAL_BYTES_MAX = 64 << 20,     /* of incomplete messages, in addition to max_message_size */
-    AMQP10_LINK_NAME_MAX = 4096,             /* bytes */
-    AMQP10_STREAM_UNSETTLED_MAX = 65536,     /* deliveries of a session, beyond which those from streams are not kept */
-    AMQP10_TRANSACTIONS_MAX = 1024,          /* open in one session */
-    AMQP10_TRANSACTION_BYTES_MAX = 64 << 20, /* in all open transactions of a connection */
-    AMQP10_RESPONSE_BYTES_MAX = 4 << 20,     /* of a connection's management responses that wait to be sent */
+    AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
+    AMQP10_UNREAD_MAX = 4 << 20,         /* bytes of unread output besides deliveries, beyond which input waits */
+    AMQP10_ALARM_BYTES_MAX = 16 << 20,   /* of messages that were on their way when an alarm closed the window */
+    AMQP10_PARTIAL_BYTES_MAX = 64 << 20, /* of incomplete messages, in addition to max_message_size */
+    AMQP10_LINK_NAME_MAX = 4096,         /* bytes */
+    AMQP10_STREAM_UNSETTLED_MAX = 65536, /* deliveries of a session, beyond which those from streams are not kept */
+    AMQP10_RESPONSE_BYTES_MAX = 4 << 20, /* of a connection's management responses that wait to be sent */
 };
 
 enum amqp10_phase {

@@ -57,6 +57,25 @@ static void receipts_wait_for_confirms_and_keep_their_order(void **state)
     assert_string_equal(output_after(f, 0), "RECEIPT\nreceipt-id:bye\n\n$\n");
 }
 
+static void the_receipt_of_commit_waits_for_its_acks(void **state)
+{
+    struct fixture *f = connected(state);
+    f->h.settling_groups = 1;
+    fixture_send(f, "SUBSCRIBE\ndestination:/amq/queue/q\nid:s\nack:client\n\n");
+    harness_deliver(&f->h, 1, 1, 1, "hi");
+    assert_contains(output_after(f, 0), "MESSAGE");
+    fixture_send(f, "BEGIN\ntransaction:t\n\n");
+    fixture_send(f, "ACK\nid:T_s@@session-AQEBAQEBAQEBAQEBAQEBAQ@@1\ntransaction:t\n\n");
+    fixture_send(f, "COMMIT\ntransaction:t\nreceipt:commit\n\n");
+    assert_string_equal(output_after(f, 0), "");
+    session_confirm(f->h.session, 1, 1, true);
+    assert_string_equal(output_after(f, 0), "RECEIPT\nreceipt-id:commit\n\n$\n");
+    fixture_send(f, "SEND\ndestination:/amq/queue/q\nreceipt:send\n\n");
+    assert_string_equal(output_after(f, 0), "");
+    session_confirm(f->h.session, 1, 2, true);
+    assert_string_equal(output_after(f, 0), "RECEIPT\nreceipt-id:send\n\n$\n");
+}
+
 static void a_timeout_is_no_definite_failure(void **state)
 {
     struct fixture *f = connected(state);
@@ -180,6 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(receipts_wait_for_confirms_and_keep_their_order),
+        TEST(the_receipt_of_commit_waits_for_its_acks),
         TEST(a_timeout_is_no_definite_failure),
         TEST(the_receipt_of_subscribe_precedes_its_messages),
         TEST(a_silent_client_is_dropped_unless_an_alarm_blocks_it),

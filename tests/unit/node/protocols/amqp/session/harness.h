@@ -31,6 +31,7 @@ struct harness {
     bool moves;       /* what was published is on its way */
     uint32_t led;     /* the group that this node leads */
     bool confirm_now; /* publishes are confirmed from within publish() */
+    unsigned settling_groups; /* The result of confirm_settlements(). */
     uint32_t random;
     uint64_t ready, consumers;   /* what stat, purge and delete answer */
     struct backend_reply answer; /* to attach, detach, get: reply_code and code */
@@ -173,6 +174,12 @@ static inline unsigned fake_publish(void *self, struct backend_channel *c, const
                 (const char *)content->body.data);
     for (unsigned i = 0; h->confirm_now && i < groups; i++) session_confirm(h->session, fake_number(c), tag, true);
     return groups;
+}
+
+static inline unsigned fake_confirm_settlements(void *self, struct backend_channel *c, uint64_t tag)
+{
+    (void)c, (void)tag;
+    return ((struct harness *)self)->settling_groups;
 }
 
 static inline void fake_settle(void *self, struct backend_channel *c, uint32_t group, uint64_t first, uint64_t last,
@@ -374,6 +381,7 @@ static inline void harness_init(struct harness *h, bool loopback)
         .leave = fake_leave,
         .publish = fake_publish,
         .settle = fake_settle,
+        .confirm_settlements = fake_confirm_settlements,
         .limit = fake_limit,
         .link = fake_link,
         .attach = fake_attach,

@@ -51,7 +51,7 @@ static void publish_and_ack_wait_for_the_commit(void **state)
     harness_close(&h);
 }
 
-static void a_group_s_settlements_leave_with_its_publishes(void **state)
+static void all_settlements_wait_for_the_publishes(void **state)
 {
     (void)state;
     struct harness h;
@@ -72,12 +72,67 @@ static void a_group_s_settlements_leave_with_its_publishes(void **state)
     say_publish(&h, 1, "", "q", "a");
     say_empty(&h, 1, AMQP_TX_COMMIT);
     asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=1 body=a");
-    asked(&h, same_line);
     asked_nothing(&h);
     session_confirm(h.session, 1, 1, true);
     session_turn_end(h.session, h.now_ms);
-    asked(&h, other_line);
+    asked(&h, q->group < other ? same_line : other_line);
+    asked(&h, q->group < other ? other_line : same_line);
     harness_close(&h);
+}
+
+static void commit_an_ack(struct harness *h, unsigned groups)
+{
+    open_transactional(h, 1);
+    h->settling_groups = groups;
+    say_ack(h, 1, 1, false);
+    say_empty(h, 1, AMQP_TX_COMMIT);
+    asked(h, "settle group=1 1..1 ack");
+}
+
+static void commit_ok_waits_for_every_group_with_acks(void **state)
+{
+    (void)state;
+    struct harness h;
+    commit_an_ack(&h, 2);
+    for (int group = 0; group < 2; group++) {
+        hears_nothing(&h);
+        session_confirm(h.session, 1, 1, true);
+        session_turn_end(h.session, h.now_ms);
+    }
+    hears(&h, "1 tx.commit-ok");
+    harness_close(&h);
+}
+
+static void acks_without_an_answer_end_the_connection(void **state)
+{
+    (void)state;
+    struct harness h;
+    commit_an_ack(&h, 1);
+    session_tick(h.session, h.now_ms += h.settings.publish_timeout_ms);
+    assert_memory_equal(harness_line(&h), "0 connection.close reply_code=541", 33);
+    harness_close(&h);
+}
+
+static void a_consumer_timeout_fails_the_commit_at_any_time(void **state)
+{
+    (void)state;
+    enum { ACK, ROLLBACK, ACK_AGAIN, COMMIT, CONFIRM, STEPS };
+    for (int timeout_before = 0; timeout_before < STEPS; timeout_before++) {
+        struct harness h;
+        open_transactional(&h, 1);
+        h.settling_groups = 1;
+        for (int step = 0; step < STEPS; step++) {
+            if (step == timeout_before) session_consumer_cancelled(h.session, 1, 1, 1, 1000);
+            if (step == ACK || step == ACK_AGAIN) say_ack(&h, 1, 1, false);
+            else if (step == CONFIRM) session_confirm(h.session, 1, 1, true);
+            else say_empty(&h, 1, step == COMMIT ? AMQP_TX_COMMIT : AMQP_TX_ROLLBACK);
+        }
+        session_turn_end(h.session, h.now_ms);
+        harness_line(&h); /* basic.cancel and tx.rollback-ok, in either order */
+        harness_line(&h);
+        hears(&h, COMMIT_FAULT("a delivery exceeded the consumer timeout") "method_id=20");
+        harness_close(&h);
+    }
 }
 
 static void what_follows_a_commit_waits_for_its_end(void **state)
@@ -224,7 +279,7 @@ static void a_refused_publish_fails_the_commit(void **state)
     say_consume(&h, 1, "q", "c", false);
     hears(&h, "1 basic.consume-ok consumer_tag=\"c\"");
     const struct queue_record *q = topology_queue(h.topology, slice_str("/"), slice_str("q"));
-    harness_deliver(&h, 1, q->group + 1, 1, "m");
+    harness_deliver(&h, 1, q->group, 1, "m");
     say_ack(&h, 1, 1, false);
     say_publish(&h, 1, "", "q", "b");
     say_publish(&h, 1, "", "q", "c");
@@ -343,7 +398,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(publish_and_ack_wait_for_the_commit),
-        cmocka_unit_test(a_group_s_settlements_leave_with_its_publishes),
+        cmocka_unit_test(all_settlements_wait_for_the_publishes),
+        cmocka_unit_test(commit_ok_waits_for_every_group_with_acks),
+        cmocka_unit_test(acks_without_an_answer_end_the_connection),
+        cmocka_unit_test(a_consumer_timeout_fails_the_commit_at_any_time),
         cmocka_unit_test(what_follows_a_commit_waits_for_its_end),
         cmocka_unit_test(a_rollback_drops_publishes_and_frees_the_acked),
         cmocka_unit_test(faults_are_told_before_the_commit),

@@ -236,6 +236,32 @@ static void a_commit_acknowledges_after_its_messages_are_stored(void **state)
     assert_true(broker_got(f, "1..1 ack"));
 }
 
+static void reach_the_acks_of_a_commit(struct fixture *f)
+{
+    f->h.settling_groups = 1;
+    commit_an_ack_and_a_publish(f);
+    session_confirm(f->h.session, 1, 1, true);
+    expect_frames(f, 0, "");
+    assert_true(broker_got(f, "1..1 ack"));
+}
+
+static void a_commit_waits_until_its_acks_are_stored(void **state)
+{
+    struct fixture *f = *state;
+    reach_the_acks_of_a_commit(f);
+    session_confirm(f->h.session, 1, 2, true);
+    expect_frames(f, 0, "disposition 2 0x24, flow credit=4");
+}
+
+static void a_consumer_timeout_that_overtakes_the_acks_fails_the_commit(void **state)
+{
+    struct fixture *f = *state;
+    reach_the_acks_of_a_commit(f);
+    session_consumer_cancelled(f->h.session, 1, 1, 1, 1000);
+    session_confirm(f->h.session, 1, 2, true);
+    expect_frames(f, 0, "end amqp:internal-error");
+}
+
 static void a_refused_message_rolls_the_commit_back(void **state)
 {
     struct fixture *f = *state;
@@ -410,6 +436,8 @@ int main(void)
         TEST(a_reader_that_never_settles_costs_bounded_memory),
         TEST(a_client_that_does_not_read_is_not_read_either),
         TEST(a_commit_acknowledges_after_its_messages_are_stored),
+        TEST(a_commit_waits_until_its_acks_are_stored),
+        TEST(a_consumer_timeout_that_overtakes_the_acks_fails_the_commit),
         TEST(a_refused_message_rolls_the_commit_back),
         TEST(an_unroutable_message_rolls_the_commit_back),
         TEST(a_consumer_timeout_rolls_the_commit_back),

@@ -1,0 +1,106 @@
+#include "node/protocols/common/transaction.h"
+
+#include "base/mem.h"
+
+void transaction_init(struct transaction *t, struct publisher *publisher, size_t *total_bytes)
+{
+    *t = (struct transaction){.publisher = publisher};
+    t->total_bytes = total_bytes;
+    list_init(&t->messages);
+}
+
+void transaction_close(struct transaction *t)
+{
+    while (t->message_count) transaction_drop_message(t);
+    *t->total_bytes -= t->bytes;
+    buf_close(&t->settlements);
+    map_u64_close(&t->consumers);
+    mem_free(t->failure);
+    transaction_init(t, t->publisher, t->total_bytes);
+}
+
+bool transaction_reserve(struct transaction *t, size_t size)
+{
+    if (*t->total_bytes + size > TRANSACTION_BYTES_MAX) {
+        transaction_fail(t, "the open transactions are too large");
+        return false;
+    }
+    *t->total_bytes += size;
+    t->bytes += size;
+    return true;
+}
+
+void *transaction_add_message(struct transaction *t, size_t size)
+{
+    if (!transaction_reserve(t, sizeof(struct transaction_message) + size)) return NULL;
+    struct transaction_message *m = mem_alloc(sizeof *m + size);
+    m->size = size;
+    list_append(&t->messages, &m->link);
+    t->message_count++;
+    return m->bytes;
+}
+
+bool transaction_add_settlement(struct transaction *t, struct slice record, bool removes, uint32_t consumer)
+{
+    buf_put_slice(&t->settlements, record);
+    t->settlement_count++;
+    t->removes |= removes;
+    if (removes && consumer) map_u64_set(&t->consumers, consumer, t);
+    return transaction_reserve(t, record.size);
+}
+
+void transaction_fail(struct transaction *t, const char *reason)
+{
+    if (!t->failure) t->failure = mem_strdup(reason);
+}
+
+void transaction_consumer_timed_out(struct transaction *t, uint32_t consumer)
+{
+    if (map_u64_get(&t->consumers, consumer)) transaction_fail(t, "a delivery exceeded the consumer timeout");
+}
+
+void transaction_describe(const struct transaction *t, struct session_channel_info *info)
+{
+    info->transactional = true;
+    info->uncommitted += t->message_count;
+    info->acks_uncommitted += t->settlement_count;
+}
+
+struct transaction_message *transaction_next_message(struct transaction *t, struct transaction_message *previous)
+{
+    struct list *next = previous ? previous->link.next : t->messages.next;
+    return next == &t->messages ? NULL : LIST_ITEM(next, struct transaction_message, link);
+}
+
+void transaction_mark_message(const struct transaction *t, struct outgoing *message)
+{
+    if (t->removes && message->publish.marks) message->publish.flags |= ENQUEUE_WITH_ACKS;
+}
+
+void transaction_drop_message(struct transaction *t)
+{
+    struct transaction_message *m = transaction_next_message(t, NULL);
+    CHECK(m);
+    list_remove(&m->link);
+    t->message_count--;
+    mem_free(m);
+}
+
+enum transaction_step transaction_commit(struct transaction *t, uint64_t now_ms)
+{
+    const struct confirms *confirms = &t->publisher->confirms;
+    if (!t->first_tag) t->first_tag = confirms->next;
+    if (!t->has_settled) {
+        if (t->message_count && !t->failure) return confirms_full(confirms) ? TRANSACTION_WAIT : TRANSACTION_PUBLISH;
+        if (confirms->next > t->first_tag && confirms_outstanding(confirms)) return TRANSACTION_WAIT;
+        t->is_refused = confirms->last_failed >= t->first_tag;
+        if (t->is_refused) transaction_fail(t, "a queue refused a message because it is full, paused or deleted");
+        t->has_settled = t->settlement_count && !t->failure;
+        if (t->has_settled) return TRANSACTION_SETTLE;
+    } else if (!t->has_synced) {
+        t->has_synced = true;
+        publish_await_settlements(t->publisher, now_ms);
+    }
+    if (confirms_outstanding(confirms)) return TRANSACTION_WAIT;
+    return t->failure ? TRANSACTION_FAILED : TRANSACTION_COMMITTED;
+}
