@@ -180,3 +180,23 @@ def test_an_overdue_shovel_moves_its_backlog_before_it_ends():
         site.api.delete("/policies/%2F/full")
         kit.wait_for("the shovel's queue is deleted", lambda: [queue["name"] for queue in site.api.get("/queues")] == ["out"])
         assert depth(site.first, "out") == 5
+
+
+@pytest.mark.parametrize("waits_for_retry", [False, True])
+def test_an_overdue_shovel_waits_for_messages_that_are_not_ready(waits_for_retry):
+    with site_with_clocks(0) as site, kit.connected(site.first) as connection:
+        site.api.put("/policies/%2F/retry", {"pattern": "^shovel", "definition": {"delayed-retry-type": "all", "delayed-retry-min": 5000}})
+        site.api.put("/parameters/shovel/%2F/timed", {"value": TIMED_SHOVEL})
+        wait_state(site.api, "timed", "running")
+        (source,) = [queue["name"] for queue in site.api.get("/queues") if queue["name"] != "out"]
+        site.api.put("/parameters/shovel/%2F/timed", {"value": {**TIMED_SHOVEL, "paused": True}}, expect=204)
+        kit.wait_for("the pause", lambda: not connection.call(1, "queue.declare", queue=source, passive=True).fields["consumer_count"])
+        kit.publish(connection, "", kit.numbered(5), "amq.fanout")
+        with kit.connected(site.first) as holder:
+            assert kit.get(holder, source, no_ack=False)
+            site.api.put("/parameters/shovel/%2F/timed", {"value": {**TIMED_SHOVEL, "src-delete-after-duration": 1}}, expect=204)
+            if not waits_for_retry:
+                site.api.delete("/policies/%2F/retry")
+                time.sleep(5)  # A shovel with an empty queue ends in this time.
+        kit.wait_for("the shovel's queue is deleted", lambda: [queue["name"] for queue in site.api.get("/queues")] == ["out"])
+        assert depth(site.first, "out") == 5

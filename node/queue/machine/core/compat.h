@@ -62,6 +62,8 @@ enum machine_change {
     SINCE_DELIVERED_CHECKS = MACHINE_VERSION_1_0,
     /* A stream keeps a segment without which it would be far below its size limit. */
     SINCE_RETENTION_FLOOR = MACHINE_VERSION_1_0,
+    /* A link learns of messages that are neither ready nor with a consumer. */
+    SINCE_LINKS_SEE_HELD = MACHINE_VERSION_1_0,
     /* A forced recovery is a fork, and streams remember where they continued after an outage. */
     SINCE_TIMELINES = MACHINE_VERSION_1_0,
     /* The reply to a delete says whether the queue has left no messages to forward. */

@@ -198,6 +198,16 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     if (port) tell_doomed(q, effects);
 }
 
+/* A shovel deletes its queue once that has no ready message and no other consumer. Messages that wait for a retry, or that
+ * a client holds without consuming, can still become ready, so a link sees them as one more consumer. */
+static uint64_t consumers_seen_by(const struct queue_machine *m, const struct machine_port *port, const struct queue *q)
+{
+    if (!port || !port->link.id || !machine_has(m, SINCE_LINKS_SEE_HELD)) return q->consumer_count;
+    uint64_t with_consumers = 0;
+    LIST_FOR(&q->consumers, link) with_consumers += LIST_ITEM(link, struct consumer, queue_link)->unacked;
+    return q->consumer_count + (q->delayed_count || q->unacked > with_consumers);
+}
+
 static void stat(struct queue_machine *m, struct machine_port *port, const struct command *command,
                  struct effects *effects)
 {
@@ -208,7 +218,7 @@ static void stat(struct queue_machine *m, struct machine_port *port, const struc
         return;
     }
     queue_used(m, q);
-    reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
+    reply(port, command, REPLY_OK, messages_of(q), consumers_seen_by(m, port, q), effects);
     if (port) tell_doomed(q, effects);
 }
 
