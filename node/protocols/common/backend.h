@@ -10,6 +10,7 @@
 
 #include "node/access/auth/outside.h"
 #include "node/queue/machine/annotations.h"
+#include "node/queue/machine/close_command.h"
 #include "node/queue/machine/credit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/mqtt_command.h"
@@ -106,6 +107,8 @@ struct backend {
     /* The client has gone without a word, before its channels are closed: it may be back already, and have declared the
      * auto-delete queues that it consumes. NULL: it makes no difference. */
     void (*lost)(void *self);
+    /* The client has asked for the channel_close() that follows. NULL: it makes no difference. */
+    void (*orderly)(void *self, struct backend_channel *c, enum orderly_close kind);
     /* The connection ends: its exclusive queues are deleted. The same answer, with channel 0. Called once, last. */
     bool (*leave)(void *self);
 

@@ -179,6 +179,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
         struct port *p = channel_port_or_null(c, group);
         if (!p) continue;
         p->lost = c->connection->lost;
+        if (!p->lost) p->orderly = (struct command_orderly_close){c->orderly, p->in_hand};
         if (port_id_epoch(p->id) == b->epoch) parting_join(parting, p); /* else the cluster has closed it */
         port_close(p);
     }
@@ -302,6 +303,12 @@ static void backend_settle(void *self, struct backend_channel *c, uint32_t group
 {
     (void)self;
     port_settle(channel_port(c, group), outcome, first, last, spare);
+}
+
+static void backend_orderly(void *self, struct backend_channel *c, enum orderly_close kind)
+{
+    (void)self;
+    c->orderly = (uint8_t)kind;
 }
 
 static void backend_modify(void *self, struct backend_channel *c, uint32_t group, const struct command_modify *modify)
@@ -554,6 +561,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .channel_open = backend_channel_open,
         .channel_close = backend_channel_close,
         .lost = backend_lost,
+        .orderly = backend_orderly,
         .leave = backend_leave,
         .publish = backend_publish,
         .moves = backend_moves,

@@ -145,7 +145,8 @@ static void write_close(struct port *p)
     p->close_written = true;
     list_remove(&p->closing_link);
     if (!p->attended) parting_port_done(p);
-    command_close_encode(port_write(p), p->lost);
+    if (p->orderly.kind) command_orderly_close_encode(port_write(p), &p->orderly);
+    else command_close_encode(port_write(p), p->lost);
     port_written(p);
 }
 

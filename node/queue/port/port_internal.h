@@ -53,6 +53,7 @@ struct port {
     uint32_t group;
     uint8_t kind;
     uint8_t state;
+    struct command_orderly_close orderly; /* how its channel was closed */
     bool closing; /* COMMAND_CLOSE is its last command, or will be */
     bool close_written;
     struct list closing_link; /* ports.closing */
@@ -175,6 +176,7 @@ struct backend_channel {
     uint32_t limit;   /* basic.qos global */
     uint64_t link_id; /* of the shovel or federation link that uses it; 0: none */
     bool link_ordered;
+    uint8_t orderly;     /* enum orderly_close */
     struct port **ports; /* NULL, and per group NULL, until used */
     struct question *question;
     struct list ahead;   /* struct question: declares that the client does not wait for */

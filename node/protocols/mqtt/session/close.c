@@ -76,6 +76,7 @@ enum mqtt_progress mqtt_on_disconnect(struct mqtt_session *s, const struct mqtt_
     uint32_t expiry_s = mqtt_limit_expiry(s, mqtt_number(&p->message.properties, MQTT_SESSION_EXPIRY, s->expiry_s));
     if (expiry_s && !s->expiry_s)
         return mqtt_fail(s, MQTT_PROTOCOL_ERROR, "DISCONNECT sets a Session Expiry Interval, but CONNECT had none");
+    if (p->reason < MQTT_ERROR) deliveries_leave(&s->deliveries, CLOSE_FAILS_NONE);
     change_expiry(s, expiry_s);
     if (p->reason == MQTT_SUCCESS) drop_will(s);
     release(s);

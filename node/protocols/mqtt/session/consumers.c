@@ -45,9 +45,7 @@ void mqtt_update_prefetch(struct mqtt_session *s)
     bool has_acks = false;
     while (!has_acks && mqtt_subscription_next(&r, &sub)) has_acks = sub.options & MQTT_OPTION_QOS;
     uint32_t limit = has_acks || s->sending.window > MQTT_QOS_0_PREFETCH ? s->sending.window : MQTT_QOS_0_PREFETCH;
-    if (limit == s->sending.limit || !s->consumer_count) return;
-    s->sending.limit = limit;
-    s->backend->limit(s->backend->self, s->channel, limit);
+    if (limit != s->deliveries.limit && s->consumer_count) deliveries_set_limit(&s->deliveries, limit);
 }
 
 void mqtt_keep_share(struct mqtt_session *s, const struct mqtt_consumer *c, uint32_t expiry_s)
@@ -73,12 +71,11 @@ void mqtt_consumer_attach(struct mqtt_session *s, struct slice filter, const str
     struct command_attach command = {.queue = c->queue,
                                      .consumer = c->id,
                                      .flags = ATTACH_TIME_LEFT | (is_shared ? 0 : ATTACH_MQTT_SESSION),
-                                     .timeout_ms = s->principal.settings->consumer_timeout_ms,
                                      .tag = s->principal.client_id};
     mqtt_update_prefetch(s);
     mqtt_keep_share(s, c, s->expiry_s);
     s->request.awaits_reply = true;
-    s->backend->attach(s->backend->self, s->channel, c->group, &command);
+    deliveries_attach(&s->deliveries, c->group, command, &(struct consumer_arguments){0});
 }
 
 void mqtt_consumer_remove(struct mqtt_session *s, struct mqtt_consumer *c)

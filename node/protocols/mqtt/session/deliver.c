@@ -35,7 +35,7 @@ static void emit(struct mqtt_session *s, size_t start, struct sent sent)
     mqtt_emit(s, start);
     s->delivered = mqtt_output_size(s);
     if (sent.is_own) s->sending.last_sent = sent.dseq;
-    if (sent.is_final) mqtt_settle(s, sent.group, sent.dseq, SETTLE_ACK);
+    if (sent.is_final) deliveries_settle(&s->deliveries, sent.group, sent.dseq, SETTLE_ACK);
 }
 
 static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, const struct mqtt_flight *f,
@@ -88,20 +88,6 @@ static void use_alias(struct mqtt_session *s, struct mqtt_message *m)
     if (is_known) m->topic.size = 0;
 }
 
-static void count_delivery(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
-                           uint8_t qos)
-{
-    struct session_queue_counts *counts = counts_queue(&s->counts, c->counts);
-    s->stats.deliver += qos > 0;
-    s->stats.deliver_no_ack += !qos;
-    s->stats.redeliver += d->redelivered;
-    if (s->principal.traced) publish_trace_delivery(&s->publisher, c->queue, d);
-    if (!counts) return;
-    counts->deliver += qos > 0;
-    counts->deliver_no_ack += !qos;
-    counts->redeliver += d->redelivered;
-}
-
 /* Sends or drops a delivery. Returns false if it has to wait for the window. */
 static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
 {
@@ -110,24 +96,24 @@ static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, b
     struct mqtt_name space;
     struct mqtt_message m;
     if (!c) { /* Its shared subscription has ended, so it is another member's. */
-        mqtt_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
+        deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
         return true;
     }
     struct mqtt_flight *f = out->reserved.count && !c->share.size ? map_u64_get(&out->reserved, d->place) : NULL;
     if (has_expired && !f) { /* The queue removes it, with a dead letter if it has an exchange for that. */
-        mqtt_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
+        deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
         return true;
     }
     if (!mqtt_compose(s, c, d, f != NULL, &space, &m)) {
         if (f) mqtt_flight_release(s, mqtt_flight_begin(s, c, d, 2, f));
-        else mqtt_settle(s, d->group, d->dseq, SETTLE_ACK);
+        else deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_ACK);
         return true;
     }
     if (m.qos && (mqtt_in_flight(s) >= out->window || (!f && out->flights.count == UINT16_MAX))) return false;
     if (m.qos) f = mqtt_flight_begin(s, c, d, m.qos, f);
     if (out->alias_max) use_alias(s, &m);
     send_or_gate(s, &m, f, (struct sent){d->dseq, d->group, !c->share.size, !m.qos});
-    count_delivery(s, c, d, m.qos);
+    deliveries_count(&s->deliveries, d, c->queue, c->counts, !m.qos);
     return true;
 }
 

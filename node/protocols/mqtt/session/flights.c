@@ -14,41 +14,22 @@ enum { SHARED_ID_OFFSET = 1 << 15 };
 
 /* --- Settlements --- */
 
-/* Returns how many acknowledgements the backend may hold back for batching before the consumers run dry. */
-static uint32_t spare_acks(const struct mqtt_session *s)
-{
-    uint32_t half = s->sending.limit / 2;
-    return half > mqtt_in_flight(s) ? half - (uint32_t)mqtt_in_flight(s) : 0;
-}
-
 void mqtt_flush_settlements(struct mqtt_session *s)
 {
-    struct mqtt_settlement p = s->sending.settlement;
-    s->sending.settlement = (struct mqtt_settlement){0};
-    if (p.group) s->backend->settle(s->backend->self, s->channel, p.group, p.first, p.last, p.outcome, spare_acks(s));
+    s->sending.acks_due_ms = 0;
+    deliveries_flush(&s->deliveries);
 }
 
 /* In a fan-out at QoS 0, a command for each subscriber costs as much as the deliveries. A late acknowledgement cannot
  * repeat a message if the session ends with its connection, and no other consumer shares its queue. */
 void mqtt_flush_or_defer_settlements(struct mqtt_session *s)
 {
-    struct mqtt_settlement *p = &s->sending.settlement;
+    uint32_t batched = s->deliveries.batched;
     bool is_harmless = !s->expiry_s && s->consumer_count == 1 && !s->consumers[0].share.size;
-    bool is_small = s->sending.limit >= MQTT_QOS_0_PREFETCH && p->last - p->first < DEFERRED_ACKS_MAX;
-    if (!p->group) return;
-    if (!p->due_ms) p->due_ms = s->now_ms + DEFERRED_ACKS_MS;
-    if (!is_harmless || !is_small || s->stats.deliver || s->now_ms >= p->due_ms) mqtt_flush_settlements(s);
-}
-
-void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome)
-{
-    struct mqtt_settlement *pending = &s->sending.settlement;
-    if (pending->group == group && pending->outcome == outcome && pending->last + 1 == dseq) {
-        pending->last = dseq;
-        return;
-    }
-    mqtt_flush_settlements(s);
-    *pending = (struct mqtt_settlement){.first = dseq, .last = dseq, .group = group, .outcome = outcome};
+    bool is_small = s->deliveries.limit >= MQTT_QOS_0_PREFETCH && batched <= DEFERRED_ACKS_MAX;
+    if (!s->sending.acks_due_ms) s->sending.acks_due_ms = s->now_ms + DEFERRED_ACKS_MS;
+    if (!batched || !is_harmless || !is_small || s->stats.deliver || s->now_ms >= s->sending.acks_due_ms)
+        mqtt_flush_settlements(s);
 }
 
 /* --- Packet IDs --- */
@@ -115,8 +96,9 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
         f = add(s, choose_id(s, d->place + offset), d->place, MQTT_AWAITS_PUBACK);
     }
     f->dseq = d->dseq;
-    f->group = d->group;
-    f->counts = c->counts;
+    f->tag = ++s->sending.last_tag;
+    unacked_push(&s->deliveries.unacked,
+                 (struct unacked_entry){.tag = f->tag, .dseq = d->dseq, .group = d->group, .counts = c->counts});
     if (f->state == MQTT_RECORDING_ID) tell(s, MQTT_OP_SENDING, f);
     return f;
 }
@@ -125,6 +107,7 @@ void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
 {
     CHECK(f->state == MQTT_AWAITS_PUBREC);
     f->state = MQTT_RECORDING_PUBREC;
+    unacked_take(&s->deliveries.unacked, unacked_find(&s->deliveries.unacked, f->tag));
     tell(s, MQTT_OP_PUBREC, f);
 }
 
@@ -151,6 +134,8 @@ void mqtt_flights_free(struct mqtt_session *s, bool all)
     struct mqtt_sending *out = &s->sending;
     struct mqtt_flight *f;
     uint64_t id;
+    if (all) deliveries_close(&s->deliveries);
+    else deliveries_trim(&s->deliveries);
     if (all || !out->reserved.count) map_u64_close(&out->reserved);
     if (!all && out->flights.count) return;
     for (size_t at = 0; (f = map_u64_next(&out->flights, &at, &id));) mem_free(f);
@@ -162,21 +147,20 @@ void mqtt_flights_free(struct mqtt_session *s, bool all)
 static void end(struct mqtt_session *s, struct mqtt_flight *f)
 {
     if (f->state != MQTT_AWAITS_PUBACK) tell(s, MQTT_OP_PUBCOMP, f);
-    s->sending.inherited -= !f->group; /* Only a delivery on this connection sets the group. */
+    s->sending.inherited -= !f->tag;
     mem_free(map_u64_remove(&s->sending.flights, f->id));
 }
 
 static void acknowledge(struct mqtt_session *s, struct mqtt_flight *f, uint8_t reason)
 {
-    struct session_queue_counts *counts = counts_queue(&s->counts, f->counts);
+    struct unacked_entry *e = unacked_find(&s->deliveries.unacked, f->tag);
     bool is_accepted = reason < MQTT_ERROR;
-    s->stats.ack += is_accepted;
-    if (counts) counts->ack += is_accepted;
     if (is_accepted && f->state == MQTT_AWAITS_PUBREC) {
+        deliveries_count_ack(&s->deliveries, e);
         mqtt_flight_release(s, f);
         return;
     }
-    mqtt_settle(s, f->group, f->dseq, is_accepted ? SETTLE_ACK : SETTLE_REJECT);
+    deliveries_finish(&s->deliveries, e, is_accepted ? SETTLE_ACK : SETTLE_REJECT);
     if (!is_accepted) mqtt_flush_settlements(s); /* The message leaves the queue before the record forgets its ID. */
     end(s, f);
 }

@@ -27,7 +27,7 @@ static uint64_t deadline_ms(const struct session *session)
                                unless_zero(s->inbound.check_at_ms),
                                unless_zero(s->trim_at_ms),
                                unless_zero(s->request.retry_at_ms),
-                               unless_zero(s->sending.settlement.due_ms),
+                               unless_zero(s->sending.acks_due_ms),
                                access_deadline_ms(&s->principal)};
     uint64_t first = UINT64_MAX;
     for (size_t i = 0; i < sizeof timers / sizeof *timers; i++)
@@ -200,5 +200,6 @@ struct session *mqtt_session_create(const struct session_settings *settings, con
     s->sending.packet_size_max = MQTT_LENGTH_MAX;
     list_init(&s->sending.waiting);
     list_init(&s->sending.gated);
+    s->deliveries.publisher = &s->publisher;
     return &s->session;
 }

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
+#include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/protocol.h"
 #include "node/protocols/mqtt/codec/lists.h"
 #include "node/protocols/mqtt/codec/packet.h"
@@ -126,18 +127,10 @@ enum mqtt_flight_state {
 
 /* A packet ID that is in use towards the client. */
 struct mqtt_flight {
+    uint64_t tag; /* In the session's `deliveries`; 0: it was not delivered on this connection. */
     uint64_t dseq, place;
-    uint32_t group;
-    uint16_t id, counts;
+    uint16_t id;
     uint8_t state; /* enum mqtt_flight_state */
-};
-
-/* Deliveries with consecutive numbers that are settled in the same way. */
-struct mqtt_settlement {
-    uint64_t first, last;
-    uint64_t due_ms; /* 0: they have not been deferred. */
-    uint32_t group;  /* 0: there are none. */
-    uint8_t outcome;
 };
 
 struct mqtt_sending {
@@ -147,9 +140,9 @@ struct mqtt_sending {
     struct list gated;       /* Packets from the first one on that is MQTT_RECORDING_ID. */
     size_t waiting_bytes, gated_bytes;
     size_t inherited; /* Flights that were released before CONNACK. They take no part of the window (section 4.9). */
-    struct mqtt_settlement settlement;
+    uint64_t last_tag;
+    uint64_t acks_due_ms; /* 0: no settlements have been deferred. */
     uint64_t last_sent; /* The number of a delivery from the session's queue. */
-    uint32_t limit;     /* The prefetch that the queues have been told. */
     uint32_t packet_size_max;
     uint16_t window, alias_max;
     bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
@@ -193,6 +186,7 @@ struct mqtt_session {
     struct publisher publisher;
     struct mqtt_inbound inbound;
     struct mqtt_sending sending;
+    struct deliveries deliveries;
     struct mqtt_aliases aliases_in, aliases_out;
 
     uint64_t now_ms, received_ms;
@@ -411,10 +405,9 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
 void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f);
 /* Takes a confirm. Returns false if the tag is the publisher's. */
 bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok);
-/* Settles a delivery at the next mqtt_flush_settlements(), or earlier. */
-void mqtt_settle(struct mqtt_session *s, uint32_t group, uint64_t dseq, uint8_t outcome);
+/* Hands the collected settlements to the backend. */
 void mqtt_flush_settlements(struct mqtt_session *s);
-/* The same at the end of a turn, unless they can wait until `sending.settlement.due_ms`. */
+/* The same at the end of a turn, unless they can wait until `sending.acks_due_ms`. */
 void mqtt_flush_or_defer_settlements(struct mqtt_session *s);
 /* Frees the tables that are empty, or everything. */
 void mqtt_flights_free(struct mqtt_session *s, bool all);

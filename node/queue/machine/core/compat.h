@@ -52,6 +52,8 @@ enum machine_change {
     SINCE_COMPLETE_LEDGER = MACHINE_VERSION_1_0,
     /* When a link takes over a queue, the other consumers of its previous port gain the prefetch that is freed. */
     SINCE_TAKEOVER_DELIVERS = MACHINE_VERSION_1_0,
+    /* An orderly close does not count as a failed delivery of the prefetched messages. */
+    SINCE_ORDERLY_CLOSE = MACHINE_VERSION_1_0,
     /* A fork notes which retained messages are older. */
     SINCE_RETAINED_MARK = MACHINE_VERSION_1_0,
     /* A refused sequence number is no duplicate, and stream publishers share no sequence with producer IDs. */

@@ -318,8 +318,7 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
         buf_set(&port->client, command->payload);
         return true;
     case COMMAND_CLOSE:
-        port->lost = command_close_lost(command->payload);
-        port_table_remove(&m->ports, &port->base, effects);
+        machine_port_close(m, port, command, effects);
         return true;
     default:
         return command->type == COMMAND_RECEIPT;

@@ -1,4 +1,5 @@
 /* The lifecycle of a port, its HELLO, and what the other parts may do with it. */
+#include "node/queue/machine/close_command.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
@@ -46,6 +47,34 @@ static void port_destroy(void *machine, struct port_base *base, struct effects *
     mem_free(p->cancelled);
     buf_close(&p->client);
     mem_free(p);
+}
+
+static void return_prefetched(struct queue_machine *m, struct machine_port *port, const struct command_orderly_close *c,
+                              struct effects *effects)
+{
+    struct map_u64 consumers = {0};
+    const struct unacked_item *item;
+    CHECK(list_empty(&port->consumers));
+    for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
+        bool is_oldest = !item->consumer || !map_u64_set(&consumers, item->consumer, port);
+        uint8_t outcome = is_oldest && c->kind == CLOSE_FAILS_OLDEST ? SETTLE_FAIL : SETTLE_RELEASE;
+        settle_range(m, port, dseq, dseq, dseq > c->received ? SETTLE_UNSEEN : outcome, effects);
+    }
+    map_u64_close(&consumers);
+}
+
+void machine_port_close(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                        struct effects *effects)
+{
+    struct command_orderly_close orderly;
+    port->lost = command_close_lost(command->payload);
+    /* The deliveries to a link never count, however it closes. */
+    if (machine_has(m, SINCE_ORDERLY_CLOSE) && !port->link.id &&
+        command_orderly_close_decode(command->payload, &orderly)) {
+        port_leave(m, &port->base, effects);
+        return_prefetched(m, port, &orderly, effects);
+    }
+    port_table_remove(&m->ports, &port->base, effects);
 }
 
 static void received(void *machine, struct port_base *base, struct effects *effects)

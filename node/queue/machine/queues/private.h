@@ -244,6 +244,9 @@ void settle_modified(struct queue_machine *m, struct machine_port *port, const s
 void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
                   struct effects *effects);
 struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq);
+/* Applies COMMAND_CLOSE, which frees the port. */
+void machine_port_close(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                        struct effects *effects);
 struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq); /* the next above *dseq, or NULL */
 struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq);
 void window_add(struct machine_port *port, uint64_t dseq, uint32_t size);
