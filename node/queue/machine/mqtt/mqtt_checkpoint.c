@@ -53,8 +53,8 @@ static void encode_vhost(struct queue_machine *m, const struct mqtt_vhost *v, st
         fiber_worked(f, COST_SESSION);
     }
     buf_put_varint(out, v->retained_count);
-    for (size_t i = 0; i < v->retained_count; i++) {
-        const struct mqtt_retained *kept = v->retained[i];
+    const struct mqtt_retained *kept;
+    for (struct sorted_cursor at = {0}; (kept = mqtt_retained_next(v, &at));) {
         buf_put_counted(out, kept->topic);
         buf_put_varint(out, kept->timer.serial);
         buf_put_varint(out, kept->timer.due_ms);
@@ -142,7 +142,7 @@ static void restore_retained(struct queue_machine *m, struct reader *r, struct m
 {
     struct slice topic = reader_counted(r);
     uint64_t serial = reader_varint(r);
-    bool is_in_order = !v->retained_count || slice_compare(v->retained[v->retained_count - 1]->topic, topic) < 0;
+    bool is_in_order = !v->retained_count || slice_compare(*sorted_set_last(&v->retained), topic) < 0;
     if (!topic.size || topic.size > MQTT_KEY_MAX || serial > m->mqtt->serial || !is_in_order) reader_fail(r);
     if (r->failed) return;
     struct mqtt_retained *kept = mqtt_retained_create(v, topic, serial);
@@ -203,8 +203,9 @@ static const char *fault_of_vhost(struct queue_machine *m, const struct mqtt_vho
         if (fault) return fault;
         session_bytes += s->will.size + s->subscriptions.size;
     }
-    for (size_t i = 0; i < v->retained_count; i++) {
-        const struct stored *content = &v->retained[i]->message->content;
+    const struct mqtt_retained *kept;
+    for (struct sorted_cursor at = {0}; (kept = mqtt_retained_next(v, &at));) {
+        const struct stored *content = &kept->message->content;
         if (!content->blob && !content->where.segment) return "a retained message has no content in memory or on disk";
         retained_bytes += content->size;
     }

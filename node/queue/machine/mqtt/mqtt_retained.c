@@ -1,5 +1,4 @@
-/* A vhost's retained messages. They are sorted by topic, so a filter is compared only with the topics that begin with
- * its text before the first wildcard. */
+/* A vhost's retained messages, sorted by topic. */
 #include "base/mem.h"
 #include "node/protocols/mqtt/codec/topic.h"
 #include "node/queue/machine/mqtt/private.h"
@@ -8,57 +7,60 @@
 
 enum { SECOND_MS = 1000 };
 
-/* Sets *at to the index at which the topic is or belongs. */
-static bool locate(const struct mqtt_vhost *v, struct slice topic, size_t *at)
+static struct mqtt_retained *owner_of(struct slice *topic)
 {
-    *at = 0;
-    for (size_t high = v->retained_count; *at < high;) {
-        size_t middle = *at + (high - *at) / 2;
-        if (slice_compare(v->retained[middle]->topic, topic) < 0) *at = middle + 1;
-        else high = middle;
-    }
-    return *at < v->retained_count && slice_equal(v->retained[*at]->topic, topic);
+    return topic ? LIST_ITEM(topic, struct mqtt_retained, topic) : NULL;
+}
+
+static const struct mqtt_retained *find(const struct mqtt_vhost *v, struct slice topic)
+{
+    return owner_of(sorted_set_find(&v->retained, topic));
+}
+
+const struct mqtt_retained *mqtt_retained_next(const struct mqtt_vhost *v, struct sorted_cursor *cursor)
+{
+    return owner_of(sorted_set_next(&v->retained, cursor));
+}
+
+struct sorted_cursor mqtt_retained_after(const struct mqtt_vhost *v, struct slice topic)
+{
+    struct sorted_cursor at = sorted_set_seek(&v->retained, topic), next = at;
+    const struct mqtt_retained *kept = mqtt_retained_next(v, &next);
+    return kept && slice_equal(kept->topic, topic) ? next : at;
 }
 
 bool mqtt_retained_fits(const struct mqtt_vhost *v, struct slice topic, uint64_t size,
                         struct mqtt_retained_limits limits)
 {
-    size_t at;
     if (!v) return limits.messages && size <= limits.bytes;
-    if (!locate(v, topic, &at)) return v->retained_count < limits.messages && v->retained_bytes + size <= limits.bytes;
-    uint64_t replaced = v->retained[at]->message->content.size;
+    const struct mqtt_retained *kept = find(v, topic);
+    if (!kept) return v->retained_count < limits.messages && v->retained_bytes + size <= limits.bytes;
+    uint64_t replaced = kept->message->content.size;
     return size <= replaced || v->retained_bytes - replaced + size <= limits.bytes;
 }
 
 struct mqtt_retained *mqtt_retained_create(struct mqtt_vhost *v, struct slice topic, uint64_t serial)
 {
-    size_t at;
     CHECK(topic.size);
-    CHECK(!locate(v, topic, &at));
     struct mqtt_retained *kept = mem_zalloc(sizeof *kept + topic.size);
     kept->timer = (struct mqtt_timer){.serial = serial, .vhost = v};
     kept->topic = slice_of(memcpy(kept + 1, topic.data, topic.size), topic.size);
     kept->message = mem_zalloc(sizeof *kept->message);
-    v->retained = (struct mqtt_retained **)mem_grow((void *)v->retained, &v->retained_capacity, v->retained_count + 1,
-                                                    sizeof(struct mqtt_retained *));
-    memmove((void *)&v->retained[at + 1], (void *)&v->retained[at],
-            (v->retained_count++ - at) * sizeof(struct mqtt_retained *));
-    v->retained[at] = kept;
+    sorted_set_add(&v->retained, &kept->topic);
+    v->retained_count++;
     return kept;
 }
 
 bool mqtt_retained_exists(const struct mqtt_vhost *v, struct slice topic)
 {
-    return locate(v, topic, &(size_t){0});
+    return find(v, topic) != NULL;
 }
 
 void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct slice topic, enum removal_reason reason)
 {
-    size_t at;
-    if (!locate(v, topic, &at)) return;
-    struct mqtt_retained *kept = v->retained[at];
-    memmove((void *)&v->retained[at], (void *)&v->retained[at + 1],
-            (--v->retained_count - at) * sizeof(struct mqtt_retained *));
+    struct mqtt_retained *kept = owner_of(sorted_set_remove(&v->retained, topic));
+    if (!kept) return;
+    v->retained_count--;
     CHECK(v->retained_bytes >= kept->message->content.size);
     v->retained_bytes -= kept->message->content.size;
     mqtt_timer_set(m, &kept->timer, 0);
@@ -72,10 +74,14 @@ uint64_t mqtt_retained_discard(struct queue_machine *m, const struct content_ran
     uint64_t removed = 0;
     LIST_FOR_SAFE(&m->mqtt->vhost_order, link) {
         struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
-        for (size_t i = v->retained_count; i-- > 0;) {
-            if (!content_range_has(range, v->retained[i]->timer.serial)) continue;
-            mqtt_retained_remove(m, v, v->retained[i]->topic, REMOVED_DAMAGED);
+        const struct mqtt_retained *kept;
+        for (struct sorted_cursor at = {0}; (kept = mqtt_retained_next(v, &at));) {
+            if (!content_range_has(range, kept->timer.serial)) continue;
+            const struct mqtt_retained *next = mqtt_retained_next(v, &at);
+            mqtt_retained_remove(m, v, kept->topic, REMOVED_DAMAGED);
+            if (next) at = sorted_set_seek(&v->retained, next->topic);
             removed++;
+            if (!next) break;
         }
         mqtt_vhost_release(m, v);
     }
@@ -123,16 +129,17 @@ static struct slice fetch(struct queue_machine *m, const struct mqtt_vhost *v, c
     CHECK(mqtt_filter_is_valid(c->name));
     struct slice prefix = literal_prefix(c->name);
     bool has_wildcard = prefix.size < c->name.size;
-    size_t at, copies = 0;
+    size_t copies = 0;
     /* One topic can match without beginning with the prefix: the parent of a `#`. */
     struct slice single = has_wildcard && prefix.size ? slice_of(prefix.data, prefix.size - 1) : prefix;
-    if (!c->data.size && locate(v, single, &at)) copies += copy_if_wanted(m, v->retained[at], c, effects);
+    const struct mqtt_retained *kept = c->data.size ? NULL : find(v, single);
+    if (kept) copies += copy_if_wanted(m, kept, c, effects);
     if (!has_wildcard) return (struct slice){0};
-    if (locate(v, c->data.size ? c->data : prefix, &at) && c->data.size) at++;
-    for (size_t examined = 1; at < v->retained_count && begins_with(v->retained[at]->topic, prefix); at++, examined++) {
-        copies += copy_if_wanted(m, v->retained[at], c, effects);
+    struct sorted_cursor at = c->data.size ? mqtt_retained_after(v, c->data) : sorted_set_seek(&v->retained, prefix);
+    for (size_t examined = 1; (kept = mqtt_retained_next(v, &at)) && begins_with(kept->topic, prefix); examined++) {
+        copies += copy_if_wanted(m, kept, c, effects);
         if (copies >= bound_or(m->bounds.due_per_entry, MQTT_FETCH_COPIES_MAX) || examined == MQTT_FETCH_EXAMINED_MAX)
-            return v->retained[at]->topic;
+            return kept->topic;
     }
     return (struct slice){0};
 }

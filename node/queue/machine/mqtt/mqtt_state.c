@@ -37,7 +37,6 @@ void mqtt_vhost_release(struct queue_machine *m, struct mqtt_vhost *v)
     map_str_remove(&m->mqtt->vhosts, buf_slice(&v->key));
     list_remove(&v->link);
     map_str_close(&v->sessions);
-    mem_free((void *)v->retained);
     buf_close(&v->key);
     mem_free(v);
 }
@@ -45,8 +44,7 @@ void mqtt_vhost_release(struct queue_machine *m, struct mqtt_vhost *v)
 static void vhost_destroy(struct queue_machine *m, struct mqtt_vhost *v)
 {
     LIST_FOR_SAFE(&v->session_order, link) mqtt_record_destroy(m, LIST_ITEM(link, struct mqtt_record, link));
-    while (v->retained_count)
-        mqtt_retained_remove(m, v, v->retained[v->retained_count - 1]->topic, REMOVED_EXCHANGE_DELETED);
+    while (v->retained_count) mqtt_retained_remove(m, v, *sorted_set_last(&v->retained), REMOVED_EXCHANGE_DELETED);
     mqtt_vhost_release(m, v);
 }
 

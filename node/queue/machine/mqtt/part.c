@@ -50,8 +50,8 @@ static void visit_messages(const struct queue_machine *m, message_visitor *visit
 {
     LIST_FOR(&m->mqtt->vhost_order, link) {
         const struct mqtt_vhost *v = LIST_ITEM(link, struct mqtt_vhost, link);
-        for (size_t i = 0; i < v->retained_count; i++) {
-            const struct mqtt_retained *kept = v->retained[i];
+        const struct mqtt_retained *kept;
+        for (struct sorted_cursor at = {0}; (kept = mqtt_retained_next(v, &at));) {
             CHECK(kept->timer.vhost == v);
             visit(arg, &(struct visited_message){{CONTENT_RETAINED, 0, kept->timer.serial},
                                                  kept->message->content,

@@ -9,6 +9,7 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "base/sorted_set.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
 
@@ -61,8 +62,8 @@ struct mqtt_vhost {
     struct buf key; /* le64 ID, then the name */
     struct map_str sessions;
     struct list session_order;
-    struct mqtt_retained **retained; /* Sorted by topic. */
-    size_t retained_count, retained_capacity;
+    struct sorted_set retained; /* mqtt_retained.topic */
+    size_t retained_count;
     uint64_t session_bytes, retained_bytes;
     struct list link; /* mqtt_state.vhost_order */
 };
@@ -167,6 +168,11 @@ void mqtt_retained_remove(struct queue_machine *m, struct mqtt_vhost *v, struct 
                           enum removal_reason reason);
 /* Returns whether the topic has a message. */
 bool mqtt_retained_exists(const struct mqtt_vhost *v, struct slice topic);
+
+/* Returns the position of the first topic above `topic`. */
+struct sorted_cursor mqtt_retained_after(const struct mqtt_vhost *v, struct slice topic);
+/* Returns the message at the cursor and advances it, or returns NULL at the end. */
+const struct mqtt_retained *mqtt_retained_next(const struct mqtt_vhost *v, struct sorted_cursor *cursor);
 
 /* Applies MQTT_OP_FETCH, and replies. */
 void mqtt_retained_fetch(struct queue_machine *m, struct machine_port *port, uint64_t number,

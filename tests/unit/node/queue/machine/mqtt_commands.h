@@ -9,7 +9,7 @@ enum { TEST_VHOST_ID = 5, TEST_RETAINED_MAX = 4, TEST_RETAINED_BYTES_MAX = 400 }
 
 struct test_message {
     const char *topic, *body;
-    bool retain, at_qos_0;
+    bool retain, at_qos_0, is_unlimited;
     uint16_t once;             /* The packet ID of a publish at QoS 2; otherwise 0. */
     uint64_t vhost_id, ttl_ms; /* 0: TEST_VHOST_ID; none. */
 };
@@ -17,10 +17,12 @@ struct test_message {
 /* The result borrows from `details`, which the caller closes. */
 static inline struct content test_content(struct test_message m, struct buf *details)
 {
+    struct mqtt_retained_limits limits = {TEST_RETAINED_MAX, TEST_RETAINED_BYTES_MAX};
+    if (m.is_unlimited) limits = (struct mqtt_retained_limits){UINT32_MAX, UINT32_MAX};
     mqtt_details_put(details, &(struct mqtt_details){.qos = m.once ? 2 : !m.at_qos_0,
                                                      .retain = m.retain,
                                                      .publisher = mqtt_client_hash(slice_str("a")),
-                                                     .limits = {TEST_RETAINED_MAX, TEST_RETAINED_BYTES_MAX},
+                                                     .limits = limits,
                                                      .topic = slice_str(m.topic)});
     return (struct content){.exchange = slice_str("amq.topic"),
                             .routing_key = slice_str(m.topic),
