@@ -1,84 +1,9 @@
-/* Hands every call to the protocol that the session speaks. */
+/* Hands the broker's calls to the session's protocol. The folder `connection` implements the shard's calls. */
 #include "node/protocols/common/protocol.h"
-
-void session_set_tls(struct session *s, const struct session_tls *tls)
-{
-    s->protocol->set_tls(s, tls);
-}
-
-void session_destroy(struct session *s)
-{
-    if (s) s->protocol->destroy(s);
-}
-
-void session_abandon(struct session *s)
-{
-    s->protocol->abandon(s);
-}
-
-void session_trust(struct session *s, struct slice owner)
-{
-    if (s->protocol->trust) s->protocol->trust(s, owner);
-}
-
-size_t session_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
-{
-    return s->protocol->input(s, data, size, now_ms);
-}
-
-bool session_stalled(const struct session *s)
-{
-    return s->protocol->stalled(s);
-}
-
-bool session_has_backlog(const struct session *s)
-{
-    return s->protocol->resume && s->protocol->stalled(s);
-}
-
-bool session_resume(struct session *s, uint64_t now_ms)
-{
-    return s->protocol->resume && s->protocol->resume(s, now_ms);
-}
-
-struct buf *session_output(struct session *s)
-{
-    return s->protocol->output(s);
-}
-
-void session_written(struct session *s, uint64_t now_ms)
-{
-    s->protocol->written(s, now_ms);
-}
-
-void session_turn_end(struct session *s, uint64_t now_ms)
-{
-    if (s->protocol->turn_end) s->protocol->turn_end(s, now_ms);
-}
-
-uint64_t session_deadline_ms(const struct session *s)
-{
-    return s->protocol->deadline_ms(s);
-}
-
-void session_tick(struct session *s, uint64_t now_ms)
-{
-    s->protocol->tick(s, now_ms);
-}
-
-enum session_state session_state(const struct session *s)
-{
-    return s->protocol->state(s);
-}
 
 bool session_wants_deliveries(const struct session *s)
 {
     return !s->protocol->wants_deliveries || s->protocol->wants_deliveries(s);
-}
-
-void session_drained(struct session *s, uint64_t now_ms)
-{
-    if (s->protocol->drained) s->protocol->drained(s, now_ms);
 }
 
 void session_reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
@@ -135,11 +60,6 @@ void session_consumer_cancelled(struct session *s, uint16_t channel, uint32_t gr
 void session_cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
 {
     if (s->protocol->cancel_consumers) s->protocol->cancel_consumers(s, gone, arg);
-}
-
-void session_block(struct session *s, const char *reason)
-{
-    if (s->protocol->block) s->protocol->block(s, reason);
 }
 
 bool session_watches_deletions(const struct session *s)

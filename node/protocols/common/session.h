@@ -45,15 +45,16 @@ struct session_settings {
     const char *version;            /* 3.13 form */
     const char *cluster_name;
     const char *node_name;
-    size_t output_high_water; /* bytes; above it session_wants_deliveries() is false */
+    size_t output_high_water;        /* bytes; above it session_wants_deliveries() is false */
+    uint64_t (*work_clock_ms)(void); /* A cheap monotonic clock for the work budget. NULL: there is no budget. */
 };
 
 /* A client that came by TLS. */
 struct session_tls {
     const char *protocol, *key_exchange, *cipher, *hash; /* RabbitMQ's words */
     struct slice subject, issuer, validity;              /* of its certificate; empty: it has none */
-    struct slice user;   /* who it is by its certificate, for EXTERNAL; size 0: nobody */
-    const char *no_user; /* why, for the log */
+    struct slice user;      /* who it is by its certificate, for EXTERNAL; size 0: nobody */
+    const char *no_user;    /* why, for the log */
     struct slice client_id; /* what mqtt.ssl_cert_client_id_from selects; only in the call of session_set_tls() */
 };
 
@@ -67,6 +68,9 @@ enum session_state {
 void session_set_tls(struct session *s, const struct session_tls *tls);
 void session_destroy(struct session *s);
 void session_abandon(struct session *s);
+/* The client has closed its socket, but not all of its bytes may have been passed on. If an alarm blocks them, the session
+ * discards them from now on, and only looks for the client's goodbye. */
+void session_hang_up(struct session *s);
 
 /* Before the first byte: the peer is this process itself, the local end of a shovel or federation link. It needs no
  * password and counts towards no limit. It has the permissions of the user `owner`, or all of them if that is empty. */
@@ -77,8 +81,8 @@ void session_trust(struct session *s, struct slice owner);
  * come back with more, or, if session_stalled(), after an event. */
 size_t session_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms);
 bool session_stalled(const struct session *s);
-/* Returns true if a session that buffers its input has frames that wait. The caller then stops reading, and calls
- * session_resume() after each event. */
+/* Returns true if buffered frames wait, for an event or for the next turn. The caller then stops reading, and
+ * calls session_resume() after each event. */
 bool session_has_backlog(const struct session *s);
 /* Continues with buffered input, and tells the session that the caller has not been reading. Returns true if the session
  * has made progress. */
@@ -110,7 +114,7 @@ struct session_delivery {
     uint32_t consumer; /* 0: for the get that is asked */
     uint64_t dseq;
     bool redelivered;
-    bool expires;            /* Only with ATTACH_CREDIT or ATTACH_TIME_LEFT: `ready_left` is the message's remaining time in ms. */
+    bool expires; /* Only with ATTACH_CREDIT or ATTACH_TIME_LEFT: `ready_left` is the message's remaining time in ms. */
     uint64_t delivery_count; /* how often it came back from a client; above 0 it goes out as x-delivery-count */
     uint64_t ready_left;     /* get-ok's message-count */
     uint64_t place;          /* of the message in its queue: the same whenever it comes, no other's */
@@ -149,7 +153,7 @@ void session_cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_
 bool session_watches_deletions(const struct session *s);
 void session_queues_deleted(struct session *s);
 /* An alarm: publishes of this connection wait from here on, and a client that can hear it is told when it publishes.
- * NULL: they go on. `reason` must stay until the next call. */
+ * NULL: they go on. `reason` must stay until the next call. If it contains "memory", large frames are not read either. */
 void session_block(struct session *s, const char *reason);
 /* The registry changed: a connection whose user or vhost is gone is closed with 320. */
 void session_registry_changed(struct session *s, uint64_t now_ms);

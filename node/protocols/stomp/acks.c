@@ -32,7 +32,7 @@ static void settle(struct stomp_session *s, struct stomp_settlement next)
 void stomp_acks_flush(struct stomp_session *s)
 {
     struct buf *deferred = &s->acks.deferred;
-    if (deferred->size && stomp_wants_deliveries(&s->session)) {
+    if (deferred->size && conn_wants_deliveries(&s->conn.session)) {
         const struct stomp_settlement *settlements = (const void *)deferred->data;
         for (size_t i = 0; i < deferred->size / sizeof *settlements; i++) settle(s, settlements[i]);
         buf_close(deferred);
@@ -49,7 +49,7 @@ void stomp_acks_give_back(struct stomp_session *s, const struct session_delivery
 static void acknowledge_automatically(struct stomp_session *s, const struct session_delivery *d)
 {
     struct stomp_settlement ack = {d->dseq, d->dseq, d->group, UINT32_MAX, SETTLE_ACK};
-    if (s->acks.deferred.size || !stomp_wants_deliveries(&s->session)) buf_put(&s->acks.deferred, &ack, sizeof ack);
+    if (s->acks.deferred.size || !conn_wants_deliveries(&s->conn.session)) buf_put(&s->acks.deferred, &ack, sizeof ack);
     else settle(s, ack);
 }
 

@@ -4,7 +4,7 @@
 #include "node/protocols/stomp/session_internal.h"
 
 enum { NEGOTIATE, LOG_IN, OPEN_VHOST, START };
-enum { SECOND_MS = 1000 };
+enum { SECOND_MS = 1000, MISSED_BEATS_MAX = 2, BEAT_GRACE_MS = 500 };
 
 static const char *const versions[] = {[STOMP_1_0] = "1.0", [STOMP_1_1] = "1.1", [STOMP_1_2] = "1.2"};
 
@@ -42,7 +42,8 @@ static struct credentials choose_credentials(const struct stomp_session *s, cons
     const struct stomp_settings *settings = s->settings;
     const struct session_tls *tls = s->principal.tls;
     struct credentials c = {0};
-    if (s->websocket && settings->use_http_auth && websocket_credentials(s->websocket, &c.user, &c.password)) return c;
+    if (s->conn.websocket && settings->use_http_auth && websocket_credentials(s->conn.websocket, &c.user, &c.password))
+        return c;
     if (!stomp_header(f, "login").data && settings->ssl_cert_login && tls && tls->validity.size)
         return (struct credentials){.user = tls->user, .certificate = true};
     c.user = header_or(f, "login", settings->default_user);
@@ -63,14 +64,6 @@ static enum stomp_progress log_in(struct stomp_session *s, const struct stomp_fr
     return STOMP_DONE;
 }
 
-/* Returns false if the connection exceeds max_connections. */
-static bool count_connection(struct stomp_session *s)
-{
-    if (!s->settings->connection_max || s->counted) return true;
-    s->counted = true;
-    return atomic_fetch_add(s->settings->connections, 1) < s->settings->connection_max;
-}
-
 static enum stomp_progress open_vhost(struct stomp_session *s, const struct stomp_frame *f)
 {
     struct slice vhost = header_or(f, "host", s->settings->default_vhost);
@@ -79,7 +72,8 @@ static enum stomp_progress open_vhost(struct stomp_session *s, const struct stom
         vhost.size <= STOMP_NAME_MAX ? access_check_vhost(&s->principal, vhost, &refusal) : RULE_REFUSED;
     if (result == RULE_REFUSED)
         return stomp_fail(s, "Bad CONNECT", "Virtual host '%.*s' access denied", SLICE_ARG(vhost));
-    if (!count_connection(s)) return stomp_fail(s, "Bad CONNECT", "Connection refused: node connection limit reached");
+    if (!conn_count(&s->conn, s->settings->connections, s->settings->connection_max))
+        return stomp_fail(s, "Bad CONNECT", "Connection refused: node connection limit reached");
     if (result == RULE_DONE) result = access_check_channel_limit(&s->principal, &refusal);
     if (result == RULE_DONE) result = access_open_connection(&s->principal, vhost, &refusal);
     if (result == RULE_REFUSED) return stomp_fail(s, "Bad CONNECT", "%s", refusal_reason(&refusal));
@@ -92,7 +86,9 @@ static enum stomp_progress start(struct stomp_session *s)
     buf_set(&s->id, declare_generate_name(&s->principal, "session-", space));
     s->decoder.version = s->version;
     s->decoder.frame_max = s->settings->frame_max;
-    s->phase = STOMP_RUNNING;
+    s->conn.phase = CONN_RUNNING;
+    s->conn.beat_ms = s->send_beat_ms / 2;
+    if (s->expect_beat_ms) s->conn.silence_ms = (uint64_t)MISSED_BEATS_MAX * s->expect_beat_ms + BEAT_GRACE_MS;
     s->channel = s->backend->channel_open(s->backend->self, STOMP_CHANNEL);
     s->stats.channels_opened++;
     publisher_init(&s->publisher, &s->principal, s->channel, STOMP_CHANNEL, &s->stats, &s->counts);
@@ -118,18 +114,18 @@ static enum stomp_progress connect_step(struct stomp_session *s, const struct st
 enum stomp_progress stomp_on_connect(struct stomp_session *s, const struct stomp_frame *f)
 {
     const struct session_settings *settings = s->principal.settings;
-    if (s->phase == STOMP_RUNNING) return stomp_fail(s, "Illegal command", "The connection is already logged in");
+    if (s->conn.phase == CONN_RUNNING) return stomp_fail(s, "Illegal command", "The connection is already logged in");
     stomp_take_receipt(s);
     enum stomp_progress progress = connect_step(s, f);
-    if (s->phase != STOMP_RUNNING) return progress;
-    struct buf *out = &s->output.bytes;
+    if (s->conn.phase != CONN_RUNNING) return progress;
+    struct buf *out = &s->conn.output;
     size_t frame = out->size;
     stomp_put(out, "CONNECTED\n");
     if (!s->settings->hide_server_info) buf_printf(out, "server:%s/%s\n", settings->product, settings->version);
     buf_printf(out, "session:%.*s\nheart-beat:%u,%u\nversion:%s\n", SLICE_ARG(s->id), s->send_beat_ms,
                s->expect_beat_ms, versions[s->version]);
     stomp_put_body(out, (struct slice){0});
-    stomp_emit(s, frame);
+    conn_emit(&s->conn, frame);
     return STOMP_DONE;
 }
 

@@ -5,7 +5,7 @@
 void stomp_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
 {
     struct stomp_session *s = stomp_of(session);
-    if (channel != STOMP_CHANNEL || s->phase != STOMP_RUNNING) return;
+    if (channel != STOMP_CHANNEL || s->conn.phase != CONN_RUNNING) return;
     struct stomp_subscription *sub = map_u64_get(&s->subscriptions, d->consumer);
     if (sub) stomp_attached(s, sub);
     if (sub) stomp_send_message(s, sub, d);
@@ -14,7 +14,7 @@ void stomp_deliver(struct session *session, uint16_t channel, const struct sessi
 
 static void put_message_id(struct stomp_session *s, const char *prefix, const struct stomp_subscription *sub)
 {
-    struct buf *out = &s->output.bytes;
+    struct buf *out = &s->conn.output;
     stomp_put(out, prefix);
     stomp_put_escaped(out, buf_slice(&sub->tag));
     stomp_put(out, "@@");
@@ -39,7 +39,7 @@ static void count_delivery(struct stomp_session *s, const struct stomp_subscript
 
 void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
 {
-    struct buf *out = &s->output.bytes;
+    struct buf *out = &s->conn.output;
     struct slice id = stomp_subscription_id(sub), properties = d->content.properties;
     size_t start = out->size;
     s->acks.last_number++;
@@ -52,8 +52,8 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     if (sub->reader) stomp_headers_put(out, properties, "x-stream-offset", d->place);
     else stomp_headers_put(out, properties, d->delivery_count ? "x-delivery-count" : NULL, d->delivery_count);
     stomp_put_body(out, d->content.body);
-    stomp_emit(s, start);
-    s->delivered = stomp_output_size(s);
+    conn_emit(&s->conn, start);
+    conn_delivered(&s->conn);
     count_delivery(s, sub, d->redelivered);
     if (s->principal.traced) publish_trace_delivery(&s->publisher, sub->queue, d);
     stomp_acks_track(s, sub, d);

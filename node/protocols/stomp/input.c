@@ -20,7 +20,7 @@ static stomp_handler *find_handler(const struct stomp_session *s, const struct s
         {"DISCONNECT", stomp_on_disconnect},
     };
     if (slice_is(f->command, "CONNECT") || slice_is(f->command, "STOMP")) return stomp_on_connect;
-    if (s->phase == STOMP_CONNECTING) return stomp_connect_implicitly;
+    if (s->conn.phase == CONN_LOGIN) return stomp_connect_implicitly;
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
         if (!slice_is(f->command, commands[i].name)) continue;
         bool held = commands[i].transactional && !s->transactions.committing && stomp_header(f, "transaction").data;
@@ -41,76 +41,48 @@ static void begin_request(struct stomp_request *r, const struct stomp_frame *f, 
     if (receipt.data) buf_put_slice(&r->receipt, receipt);
 }
 
-/* Deliveries alone can exceed STOMP_OUTPUT_MAX. If they stopped the input, a client that sends before it reads on would
- * wait forever, and missing heart-beats would go unnoticed. */
-static bool output_is_full(const struct stomp_session *s)
-{
-    size_t max = STOMP_OUTPUT_MAX + (s->delivered < STOMP_DELIVERED_MAX ? s->delivered : STOMP_DELIVERED_MAX);
-    return stomp_output_size(s) >= (s->phase == STOMP_CONNECTING ? STOMP_LOGIN_BYTES_MAX : max);
-}
-
 /* Returns false if there is no whole frame. */
-static bool next_frame(struct stomp_session *s, struct stomp_fifo *source, struct stomp_frame *f)
+static bool next_frame(struct stomp_session *s, struct fifo *source, struct stomp_frame *f)
 {
-    source->taken += stomp_skip_padding(stomp_fifo_rest(source));
-    enum stomp_decoded result = stomp_decode(&s->decoder, stomp_fifo_rest(source), f);
+    source->taken += stomp_skip_padding(fifo_rest(source));
+    enum stomp_decoded result = stomp_decode(&s->decoder, fifo_rest(source), f);
     if (result == STOMP_MALFORMED) stomp_fail(s, "Malformed frame", "%s\n", s->decoder.error);
     if (result == STOMP_TOO_LARGE)
         stomp_fail(s, "Frame too large", "The frame is larger than the limit of %zu bytes (%s)\n", s->decoder.frame_max,
-                   s->phase == STOMP_CONNECTING ? "before the login" : "stomp.max_frame_size");
+                   s->conn.phase == CONN_LOGIN ? "before the login" : "stomp.max_frame_size");
     return result == STOMP_DECODED;
 }
 
-/* Calls one handler once. Returns false if nothing can be done now. */
-static bool advance(struct stomp_session *s)
+enum conn_step stomp_step(struct conn *conn, struct fifo *input)
 {
+    struct stomp_session *s = stomp_of(&conn->session);
     struct stomp_frame f;
-    if (s->phase == STOMP_RUNNING && s->cancelled) {
+    if (s->conn.phase == CONN_RUNNING && s->cancelled) {
         stomp_report_cancelled(s);
-        return true;
+        return CONN_ADVANCED;
     }
-    if (s->phase > STOMP_RUNNING || s->request.awaited || s->principal.waiting) return false;
-    bool replayed = stomp_fifo_rest(&s->transactions.replay).size > 0;
-    struct stomp_fifo *source = replayed ? &s->transactions.replay : &s->input;
-    s->stalled = next_frame(s, source, &f);
-    if (!s->stalled || output_is_full(s)) return false;
+    if (s->request.awaited || s->principal.waiting) return CONN_WAITS;
+    bool replayed = fifo_rest(&s->transactions.replay).size > 0;
+    struct fifo *source = replayed ? &s->transactions.replay : input;
+    if (!next_frame(s, source, &f)) return CONN_NEEDS_INPUT;
+    if (conn_output_is_full(conn)) return CONN_WAITS;
     if (!s->request.begun) begin_request(&s->request, &f, replayed);
     enum stomp_progress progress = find_handler(s, &f)(s, &f);
-    if (progress != STOMP_DONE) return progress == STOMP_AGAIN;
+    if (progress != STOMP_DONE) return progress == STOMP_AGAIN ? CONN_ADVANCED : CONN_WAITS;
     stomp_send_receipt(s);
     access_finish(&s->principal);
     s->request.begun = false;
-    s->received_frames += !replayed;
+    s->conn.received_frames += !replayed;
     source->taken += f.bytes.size;
-    return true;
+    return CONN_ADVANCED;
 }
 
-bool stomp_resume(struct session *session, uint64_t now_ms)
+bool stomp_skim(struct conn *conn, struct fifo *input)
 {
-    struct stomp_session *s = stomp_of(session);
-    bool advanced = false;
-    s->now_ms = s->received_ms = now_ms; /* A client is not silent while its frames wait. */
-    while (advance(s)) advanced = true;
-    stomp_fifo_compact(&s->input);
-    const char *ended = s->websocket ? websocket_ended(s->websocket) : NULL;
-    if (ended && !s->stalled && s->phase <= STOMP_RUNNING) stomp_drop(s, ended);
-    return advanced;
-}
-
-size_t stomp_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms)
-{
-    struct stomp_session *s = stomp_of(session);
-    if (s->phase > STOMP_RUNNING || !size) return size;
-    if (s->stalled) return 0;
-    if (s->websocket && output_is_full(s)) { /* Pings would make the output grow. */
-        s->received_ms = now_ms;
-        s->stalled = true;
-        return 0;
-    }
-    if (s->websocket) size = websocket_input(s->websocket, slice_of(data, size), &s->input.bytes, &s->output.bytes);
-    else buf_put(&s->input.bytes, data, size);
-    stomp_resume(session, now_ms);
-    return size;
+    struct stomp_session *s = stomp_of(&conn->session);
+    for (struct stomp_frame f; next_frame(s, input, &f); input->taken += f.bytes.size)
+        if (slice_is(f.command, "DISCONNECT")) return true;
+    return false;
 }
 
 /* --- Steps and replies --- */
@@ -148,7 +120,7 @@ void stomp_reply(struct session *session, uint16_t channel, const struct backend
     struct refusal refusal;
     uint8_t awaited = r->awaited;
     if (channel != STOMP_CHANNEL) access_resume(&s->principal);
-    if (channel != STOMP_CHANNEL || s->phase != STOMP_RUNNING || !awaited) return;
+    if (channel != STOMP_CHANNEL || s->conn.phase != CONN_RUNNING || !awaited) return;
     r->awaited = STOMP_AWAITS_NOTHING;
     bool deleting = awaited == STOMP_AWAITS_DELETE || awaited == STOMP_AWAITS_DETACH;
     if (declare_read_reply(&s->principal, buf_slice(&r->queue_name), deleting, reply, &refusal) != RULE_DONE) {

@@ -20,26 +20,16 @@ void stomp_info(const struct session *session, struct session_info *info)
     const struct stomp_session *s = stomp_of(session);
     uint32_t heartbeat_s = s->expect_beat_ms / 1000;
     *info = (struct session_info){
-        .protocol = protocols[s->websocket != NULL][s->version],
-        .peer = s->principal.peer,
-        .token = s->principal.connection,
-        .realm = access_realm_name(&s->principal),
-        .user = access_user(&s->principal),
-        .vhost = access_vhost(&s->principal),
+        .protocol = protocols[s->conn.websocket != NULL][s->version],
         .client_properties = slice_of(properties, sizeof properties - 1),
         .mechanism = slice_str(s->by_certificate ? "EXTERNAL" : "PLAIN"),
         .channels = s->channel != NULL,
         .channel_max = 1,
         .heartbeat_s = heartbeat_s < UINT16_MAX ? (uint16_t)heartbeat_s : UINT16_MAX,
         .frame_max = s->settings->frame_max,
-        .open = s->phase == STOMP_RUNNING,
-        .received_frames = s->received_frames,
-        .sent_frames = s->sent_frames,
         .stats = stats_of(s),
-        .blocked = s->blocked_by_alarm,
-        .tls = s->principal.tls,
-        .ended = s->ended ? s->ended : "",
     };
+    conn_describe(&s->conn, info);
 }
 
 bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info)

@@ -1,46 +1,9 @@
-/* The bytes on their way to the client, and the RECEIPT and ERROR frames. */
+/* The RECEIPT and ERROR frames. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "node/protocols/stomp/session_internal.h"
-
-/* A socket moves the unwritten bytes after each write, so it gets a large message in pieces of this size. */
-enum { PIECE_BYTES = 1 << 20 };
-
-struct buf *stomp_output(struct session *session)
-{
-    struct stomp_session *s = stomp_of(session);
-    struct slice rest = stomp_fifo_rest(&s->output);
-    if (s->writing.size || !rest.size) return &s->writing;
-    if (!s->output.taken && rest.size <= 2 * PIECE_BYTES) {
-        struct buf empty = s->writing;
-        s->writing = s->output.bytes;
-        s->output.bytes = empty;
-    } else {
-        buf_put(&s->writing, rest.data, rest.size < PIECE_BYTES ? rest.size : PIECE_BYTES);
-        s->output.taken += s->writing.size;
-        stomp_fifo_compact(&s->output);
-    }
-    return &s->writing;
-}
-
-size_t stomp_output_size(const struct stomp_session *s)
-{
-    return s->writing.size + s->output.bytes.size - s->output.taken;
-}
-
-bool stomp_wants_deliveries(const struct session *session)
-{
-    const struct stomp_session *s = stomp_of(session);
-    return stomp_output_size(s) < s->principal.settings->output_high_water;
-}
-
-void stomp_emit(struct stomp_session *s, size_t start)
-{
-    if (s->websocket) websocket_wrap(s->websocket, &s->output.bytes, start);
-    s->sent_frames++;
-}
 
 void stomp_put_receipt(struct buf *out, struct slice id)
 {
@@ -69,25 +32,25 @@ struct slice stomp_take_receipt(struct stomp_session *s)
 void stomp_send_receipt(struct stomp_session *s)
 {
     struct slice id = stomp_take_receipt(s);
-    size_t start = s->output.bytes.size;
-    if (!id.data || s->phase != STOMP_RUNNING) return;
-    stomp_put_receipt(&s->output.bytes, id);
-    stomp_emit(s, start);
+    size_t start = s->conn.output.size;
+    if (!id.data || s->conn.phase != CONN_RUNNING) return;
+    stomp_put_receipt(&s->conn.output, id);
+    conn_emit(&s->conn, start);
 }
 
 enum stomp_progress stomp_reject(struct stomp_session *s, const char *message, const char *hint, const char *format,
                                  ...)
 {
     struct stomp_error error = {.message = message, .hint = hint, .receipt = stomp_take_receipt(s)};
-    size_t start = s->output.bytes.size;
+    size_t start = s->conn.output.size;
     char *body = NULL;
     va_list arguments;
     va_start(arguments, format);
     CHECK(vasprintf(&body, format, arguments) >= 0);
     va_end(arguments);
-    stomp_put_error(&s->output.bytes, &error, slice_str(body));
+    stomp_put_error(&s->conn.output, &error, slice_str(body));
     free(body);
-    stomp_emit(s, start);
+    conn_emit(&s->conn, start);
     if (s->transactions.committing) transaction_fail(s->transactions.committing, message);
     return STOMP_DONE;
 }

@@ -114,7 +114,7 @@ static void deliver(struct stomp_session *s, struct stomp_reader *r)
     struct stomp_subscription *sub = r->subscription;
     struct backend_reads reads = {0};
     struct log_message m;
-    while (sub->unacked_count < sub->prefetch && stomp_wants_deliveries(&s->session) && next_message(r, &m)) {
+    while (sub->unacked_count < sub->prefetch && conn_wants_deliveries(&s->conn.session) && next_message(r, &m)) {
         if (m.offset < r->offset) continue;
         r->offset = m.offset + 1;
         struct session_delivery d = {.consumer = sub->id, .place = m.offset};

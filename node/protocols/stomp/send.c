@@ -12,7 +12,7 @@ void stomp_await_confirm(struct stomp_session *s, struct slice id)
     buf_put_varint(&r->ids.bytes, id.data ? id.size + 1 : 0);
     if (id.data) buf_put_slice(&r->ids.bytes, id);
     r->requested += id.data != NULL;
-    if (!r->check_at_ms) r->check_at_ms = s->now_ms + s->principal.settings->publish_timeout_ms;
+    if (!r->check_at_ms) r->check_at_ms = s->conn.now_ms + s->principal.settings->publish_timeout_ms;
 }
 
 static enum stomp_progress publish(struct stomp_session *s, const struct stomp_destination *d,
@@ -31,12 +31,12 @@ static enum stomp_progress publish(struct stomp_session *s, const struct stomp_d
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = publish_check_size(&s->principal, body.size, &refusal);
-    if (result == RULE_DONE) result = publish_prepare(&s->publisher, &request, s->now_ms, &plan, &refusal);
+    if (result == RULE_DONE) result = publish_prepare(&s->publisher, &request, s->conn.now_ms, &plan, &refusal);
     if (result != RULE_DONE) return stomp_follow(s, result, &refusal);
     if (plan.message.publish.marks) stomp_acks_flush(s); /* An earlier ACK may have freed the deduplication key. */
     if (s->transactions.committing) transaction_mark_message(s->transactions.committing, &plan.message);
     stomp_await_confirm(s, stomp_take_receipt(s));
-    publish_send(&s->publisher, &plan.message, s->now_ms);
+    publish_send(&s->publisher, &plan.message, s->conn.now_ms);
     publish_plan_close(&plan);
     return STOMP_DONE;
 }
@@ -59,9 +59,8 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
     struct stomp_destination d;
     struct amqp_properties p;
     struct slice invalid;
-    s->blocked_by_alarm = s->alarm;
-    if (s->alarm || confirms_full(&s->publisher.confirms) ||
-        stomp_fifo_rest(&s->receipts.ids).size >= STOMP_RECEIPT_BYTES_MAX)
+    if (conn_blocks_publish(&s->conn) || confirms_full(&s->publisher.confirms) ||
+        fifo_rest(&s->receipts.ids).size >= STOMP_RECEIPT_BYTES_MAX)
         return STOMP_BLOCKED;
     const char *reason = stomp_headers_read(f, &p, &s->table, &invalid);
     if (reason) return stomp_reject(s, "Invalid header", NULL, "'%.*s' %s.\n", SLICE_ARG(invalid), reason);
@@ -79,7 +78,7 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
 static void answer_oldest(struct stomp_session *s)
 {
     struct stomp_receipts *r = &s->receipts;
-    struct slice rest = stomp_fifo_rest(&r->ids);
+    struct slice rest = fifo_rest(&r->ids);
     struct reader reader = reader_of(rest);
     uint64_t mark = reader_varint(&reader);
     CHECK(!reader.failed);
@@ -88,12 +87,12 @@ static void answer_oldest(struct stomp_session *s)
     r->last_tag++;
     bool refused = r->refused.count && map_u64_remove(&r->refused, r->last_tag);
     if (!mark) return;
-    size_t start = s->output.bytes.size;
+    size_t start = s->conn.output.size;
     if (refused)
-        stomp_put_error(&s->output.bytes, &(struct stomp_error){.message = "Message refused", .receipt = id},
+        stomp_put_error(&s->conn.output, &(struct stomp_error){.message = "Message refused", .receipt = id},
                         slice_str("A queue refused the message, for example because the queue is full.\n"));
-    else stomp_put_receipt(&s->output.bytes, id);
-    stomp_emit(s, start);
+    else stomp_put_receipt(&s->conn.output, id);
+    conn_emit(&s->conn, start);
     r->sent += !refused;
 }
 
@@ -102,7 +101,7 @@ void stomp_flush_receipts(struct stomp_session *s)
     struct stomp_receipts *r = &s->receipts;
     struct confirm confirm;
     struct refusal refusal;
-    if (s->phase != STOMP_RUNNING) return;
+    if (s->conn.phase != CONN_RUNNING) return;
     while (publish_next_confirm(&s->publisher, &confirm)) {
         if (confirm.outcome == CONFIRM_REFUSED) map_u64_set(&r->refused, confirm.tag, s);
         if (confirm.outcome != CONFIRM_TIMED_OUT) continue;
@@ -112,14 +111,14 @@ void stomp_flush_receipts(struct stomp_session *s)
         return;
     }
     while (r->last_tag + 1 < s->publisher.confirms.first) answer_oldest(s);
-    stomp_fifo_compact(&r->ids);
+    fifo_compact(&r->ids);
 }
 
 void stomp_check_publishes(struct stomp_session *s)
 {
     struct refusal refusal;
     uint64_t interval_ms = 1 + s->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
-    if (publish_check_timeouts(&s->publisher, s->now_ms, &refusal) != RULE_DONE) stomp_refuse(s, &refusal);
+    if (publish_check_timeouts(&s->publisher, s->conn.now_ms, &refusal) != RULE_DONE) stomp_refuse(s, &refusal);
     stomp_flush_receipts(s);
-    s->receipts.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->now_ms + interval_ms : 0;
+    s->receipts.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->conn.now_ms + interval_ms : 0;
 }

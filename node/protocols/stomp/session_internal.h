@@ -11,7 +11,7 @@
 #include "base/split.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
-#include "node/protocols/common/protocol.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/transaction.h"
 #include "node/protocols/stomp/destination.h"
 #include "node/protocols/stomp/frame.h"
@@ -19,18 +19,9 @@
 
 enum {
     STOMP_CHANNEL = 1,
-    STOMP_LOGIN_BYTES_MAX = 64 << 10,  /* of a frame, and of unread output, before the login */
-    STOMP_OUTPUT_MAX = 4 << 20,        /* bytes of unread output, beyond which the client's input waits */
-    STOMP_DELIVERED_MAX = 64 << 20,    /* bytes of unread deliveries that do not count towards that */
+    STOMP_LOGIN_BYTES_MAX = 64 << 10,  /* of a frame before the login */
     STOMP_RECEIPT_BYTES_MAX = 4 << 20, /* of outstanding receipt IDs, beyond which a SEND waits */
     STOMP_SUBSCRIPTIONS_MAX = 65536,   /* unless consumer_max_per_channel is set */
-};
-
-enum stomp_phase {
-    STOMP_CONNECTING,
-    STOMP_RUNNING,
-    STOMP_LEAVING, /* The last frame waits until the broker has cleaned up, or for the delay after a failed login. */
-    STOMP_CLOSED,
 };
 
 /* What a frame's handler returns. */
@@ -84,14 +75,8 @@ struct stomp_request {
     struct stomp_subscription *subscription;
 };
 
-/* Bytes that are appended at one end and taken from the other, without moving the rest each time. */
-struct stomp_fifo {
-    struct buf bytes;
-    size_t taken;
-};
-
 struct stomp_receipts {
-    struct stomp_fifo ids;  /* For each outstanding SEND: a varint that is 0 or the ID's size plus 1, and the ID. */
+    struct fifo ids;        /* For each outstanding SEND: a varint that is 0 or the ID's size plus 1, and the ID. */
     uint64_t last_tag;      /* Of the last SEND that has left `ids`. */
     struct map_u64 refused; /* The set of tags in `ids` that a queue has refused. */
     uint64_t requested, sent;
@@ -120,27 +105,20 @@ struct stomp_transactions {
     size_t bytes;
     /* While a COMMIT runs, the held frames are processed before the input, where the COMMIT itself stays. */
     struct transaction *committing;
-    struct stomp_fifo replay;
+    struct fifo replay;
 };
 
 struct stomp_session {
-    struct session session;
+    struct conn conn;
     const struct stomp_settings *settings;
     const struct backend *backend;
     struct principal principal;
-    struct backend_channel *channel; /* NULL unless the phase is STOMP_RUNNING. */
-    struct websocket *websocket;     /* NULL: STOMP over TCP. */
-    uint8_t phase;                   /* enum stomp_phase */
+    struct backend_channel *channel; /* NULL unless the phase is CONN_RUNNING. */
     uint8_t version;                 /* enum stomp_version */
-    bool stalled;                    /* stomp_resume() has work left, such as a frame that waits. */
-    bool counted;                    /* In `settings->connections`. */
-    bool by_certificate, alarm, blocked_by_alarm;
+    bool by_certificate;
     struct buf id;
 
     struct stomp_decoder decoder;
-    struct stomp_fifo input, output;
-    struct buf writing; /* The part of the output that the socket has been given. */
-    size_t delivered;   /* The size of the output after the last MESSAGE. */
     struct stomp_request request;
     struct buf table, properties; /* Scratch space. */
 
@@ -156,15 +134,8 @@ struct stomp_session {
     struct stomp_acks acks;
     struct stomp_transactions transactions;
 
-    uint64_t now_ms, received_ms, sent_ms;
-    uint64_t trim_at_ms;                   /* When to free empty buffers; 0: never. */
-    uint64_t phase_ends_ms;                /* The deadline of STOMP_CONNECTING or STOMP_LEAVING. */
     uint32_t send_beat_ms, expect_beat_ms; /* 0: no heart-beats. */
-    unsigned partings;                     /* Outstanding calls of session_parted(). */
-    struct buf last_frame;
-    char *ended;
 
-    uint64_t received_frames, sent_frames;
     struct session_stats stats;
     struct counts counts;
 };
@@ -172,20 +143,6 @@ struct stomp_session {
 static inline struct stomp_session *stomp_of(const struct session *session)
 {
     return (struct stomp_session *)session;
-}
-
-static inline struct slice stomp_fifo_rest(const struct stomp_fifo *fifo)
-{
-    return fifo->taken ? slice_of(fifo->bytes.data + fifo->taken, fifo->bytes.size - fifo->taken)
-                       : buf_slice(&fifo->bytes);
-}
-
-/* Drops the taken bytes once they are at least half of all. This invalidates slices of the rest. */
-static inline void stomp_fifo_compact(struct stomp_fifo *fifo)
-{
-    if (!fifo->taken || fifo->taken < fifo->bytes.size / 2) return;
-    buf_consume(&fifo->bytes, fifo->taken);
-    fifo->taken = 0;
 }
 
 typedef enum stomp_progress stomp_handler(struct stomp_session *s, const struct stomp_frame *f);
@@ -196,8 +153,9 @@ stomp_handler stomp_on_connect, stomp_on_disconnect, stomp_on_send, stomp_on_sub
 
 /* --- input.c --- */
 
-size_t stomp_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms);
-bool stomp_resume(struct session *session, uint64_t now_ms);
+/* These implement struct conn_protocol. */
+enum conn_step stomp_step(struct conn *conn, struct fifo *input);
+bool stomp_skim(struct conn *conn, struct fifo *input);
 void stomp_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
 /* Acts on a rule's result: goes to the next step, waits, or closes the connection. */
 enum stomp_progress stomp_follow(struct stomp_session *s, enum rule_result result, const struct refusal *refusal);
@@ -217,12 +175,6 @@ struct stomp_error {
     struct slice receipt, subscription;
 };
 
-struct buf *stomp_output(struct session *session);
-bool stomp_wants_deliveries(const struct session *session);
-/* Returns the number of bytes that the client has not been sent yet. */
-size_t stomp_output_size(const struct stomp_session *s);
-/* Completes the frame or heart-beat that was appended to `output.bytes` from `start` on. */
-void stomp_emit(struct stomp_session *s, size_t start);
 /* Append whole frames to `out`. */
 void stomp_put_receipt(struct buf *out, struct slice id);
 void stomp_put_error(struct buf *out, const struct stomp_error *error, struct slice body);
@@ -236,9 +188,8 @@ enum stomp_progress stomp_reject(struct stomp_session *s, const char *message, c
 
 /* --- close.c --- */
 
-void stomp_abandon(struct session *session);
+void stomp_release(struct conn *conn);
 void stomp_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
-void stomp_parted(struct session *session, uint16_t channel);
 /* Answers the current frame with ERROR, and closes the connection. Returns STOMP_DONE. */
 enum stomp_progress stomp_fail(struct stomp_session *s, const char *message, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -246,10 +197,6 @@ enum stomp_progress stomp_fail(struct stomp_session *s, const char *message, con
 enum stomp_progress stomp_refuse(struct stomp_session *s, const struct refusal *refusal);
 /* Closes the connection with this ERROR, but not before `delay_ms` have passed. */
 void stomp_fail_with(struct stomp_session *s, const struct stomp_error *error, const char *body, uint32_t delay_ms);
-/* Ends the connection of a client that is gone. `reason` is for the log, and may be empty. */
-void stomp_drop(struct stomp_session *s, const char *reason);
-/* Ends STOMP_LEAVING by sending the last frame. */
-void stomp_finish_leaving(struct stomp_session *s);
 
 /* --- connect.c --- */
 

@@ -162,12 +162,12 @@ void stomp_consumer_cancelled(struct session *session, uint16_t channel, uint32_
 {
     struct stomp_session *s = stomp_of(session);
     const struct stomp_subscription *sub = map_u64_get(&s->subscriptions, id);
-    if (channel != STOMP_CHANNEL || !sub || sub->group != group || s->phase != STOMP_RUNNING) return;
+    if (channel != STOMP_CHANNEL || !sub || sub->group != group || s->conn.phase != CONN_RUNNING) return;
     /* A timeout matters during UNSUBSCRIBE too, because a later COMMIT could not acknowledge the deliveries. */
     if (sub->state != STOMP_ATTACHED && !(timeout_ms && sub->unacked_count)) return;
     s->cancelled = sub;
     s->cancelled_by_timeout = timeout_ms != 0;
-    s->stalled = true;
+    conn_wake(&s->conn);
 }
 
 /* RabbitMQ leaves the connection open, but client libraries subscribe again only after they have reconnected. */

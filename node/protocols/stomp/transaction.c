@@ -60,8 +60,7 @@ enum stomp_progress stomp_on_begin(struct stomp_session *s, const struct stomp_f
 enum stomp_progress stomp_transaction_hold(struct stomp_session *s, const struct stomp_frame *f)
 {
     bool is_send = slice_is(f->command, "SEND");
-    s->blocked_by_alarm = is_send && s->alarm;
-    if (s->blocked_by_alarm) return STOMP_BLOCKED;
+    if (is_send && conn_blocks_publish(&s->conn)) return STOMP_BLOCKED;
     struct named_transaction *t = find(s, f);
     if (!t) return STOMP_DONE;
     if (!is_send) /* A consumer timeout closes the connection, so the transaction need not know the consumer. */
@@ -102,7 +101,7 @@ enum stomp_progress stomp_on_commit(struct stomp_session *s, const struct stomp_
     buf_close(&all->replay.bytes);
     all->replay.taken = 0;
     stomp_acks_flush(s);
-    enum transaction_step step = transaction_commit(t, s->now_ms);
+    enum transaction_step step = transaction_commit(t, s->conn.now_ms);
     if (step < TRANSACTION_WAIT) return replay(s, t, step);
     if (s->publisher.confirms.next > next_tag) stomp_await_confirm(s, (struct slice){0});
     bool holds_acks = t->settlement_count && !t->has_settled;

@@ -1,26 +1,24 @@
 #include "node/protocols/stream/session_internal.h"
 
-#include <stdio.h>
-
 static stream_handler close_by_client, heartbeat;
 
 /* What a client may say, and when at the earliest. */
 static const struct {
     stream_handler *handler;
-    uint8_t phase; /* enum stream_phase */
+    uint8_t handshake; /* enum stream_handshake */
 } handlers[STREAM_KEY_MAX + 1] = {
-    [STREAM_DECLARE_PUBLISHER] = {stream_declare_publisher, STREAM_RUNNING},
-    [STREAM_PUBLISH] = {stream_publish, STREAM_RUNNING},
-    [STREAM_QUERY_PUBLISHER_SEQUENCE] = {stream_query_sequence, STREAM_RUNNING},
-    [STREAM_DELETE_PUBLISHER] = {stream_delete_publisher, STREAM_RUNNING},
-    [STREAM_SUBSCRIBE] = {stream_subscribe, STREAM_RUNNING},
-    [STREAM_CREDIT] = {stream_credit, STREAM_RUNNING},
-    [STREAM_STORE_OFFSET] = {stream_store_offset, STREAM_RUNNING},
-    [STREAM_QUERY_OFFSET] = {stream_query_offset, STREAM_RUNNING},
-    [STREAM_UNSUBSCRIBE] = {stream_unsubscribe, STREAM_RUNNING},
-    [STREAM_CREATE] = {stream_create, STREAM_RUNNING},
-    [STREAM_DELETE] = {stream_delete, STREAM_RUNNING},
-    [STREAM_METADATA] = {stream_metadata, STREAM_RUNNING},
+    [STREAM_DECLARE_PUBLISHER] = {stream_declare_publisher, STREAM_OPENED},
+    [STREAM_PUBLISH] = {stream_publish, STREAM_OPENED},
+    [STREAM_QUERY_PUBLISHER_SEQUENCE] = {stream_query_sequence, STREAM_OPENED},
+    [STREAM_DELETE_PUBLISHER] = {stream_delete_publisher, STREAM_OPENED},
+    [STREAM_SUBSCRIBE] = {stream_subscribe, STREAM_OPENED},
+    [STREAM_CREDIT] = {stream_credit, STREAM_OPENED},
+    [STREAM_STORE_OFFSET] = {stream_store_offset, STREAM_OPENED},
+    [STREAM_QUERY_OFFSET] = {stream_query_offset, STREAM_OPENED},
+    [STREAM_UNSUBSCRIBE] = {stream_unsubscribe, STREAM_OPENED},
+    [STREAM_CREATE] = {stream_create, STREAM_OPENED},
+    [STREAM_DELETE] = {stream_delete, STREAM_OPENED},
+    [STREAM_METADATA] = {stream_metadata, STREAM_OPENED},
     [STREAM_PEER_PROPERTIES] = {stream_peer_properties, STREAM_LOGIN},
     [STREAM_SASL_HANDSHAKE] = {stream_sasl_handshake, STREAM_LOGIN},
     [STREAM_SASL_AUTHENTICATE] = {stream_sasl_authenticate, STREAM_LOGIN},
@@ -28,14 +26,14 @@ static const struct {
     [STREAM_OPEN] = {stream_open, STREAM_OPENING},
     [STREAM_CLOSE] = {close_by_client, STREAM_LOGIN},
     [STREAM_HEARTBEAT] = {heartbeat, STREAM_LOGIN},
-    [STREAM_ROUTE] = {stream_route, STREAM_RUNNING},
-    [STREAM_PARTITIONS] = {stream_partitions, STREAM_RUNNING},
-    [STREAM_CONSUMER_UPDATE] = {stream_consumer_update, STREAM_RUNNING},
+    [STREAM_ROUTE] = {stream_route, STREAM_OPENED},
+    [STREAM_PARTITIONS] = {stream_partitions, STREAM_OPENED},
+    [STREAM_CONSUMER_UPDATE] = {stream_consumer_update, STREAM_OPENED},
     [STREAM_EXCHANGE_COMMAND_VERSIONS] = {stream_versions, STREAM_LOGIN},
-    [STREAM_STATS] = {stream_figures, STREAM_RUNNING},
-    [STREAM_CREATE_SUPER_STREAM] = {stream_create_super, STREAM_RUNNING},
-    [STREAM_DELETE_SUPER_STREAM] = {stream_delete_super, STREAM_RUNNING},
-    [STREAM_RESOLVE_OFFSET_SPEC] = {stream_resolve_offset, STREAM_RUNNING},
+    [STREAM_STATS] = {stream_figures, STREAM_OPENED},
+    [STREAM_CREATE_SUPER_STREAM] = {stream_create_super, STREAM_OPENED},
+    [STREAM_DELETE_SUPER_STREAM] = {stream_delete_super, STREAM_OPENED},
+    [STREAM_RESOLVE_OFFSET_SPEC] = {stream_resolve_offset, STREAM_OPENED},
 };
 
 struct session *stream_session_create(const struct session_settings *settings, const struct stream_settings *stream,
@@ -43,7 +41,6 @@ struct session *stream_session_create(const struct session_settings *settings, c
                                       uint64_t now_ms)
 {
     struct stream_session *s = mem_zalloc(sizeof *s);
-    s->session.protocol = &stream_protocol;
     s->settings = settings;
     s->stream = stream;
     s->backend = backend;
@@ -52,15 +49,15 @@ struct session *stream_session_create(const struct session_settings *settings, c
     s->frame_max = STREAM_INITIAL_FRAME_MAX;
     if (settings->initial_frame_max > s->frame_max) s->frame_max = settings->initial_frame_max; /* For tokens. */
     s->deliver_version = 1;
-    s->now_ms = s->created_ms = s->received_ms = s->sent_ms = now_ms;
+    conn_init(&s->conn, &stream_protocol, &s->principal, NULL, settings->handshake_timeout_ms, now_ms);
     s->update_until_ms = UINT64_MAX;
-    return &s->session;
+    return &s->conn.session;
 }
 
 void stream_send(struct stream_session *s, const struct stream_frame *f)
 {
-    stream_frame_put(&s->output, f);
-    s->counters.sent_frames++;
+    stream_frame_put(&s->conn.output, f);
+    s->conn.sent_frames++;
     if (f->code > STREAM_OK) s->backend->refused(s->backend->self, f->code);
 }
 
@@ -133,67 +130,45 @@ void stream_ask(struct stream_session *s, const struct stream_frame *f, struct s
     buf_put_slice(&q->name, name);
 }
 
-static void close_channels(struct stream_session *s)
+void stream_release(struct conn *conn)
 {
+    struct stream_session *s = stream_of(&conn->session);
     const struct backend *backend = s->backend;
     if (s->channel) stream_offset_flush(s); /* a reader that stores its place and leaves */
     stream_publishers_close(s);
     stream_readers_close(s);
     if (s->channel) backend->channel_close(backend->self, s->channel);
-    access_cancel_wait(&s->principal);
     s->channel = NULL;
     s->question.key = 0;
     s->question.until_ms = 0;
-    s->stalled = false;
-}
-
-void stream_end(struct stream_session *s)
-{
-    close_channels(s);
-    if (!s->left) s->backend->leave(s->backend->self);
-    s->left = true;
-    s->phase = STREAM_CLOSED;
 }
 
 void stream_drop(struct stream_session *s, const char *why)
 {
-    if (s->phase == STREAM_CLOSED) return;
-    if (!*s->ended) snprintf(s->ended, sizeof s->ended, "%s", why);
-    stream_confirms_flush(s);
-    stream_end(s);
+    if (s->conn.phase == CONN_RUNNING) stream_confirms_flush(s);
+    conn_drop(&s->conn, why);
 }
 
 void stream_fail(struct stream_session *s, uint16_t code, const char *why)
 {
-    if (s->phase >= STREAM_CLOSING) return;
-    if (s->phase != STREAM_RUNNING) {
+    if (s->conn.phase > CONN_RUNNING) return;
+    if (s->conn.phase != CONN_RUNNING) {
         s->backend->refused(s->backend->self, code);
         stream_drop(s, why);
         return;
     }
     stream_confirms_flush(s);
-    snprintf(s->ended, sizeof s->ended, "%s", why);
-    close_channels(s);
-    stream_send(
-        s, &(struct stream_frame){.key = STREAM_CLOSE, .correlation = 1, .code = code, .text = slice_str(s->ended)});
-    s->phase = STREAM_CLOSING;
-    s->close_deadline_ms = s->now_ms + STREAM_CLOSE_TIMEOUT_MS;
-}
-
-void stream_keep_waiting(struct stream_session *s, const char *why)
-{
-    snprintf(s->ended, sizeof s->ended, "%s", why);
-    close_channels(s);
-    s->phase = STREAM_CLOSING;
-    s->deaf = true;
-    s->close_deadline_ms = s->now_ms + STREAM_REFUSED_DELAY_MS;
+    stream_send(s, &(struct stream_frame){.key = STREAM_CLOSE, .correlation = 1, .code = code, .text = slice_str(why)});
+    conn_note_end(&s->conn, why);
+    s->conn.linger_ms = STREAM_CLOSE_TIMEOUT_MS;
+    conn_leave_after(&s->conn, 0);
 }
 
 static bool close_by_client(struct stream_session *s, const struct stream_frame *f)
 {
     stream_confirms_flush(s);
     stream_answer(s, f, STREAM_OK);
-    stream_end(s);
+    conn_drop(&s->conn, "");
     return true;
 }
 
@@ -223,84 +198,40 @@ static bool take_frame(struct stream_session *s, struct slice frame)
     struct stream_frame f;
     enum stream_parse outcome = stream_frame_read(frame, &f);
     bool tuned = f.key == STREAM_TUNE; /* clients send it as a question or as an answer */
-    if (s->phase == STREAM_CLOSING) {
-        if (f.key == STREAM_CLOSE && f.answer) stream_end(s);
+    if (s->conn.phase == CONN_LINGERING) {
+        if (f.key == STREAM_CLOSE && f.answer) conn_drop(&s->conn, "");
         else if (f.key == STREAM_CLOSE && outcome == STREAM_PARSE_DONE) return close_by_client(s, &f);
         return true;
     }
     if (outcome != STREAM_PARSE_DONE || !handlers[f.key].handler ||
         (f.answer && !tuned && f.key != STREAM_CONSUMER_UPDATE)) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "unknown frame");
-    } else if (s->phase < handlers[f.key].phase) {
+    } else if (s->handshake < handlers[f.key].handshake) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "command not allowed at this stage of the handshake");
     } else if (!run_handler(s, &f)) {
         return false;
     }
-    s->counters.received_frames++;
+    s->conn.received_frames++;
     return true;
-}
-
-/* Sockets keep only so many bytes, and frames may be larger. Returns what it took; `whole`: the frame is there. */
-static size_t collect(struct stream_session *s, struct slice input, bool *whole)
-{
-    size_t missing = s->collected_whole - s->collected.size;
-    size_t taken = input.size < missing ? input.size : missing;
-    buf_put(&s->collected, input.data, taken);
-    *whole = taken == missing;
-    return taken;
 }
 
 static void bad_frame(struct stream_session *s, enum stream_parse outcome)
 {
     stream_fail(s, outcome == STREAM_PARSE_TOO_LARGE ? STREAM_FRAME_TOO_LARGE : STREAM_UNKNOWN_FRAME,
                 outcome == STREAM_PARSE_TOO_LARGE ? "frame too large" : "malformed frame");
-    s->deaf = true; /* the next frame cannot be found */
+    s->conn.deaf = true; /* the next frame cannot be found */
 }
 
-static bool take(struct stream_session *s, struct slice frame)
+enum conn_step stream_step(struct conn *conn, struct fifo *input)
 {
-    bool reads = s->phase != STREAM_RUNNING || s->output.size < STREAM_OUTPUT_MAX; /* what it asks for */
-    if (reads && take_frame(s, frame)) return true;
-    s->stalled = s->unread = true;
-    return false;
-}
-
-size_t stream_input(struct stream_session *s, const uint8_t *data, size_t size, uint64_t now_ms)
-{
-    size_t used = 0;
-    s->now_ms = now_ms;
-    s->stalled = s->unread = false;
-    if (size > s->kept) s->received_ms = now_ms; /* what was kept and comes again is no news of the client */
-    while (s->phase != STREAM_CLOSED && !s->deaf) {
-        struct slice rest = slice_of(data + used, size - used);
-        size_t whole = 0;
-        bool is_whole;
-        if (s->collected_whole) {
-            used += collect(s, rest, &is_whole);
-            if (!is_whole) break;
-            if (!take(s, buf_slice(&s->collected))) { /* its last byte stays with the socket, which so asks again */
-                s->collected.size--;
-                used--;
-                break;
-            }
-            s->collected_whole = 0;
-            buf_close(&s->collected);
-            continue;
-        }
-        enum stream_parse outcome = stream_frame_cut(rest, s->frame_max, &whole);
-        if (outcome == STREAM_PARSE_MORE && whole > STREAM_COLLECT_MIN) {
-            s->collected_whole = whole;
-            continue;
-        }
-        if (outcome == STREAM_PARSE_MORE) break;
-        if (outcome != STREAM_PARSE_DONE) {
-            bad_frame(s, outcome);
-            break;
-        }
-        if (!take(s, slice_of(rest.data, whole))) break;
-        used += whole;
-    }
-    if (s->deaf || s->phase == STREAM_CLOSED) used = size;
-    s->kept = size - used;
-    return used;
+    struct stream_session *s = stream_of(&conn->session);
+    struct slice rest = fifo_rest(input);
+    size_t whole = 0;
+    enum stream_parse outcome = stream_frame_cut(rest, s->frame_max, &whole);
+    conn->gathers = outcome == STREAM_PARSE_MORE && whole > STREAM_COLLECT_MIN;
+    if (outcome == STREAM_PARSE_MORE) return CONN_NEEDS_INPUT;
+    if (outcome != STREAM_PARSE_DONE) bad_frame(s, outcome);
+    else if (conn_output_is_full(conn) || !take_frame(s, slice_of(rest.data, whole))) return CONN_WAITS;
+    else input->taken += whole;
+    return CONN_ADVANCED;
 }

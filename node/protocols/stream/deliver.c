@@ -135,7 +135,7 @@ static void convert_deaths(struct range *range, struct buf *converted)
 static void send_chunk(struct stream_session *s, uint8_t id, const struct range *range)
 {
     struct stream_subscription *u = s->subscriptions[id];
-    struct buf *b = &s->output;
+    struct buf *b = &s->conn.output;
     size_t start = b->size;
     buf_reserve(b, DELIVER_OVERHEAD + range->entries.size);
     buf_put_be32(b, 0);
@@ -149,7 +149,7 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
     u->credit--;
     u->consumed += range->chunk.messages;
     s->stats.deliver_no_ack += range->chunk.messages;
-    s->counters.sent_frames++;
+    s->conn.sent_frames++;
     s->backend->count_reads(s->backend->self, u->from.queue,
                             &(struct backend_reads){.deliver_no_ack = range->chunk.messages});
 }
@@ -163,7 +163,7 @@ void stream_drop_piece(struct stream_subscription *u)
 
 static bool can_deliver(const struct stream_session *s, const struct stream_subscription *u)
 {
-    return u->credit > 0 && s->output.size < s->settings->output_high_water;
+    return u->credit > 0 && conn_output_size(&s->conn) < s->settings->output_high_water;
 }
 
 void stream_deliver(struct stream_session *s, uint8_t id)
@@ -188,9 +188,9 @@ void stream_deliver_all(struct stream_session *s)
 {
     /* Whoever comes first may fill the output, so the subscriptions take turns at being first. */
     uint8_t first = s->next_to_deliver;
-    for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) {
+    for (unsigned i = 0; i < STREAM_IDS && s->conn.phase == CONN_RUNNING; i++) {
         uint8_t id = (uint8_t)(first + i);
-        if (s->output.size >= s->settings->output_high_water) {
+        if (conn_output_size(&s->conn) >= s->settings->output_high_water) {
             s->next_to_deliver = id;
             return;
         }
@@ -202,7 +202,7 @@ void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint6
 {
     struct stream_subscription *u = s->subscriptions[id];
     struct run_piece piece;
-    if (!u || s->phase != STREAM_RUNNING) return;
+    if (!u || s->conn.phase != CONN_RUNNING) return;
     CHECK(!u->piece.lines);
     u->asked = false;
     if (run_piece_open(bytes, &piece)) {

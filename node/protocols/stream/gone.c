@@ -53,7 +53,7 @@ void stream_report_deletions(struct stream_session *s)
     /* A client that deletes a stream gets the response first, as from RabbitMQ. A consumer that is being
      * activated must get the broker's reply, or the connection would wait for it. Both call this function again. */
     if (s->question.key == STREAM_DELETE || s->question.key == STREAM_CONSUMER_UPDATE || s->super_stream.step) return;
-    for (unsigned i = 0; i < STREAM_IDS && s->phase == STREAM_RUNNING; i++) {
+    for (unsigned i = 0; i < STREAM_IDS && s->conn.phase == CONN_RUNNING; i++) {
         const struct stream_publisher *p = s->publishers[i];
         if (p && is_deleted(t, &p->to)) forget(s, &p->to);
         const struct stream_subscription *u = s->subscriptions[i];

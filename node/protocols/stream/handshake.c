@@ -56,10 +56,12 @@ static uint32_t agree(uint32_t ours, uint32_t theirs)
 bool stream_tune(struct stream_session *s, const struct stream_frame *f)
 {
     uint32_t most = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX;
-    if (s->phase != STREAM_TUNING) return true;
+    if (s->handshake != STREAM_TUNING) return true;
     s->frame_max = agree(most, f->frame_max);
     s->heartbeat_s = f->heartbeat_s; /* Clients send at their own interval, also if it is longer than the offer. */
-    s->phase = STREAM_OPENING;
+    s->conn.beat_ms = s->heartbeat_s * UINT64_C(500);
+    s->conn.silence_ms = s->heartbeat_s * UINT64_C(2000);
+    s->handshake = STREAM_OPENING;
     return true;
 }
 
@@ -97,7 +99,7 @@ bool stream_open(struct stream_session *s, const struct stream_frame *f)
 {
     const struct backend *backend = s->backend;
     struct refusal refusal;
-    if (s->phase != STREAM_OPENING) {
+    if (s->handshake != STREAM_OPENING) {
         stream_fail(s, STREAM_UNKNOWN_FRAME, "the connection is already open");
         return true;
     }
@@ -105,14 +107,15 @@ bool stream_open(struct stream_session *s, const struct stream_frame *f)
     if (result == RULE_WAIT) return stream_wait(s);
     if (result == RULE_REFUSED) {
         stream_answer(s, f, refusal.code == REFUSED_BY_SITE ? STREAM_INTERNAL_ERROR : STREAM_VHOST_ACCESS_FAILURE);
-        stream_keep_waiting(s, refusal_reason(&refusal));
+        conn_refuse(&s->conn, refusal_reason(&refusal), 0);
         return true;
     }
     s->channel = backend->channel_open(backend->self, STREAM_CHANNEL);
     publisher_init(&s->publisher, &s->principal, s->channel, STREAM_CHANNEL, &s->stats, NULL);
     confirms_enable(&s->publisher.confirms);
     send_open(s, f);
-    s->phase = STREAM_RUNNING;
+    s->handshake = STREAM_OPENED;
+    s->conn.phase = CONN_RUNNING;
     return true;
 }
 

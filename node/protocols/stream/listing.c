@@ -3,14 +3,14 @@
 
 #include "node/protocols/stream/session_internal.h"
 
-static const struct stream_session *stream_of(const struct session *s)
+static const struct stream_session *as_stream(const struct session *s)
 {
-    return s->protocol == &stream_protocol ? (const struct stream_session *)s : NULL; /* its first member */
+    return s->protocol == &stream_protocol.session ? (const struct stream_session *)s : NULL; /* its first member */
 }
 
 bool stream_next_publisher(const struct session *session, size_t *cursor, struct stream_publisher_info *info)
 {
-    const struct stream_session *s = stream_of(session);
+    const struct stream_session *s = as_stream(session);
     while (s && *cursor < STREAM_IDS) {
         const struct stream_publisher *p = s->publishers[(*cursor)++];
         if (!p) continue;
@@ -27,7 +27,7 @@ bool stream_next_publisher(const struct session *session, size_t *cursor, struct
 
 bool stream_next_reader(const struct session *session, size_t *cursor, struct stream_reader_info *info)
 {
-    const struct stream_session *s = stream_of(session);
+    const struct stream_session *s = as_stream(session);
     while (s && *cursor < STREAM_IDS) {
         const struct stream_subscription *u = s->subscriptions[(*cursor)++];
         if (!u) continue;

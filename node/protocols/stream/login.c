@@ -20,28 +20,21 @@ bool stream_sasl_handshake(struct stream_session *s, const struct stream_frame *
     return true;
 }
 
-void stream_login_refuse(struct stream_session *s)
-{
-    s->refuse_at_ms = 0;
-    stream_answer(s, &(struct stream_frame){.key = STREAM_SASL_AUTHENTICATE, .correlation = s->refused_correlation},
-                  STREAM_AUTHENTICATION_FAILURE);
-}
-
 static void refuse(struct stream_session *s, const struct stream_frame *f, uint16_t code, const char *why)
 {
     stream_answer(s, f, code);
-    stream_keep_waiting(s, why);
+    conn_refuse(&s->conn, why, 0);
 }
 
 /* The connection stops at once, but the client learns of the failure only after the delay. */
 static void fail_login(struct stream_session *s, const struct stream_frame *f, uint32_t delay_ms,
                        const struct refusal *refusal)
 {
-    stream_keep_waiting(s, refusal_reason(refusal));
-    s->close_deadline_ms += delay_ms;
-    s->refused_correlation = f->correlation;
-    s->refuse_at_ms = s->now_ms + delay_ms;
-    if (!delay_ms) stream_login_refuse(s);
+    struct stream_frame answer = {
+        .key = f->key, .answer = true, .correlation = f->correlation, .code = STREAM_AUTHENTICATION_FAILURE};
+    stream_frame_put(&s->conn.last_frame, &answer);
+    s->backend->refused(s->backend->self, answer.code);
+    conn_refuse(&s->conn, refusal_reason(refusal), delay_ms);
 }
 
 /* A response has no text, so a Close follows with the reason. */
@@ -50,7 +43,7 @@ static void refuse_for_site(struct stream_session *s, const struct stream_frame 
     stream_answer(s, f, STREAM_INTERNAL_ERROR);
     stream_send(s, &(struct stream_frame){
                        .key = STREAM_CLOSE, .correlation = 1, .code = STREAM_INTERNAL_ERROR, .text = slice_str(why)});
-    stream_keep_waiting(s, why);
+    conn_refuse(&s->conn, why, 0);
 }
 
 static bool log_in(struct stream_session *s, const struct stream_frame *f, const struct credentials *credentials)
@@ -72,7 +65,7 @@ static bool log_in(struct stream_session *s, const struct stream_frame *f, const
     stream_send(s, &(struct stream_frame){.key = STREAM_TUNE,
                                           .frame_max = s->stream->frame_max ? s->stream->frame_max : STREAM_FRAME_MAX,
                                           .heartbeat_s = s->settings->heartbeat_s});
-    s->phase = STREAM_TUNING;
+    s->handshake = STREAM_TUNING;
     return true;
 }
 
@@ -121,7 +114,7 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
         else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
-    bool checks = s->phase == STREAM_RUNNING && !access_is_rechecked(p);
+    bool checks = s->conn.phase == CONN_RUNNING && !access_is_rechecked(p);
     if (result == RULE_DONE && checks) result = access_check_vhost(p, access_vhost(p), &refusal);
     if (result == RULE_REFUSED) {
         refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
@@ -135,7 +128,7 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
 bool stream_sasl_authenticate(struct stream_session *s, const struct stream_frame *f)
 {
     struct credentials credentials;
-    bool first = s->phase == STREAM_LOGIN;
+    bool first = s->handshake == STREAM_LOGIN;
     if (!first && !slice_equal(f->text, buf_slice(&s->mechanism))) {
         refuse(s, f, STREAM_MECHANISM_CANNOT_CHANGE, "login failed: the SASL mechanism cannot change");
     } else if (!access_accepts_mechanism(&s->principal, f->text) || access_mechanism_has_challenge(f->text)) {

@@ -129,7 +129,7 @@ void stream_resolved(struct stream_session *s, struct part piece)
     s->backend->read_end(s->backend->self, s->channel, STREAM_PROBE_READER);
     q->key = 0;
     q->until_ms = 0;
-    s->stalled = false;
+    s->conn.stalled = false;
     stream_send(s, &f);
 }
 
@@ -140,7 +140,7 @@ void stream_looked(struct stream_session *s, const struct stream_question *q, co
     if (q->key == STREAM_RESOLVE_OFFSET_SPEC && !failed && reply->b) { /* Only the segment is known so far. */
         s->question.key = q->key;
         s->question.found[0] = reply->b;
-        s->question.until_ms = s->now_ms + STREAM_RESOLVE_TIMEOUT_MS;
+        s->question.until_ms = s->conn.now_ms + STREAM_RESOLVE_TIMEOUT_MS;
         s->backend->read_more(s->backend->self, s->channel, STREAM_PROBE_READER);
         return;
     }

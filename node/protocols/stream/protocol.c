@@ -1,130 +1,57 @@
 /* The stream protocol as one of the protocols that the shard and the broker know. */
 #include "node/protocols/stream/session_internal.h"
 
-static void registry_changed(struct session *session, uint64_t now_ms);
-
-static struct stream_session *own(const struct session *s)
-{
-    return (struct stream_session *)s; /* its first member */
-}
-
 /* --- life --- */
 
-static void set_tls(struct session *s, const struct session_tls *tls)
+static void destroy(struct conn *conn)
 {
-    access_set_tls(&own(s)->principal, tls);
-}
-
-static void destroy(struct session *session)
-{
-    struct stream_session *s = own(session);
-    if (s->phase != STREAM_CLOSED) stream_end(s);
-    struct buf *all[] = {&s->output,          &s->collected,    &s->mechanism, &s->client_properties,
-                         &s->connection_name, &s->question.name};
+    struct stream_session *s = stream_of(&conn->session);
+    struct buf *all[] = {&s->mechanism, &s->client_properties, &s->connection_name, &s->question.name};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) buf_close(all[i]);
-    access_close(&s->principal);
-    mem_free(s);
-}
-
-static void abandon(struct session *session)
-{
-    struct stream_session *s = own(session);
-    if (s->phase != STREAM_CLOSED) stream_end(s);
 }
 
 /* --- bytes and time --- */
 
-static size_t take_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
+static void written(struct conn *conn)
 {
-    return stream_input(own(s), data, size, now_ms);
+    stream_heard(stream_of(&conn->session));
 }
 
-static bool stalled(const struct session *s)
+static void turn_end(struct conn *conn)
 {
-    return own(s)->stalled;
-}
-
-static struct buf *output(struct session *s)
-{
-    return &own(s)->output;
-}
-
-static void written(struct session *s, uint64_t now_ms)
-{
-    own(s)->now_ms = own(s)->sent_ms = now_ms;
-    stream_heard(own(s));
-}
-
-static void turn_end(struct session *session, uint64_t now_ms)
-{
-    struct stream_session *s = own(session);
-    s->now_ms = now_ms;
-    if (s->phase != STREAM_RUNNING) return;
+    struct stream_session *s = stream_of(&conn->session);
+    if (s->conn.phase != CONN_RUNNING) return;
     stream_confirms_flush(s);
     stream_offset_flush(s);
 }
 
-static uint64_t earlier(uint64_t a, uint64_t b)
+static uint64_t deadline_ms(const struct conn *conn)
 {
-    return a < b ? a : b;
+    const struct stream_session *s = stream_of(&conn->session);
+    return conn_earlier(s->update_until_ms, s->question.until_ms);
 }
 
-static uint64_t deadline_ms(const struct session *session)
+static void tick(struct conn *conn)
 {
-    const struct stream_session *s = own(session);
-    uint64_t interval = s->heartbeat_s * UINT64_C(1000), deadline = UINT64_MAX;
-    if (s->phase == STREAM_CLOSED) return UINT64_MAX;
-    if (s->phase == STREAM_CLOSING) return s->refuse_at_ms ? s->refuse_at_ms : s->close_deadline_ms;
-    if (s->phase < STREAM_RUNNING) deadline = s->created_ms + s->settings->handshake_timeout_ms;
-    if (interval && !s->output.size) deadline = earlier(deadline, s->sent_ms + interval / 2);
-    if (interval && !s->unread) deadline = earlier(deadline, s->received_ms + 2 * interval);
-    if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, s->update_until_ms);
-    if (s->question.until_ms) deadline = earlier(deadline, s->question.until_ms);
-    if (s->phase == STREAM_RUNNING) deadline = earlier(deadline, access_deadline_ms(&s->principal));
-    return deadline;
+    struct stream_session *s = stream_of(&conn->session);
+    if (conn_is_due(conn, s->question.until_ms)) stream_resolved(s, (struct part){0});
+    if (conn->now_ms >= s->update_until_ms) stream_look_at_updates(s);
 }
 
-static void tick(struct session *session, uint64_t now_ms)
+static void time_out(struct conn *conn, bool is_silent)
 {
-    struct stream_session *s = own(session);
-    uint64_t interval = s->heartbeat_s * UINT64_C(1000);
-    s->now_ms = now_ms;
-    if (s->phase == STREAM_CLOSED) return;
-    if (s->phase == STREAM_CLOSING) {
-        if (s->refuse_at_ms && now_ms >= s->refuse_at_ms) stream_login_refuse(s);
-        if (now_ms >= s->close_deadline_ms) stream_end(s);
-    } else if (s->phase < STREAM_RUNNING && now_ms >= s->created_ms + s->settings->handshake_timeout_ms) {
-        stream_drop(s, "handshake timeout");
-    } else if (interval && !s->unread && now_ms >= s->received_ms + 2 * interval) {
-        stream_drop(s, "missed heartbeats from client");
-    } else {
-        if (interval && !s->output.size && now_ms >= s->sent_ms + interval / 2) {
-            if (s->output.capacity > STREAM_IDLE_OUTPUT_MAX) buf_close(&s->output); /* a burst's room, long idle */
-            stream_send(s, &(struct stream_frame){.key = STREAM_HEARTBEAT});
-            s->sent_ms = now_ms;
-        }
-        if (s->question.until_ms && now_ms >= s->question.until_ms) stream_resolved(s, (struct part){0});
-        if (s->phase == STREAM_RUNNING && now_ms >= s->update_until_ms) stream_look_at_updates(s);
-        if (now_ms >= access_deadline_ms(&s->principal)) registry_changed(session, now_ms);
-    }
-}
-
-static enum session_state state(const struct session *s)
-{
-    uint8_t phase = own(s)->phase;
-    return phase == STREAM_CLOSED ? SESSION_CLOSED : phase == STREAM_CLOSING ? SESSION_CLOSING : SESSION_OPEN;
+    stream_drop(stream_of(&conn->session), is_silent ? "missed heartbeats from client" : "handshake timeout");
 }
 
 static bool wants_deliveries(const struct session *s)
 {
-    return own(s)->phase == STREAM_RUNNING && own(s)->output.size < own(s)->settings->output_high_water;
+    return stream_of(s)->conn.phase == CONN_RUNNING && conn_wants_deliveries(s);
 }
 
-static void drained(struct session *s, uint64_t now_ms)
+static void drained(struct conn *conn)
 {
-    own(s)->now_ms = now_ms;
-    own(s)->stalled = false;
-    stream_deliver_all(own(s));
+    conn->stalled = false;
+    stream_deliver_all(stream_of(&conn->session));
 }
 
 /* --- events of the broker --- */
@@ -144,16 +71,16 @@ static void recalled(struct stream_session *s, const struct stream_question *q, 
 
 static void reply(struct session *session, uint16_t channel, const struct backend_reply *r)
 {
-    struct stream_session *s = own(session);
+    struct stream_session *s = stream_of(session);
     struct stream_question q = s->question; /* answering may ask the next one; the buffers stay the session's */
     if (channel == STREAM_ASKER) {
         access_resume(&s->principal);
         s->refresh_failed |= stream_reply_is_unknown(r);
-        s->stalled = false;
+        s->conn.stalled = false;
     }
     if (channel != STREAM_CHANNEL || !q.key) return;
     s->question.key = 0;
-    s->stalled = false;
+    s->conn.stalled = false;
     switch (q.key) {
     case STREAM_CREATE:
     case STREAM_DELETE:
@@ -181,19 +108,19 @@ static void reply(struct session *session, uint16_t channel, const struct backen
 
 static void confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
 {
-    if (channel == STREAM_CHANNEL) stream_confirm(own(s), tag, ok);
+    if (channel == STREAM_CHANNEL) stream_confirm(stream_of(s), tag, ok);
 }
 
 static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part part, uint64_t newest)
 {
     if (channel != STREAM_CHANNEL || !reader) return;
-    if (reader == STREAM_PROBE_READER) stream_resolved(own(s), part);
-    else stream_piece(own(s), (uint8_t)(reader - 1), part, newest);
+    if (reader == STREAM_PROBE_READER) stream_resolved(stream_of(s), part);
+    else stream_piece(stream_of(s), (uint8_t)(reader - 1), part, newest);
 }
 
 static void activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
 {
-    if (channel == STREAM_CHANNEL) stream_activate(own(s), reader, active);
+    if (channel == STREAM_CHANNEL) stream_activate(stream_of(s), reader, active);
 }
 
 static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
@@ -201,86 +128,65 @@ static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t gro
 {
     (void)group, (void)timeout_ms;
     if (channel != STREAM_CHANNEL) return;
-    if (consumer == STREAM_PROBE_READER) stream_resolved(own(s), (struct part){0});
-    else stream_reader_cancelled(own(s), consumer);
+    if (consumer == STREAM_PROBE_READER) stream_resolved(stream_of(s), (struct part){0});
+    else stream_reader_cancelled(stream_of(s), consumer);
 }
 
 static void queues_deleted(struct session *s)
 {
-    stream_report_deletions(own(s));
-}
-
-static void block(struct session *s, const char *reason)
-{
-    own(s)->blocked = reason;
-    if (!reason) own(s)->stalled = false; /* what waits is looked at again */
+    stream_report_deletions(stream_of(s));
 }
 
 static void end(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)
 {
     (void)reply_code;
-    own(session)->now_ms = now_ms;
-    stream_drop(own(session), text);
-}
-
-static void registry_changed(struct session *session, uint64_t now_ms)
-{
-    struct stream_session *s = own(session);
-    struct refusal refusal;
-    s->now_ms = now_ms;
-    if (s->phase != STREAM_RUNNING || access_check_connection(&s->principal, now_ms, &refusal) == RULE_DONE) return;
-    stream_drop(s, refusal_reason(&refusal));
+    stream_of(session)->conn.now_ms = now_ms;
+    stream_drop(stream_of(session), text);
 }
 
 /* --- listings --- */
 
 static void info(const struct session *session, struct session_info *i)
 {
-    const struct stream_session *s = own(session);
-    *i = s->counters;
+    const struct stream_session *s = stream_of(session);
+    *i = (struct session_info){0};
     i->protocol = "stream";
     i->client_properties = buf_slice(&s->client_properties);
-    i->peer = s->principal.peer;
-    i->token = s->principal.connection;
-    i->tls = s->principal.tls;
-    i->realm = access_realm_name(&s->principal);
-    i->user = access_user(&s->principal);
-    i->vhost = access_vhost(&s->principal);
     i->connection_name = buf_slice(&s->connection_name);
     i->mechanism = buf_slice(&s->mechanism);
     i->heartbeat_s = s->heartbeat_s < UINT16_MAX ? (uint16_t)s->heartbeat_s : UINT16_MAX;
     i->frame_max = s->frame_max;
-    i->open = s->phase == STREAM_RUNNING;
     i->stats = s->stats;
     i->stats.stream_publish = s->stats.publish;
     i->stats.stream_confirm = s->stats.confirm;
     i->stats.stream_deliver = s->stats.deliver_no_ack;
-    i->blocked = s->blocked != NULL;
-    i->ended = s->ended;
+    i->blocked = s->conn.alarm != NULL;
+    conn_describe(&s->conn, i);
 }
 
-const struct session_protocol stream_protocol = {
-    .set_tls = set_tls,
+static const uint8_t heartbeat[] = {0, 0, 0, 4, 0, STREAM_HEARTBEAT, 0, 1};
+
+const struct conn_protocol stream_protocol = {
     .destroy = destroy,
-    .abandon = abandon,
-    .input = take_input,
-    .stalled = stalled,
-    .output = output,
-    .written = written,
     .turn_end = turn_end,
     .deadline_ms = deadline_ms,
     .tick = tick,
-    .state = state,
-    .wants_deliveries = wants_deliveries,
+    .time_out = time_out,
+    .step = stream_step,
+    .release = stream_release,
+    .written = written,
     .drained = drained,
-    .reply = reply,
-    .confirm = confirm,
-    .piece = piece,
-    .activate = activate,
-    .consumer_cancelled = consumer_cancelled,
-    .queues_deleted = queues_deleted,
-    .block = block,
-    .registry_changed = registry_changed,
-    .close = end,
-    .info = info,
+    .heartbeat = {heartbeat, sizeof heartbeat},
+    .trim_ms = STREAM_TRIM_MS,
+    .reads_in_place = true,
+    .session.wants_deliveries = wants_deliveries,
+    .session.reply = reply,
+    .session.confirm = confirm,
+    .session.piece = piece,
+    .session.activate = activate,
+    .session.consumer_cancelled = consumer_cancelled,
+    .session.queues_deleted = queues_deleted,
+    .session.registry_changed = conn_registry_changed,
+    .session.close = end,
+    .session.info = info,
 };

@@ -23,7 +23,7 @@ bool stream_declare_publisher(struct stream_session *s, const struct stream_fram
 {
     struct slice reference = f->text;
     bool handled;
-    if (s->publishers[f->id] || reference.size > STREAM_NAME_MAX || s->blocked)
+    if (s->publishers[f->id] || reference.size > STREAM_NAME_MAX || s->conn.alarm)
         return stream_refuse_invalid(s, f, AUTH_WRITE);
     const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
     if (!q) return handled;
@@ -128,7 +128,7 @@ static void send_batch(struct stream_session *s, struct stream_publisher *p, str
     }
     s->unconfirmed += count;
     p->published += count;
-    publish_append(&s->publisher, p->to.group, append, count, s->now_ms);
+    publish_append(&s->publisher, p->to.group, append, count, s->conn.now_ms);
     buf_clear(&s->entries);
     buf_clear(&s->ids);
 }
@@ -174,10 +174,10 @@ bool stream_publish(struct stream_session *s, const struct stream_frame *f)
         return true;
     }
     s->full = s->full ? s->unconfirmed > STREAM_UNCONFIRMED_AGAIN : s->unconfirmed >= STREAM_UNCONFIRMED_MAX;
-    if (s->blocked || s->full) return false;
+    if (conn_blocks_publish(&s->conn) || s->full) return false;
     struct refusal refusal;
     enum rule_result result =
-        publish_check_stream(&s->publisher, stream_target_name(&p->to), &p->permit, s->now_ms, &refusal);
+        publish_check_stream(&s->publisher, stream_target_name(&p->to), &p->permit, s->conn.now_ms, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
     if (result == RULE_DONE) publish(s, p, f);
     else if (stream_message_next(&r, f->version, &m)) refuse_rest(s, f, &r, &m, STREAM_ACCESS_REFUSED);
@@ -222,7 +222,7 @@ void stream_confirm(struct stream_session *s, uint64_t tag, bool ok)
         s->unconfirmed -= b->ids.size / sizeof(uint64_t);
         tell(s, b, confirm.outcome == CONFIRM_STORED);
     }
-    if (s->full && s->unconfirmed <= STREAM_UNCONFIRMED_AGAIN) s->stalled = s->full = false;
+    if (s->full && s->unconfirmed <= STREAM_UNCONFIRMED_AGAIN) s->conn.stalled = s->full = false;
 }
 
 void stream_publishers_close(struct stream_session *s)

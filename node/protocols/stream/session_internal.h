@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
-#include "node/protocols/common/protocol.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/protocols/stream/chunk.h"
 #include "node/protocols/stream/frame.h"
 #include "node/protocols/stream/session.h"
@@ -18,7 +18,7 @@ enum {
     STREAM_NAME_MAX = 255,            /* bytes of a stream's name, and of a reference */
     STREAM_FRAME_MAX = 1 << 20,       /* bytes, offered */
     STREAM_INITIAL_FRAME_MAX = 8192,  /* bytes, before the connection is open */
-    STREAM_COLLECT_MIN = 64 << 10,    /* a larger frame is gathered here: sockets do not keep as much */
+    STREAM_COLLECT_MIN = 64 << 10,    /* a larger frame is gathered: sockets do not keep as much */
     STREAM_UNCONFIRMED_MAX = 50000,   /* messages; then the client is not read ... */
     STREAM_UNCONFIRMED_AGAIN = 37500, /* ... until so few are left */
     STREAM_BATCH_BYTES = 64 << 10,    /* a command to a log takes no further message beyond */
@@ -27,20 +27,15 @@ enum {
     STREAM_PROPERTIES_MAX = 64 << 10,     /* bytes of a subscription's properties in listings, which mark a cut */
     STREAM_RESOLVE_TIMEOUT_MS = 10000,    /* for the read that finds the offset of a timestamp */
     STREAM_PROBE_READER = STREAM_IDS + 1, /* the backend's id of the reader that finds offsets and delivers nothing */
-    STREAM_OUTPUT_MAX = 4 << 20,          /* of output that waits; above, the client's input waits, too */
     STREAM_UPDATE_TIMEOUT_MS = 60000,     /* for the client's answer to ConsumerUpdate */
     STREAM_CLOSE_TIMEOUT_MS = 10000,      /* for the client's answer to Close */
-    STREAM_REFUSED_DELAY_MS = 3000,       /* before a client that may not come in loses its socket */
-    STREAM_IDLE_OUTPUT_MAX = 16 << 10,    /* bytes of output buffer that a silent connection keeps */
+    STREAM_TRIM_MS = 30000,               /* for which a connection keeps empty buffers */
     STREAM_ASKER = 0,                     /* the backend's channel for access_wait() ... */
     STREAM_CHANNEL = 1,                   /* ... and for all else */
-    STREAM_ENDED_SIZE = 512
 };
 
-/*   LOGIN -> TUNE -> OPEN -> RUNNING -> CLOSING -> CLOSED
- *
- * Each names what the client is to send next. CLOSING: a Close was sent, or a refused client is kept waiting. */
-enum stream_phase { STREAM_LOGIN, STREAM_TUNING, STREAM_OPENING, STREAM_RUNNING, STREAM_CLOSING, STREAM_CLOSED };
+/* What the client is to send next. */
+enum stream_handshake { STREAM_LOGIN, STREAM_TUNING, STREAM_OPENING, STREAM_OPENED };
 
 struct stream_target {
     uint64_t queue;
@@ -126,30 +121,18 @@ struct stream_stored {
 };
 
 struct stream_session {
-    struct session session; /* first: how others know it */
+    struct conn conn; /* first: how others know it */
     const struct session_settings *settings;
     const struct stream_settings *stream;
     const struct backend *backend;
     struct principal principal;
-    uint8_t phase;       /* enum stream_phase */
-    bool deaf;           /* what comes in is thrown away unread */
-    bool stalled;        /* the next frame must wait for an event */
-    bool unread;         /* it did, and was not read since */
-    bool left;           /* backend.leave() was called */
+    uint8_t handshake;   /* enum stream_handshake */
     bool repeat;         /* the handler that has just returned false is to be called again */
     bool refresh_failed; /* the topology could not be refreshed for the frame in hand */
-    const char *blocked; /* why publishes wait; NULL: they do not */
     uint16_t deliver_version;
     uint32_t frame_max, heartbeat_s;
-    size_t kept;             /* bytes of the last input that were not used */
     uint8_t next_to_deliver; /* the subscription that is served first when the output has room again */
-    uint64_t now_ms, created_ms, received_ms, sent_ms, close_deadline_ms;
-    struct buf output;
-    struct buf collected;   /* a large frame, as much as is there */
-    size_t collected_whole; /* its size; 0: none is being gathered */
     struct buf mechanism, client_properties, connection_name;
-    uint64_t refuse_at_ms;        /* when the client is told that its login failed; 0: it did not, or has been told */
-    uint32_t refused_correlation; /* of that login */
     struct backend_channel *channel;
     struct publisher publisher; /* of `channel` */
     struct stream_question question;
@@ -168,10 +151,13 @@ struct stream_session {
     struct stream_stored stored;
     struct buf entries, ids, confirmed; /* reused; `confirmed`: ids of `confirmed_id`, not told yet */
     uint8_t confirmed_id;
-    char ended[STREAM_ENDED_SIZE]; /* why, for the log */
-    struct session_info counters;
     struct session_stats stats;
 };
+
+static inline struct stream_session *stream_of(const struct session *session)
+{
+    return (struct stream_session *)session;
+}
 
 static inline struct slice stream_target_name(const struct stream_target *t)
 {
@@ -184,13 +170,16 @@ static inline uint32_t stream_reader_id(unsigned subscription)
     return subscription + 1;
 }
 
-extern const struct session_protocol stream_protocol; /* protocol.c */
+extern const struct conn_protocol stream_protocol; /* protocol.c */
 
 /* A command of the client. False: it must wait, and is looked at again after an event. */
 typedef bool stream_handler(struct stream_session *s, const struct stream_frame *f);
 
 /* --- connection.c --- */
-size_t stream_input(struct stream_session *s, const uint8_t *data, size_t size, uint64_t now_ms);
+/* These implement struct conn_protocol. */
+enum conn_step stream_step(struct conn *conn, struct fifo *input);
+void stream_release(struct conn *conn);
+
 void stream_send(struct stream_session *s, const struct stream_frame *f);
 void stream_answer(struct stream_session *s, const struct stream_frame *to, uint16_t code);
 /* Returns the response code for a refusal. */
@@ -209,8 +198,6 @@ void stream_fail(struct stream_session *s, uint16_t code, const char *why);
 /* Ends the connection without a Close frame. Use it for every reason other than a protocol error: clients reconnect
  * after a lost socket, but take a Close frame as final. */
 void stream_drop(struct stream_session *s, const char *why);
-void stream_keep_waiting(struct stream_session *s, const char *why); /* a refused client: deaf, then gone */
-void stream_end(struct stream_session *s);
 /* Returns true if the broker gave up waiting for a majority. A change may then still take effect, and a query has
  * learned nothing. */
 bool stream_reply_is_unknown(const struct backend_reply *reply);
@@ -224,8 +211,6 @@ uint16_t stream_advertised_port(const struct stream_session *s);
 
 /* --- login.c --- */
 stream_handler stream_sasl_handshake, stream_sasl_authenticate;
-/* Tells the client that its login failed. Called at `refuse_at_ms`. */
-void stream_login_refuse(struct stream_session *s);
 access_list_consumers stream_list_consumers;
 
 /* --- streams.c --- */

@@ -31,7 +31,7 @@ static void ask_client(struct stream_session *s, unsigned id, bool active)
     struct stream_subscription *u = s->subscriptions[id];
     u->turn = active ? TURN_STARTING : TURN_STOPPING;
     u->update = ++s->updates;
-    u->update_until_ms = s->now_ms + STREAM_UPDATE_TIMEOUT_MS;
+    u->update_until_ms = s->conn.now_ms + STREAM_UPDATE_TIMEOUT_MS;
     if (u->update_until_ms < s->update_until_ms) s->update_until_ms = u->update_until_ms;
     stream_send(s, &(struct stream_frame){
                        .key = STREAM_CONSUMER_UPDATE, .correlation = u->update, .id = (uint8_t)id, .active = active});
@@ -42,7 +42,7 @@ void stream_activate(struct stream_session *s, uint32_t member, bool active)
 {
     uint8_t id = (uint8_t)((member - 1) % STREAM_IDS);
     struct stream_subscription *u = s->subscriptions[id];
-    if (!u || u->member != member || s->phase != STREAM_RUNNING) return;
+    if (!u || u->member != member || s->conn.phase != CONN_RUNNING) return;
     u->chosen = active;
     if (u->turn == TURN_WAITING && active) {
         ask_client(s, id, true);
@@ -108,5 +108,5 @@ void stream_look_at_updates(struct stream_session *s)
         if (u && u->update && u->update_until_ms < next) next = u->update_until_ms;
     }
     s->update_until_ms = next;
-    if (next <= s->now_ms) stream_drop(s, "the client did not reply to a consumer update in time");
+    if (next <= s->conn.now_ms) stream_drop(s, "the client did not reply to a consumer update in time");
 }

@@ -71,6 +71,9 @@ struct net_socket_events {
     void (*drained)(void *self);
     /* The peer closed, or the socket broke (err has the words; NULL: orderly end). Call net_socket_close() soon. */
     void (*ended)(void *self, const struct err *err);
+    /* After net_socket_mind_hangup(): the peer has left. The kept bytes follow, then those that the kernel still has, then
+     * `ended`. NULL: they are dropped. */
+    void (*hung_up)(void *self);
     void (*closed)(void *self); /* last call; the socket is freed after it */
 };
 
@@ -85,7 +88,7 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
 void net_socket_write(struct net_socket *s, struct buf *out);
 bool net_socket_flushed(const struct net_socket *s); /* nothing of what was handed over waits for the kernel */
 void net_socket_read(struct net_socket *s, bool enabled);
-/* The peer's end counts also while it is not read, though bytes that it sent before are lost by that. For pauses that
+/* The peer's end counts also while it is not read (see `hung_up`). For pauses that
  * may be long: else a peer that left is noticed when it is read again. */
 void net_socket_mind_hangup(struct net_socket *s, bool enabled);
 void net_socket_poke(struct net_socket *s);              /* offers kept bytes again */

@@ -230,6 +230,16 @@ void net_socket_write_rest(struct net_socket *s)
     if (owed && s->events->drained) s->events->drained(s->self);
 }
 
+/* Returns false if the owner does not want to know. */
+static bool report_hangup(struct net_socket *s)
+{
+    if (!s->minds_hangup || !s->events->hung_up) return false;
+    net_socket_mind_hangup(s, false);
+    s->events->hung_up(s->self);
+    net_socket_poke(s);
+    return true;
+}
+
 static void on_ready(void *self, unsigned events)
 {
     struct net_socket *s = self;
@@ -245,7 +255,7 @@ static void on_ready(void *self, unsigned events)
         return;
     }
     if ((events & LOOP_HANGUP) && !s->closing && !may_read(s)) {
-        end_errno(s, 0, "hang-up");
+        if (!report_hangup(s)) end_errno(s, 0, "hang-up");
         return;
     }
     if ((events & LOOP_READ) && !s->closing && may_read(s)) {
@@ -298,6 +308,7 @@ static void keep(struct net_socket *s, const uint8_t *data, size_t size)
 
 void net_socket_end(struct net_socket *s, const struct err *err)
 {
+    report_hangup(s);
     s->ended = true;
     s->out = NULL;
     net_socket_watch(s);

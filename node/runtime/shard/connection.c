@@ -3,6 +3,7 @@
 #include "node/runtime/shard/shard_internal.h"
 
 #include <stdio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/moments.h"
@@ -107,7 +108,7 @@ static void resume_backlog(struct connection *c)
 static bool finishes_backlog(struct connection *c)
 {
     if (!c->session || c->shard->phase != SHARD_RUNNING || !session_has_backlog(c->session)) return false;
-    if (c->shard->alarm_reason || !session_wants_deliveries(c->session)) return false; /* They would wait in vain. */
+    if (!session_wants_deliveries(c->session)) return false; /* They would wait in vain. */
     if (!c->linger_until_ms) c->linger_until_ms = shard_now_ms(c->shard) + CONNECTION_BACKLOG_MS;
     resume_backlog(c);
     return c->backlogged && shard_now_ms(c->shard) < c->linger_until_ms;
@@ -138,6 +139,13 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
 static void on_drained(void *self)
 {
     touch(self);
+}
+
+static void on_hung_up(void *self)
+{
+    struct connection *c = self;
+    session_hang_up(c->session);
+    touch(c);
 }
 
 static void refuse(struct connection *c, const char *why)
@@ -297,7 +305,8 @@ static void on_opened(void *self)
 static struct connection *open_connection(struct shard *s, int fd, const struct net_entrance *entrance, bool hidden)
 {
     static const struct net_socket_events events = {
-        .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended, .closed = on_closed};
+        .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended,
+        .hung_up = on_hung_up, .closed = on_closed};
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
     c->shard = s;
@@ -535,4 +544,11 @@ bool shard_close_connection(struct shard *s, struct slice name, struct slice rea
 size_t shard_connection_count(const struct shard *s)
 {
     return s->connection_count;
+}
+
+uint64_t shard_work_clock_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }

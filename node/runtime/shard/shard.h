@@ -111,12 +111,12 @@ struct node_settings {
     struct mqtt_settings mqtt, web_mqtt;
     const struct certificate_login *mqtt_client_id; /* The name that a client ID has to equal; NULL: none. */
     bool stomp_awaits_consent, mqtt_awaits_consent; /* See config/protocols.c. */
-    bool ldap_awaits_consent;  /* See config/ldap.c. */
-    bool witness, forbids_degraded;   /* as in engine_params */
-    const char *zone;                 /* machines that share a fate; empty: unknown */
-    const char *tags;                 /* node_tags.*: NAME=VALUE, a line each */
-    const char *placement_tag;        /* replicas are spread by this one; empty: by zone */
-    const char *preferred_leaders;    /* cluster.preferred_leaders */
+    bool ldap_awaits_consent;                       /* See config/ldap.c. */
+    bool witness, forbids_degraded;                 /* as in engine_params */
+    const char *zone;                               /* machines that share a fate; empty: unknown */
+    const char *tags;                               /* node_tags.*: NAME=VALUE, a line each */
+    const char *placement_tag;                      /* replicas are spread by this one; empty: by zone */
+    const char *preferred_leaders;                  /* cluster.preferred_leaders */
     int64_t agent_takes_back_until_s; /* of the monotonic clock; 0: it has nothing to take back (agent.c) */
     uint8_t data_id[16];
     const char *join[2];         /* addresses of members to ask; NULL: none */
@@ -147,9 +147,9 @@ struct node_settings {
     const char *default_vhost, *user, *password, *default_tags;
     const char *default_permissions[AUTH_PERMISSION_COUNT];
     struct identity_provider *identity_provider; /* of OAuth 2 tokens, owned by `outside`; NULL: none */
-    bool oauth2_awaits_consent;                 /* See config/oauth2_consent.c. */
-    struct outside *outside;                    /* users that an HTTP server knows; NULL: none */
-    const struct auth_defaults *vhost_defaults; /* what each new vhost begins with */
+    bool oauth2_awaits_consent;                  /* See config/oauth2_consent.c. */
+    struct outside *outside;                     /* users that an HTTP server knows; NULL: none */
+    const struct auth_defaults *vhost_defaults;  /* what each new vhost begins with */
     struct auth_password_rules password_rules;
     const char *const *local_users; /* they may log in from loopback addresses only; ends with NULL */
     struct logger *logger;
@@ -233,6 +233,8 @@ bool shard_next_closed_exchange(const struct shard *s, size_t *cursor, struct sl
                                 struct session_exchange_info *info);
 bool shard_close_connection(struct shard *s, struct slice name, struct slice reason);
 size_t shard_connection_count(const struct shard *s);
+/* For session_settings.work_clock_ms. Any thread. */
+uint64_t shard_work_clock_ms(void);
 
 void shard_scrub_start(struct shard *s); /* as engine_scrub_start() */
 void shard_scrub_status(const struct shard *s, struct scrub_status *status);

@@ -43,10 +43,10 @@ void channel_release(struct channel *ch)
     channel_settle_flush(ch); /* what the client acked is acked, before the rest is requeued */
     log_places_store(ch);
     ch->parting = !s->backend->channel_close(s->backend->self, ch->backend);
-    s->partings += ch->parting;
+    s->conn.partings += ch->parting;
     ch->backend = NULL;
     if (s->borrower == ch) s->borrower = NULL;
-    if (s->stalled_channel == ch->number || (ch->declares_ahead && !s->stalled_channel)) s->stalled = false;
+    if (s->stalled_channel == ch->number || (ch->declares_ahead && !s->stalled_channel)) s->conn.stalled = false;
     s->declares_ahead -= ch->declares_ahead;
     ch->declares_ahead = 0;
     list_remove(&ch->dirty_link);
@@ -84,8 +84,8 @@ void channel_free(struct channel *ch)
 
 void channel_send(struct channel *ch, const struct amqp_method *m)
 {
-    amqp_method_put(&ch->session->output, ch->number, m);
-    ch->session->counters.sent_frames++;
+    amqp_method_put(&ch->session->conn.output, ch->number, m);
+    ch->session->conn.sent_frames++;
 }
 
 void channel_send_empty(struct channel *ch, unsigned number)

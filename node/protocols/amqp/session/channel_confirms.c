@@ -5,9 +5,9 @@ static void send_confirm(struct channel *ch, uint64_t tag, bool stored, bool mul
 {
     struct amqp_session *s = ch->session;
     uint64_t number = tag - ch->publisher.confirms.base;
-    if (stored) amqp_ack_put(&s->output, ch->number, number, multiple);
-    else amqp_nack_put(&s->output, ch->number, number, multiple);
-    s->counters.sent_frames++;
+    if (stored) amqp_ack_put(&s->conn.output, ch->number, number, multiple);
+    else amqp_nack_put(&s->conn.output, ch->number, number, multiple);
+    s->conn.sent_frames++;
 }
 
 void channel_confirms_flush(struct channel *ch)
@@ -42,7 +42,7 @@ void session_check_publishes(struct amqp_session *s)
     bool outstanding = false;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) {
         if (ch->state != CHANNEL_OPEN || !confirms_outstanding(&ch->publisher.confirms)) continue;
-        if (publish_check_timeouts(&ch->publisher, s->now_ms, &refusal) != RULE_DONE) {
+        if (publish_check_timeouts(&ch->publisher, s->conn.now_ms, &refusal) != RULE_DONE) {
             s->class_id = AMQP_CLASS_BASIC;
             s->method_id = (uint16_t)AMQP_BASIC_PUBLISH;
             channel_refuse(ch, &refusal);
@@ -51,5 +51,5 @@ void session_check_publishes(struct amqp_session *s)
         session_mark_dirty(ch);
         outstanding = true;
     }
-    s->publish_check_ms = outstanding ? s->now_ms + 1 + s->settings->publish_timeout_ms / CONFIRMS_CHECKS : 0;
+    s->publish_check_ms = outstanding ? s->conn.now_ms + 1 + s->settings->publish_timeout_ms / CONFIRMS_CHECKS : 0;
 }

@@ -88,8 +88,8 @@ static void tell_cancelled(struct channel *ch, const struct consumer *c)
     struct amqp_session *s = ch->session;
     struct amqp_method m = amqp_method_of(AMQP_BASIC_CANCEL);
     m.basic_cancel = (struct amqp_basic_cancel){channel_consumer_tag(c), true};
-    amqp_method_put(ch->question.kind == QUESTION_QUEUE_DELETE ? &ch->question.after : &s->output, ch->number, &m);
-    s->counters.sent_frames++;
+    amqp_method_put(ch->question.kind == QUESTION_QUEUE_DELETE ? &ch->question.after : &s->conn.output, ch->number, &m);
+    s->conn.sent_frames++;
 }
 
 void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t number, uint32_t group, uint32_t id, uint64_t timeout_ms)

@@ -85,7 +85,7 @@ static bool put_body(struct amqp_delivery *out, const struct session_delivery *d
 void amqp_session_deliver(struct amqp_session *s, uint16_t number, const struct session_delivery *d)
 {
     struct channel *ch = session_channel(s, number);
-    if (!ch || ch->state != CHANNEL_OPEN || s->phase != PHASE_RUNNING) return;
+    if (!ch || ch->state != CHANNEL_OPEN || s->conn.phase != CONN_RUNNING) return;
     if (!d->consumer) {
         answer_get(ch, d);
         return;
@@ -118,8 +118,8 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
                                                        : d->content.properties,
     };
     bool large = put_body(&out, d);
-    amqp_deliver_put(&s->output, ch->number, s->frame_max, &out);
-    if (large) session_output_body(s, ch->number, d->blob, d->content.body);
+    amqp_deliver_put(&s->conn.output, ch->number, s->frame_max, &out);
+    if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
     buf_close(&space);
     struct session_queue_counts *counts = counts_queue(&ch->counts, c->counts);
     if (c->no_ack) ch->stats.deliver_no_ack++;
@@ -150,8 +150,8 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
         .properties = d->delivery_count ? properties_with(d->content.properties, &add, &space) : d->content.properties,
     };
     bool large = put_body(&out, d);
-    amqp_get_ok_put(&s->output, ch->number, s->frame_max, &out);
-    if (large) session_output_body(s, ch->number, d->blob, d->content.body);
+    amqp_get_ok_put(&s->conn.output, ch->number, s->frame_max, &out);
+    if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
     buf_close(&space);
     uint16_t number = counts_number(&ch->counts, q->queue);
     struct session_queue_counts *counts = counts_queue(&ch->counts, number);
@@ -186,14 +186,14 @@ void session_settle_flush(struct amqp_session *s)
     LIST_FOR(&s->dirty, link) channel_settle_flush(LIST_ITEM(link, struct channel, dirty_link));
 }
 
-void amqp_session_drained(struct amqp_session *s, uint64_t now_ms)
+void amqp_session_drained(struct conn *conn)
 {
+    struct amqp_session *s = amqp_of(&conn->session);
     struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
         if (ch->state != CHANNEL_OPEN) continue;
         else if (ch->owed_count) pay(ch);
         else if (ch->log_consumers) session_mark_dirty(ch);
-    amqp_session_turn_end(s, now_ms);
 }
 
 /* Without acks the message is settled as soon as it stands in the output, and there is room for the next: what the
@@ -202,7 +202,7 @@ void amqp_session_drained(struct amqp_session *s, uint64_t now_ms)
 static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts)
 {
     struct session_queue_counts *q = counts_queue(&ch->counts, counts);
-    ch->session->counters.sent_frames++;
+    ch->session->conn.sent_frames++;
     ch->stats.redeliver += d->redelivered;
     if (q) q->redeliver += d->redelivered;
     if (!no_ack) {

@@ -166,17 +166,17 @@ static void send_return(struct channel *ch, const struct content *content)
         .properties = content->properties,
         .body = content->body,
     };
-    amqp_return_put(&s->output, ch->number, s->frame_max, &out);
-    s->counters.sent_frames++;
+    amqp_return_put(&s->conn.output, ch->number, s->frame_max, &out);
+    s->conn.sent_frames++;
 }
 
 void channel_publish_send(struct channel *ch, const struct outgoing *m)
 {
     struct amqp_session *s = ch->session;
-    if (!s->publish_check_ms) s->publish_check_ms = s->now_ms + s->settings->publish_timeout_ms;
+    if (!s->publish_check_ms) s->publish_check_ms = s->conn.now_ms + s->settings->publish_timeout_ms;
     /* A deduplication key may be free only because of an ack that the client sent before this message. */
     if ((m->publish.marks && m->publish.marks->key.size) || m->publish.half) session_settle_flush(s);
-    if (publish_send(&ch->publisher, m, s->now_ms)) session_mark_dirty(ch);
+    if (publish_send(&ch->publisher, m, s->conn.now_ms)) session_mark_dirty(ch);
     if (publish_is_returned(m)) send_return(ch, &m->publish.content);
 }
 
@@ -195,7 +195,7 @@ static void publish(struct channel *ch, const struct amqp_properties_brief *brie
                                       .transactional = ch->tx.selected};
     struct publish_plan plan;
     struct refusal refusal;
-    enum rule_result result = publish_prepare(&ch->publisher, &request, ch->session->now_ms, &plan, &refusal);
+    enum rule_result result = publish_prepare(&ch->publisher, &request, ch->session->conn.now_ms, &plan, &refusal);
     if (result != RULE_DONE) {
         if (result == RULE_WAIT) keep(ch);
         channel_proceeds(ch, NULL, result, &refusal);

@@ -54,7 +54,7 @@ static void answered_ahead(struct channel *ch, const struct backend_reply *reply
     struct question q = {.kind = QUESTION_QUEUE_DECLARE};
     ch->declares_ahead--;
     s->declares_ahead--;
-    if (s->stalled_channel == ch->number || !s->stalled_channel) s->stalled = false;
+    if (s->stalled_channel == ch->number || !s->stalled_channel) s->conn.stalled = false;
     s->class_id = AMQP_CLASS_QUEUE;
     s->method_id = (uint16_t)AMQP_QUEUE_DECLARE;
     if (refused(ch, &q, reply)) return;
@@ -67,7 +67,7 @@ void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct ba
     struct channel *ch = session_channel(s, number);
     if (!number && s->principal.waiting) {
         access_resume(&s->principal);
-        s->stalled = false;
+        s->conn.stalled = false;
     }
     if (!ch || ch->state != CHANNEL_OPEN) return;
     if (reply->ahead) answered_ahead(ch, reply);
@@ -75,7 +75,7 @@ void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct ba
     if (ch->question.kind == QUESTION_TX_COMMIT) return; /* the broker was not asked */
     struct question q = ch->question; /* answering may open the next one; the buffers stay the channel's */
     channel_question_close(&ch->question);
-    if (s->stalled_channel == number) s->stalled = false;
+    if (s->stalled_channel == number) s->conn.stalled = false;
     s->class_id = (uint16_t)(q.method >> 16);
     s->method_id = (uint16_t)q.method;
     if (!refused(ch, &q, reply)) answered(ch, &q, reply);
@@ -140,7 +140,7 @@ static void answered(struct channel *ch, const struct question *q, const struct 
     case QUESTION_QUEUE_DELETE:
         ch->stats.queues_deleted++;
         answer_count(ch, q, AMQP_QUEUE_DELETE_OK, reply->a);
-        buf_put_slice(&ch->session->output, buf_slice(&q->after));
+        buf_put_slice(&ch->session->conn.output, buf_slice(&q->after));
         break;
     case QUESTION_STREAM_END:
     case QUESTION_LAST_BATCH:

@@ -97,7 +97,7 @@ static void settle(struct channel *ch, struct unacked_entry *held, size_t count)
     for (size_t i = 0; i < count; i++) channel_acks_apply(ch, &held[i], held[i].outcome);
     channel_settle_flush(ch);
     log_places_store(ch);
-    if (!s->publish_check_ms) s->publish_check_ms = s->now_ms + s->settings->publish_timeout_ms;
+    if (!s->publish_check_ms) s->publish_check_ms = s->conn.now_ms + s->settings->publish_timeout_ms;
 }
 
 void channel_tx_continue(struct channel *ch)
@@ -106,13 +106,13 @@ void channel_tx_continue(struct channel *ch)
     struct transaction *t = &ch->tx.open;
     enum transaction_step step;
     if (ch->question.kind != QUESTION_TX_COMMIT) return;
-    while ((step = transaction_commit(t, s->now_ms)) < TRANSACTION_WAIT) {
+    while ((step = transaction_commit(t, s->conn.now_ms)) < TRANSACTION_WAIT) {
         if (step == TRANSACTION_PUBLISH) publish(ch, t);
         else settle(ch, (void *)t->settlements.data, t->settlement_count);
     }
     if (step == TRANSACTION_WAIT) return;
     channel_question_close(&ch->question);
-    if (s->stalled_channel == ch->number) s->stalled = false;
+    if (s->stalled_channel == ch->number) s->conn.stalled = false;
     s->class_id = AMQP_CLASS_TX;
     s->method_id = (uint16_t)AMQP_TX_COMMIT;
     if (step == TRANSACTION_FAILED) {

@@ -27,29 +27,18 @@ static struct amqp_method close_of(const struct amqp_session *s, unsigned method
     return m;
 }
 
-void session_note_end(struct amqp_session *s, const char *format, ...)
-{
-    char text[SESSION_TEXT_SIZE];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    mem_free(s->ended);
-    s->ended = mem_strdup(text);
-}
-
 static void close_connection(struct amqp_session *s, uint16_t code, char text[SESSION_TEXT_SIZE])
 {
-    if (s->phase >= PHASE_CLOSING) return;
+    if (s->conn.phase > CONN_RUNNING) return;
     /* RabbitMQ tells nothing to a client that it does not trust yet. */
-    bool told = s->phase >= PHASE_OPEN || (s->phase == PHASE_TUNE && code == AMQP_NOT_ALLOWED);
+    bool told = s->handshake >= PHASE_OPEN || (s->handshake == PHASE_TUNE && code == AMQP_NOT_ALLOWED);
     if (!told) {
-        session_close_silently(s, text);
+        conn_refuse(&s->conn, text, 0);
         return;
     }
-    session_note_end(s, "%s", text);
+    conn_note_end(&s->conn, text);
     struct amqp_method m = close_of(s, AMQP_CONNECTION_CLOSE, code, cut(text));
-    session_leave(s, &m, code == AMQP_CONNECTION_FORCED ? SESSION_FORCED_TIMEOUT_MS : SESSION_PARTING_TIMEOUT_MS);
+    session_leave(s, &m, code == AMQP_CONNECTION_FORCED ? CONN_FORCED_TIMEOUT_MS : CONN_LEAVE_TIMEOUT_MS);
 }
 
 void session_fail(struct amqp_session *s, uint16_t code, const char *format, ...)
@@ -62,15 +51,6 @@ void session_fail(struct amqp_session *s, uint16_t code, const char *format, ...
     close_connection(s, code, text);
 }
 
-void session_close_silently(struct amqp_session *s, const char *why)
-{
-    session_note_end(s, "%s", why);
-    session_close_channels(s);
-    s->close_deadline_ms = s->now_ms + SESSION_SILENT_CLOSE_DELAY_MS;
-    s->deaf = true;
-    s->phase = PHASE_CLOSING;
-}
-
 static void close_channel(struct channel *ch, uint16_t code, char text[SESSION_TEXT_SIZE])
 {
     struct amqp_session *s = ch->session;
@@ -78,7 +58,7 @@ static void close_channel(struct channel *ch, uint16_t code, char text[SESSION_T
         close_connection(s, code, text);
         return;
     }
-    if (ch->state != CHANNEL_OPEN || s->phase != PHASE_RUNNING) return;
+    if (ch->state != CHANNEL_OPEN || s->conn.phase != CONN_RUNNING) return;
     struct amqp_method m = close_of(s, AMQP_CHANNEL_CLOSE, code, cut(text));
     channel_part(ch, &m);
 }

@@ -8,46 +8,46 @@ static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_con
 
 void session_handshake_send(struct amqp_session *s, const struct amqp_method *m)
 {
-    amqp_method_put(&s->output, 0, m);
-    s->counters.sent_frames++;
+    amqp_method_put(&s->conn.output, 0, m);
+    s->conn.sent_frames++;
 }
 
 static enum rule_result run_method(struct amqp_session *s, const struct amqp_method *m)
 {
-    static const char *const names[] = {"pre_init", "starting", "tuning", "opening", "running", "closing", "closed"};
+    static const char *const names[] = {"pre_init", "starting", "tuning", "opening", "running"};
     struct amqp_method ok;
     switch (amqp_method_number(m)) {
     case AMQP_CONNECTION_START_OK:
-        if (s->phase != PHASE_START) break;
+        if (s->handshake != PHASE_START) break;
         return session_login_start(s, &m->connection_start_ok);
     case AMQP_CONNECTION_SECURE_OK:
-        if (s->phase != PHASE_START || !s->challenged) break;
+        if (s->handshake != PHASE_START || !s->challenged) break;
         return session_login_secure(s, m->connection_secure_ok.response);
     case AMQP_CONNECTION_TUNE_OK:
-        if (s->phase != PHASE_TUNE) break;
+        if (s->handshake != PHASE_TUNE) break;
         tune_ok(s, &m->connection_tune);
         return RULE_DONE;
     case AMQP_CONNECTION_OPEN:
-        if (s->phase != PHASE_OPEN) break;
+        if (s->handshake != PHASE_OPEN) break;
         return open_vhost(s, &m->connection_open);
     case AMQP_CONNECTION_CLOSE:
-        if (s->phase != PHASE_RUNNING) break;
+        if (s->conn.phase != CONN_RUNNING) break;
         ok = amqp_method_of(AMQP_CONNECTION_CLOSE_OK);
-        session_leave(s, &ok, SESSION_PARTING_TIMEOUT_MS);
+        session_leave(s, &ok, CONN_LEAVE_TIMEOUT_MS);
         return RULE_DONE;
     case AMQP_CONNECTION_UPDATE_SECRET:
-        if (s->phase != PHASE_RUNNING) break;
+        if (s->conn.phase != CONN_RUNNING) break;
         return session_login_again(s, m->connection_update_secret.new_secret);
     default:
         break;
     }
-    session_fail(s, AMQP_CHANNEL_ERROR, "unexpected method in connection state %s", names[s->phase]);
+    session_fail(s, AMQP_CHANNEL_ERROR, "unexpected method in connection state %s", names[s->handshake]);
     return RULE_REFUSED;
 }
 
 bool session_handshake_method(struct amqp_session *s, const struct amqp_method *m)
 {
-    if (s->principal.waiting || (s->refuse_at_ms && s->phase == PHASE_START)) return false;
+    if (s->principal.waiting) return false;
     while (run_method(s, m) == RULE_WAIT)
         if (access_wait(&s->principal)) return false;
     access_finish(&s->principal);
@@ -111,7 +111,9 @@ static void tune_ok(struct amqp_session *s, const struct amqp_connection_tune *o
     s->frame_max = ok->frame_max;
     s->channel_max = ok->channel_max ? ok->channel_max : UINT16_MAX;
     s->heartbeat_s = ok->heartbeat;
-    s->phase = PHASE_OPEN;
+    s->conn.beat_ms = s->heartbeat_s * UINT64_C(500);
+    s->conn.silence_ms = s->heartbeat_s * UINT64_C(2000);
+    s->handshake = PHASE_OPEN;
 }
 
 static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_connection_open *open)
@@ -130,6 +132,7 @@ static enum rule_result open_vhost(struct amqp_session *s, const struct amqp_con
     struct amqp_method m = amqp_method_of(AMQP_CONNECTION_OPEN_OK);
     if (s->offers_links) m.connection_open_ok.known_hosts = slice_str(AMQP_LINK_EXTENSION);
     session_handshake_send(s, &m);
-    s->phase = PHASE_RUNNING;
+    s->handshake = PHASE_OPENED;
+    s->conn.phase = CONN_RUNNING;
     return RULE_DONE;
 }

@@ -3,12 +3,7 @@
 
 void amqp_session_info(const struct amqp_session *s, struct session_info *info)
 {
-    *info = (struct session_info){.received_frames = s->counters.received_frames, .sent_frames = s->counters.sent_frames};
-    info->peer = s->principal.peer;
-    info->token = s->principal.connection;
-    info->realm = access_realm_name(&s->principal);
-    info->user = access_user(&s->principal);
-    info->vhost = access_vhost(&s->principal);
+    *info = (struct session_info){0};
     info->client_properties = buf_slice(&s->client_properties);
     info->connection_name = buf_slice(&s->connection_name);
     info->mechanism = buf_slice(&s->mechanism);
@@ -16,13 +11,10 @@ void amqp_session_info(const struct amqp_session *s, struct session_info *info)
     info->channel_max = s->channel_max;
     info->heartbeat_s = s->heartbeat_s;
     info->frame_max = s->frame_max;
-    info->open = s->phase == PHASE_RUNNING;
-    info->tls = s->principal.tls;
-    info->ended = s->ended ? s->ended : "";
-    info->blocked = s->blocked && s->blocked_told;
     info->stats = s->gone;
     const struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) session_stats_add(&info->stats, &ch->stats);
+    conn_describe(&s->conn, info);
 }
 
 bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, struct session_channel_info *info)

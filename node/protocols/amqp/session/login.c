@@ -15,7 +15,7 @@ static void read_client_properties(struct amqp_session *s, struct slice properti
     amqp_table_find_bool(capabilities.bytes, "connection.blocked", &s->hears_blocked);
 }
 
-void session_login_refuse(struct amqp_session *s)
+static void refuse(struct amqp_session *s, uint32_t delay_ms)
 {
     const struct session_tls *tls = s->principal.tls;
     bool by_certificate = tls && slice_is(buf_slice(&s->mechanism), "EXTERNAL");
@@ -27,11 +27,11 @@ void session_login_refuse(struct amqp_session *s)
     if (s->failure_close) {
         struct amqp_method m = amqp_method_of(AMQP_CONNECTION_CLOSE);
         m.close = (struct amqp_close){AMQP_ACCESS_REFUSED, slice_str(text), 0, 0};
-        session_handshake_send(s, &m);
+        amqp_method_put(&s->conn.last_frame, 0, &m);
     }
     if (by_certificate && *tls->no_user)
         snprintf(text + size, sizeof text - (size_t)size, " (%s)", tls->no_user); /* Only the log gets this. */
-    session_close_silently(s, text);
+    conn_refuse(&s->conn, text, delay_ms);
 }
 
 static void send_tune(struct amqp_session *s)
@@ -43,7 +43,7 @@ static void send_tune(struct amqp_session *s)
         .heartbeat = s->settings->heartbeat_s,
     };
     session_handshake_send(s, &m);
-    s->phase = PHASE_TUNE;
+    s->handshake = PHASE_TUNE;
 }
 
 static enum rule_result log_in(struct amqp_session *s, const struct credentials *credentials)
@@ -60,8 +60,7 @@ static enum rule_result log_in(struct amqp_session *s, const struct credentials 
         send_tune(s);
         return result;
     }
-    s->refuse_at_ms = s->now_ms + delay_ms;
-    if (!delay_ms) session_login_refuse(s);
+    refuse(s, delay_ms);
     return result;
 }
 
@@ -162,11 +161,4 @@ enum rule_result session_login_again(struct amqp_session *s, struct slice secret
     session_handshake_send(s, &ok);
     s->secrets++;
     return RULE_DONE;
-}
-
-void amqp_session_registry_changed(struct amqp_session *s, uint64_t now_ms)
-{
-    struct refusal refusal;
-    if (s->phase == PHASE_RUNNING && access_check_connection(&s->principal, now_ms, &refusal) != RULE_DONE)
-        amqp_session_close(s, AMQP_CONNECTION_FORCED, refusal_reason(&refusal), now_ms);
 }

@@ -7,37 +7,13 @@
 
 /* --- the connection --- */
 
-void session_say_last_word(struct amqp_session *s)
-{
-    buf_put(&s->output, s->last_word.data, s->last_word.size);
-    buf_close(&s->last_word);
-    s->counters.sent_frames++;
-    s->leaving = s->stalled = false;
-    if (s->parts_in_peace) {
-        session_end(s);
-        return;
-    }
-    uint64_t wait = s->heartbeat_s * UINT64_C(1000);
-    s->close_deadline_ms = s->now_ms + (wait && wait < SESSION_CLOSE_TIMEOUT_MS ? wait : SESSION_CLOSE_TIMEOUT_MS);
-}
-
-void session_leave_silently(struct amqp_session *s)
-{
-    session_close_channels(s);
-    if (s->left) return;
-    s->left = true;
-    s->partings += !s->backend->leave(s->backend->self);
-}
-
 void session_leave(struct amqp_session *s, const struct amqp_method *m, uint32_t patience_ms)
 {
-    session_leave_silently(s);
-    s->phase = PHASE_CLOSING;
-    s->leaving = true;
-    s->parts_in_peace = amqp_method_number(m) == AMQP_CONNECTION_CLOSE_OK;
-    amqp_method_put(&s->last_word, 0, m);
-    s->close_deadline_ms = s->now_ms + patience_ms;
-    if (!s->partings) session_say_last_word(s);
+    uint32_t wait = s->heartbeat_s * UINT32_C(1000);
+    if (amqp_method_number(m) != AMQP_CONNECTION_CLOSE_OK)
+        s->conn.linger_ms = wait && wait < SESSION_CLOSE_TIMEOUT_MS ? wait : SESSION_CLOSE_TIMEOUT_MS;
+    amqp_method_put(&s->conn.last_frame, 0, m);
+    conn_leave(&s->conn, patience_ms);
 }
 
 /* --- channels --- */
@@ -46,18 +22,18 @@ static void say_last_word(struct channel *ch)
 {
     struct amqp_session *s = ch->session;
     ch->parting = false;
-    if (s->stalled_channel == ch->number) s->stalled = false;
-    if (s->phase != PHASE_RUNNING) return;
-    s->counters.sent_frames++;
+    if (s->stalled_channel == ch->number) s->conn.stalled = false;
+    if (s->conn.phase != CONN_RUNNING) return;
+    s->conn.sent_frames++;
     if (ch->last_word.size) {
-        buf_put(&s->output, ch->last_word.data, ch->last_word.size);
+        buf_put(&s->conn.output, ch->last_word.data, ch->last_word.size);
         buf_close(&ch->last_word);
         return;
     }
     struct amqp_method ok = amqp_method_of(AMQP_CHANNEL_CLOSE_OK);
     uint16_t number = ch->number;
     channel_free(ch);
-    amqp_method_put(&s->output, number, &ok);
+    amqp_method_put(&s->conn.output, number, &ok);
 }
 
 void channel_part(struct channel *ch, const struct amqp_method *m)
@@ -70,7 +46,7 @@ void channel_part(struct channel *ch, const struct amqp_method *m)
         say_last_word(ch);
         return;
     }
-    ch->parting_until_ms = s->now_ms + SESSION_PARTING_TIMEOUT_MS;
+    ch->parting_until_ms = s->conn.now_ms + CONN_LEAVE_TIMEOUT_MS;
     if (!s->parting_until_ms) s->parting_until_ms = ch->parting_until_ms;
 }
 
@@ -80,7 +56,7 @@ void session_look_at_partings(struct amqp_session *s)
     struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) {
         if (!ch->parting) continue;
-        if (ch->parting_until_ms <= s->now_ms) say_last_word(ch);
+        if (ch->parting_until_ms <= s->conn.now_ms) say_last_word(ch);
         else if (ch->parting_until_ms < next) next = ch->parting_until_ms;
     }
     s->parting_until_ms = next == UINT64_MAX ? 0 : next;
@@ -89,7 +65,6 @@ void session_look_at_partings(struct amqp_session *s)
 void amqp_session_parted(struct amqp_session *s, uint16_t number)
 {
     struct channel *ch = number ? session_channel(s, number) : NULL;
-    if (s->partings) s->partings--;
     if (ch && ch->parting) say_last_word(ch);
-    if (s->leaving && !s->partings) session_say_last_word(s);
+    conn_parted(&s->conn.session, number);
 }

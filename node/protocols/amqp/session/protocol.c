@@ -1,206 +1,176 @@
 /* AMQP 0-9-1 as one of the protocols that the shard and the broker know. */
-#include "node/protocols/amqp/session/session_internal.h"
+#include "node/protocols/amqp/session/channel_internal.h"
 
-static struct amqp_session *own(const struct session *s)
+static void release(struct conn *conn)
 {
-    return (struct amqp_session *)s; /* its first member */
+    struct amqp_session *s = amqp_of(&conn->session);
+    struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));) channel_release(ch);
+    s->borrower = NULL;
 }
 
-static void set_tls(struct session *s, const struct session_tls *tls)
+static void destroy(struct conn *conn)
 {
-    access_set_tls(&own(s)->principal, tls);
+    struct amqp_session *s = amqp_of(&conn->session);
+    session_forget_channels(s);
+    counts_close(&s->gone_counts);
+    buf_close(&s->claimed_user);
+    buf_close(&s->mechanism);
+    buf_close(&s->client_properties);
+    buf_close(&s->connection_name);
 }
 
-static void destroy(struct session *s)
+static size_t put_body(const struct conn *conn, struct buf *out, uint16_t channel, struct slice body)
 {
-    amqp_session_destroy(own(s));
+    uint32_t frame_max = amqp_of(&conn->session)->frame_max;
+    size_t frame = frame_max ? frame_max - AMQP_FRAME_OVERHEAD : SESSION_PIECE;
+    size_t size = frame < SESSION_PIECE ? SESSION_PIECE / frame * frame : frame; /* whole frames */
+    if (size < body.size) body.size = size;
+    amqp_body_put(out, channel, body, frame_max);
+    return body.size;
 }
 
-static void abandon(struct session *s)
+static uint64_t deadline_ms(const struct conn *conn)
 {
-    amqp_session_abandon(own(s));
+    const struct amqp_session *s = amqp_of(&conn->session);
+    return conn_earlier(conn_earlier(UINT64_MAX, s->publish_check_ms), s->parting_until_ms);
 }
 
-static void trust(struct session *s, struct slice owner)
+static void tick(struct conn *conn)
 {
-    access_trust(&own(s)->principal, owner);
+    struct amqp_session *s = amqp_of(&conn->session);
+    if (conn_is_due(conn, s->publish_check_ms)) session_check_publishes(s);
+    if (conn_is_due(conn, s->parting_until_ms)) session_look_at_partings(s);
 }
 
-static size_t take_input(struct session *s, const uint8_t *data, size_t size, uint64_t now_ms)
+static void time_out(struct conn *conn, bool is_silent)
 {
-    own(s)->reads_large = false;
-    return amqp_session_input(own(s), data, size, now_ms);
+    char text[SESSION_TEXT_SIZE];
+    snprintf(text, sizeof text, "missed heartbeats from client, timeout: %us", amqp_of(&conn->session)->heartbeat_s);
+    conn_drop(conn, is_silent ? text : "handshake timeout");
 }
 
 static bool reads_large(const struct session *s)
 {
-    return own(s)->reads_large;
-}
-
-static bool stalled(const struct session *s)
-{
-    return amqp_session_stalled(own(s));
-}
-
-static struct buf *output(struct session *s)
-{
-    return amqp_session_output(own(s));
-}
-
-static void written(struct session *s, uint64_t now_ms)
-{
-    amqp_session_written(own(s), now_ms);
-}
-
-static void turn_end(struct session *s, uint64_t now_ms)
-{
-    amqp_session_turn_end(own(s), now_ms);
-}
-
-static uint64_t deadline_ms(const struct session *s)
-{
-    return amqp_session_deadline_ms(own(s));
-}
-
-static void tick(struct session *s, uint64_t now_ms)
-{
-    amqp_session_tick(own(s), now_ms);
-}
-
-static enum session_state state(const struct session *s)
-{
-    return amqp_session_state(own(s));
+    return amqp_of(s)->reads_large;
 }
 
 static bool wants_deliveries(const struct session *s)
 {
-    return amqp_session_wants_deliveries(own(s));
-}
-
-static void drained(struct session *s, uint64_t now_ms)
-{
-    amqp_session_drained(own(s), now_ms);
+    return amqp_session_wants_deliveries(amqp_of(s));
 }
 
 static void reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
 {
-    amqp_session_reply(own(s), channel, reply);
+    amqp_session_reply(amqp_of(s), channel, reply);
 }
 
 static void parted(struct session *s, uint16_t channel)
 {
-    amqp_session_parted(own(s), channel);
+    amqp_session_parted(amqp_of(s), channel);
 }
 
 static void confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
 {
-    amqp_session_confirm(own(s), channel, tag, ok);
+    amqp_session_confirm(amqp_of(s), channel, tag, ok);
 }
 
 static void deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery)
 {
-    amqp_session_deliver(own(s), channel, delivery);
+    amqp_session_deliver(amqp_of(s), channel, delivery);
 }
 
 static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part bytes, uint64_t next)
 {
-    amqp_session_piece(own(s), channel, reader, bytes, next);
+    amqp_session_piece(amqp_of(s), channel, reader, bytes, next);
 }
 
 static bool is_holding(const struct session *s, uint16_t channel)
 {
-    return amqp_session_is_holding(own(s), channel);
+    return amqp_session_is_holding(amqp_of(s), channel);
 }
 
 static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
                                uint64_t timeout_ms)
 {
-    amqp_session_consumer_cancelled(own(s), channel, group, consumer, timeout_ms);
+    amqp_session_consumer_cancelled(amqp_of(s), channel, group, consumer, timeout_ms);
 }
 
 static void cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
 {
-    amqp_session_cancel_consumers(own(s), gone, arg);
-}
-
-static void block(struct session *s, const char *reason)
-{
-    amqp_session_block(own(s), reason);
-}
-
-static void registry_changed(struct session *s, uint64_t now_ms)
-{
-    amqp_session_registry_changed(own(s), now_ms);
+    amqp_session_cancel_consumers(amqp_of(s), gone, arg);
 }
 
 static void end(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
 {
-    amqp_session_close(own(s), reply_code, text, now_ms);
+    amqp_session_close(amqp_of(s), reply_code, text, now_ms);
 }
 
 static void info(const struct session *s, struct session_info *info)
 {
-    amqp_session_info(own(s), info);
+    amqp_session_info(amqp_of(s), info);
 }
 
 static bool next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info)
 {
-    return amqp_session_next_channel(own(s), cursor, info);
+    return amqp_session_next_channel(amqp_of(s), cursor, info);
 }
 
 static bool next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
 {
-    return amqp_session_next_exchange(own(s), cursor, info);
+    return amqp_session_next_exchange(amqp_of(s), cursor, info);
 }
 
 static bool next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
                                   struct session_exchange_info *info)
 {
-    return amqp_session_next_channel_exchange(own(s), channel, cursor, info);
+    return amqp_session_next_channel_exchange(amqp_of(s), channel, cursor, info);
 }
 
 static bool next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
                                struct session_queue_counts *counts)
 {
-    return amqp_session_next_channel_queue(own(s), channel, cursor, counts);
+    return amqp_session_next_channel_queue(amqp_of(s), channel, cursor, counts);
 }
 
 static bool next_consumer(const struct session *s, uint16_t channel, size_t *cursor, struct session_consumer_info *info)
 {
-    return amqp_session_next_consumer(own(s), channel, cursor, info);
+    return amqp_session_next_consumer(amqp_of(s), channel, cursor, info);
 }
 
-const struct session_protocol amqp_protocol = {
-    .set_tls = set_tls,
+static const uint8_t heartbeat[] = {AMQP_FRAME_HEARTBEAT, 0, 0, 0, 0, 0, 0, AMQP_FRAME_END};
+
+const struct conn_protocol amqp_protocol = {
     .destroy = destroy,
-    .abandon = abandon,
-    .trust = trust,
-    .input = take_input,
-    .reads_large = reads_large,
-    .stalled = stalled,
-    .output = output,
-    .written = written,
-    .turn_end = turn_end,
+    .turn_end = amqp_session_turn_end,
     .deadline_ms = deadline_ms,
     .tick = tick,
-    .state = state,
-    .wants_deliveries = wants_deliveries,
-    .drained = drained,
-    .reply = reply,
-    .parted = parted,
-    .confirm = confirm,
-    .deliver = deliver,
-    .piece = piece,
-    .is_holding = is_holding,
-    .consumer_cancelled = consumer_cancelled,
-    .cancel_consumers = cancel_consumers,
-    .block = block,
-    .registry_changed = registry_changed,
-    .close = end,
-    .info = info,
-    .next_channel = next_channel,
-    .next_exchange = next_exchange,
-    .next_channel_exchange = next_channel_exchange,
-    .next_channel_queue = next_channel_queue,
-    .next_consumer = next_consumer,
+    .time_out = time_out,
+    .step = amqp_session_step,
+    .skim = amqp_session_skim,
+    .release = release,
+    .put_body = put_body,
+    .drained = amqp_session_drained,
+    .alarm_changed = amqp_session_alarm_changed,
+    .heartbeat = {heartbeat, sizeof heartbeat},
+    .trim_ms = SESSION_IDLE_MS,
+    .reads_in_place = true,
+    .session.reads_large = reads_large,
+    .session.wants_deliveries = wants_deliveries,
+    .session.reply = reply,
+    .session.parted = parted,
+    .session.confirm = confirm,
+    .session.deliver = deliver,
+    .session.piece = piece,
+    .session.is_holding = is_holding,
+    .session.consumer_cancelled = consumer_cancelled,
+    .session.cancel_consumers = cancel_consumers,
+    .session.registry_changed = conn_registry_changed,
+    .session.close = end,
+    .session.info = info,
+    .session.next_channel = next_channel,
+    .session.next_exchange = next_exchange,
+    .session.next_channel_exchange = next_channel_exchange,
+    .session.next_channel_queue = next_channel_queue,
+    .session.next_consumer = next_consumer,
 };

@@ -13,50 +13,36 @@
 #include "node/protocols/amqp/codec/frame.h"
 #include "node/protocols/amqp/codec/link_extension.h"
 #include "node/protocols/amqp/session/session.h"
-#include "node/protocols/common/protocol.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/queue/machine/fork_point.h"
 #include "node/queue/message/table.h"
 
 struct channel;
 
 enum {
-    SESSION_INITIAL_FRAME_MAX = 4096,     /* bytes, before tune-ok; if the settings do not say */
-    SESSION_CLOSE_TIMEOUT_MS = 30000,     /* for the client's close-ok */
-    SESSION_SILENT_CLOSE_DELAY_MS = 3000, /* before a client that failed to log in loses its socket */
-    SESSION_PARTING_TIMEOUT_MS = 5000,    /* for what an end leads to, before the client is told of it */
-    SESSION_FORCED_TIMEOUT_MS = 500,      /* the same when the node sends its clients away: it may be about to stop */
-    SESSION_IDLE_MS = 5000,               /* without a word to the client, and its output keeps no room */
-    SESSION_TEXT_SIZE = 1024,             /* of a reply text before it is cut to a short string */
-    SESSION_LARGE_MIN = 1 << 20,          /* bytes of a body that is not copied from where it is gathered */
-    SESSION_OUTPUT_MAX = 4 << 20,         /* of output that waits; above, the client's input waits, too */
+    SESSION_INITIAL_FRAME_MAX = 4096, /* bytes, before tune-ok; if the settings do not say */
+    SESSION_CLOSE_TIMEOUT_MS = 30000, /* for the client's close-ok */
+    SESSION_IDLE_MS = 5000,           /* for which a connection keeps empty buffers */
+    SESSION_TEXT_SIZE = 1024,         /* of a reply text before it is cut to a short string */
+    SESSION_PIECE = 256 << 10,        /* bytes of a large body that the socket gets at a time */
+    SESSION_LARGE_MIN = 1 << 20,      /* bytes of a body that is not copied from where it is gathered */
 };
 
-/*   HEADER -> START -> TUNE -> OPEN -> RUNNING -> CLOSING -> CLOSED
- *
- * Each names what the client is to send next. Any phase may go to CLOSING (a close was sent, or the delay of a silent
- * close runs) or to CLOSED. */
-enum phase { PHASE_HEADER, PHASE_START, PHASE_TUNE, PHASE_OPEN, PHASE_RUNNING, PHASE_CLOSING, PHASE_CLOSED };
-
-struct frame_counts {
-    uint64_t received_frames, sent_frames;
-};
+/* What the client is to send next. */
+enum handshake { PHASE_HEADER, PHASE_START, PHASE_TUNE, PHASE_OPEN, PHASE_OPENED };
 
 struct amqp_session {
-    struct session session; /* first: how others know it */
+    struct conn conn; /* first: how others know it */
     const struct session_settings *settings;
     const struct backend *backend;
     struct principal principal;
-    uint8_t phase;    /* enum phase */
-    bool deaf;        /* in CLOSING: what comes in is thrown away unread */
-    bool out_of_step; /* the client's bytes are no frames any more; only a close-ok is listened for */
-    bool stalled;     /* the next frame must wait for an event */
-    bool unread; /* it did, and was not read since: what the client sends is not heard, so it is not called silent */
+    uint8_t handshake;  /* enum handshake */
+    bool out_of_step;   /* the client's bytes are no frames any more; only a close-ok is listened for */
     bool cancel_notify; /* the client's capabilities */
     bool hears_blocked;
     bool offers_links;           /* connection.open-ok had AMQP_LINK_EXTENSION */
     uint64_t link_id;            /* the client's AMQP_LINK_ID; 0: it is no shovel or federation link */
     struct fork_point link_fork; /* of the stream whose end that link last asked for, which is its source */
-    const char *blocked;         /* why publishes wait; NULL: they do not */
     bool blocked_told;           /* connection.blocked was sent */
     bool failure_close;
     bool challenged; /* START: connection.secure was sent, for `claimed_user` */
@@ -65,65 +51,45 @@ struct amqp_session {
     uint32_t frame_max;
     uint16_t stalled_channel;
     uint16_t class_id, method_id; /* of the method in hand, for replies */
-    size_t kept;                  /* bytes of the last input that were not used */
-    uint64_t now_ms;
-    uint64_t created_ms;
-    uint64_t received_ms;
-    uint64_t sent_ms;
-    uint64_t close_deadline_ms;
-    uint64_t refuse_at_ms;     /* START: the login failed, and is told so then; 0: it did not */
-    const char *site_refusal;  /* TUNE and OPEN: nobody has logged in, and connection.open fails for this reason */
-    uint64_t publish_check_ms; /* when the oldest publishes are looked at next */
-    uint32_t secrets;          /* update-secret methods that were accepted */
-    struct buf output;         /* where everything is put ... */
-    struct buf front;          /* ... and what the socket writes (output.c) */
-    struct list bodies;
-    uint64_t bodies_bytes;      /* of them, and of what stands before them */
-    struct channel ***channels; /* channels.c: pages of them, by number */
+    const char *site_refusal;     /* TUNE and OPEN: nobody has logged in, and connection.open fails for this reason */
+    uint64_t publish_check_ms;    /* when the oldest publishes are looked at next */
+    uint32_t secrets;             /* update-secret methods that were accepted */
+    struct channel ***channels;   /* channels.c: pages of them, by number */
     size_t channel_pages;
     uint32_t channel_count;      /* also those that wait for the client's close-ok ... */
     uint32_t open_channel_count; /* ... and without them */
     uint32_t declares_ahead;     /* of all its open channels */
-    uint32_t partings;           /* ends of channels, or of the connection, that amqp_session_parted() has not told */
     uint64_t parting_until_ms;   /* when channels are told of their end in any case; 0: none waits */
-    struct buf last_word;        /* close or close-ok of the connection, while `leaving` */
-    bool leaving;                /* CLOSING, and not said yet */
-    bool left;                   /* backend.leave() was called */
-    bool parts_in_peace;         /* the last word is close-ok: the connection ends with it */
     struct list dirty;           /* channels with news for the end of the turn */
     bool reads_large;            /* see session_reads_large() */
     struct channel *borrower;    /* its content points into the input of this call */
     struct buf claimed_user, mechanism, client_properties, connection_name;
-    char *ended; /* why it ended, for the log; NULL: it did not, or in order */
-    struct frame_counts counters;
     struct session_stats gone; /* of channels that are closed */
     struct counts gone_counts; /* of channels that are closed: exchanges */
 };
 
-extern const struct session_protocol amqp_protocol; /* protocol.c */
+extern const struct conn_protocol amqp_protocol; /* protocol.c */
 
-/* output.c */
-size_t session_output_size(const struct amqp_session *s);   /* all that waits */
-bool session_output_has_room(const struct amqp_session *s); /* memory, though nothing waits */
-void session_output_shrink(struct amqp_session *s);         /* gives it back */
-void session_output_close(struct amqp_session *s);
-/* Its body follows by session_output_body(), piece by piece, instead of being copied at once. */
-bool session_output_is_large(const struct session_delivery *d);
-void session_output_body(struct amqp_session *s, uint16_t channel, struct blob *blob, struct slice body);
+static inline struct amqp_session *amqp_of(const struct session *session)
+{
+    return (struct amqp_session *)session;
+}
+
+/* Returns true if the body is to follow by conn_put_body(), piece by piece, instead of being copied at once. */
+static inline bool session_output_is_large(const struct session_delivery *d)
+{
+    return d->blob && d->content.body.size > 2 * SESSION_PIECE;
+}
+
+/* These implement struct conn_protocol. */
+enum conn_step amqp_session_step(struct conn *conn, struct fifo *input);
+bool amqp_session_skim(struct conn *conn, struct fifo *input);
+void amqp_session_turn_end(struct conn *conn);
+void amqp_session_drained(struct conn *conn);
+void amqp_session_alarm_changed(struct conn *conn);
 
 /* --- what the door leads to; node/protocols/common/session.h has a word on each --- */
-void amqp_session_destroy(struct amqp_session *s);
-void amqp_session_abandon(struct amqp_session *s);
-size_t amqp_session_input(struct amqp_session *s, const uint8_t *data, size_t size, uint64_t now_ms);
-bool amqp_session_stalled(const struct amqp_session *s);
-struct buf *amqp_session_output(struct amqp_session *s);
-void amqp_session_written(struct amqp_session *s, uint64_t now_ms);
-void amqp_session_turn_end(struct amqp_session *s, uint64_t now_ms);
-uint64_t amqp_session_deadline_ms(const struct amqp_session *s);
-void amqp_session_tick(struct amqp_session *s, uint64_t now_ms);
-enum session_state amqp_session_state(const struct amqp_session *s);
 bool amqp_session_wants_deliveries(const struct amqp_session *s);
-void amqp_session_drained(struct amqp_session *s, uint64_t now_ms);
 void amqp_session_reply(struct amqp_session *s, uint16_t channel, const struct backend_reply *reply);
 void amqp_session_parted(struct amqp_session *s, uint16_t channel);
 void amqp_session_confirm(struct amqp_session *s, uint16_t channel, uint64_t tag, bool ok);
@@ -134,8 +100,6 @@ void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t channel, u
                                      uint64_t timeout_ms);
 void amqp_session_cancel_consumers(struct amqp_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue),
                                    void *arg);
-void amqp_session_block(struct amqp_session *s, const char *reason);
-void amqp_session_registry_changed(struct amqp_session *s, uint64_t now_ms);
 void amqp_session_close(struct amqp_session *s, uint16_t reply_code, const char *text, uint64_t now_ms);
 void amqp_session_info(const struct amqp_session *s, struct session_info *info);
 bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, struct session_channel_info *info);
@@ -156,12 +120,8 @@ struct channel *session_channel(const struct amqp_session *s, uint16_t number); 
 struct channel *session_walk_channels(const struct amqp_session *s, uint64_t *number);
 void session_place_channel(struct amqp_session *s, uint16_t number, struct channel *ch);
 void session_forget_channels(struct amqp_session *s); /* frees all */
-void session_close_channels(struct amqp_session *s);
-void session_end(struct amqp_session *s); /* to PHASE_CLOSED, all channels closed */
 
 /* --- failure.c --- */
-void session_note_end(struct amqp_session *s, const char *format, ...)
-    __attribute__((format(printf, 2, 3))); /* for the log */
 /* Ends the connection with an error; class and method are those in hand. In the handshake RabbitMQ's rules say whether
  * the client is told at all. */
 void session_fail(struct amqp_session *s, uint16_t code, const char *format, ...) __attribute__((format(printf, 3, 4)));
@@ -169,8 +129,6 @@ void session_fail_frame(struct amqp_session *s, const struct amqp_frame *f, uint
 /* A method frame that cannot be decoded, with the code that amqp_method_decode() gave. */
 void session_fail_method(struct amqp_session *s, const struct amqp_frame *f, uint16_t code);
 void session_fail_text(struct amqp_session *s, const struct amqp_frame *f); /* a short string that is not UTF-8 */
-/* Keeps the socket for a moment, deaf and dumb: a client that guesses passwords learns slowly. */
-void session_close_silently(struct amqp_session *s, const char *why);
 /* Bytes as RabbitMQ prints them: <<"text">> or <<1,2,3>>. */
 void session_print_bytes(struct buf *b, struct slice bytes);
 
@@ -186,15 +144,11 @@ enum rule_result session_login_secure(struct amqp_session *s, struct slice respo
 /* Handles update-secret: checks the vhost and all consumers against the user's current permissions. */
 enum rule_result session_login_again(struct amqp_session *s, struct slice secret);
 access_list_consumers session_list_consumers;
-/* Tells the client that its login failed. Called at `refuse_at_ms`. */
-void session_login_refuse(struct amqp_session *s);
 
 /* --- parting.c --- */
 /* Ends the connection with connection.close or (`m` is close-ok) at the client's wish; said when all that it leads to has
  * happened, or after `patience_ms`. */
 void session_leave(struct amqp_session *s, const struct amqp_method *m, uint32_t patience_ms);
-void session_say_last_word(struct amqp_session *s);
-void session_leave_silently(struct amqp_session *s);   /* nobody is told */
 void session_look_at_partings(struct amqp_session *s); /* at parting_until_ms */
 
 /* --- channel_confirms.c --- */

@@ -34,10 +34,10 @@ void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, st
                                     .unroutable = publish_is_returned(message)};
     if (link) link->unconfirmed++;
     s->settled_published += link && link->arrival.settled;
-    if (!c->check_at_ms) c->check_at_ms = c->now_ms + c->principal.settings->publish_timeout_ms;
+    if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
     if (message->publish.marks)
         amqp10_flush_settlement(s); /* An earlier outcome may have freed the deduplication key. */
-    publish_send(&s->publisher, message, c->now_ms);
+    publish_send(&s->publisher, message, c->conn.now_ms);
 }
 
 static void send_rejected(struct amqp10_session *s, const struct amqp10_unconfirmed *u)
@@ -115,10 +115,10 @@ void amqp10_check_publishes(struct amqp10_connection *c)
     c->check_at_ms = 0;
     LIST_FOR(&c->turns, turn) {
         struct amqp10_session *s = amqp10_session_at(turn);
-        if (s->channel && publish_check_timeouts(&s->publisher, c->now_ms, &refusal) != RULE_DONE)
+        if (s->channel && publish_check_timeouts(&s->publisher, c->conn.now_ms, &refusal) != RULE_DONE)
             amqp10_fail(c, amqp10_fault_of(&refusal));
         amqp10_flush_confirms(s);
         if (confirms_outstanding(&s->publisher.confirms))
-            c->check_at_ms = c->now_ms + 1 + c->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
+            c->check_at_ms = c->conn.now_ms + 1 + c->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
     }
 }

@@ -1,7 +1,7 @@
 /* The connection's lifecycle, its timers and its table of functions. */
 #include "node/protocols/amqp10/session/internal.h"
 
-enum { TRIM_INTERVAL_MS = 5000, SECOND_MS = 1000 };
+enum { TRIM_INTERVAL_MS = 5000 };
 
 const char *const amqp10_subprotocols[] = {"amqp", "AMQPWSB10", NULL};
 
@@ -14,43 +14,17 @@ enum amqp10_detection amqp10_connection_detect(struct slice first_bytes)
     return is_whole ? AMQP10_DETECTED : AMQP10_UNDECIDED;
 }
 
-/* --- Timers. Each returns UINT64_MAX if it is not running. --- */
+/* --- Timers --- */
 
-static uint64_t next_beat_ms(const struct amqp10_connection *c)
+static uint64_t deadline_ms(const struct conn *conn)
 {
-    return c->client_idle_ms && !c->output.size ? c->sent_ms + c->client_idle_ms / 3 : UINT64_MAX;
+    const struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    return conn_earlier(conn_earlier(UINT64_MAX, c->check_at_ms), c->request.until_ms);
 }
 
-/* The socket is not read while a request waits, so silence then says nothing about the client. */
-static uint64_t silence_limit_ms(const struct amqp10_connection *c)
+static void free_scratch(struct conn *conn)
 {
-    uint64_t heartbeat_ms = (uint64_t)c->principal.settings->heartbeat_s * SECOND_MS;
-    return heartbeat_ms && !c->stalled ? c->received_ms + heartbeat_ms + SECOND_MS : UINT64_MAX;
-}
-
-static uint64_t unless_zero(uint64_t at_ms)
-{
-    return at_ms ? at_ms : UINT64_MAX;
-}
-
-static uint64_t deadline_ms(const struct session *session)
-{
-    const struct amqp10_connection *c = amqp10_connection_of(session);
-    if (c->phase != AMQP10_RUNNING) return c->phase == AMQP10_CLOSED ? UINT64_MAX : c->phase_ends_ms;
-    const uint64_t timers[] = {next_beat_ms(c),
-                               silence_limit_ms(c),
-                               unless_zero(c->check_at_ms),
-                               unless_zero(c->trim_at_ms),
-                               unless_zero(c->request.until_ms),
-                               access_deadline_ms(&c->principal)};
-    uint64_t first = UINT64_MAX;
-    for (size_t i = 0; i < sizeof timers / sizeof *timers; i++)
-        if (timers[i] < first) first = timers[i];
-    return first;
-}
-
-static void free_scratch(struct amqp10_connection *c)
-{
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     buf_close(&c->message);
     buf_close(&c->scratch);
     amqp10_received_close(&c->received);
@@ -81,43 +55,32 @@ static void registry_changed(struct session *session, uint64_t now_ms)
 {
     struct amqp10_connection *c = amqp10_connection_of(session);
     struct refusal refusal;
-    if (c->phase == AMQP10_RUNNING && access_check_connection(&c->principal, now_ms, &refusal) != RULE_DONE)
+    if (c->conn.phase == CONN_RUNNING && access_check_connection(&c->principal, now_ms, &refusal) != RULE_DONE)
         amqp10_force_close(session, refusal.code, refusal_reason(&refusal), now_ms);
 }
 
-static void tick_running(struct amqp10_connection *c)
+static void tick(struct conn *conn)
 {
-    if (c->now_ms >= unless_zero(c->trim_at_ms)) {
-        if (!c->input.size) buf_close(&c->input);
-        if (!c->output.size) buf_close(&c->output);
-        free_scratch(c);
-        c->trim_at_ms = 0;
-    }
-    if (c->now_ms >= next_beat_ms(c)) amqp10_send(c, 0, &(struct amqp10_performative){.code = AMQP10_EMPTY});
-    if (c->now_ms >= unless_zero(c->check_at_ms)) amqp10_check_publishes(c);
-    if (c->now_ms >= access_deadline_ms(&c->principal)) registry_changed(&c->base, c->now_ms);
-    if (c->now_ms >= silence_limit_ms(c)) {
-        if (c->backend->lost) c->backend->lost(c->backend->self);
-        amqp10_fail(c, FAULT(CONDITION_LIMIT_EXCEEDED, "no frame received from the client within the idle timeout"));
-    }
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    if (conn_is_due(conn, c->check_at_ms)) amqp10_check_publishes(c);
 }
 
-static void tick(struct session *session, uint64_t now_ms)
+static void time_out(struct conn *conn, bool is_silent)
 {
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    c->now_ms = now_ms;
-    if (now_ms < deadline_ms(session)) return;
-    if (c->phase == AMQP10_RUNNING) tick_running(c);
-    else if (c->phase == AMQP10_LEAVING) amqp10_finish_leaving(c);
-    else amqp10_drop(c, "handshake timeout");
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    if (!is_silent) {
+        conn_drop(conn, "handshake timeout");
+        return;
+    }
+    if (c->backend->lost) c->backend->lost(c->backend->self);
+    amqp10_fail(c, FAULT(CONDITION_LIMIT_EXCEEDED, "no frame received from the client within the idle timeout"));
 }
 
 /* --- Events --- */
 
-static void turn_end(struct session *session, uint64_t now_ms)
+static void turn_end(struct conn *conn)
 {
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    c->now_ms = now_ms;
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     LIST_FOR(&c->turns, turn) {
         struct amqp10_session *s = amqp10_session_at(turn);
         amqp10_flush_confirms(s);
@@ -131,17 +94,6 @@ static void turn_end(struct session *session, uint64_t now_ms)
         list_remove(first);
         list_append(&c->turns, first);
     }
-    if ((c->input.capacity || c->output.capacity) && !c->trim_at_ms) c->trim_at_ms = now_ms + TRIM_INTERVAL_MS;
-}
-
-static struct buf *output(struct session *session)
-{
-    return &amqp10_connection_of(session)->output;
-}
-
-static void written(struct session *session, uint64_t now_ms)
-{
-    amqp10_connection_of(session)->sent_ms = now_ms;
 }
 
 static void confirm(struct session *session, uint16_t channel, uint64_t tag, bool stored)
@@ -150,12 +102,11 @@ static void confirm(struct session *session, uint16_t channel, uint64_t tag, boo
     if (s) confirms_reply(&s->publisher.confirms, tag, stored);
 }
 
-static void block(struct session *session, const char *reason)
+static void alarm_changed(struct conn *conn)
 {
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    c->alarm = reason != NULL;
-    if (!c->alarm) c->blocked_by_alarm = false;
-    if (!c->alarm) c->alarm_bytes = 0;
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    if (!c->conn.alarm) c->blocked_by_alarm = false;
+    if (!c->conn.alarm) c->alarm_bytes = 0;
     LIST_FOR(&c->turns, turn) amqp10_session_adjust_window(amqp10_session_at(turn));
 }
 
@@ -165,81 +116,53 @@ static bool is_holding(const struct session *session, uint16_t channel)
     return s && !list_empty(&s->waiting);
 }
 
-static void set_tls(struct session *session, const struct session_tls *tls)
-{
-    access_set_tls(&amqp10_connection_of(session)->principal, tls);
-}
-
-static void trust(struct session *session, struct slice owner)
-{
-    access_trust(&amqp10_connection_of(session)->principal, owner);
-}
-
-static bool stalled(const struct session *session)
-{
-    return amqp10_connection_of(session)->stalled;
-}
-
-static enum session_state state(const struct session *session)
-{
-    uint8_t phase = amqp10_connection_of(session)->phase;
-    return phase == AMQP10_CLOSED ? SESSION_CLOSED : phase == AMQP10_LEAVING ? SESSION_CLOSING : SESSION_OPEN;
-}
-
 /* --- Lifecycle --- */
 
-static void destroy(struct session *session)
+static void destroy(struct conn *conn)
 {
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    amqp10_abandon(session);
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     LIST_FOR_SAFE(&c->turns, turn) amqp10_session_destroy(amqp10_session_at(turn));
-    struct buf *buffers[] = {&c->input,     &c->output,    &c->last_frame,       &c->request.reply_text,
-                             &c->mechanism, &c->container, &c->client_properties};
+    struct buf *buffers[] = {&c->request.reply_text, &c->mechanism, &c->container, &c->client_properties};
     for (size_t i = 0; i < sizeof buffers / sizeof *buffers; i++) buf_close(buffers[i]);
-    free_scratch(c);
+    free_scratch(conn);
     map_u64_close(&c->sessions);
     counts_close(&c->counts);
-    websocket_destroy(c->websocket);
-    access_close(&c->principal);
-    mem_free(c->ended);
-    mem_free(c);
 }
 
-const struct session_protocol amqp10_protocol = {
-    .reply = amqp10_reply,
-    .close = amqp10_force_close,
-    .registry_changed = registry_changed,
-    .info = amqp10_info,
+static const uint8_t empty_frame[] = {0, 0, 0, 8, 2, 0, 0, 0};
+
+const struct conn_protocol amqp10_protocol = {
     .destroy = destroy,
-    .set_tls = set_tls,
-    .trust = trust,
-    .abandon = amqp10_abandon,
-    .input = amqp10_input,
-    .resume = amqp10_resume,
-    .output = output,
-    .written = written,
-    .stalled = stalled,
+    .turn_end = turn_end,
     .deadline_ms = deadline_ms,
     .tick = tick,
-    .state = state,
-    .turn_end = turn_end,
-    .parted = amqp10_parted,
-    .confirm = confirm,
-    .block = block,
-    .deliver = amqp10_deliver,
-    .credit = amqp10_credit,
-    .is_holding = is_holding,
-    .piece = amqp10_piece,
-    .wants_deliveries = amqp10_wants_deliveries,
-    .drained = turn_end,
-    .consumer_cancelled = amqp10_consumer_cancelled,
-    .cancel_consumers = amqp10_cancel_consumers,
-    .queues_deleted = amqp10_queues_deleted,
-    .next_channel = amqp10_next_channel,
-    .next_exchange = amqp10_next_exchange,
-    .next_channel_exchange = amqp10_next_channel_exchange,
-    .next_channel_queue = amqp10_next_channel_queue,
-    .next_consumer = amqp10_next_consumer,
+    .time_out = time_out,
+    .step = amqp10_step,
+    .skim = amqp10_skim,
+    .release = amqp10_release,
+    .alarm_changed = alarm_changed,
+    .trim = free_scratch,
+    .trim_ms = TRIM_INTERVAL_MS,
+    .heartbeat = {empty_frame, sizeof empty_frame},
+    .session.reply = amqp10_reply,
+    .session.close = amqp10_force_close,
+    .session.registry_changed = registry_changed,
+    .session.info = amqp10_info,
+    .session.parted = conn_parted,
+    .session.confirm = confirm,
+    .session.deliver = amqp10_deliver,
+    .session.credit = amqp10_credit,
+    .session.is_holding = is_holding,
+    .session.piece = amqp10_piece,
+    .session.wants_deliveries = amqp10_wants_deliveries,
+    .session.consumer_cancelled = amqp10_consumer_cancelled,
+    .session.cancel_consumers = amqp10_cancel_consumers,
+    .session.queues_deleted = amqp10_queues_deleted,
+    .session.next_channel = amqp10_next_channel,
+    .session.next_exchange = amqp10_next_exchange,
+    .session.next_channel_exchange = amqp10_next_channel_exchange,
+    .session.next_channel_queue = amqp10_next_channel_queue,
+    .session.next_consumer = amqp10_next_consumer,
 };
 
 struct session *amqp10_connection_create(const struct session_settings *settings, const struct amqp10_settings *amqp10,
@@ -247,19 +170,16 @@ struct session *amqp10_connection_create(const struct session_settings *settings
                                          uint64_t now_ms)
 {
     struct amqp10_connection *c = mem_zalloc(sizeof *c);
-    c->base.protocol = &amqp10_protocol;
     c->settings = amqp10;
     c->backend = backend;
     access_init(&c->principal, settings, backend, peer, peer_is_loopback);
     access_watch_consumers(&c->principal, list_consumers, c);
-    if (amqp10->websocket) c->websocket = websocket_create(amqp10->websocket);
     c->frame_max =
         settings->initial_frame_max > AMQP10_LOGIN_FRAME_MAX ? settings->initial_frame_max : AMQP10_LOGIN_FRAME_MAX;
     c->client_frame_max = AMQP10_LOGIN_FRAME_MAX;
-    c->now_ms = c->received_ms = c->sent_ms = now_ms;
-    c->phase_ends_ms = now_ms + settings->handshake_timeout_ms;
+    conn_init(&c->conn, &amqp10_protocol, &c->principal, amqp10->websocket, settings->handshake_timeout_ms, now_ms);
     list_init(&c->turns);
     list_init(&c->ending);
     list_init(&c->detaching);
-    return &c->base;
+    return &c->conn.session;
 }

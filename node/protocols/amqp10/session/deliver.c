@@ -15,7 +15,7 @@ struct transmission {
 
 bool amqp10_session_can_send(const struct amqp10_session *s)
 {
-    return list_empty(&s->waiting) && s->remote_window && amqp10_wants_deliveries(&s->connection->base);
+    return list_empty(&s->waiting) && s->remote_window && amqp10_wants_deliveries(&s->connection->conn.session);
 }
 
 static void send_frame(struct transmission *t)
@@ -34,9 +34,9 @@ static void send_frame(struct transmission *t)
                                        .delivery_tag = slice_of(&t->delivery_id, sizeof t->delivery_id),
                                        .message_format = amqp10_some(0),
                                        .settled = settled};
-    size_t start = c->output.size;
-    size_t sent = amqp10_frame_put_transfer(&c->output, s->number, &transfer, t->rest, c->client_frame_max);
-    amqp10_emit(c, start);
+    size_t start = c->conn.output.size;
+    size_t sent = amqp10_frame_put_transfer(&c->conn.output, s->number, &transfer, t->rest, c->client_frame_max);
+    conn_emit(&c->conn, start);
     t->rest = slice_of(t->rest.data + sent, t->rest.size - sent);
     s->next_outgoing_id++;
     s->remote_window--;
@@ -47,7 +47,7 @@ static void send_frame(struct transmission *t)
 static bool transmit(struct transmission *t)
 {
     const struct amqp10_session *s = t->link->session;
-    while (t->rest.size && s->remote_window && amqp10_wants_deliveries(&s->connection->base)) send_frame(t);
+    while (t->rest.size && s->remote_window && amqp10_wants_deliveries(&s->connection->conn.session)) send_frame(t);
     return !t->rest.size;
 }
 

@@ -5,8 +5,8 @@ static enum amqp10_progress handle(struct amqp10_connection *c, const struct amq
 {
     const struct amqp10_performative *p = &f->performative;
     if (p->code == AMQP10_EMPTY) return AMQP10_DONE;
-    if (c->phase == AMQP10_AWAITS_SASL) return amqp10_on_sasl(c, p);
-    if (c->phase == AMQP10_AWAITS_OPEN)
+    if (c->handshake == AMQP10_AWAITS_SASL) return amqp10_on_sasl(c, p);
+    if (c->conn.phase == CONN_LOGIN)
         return p->code == AMQP10_OPEN ? amqp10_on_open(c, &p->open)
                                       : amqp10_fail(c, FAULT(CONDITION_ILLEGAL_STATE, "the first frame must be open"));
     if (p->code == AMQP10_CLOSE) return amqp10_on_close(c);
@@ -18,32 +18,19 @@ static enum amqp10_progress handle(struct amqp10_connection *c, const struct amq
     return amqp10_fail(c, FAULT(CONDITION_ILLEGAL_STATE, "no session has begun on channel %u", f->channel));
 }
 
-/* Deliveries stop at the high water mark, so they alone never stop the input. */
-static bool output_is_full(const struct amqp10_connection *c)
+static enum conn_step take_header(struct amqp10_connection *c)
 {
-    if (c->phase < AMQP10_RUNNING) return c->output.size >= AMQP10_LOGIN_FRAME_MAX;
-    return c->output.size >= c->principal.settings->output_high_water + c->client_frame_max + AMQP10_UNREAD_MAX;
-}
-
-static struct slice unread(const struct amqp10_connection *c)
-{
-    return c->input.size ? slice_of(c->input.data + c->input_taken, c->input.size - c->input_taken) : (struct slice){0};
-}
-
-static bool take_header(struct amqp10_connection *c)
-{
-    struct slice rest = unread(c);
-    c->stalled = false;
-    if (rest.size < AMQP10_PROTOCOL_HEADER_SIZE) return false;
-    c->input_taken += AMQP10_PROTOCOL_HEADER_SIZE;
+    struct slice rest = fifo_rest(&c->conn.input);
+    if (rest.size < AMQP10_PROTOCOL_HEADER_SIZE) return CONN_NEEDS_INPUT;
+    c->conn.input.taken += AMQP10_PROTOCOL_HEADER_SIZE;
     amqp10_on_header(c, rest);
-    return true;
+    return CONN_ADVANCED;
 }
 
 /* Returns false if there is no whole frame. */
 static bool next_frame(struct amqp10_connection *c, struct amqp10_frame *f)
 {
-    enum amqp10_frame_result result = amqp10_frame_read(unread(c), c->frame_max, f);
+    enum amqp10_frame_result result = amqp10_frame_read(fifo_rest(&c->conn.input), c->frame_max, f);
     if (result == AMQP10_FRAME_TOO_LARGE)
         amqp10_fail(c, FAULT(CONDITION_FRAMING_ERROR, "a frame of %u bytes exceeds the max-frame-size of %u bytes",
                              f->size, c->frame_max));
@@ -62,59 +49,36 @@ static void choose_request(struct amqp10_connection *c)
     r->ending = list_empty(&c->ending) ? NULL : LIST_ITEM(c->ending.next, struct amqp10_session, ending);
 }
 
-/* Calls one handler once. Returns false if nothing can be done now. */
-static bool advance(struct amqp10_connection *c)
+enum conn_step amqp10_step(struct conn *conn, struct fifo *input)
 {
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     struct amqp10_request *r = &c->request;
     struct amqp10_frame f;
-    if (c->phase > AMQP10_RUNNING || r->awaits_reply || c->principal.waiting) return false;
-    if (c->phase == AMQP10_AWAITS_SASL_HEADER || c->phase == AMQP10_AWAITS_HEADER) return take_header(c);
+    if (r->awaits_reply || c->principal.waiting) return CONN_WAITS;
+    if (c->handshake == AMQP10_AWAITS_SASL_HEADER || c->handshake == AMQP10_AWAITS_HEADER) return take_header(c);
     if (!r->begun) choose_request(c);
     bool is_frame = !r->detaching && !r->ending;
-    c->stalled = !is_frame || next_frame(c, &f);
-    if (!c->stalled || (is_frame && !r->begun && output_is_full(c))) return false;
+    if (is_frame && !next_frame(c, &f)) return CONN_NEEDS_INPUT;
+    if (is_frame && !r->begun && conn_output_is_full(conn)) return CONN_WAITS;
     r->begun = true;
     enum amqp10_progress progress = is_frame       ? handle(c, &f)
                                     : r->detaching ? amqp10_link_continue_detaching(r->detaching)
                                                    : amqp10_session_continue_ending(r->ending);
-    if (progress != AMQP10_DONE) return progress == AMQP10_AGAIN;
+    if (progress != AMQP10_DONE) return progress == AMQP10_AGAIN ? CONN_ADVANCED : CONN_WAITS;
     access_finish(&c->principal);
     r->begun = false;
     r->until_ms = 0;
-    c->received_frames += is_frame;
-    if (is_frame) c->input_taken += f.size;
-    return true;
+    c->conn.received_frames += is_frame;
+    if (is_frame) input->taken += f.size;
+    return CONN_ADVANCED;
 }
 
-bool amqp10_resume(struct session *session, uint64_t now_ms)
+bool amqp10_skim(struct conn *conn, struct fifo *input)
 {
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    bool advanced = false;
-    c->now_ms = c->received_ms = now_ms; /* A client is not silent while its frames wait. */
-    while (advance(c)) advanced = true;
-    if (c->input_taken && c->input_taken >= c->input.size / 2) {
-        buf_consume(&c->input, c->input_taken);
-        c->input_taken = 0;
-    }
-    const char *ended = c->websocket ? websocket_ended(c->websocket) : NULL;
-    if (ended && !c->stalled) amqp10_drop(c, ended);
-    return advanced;
-}
-
-size_t amqp10_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms)
-{
-    struct amqp10_connection *c = amqp10_connection_of(session);
-    if (c->phase > AMQP10_RUNNING || !size) return size;
-    if (c->stalled) return 0;
-    if (c->websocket && output_is_full(c)) { /* Pings would make the output grow. */
-        c->received_ms = now_ms;
-        c->stalled = true;
-        return 0;
-    }
-    if (c->websocket) size = websocket_input(c->websocket, slice_of(data, size), &c->input, &c->output);
-    else buf_put(&c->input, data, size);
-    amqp10_resume(session, now_ms);
-    return size;
+    struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    for (struct amqp10_frame f; !c->client_closed && next_frame(c, &f); input->taken += f.size)
+        c->client_closed = f.performative.code == AMQP10_CLOSE;
+    return c->client_closed;
 }
 
 /* --- Steps and replies --- */

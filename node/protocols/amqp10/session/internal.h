@@ -71,12 +71,13 @@ static inline struct amqp10_session *amqp10_session_at(struct list *turn)
 
 /* --- connection.c --- */
 
-extern const struct session_protocol amqp10_protocol;
+extern const struct conn_protocol amqp10_protocol;
 
 /* --- input.c --- */
 
-size_t amqp10_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms);
-bool amqp10_resume(struct session *session, uint64_t now_ms);
+/* These implement struct conn_protocol. */
+enum conn_step amqp10_step(struct conn *conn, struct fifo *input);
+bool amqp10_skim(struct conn *conn, struct fifo *input);
 void amqp10_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
 /* Continues the request at `step`. */
 enum amqp10_progress amqp10_go_to(struct amqp10_connection *c, uint8_t step);
@@ -92,8 +93,6 @@ enum rule_result amqp10_read_reply(struct amqp10_connection *c, bool deleting, s
 /* --- output.c --- */
 
 bool amqp10_wants_deliveries(const struct session *session);
-/* Completes the frame or protocol header that was appended to the output from `start` on. */
-void amqp10_emit(struct amqp10_connection *c, size_t start);
 /* Sends a frame. Closes the connection if it exceeds the client's max-frame-size. */
 void amqp10_send(struct amqp10_connection *c, uint16_t channel, const struct amqp10_performative *performative);
 /* Sends the session's flow state, and that of `link` unless it is NULL. */
@@ -120,9 +119,8 @@ void amqp10_send_open(struct amqp10_connection *c);
 
 /* --- close.c --- */
 
-void amqp10_abandon(struct session *session);
+void amqp10_release(struct conn *conn);
 void amqp10_force_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
-void amqp10_parted(struct session *session, uint16_t channel);
 enum amqp10_progress amqp10_on_close(struct amqp10_connection *c);
 /* Closes the connection with an error. Returns AMQP10_DONE. */
 enum amqp10_progress amqp10_fail(struct amqp10_connection *c, struct amqp10_fault fault);
@@ -130,10 +128,6 @@ enum amqp10_progress amqp10_fail(struct amqp10_connection *c, struct amqp10_faul
 enum amqp10_progress amqp10_fail_after(struct amqp10_connection *c, struct amqp10_fault fault, uint32_t delay_ms);
 /* Closes the connection and returns true if the refusal cannot be reported as the failure of one request. */
 bool amqp10_fail_if_fatal(struct amqp10_connection *c, const struct refusal *refusal);
-/* Ends the connection of a client that is gone. `reason` is for the log, and may be empty. */
-void amqp10_drop(struct amqp10_connection *c, const char *reason);
-/* Ends AMQP10_LEAVING by sending the last frame. */
-void amqp10_finish_leaving(struct amqp10_connection *c);
 
 /* --- session.c --- */
 

@@ -11,7 +11,7 @@ enum amqp10_progress amqp10_link_detach(struct amqp10_link *link, struct amqp10_
     link->state = AMQP10_DETACHING;
     amqp10_fault_put(c, &link->error, fault, (struct slice){0});
     list_append(&c->detaching, &link->detaching);
-    c->stalled = true;
+    conn_wake(&c->conn);
     return AMQP10_DONE;
 }
 
@@ -141,7 +141,7 @@ void amqp10_link_lose_queue(struct amqp10_link *link)
 void amqp10_queues_deleted(struct session *session)
 {
     struct amqp10_connection *c = amqp10_connection_of(session);
-    bool was_stalled = c->stalled;
+    bool was_stalled = c->conn.stalled;
     LIST_FOR(&c->turns, turn) {
         struct amqp10_link *link;
         uint64_t handle;

@@ -23,30 +23,21 @@ void amqp10_info(const struct session *session, struct session_info *info)
 {
     const struct amqp10_connection *c = amqp10_connection_of(session);
     *info = (struct session_info){
-        .protocol = c->websocket ? "Web AMQP 1-0" : "AMQP 1-0",
-        .peer = c->principal.peer,
-        .token = c->principal.connection,
-        .realm = access_realm_name(&c->principal),
-        .user = access_user(&c->principal),
-        .vhost = access_vhost(&c->principal),
+        .protocol = c->conn.websocket ? "Web AMQP 1-0" : "AMQP 1-0",
         .client_properties = buf_slice(&c->client_properties),
         .mechanism = buf_slice(&c->mechanism),
         .channel_max = c->channel_max,
         .heartbeat_s = c->principal.settings->heartbeat_s,
         .frame_max = c->frame_max,
-        .open = c->phase == AMQP10_RUNNING,
-        .received_frames = c->received_frames,
-        .sent_frames = c->sent_frames,
         .stats = c->stats,
         .blocked = c->blocked_by_alarm,
-        .tls = c->principal.tls,
-        .ended = c->ended ? c->ended : "",
     };
     amqp_table_find_string(info->client_properties, "connection_name", &info->connection_name);
     LIST_FOR(&c->turns, turn) {
         info->channels += amqp10_session_at(turn)->channel != NULL;
         amqp10_session_add_stats(amqp10_session_at(turn), &info->stats);
     }
+    conn_describe(&c->conn, info);
 }
 
 /* Returns the open session with the lowest number from `first` on, or NULL. */
@@ -130,14 +121,15 @@ bool amqp10_next_consumer(const struct session *session, uint16_t channel, size_
 
 struct slice amqp10_connection_container(const struct session *session)
 {
-    if (session->protocol != &amqp10_protocol) return (struct slice){0};
+    if (session->protocol != &amqp10_protocol.session) return (struct slice){0};
     const struct buf *container = &amqp10_connection_of(session)->container;
     return container->size ? buf_slice(container) : slice_str("");
 }
 
 bool amqp10_connection_next_session(const struct session *session, size_t *cursor, struct amqp10_session_info *info)
 {
-    const struct amqp10_session *s = session->protocol == &amqp10_protocol ? first_from(session, *cursor) : NULL;
+    const struct amqp10_session *s =
+        session->protocol == &amqp10_protocol.session ? first_from(session, *cursor) : NULL;
     if (!s) return false;
     *cursor = s->number + 1U;
     *info = (struct amqp10_session_info){.channel = s->number,
@@ -154,7 +146,7 @@ bool amqp10_connection_next_link(const struct session *session, uint16_t channel
                                  struct amqp10_link_info *info)
 {
     const struct amqp10_session *s =
-        session->protocol == &amqp10_protocol ? amqp10_session_of(session, channel + 1) : NULL;
+        session->protocol == &amqp10_protocol.session ? amqp10_session_of(session, channel + 1) : NULL;
     const struct amqp10_link *link;
     uint64_t handle;
     do link = s ? map_u64_next(&s->links, cursor, &handle) : NULL;

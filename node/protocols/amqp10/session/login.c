@@ -7,7 +7,7 @@
 /* RabbitMQ's own clients refuse a server below 4.0, and use direct reply-to and SQL filters only from 4.2. */
 #define ANNOUNCED_VERSION "4.2.0"
 
-enum { IDLE_TIMEOUT_MIN_MS = 1000, MECHANISMS_MAX = 16, DEFAULT_FRAME_MAX = 128 << 10 };
+enum { SECOND_MS = 1000, IDLE_TIMEOUT_MIN_MS = 1000, MECHANISMS_MAX = 16, DEFAULT_FRAME_MAX = 128 << 10 };
 
 /* --- SASL --- */
 
@@ -15,7 +15,7 @@ static bool offers(const struct amqp10_connection *c, struct slice mechanism)
 {
     if (slice_is(mechanism, "ANONYMOUS") && c->settings->anonymous_user) return true;
     /* The WebSocket listener may trust other authorities, whose certificates were never meant to name users. */
-    if (slice_is(mechanism, "EXTERNAL") && c->websocket) return false;
+    if (slice_is(mechanism, "EXTERNAL") && c->conn.websocket) return false;
     return access_accepts_mechanism(&c->principal, mechanism) && !access_mechanism_has_challenge(mechanism);
 }
 
@@ -39,23 +39,23 @@ static void send_mechanisms(struct amqp10_connection *c)
 
 void amqp10_on_header(struct amqp10_connection *c, struct slice header)
 {
-    enum amqp10_layer expected = c->phase == AMQP10_AWAITS_SASL_HEADER ? AMQP10_LAYER_SASL : AMQP10_LAYER_AMQP;
-    size_t start = c->output.size;
-    amqp10_protocol_header_put(&c->output, expected);
-    amqp10_emit(c, start);
+    enum amqp10_layer expected = c->handshake == AMQP10_AWAITS_SASL_HEADER ? AMQP10_LAYER_SASL : AMQP10_LAYER_AMQP;
+    size_t start = c->conn.output.size;
+    amqp10_protocol_header_put(&c->conn.output, expected);
+    conn_emit(&c->conn, start);
     if (amqp10_protocol_header_read(header) != (int)expected) {
-        amqp10_drop(c, expected == AMQP10_LAYER_SASL ? "an AMQP 1.0 client must begin with SASL"
-                                                     : "expected the AMQP 1.0 protocol header after SASL");
+        conn_drop(&c->conn, expected == AMQP10_LAYER_SASL ? "an AMQP 1.0 client must begin with SASL"
+                                                          : "expected the AMQP 1.0 protocol header after SASL");
         return;
     }
-    c->phase++;
+    c->handshake++;
     if (expected == AMQP10_LAYER_SASL) send_mechanisms(c);
 }
 
 static enum amqp10_progress refuse_login(struct amqp10_connection *c, uint8_t outcome, const char *reason,
                                          uint32_t delay_ms)
 {
-    amqp10_frame_put(&c->last_frame, 0,
+    amqp10_frame_put(&c->conn.last_frame, 0,
                      &(struct amqp10_performative){.code = AMQP10_SASL_OUTCOME, .sasl.outcome = outcome});
     return amqp10_fail_after(c, (struct amqp10_fault){CONDITION_UNAUTHORIZED, reason}, delay_ms);
 }
@@ -77,7 +77,7 @@ static enum amqp10_progress log_in(struct amqp10_connection *c, struct slice res
         return refuse_login(c, refusal.code == REFUSED_ACCESS ? AMQP10_SASL_AUTH : AMQP10_SASL_SYS_TEMP,
                             refusal_reason(&refusal), delay_ms);
     amqp10_send(c, 0, &(struct amqp10_performative){.code = AMQP10_SASL_OUTCOME, .sasl.outcome = AMQP10_SASL_OK});
-    c->phase = AMQP10_AWAITS_HEADER;
+    c->handshake = AMQP10_AWAITS_HEADER;
     return AMQP10_DONE;
 }
 
@@ -139,14 +139,6 @@ void amqp10_send_open(struct amqp10_connection *c)
     buf_close(&properties);
 }
 
-/* Returns false if the connection exceeds max_connections. */
-static bool count_connection(struct amqp10_connection *c)
-{
-    if (!c->settings->connection_max || c->counted) return true;
-    c->counted = true;
-    return atomic_fetch_add(c->settings->connections, 1) < c->settings->connection_max;
-}
-
 static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slice hostname)
 {
     struct principal *p = &c->principal;
@@ -157,7 +149,7 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slic
     enum rule_result result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_WAIT) return amqp10_wait(c);
     if (result == RULE_REFUSED) return amqp10_fail(c, FAULT(CONDITION_UNAUTHORIZED, "%s", refusal_reason(&refusal)));
-    if (!count_connection(c))
+    if (!conn_count(&c->conn, c->settings->connections, c->settings->connection_max))
         return amqp10_fail(c,
                            FAULT(CONDITION_LIMIT_EXCEEDED, "connection refused: web_amqp.max_connections is reached"));
     result = access_open_connection(p, vhost, &refusal);
@@ -165,9 +157,11 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slic
     if (result == RULE_REFUSED && amqp10_fail_if_fatal(c, &refusal)) return AMQP10_DONE;
     if (result == RULE_REFUSED) return amqp10_fail(c, FAULT(CONDITION_LIMIT_EXCEEDED, "%s", refusal_reason(&refusal)));
     amqp10_send_open(c);
-    c->entered = true;
+    c->conn.beat_ms = c->client_idle_ms / 3;
+    if (p->settings->heartbeat_s) c->conn.silence_ms = (p->settings->heartbeat_s + UINT64_C(1)) * SECOND_MS;
+    c->conn.output_allowance = p->settings->output_high_water + c->client_frame_max; /* Deliveries stop there. */
     c->frame_max = own_frame_max(c);
-    c->phase = AMQP10_RUNNING;
+    c->conn.phase = CONN_RUNNING;
     return AMQP10_DONE;
 }
 

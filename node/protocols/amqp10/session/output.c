@@ -10,26 +10,20 @@ enum { ERROR_OVERHEAD = 160 /* bytes of a frame with an error, without its descr
 bool amqp10_wants_deliveries(const struct session *session)
 {
     const struct amqp10_connection *c = amqp10_connection_of(session);
-    return !c->client_closed && c->output.size < c->principal.settings->output_high_water;
-}
-
-void amqp10_emit(struct amqp10_connection *c, size_t start)
-{
-    if (c->websocket) websocket_wrap(c->websocket, &c->output, start);
-    c->sent_frames++;
+    return !c->client_closed && conn_wants_deliveries(session);
 }
 
 void amqp10_send(struct amqp10_connection *c, uint16_t channel, const struct amqp10_performative *performative)
 {
-    size_t start = c->output.size;
-    if (c->phase > AMQP10_RUNNING) return;
-    amqp10_frame_put(&c->output, channel, performative);
-    size_t size = c->output.size - start;
-    if (size <= c->client_frame_max || c->phase != AMQP10_RUNNING) {
-        amqp10_emit(c, start);
+    size_t start = c->conn.output.size;
+    if (c->conn.phase > CONN_RUNNING) return;
+    amqp10_frame_put(&c->conn.output, channel, performative);
+    size_t size = c->conn.output.size - start;
+    if (size <= c->client_frame_max || c->conn.phase != CONN_RUNNING) {
+        conn_emit(&c->conn, start);
         return;
     }
-    c->output.size = start;
+    c->conn.output.size = start;
     amqp10_fail(c,
                 FAULT("amqp:frame-size-too-small", "a frame of %zu bytes exceeds the client's max-frame-size", size));
 }

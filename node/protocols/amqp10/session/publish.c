@@ -17,7 +17,7 @@ enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange,
                                       .envelope = m->envelope,
                                       .brief = &m->brief,
                                       .transactional = transactional};
-    return publish_prepare(&s->publisher, &request, s->connection->now_ms, plan, refusal);
+    return publish_prepare(&s->publisher, &request, s->connection->conn.now_ms, plan, refusal);
 }
 
 /* The next message on an anonymous link may have another address, so only a link with an address is detached. */

@@ -72,7 +72,7 @@ void amqp10_session_adjust_window(struct amqp10_session *s)
 {
     struct amqp10_connection *c = s->connection;
     uint32_t full = c->settings->incoming_window;
-    bool closes = c->alarm && s->publishers;
+    bool closes = c->conn.alarm && s->publishers;
     if (!s->channel || s->is_ending || (closes ? s->window_closed : s->incoming_window > full / 2)) return;
     c->blocked_by_alarm |= closes;
     s->window_closed = closes;
@@ -173,7 +173,7 @@ void amqp10_session_close_channel(struct amqp10_session *s)
     amqp10_flush_settlement(s);
     s->channel = NULL;
     s->stats.channels_closed++;
-    c->partings += !c->backend->channel_close(c->backend->self, channel);
+    c->conn.partings += !c->backend->channel_close(c->backend->self, channel);
 }
 
 static void destroy_links(struct amqp10_session *s)
@@ -192,9 +192,9 @@ enum amqp10_progress amqp10_session_continue_ending(struct amqp10_session *s)
     if (s->channel) {
         if (confirms_outstanding(&s->publisher.confirms)) return AMQP10_BLOCKED;
         amqp10_session_close_channel(s);
-        c->request.until_ms = c->now_ms + END_TIMEOUT_MS;
+        c->request.until_ms = c->conn.now_ms + END_TIMEOUT_MS;
     }
-    if (c->partings && c->now_ms < c->request.until_ms) return AMQP10_BLOCKED;
+    if (c->conn.partings && c->conn.now_ms < c->request.until_ms) return AMQP10_BLOCKED;
     amqp10_send(c, s->number, &(struct amqp10_performative){.code = AMQP10_END, .end.error = buf_slice(&s->error)});
     list_remove(&s->ending);
     destroy_links(s);

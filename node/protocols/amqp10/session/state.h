@@ -12,26 +12,22 @@
 #include "node/protocols/amqp10/codec/received.h"
 #include "node/protocols/amqp10/session/address.h"
 #include "node/protocols/amqp10/session/connection.h"
-#include "node/protocols/common/protocol.h"
+#include "node/protocols/common/connection/conn.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
-    AMQP10_UNREAD_MAX = 4 << 20,         /* bytes of unread output besides deliveries, beyond which input waits */
-    AMQP10_ALARM_BYTES_MAX = 16 << 20,   /* of messages that were on their way when an alarm closed the window */
+    AMQP10_ALARM_BYTES_MAX = 16 << 20,   /* of messages that were on their way when a disk alarm closed the window */
     AMQP10_PARTIAL_BYTES_MAX = 64 << 20, /* of incomplete messages, in addition to max_message_size */
     AMQP10_LINK_NAME_MAX = 4096,         /* bytes */
     AMQP10_STREAM_UNSETTLED_MAX = 65536, /* deliveries of a session, beyond which those from streams are not kept */
     AMQP10_RESPONSE_BYTES_MAX = 4 << 20, /* of a connection's management responses that wait to be sent */
 };
 
-enum amqp10_phase {
+enum amqp10_handshake {
     AMQP10_AWAITS_SASL_HEADER,
     AMQP10_AWAITS_SASL,
     AMQP10_AWAITS_HEADER,
     AMQP10_AWAITS_OPEN,
-    AMQP10_RUNNING,
-    AMQP10_LEAVING, /* The last frame waits until the broker has cleaned up, or for the delay after a failed login. */
-    AMQP10_CLOSED,
 };
 
 enum amqp10_link_kind {
@@ -163,24 +159,19 @@ struct amqp10_request {
 };
 
 struct amqp10_connection {
-    struct session base;
+    struct conn conn;
     const struct amqp10_settings *settings;
     const struct backend *backend;
     struct principal principal;
-    struct websocket *websocket; /* NULL: AMQP over TCP. */
-    uint8_t phase;               /* enum amqp10_phase */
-    bool stalled;                /* amqp10_resume() has work left. */
-    bool entered, counted;       /* In its vhost; in `settings->connections`. */
-    bool client_closed;          /* It has sent close, and would discard further deliveries. */
-    bool used_old_address;       /* `settings->on_old_address` has been called. */
-    bool alarm, blocked_by_alarm;
+    uint8_t handshake;     /* enum amqp10_handshake */
+    bool client_closed;    /* It has sent close, and would discard further deliveries. */
+    bool used_old_address; /* `settings->on_old_address` has been called. */
+    bool blocked_by_alarm;
     size_t alarm_bytes;
     struct buf mechanism, container, client_properties;
     uint32_t frame_max, client_frame_max, client_idle_ms;
     uint16_t channel_max;
 
-    struct buf input, output, last_frame;
-    size_t input_taken;
     struct amqp10_request request;
     struct amqp10_received received;
     struct buf message, scratch; /* The delivery that is being encoded; other temporary bytes. */
@@ -191,13 +182,8 @@ struct amqp10_connection {
     uint64_t last_transaction;
     size_t partial_bytes, transaction_bytes, response_bytes;
 
-    uint64_t now_ms, received_ms, sent_ms;
-    uint64_t phase_ends_ms;           /* The deadline of every phase but AMQP10_RUNNING. */
-    uint64_t check_at_ms, trim_at_ms; /* When to look for overdue publishes, and to free buffers; 0: never. */
-    unsigned partings;                /* Outstanding calls of session_parted(). */
-    char *ended;
+    uint64_t check_at_ms; /* When to look for overdue publishes; 0: never. */
 
-    uint64_t received_frames, sent_frames;
     struct session_stats stats; /* Of the sessions that are gone. */
     struct counts counts;
 };

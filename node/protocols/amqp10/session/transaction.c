@@ -163,14 +163,14 @@ static enum amqp10_progress check_next_message(struct amqp10_connection *c, stru
 static enum amqp10_progress commit(struct amqp10_link *link, struct amqp10_transaction *t)
 {
     struct amqp10_connection *c = link->session->connection;
-    switch (transaction_commit(&t->held, c->now_ms)) {
+    switch (transaction_commit(&t->held, c->conn.now_ms)) {
     case TRANSACTION_PUBLISH:
         if (take_message(t, transaction_next_message(&t->held, NULL), true) == RULE_WAIT) return amqp10_wait(c);
         transaction_drop_message(&t->held);
         return AMQP10_AGAIN;
     case TRANSACTION_SETTLE:
         settle(t, true);
-        if (!c->check_at_ms) c->check_at_ms = c->now_ms + c->principal.settings->publish_timeout_ms;
+        if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
         return AMQP10_AGAIN;
     case TRANSACTION_WAIT:
         return AMQP10_BLOCKED;

@@ -119,12 +119,14 @@ static bool take_frame(struct amqp10_link *link, const struct amqp10_frame *f)
 }
 
 /* The messages that were on their way when an alarm closed the window are taken, so that the frames behind them are. */
-static bool must_wait(struct amqp10_link *link, size_t size)
+static bool must_wait(struct amqp10_link *link, const struct amqp10_frame *f)
 {
     struct amqp10_connection *c = link->session->connection;
-    if (link->kind != AMQP10_PUBLISHER) return false;
-    if (confirms_full(&link->session->publisher.confirms) || c->alarm_bytes >= AMQP10_ALARM_BYTES_MAX) return true;
-    if (c->alarm) c->alarm_bytes += size;
+    size_t max = c->conn.memory_is_low ? CONN_ALARM_BYTES_MAX : AMQP10_ALARM_BYTES_MAX;
+    if (link->kind != AMQP10_PUBLISHER && !f->performative.transfer.more) return false;
+    if (confirms_full(&link->session->publisher.confirms)) return true;
+    if (c->alarm_bytes >= max) return conn_blocks_publish(&c->conn);
+    if (c->conn.alarm) c->alarm_bytes += f->size;
     return false;
 }
 
@@ -133,7 +135,7 @@ enum amqp10_progress amqp10_on_transfer(struct amqp10_link *link, const struct a
 {
     struct amqp10_request *request = &link->session->connection->request;
     if (!request->step) {
-        if (must_wait(link, f->size)) return AMQP10_BLOCKED;
+        if (must_wait(link, f)) return AMQP10_BLOCKED;
         if (!take_frame(link, f)) return AMQP10_DONE;
         request->step = 1;
     }

@@ -6,14 +6,14 @@ void mqtt_expect_answer(struct mqtt_session *s, struct mqtt_answer answer)
 {
     struct mqtt_inbound *in = &s->inbound;
     buf_put(&in->answers.bytes, &answer, sizeof answer);
-    if (!in->check_at_ms) in->check_at_ms = s->now_ms + s->principal.settings->publish_timeout_ms;
+    if (!in->check_at_ms) in->check_at_ms = s->conn.now_ms + s->principal.settings->publish_timeout_ms;
 }
 
 void mqtt_answer_in_turn(struct mqtt_session *s, struct mqtt_answer answer)
 {
     struct confirms *confirms = &s->publisher.confirms;
     mqtt_expect_answer(s, answer);
-    confirms_expect(confirms, confirms_add(confirms, s->now_ms, 0, 0, false), 0);
+    confirms_expect(confirms, confirms_add(confirms, s->conn.now_ms, 0, 0, false), 0);
 }
 
 static struct mqtt_answer *answer_for(const struct mqtt_inbound *in, uint64_t tag)
@@ -43,7 +43,7 @@ void mqtt_flush_answers(struct mqtt_session *s)
 {
     struct mqtt_inbound *in = &s->inbound;
     struct confirm confirm;
-    if (s->phase != MQTT_RUNNING) return;
+    if (s->conn.phase != CONN_RUNNING) return;
     while (confirms_next(&s->publisher.confirms, &confirm)) {
         struct mqtt_answer *answer = answer_for(in, confirm.tag);
         struct session_exchange_counts *counts = counts_exchange(&s->counts, confirm.exchange);
@@ -56,26 +56,26 @@ void mqtt_flush_answers(struct mqtt_session *s)
             answer->reason = answer->type == MQTT_PUBACK ? MQTT_QUOTA_EXCEEDED : MQTT_ERROR;
         else if (counts && answer->type) counts->confirmed++;
     }
-    while (in->last_tag + 1 < s->publisher.confirms.first && s->phase == MQTT_RUNNING) {
+    while (in->last_tag + 1 < s->publisher.confirms.first && s->conn.phase == CONN_RUNNING) {
         send_answer(s, *answer_for(in, in->last_tag + 1));
         in->answers.taken += sizeof(struct mqtt_answer);
         in->last_tag++;
     }
-    mqtt_fifo_compact(&in->answers);
+    fifo_compact(&in->answers);
 }
 
 void mqtt_check_publishes(struct mqtt_session *s)
 {
     struct refusal refusal;
     uint64_t interval_ms = 1 + s->principal.settings->publish_timeout_ms / CONFIRMS_CHECKS;
-    if (publish_check_timeouts(&s->publisher, s->now_ms, &refusal) != RULE_DONE) mqtt_refuse(s, &refusal);
+    if (publish_check_timeouts(&s->publisher, s->conn.now_ms, &refusal) != RULE_DONE) mqtt_refuse(s, &refusal);
     mqtt_flush_answers(s);
-    s->inbound.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->now_ms + interval_ms : 0;
+    s->inbound.check_at_ms = confirms_outstanding(&s->publisher.confirms) ? s->conn.now_ms + interval_ms : 0;
 }
 
 void mqtt_reset_publisher(struct mqtt_session *s)
 {
-    if (mqtt_fifo_rest(&s->inbound.answers).size) return;
+    if (fifo_rest(&s->inbound.answers).size) return;
     publisher_close(&s->publisher);
     publisher_init(&s->publisher, &s->principal, s->channel, MQTT_CHANNEL, &s->stats, &s->counts);
     confirms_enable(&s->publisher.confirms);

@@ -6,7 +6,6 @@
 #include "router/members.h"
 
 enum {
-    LEAVE_TIMEOUT_MS = 5000,
     TEXT_SIZE = 1024,
     NOTICE_OVERHEAD = 16 /* bytes of a packet besides its Reason String */
 };
@@ -23,37 +22,16 @@ static void leave_record(struct mqtt_session *s)
     mqtt_tell(s, &update, 0);
 }
 
-static void release(struct mqtt_session *s)
+void mqtt_release(struct conn *conn)
 {
+    struct mqtt_session *s = mqtt_of(&conn->session);
     const struct backend *backend = s->backend;
-    access_cancel_wait(&s->principal);
-    s->phase = MQTT_LEAVING;
-    s->stalled = false;
-    if (s->counted) atomic_fetch_sub(s->settings->connections, 1);
     if (!s->channel) return;
     mqtt_flush_settlements(s);
     leave_record(s);
-    s->partings += !backend->channel_close(backend->self, s->channel);
-    s->partings += !backend->leave(backend->self);
+    s->conn.partings += !backend->channel_close(backend->self, s->channel);
     s->channel = NULL;
     s->stats.channels_closed++;
-}
-
-void mqtt_finish_leaving(struct mqtt_session *s)
-{
-    size_t start = s->output.bytes.size;
-    CHECK(s->phase == MQTT_LEAVING);
-    buf_put_slice(&s->output.bytes, buf_slice(&s->last_packet));
-    if (s->last_packet.size) mqtt_emit(s, start);
-    if (s->websocket) websocket_close(s->websocket, &s->output.bytes);
-    s->phase = MQTT_CLOSED;
-}
-
-void mqtt_parted(struct session *session, uint16_t channel)
-{
-    struct mqtt_session *s = mqtt_of(session);
-    (void)channel;
-    if (s->partings && !--s->partings && s->phase == MQTT_LEAVING && !s->ended) mqtt_finish_leaving(s);
 }
 
 static void drop_will(struct mqtt_session *s)
@@ -79,26 +57,8 @@ enum mqtt_progress mqtt_on_disconnect(struct mqtt_session *s, const struct mqtt_
     if (p->reason < MQTT_ERROR) deliveries_leave(&s->deliveries, CLOSE_FAILS_NONE);
     change_expiry(s, expiry_s);
     if (p->reason == MQTT_SUCCESS) drop_will(s);
-    release(s);
-    s->phase_ends_ms = s->now_ms + LEAVE_TIMEOUT_MS;
-    if (!s->partings) mqtt_finish_leaving(s);
+    conn_leave(&s->conn, CONN_LEAVE_TIMEOUT_MS);
     return MQTT_DONE;
-}
-
-void mqtt_drop(struct mqtt_session *s, const char *reason)
-{
-    if (s->phase > MQTT_RUNNING) return;
-    s->ended = mem_strdup(reason);
-    if (s->backend->lost) s->backend->lost(s->backend->self);
-    release(s);
-    mqtt_finish_leaving(s);
-}
-
-void mqtt_abandon(struct session *session)
-{
-    struct mqtt_session *s = mqtt_of(session);
-    mqtt_drop(s, "");
-    s->phase = MQTT_CLOSED;
 }
 
 /* --- Errors --- */
@@ -116,23 +76,21 @@ static void put_last_packet(struct mqtt_session *s, uint8_t reason, struct slice
     struct buf properties = {0};
     if (text.size + NOTICE_OVERHEAD <= s->sending.packet_size_max && mqtt_is_string(text))
         mqtt_put_text(&properties, MQTT_REASON_STRING, text);
-    if (s->phase == MQTT_CONNECTING && (s->version || reason == MQTT_UNSUPPORTED_VERSION))
-        mqtt_put_connack(&s->last_packet, s->version, false, connack_reason(reason), buf_slice(&properties));
+    if (s->conn.phase == CONN_LOGIN && (s->version || reason == MQTT_UNSUPPORTED_VERSION))
+        mqtt_put_connack(&s->conn.last_frame, s->version, false, connack_reason(reason), buf_slice(&properties));
     else if (s->version == MQTT_5)
-        mqtt_put_notice(&s->last_packet, MQTT_DISCONNECT, reason == MQTT_UNAVAILABLE ? MQTT_ERROR : reason,
+        mqtt_put_notice(&s->conn.last_frame, MQTT_DISCONNECT, reason == MQTT_UNAVAILABLE ? MQTT_ERROR : reason,
                         buf_slice(&properties));
     buf_close(&properties);
 }
 
 enum mqtt_progress mqtt_fail_slowly(struct mqtt_session *s, uint8_t reason, const char *text, uint32_t delay_ms)
 {
-    if (s->phase > MQTT_RUNNING) return MQTT_DONE;
-    s->ended = mem_strndup(text, strcspn(text, "\r\n"));
+    if (s->conn.phase > CONN_RUNNING) return MQTT_DONE;
+    conn_note_end(&s->conn, text);
     put_last_packet(s, reason, slice_str(text));
-    if (s->phase == MQTT_CONNECTING) drop_will(s); /* A connection that is refused has none. */
-    release(s);
-    s->phase_ends_ms = s->now_ms + delay_ms;
-    if (!delay_ms) mqtt_finish_leaving(s);
+    if (s->conn.phase == CONN_LOGIN) drop_will(s); /* A connection that is refused has none. */
+    conn_leave_after(&s->conn, delay_ms);
     return MQTT_DONE;
 }
 
@@ -148,10 +106,10 @@ enum mqtt_progress mqtt_fail(struct mqtt_session *s, uint8_t reason, const char 
 
 void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text)
 {
-    if (s->phase > MQTT_RUNNING || s->ending_text) return;
+    if (s->conn.phase > CONN_RUNNING || s->ending_text) return;
     s->ending_reason = reason;
     s->ending_text = text;
-    s->stalled = true;
+    conn_wake(&s->conn);
 }
 
 uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal)
@@ -178,7 +136,7 @@ void mqtt_close(struct session *session, uint16_t code, const char *text, uint64
 {
     struct mqtt_session *s = mqtt_of(session);
     uint8_t reason = strstr(text, "'shutdown'") ? MQTT_SHUTTING_DOWN : MQTT_ADMINISTRATIVE_ACTION;
-    s->now_ms = now_ms;
+    s->conn.now_ms = now_ms;
     mqtt_flush_answers(s);
     mqtt_fail(s, code == REFUSED_BY_SITE ? reason : MQTT_ERROR, "%s", text);
 }

@@ -155,7 +155,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
      * have left the session's group without having reached its queues. */
     if (c->has_will && c->will.retain) s->inbound.path = MQTT_VIA_RETAINED;
     if (reply->a & MQTT_CONNECTED_PENDING) s->inbound.path = MQTT_VIA_SESSION | MQTT_VIA_RETAINED | MQTT_VIA_UNKNOWN;
-    s->phase_ends_ms = UINT64_MAX; /* There may be many subscriptions, and each request has its own timeout. */
+    s->conn.phase_ends_ms = UINT64_MAX; /* There may be many subscriptions, and each request has its own timeout. */
     return go_to(s, RESTORE);
 }
 
@@ -176,7 +176,7 @@ static enum mqtt_progress restore(struct mqtt_session *s)
     size_t size = subscription_in_hand(s, &sub);
     if (!size) return go_to(s, DRAIN);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &sub);
-    if (progress != MQTT_DONE || s->phase != MQTT_CONNECTING) return progress;
+    if (progress != MQTT_DONE || s->conn.phase != CONN_LOGIN) return progress;
     if (s->request.result || (sub.options & MQTT_OPTION_ENDING)) return go_to(s, END_SUBSCRIPTION);
     s->request.cursor += size;
     return MQTT_AGAIN;
@@ -192,7 +192,7 @@ static enum mqtt_progress end_subscription(struct mqtt_session *s)
     buf_set(&filter, sub.filter);
     enum mqtt_progress progress = mqtt_remove_subscription(s, buf_slice(&filter));
     buf_close(&filter);
-    return progress == MQTT_DONE && s->phase == MQTT_CONNECTING ? go_to(s, RESTORE) : progress;
+    return progress == MQTT_DONE && s->conn.phase == CONN_LOGIN ? go_to(s, RESTORE) : progress;
 }
 
 /* A queue without subscriptions may still have messages that were begun at QoS 2, and others that are to be dropped. */
@@ -200,7 +200,7 @@ static enum mqtt_progress drain(struct mqtt_session *s)
 {
     if (!s->request.queue) return go_to(s, ACCEPT);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &(struct mqtt_subscription){0});
-    return progress == MQTT_DONE && s->phase == MQTT_CONNECTING ? go_to(s, ACCEPT) : progress;
+    return progress == MQTT_DONE && s->conn.phase == CONN_LOGIN ? go_to(s, ACCEPT) : progress;
 }
 
 /* --- CONNACK --- */
@@ -218,13 +218,14 @@ static void put_properties(struct buf *out, const struct mqtt_session *s, const 
 
 static enum mqtt_progress send_connack(struct mqtt_session *s, const struct mqtt_connect *c)
 {
-    size_t start = s->output.bytes.size;
+    size_t start = s->conn.output.size;
     buf_clear(&s->properties);
     put_properties(&s->properties, s, c);
-    mqtt_put_connack(&s->output.bytes, s->version, s->is_resumed, MQTT_SUCCESS, buf_slice(&s->properties));
+    mqtt_put_connack(&s->conn.output, s->version, s->is_resumed, MQTT_SUCCESS, buf_slice(&s->properties));
     mqtt_emit(s, start);
-    if (s->output.bytes.size == start) return MQTT_AGAIN; /* It is too large, so the connection is refused. */
-    s->phase = MQTT_RUNNING;
+    if (s->conn.output.size == start) return MQTT_AGAIN; /* It is too large, so the connection is refused. */
+    s->conn.phase = CONN_RUNNING;
+    s->conn.silence_ms = (uint64_t)s->keep_alive_s * MQTT_SECOND_MS * 3 / 2;
     mqtt_flights_restore(s, buf_slice(&s->request.kept), s->request.queue);
     return MQTT_DONE;
 }

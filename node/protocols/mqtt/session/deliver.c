@@ -33,7 +33,7 @@ struct gated_packet {
 static void emit(struct mqtt_session *s, size_t start, struct sent sent)
 {
     mqtt_emit(s, start);
-    s->delivered = mqtt_output_size(s);
+    conn_delivered(&s->conn);
     if (sent.is_own) s->sending.last_sent = sent.dseq;
     if (sent.is_final) deliveries_settle(&s->deliveries, sent.group, sent.dseq, SETTLE_ACK);
 }
@@ -42,9 +42,9 @@ static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, c
                          struct sent sent)
 {
     bool awaits_commit = f && f->state == MQTT_RECORDING_ID;
-    size_t start = s->output.bytes.size;
+    size_t start = s->conn.output.size;
     if (!awaits_commit && list_empty(&s->sending.gated)) {
-        mqtt_put_publish(&s->output.bytes, s->version, m, f ? f->id : 0);
+        mqtt_put_publish(&s->conn.output, s->version, m, f ? f->id : 0);
         emit(s, start, sent);
         return;
     }
@@ -68,10 +68,10 @@ void mqtt_open_gate(struct mqtt_session *s)
     bool is_first = true;
     LIST_FOR_SAFE(&s->sending.gated, link) {
         struct gated_packet *g = LIST_ITEM(link, struct gated_packet, link);
-        size_t start = s->output.bytes.size;
+        size_t start = s->conn.output.size;
         if (g->awaits_commit && !is_first) return;
         is_first = false;
-        buf_put_slice(&s->output.bytes, buf_slice(&g->bytes));
+        buf_put_slice(&s->conn.output, buf_slice(&g->bytes));
         emit(s, start, g->sent);
         free_gated(s, g);
     }
@@ -121,8 +121,8 @@ static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, b
 
 static bool may_send(const struct mqtt_session *s)
 {
-    if (s->phase != MQTT_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
-    return mqtt_output_size(s) + s->sending.gated_bytes < s->principal.settings->output_high_water;
+    if (s->conn.phase != CONN_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
+    return conn_output_size(&s->conn) + s->sending.gated_bytes < s->principal.settings->output_high_water;
 }
 
 void mqtt_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
@@ -158,7 +158,7 @@ static void note_arrivals(struct mqtt_session *s)
     for (struct list *link = waiting->previous; link != waiting; link = link->previous) {
         struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
         if (w->since_ms) return;
-        w->since_ms = s->now_ms;
+        w->since_ms = s->conn.now_ms;
     }
 }
 
@@ -168,7 +168,7 @@ void mqtt_send_waiting(struct mqtt_session *s)
     LIST_FOR_SAFE(&s->sending.waiting, link) {
         struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
         struct session_delivery d = w->delivery;
-        uint64_t waited_ms = s->now_ms > w->since_ms ? s->now_ms - w->since_ms : 0;
+        uint64_t waited_ms = s->conn.now_ms > w->since_ms ? s->conn.now_ms - w->since_ms : 0;
         bool has_expired = d.expires && waited_ms > d.ready_left;
         if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;
         if (!may_send(s) || !dispatch(s, &d, has_expired)) return;

@@ -27,8 +27,8 @@ void mqtt_flush_or_defer_settlements(struct mqtt_session *s)
     uint32_t batched = s->deliveries.batched;
     bool is_harmless = !s->expiry_s && s->consumer_count == 1 && !s->consumers[0].share.size;
     bool is_small = s->deliveries.limit >= MQTT_QOS_0_PREFETCH && batched <= DEFERRED_ACKS_MAX;
-    if (!s->sending.acks_due_ms) s->sending.acks_due_ms = s->now_ms + DEFERRED_ACKS_MS;
-    if (!batched || !is_harmless || !is_small || s->stats.deliver || s->now_ms >= s->sending.acks_due_ms)
+    if (!s->sending.acks_due_ms) s->sending.acks_due_ms = s->conn.now_ms + DEFERRED_ACKS_MS;
+    if (!batched || !is_harmless || !is_small || s->stats.deliver || s->conn.now_ms >= s->sending.acks_due_ms)
         mqtt_flush_settlements(s);
 }
 

@@ -18,26 +18,16 @@ void mqtt_info(const struct session *session, struct session_info *info)
     };
     const struct mqtt_session *s = mqtt_of(session);
     *info = (struct session_info){
-        .protocol = protocols[s->websocket != NULL][s->version],
-        .peer = s->principal.peer,
-        .token = s->principal.connection,
-        .realm = access_realm_name(&s->principal),
-        .user = access_user(&s->principal),
-        .vhost = access_vhost(&s->principal),
+        .protocol = protocols[s->conn.websocket != NULL][s->version],
         .client_properties = buf_slice(&s->client_properties),
         .mechanism = slice_str(s->by_certificate ? "EXTERNAL" : "PLAIN"),
         .channels = s->channel != NULL,
         .channel_max = 1,
         .heartbeat_s = s->keep_alive_s,
         .frame_max = s->settings->packet_size_max,
-        .open = s->phase == MQTT_RUNNING,
-        .received_frames = s->received_packets,
-        .sent_frames = s->sent_packets,
         .stats = stats_of(s),
-        .blocked = s->blocked_by_alarm,
-        .tls = s->principal.tls,
-        .ended = s->ended ? s->ended : "",
     };
+    conn_describe(&s->conn, info);
 }
 
 bool mqtt_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info)

@@ -53,14 +53,6 @@ enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect
                             delay_ms);
 }
 
-/* Returns false if the connection exceeds max_connections. */
-static bool count_connection(struct mqtt_session *s)
-{
-    if (!s->settings->connection_max || s->counted) return true;
-    s->counted = true;
-    return atomic_fetch_add(s->settings->connections, 1) < s->settings->connection_max;
-}
-
 static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice vhost)
 {
     struct principal *p = &s->principal;
@@ -69,7 +61,7 @@ static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice v
     enum rule_result result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* The vhost's ID must not be outdated. */
     if (result != RULE_DONE) return mqtt_follow(s, result, &refusal);
-    if (!count_connection(s))
+    if (!conn_count(&s->conn, s->settings->connections, s->settings->connection_max))
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the node's limit of %u MQTT connections is reached",
                          s->settings->connection_max);
     result = access_check_channel_limit(p, &refusal);
@@ -126,12 +118,12 @@ void mqtt_registry_changed(struct session *session, uint64_t now_ms)
     struct principal *p = &s->principal;
     struct refusal refusal;
     if (!s->channel) return;
-    s->now_ms = now_ms;
+    s->conn.now_ms = now_ms;
     bool has_expired = p->identity.expires_ms && now_ms >= p->identity.expires_ms;
     if (s->group) recheck_will(s);
     if (access_check_connection(p, now_ms, &refusal) != RULE_DONE) {
         uint8_t reason = refusal.code == REFUSED_ACCESS ? MQTT_NOT_AUTHORIZED : MQTT_ADMINISTRATIVE_ACTION;
-        if (has_expired && s->phase == MQTT_RUNNING) reason = MQTT_MAXIMUM_CONNECT_TIME;
+        if (has_expired && s->conn.phase == CONN_RUNNING) reason = MQTT_MAXIMUM_CONNECT_TIME;
         if (p->is_withdrawn) revoke_will(s);
         mqtt_fail(s, reason, "%s", refusal_reason(&refusal));
     } else if (topology_vhost_id(access_topology(p), access_vhost(p)) != s->vhost_id) {
@@ -192,13 +184,13 @@ static enum rule_result recheck_access(struct mqtt_session *s, struct refusal *r
 enum mqtt_progress mqtt_on_auth(struct mqtt_session *s, const struct mqtt_packet *p)
 {
     struct refusal refusal = {0};
-    size_t start = s->output.bytes.size;
+    size_t start = s->conn.output.size;
     if (s->request.step == RENEW) return renew(s, p);
     if (s->request.step == CHECK_WILL) return mqtt_follow(s, recheck_will(s), &refusal);
     if (s->request.step == CHECK_ACCESS) return mqtt_follow(s, recheck_access(s, &refusal), &refusal);
     buf_clear(&s->properties);
     mqtt_put_text(&s->properties, MQTT_AUTH_METHOD, slice_str(MQTT_TOKEN_METHOD));
-    mqtt_put_notice(&s->output.bytes, MQTT_AUTH, MQTT_SUCCESS, buf_slice(&s->properties));
+    mqtt_put_notice(&s->conn.output, MQTT_AUTH, MQTT_SUCCESS, buf_slice(&s->properties));
     mqtt_emit(s, start);
     return MQTT_DONE;
 }

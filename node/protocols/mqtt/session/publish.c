@@ -16,7 +16,7 @@ bool mqtt_check_topics(struct mqtt_session *s, const struct mqtt_message *m, str
     else if (mqtt_has(&m->properties, MQTT_RESPONSE_TOPIC) &&
              !mqtt_topic_is_valid(mqtt_text(&m->properties, MQTT_RESPONSE_TOPIC)))
         mqtt_fail(s, MQTT_PROTOCOL_ERROR, "a Response Topic is empty or has a wildcard");
-    return s->phase <= MQTT_RUNNING;
+    return s->conn.phase <= CONN_RUNNING;
 }
 
 void mqtt_make_content(struct mqtt_session *s, const struct mqtt_message *m, struct slice key, struct content *content)
@@ -80,7 +80,7 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     if (m->qos == 2) mqtt_ids_add(&s->inbound.received, p->id);
     s->inbound.requested += m->qos > 0;
     mqtt_expect_answer(s, answer_to(p, is_unheard ? MQTT_NO_SUBSCRIBERS : MQTT_SUCCESS));
-    publish_send(&s->publisher, &plan->message, s->now_ms);
+    publish_send(&s->publisher, &plan->message, s->conn.now_ms);
 }
 
 static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_packet *p, struct slice key)
@@ -100,7 +100,7 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
     CHECK(!amqp_properties_brief(content.properties, &brief));
     struct publish_request request = {content.exchange, key, content.properties, content.body, &brief};
     request.mqtt_topic = mqtt_details_topic(content.mqtt);
-    enum rule_result result = publish_prepare(&s->publisher, &request, s->now_ms, &plan, &refusal);
+    enum rule_result result = publish_prepare(&s->publisher, &request, s->conn.now_ms, &plan, &refusal);
     if (result != RULE_DONE) return result == RULE_WAIT ? mqtt_follow(s, result, &refusal) : refuse(s, p, &refusal);
     plan.message.publish.content.mqtt = content.mqtt;
     if (m->qos == 2 && m->retain && m->payload.size && s->request.step == SEND)
@@ -130,8 +130,7 @@ enum mqtt_progress mqtt_on_publish(struct mqtt_session *s, const struct mqtt_pac
     struct mqtt_name space;
     struct refusal refusal;
     struct slice key;
-    s->blocked_by_alarm = s->alarm;
-    if (s->alarm || confirms_full(&s->publisher.confirms)) return MQTT_BLOCKED;
+    if (conn_blocks_publish(&s->conn) || confirms_full(&s->publisher.confirms)) return MQTT_BLOCKED;
     uint8_t reason = mqtt_resolve_alias(s, &p.message);
     if (reason) return mqtt_fail(s, reason, "PUBLISH has neither a topic nor a valid Topic Alias");
     if (!mqtt_check_topics(s, &p.message, &space, &key)) return MQTT_DONE;
@@ -151,7 +150,7 @@ enum mqtt_progress mqtt_on_pubrel(struct mqtt_session *s, const struct mqtt_pack
     bool is_known = mqtt_ids_remove(&s->inbound.received, p->id) || s->is_resumed;
     struct mqtt_answer answer = {p->id, MQTT_PUBCOMP, is_known ? MQTT_SUCCESS : MQTT_ID_NOT_FOUND};
     mqtt_expect_answer(s, answer);
-    uint64_t tag = confirms_add(confirms, s->now_ms, 0, 0, false);
+    uint64_t tag = confirms_add(confirms, s->conn.now_ms, 0, 0, false);
     confirms_expect(confirms, tag, 1);
     mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_PUBREL, .packet_id = p->id}, tag);
     return MQTT_DONE;

@@ -66,10 +66,10 @@ void mqtt_reply(struct session *session, uint16_t channel, const struct backend_
 bool mqtt_retry_later(struct mqtt_session *s)
 {
     struct mqtt_request *r = &s->request;
-    if (!r->give_up_ms) r->give_up_ms = s->now_ms + MQTT_RETRY_MAX_MS;
-    if (s->now_ms >= r->give_up_ms) return false;
+    if (!r->give_up_ms) r->give_up_ms = s->conn.now_ms + MQTT_RETRY_MAX_MS;
+    if (s->conn.now_ms >= r->give_up_ms) return false;
     if (r->tries < IMMEDIATE_TRIES) r->tries++; /* Each attempt takes a commit, which is often enough. */
-    else r->retry_at_ms = s->now_ms + RETRY_MS;
+    else r->retry_at_ms = s->conn.now_ms + RETRY_MS;
     return true;
 }
 

@@ -11,8 +11,8 @@
 #include "base/mem.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
-#include "node/protocols/common/protocol.h"
 #include "node/protocols/mqtt/codec/lists.h"
 #include "node/protocols/mqtt/codec/packet.h"
 #include "node/protocols/mqtt/codec/topic.h"
@@ -22,11 +22,8 @@
 enum {
     MQTT_CHANNEL = 1,
     MQTT_SECOND_MS = 1000,
-    MQTT_LOGIN_OUTPUT_MAX = 64 << 10, /* bytes of unread output before the login, beyond which the input waits */
-    MQTT_OUTPUT_MAX = 4 << 20,        /* the same after the login */
-    MQTT_DELIVERED_MAX = 64 << 20,    /* bytes of unread deliveries that do not count towards that */
-    MQTT_OVERTAKEN_MAX = 64 << 10,    /* bytes that acknowledgements can overtake during an alarm */
-    MQTT_WAITING_MAX = 256 << 10,     /* bytes of unsent deliveries, beyond which the queues are told to pause */
+    MQTT_OVERTAKEN_MAX = 64 << 10, /* bytes that acknowledgements can overtake during an alarm */
+    MQTT_WAITING_MAX = 256 << 10,  /* bytes of unsent deliveries, beyond which the queues are told to pause */
     MQTT_OUR_RECEIVE_MAXIMUM = 4096,
     MQTT_QOS_0_PREFETCH = 1024, /* of a session that has subscribed only at QoS 0 */
     MQTT_CONSUMERS_MAX = 256,   /* shared subscriptions of a session */
@@ -35,13 +32,6 @@ enum {
 
 /* The Authentication Method whose data is an OAuth 2 token. */
 #define MQTT_TOKEN_METHOD "OAUTH2-JWT"
-
-enum mqtt_phase {
-    MQTT_CONNECTING,
-    MQTT_RUNNING,
-    MQTT_LEAVING, /* It waits until the broker has cleaned up, or for the delay after a failed login. */
-    MQTT_CLOSED,
-};
 
 /* What a packet's handler returns, and the steps of a handler. */
 enum mqtt_progress {
@@ -67,13 +57,10 @@ struct mqtt_request {
     struct buf text;
     struct buf kept; /* The handler's own: the reason codes so far, or the IDs to release after CONNACK. */
     struct buf fetched_topic;
+    struct mqtt_packet packet;
+    const uint8_t *decoded_from; /* The packet is decoded again only if the input has moved. */
+    uint32_t subscription_id;
     char *refusal; /* Why the connection ends after SUBACK; NULL: it does not. */
-};
-
-/* Bytes that are appended at one end and taken from the other, without moving the rest each time. */
-struct mqtt_fifo {
-    struct buf bytes;
-    size_t taken;
 };
 
 /* The Raft groups that a published message passes before its queues, as bits. */
@@ -92,7 +79,7 @@ struct mqtt_answer {
 };
 
 struct mqtt_inbound {
-    struct mqtt_fifo answers; /* A struct mqtt_answer for each tag of the publisher after `last_tag`. */
+    struct fifo answers; /* A struct mqtt_answer for each tag of the publisher after `last_tag`. */
     uint64_t last_tag;
     uint64_t check_at_ms;          /* When to look for publishes that have timed out; 0: never. */
     uint64_t requested, confirmed; /* Publishes above QoS 0. */
@@ -142,25 +129,21 @@ struct mqtt_sending {
     size_t inherited; /* Flights that were released before CONNACK. They take no part of the window (section 4.9). */
     uint64_t last_tag;
     uint64_t acks_due_ms; /* 0: no settlements have been deferred. */
-    uint64_t last_sent; /* The number of a delivery from the session's queue. */
+    uint64_t last_sent;   /* The number of a delivery from the session's queue. */
     uint32_t packet_size_max;
     uint16_t window, alias_max;
     bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
 };
 
 struct mqtt_session {
-    struct session session;
+    struct conn conn;
     const struct mqtt_settings *settings;
     const struct backend *backend;
     struct principal principal;      /* Its client ID borrows from `queue_name`. */
     struct backend_channel *channel; /* NULL until the vhost is open, and after the end. */
-    struct websocket *websocket;     /* NULL: MQTT over TCP. */
-    uint8_t phase;                   /* enum mqtt_phase */
     uint8_t version;                 /* enum mqtt_version; 0: not known yet */
-    bool stalled;                    /* mqtt_resume() has work left, such as a packet that waits. */
-    bool counted;                    /* In `settings->connections`. */
     bool is_resumed;                 /* An earlier connection may have completed a packet ID that the client repeats. */
-    bool by_certificate, by_token, alarm, blocked_by_alarm;
+    bool by_certificate, by_token;
     uint8_t ending_reason;   /* See mqtt_fail_soon(). */
     const char *ending_text; /* NULL: the connection goes on. */
 
@@ -176,10 +159,7 @@ struct mqtt_session {
     size_t consumer_count;
     uint32_t last_consumer;
 
-    struct mqtt_fifo input, output;
-    struct buf writing; /* The part of the output that the socket has been given. */
-    size_t delivered;   /* The size of the output after the last PUBLISH. */
-    size_t overtaken;   /* Bytes of the input that have been searched for acknowledgements. */
+    size_t overtaken; /* Bytes of the input that have been searched for acknowledgements. */
     struct mqtt_request request;
     struct buf stored, properties; /* Scratch space for a received and a sent message. */
 
@@ -189,15 +169,8 @@ struct mqtt_session {
     struct deliveries deliveries;
     struct mqtt_aliases aliases_in, aliases_out;
 
-    uint64_t now_ms, received_ms;
-    uint64_t trim_at_ms;    /* When to free empty buffers; 0: never. */
-    uint64_t phase_ends_ms; /* The deadline of MQTT_CONNECTING or MQTT_LEAVING. */
     uint16_t keep_alive_s;
-    unsigned partings; /* Outstanding calls of session_parted(). */
-    struct buf last_packet;
-    char *ended;
 
-    uint64_t received_packets, sent_packets;
     struct session_stats stats;
     struct counts counts;
 };
@@ -212,20 +185,6 @@ static inline struct slice mqtt_exchange(const struct mqtt_session *s)
     return slice_str(s->settings->exchange);
 }
 
-static inline struct slice mqtt_fifo_rest(const struct mqtt_fifo *fifo)
-{
-    return fifo->taken ? slice_of(fifo->bytes.data + fifo->taken, fifo->bytes.size - fifo->taken)
-                       : buf_slice(&fifo->bytes);
-}
-
-/* Drops the taken bytes once they are at least half of all. This invalidates slices of the rest. */
-static inline void mqtt_fifo_compact(struct mqtt_fifo *fifo)
-{
-    if (!fifo->taken || fifo->taken < fifo->bytes.size / 2) return;
-    buf_consume(&fifo->bytes, fifo->taken);
-    fifo->taken = 0;
-}
-
 typedef enum mqtt_progress mqtt_handler(struct mqtt_session *s, const struct mqtt_packet *p);
 mqtt_handler mqtt_on_publish, mqtt_on_pubrel, mqtt_on_ack, mqtt_on_filters, mqtt_on_disconnect, mqtt_on_auth;
 
@@ -233,8 +192,9 @@ mqtt_handler mqtt_on_publish, mqtt_on_pubrel, mqtt_on_ack, mqtt_on_filters, mqtt
 
 /* --- input.c --- */
 
-size_t mqtt_input(struct session *session, const uint8_t *data, size_t size, uint64_t now_ms);
-bool mqtt_resume(struct session *session, uint64_t now_ms);
+/* These implement struct conn_protocol. */
+enum conn_step mqtt_step(struct conn *conn, struct fifo *input);
+bool mqtt_skim(struct conn *conn, struct fifo *input);
 
 /* --- request.c --- */
 
@@ -258,11 +218,7 @@ uint32_t mqtt_retained_group(const struct mqtt_session *s);
 
 /* --- output.c --- */
 
-struct buf *mqtt_output(struct session *session);
-bool mqtt_wants_deliveries(const struct session *session);
-/* Returns the number of bytes that the client has not been sent yet. */
-size_t mqtt_output_size(const struct mqtt_session *s);
-/* Completes the packet that was appended to `output.bytes` from `start` on. If it is too large for the client, it is
+/* Completes the packet that was appended to the output from `start` on. If it is too large for the client, it is
  * removed, and the connection ends. */
 void mqtt_emit(struct mqtt_session *s, size_t start);
 /* Sends PUBACK, PUBREC, PUBREL or PUBCOMP. */
@@ -270,24 +226,19 @@ void mqtt_send_ack(struct mqtt_session *s, uint8_t type, uint16_t id, uint8_t re
 
 /* --- close.c --- */
 
-void mqtt_abandon(struct session *session);
+void mqtt_release(struct conn *conn);
 void mqtt_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
-void mqtt_parted(struct session *session, uint16_t channel);
 /* Closes the connection with CONNACK or DISCONNECT, if the client's version has one for the reason. Returns MQTT_DONE. */
 enum mqtt_progress mqtt_fail(struct mqtt_session *s, uint8_t reason, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same, but the client hears of it only after `delay_ms`. */
 enum mqtt_progress mqtt_fail_slowly(struct mqtt_session *s, uint8_t reason, const char *text, uint32_t delay_ms);
-/* The same for events during which the channel must stay open. mqtt_resume() closes it. `text` is a constant. */
+/* The same for events during which the channel must stay open. The next step closes it. `text` is a constant. */
 void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text);
 /* Returns the reason code for a rule's refusal. */
 uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal);
 /* Closes the connection because of a rule's refusal. Returns MQTT_DONE. */
 enum mqtt_progress mqtt_refuse(struct mqtt_session *s, const struct refusal *refusal);
-/* Ends the connection of a client that is gone. `reason` is for the log, and may be empty. */
-void mqtt_drop(struct mqtt_session *s, const char *reason);
-/* Ends MQTT_LEAVING by sending the last packet. */
-void mqtt_finish_leaving(struct mqtt_session *s);
 
 /* --- connect.c --- */
 

@@ -105,11 +105,12 @@ void mqtt_check_bindings(struct mqtt_session *s)
 /* --- The packets --- */
 
 enum { VALIDATE, AWAIT_PUBLISHES, FILTERS };
+enum { VALIDATED_BYTES_PER_STEP = 16 << 10 };
 
 static uint8_t read_filter(const struct mqtt_session *s, const struct mqtt_packet *p, struct reader *r,
                            struct mqtt_subscription *sub)
 {
-    *sub = (struct mqtt_subscription){.id = mqtt_number(&p->message.properties, MQTT_SUBSCRIPTION_ID, 0)};
+    *sub = (struct mqtt_subscription){.id = s->request.subscription_id};
     return mqtt_decode_filter(r, s->version, &sub->filter, p->type == MQTT_SUBSCRIBE ? &sub->options : NULL);
 }
 
@@ -117,7 +118,12 @@ static uint8_t read_filter(const struct mqtt_session *s, const struct mqtt_packe
 static enum mqtt_progress validate(struct mqtt_session *s, const struct mqtt_packet *p)
 {
     struct mqtt_subscription sub;
-    for (struct reader r = reader_of(p->message.payload); reader_left(&r);) {
+    struct reader r = reader_of(p->message.payload);
+    size_t end = s->request.cursor + VALIDATED_BYTES_PER_STEP;
+    reader_bytes(&r, s->request.cursor);
+    while (reader_left(&r)) {
+        s->request.cursor = p->message.payload.size - reader_left(&r);
+        if (s->request.cursor >= end) return MQTT_AGAIN;
         uint8_t reason = read_filter(s, p, &r, &sub);
         if (reason) return mqtt_fail(s, reason, "a topic filter or its options are malformed");
         if (!mqtt_filter_is_valid(sub.filter))
@@ -125,6 +131,8 @@ static enum mqtt_progress validate(struct mqtt_session *s, const struct mqtt_pac
         if (mqtt_filter_is_shared(sub.filter) && (sub.options & MQTT_OPTION_NO_LOCAL))
             return mqtt_fail(s, MQTT_PROTOCOL_ERROR, "a shared subscription cannot have the option No Local");
     }
+    s->request.cursor = 0;
+    s->request.subscription_id = mqtt_number(&p->message.properties, MQTT_SUBSCRIPTION_ID, 0);
     s->request.step = AWAIT_PUBLISHES;
     return MQTT_AGAIN;
 }
@@ -151,12 +159,12 @@ static enum mqtt_progress next_filter(struct mqtt_session *s, const struct mqtt_
     if (mqtt_filter_is_shared(sub.filter) && (sub.options & MQTT_OPTION_QOS) == 2) sub.options--;
     enum mqtt_progress progress =
         p->type == MQTT_SUBSCRIBE ? mqtt_add_subscription(s, &sub) : mqtt_remove_subscription(s, sub.filter);
-    if (progress != MQTT_DONE || s->phase != MQTT_RUNNING) return progress;
+    if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;
     buf_put_u8(&request->kept, request->result ? request->result : sub.options & MQTT_OPTION_QOS);
     request->cursor = p->message.payload.size - reader_left(&r);
     if (reader_left(&r)) return MQTT_AGAIN;
-    size_t start = s->output.bytes.size;
-    mqtt_put_results(&s->output.bytes, s->version, p->type + 1, p->id, buf_slice(&request->kept));
+    size_t start = s->conn.output.size;
+    mqtt_put_results(&s->conn.output, s->version, p->type + 1, p->id, buf_slice(&request->kept));
     mqtt_emit(s, start);
     if (request->refusal) mqtt_fail(s, MQTT_NOT_AUTHORIZED, "%s", request->refusal);
     return MQTT_DONE;

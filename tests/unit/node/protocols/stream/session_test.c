@@ -44,7 +44,8 @@ static void what_clients_are_refused_is_counted(void **state)
     ask(&h, (struct stream_frame){.key = STREAM_DELETE, .stream = slice_str("nowhere")});
     expect(&h, STREAM_DELETE, STREAM_DOES_NOT_EXIST);
     assert_int_equal(h.refused[STREAM_DOES_NOT_EXIST], before + 1);
-    say(&h, (struct stream_frame){.key = STREAM_PUBLISH, .id = 9, .count = 1, .bytes = BYTES("\0\0\0\0\0\0\0\1\0\0\0\1x")});
+    say(&h,
+        (struct stream_frame){.key = STREAM_PUBLISH, .id = 9, .count = 1, .bytes = BYTES("\0\0\0\0\0\0\0\1\0\0\0\1x")});
     assert_int_equal(hears(&h).key, STREAM_PUBLISH_ERROR);
     assert_int_equal(h.refused[STREAM_PUBLISHER_DOES_NOT_EXIST], 1);
     assert_int_equal(h.refused[STREAM_OK], 0);
@@ -448,13 +449,13 @@ static void frames_larger_than_a_socket_keeps_come_in_pieces(void **state)
     message.size += SIZE;
     stream_frame_put(&frame,
                      &(struct stream_frame){.key = STREAM_PUBLISH, .id = 1, .count = 1, .bytes = buf_slice(&message)});
-    session_block(h.session, "disk"); /* whole, it has to wait, and still asks the socket to come again */
+    session_block(h.session, "memory"); /* Only its beginning is read. */
     for (size_t at = 0; at < frame.size; at += PIECE) {
         buf_put(&h.input, frame.data + at, frame.size - at < PIECE ? frame.size - at : PIECE);
         harness_flush(&h);
-        assert_true(h.input.size <= 1);
+        assert_true(!h.input.size || at >= 256 << 10);
     }
-    assert_int_equal(h.input.size, 1);
+    assert_in_range(frame.size - h.input.size, 256 << 10, (256 << 10) + PIECE);
     session_block(h.session, NULL);
     harness_flush(&h);
     expect_confirm(&h, 1, 1, 1);

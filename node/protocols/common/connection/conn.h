@@ -1,0 +1,211 @@
+/* What every protocol's connection does: input and output, WebSocket, the work budget, alarms, heartbeats and closing.
+ *
+ * A protocol's session begins with a struct conn, and provides a struct conn_protocol. The backend may reply, and so end
+ * the connection, during any request. Nothing is therefore freed before session_destroy().
+ *
+ * Thread: the shard that accepted the connection. No function does I/O or fails. */
+#ifndef WARREN_NODE_PROTOCOL_CONN_H
+#define WARREN_NODE_PROTOCOL_CONN_H
+
+#include <stdatomic.h>
+
+#include "base/fifo.h"
+#include "base/list.h"
+#include "node/access/rules/access.h"
+#include "node/protocols/common/protocol.h"
+#include "node/protocols/websocket/websocket.h"
+
+enum {
+    CONN_BUDGET_MS = 5,               /* of work on the input, after which the other connections come first */
+    CONN_ALARM_BYTES_MAX = 256 << 10, /* of input, beyond which a memory alarm stops the reading */
+    CONN_LOGIN_OUTPUT_MAX = 64 << 10, /* bytes of unread output before the login, beyond which the input waits */
+    CONN_OUTPUT_MAX = 4 << 20,        /* the same after the login */
+    CONN_DELIVERED_MAX = 64 << 20,    /* bytes of unread deliveries that do not count towards that */
+    CONN_LEAVE_TIMEOUT_MS = 5000,     /* for the broker to clean up, before the client gets the last frame */
+    CONN_FORCED_TIMEOUT_MS = 500,     /* the same when the node may be about to stop */
+    CONN_REFUSED_LINGER_MS = 3000,    /* before a client that was refused loses its socket */
+};
+
+enum conn_phase {
+    CONN_LOGIN, /* The protocol ends this phase. The functions below begin the last three. */
+    CONN_RUNNING,
+    CONN_LEAVING,   /* `last_frame` waits until the broker has cleaned up, or for the delay after a failed login. */
+    CONN_LINGERING, /* It has been sent, and the socket stays open for `linger_ms`. */
+    CONN_CLOSED,
+};
+
+enum conn_step {
+    CONN_ADVANCED,    /* The next step can follow at once. */
+    CONN_WAITS,       /* A frame waits for an event. */
+    CONN_NEEDS_INPUT, /* Nothing can be done before more bytes arrive. */
+};
+
+struct conn;
+
+struct conn_protocol {
+    struct session_protocol session; /* The broker's events, and listings. */
+
+    /* Does a small part of the work, usually one frame, and takes what is finished from `input`. The budget is checked
+     * between steps. No pointer into the input stays valid after a step. */
+    enum conn_step (*step)(struct conn *c, struct fifo *input);
+    /* Closes the backend's channels. It is called once, when the connection ends. */
+    void (*release)(struct conn *c);
+    /* Frees what the protocol's part of the session owns. */
+    void (*destroy)(struct conn *c);
+    /* Sends what has been collected during the turn. */
+    void (*turn_end)(struct conn *c);
+    /* The protocol's own timers in CONN_RUNNING. `tick` is also called when they are not due. */
+    uint64_t (*deadline_ms)(const struct conn *c);
+    void (*tick)(struct conn *c);
+    /* Ends a connection whose login took too long or, if `is_silent`, whose client has missed its heartbeats. */
+    void (*time_out)(struct conn *c, bool is_silent);
+
+    /* The remaining functions may be NULL. */
+
+    /* Takes whole frames of a client that is gone without carrying them out. Returns true at the client's goodbye. */
+    bool (*skim)(struct conn *c, struct fifo *input);
+    /* Frames the next piece of a body from conn_put_body(), and returns how many of its bytes that took. */
+    size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body);
+    void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
+    void (*written)(struct conn *c);
+    void (*alarm_changed)(struct conn *c);
+    void (*trim)(struct conn *c); /* Frees scratch space. */
+    void (*set_tls)(struct conn *c, const struct session_tls *tls);
+
+    struct slice heartbeat;
+    uint32_t trim_ms;    /* How long an active connection keeps empty buffers. */
+    bool reads_in_place; /* The input is not copied, and what has to wait normally stays with the caller. */
+    bool ignores_pings;  /* A WebSocket's ping is no heartbeat. */
+};
+
+struct conn {
+    struct session session;
+    struct principal *principal;
+    struct websocket *websocket; /* NULL: plain TCP. */
+    atomic_uint *counted_in;     /* See conn_count(). */
+    uint8_t phase;               /* enum conn_phase */
+
+    struct fifo input;
+    size_t left_with_caller; /* Bytes that session_input() will be given again. */
+    bool has_work;           /* The last step did not ask for input, so the client's silence means nothing. */
+    bool stalled;            /* The same, but the protocol may clear it when the awaited event has come. */
+    bool gathers;            /* Set with `reads_in_place` while a frame is too large to stay with the caller. */
+    bool deaf;               /* The input is discarded. */
+    bool hung_up, skims;     /* See session_hang_up(). */
+    bool memory_is_low;
+    bool blocked;      /* The input waits for the end of the alarm. */
+    const char *alarm; /* Its reason; NULL: there is none. */
+
+    struct buf output; /* The protocol appends its frames here. */
+    struct buf front;  /* What the socket has been given. */
+    struct list large; /* What comes between the two. */
+    size_t large_bytes;
+    size_t output_allowance; /* Bytes of deliveries that do not count towards CONN_OUTPUT_MAX. */
+
+    uint64_t now_ms, received_ms, sent_ms;
+    uint64_t beat_ms, silence_ms; /* The longest silence of the server, and of the client; 0: no limit. */
+    uint64_t phase_ends_ms;       /* The deadline of every phase but CONN_RUNNING. */
+    uint64_t trim_at_ms;          /* 0: never. */
+
+    struct buf last_frame;
+    uint32_t linger_ms;
+    unsigned partings;    /* Outstanding calls of session_parted(). */
+    bool awaits_partings; /* The last of them ends CONN_LEAVING. */
+    char *ended;          /* See conn_note_end(). */
+    uint64_t received_frames, sent_frames;
+};
+
+static inline struct conn *conn_of(const struct session *session)
+{
+    return (struct conn *)session;
+}
+
+static inline const struct conn_protocol *conn_protocol_of(const struct conn *c)
+{
+    return (const struct conn_protocol *)c->session.protocol;
+}
+
+/* --- Lifecycle and timers --- */
+
+/* `c` must be the start of a zeroed allocation, which also holds the initialised `principal`. session_destroy() frees
+ * both. `websocket` may be NULL. */
+void conn_init(struct conn *c, const struct conn_protocol *protocol, struct principal *principal,
+               const struct websocket_settings *websocket, uint32_t login_timeout_ms, uint64_t now_ms);
+/* Counts the connection until it ends. Returns false if that exceeds `max`; 0 is no limit. It may be repeated. */
+bool conn_count(struct conn *c, atomic_uint *connections, uint32_t max);
+/* Fills in the members of `info` that do not depend on the protocol, and leaves the others. */
+void conn_describe(const struct conn *c, struct session_info *info);
+/* For struct session_protocol: calls session_close() if the user has lost access. */
+void conn_registry_changed(struct session *session, uint64_t now_ms);
+
+/* Returns the earlier of a deadline and a timer, which is 0 if it is not running. */
+static inline uint64_t conn_earlier(uint64_t deadline_ms, uint64_t timer_ms)
+{
+    return timer_ms && timer_ms < deadline_ms ? timer_ms : deadline_ms;
+}
+
+static inline bool conn_is_due(const struct conn *c, uint64_t timer_ms)
+{
+    return timer_ms && c->now_ms >= timer_ms;
+}
+
+/* --- Input --- */
+
+/* Asks for a step although no input has arrived. Not for `reads_in_place`. */
+static inline void conn_wake(struct conn *c)
+{
+    c->has_work = c->stalled = true;
+}
+
+/* Returns true if the message in hand has to wait for the end of an alarm. */
+static inline bool conn_blocks_publish(struct conn *c)
+{
+    if (c->alarm) c->blocked = true;
+    return c->alarm != NULL;
+}
+
+/* --- Output --- */
+
+/* Returns the number of bytes that the client has not been sent yet. */
+static inline size_t conn_output_size(const struct conn *c)
+{
+    return c->front.size + c->large_bytes + c->output.size;
+}
+
+/* Returns true if the next frame has to wait, because the client does not read its replies. */
+static inline bool conn_output_is_full(const struct conn *c)
+{
+    size_t size = conn_output_size(c);
+    return size >= CONN_LOGIN_OUTPUT_MAX && (c->phase == CONN_LOGIN || size >= CONN_OUTPUT_MAX + c->output_allowance);
+}
+
+/* Returns true while the output is below its high water mark. It also serves struct session_protocol. */
+bool conn_wants_deliveries(const struct session *session);
+/* Completes the frame that was appended to `output` from `start` on. */
+void conn_emit(struct conn *c, size_t start);
+/* Follows conn_emit() for a frame that holds a whole delivery of any size. */
+void conn_delivered(struct conn *c);
+/* Sends a body after the present output, without copying it at once. Takes a reference to `blob`, which holds it. */
+void conn_put_body(struct conn *c, uint16_t channel, struct blob *blob, struct slice body);
+/* Discards the output and frees its memory. */
+void conn_output_close(struct conn *c);
+
+/* --- Closing. Set `last_frame` and `linger_ms` first, if the protocol needs them. --- */
+
+/* Keeps the first line of the first reason for the log. An orderly end has none. */
+void conn_note_end(struct conn *c, const char *reason);
+/* Ends an open connection. The last frame waits up to `timeout_ms` until unacknowledged messages are back in their
+ * queues and exclusive queues are deleted, because clients reconnect at once and rely on both. */
+void conn_leave(struct conn *c, uint32_t timeout_ms);
+/* Ends an open connection, and sends the last frame after exactly `delay_ms`, which may be 0. */
+void conn_leave_after(struct conn *c, uint32_t delay_ms);
+/* The same for a client that is refused. Its socket stays open and unheard for a while, to slow it down. */
+void conn_refuse(struct conn *c, const char *reason, uint32_t delay_ms);
+/* Closes at once, in any phase. An open connection counts as lost. `reason` may be empty. */
+void conn_drop(struct conn *c, const char *reason);
+/* Ends CONN_LEAVING. */
+void conn_send_last_frame(struct conn *c);
+/* For struct session_protocol. */
+void conn_parted(struct session *session, uint16_t channel);
+
+#endif

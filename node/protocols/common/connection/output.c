@@ -1,0 +1,115 @@
+/* The bytes on their way to the client. A socket moves the unwritten bytes after each write, so it gets a large message
+ * in pieces, each when it has written the one before. */
+#include "base/mem.h"
+#include "node/protocols/common/connection/conn.h"
+
+enum { PIECE_BYTES = 1 << 20 };
+
+struct large_output {
+    struct list link;
+    struct fifo frames;
+    struct blob *blob; /* Holds `body`, which follows the frames. NULL: there is none. */
+    struct slice body;
+    uint16_t channel;
+};
+
+static void destroy_large(struct large_output *large)
+{
+    list_remove(&large->link);
+    buf_close(&large->frames.bytes);
+    blob_unref(large->blob);
+    mem_free(large);
+}
+
+static void next_piece(struct conn *c)
+{
+    struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
+    struct slice frames = fifo_rest(&large->frames);
+    size_t size = frames.size < PIECE_BYTES ? frames.size : PIECE_BYTES;
+    if (size) {
+        buf_put(&c->front, frames.data, size);
+        large->frames.taken += size;
+    } else {
+        size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, large->body);
+        large->body = slice_of(large->body.data + size, large->body.size - size);
+    }
+    c->large_bytes -= size;
+    if (!fifo_rest(&large->frames).size && !large->body.size) destroy_large(large);
+}
+
+struct buf *session_output(struct session *s)
+{
+    struct conn *c = conn_of(s);
+    if (c->large_bytes) {
+        if (!c->front.size) next_piece(c);
+    } else if (c->front.size) {
+        buf_put_slice(&c->front, buf_slice(&c->output));
+        buf_clear(&c->output);
+    } else if (c->output.size) {
+        struct buf empty = c->front;
+        c->front = c->output;
+        c->output = empty;
+    }
+    return &c->front;
+}
+
+void session_written(struct session *s, uint64_t now_ms)
+{
+    struct conn *c = conn_of(s);
+    const struct conn_protocol *protocol = conn_protocol_of(c);
+    c->now_ms = c->sent_ms = now_ms;
+    /* The frames of a handshake are long, and many clients say little after it. */
+    if (c->phase == CONN_LOGIN && !conn_output_size(c)) conn_output_close(c);
+    else if (!c->trim_at_ms) c->trim_at_ms = now_ms + protocol->trim_ms;
+    if (protocol->written) protocol->written(c);
+}
+
+void session_drained(struct session *s, uint64_t now_ms)
+{
+    struct conn *c = conn_of(s);
+    c->now_ms = now_ms;
+    if (conn_protocol_of(c)->drained) conn_protocol_of(c)->drained(c);
+    conn_protocol_of(c)->turn_end(c);
+    session_output(s); /* The caller looks for new bytes in the buffer that it already has. */
+}
+
+bool conn_wants_deliveries(const struct session *session)
+{
+    const struct conn *c = conn_of(session);
+    return conn_output_size(c) < c->principal->settings->output_high_water;
+}
+
+void conn_emit(struct conn *c, size_t start)
+{
+    if (c->websocket) websocket_wrap(c->websocket, &c->output, start);
+    c->sent_frames++;
+}
+
+/* Deliveries alone can exceed CONN_OUTPUT_MAX. If they stopped the input, a client that sends before it reads on would
+ * wait forever, and its silence would go unnoticed. */
+void conn_delivered(struct conn *c)
+{
+    size_t size = conn_output_size(c);
+    c->output_allowance = size < CONN_DELIVERED_MAX ? size : CONN_DELIVERED_MAX;
+    if (c->output.size > (size_t)2 * PIECE_BYTES) conn_put_body(c, 0, NULL, (struct slice){0});
+}
+
+void conn_put_body(struct conn *c, uint16_t channel, struct blob *blob, struct slice body)
+{
+    struct large_output *large = mem_zalloc(sizeof *large);
+    large->frames.bytes = c->output;
+    large->blob = blob ? blob_ref(blob) : NULL;
+    large->body = body;
+    large->channel = channel;
+    c->large_bytes += c->output.size + body.size;
+    c->output = (struct buf){0};
+    list_append(&c->large, &large->link);
+}
+
+void conn_output_close(struct conn *c)
+{
+    LIST_FOR_SAFE(&c->large, link) destroy_large(LIST_ITEM(link, struct large_output, link));
+    buf_close(&c->front);
+    buf_close(&c->output);
+    c->large_bytes = 0;
+}
