@@ -9,11 +9,11 @@
 #include "node/queue/message/table.h"
 #include "tests/sim/swarm/amqp10_message.h"
 
-enum { SENDER, RECEIVER }; /* The handles of the two links. */
+enum { SENDER, RECEIVER, CONTROLLER }; /* The handles of the links. */
 enum { WINDOW = 1 << 30, DRAIN_GAP_MS = 15, SETTLED_CREDIT = 20 };
 
 static const struct amqp10_settings amqp10 = {
-    .default_vhost = "/", .session_max = 1, .link_max = 2, .link_credit = 170, .incoming_window = 400};
+    .default_vhost = "/", .session_max = 1, .link_max = 3, .link_credit = 170, .incoming_window = 400};
 
 static void send_frame(struct amqp10_gateway *g, struct amqp10_performative performative)
 {
@@ -22,17 +22,18 @@ static void send_frame(struct amqp10_gateway *g, struct amqp10_performative perf
 
 static void attach(struct amqp10_gateway *g, uint32_t handle, const struct amqp10_terminus *source)
 {
+    static const char *const names[] = {"sender", "receiver", "controller"};
     struct buf termini = {0};
     amqp10_terminus_put(&termini, source);
     size_t size = termini.size;
-    amqp10_terminus_put(&termini, &(struct amqp10_terminus){AMQP10_TARGET});
-    struct amqp10_attach link = {.name = slice_str(handle == SENDER ? "sender" : "receiver"),
+    amqp10_terminus_put(&termini, &(struct amqp10_terminus){handle == CONTROLLER ? AMQP10_COORDINATOR : AMQP10_TARGET});
+    struct amqp10_attach link = {.name = slice_str(names[handle]),
                                  .handle = handle,
                                  .is_receiver = handle == RECEIVER,
                                  .snd_settle_mode = g->is_settled ? AMQP10_SEND_SETTLED : AMQP10_SEND_UNSETTLED,
                                  .source = slice_of(termini.data, size),
                                  .target = slice_of(termini.data + size, termini.size - size),
-                                 .initial_delivery_count = {handle == SENDER, 0}};
+                                 .initial_delivery_count = {handle != RECEIVER, 0}};
     send_frame(g, (struct amqp10_performative){AMQP10_ATTACH, .attach = link});
     buf_close(&termini);
 }
@@ -52,15 +53,15 @@ struct session *amqp10_gateway_open(struct amqp10_gateway *g, const struct sessi
     amqp10_protocol_header_put(&g->to_session, AMQP10_LAYER_AMQP);
     send_frame(g, (struct amqp10_performative){AMQP10_OPEN, .open = {slice_str(name), slice_str(host), g->frame_max}});
     send_frame(g, (struct amqp10_performative){
-                      AMQP10_BEGIN, .begin = {.incoming_window = WINDOW, .outgoing_window = WINDOW, .handle_max = 1}});
+                      AMQP10_BEGIN, .begin = {.incoming_window = WINDOW, .outgoing_window = WINDOW, .handle_max = 2}});
     attach(g, SENDER, &(struct amqp10_terminus){AMQP10_SOURCE});
     return g->session;
 }
 
 void amqp10_gateway_close(struct amqp10_gateway *g)
 {
-    struct buf *const buffers[] = {&g->to_session, &g->from_session, &g->to_client, &g->address,
-                                   &g->properties, &g->body,         &g->transfers, &g->incoming};
+    struct buf *const buffers[] = {&g->to_session, &g->from_session, &g->to_client, &g->address,    &g->properties,
+                                   &g->body,       &g->transfers,    &g->incoming,  &g->transaction};
     for (size_t i = 0; i < sizeof buffers / sizeof buffers[0]; i++) buf_close(buffers[i]);
     *g = (struct amqp10_gateway){0};
 }
@@ -77,20 +78,54 @@ static void begin_publish(struct amqp10_gateway *g, const struct amqp_basic_publ
     else buf_printf(&g->address, "/exchanges/amq.direct");
 }
 
-static void end_publish(struct amqp10_gateway *g)
+static void put_transactional_state(const struct amqp10_gateway *g, struct buf *out, struct slice outcome)
 {
-    struct buf message = {0}, frame = {0};
+    amqp10_state_put(out, &(struct amqp10_state){AMQP10_TRANSACTIONAL_STATE, .txn_id = buf_slice(&g->transaction),
+                                                 .outcome = outcome});
+}
+
+/* Closes `message`. */
+static void queue_transfers(struct amqp10_gateway *g, uint32_t handle, struct buf message)
+{
+    struct buf state = {0}, frame = {0};
     uint32_t id = g->publishes++;
-    struct amqp10_transfer transfer = {SENDER, amqp10_some(id), slice_of(&id, sizeof id), amqp10_some(0)};
-    swarm_amqp10_message_put(&message, buf_slice(&g->address), buf_slice(&g->properties), buf_slice(&g->body));
+    if (handle == SENDER && g->transaction.size) put_transactional_state(g, &state, (struct slice){0});
+    struct amqp10_transfer transfer = {handle, amqp10_some(id), slice_of(&id, sizeof id), amqp10_some(0),
+                                       .state = buf_slice(&state)};
     for (size_t at = 0; at < message.size; buf_clear(&frame)) {
-        buf_put_u8(&g->transfers, at == 0);
+        buf_put_u8(&g->transfers, at == 0 && handle == SENDER);
         at += amqp10_frame_put_transfer(&frame, 0, &transfer, slice_of(message.data + at, message.size - at),
                                         g->frame_max);
         buf_put_counted(&g->transfers, buf_slice(&frame));
     }
     buf_close(&message);
+    buf_close(&state);
     buf_close(&frame);
+}
+
+static void end_publish(struct amqp10_gateway *g)
+{
+    struct buf message = {0};
+    swarm_amqp10_message_put(&message, buf_slice(&g->address), buf_slice(&g->properties), buf_slice(&g->body));
+    queue_transfers(g, SENDER, message);
+}
+
+static void send_control(struct amqp10_gateway *g, struct amqp10_state request)
+{
+    struct buf message = {0};
+    buf_put(&message, "\0\x53\x77", 3); /* amqp-value */
+    amqp10_state_put(&message, &request);
+    queue_transfers(g, CONTROLLER, message);
+}
+
+static void next_transaction(struct amqp10_gateway *g, unsigned method)
+{
+    if (method == AMQP_TX_SELECT) attach(g, CONTROLLER, &(struct amqp10_terminus){AMQP10_SOURCE});
+    else
+        send_control(g, (struct amqp10_state){AMQP10_DISCHARGE, .txn_id = buf_slice(&g->transaction),
+                                              .fail = method == AMQP_TX_ROLLBACK});
+    send_control(g, (struct amqp10_state){AMQP10_DECLARE});
+    g->tx_reply = method + 1; /* Its -ok. */
 }
 
 static void translate_content(struct amqp10_gateway *g, const struct amqp_frame *frame)
@@ -164,7 +199,7 @@ static void renew_credit(struct amqp10_gateway *g, uint64_t now_ms)
 
 static void settle(struct amqp10_gateway *g, uint64_t tag, struct amqp10_state state)
 {
-    struct buf annotations = {0}, encoded = {0};
+    struct buf annotations = {0}, encoded = {0}, transactional = {0};
     size_t at = amqp10_open_map(&annotations);
     amqp10_put_symbol(&annotations, slice_str(AMQP10_GATEWAY_ANNOTATION));
     amqp10_put_ulong(&annotations, tag);
@@ -172,8 +207,15 @@ static void settle(struct amqp10_gateway *g, uint64_t tag, struct amqp10_state s
     if (state.code == AMQP10_MODIFIED) state.message_annotations = buf_slice(&annotations);
     amqp10_state_put(&encoded, &state);
     struct amqp10_disposition disposition = {true, (uint32_t)tag - 1, .settled = true, .state = buf_slice(&encoded)};
+    if (g->transaction.size) { /* An unsettled delivery stays with the client after a rollback. */
+        put_transactional_state(g, &transactional, disposition.state);
+        disposition.state = buf_slice(&transactional);
+        disposition.settled = false;
+        g->uncommitted++;
+    }
     send_frame(g, (struct amqp10_performative){AMQP10_DISPOSITION, .disposition = disposition});
-    g->held--;
+    g->held -= disposition.settled;
+    buf_close(&transactional);
     buf_close(&annotations);
     buf_close(&encoded);
 }
@@ -203,6 +245,11 @@ static void translate_method(struct amqp10_gateway *g, const struct amqp_method 
         settle(g, m->basic_nack.delivery_tag,
                (struct amqp10_state){AMQP10_MODIFIED, .delivery_failed = m->basic_nack.delivery_tag % 2,
                                      .undeliverable_here = !m->basic_nack.requeue});
+        return;
+    case AMQP_TX_SELECT:
+    case AMQP_TX_COMMIT:
+    case AMQP_TX_ROLLBACK:
+        next_transaction(g, amqp_method_number(m));
         return;
     case AMQP_BASIC_CANCEL:
         send_frame(g, (struct amqp10_performative){AMQP10_DETACH, .detach = {RECEIVER, .closed = true}});
@@ -272,10 +319,22 @@ static void on_transfer(struct amqp10_gateway *g, const struct amqp10_frame *f)
     buf_clear(&g->incoming);
 }
 
+static void on_transaction_state(struct amqp10_gateway *g, const struct amqp10_state *state)
+{
+    if (state->code == AMQP10_REJECTED) tell(g, amqp_method_of(AMQP_CONNECTION_CLOSE));
+    if (state->code != AMQP10_DECLARED) return;
+    buf_set(&g->transaction, state->txn_id);
+    if (g->tx_reply == AMQP_TX_COMMIT_OK) g->held -= g->uncommitted;
+    g->uncommitted = 0;
+    tell(g, amqp_method_of(g->tx_reply));
+}
+
 static void on_disposition(struct amqp10_gateway *g, const struct amqp10_disposition *d)
 {
     struct amqp10_state state;
     CHECK(amqp10_state_read(d->state, &state));
+    if (g->tx_reply && d->is_receiver) on_transaction_state(g, &state);
+    if (g->tx_reply) return;
     for (uint32_t id = d->first; d->is_receiver && id <= (d->last.present ? d->last.value : d->first); id++) {
         struct amqp_method m = amqp_method_of(state.code == AMQP10_ACCEPTED   ? AMQP_BASIC_ACK
                                               : state.code == AMQP10_RELEASED ? AMQP_BASIC_REJECT
@@ -307,7 +366,7 @@ static void translate_frame(struct amqp10_gateway *g, const struct amqp10_frame 
 {
     const struct amqp10_performative *p = &f->performative;
     if (p->code == AMQP10_BEGIN) g->sent_frames_max = p->begin.incoming_window;
-    if (p->code == AMQP10_ATTACH && p->attach.is_receiver) tell(g, amqp_method_of(AMQP_CONFIRM_SELECT_OK));
+    if (p->code == AMQP10_ATTACH && p->attach.handle == SENDER) tell(g, amqp_method_of(AMQP_CONFIRM_SELECT_OK));
     if (p->code == AMQP10_ATTACH && !p->attach.is_receiver && p->attach.source.size) {
         g->is_subscribed = true;
         g->delivery_count = g->delivery_limit = p->attach.initial_delivery_count.value;

@@ -32,6 +32,11 @@ struct amqp10_gateway {
     bool drains, is_draining, is_subscribed, is_settled, has_incoming;
     uint32_t prefetch, held, incoming_id, received_frames, delivery_count, delivery_limit;
     uint64_t next_drain_ms;
+
+    /* Transactions. The client gets `tx_reply` when the next one has been declared. */
+    struct buf transaction; /* Its ID; empty: there is none. */
+    unsigned tx_reply;
+    uint32_t uncommitted; /* Of `held`. */
 };
 
 /* Creates the connection, which the caller destroys, and begins the login. confirm.select-ok reports its success.

@@ -2,6 +2,7 @@
 #include "node/protocols/common/session.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/temporary.h"
 
 void clients_create(struct swarm *s)
 {
@@ -14,6 +15,8 @@ void clients_create(struct swarm *s)
     for (unsigned p = 0; p < plan->publishers; p++) s->publishers[p] = publisher_create(s, p);
     for (unsigned q = 0; q < plan->queue_count; q++)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) s->consumers[q][c] = consumer_create(s, q, c);
+    if (plan->exclusive_queues) s->exclusive = temporary_create(s, true);
+    if (plan->non_durable_queues) s->non_durable = temporary_create(s, false);
     if (s->w->options.mqtt) s->fleet = fleet_create(s);
 }
 
@@ -25,6 +28,8 @@ void clients_stop(struct swarm *s)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_destroy(s->consumers[q][c]);
     for (unsigned v = 0; v < plan->vhosts; v++) mover_destroy(s->movers[v]);
     inspector_destroy(s->inspector);
+    temporary_destroy(s->exclusive);
+    temporary_destroy(s->non_durable);
     fleet_destroy(s->fleet);
     s->fleet = NULL;
     while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
@@ -47,6 +52,8 @@ void clients_tick(struct swarm *s)
     for (unsigned q = 0; q < plan->queue_count; q++)
         for (unsigned c = 0; c < PLAN_CONSUMERS_PER_QUEUE_MAX; c++) consumer_tick(s->consumers[q][c]);
     for (unsigned i = 0; i < s->w->log_client_count; i++) log_client_tick(s->w->log_clients[i]);
+    temporary_tick(s->exclusive);
+    temporary_tick(s->non_durable);
     fleet_tick(s->fleet);
 }
 
@@ -84,6 +91,8 @@ const char *clients_unfinished(const struct swarm *s)
             if (!consumer_is_done(s->consumers[q][c])) return "a consumer cannot subscribe or finish";
     for (unsigned i = 0; i < s->w->log_client_count; i++)
         if (!log_client_content(s->w->log_clients[i])) return "a client of the stream protocol does not finish";
+    if (!temporary_is_done(s->exclusive)) return "an exclusive queue outlives its connection";
+    if (!temporary_is_done(s->non_durable)) return "a non-durable queue is not deleted";
     if (health_backlog(s)) return "messages are never delivered or forwarded";
     return fleet_unfinished(s->fleet);
 }

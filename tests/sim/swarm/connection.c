@@ -26,7 +26,7 @@ void connection_send(struct connection *c, uint16_t channel, const struct amqp_m
     amqp_method_put(&c->input, channel, method);
 }
 
-static void send_empty(struct connection *c, uint16_t channel, unsigned number)
+void connection_send_empty(struct connection *c, uint16_t channel, unsigned number)
 {
     struct amqp_method method = amqp_method_of(number);
     connection_send(c, channel, &method);
@@ -43,7 +43,7 @@ void connection_drop(struct connection *c)
     broker_connection_close(c->broker);
     list_remove(&c->link);
     c->node = 0;
-    c->ready = c->closing = c->blocked = c->without_acks = false;
+    c->ready = c->closing = c->blocked = c->without_acks = c->is_transactional = false;
     c->retry_ms = swarm_soon_ms(c->s, RECONNECT_MS);
     buf_clear(&c->input);
     if (c->handlers->closed) c->handlers->closed(c->owner);
@@ -53,7 +53,7 @@ void connection_drop(struct connection *c)
 void connection_goodbye(struct connection *c)
 {
     if (!c->ready) return;
-    send_empty(c, 0, AMQP_CONNECTION_CLOSE);
+    connection_send_empty(c, 0, AMQP_CONNECTION_CLOSE);
     c->ready = false;
     c->closing = true;
 }
@@ -104,8 +104,8 @@ void connection_publish(struct connection *c, struct message *m)
     m->connection = c->number;
     if (c->speaks_stomp) m->mandatory = false; /* STOMP cannot return a message. */
     if (c->speaks_amqp10) m->mandatory = true; /* AMQP 1.0 always does, as the outcome "released". */
-    wire_put_message(&c->input, PUBLISH_CHANNEL, m, c->s->w->session.frame_max);
-    await_confirm(c, m, false);
+    wire_put_message(&c->input, c->is_transactional ? OWNER_CHANNEL : PUBLISH_CHANNEL, m, c->s->w->session.frame_max);
+    if (!c->is_transactional) await_confirm(c, m, false);
     world_say(c->s->w, "connection %u publishes message %u", c->number, m->id);
 }
 
@@ -189,9 +189,9 @@ static bool on_method(struct connection *c, const struct amqp_method *m)
         on_tune(c, m);
         return true;
     case AMQP_CONNECTION_OPEN_OK:
-        send_empty(c, OWNER_CHANNEL, AMQP_CHANNEL_OPEN);
-        send_empty(c, PUBLISH_CHANNEL, AMQP_CHANNEL_OPEN);
-        send_empty(c, PUBLISH_CHANNEL, AMQP_CONFIRM_SELECT);
+        connection_send_empty(c, OWNER_CHANNEL, AMQP_CHANNEL_OPEN);
+        connection_send_empty(c, PUBLISH_CHANNEL, AMQP_CHANNEL_OPEN);
+        connection_send_empty(c, PUBLISH_CHANNEL, AMQP_CONFIRM_SELECT);
         return true;
     case AMQP_CHANNEL_OPEN_OK:
         return true;

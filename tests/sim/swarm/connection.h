@@ -50,6 +50,7 @@ struct connection {
     uint16_t shard;
     bool ready, closing, blocked;
     bool without_acks; /* it has a no-ack consumer */
+    bool is_transactional; /* The owner has sent tx.select, and publishes on its own channel. */
     uint64_t retry_ms, opened_ms;
     struct broker_connection *broker;
     struct session *session;
@@ -76,6 +77,7 @@ void connection_drop(struct connection *c);    /* as if the socket broke */
 void connection_goodbye(struct connection *c); /* with connection.close */
 
 void connection_send(struct connection *c, uint16_t channel, const struct amqp_method *method);
+void connection_send_empty(struct connection *c, uint16_t channel, unsigned number);
 void connection_publish(struct connection *c, struct message *message);
 void connection_decide(struct connection *c, struct message *half_message);
 size_t connection_unconfirmed(const struct connection *c);

@@ -1,6 +1,7 @@
 /* A consumer of one queue, or a reader of a stream or replay log. It comes and goes, so that backlogs build up. Each
  * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them.
- * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. */
+ * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. A
+ * transactional consumer does both in one transaction, which it sometimes rolls back first. */
 #include "node/queue/message/table.h"
 #include "tests/sim/swarm/connection.h"
 
@@ -9,6 +10,7 @@ enum {
     POLL_GAP_MS = 30,
     READ_SILENCE_MS = 400, /* a final read is complete after this time without a message */
     REUSE_KEY_MS = 5,
+    TRANSACTION_DELIVERIES_MAX = 8,
 };
 
 enum mode { CONSUME, CONSUME_WITHOUT_ACKS, POLL, READ_SOME, READ_ALL };
@@ -37,6 +39,10 @@ struct consumer {
     struct held *held;
     size_t held_count, held_capacity;
 
+    bool awaits_tx_reply;
+    struct delivery *committing[TRANSACTION_DELIVERIES_MAX];
+    size_t committing_count;
+
     uint32_t acked_key; /* it is published again on this connection, just after its ack */
     uint64_t reuse_key_ms;
 };
@@ -53,15 +59,29 @@ static struct vhost_operator *operator_of(const struct consumer *c)
 
 /* --- events of the connection --- */
 
+static void record_commit(struct consumer *c)
+{
+    while (c->committing_count) {
+        struct delivery *d = c->committing[--c->committing_count];
+        d->committed_ms = swarm_now_ms(c->s);
+        d->is_ack_proven = d->outcome == ACKED;
+        if (d->relayed) d->relayed->confirmed_ms = d->committed_ms;
+    }
+}
+
 static void on_method(void *owner, const struct amqp_method *m)
 {
     struct consumer *c = owner;
     c->heard_ms = swarm_now_ms(c->s);
+    if (m->class_id == AMQP_CLASS_TX) c->awaits_tx_reply = false;
+    if (amqp_method_number(m) == AMQP_TX_COMMIT_OK) record_commit(c);
     if (amqp_method_number(m) == AMQP_BASIC_CONSUME_OK) c->subscribed = true;
     if (amqp_method_number(m) == AMQP_BASIC_GET_EMPTY) c->polling = false;
     if (amqp_method_number(m) != AMQP_BASIC_CANCEL) return;
     c->subscribed = false;
-    connection_goodbye(&c->connection);
+    /* A worker that was too slow still tries to commit. */
+    if (c->connection.is_transactional && c->held_count) c->held[0].due_ms = c->leave_ms = 0;
+    else connection_goodbye(&c->connection);
 }
 
 static struct delivery *record_delivery(struct consumer *c, const struct received *r)
@@ -110,7 +130,7 @@ static void on_closed(void *owner)
         operator_queue_may_be_gone(operator_of(c), c->queue, c->subscription->from_ms);
     c->subscription = NULL;
     c->subscribed = c->polling = false;
-    c->held_count = 0;
+    c->held_count = c->committing_count = 0;
     c->acked_key = 0;
     c->join_ms = swarm_soon_ms(c->s, (uint64_t)DRAW(c->s->random, 20, 500, 3000));
 }
@@ -169,8 +189,11 @@ static void draw_behaviour(struct consumer *c)
     c->requeue_percent = (unsigned)DRAW(s->random, 0, 5, 40);
     c->leave_ms = swarm_soon_ms(s, (uint64_t)DRAW(s->random, 500, 3000, 20000));
     c->relay_target = NONE;
-    if (s->phase == PHASE_LOAD && s->plan.relays && random_percent(s->random, 50))
+    c->connection.is_transactional = s->phase == PHASE_LOAD && s->plan.transactions &&
+                                     (c->mode == CONSUME || c->mode == POLL) && random_percent(s->random, 70);
+    if (s->phase == PHASE_LOAD && (s->plan.relays || c->connection.is_transactional) && random_percent(s->random, 50))
         c->relay_target = plan_draw_queue(&s->plan, queue_of(c)->vhost, s->random);
+    if (c->connection.is_transactional && queue_of(c)->deduplicates) c->relay_target = c->queue;
     if (s->phase == PHASE_LOAD) return;
     c->mode = c->number ? READ_ALL : CONSUME;
     c->hold_ms = c->reject_percent = c->requeue_percent = 0;
@@ -192,6 +215,12 @@ static void put_read_position(struct consumer *c, struct buf *arguments)
         amqp_table_put_string(arguments, "x-stream-reference", slice_str("reader"));
 }
 
+static void send_tx_method(struct consumer *c, unsigned method)
+{
+    connection_send_empty(&c->connection, OWNER_CHANNEL, method);
+    c->awaits_tx_reply = true;
+}
+
 static void subscribe(struct consumer *c)
 {
     struct buf arguments = {0};
@@ -206,6 +235,7 @@ static void subscribe(struct consumer *c)
     c->subscription->cancelled = c->mode >= READ_SOME; /* a reader takes nothing from the queue */
     world_say(c->s->w, "connection %u subscribes to %s, mode %d", c->connection.number, plan_queue_name(c->queue),
               c->mode);
+    if (c->connection.is_transactional) send_tx_method(c, AMQP_TX_SELECT);
     if (c->mode == POLL) return;
 
     qos.basic_qos.prefetch_count = c->phase == PHASE_LOAD ? (uint16_t)DRAW(c->s->random, 1, 5, 50) : DRAIN_PREFETCH;
@@ -262,26 +292,38 @@ static void settle(struct consumer *c, struct held held)
     }
     connection_send(&c->connection, OWNER_CHANNEL, &m);
     if (!d) return;
-    d->is_uncounted = is_amqp10_return;
+    if (!d->committed_ms) d->is_uncounted = is_amqp10_return;
     d->is_modified = is_amqp10_return && amqp_method_number(&m) == AMQP_BASIC_NACK;
     d->outcome = outcome;
     d->settled_ms = swarm_now_ms(c->s);
+    if (c->connection.is_transactional) return;
     if (outcome == ACKED && queue_of(c)->deduplicates && !c->acked_key && random_percent(c->s->random, 20)) {
         c->acked_key = d->message->dedup_key;
         c->reuse_key_ms = swarm_now_ms(c->s) + REUSE_KEY_MS;
     }
 }
 
+/* Returns NULL if the consumer makes no copy of this delivery. */
+static struct message *publish_copy_of(struct consumer *c, const struct delivery *d)
+{
+    if (!d || c->relay_target == NONE || d->message->is_relayed) return NULL;
+    struct message *copy = history_add_message(&c->s->history);
+    copy->key = (unsigned)c->relay_target;
+    copy->is_relayed = true;
+    copy->mandatory = !c->connection.is_transactional;
+    if (c->connection.is_transactional && copy->key == c->queue) {
+        copy->replaces = d->message;
+        copy->dedup_key = d->message->dedup_key;
+    }
+    connection_publish(&c->connection, copy);
+    return copy;
+}
+
 /* Publishes the copy if there is none yet. Returns true until the broker has answered. */
 static bool waits_for_relay(struct consumer *c, struct delivery *d)
 {
-    if (!d || c->relay_target == NONE || d->message->is_relayed) return false;
-    if (!d->relayed) {
-        d->relayed = history_add_message(&c->s->history);
-        d->relayed->key = (unsigned)c->relay_target;
-        d->relayed->mandatory = d->relayed->is_relayed = true;
-        connection_publish(&c->connection, d->relayed);
-    }
+    if (d && !d->relayed) d->relayed = publish_copy_of(c, d);
+    if (!d || !d->relayed) return false;
     return d->relayed->confirmed_ms == NEVER && !d->relayed->nacked;
 }
 
@@ -292,6 +334,37 @@ static void settle_due(struct consumer *c)
         if (c->held[i].due_ms <= swarm_now_ms(c->s) && !waits_for_relay(c, c->held[i].delivery)) settle(c, c->held[i]);
         else c->held[kept++] = c->held[i];
     c->held_count = kept;
+}
+
+/* The delivery stays with the consumer. */
+static void roll_back(struct consumer *c, struct held held)
+{
+    struct message *copy = publish_copy_of(c, held.delivery);
+    if (copy) copy->is_rolled_back = true;
+    settle(c, (struct held){held.tag});
+    send_tx_method(c, AMQP_TX_ROLLBACK);
+}
+
+static void commit_due(struct consumer *c)
+{
+    size_t count = 0;
+    if (c->awaits_tx_reply || !c->held_count || c->held[0].due_ms > swarm_now_ms(c->s)) return;
+    if (random_percent(c->s->random, 15)) {
+        roll_back(c, c->held[0]);
+        return;
+    }
+    for (; count < c->held_count && count < TRANSACTION_DELIVERIES_MAX; count++) {
+        struct delivery *d = c->held[count].delivery;
+        if (d) {
+            d->relayed = publish_copy_of(c, d);
+            d->committed_ms = NEVER;
+            c->committing[c->committing_count++] = d;
+        }
+        settle(c, c->held[count]);
+    }
+    c->held_count -= count;
+    memmove(c->held, c->held + count, c->held_count * sizeof *c->held);
+    send_tx_method(c, AMQP_TX_COMMIT);
 }
 
 static void reuse_key(struct consumer *c)
@@ -316,7 +389,8 @@ static void poll_queue(struct consumer *c)
 static void work(struct consumer *c)
 {
     uint64_t now_ms = swarm_now_ms(c->s);
-    settle_due(c);
+    if (c->connection.is_transactional) commit_due(c);
+    else settle_due(c);
     if (c->acked_key && now_ms >= c->reuse_key_ms && c->s->phase == PHASE_LOAD) reuse_key(c);
     if (c->mode == POLL && !c->polling && now_ms >= c->poll_ms) poll_queue(c);
     if (c->mode == READ_ALL && c->subscribed) c->s->history.read_at_end[c->queue] = true;

@@ -60,11 +60,12 @@ struct delivery {
     const struct event *subscription;
     uint64_t sequence; /* counts the deliveries of the run */
     uint64_t at_ms, settled_ms;
+    uint64_t committed_ms; /* When the commit of its outcome succeeded, or NEVER. 0: there was no transaction. */
     enum outcome outcome;
     struct message *relayed;         /* the copy that the consumer published before it settled; or NULL */
     bool in_doubt;                   /* A fork may have undone it, or its settlement (../pair/model.c). */
     bool explained;                  /* used by the model */
-    bool is_ack_proven;              /* Its consumer has prefetch 1, acked it, and then received another message. */
+    bool is_ack_proven;              /* By a commit, or with prefetch 1 by the next delivery. */
     const struct delivery *previous; /* to the same subscription, or NULL */
     struct delivery *next;
 };
@@ -81,6 +82,8 @@ struct message {
     int64_t producer;   /* with the ID as its sequence */
     bool mandatory;
     bool is_relayed; /* It is the copy that a consumer has made of another message. */
+    bool is_rolled_back;
+    const struct message *replaces; /* Its transaction acks this message, which has the same deduplication key. */
 
     unsigned attempts, connection;  /* of the last attempt */
     uint64_t sent_ms, confirmed_ms; /* first attempt; NEVER without a confirm */

@@ -29,6 +29,7 @@ static void print_deliveries(const struct message *m, FILE *out)
                 d->at_ms, d->connection, d->redelivered ? ", redelivered" : "", d->has_died ? ", with x-death" : "",
                 outcomes[d->outcome]);
         print_time(out, " at ", d->settled_ms);
+        if (d->committed_ms) fprintf(out, d->committed_ms == NEVER ? ", commit unconfirmed" : ", committed");
         if (d->relayed) fprintf(out, ", relayed to %s as message %u", plan_queue_name(d->relayed->key), d->relayed->id);
         if (d->in_doubt) fprintf(out, ", perhaps after the cut");
         fprintf(out, "\n");

@@ -27,7 +27,7 @@ uint64_t model_due_ms(const struct history *h, uint64_t start_ms, int64_t durati
 
 bool model_settlement_is_certain(const struct history *h, const struct delivery *d)
 {
-    if (d->in_doubt || !history_was_calm(h, d->at_ms, d->settled_ms)) return false;
+    if (d->in_doubt || d->committed_ms == NEVER || !history_was_calm(h, d->at_ms, d->settled_ms)) return false;
     uint64_t effective_ms = history_settled_ms(h, d->settled_ms);
     if (d->subscription->ended_ms < effective_ms) return false;
     /* An acknowledgement counts only once it is committed (docs/concepts.md), and a node may stop while it waits. */

@@ -25,6 +25,8 @@ static bool check_repetitions(const struct history *h, const struct delivery *d,
         if (other->returns == d->returns && other->is_uncounted && d->redelivered) continue; /* It may be earlier. */
         if (!other->redelivered)
             return model_report(finding, m, "message %u was repeated without the redelivered flag", m->id);
+        if (d->is_ack_proven && d->committed_ms)
+            return model_report(finding, m, "message %u was repeated after its ack was committed", m->id);
         if (d->is_ack_proven)
             return model_report(
                 finding, m, "message %u was repeated after its worker had acked it and received the next one", m->id);

@@ -91,7 +91,8 @@ static bool was_consumed_before(const struct history *h, const struct message *e
     while (last && last->outcome >= READ) last = last->next;
     if (!last || last->outcome != ACKED || model_may_have_copies(h, earlier)) return false;
     unsigned gap_ms = last->connection == m->connection ? ACK_TO_PUBLISH_MS : ACK_TO_PUBLISH_ELSEWHERE_MS;
-    return last->settled_ms + gap_ms <= m->sent_ms && model_settlement_is_certain(h, last);
+    return later(last->settled_ms, last->committed_ms) <= m->sent_ms && last->settled_ms + gap_ms <= m->sent_ms &&
+           model_settlement_is_certain(h, last);
 }
 
 /* docs/use/half-messages.md: a group forgets old outcomes. A half message that is published again after it was abandoned
@@ -113,6 +114,7 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     for (size_t i = 0; i < s->h->message_count; i++) {
         const struct message *other = s->h->messages[i];
         if (other == s->message || other->dedup_key != s->message->dedup_key || other->sent_ms > until_ms) continue;
+        if (!has_window && other == s->message->replaces && !model_may_have_copies(s->h, other)) continue;
         if (has_window || !was_consumed_before(s->h, other, s->message)) return true;
     }
     return false;
@@ -336,7 +338,10 @@ static bool explain_delivery(struct search *s, const struct delivery *d)
     const struct message *m = s->message;
     /* If the ack of a relay has survived a fork, so has the copy that was confirmed before it. */
     if (d->in_doubt && d->outcome == ACKED && d->relayed) return copy_is_accounted_for(s, d->relayed);
-    if (d->outcome == ACKED || d->outcome > READ) return true;
+    /* A commit that has failed may have applied its ack, but only if it has stored the copy. */
+    bool may_be_acked =
+        d->outcome == ACKED && (d->committed_ms != NEVER || !d->relayed || copy_is_accounted_for(s, d->relayed));
+    if (may_be_acked || d->outcome > READ) return true;
     struct place place = {.queue = d->queue,
                           .key = d->key,
                           .died_in = d->died_in,
@@ -349,7 +354,7 @@ static bool explain_delivery(struct search *s, const struct delivery *d)
         return !s->h->read_at_end[d->queue] || is_kept(s, place);
     }
     if (d->outcome != REJECTED) return leaves_queue_entered_at(s, place, m->sent_ms);
-    if (is_dead_lettered(s, place, true, history_settled_ms(s->h, d->settled_ms))) return true;
+    if (is_dead_lettered(s, place, true, history_settled_ms(s->h, later(d->settled_ms, d->committed_ms)))) return true;
     if (may_be_deleted_while_unacked(s->h, place)) return true;
     return !model_settlement_is_certain(s->h, d) && leaves_queue_entered_at(s, place, m->sent_ms);
 }

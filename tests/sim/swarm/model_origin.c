@@ -127,7 +127,8 @@ static bool check_delivery(const struct reach *r, const struct delivery *d, stru
 {
     const struct message *m = d->message;
     const char *problem = NULL;
-    if (r->earliest_ms[d->queue] == NEVER)
+    if (m->is_rolled_back) problem = "was rolled back";
+    else if (r->earliest_ms[d->queue] == NEVER)
         problem =
             m->half.intent != NOT_HALF && !may_be_committed(m) ? "was not committed" : "had no way into that queue";
     else if (r->earliest_ms[d->queue] > d->at_ms) problem = "was not due there yet";

@@ -353,6 +353,14 @@ void plan_draw_administration(struct plan *plan)
     faults[FAULT_JOIN] = random_percent(&random, 70);
 }
 
+void plan_draw_clients(struct plan *plan)
+{
+    struct random random = {random_u64(&(struct random){plan->seed ^ 0xc11e275})};
+    plan->transactions = random_percent(&random, 35);
+    plan->exclusive_queues = random_percent(&random, 20);
+    plan->non_durable_queues = random_percent(&random, 20);
+}
+
 unsigned plan_zone_of(const struct plan *plan, unsigned node)
 {
     if (!plan->witness) return node % PLAN_ZONES;
@@ -445,6 +453,8 @@ void plan_print(const struct plan *plan, FILE *out)
             plan->publishers, plan->publish_gap_ms, plan->body_bytes, plan->burst);
     for (int f = 0; f < FEATURE_COUNT; f++)
         if (plan->uses[f]) fprintf(out, " %s", features[f].name);
+    fprintf(out, "%s%s%s", plan->transactions ? " transactions" : "", plan->exclusive_queues ? " exclusive-queues" : "",
+            plan->non_durable_queues ? " non-durable-queues" : "");
     fprintf(out, "\n  faults:");
     for (int f = 0; f < FAULT_COUNT; f++)
         if (plan->faults[f]) fprintf(out, " %s", fault_names[f]);

@@ -159,6 +159,8 @@ struct plan {
     unsigned operation_gap_ms, move_gap_ms, fault_gap_ms;
     bool only_lifts_policies; /* all policies are set before the load begins */
     bool relays;              /* some consumers publish a copy to another queue, and ack after its confirm */
+    bool transactions;        /* Some consumers publish such a copy and settle in one transaction. */
+    bool exclusive_queues, non_durable_queues; /* temporary.h */
     uint8_t site;             /* tells the nodes of several clusters apart */
     bool one_move_route;      /* all moves in a vhost have the same source and target */
     struct bounds_plan bounds;
@@ -173,6 +175,8 @@ void plan_draw(struct plan *plan, uint64_t seed);
 void plan_draw_zones(struct plan *plan, unsigned percent);
 /* Adds edited configuration files, changes of the members and forced recoveries to some plans. */
 void plan_draw_administration(struct plan *plan);
+/* Adds transactions, and exclusive and non-durable queues, to some plans. Their checks assume a single cluster. */
+void plan_draw_clients(struct plan *plan);
 unsigned plan_zone_of(const struct plan *plan, unsigned node);
 const char *plan_zone_name(unsigned zone);
 void plan_print(const struct plan *plan, FILE *out);

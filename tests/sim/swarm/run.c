@@ -147,6 +147,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->mqtt) plan_for_mqtt(plan);
     plan_draw_zones(plan, options->witness ? 100 : options->wipes ? 0 : ZONES_PERCENT);
     if (!options->wipes && !options->scenario) plan_draw_administration(plan);
+    if (!options->wipes && !options->scenario) plan_draw_clients(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }

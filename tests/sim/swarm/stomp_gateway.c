@@ -41,7 +41,8 @@ void stomp_gateway_close(struct stomp_gateway *g)
 static void begin_send(struct stomp_gateway *g, const struct amqp_basic_publish *publish)
 {
     struct slice key = publish->routing_key.size ? publish->routing_key : slice_str("none");
-    buf_printf(&g->to_session, "SEND\nreceipt:%" PRIu64 "\n", ++g->publishes);
+    if (g->is_transactional) stomp_put(&g->to_session, "SEND\ntransaction:t\n");
+    else buf_printf(&g->to_session, "SEND\nreceipt:%" PRIu64 "\n", ++g->publishes);
     if (publish->exchange.size) stomp_destination_put(&g->to_session, stomp.topic_exchange, publish->exchange, key);
     else buf_printf(&g->to_session, "destination:/amq/queue/%.*s\n", SLICE_ARG(key));
 }
@@ -68,6 +69,18 @@ static void translate_method(struct stomp_gateway *g, const struct amqp_method *
         buf_printf(out, "NACK\nid:T_s@@%.*s@@%" PRIu64 "\nrequeue:%s\n", SLICE_ARG(g->session_id),
                    m->basic_nack.delivery_tag, m->basic_nack.requeue ? "true" : "false");
         break;
+    case AMQP_TX_SELECT:
+        g->is_transactional = true;
+        stomp_put(out, "BEGIN\nreceipt:begun\n");
+        break;
+    case AMQP_TX_COMMIT:
+    case AMQP_TX_ROLLBACK:
+        stomp_put(out,
+                  amqp_method_number(m) == AMQP_TX_COMMIT ? "COMMIT\nreceipt:committed\n" : "ABORT\nreceipt:begun\n");
+        stomp_put(out, "transaction:t\n");
+        stomp_put_body(out, (struct slice){0});
+        stomp_put(out, "BEGIN\n");
+        break;
     case AMQP_BASIC_CANCEL:
         stomp_put(out, "UNSUBSCRIBE\nid:s\n");
         break;
@@ -75,6 +88,7 @@ static void translate_method(struct stomp_gateway *g, const struct amqp_method *
         CHECK(amqp_method_number(m) == AMQP_CONNECTION_CLOSE);
         stomp_put(out, "DISCONNECT\n");
     }
+    if (g->is_transactional) stomp_put(out, "transaction:t\n"); /* Frames that cannot be held ignore it. */
     stomp_put_body(out, (struct slice){0});
 }
 
@@ -151,6 +165,8 @@ static void translate_reply(struct stomp_gateway *g, const struct stomp_frame *f
     } else if (slice_is(f->command, "RECEIPT")) {
         m = amqp_method_of(answers_send ? AMQP_BASIC_ACK : AMQP_BASIC_CONSUME_OK);
         if (answers_send) m.basic_ack.delivery_tag = (uint64_t)tag;
+        if (slice_is(stomp_header(f, "receipt-id"), "begun")) m = amqp_method_of(AMQP_TX_SELECT_OK);
+        if (slice_is(stomp_header(f, "receipt-id"), "committed")) m = amqp_method_of(AMQP_TX_COMMIT_OK);
     } else if (slice_is(error, "Message refused")) {
         m = amqp_method_of(AMQP_BASIC_NACK);
         m.basic_nack.delivery_tag = (uint64_t)tag;

@@ -12,6 +12,7 @@ struct stomp_gateway {
     struct buf session_id;
     uint64_t publishes, deliveries, body_left;
     uint16_t prefetch;
+    bool is_transactional;
 };
 
 /* Creates the session, which the caller destroys, and begins the login. confirm.select-ok reports its success. */

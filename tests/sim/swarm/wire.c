@@ -214,6 +214,11 @@ void wire_put_message(struct buf *out, uint16_t channel, const struct message *m
     buf_close(&body);
 }
 
+void wire_put_empty_content(struct buf *out, uint16_t channel)
+{
+    put_content_header(out, channel, &(struct amqp_properties){0}, 0);
+}
+
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *m)
 {
     struct buf headers = {0};
