@@ -126,11 +126,33 @@ static bool resign(struct engine *e, const struct choice *c)
     return group_transfer(c->replica->group, 0, e->now_ms) == 0;
 }
 
+/* Ranks how unfit a node is to lead: in service, drained, leaving, removed. */
+static int departure_rank(const struct engine *e, uint8_t node)
+{
+    uint8_t state = topology_member(e->topology, node)->state;
+    return state == MEMBER_GONE ? 3 : state == MEMBER_LEAVING ? 2 : state == MEMBER_DRAINING;
+}
+
+/* A drained or leaving node hands over only to a fitter one. Otherwise two such nodes would exchange the leadership for ever,
+ * and neither would lead for long enough to move the group's replicas. */
+static bool drain(struct engine *e, const struct choice *c)
+{
+    uint8_t fittest = e->params.node;
+    for (uint32_t i = 0; i < c->status.member_count; i++) {
+        uint8_t node = c->status.members[i].node;
+        if (e->peer_up_since_ms[node] && follows(c, node) && !topology_member(e->topology, node)->witness &&
+            departure_rank(e, node) < departure_rank(e, fittest))
+            fittest = node;
+    }
+    if (fittest == e->params.node) return false;
+    return engine_node_drains(e, fittest) ? hand_over(e, c, fittest) : resign(e, c);
+}
+
 static void spread(struct engine *e, const struct choice *c)
 {
     if (e->now_ms < e->lead_check_at_ms) return;
     if (engine_drains(e)) {
-        if (resign(e, c)) e->lead_check_at_ms = e->now_ms + DRAIN_EVERY_MS;
+        if (drain(e, c)) e->lead_check_at_ms = e->now_ms + DRAIN_EVERY_MS;
     } else if (position_of(c, e->params.node) && offer(e, c, c->line.nodes[0])) {
         e->lead_check_at_ms = e->now_ms + SPREAD_EVERY_MS;
     }
@@ -149,7 +171,7 @@ void leaders_second(struct engine *e)
         choice_init(&c, e, &preference, group);
         watch_leader(e, &c);
         if (!c.status.leads || moves == PREFERRED_MOVES_MAX) continue;
-        if (preference.any && (engine_drains(e) ? resign(e, &c) : offer_to_preferred(e, &c))) moves++;
+        if (preference.any && (engine_drains(e) ? drain(e, &c) : offer_to_preferred(e, &c))) moves++;
         else spread(e, &c);
     }
 }

@@ -134,6 +134,32 @@ static void last_leaver(const struct script *script)
     AWAIT(script, meta_status(survivor).leads && meta_status(survivor).member_count == 1);
 }
 
+/* Both nodes that have a group's replicas are drained. The group must keep one leader. */
+static void drained_pair(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct group_status status;
+    const uint32_t group = 1;
+    struct topology_command command = members_count_replicas_command(group, 2);
+    broker_change(node_broker(s->w->nodes[1]), &command, NULL, NULL);
+    AWAIT(script, world_leader_of(s->w, group, &status) && status.member_count == 2 && meta_leader(s) &&
+                      broker_settled(meta_leader(s)));
+    const uint8_t pair[] = {status.members[0].node, status.members[1].node};
+    for (size_t i = 0; i < sizeof pair; i++) {
+        command = member_state_command(pair[i], MEMBER_DRAINING);
+        broker_change(meta_leader(s), &command, NULL, NULL);
+    }
+    uint64_t term = status.term;
+    uint64_t end_ms = swarm_now_ms(s) + SETTLE_MS;
+    AWAIT(script, swarm_now_ms(s) >= end_ms && world_leader_of(s->w, group, &status) && meta_leader(s));
+    if (status.term > term + 1) world_fail(s->w, "two drained nodes keep exchanging a leadership");
+    for (size_t i = 0; i < sizeof pair; i++) {
+        CHECK(topology_member(meta_leader(s)->params.topology, pair[i])->state == MEMBER_DRAINING);
+        command = member_state_command(pair[i], MEMBER_IN);
+        broker_change(meta_leader(s), &command, NULL, NULL);
+    }
+}
+
 static bool is_recorded_on(const struct sim_node *observer, uint32_t group, const struct sim_node *n)
 {
     return observer->running && custody_nodes(node_topology(observer), group) >> n->member & 1;
@@ -179,6 +205,7 @@ const struct scenario *scenario_find(const char *name)
     static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
                                                 {"new-witness", new_witness, true, 0},
                                                 {"last-leaver", last_leaver, false, 0},
+                                                {"drained-pair", drained_pair, false, 0},
                                                 {"old-move", old_move, false, LEVEL_NOW - LEVEL_OLDEST_PEER}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
