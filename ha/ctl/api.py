@@ -177,9 +177,11 @@ class Api:
             raise
 
     def find_and_delete(self, path):
-        """Deletes what is at a path; it is no failure that there is nothing."""
+        """Deletes what is at a path; it is no failure that there is nothing. Returns whether there was something."""
         try:
             self.delete(path)
         except Refused as refused:
             if refused.status != 404:
                 raise
+            return False
+        return True

@@ -93,6 +93,7 @@ FAMILIES = {
         "activate_stream_consumer list_stream_connections list_stream_consumer_groups list_stream_consumers "
         "list_stream_group_consumers list_stream_publishers"),
     "mqtt_clients": "list_mqtt_connections",
+    "mqtt_state": "delete_retained_messages list_mqtt_sessions list_retained_messages",
     "unsupported": (
         "disable_auth_attempt_source_tracking enable_auth_attempt_source_tracking eval eval_file exec hipe_compile"),
 }

@@ -135,6 +135,13 @@ const struct route_entry route_table[] = {
     {"/api/half-messages", TAG_MANAGEMENT, GET = api_half_messages_list}, /* of our own */
     {"/api/half-messages/{}", TAG_MANAGEMENT, GET = api_half_messages_list},
 
+    /* --- MQTT --- */
+    {"/api/mqtt/sessions", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_sessions_list},
+    {"/api/mqtt/sessions/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_sessions_list},
+    {"/api/mqtt/retained/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_mqtt_retained_list},
+    {"/api/mqtt/retained/{}/{}", TAG_MANAGEMENT, USES_QUEUES(DELETE), DELETE = api_mqtt_retained_delete,
+     AUDITED(DELETE, "mqtt.retained.deleted", "vhost", "name")},
+
     /* --- Definitions, virtual hosts --- */
     {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post,
      AUDITED(POST, "definitions.imported", NULL)},

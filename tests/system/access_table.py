@@ -144,6 +144,10 @@ TABLE = [
     Row(WRITE, mqtt=("publish", "any")),
     Row(WRITE, mqtt=("publish with QoS 2", "any")),
     Row(WRITE, mqtt=("retain", "any")),
+    Row(EVERYBODY, "GET /api/mqtt/sessions"),
+    Row(MEMBERS, "GET /api/mqtt/sessions/{v}"),
+    Row(READ, "GET /api/mqtt/retained/{v}"),
+    Row(WRITE, "DELETE /api/mqtt/retained/{v}/none", succeeds=False),
     Row(FULL, mqtt=("subscribe", "team")),
     Row(frozenset(), mqtt=("subscribe", "any")),
     Row(CONFIGURE & READ, mqtt=("take over", "team")),      # the session of another user

@@ -213,7 +213,7 @@ def run_table(protocol: str, attempt: Attempt) -> None:
                      "web_mqtt.ssl.ip": "127.0.0.1", "web_mqtt.ssl.certfile": certificate, "web_mqtt.ssl.keyfile": key,
                      "mqtt.exchange": "team.topic"},
         "http": {"management.ssl.port": secure, "management.ssl.ip": "127.0.0.1", "management.ssl.certfile": certificate,
-                 "management.ssl.keyfile": key}}[protocol]}
+                 "management.ssl.keyfile": key, "mqtt.exchange": "team.topic"}}[protocol]}
     with kit.cluster(nodes=1, settings=settings) as cluster:
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         plain = {"amqp": node.amqp_port, "amqp10": node.amqp_port, "http": node.http_port}.get(protocol, stream)

@@ -102,6 +102,10 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
 /* Returns NULL if the source has no leader. */
 json_t *leader_run(struct http *h, const json_t *task);
 void answer_no_leader(struct answer *a);
+/* The same for work that the nodes of the last release do not know. */
+void answer_no_current_leader(struct http *h, struct answer *a);
+/* Returns false if the disk has not answered some time after `until_ms`, which is by the node's uptime. */
+bool await_batch(struct http *h, const struct batch *batch, uint64_t until_ms);
 struct shard *shard_of_source(struct http *h, const json_t *source);
 
 /* Reads the batches of a task in order. The next one is on its way while the caller examines the current one. */
@@ -127,6 +131,12 @@ json_t *scan_close(struct scan *s, json_t *found);
 json_t *search_here(struct http *h, const json_t *task);
 json_t *trace_here(struct http *h, const json_t *task);
 json_t *take_here(struct http *h, const json_t *task);
+json_t *mqtt_retained_here(struct http *h, const json_t *task);
+/* Returns a list with an item for each Raft group that this node leads. */
+json_t *mqtt_sessions_here(struct http *h, const json_t *task);
+
+/* search_scan.c: drops the end of a text that was cut inside a character, which would be shown as binary. */
+struct slice whole_characters(struct slice cut);
 
 /* search_scan.c: returns a bit for each state in the list, all bits without a list, and 0 if it is not valid. */
 unsigned message_states_of(const json_t *names);

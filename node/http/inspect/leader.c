@@ -16,6 +16,8 @@ static json_t *run_here(struct http *h, const json_t *task)
     if (slice_is(work, "sources")) return sources_here(h, task);
     if (slice_is(work, "search")) return search_here(h, task);
     if (slice_is(work, "trace")) return trace_here(h, task);
+    if (slice_is(work, "mqtt sessions")) return mqtt_sessions_here(h, task);
+    if (slice_is(work, "mqtt retained")) return mqtt_retained_here(h, task);
     return slice_is(work, "take") ? take_here(h, task) : NULL;
 }
 
@@ -39,6 +41,12 @@ void answer_no_leader(struct answer *a)
                  "a Raft group has no leader, or its leader has not replied in time; try again");
 }
 
+void answer_no_current_leader(struct http *h, struct answer *a)
+{
+    if (cluster_level(h) >= LEVEL_OF_VERSION_1) answer_no_leader(a);
+    else answer_error(a, 503, "service_unavailable", "some nodes cannot answer this request; upgrade all nodes first");
+}
+
 struct shard *shard_of_source(struct http *h, const json_t *source)
 {
     return node_shard(h->params.node,
@@ -55,6 +63,12 @@ static uint64_t now_ms(const struct scan *s)
 static void sleep_us(long us)
 {
     nanosleep(&(struct timespec){.tv_nsec = us * 1000}, NULL);
+}
+
+bool await_batch(struct http *h, const struct batch *batch, uint64_t until_ms)
+{
+    while (!batch_is_ready(batch) && node_uptime_ms(h->params.node) < until_ms + DISK_WAIT_MS) sleep_us(POLL_US);
+    return batch_is_ready(batch);
 }
 
 static void start_batch(struct shard *shard, void *arg)
@@ -98,8 +112,7 @@ static void finish_batch(struct scan *s)
 bool scan_next_batch(struct scan *s)
 {
     finish_batch(s);
-    while (s->ahead && !batch_is_ready(s->ahead) && now_ms(s) < s->until_ms + DISK_WAIT_MS) sleep_us(POLL_US);
-    if (!s->ahead || !batch_is_ready(s->ahead)) return false;
+    if (!s->ahead || !await_batch(s->http, s->ahead, s->until_ms)) return false;
     s->current = s->ahead;
     s->ahead = NULL;
     if (batch_end(s->current) == s->request.from) sleep_us(UNWRITTEN_POLL_US);

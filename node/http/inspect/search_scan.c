@@ -117,8 +117,7 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_name(o, "user", m->name);
 }
 
-/* A text that was cut inside a character would be shown as binary. */
-static struct slice whole_characters(struct slice cut)
+struct slice whole_characters(struct slice cut)
 {
     for (size_t less = 0; less < 4 && less < cut.size; less++)
         if (utf8_is_valid(slice_of(cut.data, cut.size - less))) return slice_of(cut.data, cut.size - less);

@@ -13,10 +13,11 @@ import {links} from "./links.js";
 import {node} from "./node.js";
 import {troubles} from "./troubles.js";
 import {find} from "./find.js";
+import {mqtt} from "./mqtt.js";
 import {beginSignOn, endSignOn, hasToken, loginSettings, takeFailure} from "./sign_on.js";
 import {vhostSelector} from "./vhost.js";
 
-const VIEWS = {overview, connections, connection, channels, exchanges, exchange, queues, queue, find, links, drills, drill, node, admin};
+const VIEWS = {overview, connections, connection, channels, exchanges, exchange, queues, queue, find, mqtt, links, drills, drill, node, admin};
 const TABS = [
     ["overview", "Overview"],
     ["connections", "Connections"],
@@ -24,6 +25,7 @@ const TABS = [
     ["exchanges", "Exchanges"],
     ["queues", "Queues"],
     ["find", "Find"],
+    ["mqtt", "MQTT"],
     ["links", "Shovels and federation"],
     ["drills", "Drills"],
     ["admin", "Admin"],

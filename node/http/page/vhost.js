@@ -18,7 +18,7 @@ export const inVhost = rows => rows.filter(row => !selected || !row.vhost || row
 /** Returns the API path of a list, such as "queues", for the selection. */
 export function listPath(list) {
     if (!selected) return list;
-    return ["connections", "channels"].includes(list) ? path("vhosts", selected, list) : path(list, selected);
+    return ["connections", "channels"].includes(list) ? path("vhosts", selected, list) : `${list}/${path(selected)}`;
 }
 
 /** Returns the selector. If the selected virtual host is not among `names`, all are selected instead. */

@@ -103,6 +103,12 @@ bool listing_open(struct listing *l, struct request *r, struct answer *a)
     return l->pattern != NULL;
 }
 
+bool listing_of_name(struct listing *l, const char *name, bool is_regex)
+{
+    *l = (struct listing){.name = name, .pattern = name && is_regex ? pattern_open(name) : NULL};
+    return !is_regex || l->pattern;
+}
+
 bool listing_of_pattern(struct listing *l, struct request *r, struct slice pattern, struct answer *a)
 {
     (void)r;
@@ -304,9 +310,21 @@ static json_t *cut_out(json_t *items, size_t from, size_t shown)
 
 void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a)
 {
+    listing_answer_first(l, items, json_array_size(items), total, order, a);
+}
+
+size_t listing_needs(const struct listing *l)
+{
+    bool needs_all = !l->paged || l->reverse || (l->sort && *l->sort) || l->page > INT32_MAX;
+    return needs_all ? SIZE_MAX : (size_t)l->page * (size_t)l->page_size;
+}
+
+void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t total, const char *order,
+                          struct answer *a)
+{
     bool chosen = l->sort && *l->sort;
     const char *wanted = chosen ? l->sort : order;
-    size_t count = json_array_size(items), from, shown;
+    size_t from, shown;
     if (!listing_cut(l, count, &from, &shown, a)) {
         json_decref(items);
         listing_close(l);
@@ -328,11 +346,21 @@ json_t *listing_keep(json_t *items, const char *object, const char *member, stru
     return items;
 }
 
+/* A connection is also shown under the name that its client has given it. */
+static bool wants_item(const struct listing *l, const json_t *item)
+{
+    static const char *const aliases[] = {"user_provided_name", "client_properties.client_id", "container_id"};
+    for (size_t i = 0; i < sizeof aliases / sizeof *aliases; i++) {
+        struct slice alias = slice_json(member(item, aliases[i], strlen(aliases[i])));
+        if (alias.size && listing_wants(l, alias)) return true;
+    }
+    return listing_wants(l, slice_json(json_object_get(item, "name")));
+}
+
 static json_t *keep_wanted(const struct listing *l, json_t *items)
 {
     for (size_t i = json_array_size(items); i-- > 0;)
-        if (!listing_wants(l, slice_json(json_object_get(json_array_get(items, i), "name"))))
-            json_array_remove(items, i);
+        if (!wants_item(l, json_array_get(items, i))) json_array_remove(items, i);
     return items;
 }
 

@@ -16,10 +16,17 @@ struct listing {
 bool listing_open(struct listing *l, struct request *r, struct answer *a); /* false: answered 400 */
 /* A listing that only chooses by a pattern; an empty pattern wants all. False: answered 400. */
 bool listing_of_pattern(struct listing *l, struct request *r, struct slice pattern, struct answer *a);
+/* A listing that only chooses as ?name= does. It borrows `name`, which may be NULL. False: the pattern is invalid. */
+bool listing_of_name(struct listing *l, const char *name, bool is_regex);
 bool listing_wants(const struct listing *l, struct slice name);
 /* Sorts by ?sort, or by the comma separated `order`; cuts out the page and the columns; moves `items`. `total`: how
  * many there were before listing_wants(). Closes the listing. */
 void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a);
+/* Returns how many items, from the first one in the default order, are enough for the answer. SIZE_MAX: all. */
+size_t listing_needs(const struct listing *l);
+/* Like listing_answer() for a list of `count` items, of which `items` has at least those that are needed. */
+void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t total, const char *order,
+                          struct answer *a);
 /* For lists that are sorted before they are JSON: which of `count` items the page shows. False: answered 400. */
 bool listing_cut(const struct listing *l, size_t count, size_t *from, size_t *shown, struct answer *a);
 /* Those items, in their order; moves, and closes the listing. */

@@ -177,6 +177,14 @@ struct batch *batch_start_messages(struct broker *b, const struct batch_request 
     return batch;
 }
 
+struct batch *batch_start_listed(struct store *store, struct browsed_list list)
+{
+    struct batch *batch = create(0);
+    batch->list = list;
+    read_contents(batch, store, UINT64_MAX);
+    return batch;
+}
+
 struct batch *batch_start_trace(struct broker *b, const struct batch_request *request)
 {
     const struct host *h = host_of_led_group(b, request->group);

@@ -10,6 +10,7 @@
 
 struct batch;
 struct broker;
+struct store;
 
 struct batch_request {
     uint32_t group;
@@ -21,6 +22,8 @@ struct batch_request {
 /* These return NULL if this shard does not lead the group. */
 struct batch *batch_start_messages(struct broker *b, const struct batch_request *request);
 struct batch *batch_start_trace(struct broker *b, const struct batch_request *request);
+/* Reads the contents of messages that the caller has just listed from the group with this store. Takes `list.items`. */
+struct batch *batch_start_listed(struct store *store, struct browsed_list list);
 /* It need not be ready. NULL is allowed. */
 void batch_destroy(struct batch *batch);
 /* Returns whether the disk has answered. The functions below require that. */
