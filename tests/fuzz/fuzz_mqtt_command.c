@@ -32,7 +32,7 @@ static void put_operation(struct chunk_writer *w, uint8_t op, uint8_t a, uint8_t
 {
     const struct test_message will = {names[b % 4], "gone", .retain = b & 4};
     struct command_mqtt c = {.op = op,
-                             .flags = b >> 4,
+                             .flags = b >> 4 | (a & 16 ? MQTT_AT_QOS_1 : 0),
                              .packet_id = a % 4,
                              .expiry_s = b % 4 == 3 ? MQTT_NEVER_EXPIRES : b % 4,
                              .will_delay_s = a >> 6,
@@ -40,6 +40,7 @@ static void put_operation(struct chunk_writer *w, uint8_t op, uint8_t a, uint8_t
                              .queue = 1 + a % QUEUES,
                              .number = b % 8,
                              .name = slice_str(names[a % (op == MQTT_OP_CONNECT ? 2 : 8)])};
+    if (op == MQTT_OP_SUBSCRIBE && (a & 8)) c.name = slice_str("$share/g/a");
     put_mqtt(w, c, op == MQTT_OP_CONNECT && (b & 8) ? &will : NULL);
 }
 

@@ -53,6 +53,8 @@ struct principal {
     uint64_t connection;     /* The token that owns this client's exclusive queues. */
     uint8_t kind;            /* enum principal_kind */
     bool loopback;
+    /* The connection goes on only if it replaces one of the same user and vhost, so their limits refuse it only at 0. */
+    bool is_replacement;
     bool traced; /* Tracing is on in the vhost. */
 
     /* The topology was refreshed for the request in hand, so a refusal is final. Whoever repeats a request sets this

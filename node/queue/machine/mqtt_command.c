@@ -1,5 +1,8 @@
 #include "node/queue/machine/mqtt_command.h"
 
+#include "base/split.h"
+#include "router/topology.h"
+
 void command_mqtt_encode(struct chunk_writer *w, const struct command_mqtt *c)
 {
     const uint64_t numbers[] = {c->packet_id, c->expiry_s,        c->will_delay_s, c->vhost_id,  c->queue,
@@ -37,10 +40,24 @@ bool command_mqtt_decode(struct slice payload, struct command_mqtt *c)
     return !r.failed && !reader_left(&r) && c->op && c->op < MQTT_OPS && c->vhost.size <= UINT8_MAX;
 }
 
+struct slice mqtt_share_queue_name(struct slice filter, struct mqtt_name *space)
+{
+    static const char prefix[] = TOPOLOGY_MQTT_SHARE_PREFIX;
+    size_t size = sizeof prefix - 1;
+    split_next(&filter, '/');
+    if (!filter.data || size + filter.size > sizeof space->bytes) return (struct slice){0};
+    if (memchr(filter.data, '\r', filter.size) || memchr(filter.data, '\n', filter.size)) return (struct slice){0};
+    memcpy(space->bytes, prefix, size);
+    memcpy(space->bytes + size, filter.data, filter.size);
+    return slice_of(space->bytes, size + filter.size);
+}
+
 bool mqtt_outbound_next(struct reader *r, struct mqtt_outbound *outbound)
 {
     if (!r->at || !reader_left(r)) return false;
     outbound->id = reader_le16(r);
+    outbound->is_qos_1 = !outbound->id;
+    if (outbound->is_qos_1) outbound->id = reader_le16(r);
     outbound->place = reader_varint(r);
     return !r->failed;
 }

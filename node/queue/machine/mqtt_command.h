@@ -6,6 +6,7 @@
 #define WARREN_NODE_QUEUE_MQTT_COMMAND_H
 
 #include "node/protocols/mqtt/codec/details.h"
+#include "node/protocols/mqtt/codec/topic.h"
 #include "node/queue/machine/command.h"
 
 /* The operations up to MQTT_OP_PENDING are replied to. The others are refused if they have no effect. */
@@ -34,6 +35,11 @@ enum mqtt_op {
 };
 
 enum { MQTT_CLEAN_START = 1, MQTT_REPLACES_USER = 2, MQTT_DROPS_WILL = 4, MQTT_LEAVES = 8 };
+/* From feature level 13 on. So is MQTT_LEAVES in MQTT_OP_SHARE, which deletes the queue with its last member. */
+enum {
+    MQTT_ONLY_TAKES_OVER = 64, /* MQTT_OP_CONNECT gets REPLY_IN_USE unless it replaces a connection of the same user. */
+    MQTT_AT_QOS_1 = 64,        /* For MQTT_OP_SENDING. The ID is kept until MQTT_OP_PUBCOMP. */
+};
 enum {
     MQTT_CONNECTED_PRESENT = 1,
     MQTT_CONNECTED_PENDING = 2, /* See MQTT_OP_PENDING. */
@@ -58,10 +64,11 @@ struct command_mqtt {
     struct slice data; /* For MQTT_OP_CONNECT: the content of the will, or nothing. */
 };
 
-/* A packet ID of a message that is being sent at QoS 2. */
+/* A packet ID of a message that is being sent at QoS 2, or at QoS 1 while the subscriptions changed. */
 struct mqtt_outbound {
     uint16_t id;
     uint64_t place; /* session_delivery.place; 0 once the message has left the queue, and PUBREL is due */
+    bool is_qos_1;
 };
 
 /* Appends the command. */
@@ -75,6 +82,9 @@ static inline bool mqtt_op_is_replied(uint8_t op)
 {
     return op <= MQTT_OP_PENDING;
 }
+
+/* Returns the name of a shared subscription's queue in `space`. Its data is NULL if the filter cannot be part of one. */
+struct slice mqtt_share_queue_name(struct slice filter, struct mqtt_name *space);
 
 /* Reads one item of the list in the reply to MQTT_OP_CONNECT. Returns false at the end, and if `r` fails. */
 bool mqtt_outbound_next(struct reader *r, struct mqtt_outbound *outbound);

@@ -21,6 +21,7 @@ enum {
     PENDING_MQTT_PUBLISHED = 11, /* a will, or a publish that is retained or has QoS 2: to its exchange */
     PENDING_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
     PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a` is mqtt_copy_value() */
+    PENDING_MQTT_DEPARTURE = 14, /* tells a shared queue that a session has ended; `a` is its mqtt_client_hash() */
     PENDING_KINDS
 };
 

@@ -49,6 +49,7 @@ static uint8_t read_version(struct reader *r, struct mqtt_connect *c)
     uint8_t version = reader_u8(r);
     bool is_old_name = slice_is(name, "MQIsdp");
     if (r->failed || (!is_old_name && !slice_is(name, "MQTT"))) return MQTT_MALFORMED;
+    c->is_bridge = version & VERSION_OF_BRIDGE;
     if (version != (MQTT_5 | VERSION_OF_BRIDGE)) version &= (uint8_t)~VERSION_OF_BRIDGE;
     if (is_old_name ? version != MQTT_3_1 : version != MQTT_3_1_1 && version != MQTT_5) return MQTT_UNSUPPORTED_VERSION;
     c->version = version;

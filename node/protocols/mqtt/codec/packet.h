@@ -171,6 +171,7 @@ struct mqtt_message {
 struct mqtt_connect {
     uint8_t version; /* Set as soon as it is known, even if decoding then fails; otherwise 0. */
     bool clean_start, has_will, has_user, has_password;
+    bool is_bridge; /* It expects No Local and Retain As Published, which MQTT 3 cannot ask for otherwise. */
     uint16_t keep_alive_s;
     struct slice client_id, user, password;
     struct mqtt_properties properties;

@@ -10,6 +10,16 @@ struct delivered {
     struct amqp_properties stored; /* ... and only then are these read. */
 };
 
+/* Queue federation publishes through the default exchange, so the routing key is only the name of the queue. */
+static struct slice original_key(const struct content *content, struct slice headers)
+{
+    struct amqp_value links;
+    struct slice key;
+    bool is_federated = !content->exchange.size && amqp_table_find(headers, "x-received-from", &links) &&
+                        amqp_table_find_string(headers, "x-original-routing-key", &key) && key.size <= MQTT_KEY_MAX;
+    return is_federated && mqtt_topic_is_valid(key) && mqtt_is_string(key) ? key : content->routing_key;
+}
+
 /* Returns false if the message has no topic that MQTT allows. */
 static bool read_delivery(const struct mqtt_session *s, const struct content *content, struct mqtt_name *space,
                           struct delivered *d)
@@ -20,8 +30,9 @@ static bool read_delivery(const struct mqtt_session *s, const struct content *co
         return true;
     }
     if (amqp_properties_decode(content->properties, &d->stored)) d->stored = (struct amqp_properties){0};
+    struct slice key = original_key(content, d->stored.headers);
     d->details = (struct mqtt_details){.qos = d->stored.delivery_mode == AMQP_DELIVERY_PERSISTENT,
-                                       .topic = mqtt_key_to_topic(content->routing_key, s->settings->key_style, space)};
+                                       .topic = mqtt_key_to_topic(key, s->settings->key_style, space)};
     return mqtt_topic_is_valid(d->details.topic) && mqtt_is_string(d->details.topic);
 }
 
@@ -82,7 +93,7 @@ static void put_properties(struct mqtt_session *s, const struct session_delivery
 }
 
 bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *delivery,
-                  bool is_begun, struct mqtt_name *space, struct mqtt_message *m)
+                  uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m)
 {
     struct delivered d;
     if (!read_delivery(s, &delivery->content, space, &d)) return false;
@@ -90,13 +101,13 @@ bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const s
         (struct mqtt_message){.retain = d.details.is_copy, .topic = d.details.topic, .payload = delivery->content.body};
     buf_clear(&s->properties);
     if (!apply_subscriptions(s, c, &d, m)) {
-        if (!is_begun && !is_addressed(s, &delivery->content, &d)) return false;
+        if (!recorded_qos && !is_addressed(s, &delivery->content, &d)) return false;
         m->qos = 1;
     }
     if (d.details.qos < m->qos) m->qos = d.details.qos;
-    if (is_begun) m->qos = 2;
+    if (recorded_qos) m->qos = recorded_qos;
     /* At QoS 2 the record knows whether it was sent. A shared message may have been another member's. */
-    m->dup = is_begun ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
+    m->dup = recorded_qos ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
     if (s->version == MQTT_5) put_properties(s, delivery, &d);
     m->properties.bytes = buf_slice(&s->properties);
     return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;

@@ -37,6 +37,7 @@ static void negotiate(struct mqtt_session *s, const struct mqtt_connect *c)
     s->sending.window = (uint16_t)(window < settings->prefetch ? window : settings->prefetch);
     s->sending.alias_max = (uint16_t)(aliases < settings->topic_alias_max ? aliases : settings->topic_alias_max);
     if (size_max < MQTT_LENGTH_MAX) s->sending.packet_size_max = size_max;
+    s->is_bridge = c->is_bridge;
     s->expiry_s = mqtt_limit_expiry(s, wanted_expiry_s(c));
     s->keep_alive_s = c->keep_alive_s;
     /* An older client cannot be told of another interval. */
@@ -101,6 +102,7 @@ static enum mqtt_progress take(struct mqtt_session *s, const struct mqtt_connect
     uint64_t groups = topology_home_group_count(t);
     struct buf user = {0}, will = {0};
     struct content content;
+    if (s->principal.is_replacement) flags |= MQTT_ONLY_TAKES_OVER;
     auth_put_owner(&user, access_user(&s->principal), access_realm(&s->principal.identity));
     if (c->has_will) {
         mqtt_make_content(s, &c->will, buf_slice(&s->will_key), &content);
@@ -141,6 +143,8 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     const struct backend_reply *reply = &s->request.reply;
     struct reader r = reader_of(reply->text);
     if (reply->code == REPLY_EXCLUSIVE) return go_to(s, REPLACE_USER);
+    if (reply->code != REPLY_OK && s->principal.is_replacement)
+        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "%s", s->request.refusal);
     if (reply->code != REPLY_OK)
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "vhost '%.*s' has reached its limit of MQTT sessions",
                          SLICE_ARG(s->principal.vhost));

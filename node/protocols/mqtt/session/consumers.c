@@ -1,19 +1,9 @@
 /* The queues behind the subscriptions, and the connection's consumers of them. */
-#include "base/split.h"
 #include "node/protocols/mqtt/session/session_internal.h"
-
-static const char shared_prefix[] = TOPOLOGY_MQTT_SHARE_PREFIX;
 
 struct slice mqtt_queue_of(const struct mqtt_session *s, struct slice filter, struct mqtt_name *space)
 {
-    size_t size = sizeof shared_prefix - 1;
-    if (!mqtt_filter_is_shared(filter)) return buf_slice(&s->queue_name);
-    split_next(&filter, '/');
-    if (!filter.data || size + filter.size > sizeof space->bytes) return (struct slice){0};
-    if (memchr(filter.data, '\r', filter.size) || memchr(filter.data, '\n', filter.size)) return (struct slice){0};
-    memcpy(space->bytes, shared_prefix, size);
-    memcpy(space->bytes + size, filter.data, filter.size);
-    return slice_of(space->bytes, size + filter.size);
+    return mqtt_filter_is_shared(filter) ? mqtt_share_queue_name(filter, space) : buf_slice(&s->queue_name);
 }
 
 struct slice mqtt_key_of(const struct mqtt_session *s, struct slice filter, struct mqtt_name *space)
@@ -43,6 +33,7 @@ void mqtt_update_prefetch(struct mqtt_session *s)
     struct mqtt_subscription sub;
     struct reader r = reader_of(buf_slice(&s->subscriptions));
     bool has_acks = false;
+    mqtt_flights_record(s); /* More may have been sent while the change was being committed. */
     while (!has_acks && mqtt_subscription_next(&r, &sub)) has_acks = sub.options & MQTT_OPTION_QOS;
     uint32_t limit = has_acks || s->sending.window > MQTT_QOS_0_PREFETCH ? s->sending.window : MQTT_QOS_0_PREFETCH;
     if (limit != s->deliveries.limit && s->consumer_count) deliveries_set_limit(&s->deliveries, limit);
@@ -56,6 +47,18 @@ void mqtt_keep_share(struct mqtt_session *s, const struct mqtt_consumer *c, uint
                                    .generation = s->generation,
                                    .expiry_s = expiry_s};
     if (c->share.size) s->backend->mqtt(s->backend->self, s->channel, c->group, &command, 0);
+}
+
+void mqtt_leave_share(struct mqtt_session *s, struct slice filter)
+{
+    struct mqtt_name space;
+    struct slice name = mqtt_queue_of(s, filter, &space);
+    if (!mqtt_filter_is_shared(filter) || !name.data) return;
+    const struct queue_record *q = topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
+    if (!q) return;
+    struct command_mqtt command = {MQTT_OP_SHARE, MQTT_LEAVES, .queue = q->id, .number = s->client_hash,
+                                   .generation = s->generation};
+    s->backend->mqtt(s->backend->self, s->channel, q->group, &command, 0);
 }
 
 void mqtt_consumer_attach(struct mqtt_session *s, struct slice filter, const struct queue_record *queue)

@@ -104,8 +104,8 @@ static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, b
         deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
         return true;
     }
-    if (!mqtt_compose(s, c, d, f != NULL, &space, &m)) {
-        if (f) mqtt_flight_release(s, mqtt_flight_begin(s, c, d, 2, f));
+    if (!mqtt_compose(s, c, d, f ? f->recorded_qos : 0, &space, &m)) {
+        if (f) mqtt_flight_drop(s, mqtt_flight_begin(s, c, d, f->recorded_qos, f));
         else deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_ACK);
         return true;
     }

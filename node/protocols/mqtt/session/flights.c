@@ -3,6 +3,7 @@
  * At QoS 2, the client gets PUBLISH only after the record has the ID, and PUBREL only after the message has left its
  * queue. A later connection therefore repeats the one or the other, but never a message that has been released. */
 #include "node/protocols/mqtt/session/session_internal.h"
+#include "router/members.h"
 
 /* Marks a tag that is a packet ID, and not the publisher's. */
 #define FLIGHT_TAG (UINT64_C(1) << 63)
@@ -59,7 +60,12 @@ void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_
     struct mqtt_outbound o;
     for (struct reader r = reader_of(recorded); mqtt_outbound_next(&r, &o);) {
         if (c && c->queue != queue) o.place = 0; /* A new queue has other messages in these places. */
+        if (o.is_qos_1 && !o.place) {
+            mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_PUBCOMP, .packet_id = o.id}, 0);
+            continue;
+        }
         struct mqtt_flight *f = add(s, o.id, o.place, o.place ? MQTT_RESERVED : MQTT_AWAITS_PUBCOMP);
+        f->recorded_qos = o.is_qos_1 ? 1 : 2;
         s->sending.inherited += !o.place;
         if (o.place) map_u64_set(&s->sending.reserved, o.place, f);
         else mqtt_send_ack(s, MQTT_PUBREL, o.id, MQTT_SUCCESS);
@@ -88,19 +94,33 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
     struct mqtt_flight *f = reserved;
     if (f) {
         map_u64_remove(&s->sending.reserved, f->place);
-        f->state = MQTT_AWAITS_PUBREC;
+        f->state = qos == 1 ? MQTT_AWAITS_PUBACK : MQTT_AWAITS_PUBREC;
     } else if (qos == 2) {
         f = add(s, choose_id(s, s->sending.has_low_ids ? 1 : d->place), d->place, MQTT_RECORDING_ID);
+        f->recorded_qos = 2;
     } else {
         uint64_t offset = c->share.size ? SHARED_ID_OFFSET : 0;
         f = add(s, choose_id(s, d->place + offset), d->place, MQTT_AWAITS_PUBACK);
     }
+    f->is_shared = c->share.size > 0;
     f->dseq = d->dseq;
     f->tag = ++s->sending.last_tag;
     unacked_push(&s->deliveries.unacked,
                  (struct unacked_entry){.tag = f->tag, .dseq = d->dseq, .group = d->group, .counts = c->counts});
     if (f->state == MQTT_RECORDING_ID) tell(s, MQTT_OP_SENDING, f);
     return f;
+}
+
+void mqtt_flights_record(struct mqtt_session *s)
+{
+    struct mqtt_flight *f;
+    if (!s->expiry_s || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1) return;
+    for (size_t at = 0; s->channel && (f = map_u64_next(&s->sending.flights, &at, NULL));) {
+        if (f->recorded_qos || f->is_shared || !f->dseq) continue;
+        struct command_mqtt command = {MQTT_OP_SENDING, MQTT_AT_QOS_1, f->id, .number = f->dseq};
+        f->recorded_qos = 1;
+        mqtt_tell(s, &command, 0);
+    }
 }
 
 void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
@@ -146,7 +166,7 @@ void mqtt_flights_free(struct mqtt_session *s, bool all)
 
 static void end(struct mqtt_session *s, struct mqtt_flight *f)
 {
-    if (f->state != MQTT_AWAITS_PUBACK) tell(s, MQTT_OP_PUBCOMP, f);
+    if (f->recorded_qos) tell(s, MQTT_OP_PUBCOMP, f);
     s->sending.inherited -= !f->tag;
     mem_free(map_u64_remove(&s->sending.flights, f->id));
 }
@@ -161,8 +181,14 @@ static void acknowledge(struct mqtt_session *s, struct mqtt_flight *f, uint8_t r
         return;
     }
     deliveries_finish(&s->deliveries, e, is_accepted ? SETTLE_ACK : SETTLE_REJECT);
-    if (!is_accepted) mqtt_flush_settlements(s); /* The message leaves the queue before the record forgets its ID. */
+    /* The message leaves the queue before the record forgets its ID. */
+    if (!is_accepted || f->recorded_qos) mqtt_flush_settlements(s);
     end(s, f);
+}
+
+void mqtt_flight_drop(struct mqtt_session *s, struct mqtt_flight *f)
+{
+    acknowledge(s, f, MQTT_SUCCESS);
 }
 
 /* A packet that fits no message in this state is a repeat, or is left over from an earlier connection. */

@@ -53,6 +53,12 @@ enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect
                             delay_ms);
 }
 
+static enum rule_result open_within_limits(struct principal *p, struct slice vhost, struct refusal *refusal)
+{
+    enum rule_result result = access_check_channel_limit(p, refusal);
+    return result == RULE_DONE ? access_open_connection(p, vhost, refusal) : result;
+}
+
 static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice vhost)
 {
     struct principal *p = &s->principal;
@@ -64,8 +70,13 @@ static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice v
     if (!conn_count(&s->conn, s->settings->connections, s->settings->connection_max))
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the node's limit of %u MQTT connections is reached",
                          s->settings->connection_max);
-    result = access_check_channel_limit(p, &refusal);
-    if (result == RULE_DONE) result = access_open_connection(p, vhost, &refusal);
+    result = open_within_limits(p, vhost, &refusal);
+    if (result == RULE_REFUSED && !p->is_replacement && topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1) {
+        /* The client's own former connection may fill the limit. Only the session's record can tell. */
+        p->is_replacement = true;
+        s->request.refusal = mem_strdup(refusal_reason(&refusal));
+        result = open_within_limits(p, vhost, &refusal);
+    }
     if (result == RULE_REFUSED && refusal.code == REFUSED_NOT_ALLOWED)
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "%s", refusal_reason(&refusal));
     if (result == RULE_DONE) {

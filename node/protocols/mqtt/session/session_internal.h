@@ -60,7 +60,7 @@ struct mqtt_request {
     struct mqtt_packet packet;
     const uint8_t *decoded_from; /* The packet is decoded again only if the input has moved. */
     uint32_t subscription_id;
-    char *refusal; /* Why the connection ends after SUBACK; NULL: it does not. */
+    char *refusal; /* Why the connection ends after SUBACK, or unless CONNECT takes over; NULL: it does not. */
 };
 
 /* The Raft groups that a published message passes before its queues, as bits. */
@@ -104,7 +104,7 @@ struct mqtt_consumer {
 };
 
 enum mqtt_flight_state {
-    MQTT_RESERVED, /* An earlier connection has sent it at QoS 2, and the queue has yet to deliver it again. */
+    MQTT_RESERVED, /* An earlier connection has recorded it, and the queue has yet to deliver it again. */
     MQTT_AWAITS_PUBACK,
     MQTT_RECORDING_ID, /* QoS 2, from here on. PUBLISH waits for the commit. */
     MQTT_AWAITS_PUBREC,
@@ -118,6 +118,8 @@ struct mqtt_flight {
     uint64_t dseq, place;
     uint16_t id;
     uint8_t state; /* enum mqtt_flight_state */
+    uint8_t recorded_qos; /* With which the record has the ID; 0: it does not have it. */
+    bool is_shared;
 };
 
 struct mqtt_sending {
@@ -143,6 +145,7 @@ struct mqtt_session {
     struct backend_channel *channel; /* NULL until the vhost is open, and after the end. */
     uint8_t version;                 /* enum mqtt_version; 0: not known yet */
     bool is_resumed;                 /* An earlier connection may have completed a packet ID that the client repeats. */
+    bool is_bridge;                  /* See struct mqtt_connect. */
     bool by_certificate, by_token;
     uint8_t ending_reason;   /* See mqtt_fail_soon(). */
     const char *ending_text; /* NULL: the connection goes on. */
@@ -317,6 +320,8 @@ void mqtt_consumer_attach(struct mqtt_session *s, struct slice filter, const str
 void mqtt_consumer_remove(struct mqtt_session *s, struct mqtt_consumer *c);
 /* Asks a shared subscription's queue to outlast its consumers by `expiry_s`; 0 withdraws that. */
 void mqtt_keep_share(struct mqtt_session *s, const struct mqtt_consumer *c, uint32_t expiry_s);
+/* Withdraws it for a filter that ends, whether or not that has a consumer. Ignores a filter that is not shared. */
+void mqtt_leave_share(struct mqtt_session *s, struct slice filter);
 /* Tells the queues how many unacknowledged deliveries suit the present subscriptions. */
 void mqtt_update_prefetch(struct mqtt_session *s);
 void mqtt_consumer_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t id,
@@ -326,9 +331,9 @@ void mqtt_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint
 /* --- compose.c --- */
 
 /* Makes the PUBLISH for a delivery, without an alias. It borrows from `d`, `space` and `s->properties`. Returns false
- * if the client is not to get the message. One that `is_begun` at QoS 2 is sent even if its subscription has ended. */
+ * if the client is not to get the message. With a `recorded_qos`, it is sent even if its subscription has ended. */
 bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
-                  bool is_begun, struct mqtt_name *space, struct mqtt_message *m);
+                  uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m);
 
 /* --- deliver.c --- */
 
@@ -354,6 +359,11 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
                                       const struct session_delivery *d, uint8_t qos, struct mqtt_flight *reserved);
 /* Takes a message at QoS 2 out of its queue. PUBREL follows when that is committed. */
 void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f);
+/* Ends a reserved flight whose delivery cannot be sent again. */
+void mqtt_flight_drop(struct mqtt_session *s, struct mqtt_flight *f);
+/* Records the unacknowledged messages at QoS 1, so that a later connection repeats them whatever its subscriptions are.
+ * Call it before the subscriptions change. */
+void mqtt_flights_record(struct mqtt_session *s);
 /* Takes a confirm. Returns false if the tag is the publisher's. */
 bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok);
 /* Hands the collected settlements to the backend. */

@@ -39,9 +39,9 @@ static void stop(struct mqtt_session *s, struct slice filter)
     struct mqtt_name space;
     struct slice key = mqtt_key_of(s, filter, &space);
     struct mqtt_consumer *c = mqtt_consumer_of(s, filter);
+    mqtt_leave_share(s, filter);
     if (c && c->share.size) {
         uint32_t group = c->group, id = c->id;
-        mqtt_keep_share(s, c, 0);
         mqtt_consumer_remove(s, c);
         mqtt_flush_settlements(s);
         s->request.awaits_reply = true;
@@ -157,6 +157,9 @@ static enum mqtt_progress next_filter(struct mqtt_session *s, const struct mqtt_
     read_filter(s, p, &r, &sub);
     /* A message at QoS 2 could not go to another member once one has begun with it. */
     if (mqtt_filter_is_shared(sub.filter) && (sub.options & MQTT_OPTION_QOS) == 2) sub.options--;
+    if (s->is_bridge) sub.options |= MQTT_OPTION_RETAIN_AS_PUBLISHED;
+    if (s->is_bridge && !mqtt_filter_is_shared(sub.filter)) sub.options |= MQTT_OPTION_NO_LOCAL;
+    mqtt_flights_record(s);
     enum mqtt_progress progress =
         p->type == MQTT_SUBSCRIBE ? mqtt_add_subscription(s, &sub) : mqtt_remove_subscription(s, sub.filter);
     if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;

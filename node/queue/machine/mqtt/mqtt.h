@@ -16,6 +16,8 @@ void mqtt_port_leave(struct queue_machine *m, struct machine_port *port, struct 
 bool mqtt_queue_adopt(struct queue_machine *m, struct machine_port *port, struct queue *q, struct effects *effects);
 /* The queue is being deleted. */
 void mqtt_queue_dropped(struct queue *q);
+/* Takes a PENDING_MQTT_DEPARTURE that was forwarded to `q`. Returns false if `details` are those of a message. */
+bool mqtt_take_departure(struct queue_machine *m, struct queue *q, struct slice details, struct effects *effects);
 /* Returns how long the queue of a shared subscription is kept without consumers, or MQTT_NEVER_EXPIRES. */
 uint32_t mqtt_share_expiry_s(const struct queue *q);
 /* Counts an MQTT publish that becomes pending, or ceases to be. Ignores other kinds. */

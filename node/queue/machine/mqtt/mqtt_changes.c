@@ -1,4 +1,4 @@
-/* What a connected client changes in its session: subscriptions, packet IDs and expiry; and its shared subscriptions. */
+/* What a connected client changes in its session: subscriptions, packet IDs and expiry. */
 #include "base/mem.h"
 #include "node/protocols/mqtt/codec/lists.h"
 #include "node/protocols/mqtt/codec/topic.h"
@@ -29,7 +29,7 @@ static uint8_t subscribe(struct mqtt_record *s, struct slice encoded)
     return REPLY_OK;
 }
 
-/* --- Messages that are sent at QoS 2 --- */
+/* --- The packet IDs of sent messages --- */
 
 static struct mqtt_outbound *find_outbound(const struct mqtt_record *s, uint16_t id)
 {
@@ -39,13 +39,13 @@ static struct mqtt_outbound *find_outbound(const struct mqtt_record *s, uint16_t
 }
 
 /* A delivery whose queue has been deleted meanwhile has no place, so its ID is released at the next CONNECT. */
-static uint8_t note_sending(struct mqtt_record *s, uint16_t id, uint64_t dseq)
+static uint8_t note_sending(struct mqtt_record *s, uint16_t id, uint64_t dseq, bool is_qos_1)
 {
     struct delivered_message sent = machine_port_delivery(s->port, dseq);
     if (!id || !sent.is_unacked || find_outbound(s, id)) return REPLY_INVALID;
     uint64_t place = s->queue && sent.queue == s->queue ? sent.place + 1 : 0;
     s->outbound = mem_grow(s->outbound, &s->outbound_capacity, s->outbound_count + 1, sizeof *s->outbound);
-    s->outbound[s->outbound_count++] = (struct mqtt_outbound){id, place};
+    s->outbound[s->outbound_count++] = (struct mqtt_outbound){id, place, is_qos_1};
     return REPLY_OK;
 }
 
@@ -87,47 +87,11 @@ uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, c
     if (!s) return REPLY_NOT_FOUND;
     CHECK(s->port == port);
     if (c->op == MQTT_OP_SUBSCRIBE) return subscribe(s, c->data);
-    if (c->op == MQTT_OP_SENDING) return note_sending(s, c->packet_id, c->number);
+    if (c->op == MQTT_OP_SENDING) return note_sending(s, c->packet_id, c->number, c->flags & MQTT_AT_QOS_1);
     if (c->op == MQTT_OP_PUBREC) return note_pubrec(m, s, c, effects);
     if (c->op == MQTT_OP_UNSUBSCRIBE) unsubscribe(s, c->name);
     else if (c->op == MQTT_OP_PUBREL) mqtt_ids_remove(&s->received, c->packet_id);
     else if (c->op == MQTT_OP_PUBCOMP) forget_outbound(s, c->packet_id);
     else update(m, s, c, effects);
     return REPLY_OK;
-}
-
-/* --- Shared subscriptions --- */
-
-static size_t find_member(const struct mqtt_share *share, uint64_t client)
-{
-    size_t at = 0;
-    while (share && at < share->count && share->members[at].client != client) at++;
-    return at;
-}
-
-void mqtt_share_set(struct queue *q, struct mqtt_member member)
-{
-    struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
-    size_t count = share ? share->count : 0, at = find_member(share, member.client);
-    if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
-    if (at == MQTT_SHARE_MEMBERS_MAX) { /* No client has the hash 0, so none can withdraw this member. */
-        at--;
-        member.client = 0;
-        if (share->members[at].expiry_s > member.expiry_s) member.expiry_s = share->members[at].expiry_s;
-    }
-    if (at == count) share = mem_realloc(share, sizeof *share + ++count * sizeof *share->members);
-    if (member.expiry_s) share->members[at] = member;
-    else memmove(&share->members[at], &share->members[at + 1], (--count - at) * sizeof *share->members);
-    share->count = count;
-    share->longest_s = 0;
-    for (size_t i = 0; i < count; i++)
-        if (share->members[i].expiry_s > share->longest_s) share->longest_s = share->members[i].expiry_s;
-    if (!count) mem_free(share);
-    queue_parts_of(q)->mqtt_share = count ? share : NULL;
-}
-
-uint32_t mqtt_share_expiry_s(const struct queue *q)
-{
-    CHECK(queue_parts_of(q)->mqtt_share->count);
-    return queue_parts_of(q)->mqtt_share->longest_s;
 }

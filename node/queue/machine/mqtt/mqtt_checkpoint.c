@@ -15,9 +15,11 @@ void mqtt_record_put_ids(const struct mqtt_record *s, struct buf *out)
 {
     size_t size = 0;
     buf_put_counted(out, buf_slice(&s->received));
-    for (size_t i = 0; i < s->outbound_count; i++) size += sizeof(uint16_t) + buf_varint_size(s->outbound[i].place);
+    for (size_t i = 0; i < s->outbound_count; i++)
+        size += (1 + s->outbound[i].is_qos_1) * sizeof(uint16_t) + buf_varint_size(s->outbound[i].place);
     buf_put_varint(out, size);
     for (size_t i = 0; i < s->outbound_count; i++) {
+        if (s->outbound[i].is_qos_1) buf_put_le16(out, 0);
         buf_put_le16(out, s->outbound[i].id);
         buf_put_varint(out, s->outbound[i].place);
     }

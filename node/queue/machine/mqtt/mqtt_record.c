@@ -114,7 +114,11 @@ static void release_unknown_ids(struct mqtt_record *s, uint16_t last_id)
     struct buf known = {0};
     s->is_forked = false;
     if (!receives_at_qos_2(s)) return;
-    for (size_t i = 0; i < s->outbound_count; i++) mqtt_ids_add(&known, s->outbound[i].id);
+    for (size_t i = 0; i < s->outbound_count; i++) {
+        struct mqtt_outbound *o = &s->outbound[i];
+        if (o->is_qos_1) *o = (struct mqtt_outbound){.id = o->id};
+        mqtt_ids_add(&known, o->id);
+    }
     s->outbound = mem_grow(s->outbound, &s->outbound_capacity, s->outbound_count + last_id, sizeof *s->outbound);
     for (unsigned id = 1; id <= last_id; id++)
         if (!mqtt_ids_have(&known, (uint16_t)id))
@@ -171,6 +175,7 @@ static void end(struct queue_machine *m, struct mqtt_record *s, struct effects *
     CHECK(!s->port);
     publish_will(m, s, effects);
     delete_queue(m, s, effects);
+    mqtt_shares_leave(m, s, effects);
     mqtt_record_destroy(m, s);
 }
 
@@ -262,7 +267,9 @@ static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_recor
     struct mqtt_details details;
     if (!c->name.size || c->name.size > MQTT_KEY_MAX) return REPLY_INVALID;
     if (c->data.size && !read_will(c->data, &parts, &details)) return REPLY_INVALID;
-    if (s && !(c->flags & MQTT_REPLACES_USER) && !slice_equal(buf_slice(&s->user), c->user)) return REPLY_EXCLUSIVE;
+    bool is_own = s && slice_equal(buf_slice(&s->user), c->user);
+    if ((c->flags & MQTT_ONLY_TAKES_OVER) && !(is_own && s->port)) return REPLY_IN_USE;
+    if (s && !is_own && !(c->flags & MQTT_REPLACES_USER)) return REPLY_EXCLUSIVE;
     if (!s && v->sessions.count >= c->number) return REPLY_IN_USE;
     return v->session_bytes - (s ? s->will.size : 0) + c->data.size > MQTT_SESSION_BYTES_MAX ? REPLY_IN_USE : REPLY_OK;
 }

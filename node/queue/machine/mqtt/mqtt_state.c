@@ -137,6 +137,7 @@ static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending
 
 void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
 {
+    if (d->kind == PENDING_MQTT_DEPARTURE) count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
     if (d->kind != PENDING_MQTT_PUBLISHED && d->kind != PENDING_MQTT_RETAINING) return;
     count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
     count_pending(&m->mqtt->pending, pending_key_of_vhost(d->owner), is_pending);
@@ -228,9 +229,8 @@ static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, c
     }
     if (c->op != MQTT_OP_SHARE) return mqtt_record_change(m, port, c, effects);
     struct queue *q = queue_find(m, c->queue);
-    if (!q || !queue_current_settings(q)->auto_delete) return REPLY_OK; /* An operator has declared it to stay. */
-    mqtt_share_set(q, (struct mqtt_member){c->number, c->generation, c->expiry_s});
-    queue_update_timer(m, q);
+    struct mqtt_member member = {c->number, c->generation, c->expiry_s};
+    if (q) mqtt_share_change(m, q, member, (c->flags & MQTT_LEAVES) && machine_has(m, SINCE_SHARE_DEPARTURES), effects);
     return REPLY_OK;
 }
 

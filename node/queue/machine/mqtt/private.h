@@ -151,8 +151,17 @@ void mqtt_records_fork(struct queue_machine *m);
 uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,
                            struct effects *effects);
 
+/* --- mqtt_share.c --- */
+
 /* Sets for how long a client wants the queue kept, unless a later connection of it has done so. */
 void mqtt_share_set(struct queue *q, struct mqtt_member member);
+
+/* The same for a command. If the last member `is_leaving` a queue without consumers, the queue is deleted. */
+void mqtt_share_change(struct queue_machine *m, struct queue *q, struct mqtt_member member, bool is_leaving,
+                       struct effects *effects);
+
+/* Tells the queues of the session's shared subscriptions that it ends. */
+void mqtt_shares_leave(struct queue_machine *m, const struct mqtt_record *s, struct effects *effects);
 
 /* --- mqtt_retained.c --- */
 

@@ -383,6 +383,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
         keep(m, NULL, &c, &content, &parsed, effects);
         return true;
     }
+    if (parsed.mqtt.size && mqtt_take_departure(m, q, parsed.mqtt, effects)) return true;
     bool windowed = is_windowed(&c, 0);
     fork_note_forwarded(m, q, level_of(q, &c));
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))

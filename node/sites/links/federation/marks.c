@@ -79,8 +79,8 @@ static int64_t take_visits(struct buf *others, struct slice items, const struct 
     return visits;
 }
 
-/* The headers without the stops (they go to `items`), with the first exchange and key if the
- * message never travelled. */
+/* The headers without the stops (they go to `items`), and with the exchange and key that the message had before its
+ * first federated queue. */
 static int64_t prepare(struct buf *rest, struct buf *items, struct slice headers, const struct marks_source *from,
                        struct slice exchange, struct slice routing_key)
 {
@@ -89,16 +89,18 @@ static int64_t prepare(struct buf *rest, struct buf *items, struct slice headers
     struct reader r = reader_of(headers);
     struct slice key;
     struct amqp_value value;
+    bool has_origin = travelled && !exchange.size && amqp_table_find(headers, "x-original-routing-key", &value);
     while (amqp_table_next(&r, &key, &value)) {
         bool original = slice_is(key, "x-original-exchange") || slice_is(key, "x-original-routing-key");
-        if (slice_is(key, RECEIVED_FROM) || (original && !travelled)) continue;
+        if (slice_is(key, RECEIVED_FROM) || (original && !has_origin)) continue;
         /* CC would send it to further queues here. */
         amqp_table_put_value(rest, slice_is(key, "CC") ? slice_str("x-original-cc") : key, &value);
     }
-    if (travelled) return take_visits(items, been, from);
-    amqp_table_put_string(rest, "x-original-exchange", exchange);
-    amqp_table_put_string(rest, "x-original-routing-key", routing_key);
-    return 0;
+    if (!has_origin) {
+        amqp_table_put_string(rest, "x-original-exchange", exchange);
+        amqp_table_put_string(rest, "x-original-routing-key", routing_key);
+    }
+    return travelled ? take_visits(items, been, from) : 0;
 }
 
 bool marks_put_queue(struct buf *b, struct slice properties, const struct marks_source *from, struct slice exchange,

@@ -1,6 +1,7 @@
 /* MQTT's replicated state: sessions and retained messages. Each restart() also compares the digests. */
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/promotion.h"
+#include "node/queue/machine/queues/queues.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 #include "tests/unit/node/queue/machine/mqtt_commands.h"
 
@@ -333,6 +334,73 @@ static void an_older_connection_cannot_withdraw_a_member(void **state)
     hears(b, "unused q7");
 }
 
+static void a_connect_at_a_limit_only_replaces_a_connection_of_its_user(void **state)
+{
+    struct bench *b = *state;
+    struct command_mqtt limited = {.flags = MQTT_ONLY_TAKES_OVER, .expiry_s = 10}, foreign = limited;
+    foreign.flags |= MQTT_REPLACES_USER;
+    foreign.user = slice_str("bob");
+    connect_as(b, 1, limited, NULL);
+    assert_int_equal(figures(b).mqtt_sessions, 0);
+    resume(b, 1);
+    connect_as(b, 2, foreign, NULL);
+    assert_int_equal(reply_text(b).size, 0);
+    connect_as(b, 2, limited, NULL);
+    assert_true(generation(b));
+    close_port(b, 2);
+    connect_as(b, 3, limited, NULL);
+    assert_int_equal(reply_text(b).size, 0);
+}
+
+/* Joins a shared subscription, and ends the session with a clean start. Returns the size of its departure's details. */
+static size_t join_and_end(struct bench *b, struct buf *details)
+{
+    struct command_mqtt share = {MQTT_OP_SHARE, .queue = QUEUE, .number = mqtt_client_hash(slice_str("a"))};
+    struct content content = {0};
+    resume(b, 1);
+    share.generation = generation(b);
+    share.expiry_s = 10;
+    ask(b, 1, share);
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .name = slice_str("$share/g/t")});
+    connect_as(b, 2, (struct command_mqtt){.flags = MQTT_CLEAN_START}, NULL);
+    for (size_t i = 0; i < b->effects.count; i++)
+        if (b->effects.items[i].type == EFFECT_DEAD_LETTER)
+            assert_true(content_decode(part_slice(b->effects.items[i].content), &content));
+    buf_set(details, content.mqtt);
+    return details->size;
+}
+
+static void a_departure_withdraws_only_the_session_that_ended(void **state)
+{
+    struct bench *b = *state;
+    struct buf late = {0}, last = {0};
+    declare_auto_delete(b);
+    assert_false(join_and_end(b, &late));
+    machine_upgrade(b->queues, MACHINE_VERSION_1_0);
+    assert_true(join_and_end(b, &late));
+    assert_true(join_and_end(b, &last));
+    restart(b);
+    assert_true(mqtt_take_departure(b->queues, queue_find(b->queues, QUEUE), buf_slice(&late), NULL));
+    assert_true(queue_machine_keeps_queue(b->queues, QUEUE));
+    assert_true(mqtt_take_departure(b->queues, queue_find(b->queues, QUEUE), buf_slice(&last), NULL));
+    assert_false(queue_machine_keeps_queue(b->queues, QUEUE));
+    buf_close(&late);
+    buf_close(&last);
+}
+
+static void an_id_at_qos_1_survives_a_restart(void **state)
+{
+    struct bench *b = *state;
+    open_session(b);
+    publish(b, QUEUE, "m");
+    ask(b, 1, (struct command_mqtt){MQTT_OP_SENDING, MQTT_AT_QOS_1, .packet_id = 9, .number = 1});
+    restart(b);
+    resume(b, 2);
+    assert_int_equal(outbound(b).id, 9);
+    assert_true(outbound(b).is_qos_1);
+    assert_true(outbound(b).place);
+}
+
 static void after_a_fork_no_message_is_taken_for_a_repetition(void **state)
 {
     struct bench *b = *state;
@@ -445,6 +513,9 @@ int main(void)
         BENCH_TEST(the_id_of_a_purged_message_is_released),
         BENCH_TEST(a_shared_queue_stays_for_its_longest_member),
         BENCH_TEST(an_older_connection_cannot_withdraw_a_member),
+        BENCH_TEST(a_connect_at_a_limit_only_replaces_a_connection_of_its_user),
+        BENCH_TEST(a_departure_withdraws_only_the_session_that_ended),
+        BENCH_TEST(an_id_at_qos_1_survives_a_restart),
         BENCH_TEST(after_a_fork_no_message_is_taken_for_a_repetition),
         BENCH_TEST(retained_messages_match_wildcards_after_a_restart),
         BENCH_TEST(a_full_store_refuses_only_what_makes_it_larger),

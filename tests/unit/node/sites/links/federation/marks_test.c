@@ -95,6 +95,11 @@ static void queue_links_count_visits_and_keep_the_origin(void **state)
     headers_are(&twice, "{x-received-from: [{uri: \"amqp://n\", queue: \"q\", redelivered: false, vhost: \"/\", "
                         "visit-count: 2}], x-original-cc: [\"copy\"], x-original-exchange: \"orders\", "
                         "x-original-routing-key: \"new\"}");
+    buf_clear(&once); /* An exchange has routed it since. */
+    assert_true(marks_put_queue(&once, buf_slice(&twice), &north_queue, slice_str("late"), slice_str("old")));
+    headers_are(&once, "{x-received-from: [{uri: \"amqp://n\", queue: \"q\", redelivered: false, vhost: \"/\", "
+                       "visit-count: 3}], x-original-cc: [\"copy\"], x-original-exchange: \"late\", "
+                       "x-original-routing-key: \"old\"}");
     buf_close(&headers);
     buf_close(&raw);
     buf_close(&once);
