@@ -154,9 +154,9 @@ warren_room(node/protocols/amqp/session LINK node_protocols_common_connection no
 warren_room(node/protocols/stream LINK node_protocols_common_connection node_protocols_amqp10_codec PkgConfig::ZLIB)
 warren_room(node/protocols/websocket LINK base ${WSLAY_LIBRARY} PkgConfig::CRYPTO)
 warren_room(node/protocols/common/connection LINK node_access_rules node_protocols_websocket)
-warren_room(node/protocols/stomp LINK node_protocols_common_connection node_protocols_amqp_session) # node_protocols_amqp_session has the filters of streams.
+warren_room(node/protocols/stomp LINK node_protocols_common_connection)
 warren_room(node/protocols/mqtt/session LINK node_protocols_common_connection)
-warren_room(node/protocols/amqp10/session LINK node_protocols_common_connection node_protocols_amqp_session)
+warren_room(node/protocols/amqp10/session LINK node_protocols_common_connection)
 warren_room(node/cluster/mail LINK node_queue_machine)
 warren_room(node/queue/port LINK node_access_audit node_cluster_mail node_protocols_common_connection node_protocols_amqp10_codec)
 warren_room(node/queue/leader LINK node_queue_port node_cluster_meta replication_group)

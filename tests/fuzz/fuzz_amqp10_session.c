@@ -1,4 +1,4 @@
-// room: node_protocols_amqp10_session
+// room: node_protocols_amqp10_session node_protocols_amqp_session
 /* An AMQP 1.0 connection, and with it the codec of frames. The first byte chooses how the broker behaves and where the
  * input begins, and the second one the size of the pieces in which the rest arrives. */
 #include "tests/unit/node/protocols/amqp10/session/fixture.h"

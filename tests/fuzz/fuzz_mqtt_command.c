@@ -4,6 +4,7 @@
  * fuzz_queue_command.c covers malformed commands.
  *
  * The input is a run of steps: u8 action | u8 port and time | u8 a | u8 b. */
+#include "node/queue/machine/close_command.h"
 #include "node/queue/machine/topology_sync.h"
 #include "tests/fuzz/queue_bench.h"
 #include "tests/unit/node/queue/machine/mqtt_commands.h"
@@ -77,6 +78,8 @@ static void put_action(struct chunk_writer *w, uint8_t action, uint8_t a, uint8_
     else if (action == SETTLE) command_settle_encode(w, b % (SETTLE_RELEASE + 1), 1 + a % 4, 1 + a % 8);
     else if (action == PURGE) command_queue_encode(w, COMMAND_PURGE, attach.queue);
     else if (action == DELETE) command_delete_encode(w, attach.queue, 0);
+    else if (action == CLOSE && b & 6)
+        command_orderly_close_encode(w, &(struct command_orderly_close){b >> 1 & 3, b >> 3});
     else if (action == CLOSE) command_close_encode(w, b & 1);
     else if (action == FORWARDED) command_dead_lettered_encode(w, 1, a);
     else if (action == RESUME) command_sync_encode(w, &(struct command_sync){0, true, .links = true});

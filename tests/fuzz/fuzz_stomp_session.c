@@ -1,4 +1,4 @@
-// room: node_protocols_stomp
+// room: node_protocols_stomp node_protocols_amqp_session
 /* A STOMP session, also behind the WebSocket handshake and framing. The first byte chooses how the broker behaves, and
  * the second one the size of the pieces in which the rest arrives. */
 #include "node/protocols/stomp/frame.h"

@@ -45,6 +45,19 @@ def acknowledgements(node):
     with kit.connected(node) as amqp:
         assert [kit.get(amqp, queue).body for queue in ("work", "other")] == [b"m3", b"other"], "the unacknowledged messages"
 
+    client, subscription = logged_in(node), {"id": 1, "destination": "/queue/prefetched", "ack": "client"}
+    for body in kit.numbered(2):
+        client.call("SEND", {"destination": "/queue/prefetched"}, body)
+    for header in "selector", "no-local", "browser", "x-filter":
+        client.send("SUBSCRIBE", {**subscription, header: "true"})
+        assert client.next().headers["message"] == "Invalid header", header
+    client.call("SUBSCRIBE", subscription)
+    bodies(client, 2)
+    client.close()
+    with contextlib.closing(logged_in(node)) as client:
+        client.call("SUBSCRIBE", subscription)
+        assert [client.next().headers["x-delivery-count"] for _ in range(2)] == ["1", "0"], "after DISCONNECT"
+
 
 def topics(node):
     client, durable = logged_in(node), {"id": "app", "destination": "/topic/news.*", "durable": "true", "auto-delete": "false"}

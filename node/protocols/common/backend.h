@@ -182,7 +182,7 @@ struct backend {
                    uint64_t tag);
     /* Answered: a = the offset where it begins, b = ms before which nothing is wanted, or 0. Then pieces come for read_more(). */
     void (*read)(void *self, struct backend_channel *c, const struct backend_reader *reader);
-    /* One more piece: session_piece(), once there is one. The first may begin before the wanted offset or time. */
+    /* One more piece: session_piece(), once there is one. The first may begin before the wanted offset. */
     void (*read_more)(void *self, struct backend_channel *c, uint32_t id);
     void (*read_end)(void *self, struct backend_channel *c, uint32_t id); /* nothing comes after it */
     /* Answered: a = what the log keeps under this name (enum log_memory); REPLY_EMPTY: nothing. */

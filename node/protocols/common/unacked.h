@@ -12,11 +12,18 @@
 struct unacked_entry {
     uint64_t tag;
     uint64_t dseq;
-    void *owner;     /* The protocol's own, as is `kind`. */
     uint32_t group;  /* 0: it comes from a stream. */
     uint16_t counts; /* See counts_queue(). */
-    uint8_t kind;
+    uint8_t kind;    /* The protocol's own, as is the union. */
     bool is_taken;
+    union {
+        void *owner;
+        struct {
+            uint32_t consumer; /* 0: it comes from a get. */
+            uint8_t outcome;   /* While a transaction holds it. */
+            bool timed_out;    /* The queue has taken it back. */
+        };
+    };
 };
 
 /* Taken entries stay between `head` and `tail` until they reach the front or the table is full. */
@@ -27,9 +34,9 @@ struct unacked {
 };
 
 /* Walks the entries with tags from `first` to `last`. The body may take entries, but must not add any. */
-#define UNACKED_FOR(table, entry, first, last)                                                                         \
-    for (struct unacked_entry * (entry) = unacked_from(table, first); (entry) && (entry)->tag <= (last);               \
-         (entry) = unacked_after(table, entry))                                                                        \
+#define UNACKED_FOR(table, entry, first, last)                                                           \
+    for (struct unacked_entry * (entry) = unacked_from(table, first); (entry) && (entry)->tag <= (last); \
+         (entry) = unacked_after(table, entry))                                                          \
         if (!(entry)->is_taken)
 
 /* Frees the table and leaves it empty. */

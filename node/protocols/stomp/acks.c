@@ -1,128 +1,56 @@
 /* Unacknowledged deliveries, and the frames ACK and NACK. */
 #include "node/protocols/stomp/session_internal.h"
 
-struct unacked_delivery {
-    struct list link; /* In its subscription's `unacked`, or in `acks.unused`. */
-    struct stomp_subscription *subscription;
-    uint64_t number, dseq;
-    uint32_t group; /* 0: it comes from a stream, where acknowledgements only free prefetch. */
-};
-
-/* --- Settlements --- */
-
-static void flush_pending(struct stomp_session *s)
-{
-    struct stomp_settlement p = s->acks.pending;
-    s->acks.pending.group = 0;
-    if (p.group) s->backend->settle(s->backend->self, s->channel, p.group, p.first, p.last, p.outcome, p.spare);
-}
-
-static void settle(struct stomp_session *s, struct stomp_settlement next)
-{
-    struct stomp_settlement *pending = &s->acks.pending;
-    if (pending->group == next.group && pending->outcome == next.outcome && pending->last + 1 == next.first) {
-        pending->last = next.last;
-        if (next.spare < pending->spare) pending->spare = next.spare;
-        return;
-    }
-    flush_pending(s);
-    *pending = next;
-}
-
 void stomp_acks_flush(struct stomp_session *s)
 {
-    struct buf *deferred = &s->acks.deferred;
-    if (deferred->size && conn_wants_deliveries(&s->conn.session)) {
-        const struct stomp_settlement *settlements = (const void *)deferred->data;
-        for (size_t i = 0; i < deferred->size / sizeof *settlements; i++) settle(s, settlements[i]);
-        buf_close(deferred);
-    }
-    flush_pending(s);
+    if (s->deliveries.owed.size && conn_wants_deliveries(&s->conn.session)) deliveries_pay(&s->deliveries);
+    deliveries_flush(&s->deliveries);
 }
-
-void stomp_acks_give_back(struct stomp_session *s, const struct session_delivery *d)
-{
-    settle(s, (struct stomp_settlement){d->dseq, d->dseq, d->group, 0, SETTLE_UNSEEN});
-}
-
-/* A settlement lets the queue send more, so it is deferred while the client does not read. */
-static void acknowledge_automatically(struct stomp_session *s, const struct session_delivery *d)
-{
-    struct stomp_settlement ack = {d->dseq, d->dseq, d->group, UINT32_MAX, SETTLE_ACK};
-    if (s->acks.deferred.size || !conn_wants_deliveries(&s->conn.session)) buf_put(&s->acks.deferred, &ack, sizeof ack);
-    else settle(s, ack);
-}
-
-/* --- Deliveries --- */
 
 void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
 {
-    struct stomp_acks *acks = &s->acks;
     if (sub->ack_mode == STOMP_ACK_AUTO) {
-        acknowledge_automatically(s, d);
+        deliveries_auto_ack(&s->deliveries, d, !conn_wants_deliveries(&s->conn.session));
         return;
     }
-    bool reused = !list_empty(&acks->unused);
-    struct unacked_delivery *u =
-        reused ? LIST_ITEM(acks->unused.next, struct unacked_delivery, link) : mem_alloc(sizeof *u);
-    if (reused) list_remove(&u->link);
-    *u =
-        (struct unacked_delivery){.subscription = sub, .number = acks->last_number, .dseq = d->dseq, .group = d->group};
-    list_append(&sub->unacked, &u->link);
-    sub->unacked_count++;
-    map_u64_set(&acks->unacked, u->number, u);
-}
-
-void stomp_acks_trim(struct stomp_session *s)
-{
-    LIST_FOR_SAFE(&s->acks.unused, link) mem_free(LIST_ITEM(link, struct unacked_delivery, link));
-    list_init(&s->acks.unused);
-    if (!s->acks.unacked.count) map_u64_close(&s->acks.unacked);
+    if (!sub->unacked_count++) sub->settled_up_to = s->acks.last_number - 1;
+    unacked_push(&s->deliveries.unacked,
+                 (struct unacked_entry){s->acks.last_number, d->dseq, d->group, sub->counts, .owner = sub});
 }
 
 void stomp_acks_close(struct stomp_session *s)
 {
-    struct unacked_delivery *u;
-    uint64_t number;
-    for (size_t at = 0; (u = map_u64_next(&s->acks.unacked, &at, &number));) {
-        u->subscription->unacked_count--;
-        stomp_subscription_release(u->subscription);
-        mem_free(u);
+    UNACKED_FOR(&s->deliveries.unacked, e, 0, UINT64_MAX) {
+        struct stomp_subscription *sub = e->owner;
+        sub->unacked_count--;
+        stomp_subscription_release(sub);
     }
-    map_u64_close(&s->acks.unacked);
-    buf_close(&s->acks.deferred);
-    stomp_acks_trim(s);
+    deliveries_close(&s->deliveries);
 }
 
-/* Returns how many acknowledgements the backend may hold back for batching before the subscription runs dry. */
-static uint32_t spare_acks(const struct stomp_subscription *sub)
+static void settle(struct stomp_session *s, struct unacked_entry *e, uint8_t outcome)
 {
-    uint32_t half = sub->prefetch / 2U;
-    if (!sub->prefetch) return UINT32_MAX;
-    return half > sub->unacked_count ? half - (uint32_t)sub->unacked_count : 0;
-}
-
-static void settle_delivery(struct stomp_session *s, struct unacked_delivery *u, uint8_t outcome)
-{
-    struct stomp_subscription *sub = u->subscription;
-    map_u64_remove(&s->acks.unacked, u->number);
-    list_remove(&u->link);
-    list_prepend(&s->acks.unused, &u->link);
+    struct stomp_subscription *sub = e->owner;
     sub->unacked_count--;
-    if (u->group) settle(s, (struct stomp_settlement){u->dseq, u->dseq, u->group, spare_acks(sub), outcome});
-    if (outcome != SETTLE_ACK) return;
-    struct session_queue_counts *counts = counts_queue(&s->counts, sub->counts);
-    s->stats.ack++;
-    if (counts) counts->ack++;
-    if (!u->group) s->backend->count_reads(s->backend->self, sub->queue, &(struct backend_reads){.ack = 1});
+    if (!e->group && outcome == SETTLE_ACK)
+        s->backend->count_reads(s->backend->self, sub->queue, &(struct backend_reads){.ack = 1});
+    deliveries_finish(&s->deliveries, e, outcome);
+}
+
+static void settle_up_to(struct stomp_session *s, struct stomp_subscription *sub, uint64_t last, uint8_t outcome)
+{
+    UNACKED_FOR(&s->deliveries.unacked, e, sub->settled_up_to + 1, last) {
+        if (e->owner == sub) settle(s, e, outcome);
+    }
+    sub->settled_up_to = last;
 }
 
 void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub)
 {
     CHECK(sub->reader);
-    if (sub->unacked_count) s->acks.forgotten = s->acks.last_number;
-    LIST_FOR_SAFE(&sub->unacked, link)
-        settle_delivery(s, LIST_ITEM(link, struct unacked_delivery, link), SETTLE_REQUEUE);
+    if (!sub->unacked_count) return;
+    s->acks.forgotten = s->acks.last_number;
+    settle_up_to(s, sub, s->acks.last_number, SETTLE_REQUEUE);
 }
 
 /* --- Frames --- */
@@ -147,15 +75,14 @@ static enum stomp_progress acknowledge(struct stomp_session *s, const struct sto
     if (!parse_message_id(s, id, &number))
         return stomp_reject(s, "Invalid header", NULL, "\"%.*s\" must include a valid \"%s\" header\n",
                             SLICE_ARG(f->command), header);
-    struct unacked_delivery *u = map_u64_get(&s->acks.unacked, (uint64_t)number);
+    struct unacked_entry *u = unacked_find(&s->deliveries.unacked, (uint64_t)number);
     /* A cumulative ACK earlier in the same transaction may have covered this one. */
     if (!u && s->transactions.committing && (uint64_t)number <= s->acks.last_number) return STOMP_DONE;
     if (!u && number && (uint64_t)number <= s->acks.forgotten) return STOMP_DONE;
     if (!u) return stomp_reject(s, "Message not found", NULL, "unknown delivery tag %lld\n", (long long)number);
-    struct stomp_subscription *sub = u->subscription;
-    while (sub->ack_mode == STOMP_ACK_CUMULATIVE && sub->unacked.next != &u->link)
-        settle_delivery(s, LIST_ITEM(sub->unacked.next, struct unacked_delivery, link), outcome);
-    settle_delivery(s, u, outcome);
+    struct stomp_subscription *sub = u->owner;
+    if (sub->ack_mode == STOMP_ACK_CUMULATIVE) settle_up_to(s, sub, u->tag, outcome);
+    else settle(s, u, outcome);
     stomp_subscription_release(sub);
     return STOMP_DONE;
 }

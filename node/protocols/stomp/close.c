@@ -23,6 +23,7 @@ enum stomp_progress stomp_on_disconnect(struct stomp_session *s, const struct st
 {
     (void)f;
     if (confirms_outstanding(&s->publisher.confirms)) return STOMP_BLOCKED;
+    if (s->channel) deliveries_leave(&s->deliveries, CLOSE_FAILS_OLDEST);
     struct slice receipt = stomp_take_receipt(s);
     if (receipt.data) stomp_put_receipt(&s->conn.last_frame, receipt);
     conn_leave(&s->conn, CONN_LEAVE_TIMEOUT_MS);

@@ -9,7 +9,7 @@ void stomp_deliver(struct session *session, uint16_t channel, const struct sessi
     struct stomp_subscription *sub = map_u64_get(&s->subscriptions, d->consumer);
     if (sub) stomp_attached(s, sub);
     if (sub) stomp_send_message(s, sub, d);
-    else stomp_acks_give_back(s, d);
+    else deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
 }
 
 static void put_message_id(struct stomp_session *s, const char *prefix, const struct stomp_subscription *sub)
@@ -22,19 +22,6 @@ static void put_message_id(struct stomp_session *s, const char *prefix, const st
     stomp_put(out, "@@");
     stomp_put_integer(out, (int64_t)s->acks.last_number);
     buf_put_u8(out, '\n');
-}
-
-static void count_delivery(struct stomp_session *s, const struct stomp_subscription *sub, bool redelivered)
-{
-    struct session_queue_counts *counts = counts_queue(&s->counts, sub->counts);
-    bool automatic = sub->ack_mode == STOMP_ACK_AUTO;
-    s->stats.deliver += !automatic;
-    s->stats.deliver_no_ack += automatic;
-    s->stats.redeliver += redelivered;
-    if (!counts) return;
-    counts->deliver += !automatic;
-    counts->deliver_no_ack += automatic;
-    counts->redeliver += redelivered;
 }
 
 void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
@@ -50,11 +37,10 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     stomp_put(out, d->redelivered ? "redelivered:true\n" : "redelivered:false\n");
     if (s->version == STOMP_1_2 && sub->ack_mode != STOMP_ACK_AUTO) put_message_id(s, "ack:", sub);
     if (sub->reader) stomp_headers_put(out, properties, "x-stream-offset", d->place);
-    else stomp_headers_put(out, properties, d->delivery_count ? "x-delivery-count" : NULL, d->delivery_count);
+    else stomp_headers_put(out, properties, d->redelivered ? "x-delivery-count" : NULL, d->delivery_count);
     stomp_put_body(out, d->content.body);
     conn_emit(&s->conn, start);
     conn_delivered(&s->conn);
-    count_delivery(s, sub, d->redelivered);
-    if (s->principal.traced) publish_trace_delivery(&s->publisher, sub->queue, d);
+    deliveries_count(&s->deliveries, d, sub->queue, sub->counts, sub->ack_mode == STOMP_ACK_AUTO);
     stomp_acks_track(s, sub, d);
 }

@@ -80,8 +80,11 @@ enum conn_step stomp_step(struct conn *conn, struct fifo *input)
 bool stomp_skim(struct conn *conn, struct fifo *input)
 {
     struct stomp_session *s = stomp_of(&conn->session);
-    for (struct stomp_frame f; next_frame(s, input, &f); input->taken += f.bytes.size)
-        if (slice_is(f.command, "DISCONNECT")) return true;
+    for (struct stomp_frame f; next_frame(s, input, &f); input->taken += f.bytes.size) {
+        if (!slice_is(f.command, "DISCONNECT")) continue;
+        deliveries_leave(&s->deliveries, CLOSE_FAILS_OLDEST);
+        return true;
+    }
     return false;
 }
 
@@ -130,7 +133,7 @@ void stomp_reply(struct session *session, uint16_t channel, const struct backend
     } else if (awaited == STOMP_AWAITS_DELETE) {
         s->stats.queues_deleted++;
     } else if (awaited == STOMP_AWAITS_ATTACH) {
-        if (r->subscription->reader) stomp_reader_begin(r->subscription->reader, reply->a);
+        if (r->subscription->reader) stream_reader_begin(r->subscription->reader, reply);
         stomp_attached(s, r->subscription);
     }
 }

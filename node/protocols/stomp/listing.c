@@ -41,7 +41,7 @@ bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct 
         .number = STOMP_CHANNEL,
         .confirm = s->receipts.requested > 0,
         .consumers = s->subscriptions.count,
-        .unacked = s->acks.unacked.count,
+        .unacked = s->deliveries.unacked.live,
         .unconfirmed = confirms_outstanding(&s->publisher.confirms),
         .stats = stats_of(s),
     };
@@ -89,7 +89,7 @@ bool stomp_next_consumer(const struct session *session, uint16_t channel, size_t
         .prefetch = sub->prefetch,
         .no_ack = sub->ack_mode == STOMP_ACK_AUTO,
         .reads = sub->reader != NULL,
-        .next = sub->reader ? stomp_reader_offset(sub->reader) : 0,
+        .next = sub->reader ? sub->reader->offset : 0,
     };
     return true;
 }

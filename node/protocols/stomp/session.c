@@ -26,7 +26,7 @@ static void free_buffers(struct stomp_session *s, bool all)
 static void trim(struct conn *conn)
 {
     free_buffers(stomp_of(&conn->session), false);
-    stomp_acks_trim(stomp_of(&conn->session));
+    deliveries_trim(&stomp_of(&conn->session)->deliveries);
 }
 
 static void tick(struct conn *conn)
@@ -117,6 +117,6 @@ struct session *stomp_session_create(const struct session_settings *settings, co
     conn_init(&s->conn, &protocol, &s->principal, stomp->websocket, stomp->login_timeout_ms, now_ms);
     map_str_guard(&s->subscription_tags);
     list_init(&s->readers);
-    list_init(&s->acks.unused);
+    s->deliveries.publisher = &s->publisher;
     return &s->conn.session;
 }

@@ -12,6 +12,8 @@
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/common/deliveries.h"
+#include "node/protocols/common/stream_reader.h"
 #include "node/protocols/common/transaction.h"
 #include "node/protocols/stomp/destination.h"
 #include "node/protocols/stomp/frame.h"
@@ -60,9 +62,10 @@ struct stomp_subscription {
     uint8_t ack_mode;                 /* enum stomp_ack_mode */
     uint8_t kind;                     /* enum stomp_destination_kind */
     uint16_t prefetch, counts;
-    struct list unacked; /* Oldest first. */
+    uint64_t settled_up_to; /* It has no unacknowledged delivery up to this number. */
     size_t unacked_count;
-    struct stomp_reader *reader; /* NULL unless the queue is a stream. */
+    struct stream_reader *reader; /* NULL unless the queue is a stream. */
+    struct list reading;          /* With a reader, in the session's `readers`. */
 };
 
 /* The frame that is being processed. */
@@ -83,21 +86,9 @@ struct stomp_receipts {
     uint64_t check_at_ms; /* When to look for publishes that have timed out; 0: never. */
 };
 
-/* Deliveries with consecutive numbers that are settled in the same way. */
-struct stomp_settlement {
-    uint64_t first, last;
-    uint32_t group; /* 0: there are none. */
-    uint32_t spare;
-    uint8_t outcome;
-};
-
 struct stomp_acks {
-    uint64_t last_number;   /* Of the last delivery. */
-    uint64_t forgotten;     /* Deliveries up to this number may have been dropped by stomp_acks_forget(). */
-    struct map_u64 unacked; /* By the delivery's number. */
-    struct list unused;     /* Records of deliveries, for reuse. */
-    struct stomp_settlement pending;
-    struct buf deferred; /* Automatic acknowledgements that wait for the client to read. */
+    uint64_t last_number; /* Of the last delivery. */
+    uint64_t forgotten;   /* Deliveries up to this number may have been dropped by stomp_acks_forget(). */
 };
 
 struct stomp_transactions {
@@ -132,6 +123,7 @@ struct stomp_session {
     bool cancelled_by_timeout;
     struct list readers;
     struct stomp_acks acks;
+    struct deliveries deliveries; /* The owner of an entry is its subscription. */
     struct stomp_transactions transactions;
 
     uint32_t send_beat_ms, expect_beat_ms; /* 0: no heart-beats. */
@@ -279,14 +271,11 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
 void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d);
 /* Drops the unacknowledged deliveries of a subscription to a stream. No consumer timeout would ever free them. */
 void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub);
-/* Returns a delivery to its queue that arrived after its subscription had ended. */
-void stomp_acks_give_back(struct stomp_session *s, const struct session_delivery *d);
 /* Returns true if the frame is a NACK that returns its message to the queue. */
 bool stomp_requeues(const struct stomp_session *s, const struct stomp_frame *f);
 /* Hands the settlements that have been collected to the backend. */
 void stomp_acks_flush(struct stomp_session *s);
-/* Frees the memory that no delivery uses. */
-void stomp_acks_trim(struct stomp_session *s);
+/* Frees the deliveries, and the detached subscriptions that they have kept. */
 void stomp_acks_close(struct stomp_session *s);
 
 /* --- reader.c --- */
@@ -294,11 +283,8 @@ void stomp_acks_close(struct stomp_session *s);
 /* Checks that a stream can serve the consumer, and fills in where `position` begins. Never waits. */
 enum rule_result stomp_reader_check(struct stomp_session *s, const struct stomp_consumer *consumer,
                                     struct backend_reader *position, struct refusal *refusal);
-/* Creates `sub->reader` and asks the backend for the position. Pass the reply's offset to stomp_reader_begin(). */
+/* Creates `sub->reader` and asks the backend for the position. Pass the reply to stream_reader_begin(). */
 void stomp_reader_open(struct stomp_session *s, struct stomp_subscription *sub, struct backend_reader *position);
-void stomp_reader_begin(struct stomp_reader *r, uint64_t offset);
-/* Returns the offset of the next message. */
-uint64_t stomp_reader_offset(const struct stomp_reader *r);
 /* Frees `sub->reader`, if there is one. */
 void stomp_reader_close(struct stomp_subscription *sub);
 /* Delivers from all streams as far as prefetch and output allow. */

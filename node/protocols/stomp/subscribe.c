@@ -38,6 +38,24 @@ static bool read_ack_mode(struct stomp_session *s, const struct stomp_frame *f, 
     return false;
 }
 
+/* With these headers, a client expects fewer messages, or expects them to stay in their queue. */
+static bool check_unsupported(struct stomp_session *s, const struct stomp_frame *f)
+{
+    static const struct {
+        const char *name;
+        bool is_flag;
+    } headers[] = {
+        {"selector", false},           {"x-filter", false}, {"x-message-group", false}, {"x-replay-from", false},
+        {"x-stream-reference", false}, {"no-local", true},  {"activemq.noLocal", true}, {"browser", true}};
+    for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
+        const char *name = headers[i].name;
+        if (headers[i].is_flag ? !stomp_header_bool(f, name, false) : !stomp_header(f, name).size) continue;
+        stomp_reject(s, "Invalid header", NULL, "'%s' is not supported; subscribe without it.\n", name);
+        return false;
+    }
+    return true;
+}
+
 static void put_offset(struct buf *table, struct slice text)
 {
     struct slice digits = text;
@@ -63,7 +81,7 @@ static void put_stream_arguments(struct buf *table, const struct stomp_frame *f)
 static bool read_consumer(struct stomp_session *s, const struct stomp_frame *f, struct stomp_consumer *consumer)
 {
     int64_t prefetch, priority;
-    if (!read_tag(s, f, &consumer->tag) || !read_ack_mode(s, f, &consumer->ack_mode) ||
+    if (!read_tag(s, f, &consumer->tag) || !check_unsupported(s, f) || !read_ack_mode(s, f, &consumer->ack_mode) ||
         !read_number(s, f, "prefetch-count", 0, UINT16_MAX, &prefetch) ||
         !read_number(s, f, "x-priority", INT32_MIN, INT32_MAX, &priority))
         return false;

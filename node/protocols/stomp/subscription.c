@@ -43,7 +43,6 @@ static struct stomp_subscription *create(struct stomp_session *s, const struct s
                                        .kind = consumer->kind,
                                        .prefetch = consumer->ack_mode == STOMP_ACK_AUTO ? 0 : consumer->prefetch,
                                        .counts = counts_number(&s->counts, queue->id)};
-    list_init(&sub->unacked);
     buf_set(&sub->tag, slice_of(consumer->tag.bytes, consumer->tag.size));
     buf_set(&sub->queue_name, queue->name);
     buf_set(&sub->arguments, consumer->arguments);
@@ -67,11 +66,8 @@ static enum rule_result attach_queue(struct stomp_session *s, const struct stomp
                                      .consumer = sub->id,
                                      .flags = sub->ack_mode == STOMP_ACK_AUTO ? ATTACH_NO_ACK : 0,
                                      .prefetch = sub->prefetch,
-                                     .priority = arguments.priority,
-                                     .timeout_ms = s->principal.settings->consumer_timeout_ms,
                                      .tag = buf_slice(&sub->tag)};
-    stomp_acks_flush(s);
-    s->backend->attach(s->backend->self, s->channel, sub->group, &command);
+    deliveries_attach(&s->deliveries, sub->group, command, &arguments);
     return RULE_DONE;
 }
 

@@ -26,7 +26,6 @@ static bool may_have_unvalued(const struct run_line *line)
 
 static bool is_wanted(const struct stream_subscription *u, const struct run_line *line)
 {
-    if (line->ms < u->since_ms || line->first + line->messages <= u->offset) return false;
     if (!u->filter_count || !(line->flags & RUN_FILTERED)) return true;
     if (u->unfiltered && may_have_unvalued(line)) return true;
     for (size_t i = 0; i < u->filter_count; i++)
@@ -85,24 +84,22 @@ static bool join(struct range *range, const struct range *next, size_t size_max)
 static struct range next_chunk(struct stream_subscription *u, size_t size_max)
 {
     struct range range = {0};
-    while (u->line < u->piece.lines) {
-        struct run_line line = run_piece_line(&u->piece, u->line);
+    struct run_line line;
+    while (stream_reader_peek(&u->reader, &line)) {
         uint64_t line_end = line.first + line.messages;
-        if (line.ms >= u->since_ms) u->since_ms = 0; /* Later timestamps may step back after a clock correction. */
         if (!is_wanted(u, &line)) {
-            if (line_end > u->offset) u->offset = line_end;
-            u->line++;
+            u->reader.offset = line_end;
             continue;
         }
-        uint64_t first = line.first > u->offset ? line.first : u->offset;
+        uint64_t first = line.first > u->reader.offset ? line.first : u->reader.offset;
         if (range.chunk.entries && first == u->committed) break;
-        struct range next = range_of(&u->piece, &line);
+        struct range next = range_of(&u->reader.range, &line);
         narrow(&next, first, u->committed > first ? u->committed : line_end, size_max);
         if (!range.chunk.entries) range = next;
         else if (!join(&range, &next, size_max)) break;
-        u->offset = next.chunk.offset + next.chunk.messages;
-        if (next.chunk.entries && u->offset < line_end) break;
-        u->line++;
+        u->reader.offset = next.chunk.offset + next.chunk.messages;
+        if (next.chunk.entries && u->reader.offset < line_end) break;
+        u->reader.offset = line_end;
     }
     return range;
 }
@@ -154,13 +151,6 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
                             &(struct backend_reads){.deliver_no_ack = range->chunk.messages});
 }
 
-void stream_drop_piece(struct stream_subscription *u)
-{
-    blob_unref(u->piece.bytes.blob);
-    u->piece = (struct run_piece){0};
-    u->line = 0;
-}
-
 static bool can_deliver(const struct stream_session *s, const struct stream_subscription *u)
 {
     return u->credit > 0 && conn_output_size(&s->conn) < s->settings->output_high_water;
@@ -169,19 +159,15 @@ static bool can_deliver(const struct stream_session *s, const struct stream_subs
 void stream_deliver(struct stream_session *s, uint8_t id)
 {
     struct stream_subscription *u = s->subscriptions[id];
-    if (!u || !u->begun || u->unheard) return;
+    if (!u || !u->reader.has_begun || u->unheard) return;
     size_t size_max = s->frame_max > DELIVER_OVERHEAD ? s->frame_max - DELIVER_OVERHEAD : 0;
-    while (u->piece.lines && can_deliver(s, u)) {
+    while (stream_reader_refill(&u->reader, can_deliver(s, u)) && can_deliver(s, u)) {
         struct buf converted = {0};
         struct range range = next_chunk(u, u->converts_deaths ? size_max / AMQP10_JSON_DEATHS_GROWTH : size_max);
         if (u->converts_deaths) convert_deaths(&range, &converted);
         if (range.chunk.entries) send_chunk(s, id, &range);
         buf_close(&converted);
-        if (u->line == u->piece.lines) stream_drop_piece(u);
     }
-    if (u->piece.lines || u->asked || !can_deliver(s, u)) return;
-    u->asked = true;
-    s->backend->read_more(s->backend->self, s->channel, stream_reader_id(id));
 }
 
 void stream_deliver_all(struct stream_session *s)
@@ -201,15 +187,9 @@ void stream_deliver_all(struct stream_session *s)
 void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint64_t committed)
 {
     struct stream_subscription *u = s->subscriptions[id];
-    struct run_piece piece;
     if (!u || s->conn.phase != CONN_RUNNING) return;
-    CHECK(!u->piece.lines);
-    u->asked = false;
-    if (run_piece_open(bytes, &piece)) {
-        u->piece = piece;
-        u->committed = committed;
-        u->converts_deaths = needs_json_deaths(s) && amqp10_may_have_deaths(part_slice(bytes));
-        blob_ref(bytes.blob);
-    }
+    stream_reader_receive(&u->reader, bytes);
+    u->committed = committed;
+    u->converts_deaths = u->reader.range.lines && needs_json_deaths(s) && amqp10_may_have_deaths(part_slice(bytes));
     stream_deliver(s, id);
 }

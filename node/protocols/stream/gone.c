@@ -11,7 +11,7 @@ static void tell(struct stream_session *s, const struct stream_target *t)
 /* The answer to its Subscribe was given. */
 static bool is_subscribed(const struct stream_subscription *u)
 {
-    return u->begun || u->turn > TURN_JOINING;
+    return u->reader.has_begun || u->turn > TURN_JOINING;
 }
 
 /* All that the connection has of this stream. */

@@ -33,7 +33,7 @@ bool stream_next_reader(const struct session *session, size_t *cursor, struct st
         if (!u) continue;
         *info = (struct stream_reader_info){.id = (uint8_t)(*cursor - 1),
                                             .queue = u->from.queue,
-                                            .next = u->offset,
+                                            .next = u->reader.offset,
                                             .consumed = u->consumed,
                                             .credit = u->credit,
                                             .properties = buf_slice(&u->properties),

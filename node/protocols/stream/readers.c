@@ -2,6 +2,8 @@
 #include "node/protocols/stream/session_internal.h"
 #include "node/queue/message/table.h"
 
+static void forget(struct stream_session *s, uint8_t id);
+
 struct backend_reader stream_reader_from(uint32_t group, uint64_t queue, const struct stream_offset *offset)
 {
     static const uint8_t from[] = {
@@ -16,7 +18,8 @@ struct backend_reader stream_reader_from(uint32_t group, uint64_t queue, const s
                                    .bytes = STREAM_PIECE_BYTES};
 }
 
-static void add_filters(struct stream_subscription *u, const struct stream_list *properties)
+/* Returns false if there are too many values. */
+static bool add_filters(struct stream_subscription *u, const struct stream_list *properties)
 {
     struct reader r = reader_of(properties->items);
     struct stream_item item;
@@ -24,16 +27,14 @@ static void add_filters(struct stream_subscription *u, const struct stream_list 
     size_t capacity = 0;
     while (stream_item_next(&r, STREAM_PAIRS, &item)) {
         if (item.text.size < 7 || memcmp(item.text.data, "filter.", 7) != 0) continue;
-        if (u->filter_count == STREAM_FILTERS_MAX) { /* Ignoring a value would hide its messages from the client. */
-            u->filter_count = 0;
-            return;
-        }
+        if (u->filter_count == STREAM_FILTERS_MAX) return false;
         u->filters = mem_grow(u->filters, &capacity, u->filter_count + 1, sizeof *u->filters);
         uint64_t *filter = u->filters[u->filter_count++];
         filter[0] = filter[1] = 0;
         log_filter_add(filter, item.value);
     }
     u->unfiltered = stream_pair_find(properties, "match-unfiltered", &word) && slice_is(word, "true");
+    return true;
 }
 
 /* Listings show how many properties were too large to keep. */
@@ -52,18 +53,17 @@ static void keep_properties(struct stream_subscription *u, const struct stream_l
 
 void stream_read(struct stream_session *s, uint8_t id, const struct stream_offset *from)
 {
-    const struct stream_subscription *u = s->subscriptions[id];
+    struct stream_subscription *u = s->subscriptions[id];
     struct backend_reader reader = stream_reader_from(u->from.group, u->from.queue, from);
     reader.id = stream_reader_id(id);
     reader.wants_newest = true;
-    s->backend->read(s->backend->self, s->channel, &reader);
+    stream_reader_open(&u->reader, &s->publisher, reader);
 }
 
 void stream_unread(struct stream_session *s, uint8_t id)
 {
     s->backend->read_end(s->backend->self, s->channel, stream_reader_id(id));
-    s->subscriptions[id]->begun = s->subscriptions[id]->asked = false;
-    stream_drop_piece(s->subscriptions[id]);
+    stream_reader_close(&s->subscriptions[id]->reader);
 }
 
 /* The name of its team; data NULL: it reads alone. False: it cannot be meant. */
@@ -96,9 +96,13 @@ bool stream_subscribe(struct stream_session *s, const struct stream_frame *f)
     stream_target_set(&u->from, q);
     u->credit = f->credit;
     u->place = f->offset;
-    add_filters(u, &f->properties);
     keep_properties(u, &f->properties);
     s->subscriptions[f->id] = u;
+    if (!add_filters(u, &f->properties)) {
+        forget(s, f->id);
+        stream_answer(s, f, STREAM_PRECONDITION_FAILED);
+        return true;
+    }
     stream_ask(s, f, f->stream);
     if (team.data) stream_join(s, f, team);
     else stream_read(s, f->id, &f->offset);
@@ -109,7 +113,7 @@ static void forget(struct stream_session *s, uint8_t id)
 {
     struct stream_subscription *u = s->subscriptions[id];
     if (!u) return;
-    stream_drop_piece(u);
+    stream_reader_close(&u->reader);
     buf_close(&u->properties);
     mem_free(u->filters);
     mem_free(u);
@@ -136,9 +140,8 @@ void stream_subscribed(struct stream_session *s, const struct stream_question *q
 
 void stream_placed(struct stream_subscription *u, const struct backend_reply *reply)
 {
-    u->begun = true;
-    u->offset = reply->a;
-    u->since_ms = reply->b;
+    u->reader.offset = 0; /* As in RabbitMQ, an offset beyond the end means the next message. */
+    stream_reader_begin(&u->reader, reply);
 }
 
 void stream_heard(struct stream_session *s)

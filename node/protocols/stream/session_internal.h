@@ -6,6 +6,7 @@
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/common/stream_reader.h"
 #include "node/protocols/stream/chunk.h"
 #include "node/protocols/stream/frame.h"
 #include "node/protocols/stream/session.h"
@@ -23,7 +24,7 @@ enum {
     STREAM_UNCONFIRMED_AGAIN = 37500, /* ... until so few are left */
     STREAM_BATCH_BYTES = 64 << 10,    /* a command to a log takes no further message beyond */
     STREAM_PIECE_BYTES = STREAM_CHUNK_BYTES,
-    STREAM_FILTERS_MAX = 1024,            /* values of a subscription; with more, the client gets every chunk */
+    STREAM_FILTERS_MAX = 16384,           /* values of a subscription */
     STREAM_PROPERTIES_MAX = 64 << 10,     /* bytes of a subscription's properties in listings, which mark a cut */
     STREAM_RESOLVE_TIMEOUT_MS = 10000,    /* for the read that finds the offset of a timestamp */
     STREAM_PROBE_READER = STREAM_IDS + 1, /* the backend's id of the reader that finds offsets and delivers nothing */
@@ -71,13 +72,8 @@ struct stream_subscription {
     bool unheard;               /* the answer to Subscribe is not written yet: nothing may come before */
     bool deleted;               /* the stream is deleted, and the client has not been told yet */
     uint64_t credit;            /* chunks */
-    bool begun;                 /* the broker has found its place */
-    bool asked;                 /* a piece is on its way */
-    uint64_t offset;            /* of the next message that it wants */
-    uint64_t since_ms;          /* nothing older is wanted; 0: whatever its age */
+    struct stream_reader reader;
     uint64_t consumed;
-    struct run_piece piece; /* read, but not yet delivered in full; holds a reference. No lines: there is none. */
-    uint32_t line;          /* the next one of the piece */
     bool converts_deaths;   /* the piece may have dead-letter histories that the client needs as JSON */
     uint64_t committed;     /* the offset at which the stream's newest chunk began when the piece was read */
     uint64_t (*filters)[2]; /* bits of the wanted values (node/queue/machine/log_filter.h); owned */
@@ -261,7 +257,6 @@ void stream_deliver(struct stream_session *s, uint8_t id);
 void stream_deliver_all(struct stream_session *s);
 /* Takes the piece that was requested. `committed` is the offset at which the stream's newest chunk begins. */
 void stream_piece(struct stream_session *s, uint8_t id, struct part bytes, uint64_t committed);
-void stream_drop_piece(struct stream_subscription *u);
 
 /* --- teams.c: of readers with the same name one is active --- */
 stream_handler stream_consumer_update;

@@ -94,7 +94,7 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     d->redelivered = r->seen.redelivered;
     d->returns = r->seen.returns;
     d->is_annotated = r->seen.is_annotated;
-    d->is_uncounted = c->connection.speaks_amqp10; /* A detach releases what is not settled. */
+    d->is_uncounted = true; /* A detach or an orderly close releases what is not settled. */
     d->connection = c->connection.number;
     d->subscription = c->subscription;
     d->previous = c->last_delivery;

@@ -217,6 +217,19 @@ def case_management(c, m):
     refused("amqp:unauthorized-access", lambda: m.call("PUT", "/auth/tokens", b"wrong"))
 
 
+def case_orderly_close(c, m):
+    queue = m.queue("prefetched", x_delivery_limit=0)
+    send(c, queue, 1, 2)
+    for ends_session in True, False:
+        client = connect()
+        receiver = receiver_of(client, queue)
+        equal(bodies(drain(client, receiver)), [1, 2])
+        endpoint = receiver.link.session if ends_session else client.conn
+        endpoint.close()
+        client.wait(lambda: endpoint.state & Endpoint.REMOTE_CLOSED)
+    equal(m.count(queue), 2)
+
+
 def case_streams(c, m):
     stream = m.queue("stream", x_queue_type="stream")
     send(c, stream, *(Message(body=n, subject="odd" if n % 2 else "even", properties={"n": n},
@@ -236,6 +249,9 @@ def case_streams(c, m):
     equal(bodies(read(**{"amqp:sql-filter": "n > 2 AND properties.subject = 'even'"})), [4])
     refused("amqp:invalid-field", lambda: read(**{"amqp:sql-filter": "n >"}))
     refused("amqp:invalid-field", lambda: read("sometime"))
+    refused("amqp:not-implemented", lambda: read(**{"example:unknown-filter": "n"}))
+    sql = Filter({symbol("sql"): Described(symbol("amqp:sql-filter"), "n > 2")})
+    refused("amqp:not-implemented", lambda: receiver_of(c, m.queue("no-stream"), sql))
     send(c, stream, Message(body=6, annotations={symbol("x-stream-filter-value"): ""}), 7)
     equal(bodies(read(**{"rabbitmq:stream-filter": "v1"})), [1, 4])
     equal(bodies(read(**{"rabbitmq:stream-filter": "v1", "rabbitmq:stream-match-unfiltered": True})), [1, 4, 6, 7])

@@ -18,6 +18,7 @@ struct channel *channel_open(struct amqp_session *s, uint16_t number)
     ch->session = s;
     ch->number = number;
     ch->next_delivery_tag = 1;
+    ch->deliveries.publisher = &ch->publisher;
     list_init(&ch->dirty_link);
     list_init(&ch->held);
     list_init(&ch->log_places);
@@ -40,7 +41,7 @@ void channel_release(struct channel *ch)
     ch->state = CHANNEL_CLOSING;
     s->open_channel_count--;
     channel_held_give_back(ch, NULL);
-    channel_settle_flush(ch); /* what the client acked is acked, before the rest is requeued */
+    deliveries_flush(&ch->deliveries); /* what the client acked is acked, before the rest is requeued */
     log_places_store(ch);
     ch->parting = !s->backend->channel_close(s->backend->self, ch->backend);
     s->conn.partings += ch->parting;
@@ -53,7 +54,7 @@ void channel_release(struct channel *ch)
     ch->dirty = false;
     channel_consumers_close(ch);
     log_places_close(ch);
-    channel_unacked_close(&ch->unacked);
+    deliveries_close(&ch->deliveries);
     publisher_close(&ch->publisher);
     transaction_close(&ch->tx.open);
     channel_publishing_close(ch);
@@ -77,8 +78,6 @@ void channel_free(struct channel *ch)
     counts_keep(&s->gone_counts, &ch->counts);
     counts_close(&ch->counts);
     buf_close(&ch->last_queue);
-    mem_free(ch->runs);
-    mem_free(ch->owed);
     mem_free(ch);
 }
 
@@ -205,7 +204,7 @@ void channel_method(struct channel *ch, const struct amqp_method *m)
                             m->basic_reject.requeue ? SETTLE_FAIL : SETTLE_REJECT);
         return;
     default:
-        channel_settle_flush(ch); /* the queues see what this channel did in the order it did it */
+        deliveries_flush(&ch->deliveries); /* the queues see what this channel did in the order it did it */
         dispatch(ch, m);
         return;
     }
@@ -247,6 +246,7 @@ static void dispatch(struct channel *ch, const struct amqp_method *m)
         channel_fail(ch, AMQP_CHANNEL_ERROR, "second 'channel.open' seen");
         break;
     case AMQP_CHANNEL_CLOSE:
+        channel_acks_leave(ch, m->close.reply_code);
         channel_part(ch, NULL);
         break;
     case AMQP_CHANNEL_FLOW:

@@ -6,7 +6,6 @@ static void consume_reply_to(struct channel *ch, const struct amqp_method *m);
 void channel_basic_qos(struct channel *ch, const struct amqp_method *m)
 {
     const struct amqp_basic_qos *qos = &m->basic_qos;
-    const struct backend *backend = ch->session->backend;
     if (qos->prefetch_size) {
         channel_fail(ch, AMQP_NOT_IMPLEMENTED, "prefetch_size!=0 (%u)", qos->prefetch_size);
         return;
@@ -17,29 +16,25 @@ void channel_basic_qos(struct channel *ch, const struct amqp_method *m)
     ch->limited = ch->global_prefetch != 0;
     channel_send_empty(ch, AMQP_BASIC_QOS_OK);
     channel_held_show(ch);
-    if (changes) backend->limit(backend->self, ch->backend, ch->global_prefetch);
+    if (changes) deliveries_set_limit(&ch->deliveries, ch->global_prefetch);
 }
 
 /* Attaches a consumer that the channel knows already, so that its first delivery finds it. */
 static void attach(struct channel *ch, struct consumer *c, uint8_t flags, const struct consumer_arguments *arguments,
                    struct slice queue_name, bool no_wait)
 {
-    const struct backend *backend = ch->session->backend;
     if (c->no_ack) flags |= ATTACH_NO_ACK;
-    if (arguments->has_timeout) flags |= ATTACH_TIMEOUT_OWN;
     struct command_attach command = {
         .queue = c->queue,
         .consumer = c->id,
         .flags = flags,
-        .prefetch = c->no_ack ? 0 : ch->prefetch, /* prefetch counts what is unacked, and here nothing ever is */
-        .priority = arguments->priority,
-        .timeout_ms = arguments->has_timeout ? arguments->timeout_ms : ch->session->settings->consumer_timeout_ms,
+        .prefetch = ch->prefetch,
         .tag = channel_consumer_tag(c),
     };
     c->announced = no_wait;
     channel_question_open(ch, QUESTION_ATTACH, queue_name, no_wait);
     ch->question.consumer = c->id;
-    backend->attach(backend->self, ch->backend, c->group, &command);
+    deliveries_attach(&ch->deliveries, c->group, command, arguments);
 }
 
 /* False: the channel failed. */
@@ -88,8 +83,6 @@ void channel_basic_consume(struct channel *ch, const struct amqp_method *m)
     c->exclusive = consume->exclusive;
     c->identify = arguments.identify;
     c->prefetch = ch->prefetch;
-    if (c->prefetch && !c->no_ack && (!ch->strictest_prefetch || c->prefetch < ch->strictest_prefetch))
-        ch->strictest_prefetch = c->prefetch;
     if (consume->arguments.size)
         c->arguments = slice_of(mem_strndup((const char *)consume->arguments.data, consume->arguments.size),
                                 consume->arguments.size);
@@ -113,6 +106,10 @@ static void consume_reply_to(struct channel *ch, const struct amqp_method *m)
         channel_fail(ch, AMQP_PRECONDITION_FAILED, "reply consumer already set");
         return;
     }
+    struct refusal refusal;
+    enum rule_result result = arguments_read_consumer(&s->principal, consume->queue, consume->arguments,
+                                                      &(struct consumer_arguments){0}, &refusal);
+    if (!channel_proceeds(ch, m, result, &refusal)) return;
     if (!tag.size) tag = declare_generate_name(&s->principal, "amq.ctag-", tag_space);
     struct consumer *c = channel_consumer_create(ch, tag);
     c->no_ack = true;

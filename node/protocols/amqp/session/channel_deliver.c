@@ -10,10 +10,17 @@ static void record(struct channel *ch, const struct session_delivery *d, uint64_
 
 /* What is added to the headers as a message goes out; what is stored stays as the client sent it. */
 struct additions {
-    uint64_t delivery_count; /* x-delivery-count: how often it came before; 0: nothing */
+    bool has_count;
+    uint64_t delivery_count; /* x-delivery-count: how often a delivery has failed */
     struct slice identity;   /* x-deduplication-header, if it has none; empty: nothing */
 };
 static const char count_key[] = "x-delivery-count", identity_key[] = "x-deduplication-header";
+
+/* Applications expect the count on every redelivered message, even if it is 0. A link would pass it on. */
+static struct additions additions_of(const struct amqp_session *s, const struct session_delivery *d)
+{
+    return (struct additions){d->delivery_count || (d->redelivered && !s->offers_links), d->delivery_count};
+}
 
 /* `space` is closed by the caller. */
 static struct slice properties_with(struct slice properties, const struct additions *add, struct buf *space)
@@ -27,10 +34,10 @@ static struct slice properties_with(struct slice properties, const struct additi
     struct reader r = reader_of(brief.headers);
     while (amqp_table_next(&r, &name, &v)) {
         identified |= slice_is(name, identity_key);
-        if (!add->delivery_count || !slice_is(name, count_key)) amqp_table_put_value(&headers, name, &v);
+        if (!add->has_count || !slice_is(name, count_key)) amqp_table_put_value(&headers, name, &v);
     }
     v = (struct amqp_value){.type = 'l', .integer = (int64_t)add->delivery_count};
-    if (add->delivery_count) amqp_table_put_value(&headers, slice_str(count_key), &v);
+    if (add->has_count) amqp_table_put_value(&headers, slice_str(count_key), &v);
     if (!identified) amqp_table_put_string(&headers, identity_key, add->identity);
     amqp_properties_replace_headers(space, properties, buf_slice(&headers), 0);
     buf_close(&headers);
@@ -106,7 +113,7 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
     uint64_t tag = ch->next_delivery_tag++;
     char identity[TOPOLOGY_NAME_MAX];
     struct buf space = {0};
-    struct additions add = {.delivery_count = d->delivery_count};
+    struct additions add = additions_of(s, d);
     if (c->identify) add.identity = identity_of(s, c, d, identity);
     struct amqp_delivery out = {
         .consumer_tag = channel_consumer_tag(c),
@@ -114,18 +121,14 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
         .redelivered = d->redelivered,
         .exchange = d->content.exchange,
         .routing_key = d->content.routing_key,
-        .properties = d->delivery_count || c->identify ? properties_with(d->content.properties, &add, &space)
-                                                       : d->content.properties,
+        .properties = add.has_count || c->identify ? properties_with(d->content.properties, &add, &space)
+                                                   : d->content.properties,
     };
     bool large = put_body(&out, d);
     amqp_deliver_put(&s->conn.output, ch->number, s->frame_max, &out);
     if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
     buf_close(&space);
-    struct session_queue_counts *counts = counts_queue(&ch->counts, c->counts);
-    if (c->no_ack) ch->stats.deliver_no_ack++;
-    else ch->stats.deliver++;
-    if (counts) *(c->no_ack ? &counts->deliver_no_ack : &counts->deliver) += 1;
-    if (s->principal.traced) publish_trace_delivery(&ch->publisher, c->queue, d);
+    deliveries_count(&ch->deliveries, d, c->queue, c->counts, c->no_ack);
     record(ch, d, tag, c->no_ack, c->counts);
 }
 
@@ -139,7 +142,7 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
     }
     q->delivered = true;
     uint64_t tag = ch->next_delivery_tag++;
-    struct additions add = {.delivery_count = d->delivery_count};
+    struct additions add = additions_of(s, d);
     struct buf space = {0};
     struct amqp_delivery out = {
         .delivery_tag = tag,
@@ -147,34 +150,21 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
         .message_count = d->ready_left > UINT32_MAX ? UINT32_MAX : (uint32_t)d->ready_left,
         .exchange = d->content.exchange,
         .routing_key = d->content.routing_key,
-        .properties = d->delivery_count ? properties_with(d->content.properties, &add, &space) : d->content.properties,
+        .properties = add.has_count ? properties_with(d->content.properties, &add, &space) : d->content.properties,
     };
     bool large = put_body(&out, d);
     amqp_get_ok_put(&s->conn.output, ch->number, s->frame_max, &out);
     if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
     buf_close(&space);
     uint16_t number = counts_number(&ch->counts, q->queue);
-    struct session_queue_counts *counts = counts_queue(&ch->counts, number);
-    if (q->no_ack) ch->stats.get_no_ack++;
-    else ch->stats.get++;
-    if (counts) *(q->no_ack ? &counts->get_no_ack : &counts->get) += 1;
-    if (s->principal.traced) publish_trace_delivery(&ch->publisher, q->queue, d);
+    deliveries_count(&ch->deliveries, d, q->queue, number, q->no_ack);
     record(ch, d, tag, q->no_ack, number);
-}
-
-/* Settled later: what is settled counts as received, and more would come. */
-static void owe(struct channel *ch, const struct session_delivery *d)
-{
-    ch->owed = mem_grow(ch->owed, &ch->owed_capacity, ch->owed_count + 1, sizeof *ch->owed);
-    ch->owed[ch->owed_count++] = (struct owed){d->group, d->dseq};
 }
 
 static void pay(struct channel *ch)
 {
-    for (size_t i = 0; i < ch->owed_count; i++) channel_settle_add(ch, ch->owed[i].group, ch->owed[i].dseq, SETTLE_ACK);
-    mem_free(ch->owed);
-    ch->owed = NULL;
-    ch->owed_count = ch->owed_capacity = 0;
+    deliveries_pay(&ch->deliveries);
+    session_mark_dirty(ch);
 }
 
 void session_settle_flush(struct amqp_session *s)
@@ -182,8 +172,8 @@ void session_settle_flush(struct amqp_session *s)
     struct channel *ch;
     if (!amqp_session_wants_deliveries(s)) /* Automatic acknowledgements are owed only while the output is full. */
         for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
-            if (ch->state == CHANNEL_OPEN && ch->owed_count) pay(ch);
-    LIST_FOR(&s->dirty, link) channel_settle_flush(LIST_ITEM(link, struct channel, dirty_link));
+            if (ch->state == CHANNEL_OPEN && ch->deliveries.owed.size) pay(ch);
+    LIST_FOR(&s->dirty, link) deliveries_flush(&LIST_ITEM(link, struct channel, dirty_link)->deliveries);
 }
 
 void amqp_session_drained(struct conn *conn)
@@ -192,7 +182,7 @@ void amqp_session_drained(struct conn *conn)
     struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
         if (ch->state != CHANNEL_OPEN) continue;
-        else if (ch->owed_count) pay(ch);
+        else if (ch->deliveries.owed.size) pay(ch);
         else if (ch->log_consumers) session_mark_dirty(ch);
 }
 
@@ -201,14 +191,12 @@ void amqp_session_drained(struct conn *conn)
  * is above its mark. */
 static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts)
 {
-    struct session_queue_counts *q = counts_queue(&ch->counts, counts);
     ch->session->conn.sent_frames++;
-    ch->stats.redeliver += d->redelivered;
-    if (q) q->redeliver += d->redelivered;
-    if (!no_ack) {
-        bool counted = d->consumer != 0;
-        ch->counted += counted;
-        channel_unacked_push(&ch->unacked, &(struct unacked_entry){tag, d->dseq, d->group, counts, counted, false, d->consumer});
-    } else if (ch->owed_count || !amqp_session_wants_deliveries(ch->session)) owe(ch, d);
-    else channel_settle_add(ch, d->group, d->dseq, SETTLE_ACK);
+    if (no_ack) {
+        deliveries_auto_ack(&ch->deliveries, d, !amqp_session_wants_deliveries(ch->session));
+        session_mark_dirty(ch);
+        return;
+    }
+    ch->counted += d->consumer != 0;
+    unacked_push(&ch->deliveries.unacked, (struct unacked_entry){tag, d->dseq, d->group, counts, .consumer = d->consumer});
 }

@@ -99,19 +99,17 @@ void channel_publish_send(struct channel *ch, const struct outgoing *m); /* to i
 void channel_confirms_flush(struct channel *ch); /* writes acks and nacks */
 
 /* --- channel_acks.c --- */
-void channel_unacked_close(struct unacked *u);
-void channel_unacked_push(struct unacked *u, const struct unacked_entry *entry);
-bool channel_unacked_take(struct unacked *u, uint64_t tag); /* false: it is not there */
-/* Puts back what a rollback frees; sorts `settles` by tag. */
-void channel_unacked_restore(struct unacked *u, struct unacked_entry *settles, size_t count);
 /* Settles what the client names, at once or at tx.commit; 406 for an unknown tag. */
 void channel_acks_settle(struct channel *ch, uint64_t tag, bool multiple, uint8_t outcome);
 void channel_acks_requeue_all(struct channel *ch);
 /* Drops the unacked deliveries of cancelled log consumers if there are too many. No timeout would free them. */
 void channel_acks_forget_abandoned(struct channel *ch);
+/* Counts and settles a delivery that has been taken out of the table. */
 void channel_acks_apply(struct channel *ch, const struct unacked_entry *e, uint8_t outcome);
+/* The client closes the channel or its connection with this reply code. */
+void channel_acks_leave(struct channel *ch, uint16_t code);
+void session_acks_leave(struct amqp_session *s, uint16_t code);
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome);
-void channel_settle_flush(struct channel *ch); /* before every question, and at the end of the turn */
 
 /* --- channel_deliver.c --- */
 /* Sends the acknowledgements that any channel of the connection holds back, including automatic ones. */
@@ -122,14 +120,14 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
 void channel_log_consume(struct channel *ch, const struct amqp_method *m, const struct queue_record *q,
                          struct slice name);
 bool channel_log_is_asked_for(struct slice arguments); /* of basic.consume: by x-replay-from, of an ordinary queue */
-void channel_log_begin(struct consumer *c, uint64_t offset); /* the broker has found its place */
+void channel_log_begin(struct consumer *c, const struct backend_reply *reply); /* the broker has found its place */
 /* The broker has found no log. True: the queue is there, and the channel was told. */
 bool channel_log_is_missing(struct channel *ch, const struct consumer *c, struct slice name);
 void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome); /* room for one more */
-void channel_log_left(struct consumer *c); /* it goes, and its channel stays */
+void channel_log_left(struct consumer *c);                                    /* it goes, and its channel stays */
 void channel_log_free(struct consumer *c);
 uint64_t channel_log_next(const struct consumer *c); /* offset of the message that it gets next */
-void channel_log_show(struct channel *ch); /* what consumers have room for; at the end of a turn */
+void channel_log_show(struct channel *ch);           /* what consumers have room for; at the end of a turn */
 
 /* --- channel_log_place.c: how far readers with a name have got --- */
 struct log_place;

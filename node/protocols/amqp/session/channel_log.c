@@ -3,9 +3,7 @@
  * room. Source: RabbitMQ's streams over AMQP 0-9-1. */
 #include "base/field_table.h"
 #include "node/protocols/amqp/session/channel_internal.h"
-#include "node/protocols/amqp/session/log_filter.h"
-#include "node/protocols/common/log_line.h"
-#include "replication/store/run.h"
+#include "node/protocols/common/stream_reader.h"
 #include "router/policy.h"
 
 enum {
@@ -15,16 +13,11 @@ enum {
 };
 
 struct log_consumer {
-    struct part piece; /* a reference; .blob NULL: nothing in hand */
-    uint32_t lines, line;
-    struct log_line_reader rest; /* of the line in hand */
-    uint64_t from;               /* nothing below is wanted */
+    struct stream_reader reader;
     uint32_t unacked;
-    bool placed, asked;
-    struct log_filter filter;                /* of the consumer's arguments */
-    struct log_place *kept;                  /* NULL: it has no name */
-    bool replays;                            /* its queue is an ordinary one */
-    struct buf scratch, headers, properties; /* of the message in hand */
+    struct log_place *kept;         /* NULL: it has no name */
+    bool replays;                   /* its queue is an ordinary one */
+    struct buf headers, properties; /* of the message in hand */
 };
 
 /* --- basic.consume --- */
@@ -39,14 +32,10 @@ static bool refuse_argument(struct channel *ch, struct slice queue, const char *
 static bool check_method(struct channel *ch, const struct amqp_basic_consume *consume, struct slice name)
 {
     struct slice vhost = buf_slice(&ch->session->principal.vhost);
-    if (!ch->prefetch) { /* a global one is no consumer's */
-        channel_fail(ch, AMQP_PRECONDITION_FAILED,
-                     "consumer prefetch count is not set for stream queue '%.*s' in vhost '%.*s'", SLICE_ARG(name),
-                     SLICE_ARG(vhost));
-    } else if (consume->no_ack) {
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED,
-                     "automatic acknowledgement not supported by stream queue '%.*s' in vhost '%.*s'", SLICE_ARG(name),
-                     SLICE_ARG(vhost));
+    struct refusal refusal;
+    if (stream_reader_check_prefetch(&ch->session->principal, name, ch->prefetch, consume->no_ack, &refusal) !=
+        RULE_DONE) {
+        channel_refuse(ch, &refusal);
     } else if (ch->limited) {
         channel_fail(ch, AMQP_NOT_IMPLEMENTED, "queue '%.*s' in vhost '%.*s' does not support global qos",
                      SLICE_ARG(name), SLICE_ARG(vhost));
@@ -111,6 +100,8 @@ static bool check_filter(struct channel *ch, struct slice arguments, struct slic
     struct log_filter filter;
     const char *key;
     char why[2 + LOG_FILTER_WHY_MAX] = ": ";
+    if (amqp_table_find(arguments, "x-message-group", &(struct amqp_value){0}))
+        return refuse_argument(ch, name, "x-message-group", ": a consumer cannot select a message group");
     return log_filter_read(arguments, &filter, &key, why + 2) || refuse_argument(ch, name, key, why);
 }
 
@@ -129,7 +120,7 @@ static struct log_consumer *log_consumer_create(const struct consumer *c)
     const char *key;
     char why[LOG_FILTER_WHY_MAX];
     struct log_consumer *l = mem_zalloc(sizeof *l);
-    CHECK(log_filter_read(c->arguments, &l->filter, &key, why));
+    CHECK(log_filter_read(c->arguments, &l->reader.filter, &key, why));
     return l;
 }
 
@@ -137,7 +128,6 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
                          struct slice name)
 {
     const struct amqp_basic_consume *consume = &m->basic_consume;
-    const struct backend *backend = ch->session->backend;
     struct backend_reader reader = {.group = q->group, .queue = q->id};
     uint8_t space[TOPOLOGY_NAME_MAX];
     if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
@@ -160,7 +150,6 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
                                 consume->arguments.size);
     c->log = log_consumer_create(c);
     c->log->replays = !q->is_log;
-    if (reader.from == LOG_OFFSET && !reader.name.size) c->log->from = reader.value; /* may be still to come */
     if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name, reader.from);
     ch->log_consumers++;
     uint32_t bytes = ch->prefetch * (uint32_t)LOG_MESSAGE_BYTES;
@@ -169,7 +158,7 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     c->announced = consume->no_wait;
     channel_question_open(ch, QUESTION_ATTACH, name, consume->no_wait);
     ch->question.consumer = c->id;
-    backend->read(backend->self, ch->backend, &reader);
+    stream_reader_open(&c->log->reader, &ch->publisher, reader);
 }
 
 bool channel_log_is_asked_for(struct slice arguments)
@@ -187,15 +176,14 @@ bool channel_log_is_missing(struct channel *ch, const struct consumer *c, struct
     return early;
 }
 
-void channel_log_begin(struct consumer *c, uint64_t offset)
+void channel_log_begin(struct consumer *c, const struct backend_reply *reply)
 {
-    if (offset > c->log->from) c->log->from = offset;
-    c->log->placed = true;
+    stream_reader_begin(&c->log->reader, reply);
 }
 
 uint64_t channel_log_next(const struct consumer *c)
 {
-    return c->log->rest.offset > c->log->from ? c->log->rest.offset : c->log->from;
+    return c->log->reader.offset;
 }
 
 void channel_log_left(struct consumer *c)
@@ -207,8 +195,7 @@ void channel_log_left(struct consumer *c)
 void channel_log_free(struct consumer *c)
 {
     if (!c->log) return;
-    blob_unref(c->log->piece.blob);
-    buf_close(&c->log->scratch);
+    stream_reader_close(&c->log->reader);
     buf_close(&c->log->headers);
     buf_close(&c->log->properties);
     mem_free(c->log);
@@ -217,56 +204,17 @@ void channel_log_free(struct consumer *c)
 
 /* --- pieces --- */
 
-static void let_go(struct log_consumer *l)
-{
-    blob_unref(l->piece.blob);
-    l->piece = (struct part){0};
-}
-
-static void begin_line(struct log_consumer *l)
-{
-    struct run_piece p = {l->piece, l->lines};
-    struct run_line line = run_piece_line(&p, l->line++);
-    bool wanted = !(line.flags & RUN_FILTERED) || log_filter_fits(&l->filter, line.filter, line.flags & RUN_UNVALUED);
-    if (!wanted && l->kept) log_place_passed(l->kept, line.first + line.messages - 1, false);
-    log_line_open(&l->rest, &p, &line);
-    if (!wanted) l->rest.entries = (struct reader){0};
-}
-
 void amqp_session_piece(struct amqp_session *s, uint16_t number, uint32_t id, struct part piece, uint64_t next)
 {
     struct channel *ch = session_channel(s, number);
     struct consumer *c = ch && ch->state == CHANNEL_OPEN ? channel_consumer_by_id(ch, id) : NULL;
-    struct run_piece p;
     (void)next;
-    if (!c || !c->log || c->log->piece.blob) return;
-    c->log->asked = false;
+    if (!c || !c->log) return;
+    stream_reader_receive(&c->log->reader, piece);
     session_mark_dirty(ch);
-    if (!run_piece_open(piece, &p)) return; /* asked again */
-    c->log->piece = piece;
-    blob_ref(piece.blob);
-    c->log->lines = p.lines;
-    c->log->line = 0;
-    begin_line(c->log);
 }
 
 /* --- messages --- */
-
-static bool next_message(struct log_consumer *l, struct log_message *m)
-{
-    while (l->piece.blob) {
-        if (log_line_next(&l->rest, m)) return true;
-        if (l->line < l->lines) begin_line(l);
-        else let_go(l);
-    }
-    return false;
-}
-
-/* Clients of the stream protocol give tags beside their messages, which do not say where they were published. */
-static bool matches(struct log_consumer *l, const struct content *c)
-{
-    return log_filter_takes(&l->filter, log_filter_see(&l->filter, c->properties, &l->headers), !c->exchange.data);
-}
 
 /* The properties that were sent, with the offset in front. One that the message had in another log goes. */
 static struct slice with_offset(struct log_consumer *l, struct slice properties, uint64_t offset)
@@ -290,18 +238,15 @@ static struct slice with_offset(struct log_consumer *l, struct slice properties,
     return buf_slice(&l->properties);
 }
 
-/* `log`: its name. False: the client does not want the message. */
-static bool deliver(struct channel *ch, struct consumer *c, struct slice log, const struct log_message *m)
+static void deliver(struct channel *ch, struct consumer *c, uint64_t offset, const struct content *content)
 {
-    struct session_delivery d = {.consumer = c->id, .place = m->offset};
-    if (c->identify) d.place ^= fork_point_id_at(ch->session->link_fork, m->offset);
-    log_message_read(m, log, &c->log->scratch, &d.content);
-    if (!matches(c->log, &d.content)) return false;
-    d.dseq = (m->offset & UINT32_MAX) << 32 | c->id;
-    d.content.properties = with_offset(c->log, d.content.properties, m->offset);
+    struct session_delivery d = {.consumer = c->id, .place = offset, .content = *content};
+    if (c->identify) d.place ^= fork_point_id_at(ch->session->link_fork, offset);
+    d.dseq = (offset & UINT32_MAX) << 32 | c->id;
+    d.content.properties = with_offset(c->log, content->properties, offset);
     c->log->unacked++;
     channel_deliver(ch, c, &d);
-    return true;
+    if (c->log->kept) log_place_passed(c->log->kept, offset, true);
 }
 
 static void count_reads(struct channel *ch, const struct consumer *c, struct backend_reads reads)
@@ -317,15 +262,13 @@ static void show(struct channel *ch, struct consumer *c)
     struct log_consumer *l = c->log;
     struct log_message m;
     uint32_t before = l->unacked;
-    while (l->unacked < c->prefetch && amqp_session_wants_deliveries(ch->session) && next_message(l, &m)) {
-        if (m.offset < l->from) continue;
-        bool delivered = deliver(ch, c, q ? q->name : (struct slice){0}, &m);
-        if (l->kept) log_place_passed(l->kept, m.offset, delivered);
-    }
+    uint64_t start = l->reader.offset;
+    struct content content;
+    while (l->unacked < c->prefetch && amqp_session_wants_deliveries(ch->session) &&
+           stream_reader_next(&l->reader, q ? q->name : (struct slice){0}, &m, &content))
+        deliver(ch, c, m.offset, &content);
+    if (l->kept && l->reader.offset > start) log_place_passed(l->kept, l->reader.offset - 1, false);
     if (l->unacked > before) count_reads(ch, c, (struct backend_reads){.deliver = l->unacked - before});
-    if (l->piece.blob || l->asked || !l->placed) return;
-    l->asked = true;
-    backend->read_more(backend->self, ch->backend, c->id);
 }
 
 void channel_log_show(struct channel *ch)
@@ -341,7 +284,6 @@ void channel_log_settled(struct channel *ch, uint64_t dseq, uint8_t outcome)
 {
     struct consumer *c = channel_consumer_by_id(ch, (uint32_t)dseq);
     log_places_settled(ch, (uint32_t)dseq, (uint32_t)(dseq >> 32), outcome != SETTLE_ACK && outcome != SETTLE_REJECT);
-    session_mark_dirty(ch);
     if (!c || !c->log) return;
     c->log->unacked--;
     if (outcome == SETTLE_ACK) count_reads(ch, c, (struct backend_reads){.ack = 1});

@@ -35,7 +35,7 @@ struct log_place *log_place_open(struct channel *ch, const struct consumer *c, s
 static void place_free(struct log_place *p)
 {
     list_remove(&p->link);
-    channel_unacked_close(&p->waiting);
+    unacked_close(&p->waiting);
     mem_free(p);
 }
 
@@ -43,7 +43,7 @@ void log_place_passed(struct log_place *p, uint64_t offset, bool delivered)
 {
     if (!p->next && p->relative) p->settled = true; /* The next reader must find messages that stay unacked. */
     p->next = offset + 1;
-    if (delivered) channel_unacked_push(&p->waiting, &(struct unacked_entry){.tag = offset});
+    if (delivered) unacked_push(&p->waiting, (struct unacked_entry){.tag = offset});
 }
 
 void log_place_left(struct log_place *p)
@@ -60,7 +60,9 @@ void log_places_settled(struct channel *ch, uint32_t consumer, uint32_t offset, 
         if (p->consumer != consumer || !p->waiting.live) continue;
         uint64_t first = p->waiting.entries[p->waiting.head].tag;
         uint64_t whole = first + (uint32_t)(offset - (uint32_t)first);
-        if (!channel_unacked_take(&p->waiting, whole)) return;
+        struct unacked_entry *e = unacked_find(&p->waiting, whole);
+        if (!e) return;
+        unacked_take(&p->waiting, e);
         p->settled |= !requeued;
         if (requeued && whole < p->requeued) p->requeued = whole;
         if (p->left) log_place_left(p); /* Later settlements need not walk over a finished place. */
@@ -75,7 +77,7 @@ void log_places_store(struct channel *ch)
         struct log_place *p = LIST_ITEM(link, struct log_place, link);
         uint64_t next = p->waiting.live ? p->waiting.entries[p->waiting.head].tag : p->next;
         if (p->requeued < next) next = p->requeued; /* A stream does not redeliver, so the next reader has to. */
-        if (p->settled && (next || p->relative)) /* 0 - 1 is LOG_BEFORE_FIRST. */
+        if (p->settled && (next || p->relative))    /* 0 - 1 is LOG_BEFORE_FIRST. */
             backend->store_offset(backend->self, ch->backend, p->group, p->queue, slice_of(p->name, p->size), next - 1);
         p->settled = false;
         if (p->left && !p->waiting.live) place_free(p);

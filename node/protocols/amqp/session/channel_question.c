@@ -154,7 +154,7 @@ static void answered(struct channel *ch, const struct question *q, const struct 
         break;
     case QUESTION_ATTACH:
         c = channel_consumer_by_id(ch, q->consumer);
-        if (c && c->log) channel_log_begin(c, reply->a);
+        if (c && c->log) channel_log_begin(c, reply);
         if (c) channel_consumer_announce(ch, c);
         if (c && c->log) session_mark_dirty(ch);
         break;

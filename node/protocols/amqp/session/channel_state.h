@@ -10,46 +10,15 @@
 #include "node/access/rules/publish.h"
 #include "node/protocols/amqp/codec/frame.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/transaction.h"
 #include "node/queue/message/properties.h"
 
 enum {
     SESSION_CONSUMERS_MAX = 65536,      /* of one channel */
     SESSION_CONTENT_KEPT_MAX = 1 << 20, /* bytes of a content buffer that a channel keeps for its next message */
-    SESSION_ABANDONED_MAX = 65536,      /* unacked deliveries of a channel's cancelled log consumers */
     SESSION_DECLARES_AHEAD_MAX =
-        256,          /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
-    SETTLE_RUNS = 16, /* groups whose settlements are gathered side by side */
-};
-
-/* --- channel_acks.c: deliveries that the client holds unacked, and settlements on their way out --- */
-
-struct unacked_entry {
-    uint64_t tag;
-    uint64_t dseq;
-    uint32_t group;
-    uint16_t counts; /* counts_queue() */
-    bool counted;    /* a consumer's: basic.qos with global counts it */
-    bool settled;    /* taken out of order; goes when it reaches the front or at the next compaction */
-    uint32_t consumer;
-    uint8_t outcome; /* While a transaction holds it. */
-    bool timed_out;  /* The queue has taken it back. */
-};
-
-/* Ascending by tag, from `head` to `tail`. Tags are nearly dense, so an entry is found by
- * subtraction, else by halving. */
-struct unacked {
-    struct unacked_entry *entries;
-    size_t head, tail, capacity;
-    size_t live;
-};
-
-/* Neighbouring dseqs of a group with the same outcome, not told to the broker yet. */
-struct settle_run {
-    uint32_t group;
-    uint8_t outcome;
-    bool open;
-    uint64_t first, last;
+        256, /* queue.declare with no-wait of one channel, without an answer; above, the input waits */
 };
 
 /* --- channel_publish.c: content on its way in --- */
@@ -129,12 +98,6 @@ struct question {
     struct buf after; /* queue delete: frames that follow the answer */
 };
 
-/* A delivery without acks that is settled only when the client has room. */
-struct owed {
-    uint32_t group;
-    uint64_t dseq;
-};
-
 enum channel_state { CHANNEL_OPEN, CHANNEL_CLOSING };
 
 struct channel {
@@ -146,7 +109,6 @@ struct channel {
     bool dirty;        /* in session->dirty */
     uint16_t prefetch; /* of new consumers */
     uint16_t global_prefetch;
-    uint16_t strictest_prefetch; /* of the consumers that it has had; 0: none had a limit */
     struct session_stats stats;
     bool limited;     /* basic.qos global is in force */
     uint32_t counted; /* unacked messages of consumers */
@@ -158,15 +120,11 @@ struct channel {
     struct map_u64 consumers;     /* by id */
     struct map_str consumer_tags; /* the same, by tag */
     struct consumer *last_consumer;
-    struct unacked unacked;
-    uint64_t forgotten_tag;  /* Deliveries up to it may have been dropped by channel_acks_forget_abandoned(). */
-    struct settle_run *runs; /* SETTLE_RUNS; NULL until it settles */
-    unsigned runs_open;
+    struct deliveries deliveries;
+    uint64_t forgotten_tag; /* Deliveries up to it may have been dropped by channel_acks_forget_abandoned(). */
     struct publisher publisher;
     struct tx tx;
     struct publishing publishing;
-    struct owed *owed; /* deliveries without acks that the client has no room for; oldest first */
-    size_t owed_count, owed_capacity;
     struct question question;
     uint16_t declares_ahead; /* channel_queue.c */
     struct buf last_queue;   /* the last one declared, for empty names */

@@ -34,7 +34,6 @@ void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_
     struct unacked_entry held = *e;
     bool removes = outcome == SETTLE_ACK || outcome == SETTLE_REJECT;
     held.outcome = outcome;
-    held.settled = false;
     ch->tx.is_too_large |=
         !transaction_add_settlement(&ch->tx.open, slice_of(&held, sizeof held), removes, e->consumer);
     if (e->timed_out) transaction_consumer_timed_out(&ch->tx.open, e->consumer);
@@ -42,10 +41,9 @@ void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_
 
 void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer)
 {
-    struct unacked_entry *held = (void *)ch->tx.open.settlements.data, *unacked = ch->unacked.entries;
+    struct unacked_entry *held = (void *)ch->tx.open.settlements.data;
     for (size_t i = 0; i < ch->tx.open.settlement_count; i++) held[i].timed_out |= held[i].consumer == consumer;
-    for (size_t i = ch->unacked.head; i < ch->unacked.tail; i++)
-        unacked[i].timed_out |= unacked[i].consumer == consumer;
+    UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) e->timed_out |= e->consumer == consumer;
     transaction_consumer_timed_out(&ch->tx.open, consumer);
 }
 
@@ -59,7 +57,7 @@ void channel_tx_rollback(struct channel *ch)
 {
     struct transaction *t = &ch->tx.open;
     if (!is_selected(ch)) return;
-    channel_unacked_restore(&ch->unacked, (void *)t->settlements.data, t->settlement_count);
+    unacked_restore(&ch->deliveries.unacked, (void *)t->settlements.data, t->settlement_count);
     transaction_close(t);
     channel_send_empty(ch, AMQP_TX_ROLLBACK_OK);
 }
@@ -95,7 +93,7 @@ static void settle(struct channel *ch, struct unacked_entry *held, size_t count)
         qsort(&held[first], end - first, sizeof *held, by_tag);
     }
     for (size_t i = 0; i < count; i++) channel_acks_apply(ch, &held[i], held[i].outcome);
-    channel_settle_flush(ch);
+    deliveries_flush(&ch->deliveries);
     log_places_store(ch);
     if (!s->publish_check_ms) s->publish_check_ms = s->conn.now_ms + s->settings->publish_timeout_ms;
 }

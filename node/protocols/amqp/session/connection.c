@@ -94,7 +94,9 @@ bool amqp_session_skim(struct conn *conn, struct fifo *input)
     while (next_frame(amqp_of(&conn->session), fifo_rest(input), &f) == AMQP_PARSE_DONE) {
         input->taken += AMQP_FRAME_OVERHEAD + f.payload.size;
         if (f.channel || f.type != AMQP_FRAME_METHOD || amqp_method_decode(f.payload, &m)) continue;
-        if (amqp_method_number(&m) == AMQP_CONNECTION_CLOSE) return true;
+        if (amqp_method_number(&m) != AMQP_CONNECTION_CLOSE) continue;
+        session_acks_leave(amqp_of(&conn->session), m.close.reply_code);
+        return true;
     }
     return false;
 }
@@ -183,7 +185,7 @@ void amqp_session_turn_end(struct conn *conn)
         if (ch->state != CHANNEL_OPEN) continue;
         channel_confirms_flush(ch);
         channel_tx_continue(ch);
-        channel_settle_flush(ch);
+        deliveries_flush(&ch->deliveries);
         if (!list_empty(&ch->log_places)) log_places_store(ch);
         if (ch->log_consumers) channel_log_show(ch);
         if (!list_empty(&ch->log_places)) log_places_store(ch); /* A first delivery stores the starting offset. */

@@ -32,6 +32,7 @@ static enum rule_result run_method(struct amqp_session *s, const struct amqp_met
         return open_vhost(s, &m->connection_open);
     case AMQP_CONNECTION_CLOSE:
         if (s->conn.phase != CONN_RUNNING) break;
+        session_acks_leave(s, m->close.reply_code);
         ok = amqp_method_of(AMQP_CONNECTION_CLOSE_OK);
         session_leave(s, &ok, CONN_LEAVE_TIMEOUT_MS);
         return RULE_DONE;

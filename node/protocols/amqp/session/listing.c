@@ -27,7 +27,7 @@ bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, s
         .global_prefetch = ch->global_prefetch,
         .confirm = ch->publisher.confirms.enabled,
         .consumers = ch->consumers.count,
-        .unacked = ch->unacked.live,
+        .unacked = ch->deliveries.unacked.live,
         .unconfirmed = ch->publisher.confirms.enabled ? confirms_outstanding(&ch->publisher.confirms) : 0,
         .stats = ch->stats,
     };

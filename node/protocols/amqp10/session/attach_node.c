@@ -16,6 +16,15 @@ static enum amqp10_progress hold_up(const struct attaching *a, enum rule_result 
     return amqp10_fail_if_fatal(a->c, refusal) ? AMQP10_DONE : amqp10_attach_refuse(a, amqp10_fault_of(refusal));
 }
 
+/* Refuses the link if its source would ignore a filter. A shovel names the offset that it has reached, and learns from the
+ * answer whether its source is still that stream. */
+static bool refuses_filters(const struct attaching *a, bool is_stream)
+{
+    const char *reason = amqp10_check_filters(a->node.filter, is_stream || amqp10_shovel_id(a->c));
+    if (reason) amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "%s", reason));
+    return reason != NULL;
+}
+
 /* --- Queues that attaching creates --- */
 
 /* Starts again because the subscription's queue has been deleted, for example as its last member left. */
@@ -108,6 +117,7 @@ static enum amqp10_progress subscribe(const struct attaching *a)
     struct buf arguments = {0};
     struct declare_plan plan;
     struct refusal refusal;
+    if (refuses_filters(a, false)) return AMQP10_DONE; /* It must not create or replace the subscription. */
     enum rule_result result = amqp10_subscription_plan(a->link, &arguments, &plan, &refusal);
     uint8_t next = plan.action == DECLARE_NOTHING ? BIND : plan.delete_flags ? REPLACED : DECLARED;
     amqp10_submit(a->link->session, result, &plan);
@@ -177,6 +187,7 @@ static enum amqp10_progress find_source(const struct attaching *a)
     if (!queue->is_log && link->node.kind == AMQP10_ADDRESS_QUEUE && slice_is(a->node.distribution_mode, "copy"))
         return amqp10_attach_refuse(
             a, FAULT(CONDITION_NOT_IMPLEMENTED, "only streams can be read without removing their messages"));
+    if (refuses_filters(a, queue->is_log)) return AMQP10_DONE;
     link->queue = queue->id;
     link->group = queue->group;
     if (!queue->is_log) result = amqp10_consumer_open(link, queue, a->frame->properties, &refusal);

@@ -21,10 +21,17 @@ static void leave(struct amqp10_connection *c, struct amqp10_fault fault, uint32
     else conn_leave(&c->conn, CONN_LEAVE_TIMEOUT_MS);
 }
 
-/* A client that has settled its messages itself takes an orderly close as the sign that they have arrived. */
-enum amqp10_progress amqp10_on_close(struct amqp10_connection *c)
+void amqp10_note_close(struct amqp10_connection *c, const struct amqp10_performative *close)
 {
+    LIST_FOR(&c->turns, turn)
+        if (!close->close.error.size && !c->client_closed) amqp10_session_leave(amqp10_session_at(turn));
     c->client_closed = true;
+}
+
+/* A client that has settled its messages itself takes an orderly close as the sign that they have arrived. */
+enum amqp10_progress amqp10_on_close(struct amqp10_connection *c, const struct amqp10_performative *close)
+{
+    amqp10_note_close(c, close);
     LIST_FOR(&c->turns, turn)
         if (confirms_outstanding(&amqp10_session_at(turn)->publisher.confirms)) return AMQP10_BLOCKED;
     leave(c, NO_FAULT, 0);

@@ -36,7 +36,7 @@ void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, st
     s->settled_published += link && link->arrival.settled;
     if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
     if (message->publish.marks)
-        amqp10_flush_settlement(s); /* An earlier outcome may have freed the deduplication key. */
+        deliveries_flush(&s->deliveries); /* An earlier outcome may have freed the deduplication key. */
     publish_send(&s->publisher, message, c->conn.now_ms);
 }
 

@@ -86,7 +86,7 @@ static void turn_end(struct conn *conn)
         amqp10_flush_confirms(s);
         amqp10_flush_waiting(s);
         amqp10_readers_deliver(s);
-        amqp10_flush_settlement(s);
+        deliveries_flush(&s->deliveries);
         amqp10_flush_credit(s);
     }
     if (!list_empty(&c->turns)) { /* Otherwise the first session could keep the output full for itself. */

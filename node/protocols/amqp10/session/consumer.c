@@ -41,16 +41,14 @@ enum rule_result amqp10_consumer_open(struct amqp10_link *link, const struct que
         return RULE_REFUSED;
     amqp10_consumer_register(link);
     bool is_exclusive = link->subscription.is_durable && !link->subscription.is_shared;
-    struct command_attach command = {
-        .queue = link->queue,
-        .consumer = link->consumer,
-        .flags = ATTACH_CREDIT | (link->settle_mode == AMQP10_SEND_SETTLED ? ATTACH_NO_ACK : 0) |
-                 (arguments.has_timeout ? ATTACH_TIMEOUT_OWN : 0) | (is_exclusive ? ATTACH_EXCLUSIVE : 0),
-        .priority = arguments.priority,
-        .timeout_ms = arguments.has_timeout ? arguments.timeout_ms : c->principal.settings->consumer_timeout_ms,
-        .tag = amqp10_consumer_tag(link)};
+    struct command_attach command = {.queue = link->queue,
+                                     .consumer = link->consumer,
+                                     .flags = ATTACH_CREDIT |
+                                              (link->settle_mode == AMQP10_SEND_SETTLED ? ATTACH_NO_ACK : 0) |
+                                              (is_exclusive ? ATTACH_EXCLUSIVE : 0),
+                                     .tag = amqp10_consumer_tag(link)};
     amqp10_expect_reply(link->session, queue->name);
-    c->backend->attach(c->backend->self, link->session->channel, link->group, &command);
+    deliveries_attach(&link->session->deliveries, link->group, command, &arguments);
     return RULE_DONE;
 }
 

@@ -26,8 +26,7 @@ static void send_frame(struct transmission *t)
     bool settled = link->settle_mode == AMQP10_SEND_SETTLED;
     if (!t->begun) {
         t->begun = true;
-        t->delivery_id = s->next_delivery_id++;
-        if (!settled) amqp10_unsettled_add(link, t->delivery_id, t->group, t->dseq);
+        t->delivery_id = amqp10_begin_delivery(link, t->group, t->dseq);
     }
     struct amqp10_transfer transfer = {.handle = link->handle,
                                        .delivery_id = amqp10_some(t->delivery_id),
@@ -51,20 +50,6 @@ static bool transmit(struct transmission *t)
     return !t->rest.size;
 }
 
-static void count(struct amqp10_link *link, const struct session_delivery *d)
-{
-    struct amqp10_session *s = link->session;
-    struct session_queue_counts *counts = counts_queue(&s->counts, link->counts);
-    bool settled = link->settle_mode == AMQP10_SEND_SETTLED;
-    s->stats.deliver += !settled;
-    s->stats.deliver_no_ack += settled;
-    s->stats.redeliver += d->redelivered;
-    if (!counts) return;
-    counts->deliver += !settled;
-    counts->deliver_no_ack += settled;
-    counts->redeliver += d->redelivered;
-}
-
 bool amqp10_link_send(struct amqp10_link *link, struct slice payload, const struct session_delivery *d)
 {
     struct amqp10_session *s = link->session;
@@ -77,7 +62,7 @@ bool amqp10_link_send(struct amqp10_link *link, struct slice payload, const stru
     }
     link->credit--;
     link->delivery_count++;
-    if (d) count(link, d);
+    if (d) deliveries_count(&s->deliveries, d, link->queue, link->counts, link->settle_mode == AMQP10_SEND_SETTLED);
     if (list_empty(&s->waiting) && transmit(&t)) return true;
     struct transmission *kept = mem_alloc(sizeof *kept + t.rest.size);
     *kept = t;
@@ -99,10 +84,7 @@ void amqp10_deliver(struct session *session, uint16_t channel, const struct sess
     if (link && link->credit && amqp10_link_is_open(link)) {
         buf_clear(message);
         amqp10_delivery_put(message, d);
-        if (amqp10_link_send(link, buf_slice(message), d)) {
-            if (s->connection->principal.traced) publish_trace_delivery(&s->publisher, link->queue, d);
-            return;
-        }
+        if (amqp10_link_send(link, buf_slice(message), d)) return;
     }
     amqp10_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
 }

@@ -9,7 +9,7 @@ static enum amqp10_progress handle(struct amqp10_connection *c, const struct amq
     if (c->conn.phase == CONN_LOGIN)
         return p->code == AMQP10_OPEN ? amqp10_on_open(c, &p->open)
                                       : amqp10_fail(c, FAULT(CONDITION_ILLEGAL_STATE, "the first frame must be open"));
-    if (p->code == AMQP10_CLOSE) return amqp10_on_close(c);
+    if (p->code == AMQP10_CLOSE) return amqp10_on_close(c, &f->performative);
     if (p->code == AMQP10_OPEN || p->code > AMQP10_CLOSE)
         return amqp10_fail(c, FAULT(CONDITION_ILLEGAL_STATE, "the connection is already open"));
     if (p->code == AMQP10_BEGIN) return amqp10_on_begin(c, f);
@@ -77,7 +77,7 @@ bool amqp10_skim(struct conn *conn, struct fifo *input)
 {
     struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     for (struct amqp10_frame f; !c->client_closed && next_frame(c, &f); input->taken += f.size)
-        c->client_closed = f.performative.code == AMQP10_CLOSE;
+        if (f.performative.code == AMQP10_CLOSE) amqp10_note_close(c, &f.performative);
     return c->client_closed;
 }
 
@@ -98,7 +98,7 @@ enum amqp10_progress amqp10_wait(struct amqp10_connection *c)
 void amqp10_expect_reply(struct amqp10_session *s, struct slice name)
 {
     struct amqp10_request *r = &s->connection->request;
-    amqp10_flush_settlement(s); /* The answer should reflect what the client has settled before it asked. */
+    deliveries_flush(&s->deliveries); /* The answer should reflect what the client has settled before it asked. */
     CHECK(amqp10_name_set(&r->name, name));
     r->awaits_reply = true;
 }

@@ -121,7 +121,9 @@ void amqp10_send_open(struct amqp10_connection *c);
 
 void amqp10_release(struct conn *conn);
 void amqp10_force_close(struct session *session, uint16_t code, const char *text, uint64_t now_ms);
-enum amqp10_progress amqp10_on_close(struct amqp10_connection *c);
+/* Records the client's close frame. */
+void amqp10_note_close(struct amqp10_connection *c, const struct amqp10_performative *close);
+enum amqp10_progress amqp10_on_close(struct amqp10_connection *c, const struct amqp10_performative *close);
 /* Closes the connection with an error. Returns AMQP10_DONE. */
 enum amqp10_progress amqp10_fail(struct amqp10_connection *c, struct amqp10_fault fault);
 /* The same, but the client is not told before `delay_ms` have passed. */
@@ -238,19 +240,20 @@ void amqp10_link_drop_waiting(struct amqp10_link *link);
 
 /* --- settle.c --- */
 
-/* A delivery that the client has not settled, or has settled in a transaction that is still open. */
+/* A delivery that has got its outcome in a transaction that is still open. */
 struct amqp10_unsettled {
-    struct list order;        /* In the session's `oldest_first`. */
-    struct list held;         /* In a transaction's `settlements`, or in no list. */
+    struct list held;         /* In a transaction's `settlements`. */
     struct amqp10_link *link; /* NULL: it has detached. */
     uint64_t transaction;     /* The number of the one that holds it. */
-    uint64_t dseq;
-    uint32_t id, group; /* The group is 0 for a stream. */
+    uint64_t tag;             /* In the session's `deliveries`. */
     bool client_settled;
     struct buf outcome; /* Encoded, while a transaction holds the delivery. */
 };
 
-void amqp10_unsettled_add(struct amqp10_link *link, uint32_t id, uint32_t group, uint64_t dseq);
+/* Returns the ID for the next delivery, and tracks the delivery unless the link is settled. */
+uint32_t amqp10_begin_delivery(struct amqp10_link *link, uint32_t group, uint64_t dseq);
+/* The client ends the session or the connection without an error, which releases the unsettled deliveries. */
+void amqp10_session_leave(struct amqp10_session *s);
 enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struct amqp10_disposition *disposition);
 /* Applies the outcome that a transaction has held, or takes it back. */
 void amqp10_unsettled_discharge(struct amqp10_session *s, struct amqp10_unsettled *u, bool commit);
@@ -258,7 +261,6 @@ void amqp10_unsettled_discharge(struct amqp10_session *s, struct amqp10_unsettle
 void amqp10_link_release_unsettled(struct amqp10_link *link);
 /* Collects a settlement for the backend. `outcome` is an enum settle_outcome. */
 void amqp10_settle(struct amqp10_session *s, uint32_t group, uint64_t dseq, uint8_t outcome);
-void amqp10_flush_settlement(struct amqp10_session *s);
 
 /* --- reader.c --- */
 
@@ -267,8 +269,8 @@ void amqp10_flush_settlement(struct amqp10_session *s);
 bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct err *err);
 /* Takes the backend's reply to that. */
 void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *reply);
-/* Appends a map of those `filters` that a reader applies, or nothing if there are none. */
-void amqp10_reader_put_filters(struct buf *out, struct slice filters);
+/* Returns NULL if a source of this kind applies all of `filters`, or else a constant text that says why not. */
+const char *amqp10_check_filters(struct slice filters, bool is_stream);
 /* Records where the stream ended when the client asked for a drain or an echo. */
 void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end);
 /* Appends the link properties that tell a shovel which stream it reads, from the backend's `reply` to stream_end. */

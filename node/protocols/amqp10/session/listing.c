@@ -62,7 +62,7 @@ bool amqp10_next_channel(const struct session *session, uint64_t *cursor, struct
     *info = (struct session_channel_info){.number = s->number + 1,
                                           .confirm = s->stats.publish > s->settled_published,
                                           .consumers = s->consumers.count,
-                                          .unacked = s->unsettled.count,
+                                          .unacked = s->deliveries.unacked.live,
                                           .unconfirmed = confirms_outstanding(&s->publisher.confirms),
                                           .stats = stats_of(s)};
     amqp10_transactions_count(s, info);
@@ -138,7 +138,7 @@ bool amqp10_connection_next_session(const struct session *session, size_t *curso
                                          .incoming_window = s->incoming_window > 0 ? s->incoming_window : 0,
                                          .next_outgoing_id = s->next_outgoing_id,
                                          .remote_incoming_window = s->remote_window,
-                                         .unsettled = s->unsettled.count};
+                                         .unsettled = s->deliveries.unacked.live};
     return true;
 }
 

@@ -1,27 +1,20 @@
-/* Links that read streams. A reader holds one range of the stream's batches, and requests the next when it is used up. */
+/* Links that read streams, and the filters of sources. */
 #include "node/access/rules/log_offset.h"
 #include "node/protocols/amqp/codec/link_extension.h"
-#include "node/protocols/amqp/session/log_filter.h"
 #include "node/protocols/amqp10/codec/filter.h"
 #include "node/protocols/amqp10/codec/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
+#include "node/protocols/common/stream_reader.h"
 
-enum { RANGE_BYTES = 128 << 10 };
 enum filter_kind { FILTER_OFFSET, FILTER_VALUES, FILTER_UNFILTERED, FILTER_EXPRESSION, FILTER_UNKNOWN };
 
 struct amqp10_reader {
     struct list order; /* In the session's `readers`. */
     struct amqp10_link *link;
-    struct log_filter values; /* It borrows from the link's arguments. */
+    struct stream_reader stream; /* Its filter borrows from the link's arguments. */
     struct amqp10_filter *expressions;
-    struct blob *blob; /* A reference to the bytes of `range`; NULL: there is no range. */
-    struct run_piece range;
-    uint32_t next_batch;
-    struct log_line_reader batch;
-    uint64_t offset, not_before_ms; /* Earlier messages are skipped. */
-    uint64_t batch_end, end;        /* The offsets after `batch` and after the stream, as far as that is known. */
-    bool requested;
+    uint64_t end; /* The offset after the stream, as far as that is known. */
 };
 
 /* --- Filters --- */
@@ -29,7 +22,6 @@ struct amqp10_reader {
 struct filter_entry {
     uint8_t kind;
     struct amqp10_value value;
-    struct slice encoded; /* The key and the value. */
 };
 
 static struct reader entries_of(struct slice filters)
@@ -44,10 +36,8 @@ static bool next_filter(struct reader *entries, struct filter_entry *e)
 {
     static const char *const names[] = {"rabbitmq:stream-offset-spec", "rabbitmq:stream-filter",
                                         "rabbitmq:stream-match-unfiltered"};
-    const uint8_t *start = entries->at;
     struct amqp10_value key;
     if (!amqp10_next(entries, &key) || !amqp10_next(entries, &e->value)) return false;
-    e->encoded = slice_of(start, (size_t)(entries->at - start));
     e->kind = amqp10_filter_is_expression(&e->value) ? FILTER_EXPRESSION : FILTER_UNKNOWN;
     bool has_name = key.type == AMQP10_SYMBOL || key.type == AMQP10_STRING;
     for (unsigned i = 0; e->kind == FILTER_UNKNOWN && i < sizeof names / sizeof *names; i++)
@@ -55,19 +45,19 @@ static bool next_filter(struct reader *entries, struct filter_entry *e)
     return true;
 }
 
-void amqp10_reader_put_filters(struct buf *out, struct slice filters)
+const char *amqp10_check_filters(struct slice filters, bool is_stream)
 {
-    struct reader entries = entries_of(filters);
     struct filter_entry e;
-    uint32_t count = 0;
-    if (!reader_left(&entries)) return;
-    size_t map = amqp10_open_map(out);
-    while (next_filter(&entries, &e)) {
-        if (e.kind == FILTER_UNKNOWN) continue;
-        buf_put_slice(out, e.encoded);
-        count += 2;
+    bool seen[FILTER_UNKNOWN] = {false};
+    for (struct reader entries = entries_of(filters); next_filter(&entries, &e);) {
+        bool is_empty = e.value.type == AMQP10_NULL || (e.value.type == AMQP10_STRING && !e.value.bytes.size);
+        if (e.kind == FILTER_UNFILTERED || (e.kind == FILTER_UNKNOWN && is_empty)) continue; /* They exclude nothing. */
+        if (e.kind == FILTER_UNKNOWN) return "the source has a filter of an unknown type";
+        if (!is_stream) return "only streams support filters, and this source is not a stream";
+        if (seen[e.kind] && e.kind != FILTER_EXPRESSION) return "the source has the same stream filter twice";
+        seen[e.kind] = true;
     }
-    amqp10_close(out, map, count);
+    return NULL;
 }
 
 static bool read_offset(const struct amqp10_value *v, struct backend_reader *position)
@@ -101,10 +91,12 @@ static bool read_filters(struct amqp10_reader *r, struct slice filters, struct b
                             "offset, a timestamp or an interval such as 7D");
         if (e.kind != FILTER_VALUES && e.kind != FILTER_UNFILTERED) continue;
         key = e.kind == FILTER_VALUES ? "x-stream-filter" : "x-stream-match-unfiltered";
+        size_t before = arguments->size;
         amqp10_table_put(arguments, slice_str(key), &e.value);
+        if (arguments->size == before) return !err_set(err, ERR_INVALID, "invalid stream filter");
     }
     if (amqp_table_validate(buf_slice(arguments))) return !err_set(err, ERR_INVALID, "invalid stream filter");
-    if (!log_filter_read(buf_slice(arguments), &r->values, &key, reason))
+    if (!log_filter_read(buf_slice(arguments), &r->stream.filter, &key, reason))
         return !err_set(err, ERR_INVALID, "invalid stream filter: %s", reason);
     return !amqp10_filter_create(filters, &r->expressions, err);
 }
@@ -114,9 +106,7 @@ static bool read_filters(struct amqp10_reader *r, struct slice filters, struct b
 bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct err *err)
 {
     struct amqp10_session *s = link->session;
-    const struct backend *backend = s->connection->backend;
-    struct backend_reader position = {
-        .group = link->group, .queue = link->queue, .from = LOG_NEXT, .bytes = RANGE_BYTES};
+    struct backend_reader position = {.group = link->group, .queue = link->queue, .from = LOG_NEXT};
     struct amqp10_reader *r = link->reader = mem_zalloc(sizeof *r);
     r->link = link;
     list_append(&s->readers, &r->order);
@@ -124,18 +114,16 @@ bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct e
         amqp10_reader_close(link);
         return false;
     }
-    r->offset = position.from == LOG_OFFSET ? position.value : 0;
     amqp10_consumer_register(link);
     position.id = link->consumer;
     amqp10_expect_reply(s, amqp10_name_slice(&link->queue_name));
-    backend->read(backend->self, s->channel, &position);
+    stream_reader_open(&r->stream, &s->publisher, position);
     return true;
 }
 
 void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *reply)
 {
-    if (reply->a > r->offset) r->offset = reply->a;
-    r->not_before_ms = reply->b;
+    stream_reader_begin(&r->stream, reply);
 }
 
 void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end)
@@ -146,7 +134,7 @@ void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end)
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply)
 {
     struct buf text = {0};
-    amqp_link_put_stream_reply(&text, r->link->queue, r->offset, reply->text);
+    amqp_link_put_stream_reply(&text, r->link->queue, r->stream.offset, reply->text);
     size_t map = amqp10_open_map(out);
     amqp10_put_symbol(out, slice_str(AMQP_LINK_STREAM_PROPERTY));
     amqp10_put_string(out, buf_slice(&text));
@@ -156,7 +144,7 @@ void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, 
 
 uint64_t amqp10_reader_offset(const struct amqp10_reader *r)
 {
-    return r->offset;
+    return r->stream.offset;
 }
 
 void amqp10_reader_close(struct amqp10_link *link)
@@ -165,7 +153,7 @@ void amqp10_reader_close(struct amqp10_link *link)
     if (!r) return;
     list_remove(&r->order);
     amqp10_filter_destroy(r->expressions);
-    blob_unref(r->blob);
+    stream_reader_close(&r->stream);
     mem_free(r);
     link->reader = NULL;
 }
@@ -176,47 +164,16 @@ void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
     const struct amqp10_link *link = s ? map_u64_get(&s->consumers, id) : NULL;
-    struct amqp10_reader *r = link ? link->reader : NULL;
     (void)next;
-    if (!r || r->blob) return;
-    r->requested = false;
-    if (!run_piece_open(piece, &r->range)) return;
-    r->blob = blob_ref(piece.blob);
-    r->next_batch = 0;
-    r->batch = (struct log_line_reader){0};
-}
-
-static bool next_message(struct amqp10_reader *r, struct log_message *m)
-{
-    if (!r->blob) return false;
-    while (!log_line_next(&r->batch, m)) {
-        if (r->batch_end > r->offset) r->offset = r->batch_end;
-        if (r->next_batch == r->range.lines) {
-            blob_unref(r->blob);
-            r->blob = NULL;
-            return false;
-        }
-        struct run_line batch = run_piece_line(&r->range, r->next_batch++);
-        r->batch_end = batch.first + batch.messages;
-        if (batch.ms < r->not_before_ms) continue;
-        r->not_before_ms = 0;
-        if (!(batch.flags & RUN_FILTERED) || log_filter_fits(&r->values, batch.filter, batch.flags & RUN_UNVALUED))
-            log_line_open(&r->batch, &r->range, &batch);
-    }
-    return true;
+    if (link && link->reader) stream_reader_receive(&link->reader->stream, piece);
 }
 
 /* Leaves the message for the client in the connection's `message`. Returns false if the filters exclude it. */
-static bool encode(struct amqp10_reader *r, const struct log_message *m, struct session_delivery *d)
+static bool encode(struct amqp10_reader *r, const struct log_message *m)
 {
     struct amqp10_connection *c = r->link->session->connection;
     struct slice stream = amqp10_name_slice(&r->link->queue_name);
     struct amqp10_message parsed;
-    if (r->values.tags.type || c->principal.traced) {
-        log_message_read(m, stream, &c->scratch, &d->content);
-        struct slice headers = log_filter_see(&r->values, d->content.properties, &c->message);
-        if (!log_filter_takes(&r->values, headers, !d->content.exchange.data)) return false;
-    }
     buf_clear(&c->message);
     amqp10_delivery_put_from_stream(&c->message, m, stream);
     if (!r->expressions) return true;
@@ -232,13 +189,12 @@ static void deliver(struct amqp10_reader *r)
     struct amqp10_connection *c = s->connection;
     struct backend_reads reads = {0};
     struct log_message m;
-    while (link->credit && amqp10_session_can_send(s) && next_message(r, &m)) {
-        if (m.offset < r->offset) continue;
-        r->offset = m.offset + 1;
-        struct session_delivery d = {.consumer = link->consumer, .place = m.offset};
-        if (!encode(r, &m, &d)) continue;
+    struct session_delivery d = {.consumer = link->consumer};
+    struct content *traced = c->principal.traced ? &d.content : NULL;
+    while (link->credit && amqp10_session_can_send(s) &&
+           stream_reader_next(&r->stream, amqp10_name_slice(&link->queue_name), &m, traced)) {
+        if (!encode(r, &m)) continue;
         if (!amqp10_link_send(link, buf_slice(&c->message), &d)) break;
-        if (c->principal.traced) publish_trace_delivery(&s->publisher, link->queue, &d);
         *(link->settle_mode == AMQP10_SEND_SETTLED ? &reads.deliver_no_ack : &reads.deliver) += 1;
     }
     if (reads.deliver || reads.deliver_no_ack) c->backend->count_reads(c->backend->self, link->queue, &reads);
@@ -247,14 +203,8 @@ static void deliver(struct amqp10_reader *r)
 static void serve(struct amqp10_reader *r)
 {
     struct amqp10_link *link = r->link;
-    const struct backend *backend = link->session->connection->backend;
-    while (amqp10_link_is_open(link) && !r->requested) {
-        deliver(r);
-        if (r->blob || !link->credit || !amqp10_link_is_open(link)) break;
-        r->requested = true;
-        backend->read_more(backend->self, link->session->channel, link->consumer);
-    }
-    uint64_t left = r->end > r->offset ? r->end - r->offset : 0;
+    if (amqp10_link_is_open(link)) deliver(r);
+    uint64_t left = r->end > r->stream.offset ? r->end - r->stream.offset : 0;
     link->available = left < UINT32_MAX ? (uint32_t)left : UINT32_MAX;
     link->queue_credit.answered = !link->drain || !link->credit || !left;
     amqp10_consumer_flush_flow(link);

@@ -15,8 +15,9 @@ static struct amqp10_session *create(struct amqp10_connection *c, uint16_t numbe
                                  .next_incoming_id = begin->next_outgoing_id,
                                  .incoming_window = c->settings->incoming_window,
                                  .remote_window = begin->incoming_window};
-    struct list *lists[] = {&s->ending, &s->waiting, &s->readers, &s->changed_credit, &s->oldest_first};
+    struct list *lists[] = {&s->ending, &s->waiting, &s->readers, &s->changed_credit};
     for (size_t i = 0; i < sizeof lists / sizeof(struct list *); i++) list_init(lists[i]);
+    s->deliveries.publisher = &s->publisher;
     list_append(&c->turns, &s->turn);
     map_u64_set(&c->sessions, number, s);
     return s;
@@ -127,8 +128,9 @@ static enum amqp10_progress on_transfer(struct amqp10_session *s, const struct a
     return AMQP10_DONE;
 }
 
-static enum amqp10_progress on_end(struct amqp10_session *s)
+static enum amqp10_progress on_end(struct amqp10_session *s, bool has_error)
 {
+    if (!has_error) amqp10_session_leave(s);
     s->client_ended = true;
     if (s->channel) return amqp10_session_end(s, NO_FAULT);
     amqp10_session_destroy(s);
@@ -138,7 +140,7 @@ static enum amqp10_progress on_end(struct amqp10_session *s)
 enum amqp10_progress amqp10_on_session_frame(struct amqp10_session *s, const struct amqp10_frame *f)
 {
     const struct amqp10_performative *p = &f->performative;
-    if (p->code == AMQP10_END) return on_end(s);
+    if (p->code == AMQP10_END) return on_end(s, p->end.error.size != 0);
     if (!s->channel) return AMQP10_DONE; /* The client has not seen our end yet. */
     if (p->code == AMQP10_TRANSFER) return on_transfer(s, f);
     if (p->code == AMQP10_DISPOSITION) return amqp10_on_disposition(s, &p->disposition);
@@ -170,7 +172,7 @@ void amqp10_session_close_channel(struct amqp10_session *s)
     struct amqp10_connection *c = s->connection;
     struct backend_channel *channel = s->channel;
     if (!channel) return;
-    amqp10_flush_settlement(s);
+    deliveries_flush(&s->deliveries);
     s->channel = NULL;
     s->stats.channels_closed++;
     c->conn.partings += !c->backend->channel_close(c->backend->self, channel);
@@ -207,14 +209,14 @@ void amqp10_session_destroy(struct amqp10_session *s)
     struct amqp10_connection *c = s->connection;
     CHECK(!s->channel);
     destroy_links(s);
-    CHECK(!s->unsettled.count);
+    CHECK(!s->deliveries.unacked.live);
     CHECK(!s->transactions.count);
     amqp10_session_add_stats(s, &c->stats);
     counts_keep(&c->counts, &s->counts);
     counts_close(&s->counts);
     publisher_close(&s->publisher);
     map_u64_close(&s->consumers);
-    map_u64_close(&s->unsettled);
+    deliveries_close(&s->deliveries);
     map_u64_close(&s->transactions);
     map_u64_remove(&c->sessions, s->number);
     list_remove(&s->turn);

@@ -11,45 +11,40 @@ struct outcome {
     struct buf annotations;
 };
 
-void amqp10_flush_settlement(struct amqp10_session *s)
+/* What the owner of an unacknowledged entry is. */
+enum { OWNER_LINK, OWNER_TRANSACTION /* a struct amqp10_unsettled */ };
+
+/* Delivery IDs wrap around, and tags do not. Tags begin at 2^32, so that IDs before the first have one too. */
+static uint64_t tag_of(const struct amqp10_session *s, uint32_t id)
 {
-    const struct backend *backend = s->connection->backend;
-    struct amqp10_settlement p = s->settlement;
-    s->settlement.group = 0;
-    /* Credit does not depend on acknowledgements, so the backend may batch any number of them. */
-    uint32_t spare = p.outcome == SETTLE_ACK ? UINT32_MAX : 0;
-    if (p.group && s->channel) backend->settle(backend->self, s->channel, p.group, p.first, p.last, p.outcome, spare);
+    return (uint64_t)UINT32_MAX + 1 + s->delivered + (uint64_t)(int32_t)(id - (uint32_t)s->delivered);
 }
 
 void amqp10_settle(struct amqp10_session *s, uint32_t group, uint64_t dseq, uint8_t outcome)
 {
-    struct amqp10_settlement *pending = &s->settlement;
-    if (!group) return;
-    if (pending->group == group && pending->outcome == outcome && pending->last + 1 == dseq) {
-        pending->last = dseq;
-        return;
-    }
-    amqp10_flush_settlement(s);
-    *pending = (struct amqp10_settlement){dseq, dseq, group, outcome};
+    if (s->channel) deliveries_settle(&s->deliveries, group, dseq, outcome);
 }
 
-void amqp10_unsettled_add(struct amqp10_link *link, uint32_t id, uint32_t group, uint64_t dseq)
+uint32_t amqp10_begin_delivery(struct amqp10_link *link, uint32_t group, uint64_t dseq)
 {
     struct amqp10_session *s = link->session;
+    struct unacked *unacked = &s->deliveries.unacked;
+    uint32_t id = (uint32_t)s->delivered++;
     /* An outcome changes nothing in a stream, so some clients never send one, and no consumer timeout stops them. */
-    if (!group && s->unsettled.count >= AMQP10_STREAM_UNSETTLED_MAX) return;
-    struct amqp10_unsettled *u = mem_alloc(sizeof *u);
-    *u = (struct amqp10_unsettled){.link = link, .dseq = dseq, .id = id, .group = group};
-    list_init(&u->held);
-    list_append(&s->oldest_first, &u->order);
-    map_u64_set(&s->unsettled, id, u);
+    if (link->settle_mode != AMQP10_SEND_SETTLED && (group || unacked->live < DELIVERIES_UNBOUNDED_MAX))
+        unacked_push(unacked,
+                     (struct unacked_entry){tag_of(s, id), dseq, group, link->counts, OWNER_LINK, .owner = link});
+    return id;
 }
 
-static void forget(struct amqp10_session *s, struct amqp10_unsettled *u)
+/* The client has processed the deliveries in its open transactions, and a rollback counts as their failure. */
+void amqp10_session_leave(struct amqp10_session *s)
 {
-    map_u64_remove(&s->unsettled, u->id);
-    list_remove(&u->order);
-    mem_free(u);
+    if (!s->channel) return;
+    UNACKED_FOR(&s->deliveries.unacked, e, 0, UINT64_MAX) {
+        if (e->kind == OWNER_TRANSACTION) amqp10_settle(s, e->group, e->dseq, SETTLE_FAIL);
+    }
+    deliveries_leave(&s->deliveries, CLOSE_FAILS_NONE);
 }
 
 /* --- Outcomes --- */
@@ -72,43 +67,40 @@ static const char *read_outcome(struct slice encoded, struct outcome *o)
     return error;
 }
 
-static void count_ack(struct amqp10_session *s, const struct amqp10_unsettled *u)
+static void apply(struct amqp10_session *s, struct unacked_entry *u, const struct outcome *o)
 {
-    const struct backend *backend = s->connection->backend;
-    struct session_queue_counts *counts = u->link ? counts_queue(&s->counts, u->link->counts) : NULL;
-    s->stats.ack++;
-    if (counts) counts->ack++;
-    if (u->link && !u->group) backend->count_reads(backend->self, u->link->queue, &(struct backend_reads){.ack = 1});
-}
-
-static void apply(struct amqp10_session *s, struct amqp10_unsettled *u, const struct outcome *o)
-{
+    const struct amqp10_link *link = u->owner;
     const struct backend *backend = s->connection->backend;
     if (o->annotations.size && u->group && s->channel) {
         struct command_modify modify = {o->settlement, u->dseq, u->dseq, o->deliver_at_ms, buf_slice(&o->annotations)};
-        amqp10_flush_settlement(s);
+        deliveries_flush(&s->deliveries);
         backend->modify(backend->self, s->channel, u->group, &modify);
     } else {
         amqp10_settle(s, u->group, u->dseq, o->settlement);
     }
-    if (o->settlement == SETTLE_ACK) count_ack(s, u);
-    forget(s, u);
+    unacked_take(&s->deliveries.unacked, u);
+    if (o->settlement != SETTLE_ACK) return;
+    deliveries_count_ack(&s->deliveries, u);
+    if (link && !u->group) backend->count_reads(backend->self, link->queue, &(struct backend_reads){.ack = 1});
 }
 
 /* After a rollback, a delivery that the client has not settled stays with it, as part 4.4.4 of the standard says. */
 void amqp10_unsettled_discharge(struct amqp10_session *s, struct amqp10_unsettled *u, bool commit)
 {
-    struct buf encoded = u->outcome;
+    struct unacked_entry *e = unacked_find(&s->deliveries.unacked, u->tag);
+    uint32_t id = (uint32_t)u->tag;
     struct outcome o = {.settlement = SETTLE_FAIL};
     bool client_has_it = u->link && !u->client_settled;
-    u->outcome = (struct buf){0};
+    e->kind = OWNER_LINK;
+    e->owner = u->link;
     list_remove(&u->held);
-    if (commit) CHECK(!read_outcome(buf_slice(&encoded), &o));
+    if (commit) CHECK(!read_outcome(buf_slice(&u->outcome), &o));
     if (commit && client_has_it)
-        amqp10_send_disposition(s, false, u->id, u->id, &(struct amqp10_state){.code = o.state.code});
-    if (commit || !client_has_it) apply(s, u, &o);
+        amqp10_send_disposition(s, false, id, id, &(struct amqp10_state){.code = o.state.code});
+    if (commit || !client_has_it) apply(s, e, &o);
     buf_close(&o.annotations);
-    buf_close(&encoded);
+    buf_close(&u->outcome);
+    mem_free(u);
 }
 
 static bool may_be_taken_back(const struct amqp10_session *s, uint32_t id)
@@ -119,23 +111,23 @@ static bool may_be_taken_back(const struct amqp10_session *s, uint32_t id)
 void amqp10_link_release_unsettled(struct amqp10_link *link)
 {
     struct amqp10_session *s = link->session;
-    LIST_FOR_SAFE(&s->oldest_first, order) {
-        struct amqp10_unsettled *u = LIST_ITEM(order, struct amqp10_unsettled, order);
-        if (u->link != link) continue;
-        u->link = NULL;
-        if (!list_empty(&u->held)) {
+    UNACKED_FOR(&s->deliveries.unacked, e, 0, UINT64_MAX) {
+        struct amqp10_unsettled *u = e->kind == OWNER_TRANSACTION ? e->owner : NULL;
+        uint32_t id = (uint32_t)e->tag;
+        if ((u ? u->link : e->owner) != link) continue;
+        if (u) {
+            u->link = NULL;
             /* The queue has taken the message back, so a commit could publish but not acknowledge. */
             if (link->timed_out) amqp10_transaction_doom(s, u->transaction, "a delivery exceeded the consumer timeout");
             continue;
         }
         if (link->timed_out && s->channel)
-            amqp10_send_disposition(s, false, u->id, u->id, &(struct amqp10_state){.code = AMQP10_RELEASED});
-        if (u->group && !may_be_taken_back(s, u->id)) {
+            amqp10_send_disposition(s, false, id, id, &(struct amqp10_state){.code = AMQP10_RELEASED});
+        if (e->group && !may_be_taken_back(s, id)) {
             s->has_taken_back = true;
-            s->last_taken_back = u->id;
+            s->last_taken_back = id;
         }
-        amqp10_settle(s, u->group, u->dseq, SETTLE_RELEASE);
-        forget(s, u);
+        apply(s, e, &(struct outcome){.settlement = SETTLE_RELEASE});
     }
 }
 
@@ -150,34 +142,33 @@ struct disposing {
     struct outcome outcome;
 };
 
-static void dispose(const struct disposing *d, struct amqp10_unsettled *u)
+static void dispose(const struct disposing *d, struct unacked_entry *e)
 {
     bool removes = d->outcome.settlement == SETTLE_ACK || d->outcome.settlement == SETTLE_REJECT;
-    u->client_settled |= d->settled;
-    if (!list_empty(&u->held)) return;
-    if (d->transaction && d->is_terminal) amqp10_transaction_hold_outcome(d->transaction, u, d->encoded, removes);
-    else if (!d->is_transactional && (d->is_terminal || d->settled)) apply(d->s, u, &d->outcome);
-    else if (d->settled) apply(d->s, u, &(struct outcome){.settlement = SETTLE_RELEASE});
+    if (e->kind == OWNER_TRANSACTION) {
+        ((struct amqp10_unsettled *)e->owner)->client_settled |= d->settled;
+    } else if (d->transaction && d->is_terminal) {
+        struct amqp10_unsettled *u = mem_alloc(sizeof *u);
+        *u = (struct amqp10_unsettled){.link = e->owner, .tag = e->tag, .client_settled = d->settled};
+        e->kind = OWNER_TRANSACTION;
+        e->owner = u;
+        amqp10_transaction_hold_outcome(d->transaction, u, d->encoded, removes);
+    } else if (!d->is_transactional && (d->is_terminal || d->settled)) {
+        apply(d->s, e, &d->outcome);
+    } else if (d->settled) {
+        apply(d->s, e, &(struct outcome){.settlement = SETTLE_RELEASE});
+    }
 }
 
 /* Returns false if a delivery in the range is not unsettled. */
 static bool dispose_range(const struct disposing *d, uint32_t first, uint32_t span)
 {
-    struct amqp10_session *s = d->s;
-    uint64_t found = 0;
-    if (span < s->unsettled.count) {
-        for (uint32_t i = 0; i <= span; i++) {
-            struct amqp10_unsettled *u = map_u64_get(&s->unsettled, (uint32_t)(first + i));
-            found += u != NULL;
-            if (u) dispose(d, u);
-        }
-        return found > span;
+    uint64_t found = 0, tag = tag_of(d->s, first);
+    UNACKED_FOR(&d->s->deliveries.unacked, e, tag, tag + span) {
+        found++;
+        dispose(d, e);
     }
-    LIST_FOR_SAFE(&s->oldest_first, order) {
-        struct amqp10_unsettled *u = LIST_ITEM(order, struct amqp10_unsettled, order);
-        if (u->id - first <= span) dispose(d, u);
-    }
-    return false; /* The range is larger than the number of unsettled deliveries. */
+    return found > span;
 }
 
 enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struct amqp10_disposition *disposition)

@@ -13,13 +13,13 @@
 #include "node/protocols/amqp10/session/address.h"
 #include "node/protocols/amqp10/session/connection.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/common/deliveries.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
     AMQP10_ALARM_BYTES_MAX = 16 << 20,   /* of messages that were on their way when a disk alarm closed the window */
     AMQP10_PARTIAL_BYTES_MAX = 64 << 20, /* of incomplete messages, in addition to max_message_size */
     AMQP10_LINK_NAME_MAX = 4096,         /* bytes */
-    AMQP10_STREAM_UNSETTLED_MAX = 65536, /* deliveries of a session, beyond which those from streams are not kept */
     AMQP10_RESPONSE_BYTES_MAX = 4 << 20, /* of a connection's management responses that wait to be sent */
 };
 
@@ -105,13 +105,6 @@ struct amqp10_link {
     struct buf responses;         /* Management responses that wait for credit, each with its size in front. */
 };
 
-/* Deliveries with consecutive numbers that are settled in the same way. */
-struct amqp10_settlement {
-    uint64_t first, last;
-    uint32_t group; /* 0: there are none. */
-    uint8_t outcome;
-};
-
 struct amqp10_session {
     struct amqp10_connection *connection;
     struct list turn, ending;        /* In the connection's `turns` and `ending`. */
@@ -130,15 +123,14 @@ struct amqp10_session {
     struct amqp10_unconfirmed *unconfirmed; /* A ring, indexed by the publisher's tag. */
     size_t unconfirmed_capacity;
 
-    uint32_t next_outgoing_id, remote_window, next_delivery_id;
+    uint32_t next_outgoing_id, remote_window;
+    uint64_t delivered;  /* Its lower half is the next delivery ID. */
     struct list waiting; /* Messages that have used their credit, and wait for the window or the socket. */
     struct list readers, changed_credit;
-    struct map_u64 unsettled; /* By delivery ID. */
-    struct list oldest_first; /* The same deliveries. */
+    struct deliveries deliveries;
     /* The newest delivery that a detach has returned to its queue. The client may still try to settle it. */
     bool has_taken_back;
     uint32_t last_taken_back;
-    struct amqp10_settlement settlement;
     struct map_u64 transactions;
 
     struct session_stats stats;

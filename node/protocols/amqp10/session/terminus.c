@@ -63,16 +63,14 @@ static void put_source(struct buf *out, const struct amqp10_link *link, struct a
 {
     static const char *const names[] = {"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list",
                                         "amqp:modified:list", NULL};
-    struct buf filters = {0}, released = {0}, outcomes = {0};
-    if (link->reader) amqp10_reader_put_filters(&filters, source.filter);
+    struct buf released = {0}, outcomes = {0};
     if (link->reader) source.distribution_mode = slice_str("copy");
     amqp10_state_put(&released, &(struct amqp10_state){.code = AMQP10_RELEASED});
     amqp10_symbols_put(&outcomes, names);
-    source.filter = buf_slice(&filters);
+    if (!link->reader) source.filter = (struct slice){0};
     source.default_outcome = buf_slice(&released);
     source.outcomes = buf_slice(&outcomes);
     amqp10_terminus_put(out, &source);
-    buf_close(&filters);
     buf_close(&released);
     buf_close(&outcomes);
 }

@@ -78,7 +78,7 @@ static void settle(struct amqp10_transaction *t, bool commit)
     struct amqp10_session *s = t->controller->session;
     LIST_FOR_SAFE(&t->deliveries, held)
         amqp10_unsettled_discharge(s, LIST_ITEM(held, struct amqp10_unsettled, held), commit);
-    amqp10_flush_settlement(s);
+    deliveries_flush(&s->deliveries);
 }
 
 static void finish(struct amqp10_transaction *t)

@@ -144,7 +144,7 @@ static void full_output_delays_the_rest_of_a_piece(void **state)
 static void no_filter_value_is_ignored(void **state)
 {
     (void)state;
-    for (uint32_t count = 40; count <= 4000; count *= 100) {
+    for (uint32_t count = 200; count <= 20000; count *= 10) {
         struct harness h;
         struct buf pairs = {0};
         char key[32];
@@ -157,17 +157,18 @@ static void no_filter_value_is_ignored(void **state)
         }
         for (uint32_t i = 1; i <= count; i++) {
             snprintf(key, sizeof key, "filter.%u", i);
-            stream_item_put(&pairs, STREAM_PAIRS,
-                            &(struct stream_item){.text = slice_str(key), .value = slice_str(i == count ? "us" : key)});
+            stream_item_put(
+                &pairs, STREAM_PAIRS,
+                &(struct stream_item){.text = slice_str(key), .value = slice_str(i == count ? "us" : "uk")});
         }
         ask(&h, (struct stream_frame){.key = STREAM_SUBSCRIBE,
                                       .stream = slice_str("s"),
                                       .offset = first,
                                       .credit = 9,
                                       .properties = {count, buf_slice(&pairs)}});
-        expect(&h, STREAM_SUBSCRIBE, STREAM_OK);
-        if (count > 1024) expect_chunk(&h, 0, 0, "a"); /* Beyond the bound, nothing is filtered. */
-        expect_chunk(&h, 0, 1, "b");
+        expect(&h, STREAM_SUBSCRIBE, count > 16384 ? STREAM_PRECONDITION_FAILED : STREAM_OK);
+        if (count <= 16384) expect_chunk(&h, 0, 1, "b");
+        expect_nothing(&h);
         buf_close(&pairs);
         harness_close(&h);
     }

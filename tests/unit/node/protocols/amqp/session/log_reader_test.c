@@ -5,8 +5,8 @@
 
 #include <cmocka.h>
 
-#include "node/protocols/amqp/session/log_filter.h"
 #include "node/protocols/amqp10/codec/content.h"
+#include "node/protocols/common/log_filter.h"
 #include "node/queue/machine/log_filter.h"
 #include "node/queue/message/properties.h"
 #include "replication/store/run.h"
@@ -18,7 +18,7 @@ static void fake_read(void *self, struct backend_channel *c, const struct backen
 {
     struct harness *h = self;
     harness_log(h, "read %u from=%u value=%llu name=%.*s", r->id, r->from, (unsigned long long)r->value, TEXT(r->name));
-    fake_question(h, c, &(struct backend_reply){.a = h->ready});
+    fake_question(h, c, &(struct backend_reply){.a = h->ready, .b = r->from == LOG_TIME ? r->value : 0});
 }
 
 static void fake_read_more(void *self, struct backend_channel *c, uint32_t id)
@@ -79,8 +79,8 @@ static void put_message(struct buf *entries, const char *body)
     amqp_table_put_string(&headers, "x-stream-filter-value", slice_of(body, 1));
     amqp_properties_encode(&properties,
                            &(struct amqp_properties){.flags = AMQP_HAS_HEADERS, .headers = buf_slice(&headers)});
-    amqp10_content_put(entries, &(struct amqp10_content){slice_str("x"), slice_str("k"), buf_slice(&properties),
-                                                         slice_str(body)});
+    amqp10_content_put(
+        entries, &(struct amqp10_content){slice_str("x"), slice_str("k"), buf_slice(&properties), slice_str(body)});
     buf_close(&headers);
     buf_close(&properties);
 }
@@ -91,7 +91,7 @@ static void come_with(struct harness *h, uint64_t first, const char *const *bodi
                       void (*put)(struct buf *entries, const char *body))
 {
     struct buf entries = {0}, piece = {0};
-    struct run_line line = {.first = first, .flags = RUN_FILTERED};
+    struct run_line line = {.first = first, .ms = first * 1000, .flags = RUN_FILTERED};
     for (; *tags; tags++) log_filter_add(line.filter, slice_of(tags, 1));
     for (; *bodies; bodies++, line.messages++, line.entries++) {
         size_t at = entries.size;
@@ -134,6 +134,21 @@ static void hears_bodies(struct harness *h, const char *const *bodies)
 }
 
 #define bodies(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+static void batches_before_the_starting_time_are_skipped(void **state)
+{
+    (void)state;
+    struct harness h;
+    struct buf arguments = {0};
+    open_log(&h);
+    amqp_table_put_timestamp(&arguments, "x-stream-offset", 2);
+    consume(&h, &arguments);
+    hears(&h, "1 basic.consume-ok consumer_tag=\"c\"");
+    come(&h, 0, bodies("a", "b"));
+    come(&h, 2, bodies("c"));
+    hears_bodies(&h, bodies("c"));
+    harness_close(&h);
+}
 
 /* --- names --- */
 
@@ -291,8 +306,9 @@ static void a_global_prefetch_is_no_consumers(void **state)
     say(&h, 1, &m);
     hears(&h, "1 basic.qos-ok");
     consume(&h, &arguments);
-    hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - consumer prefetch count is not set for "
-              "stream queue 'log' in vhost '/'\" class_id=60 method_id=20");
+    hears(&h,
+          "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - consumer prefetch count is not set for "
+          "stream queue 'log' in vhost '/'\" class_id=60 method_id=20");
     harness_close(&h);
 }
 
@@ -449,8 +465,9 @@ static void what_is_no_filter_is_refused(void **state)
     open_log(&h);
     amqp_table_put_bool(&arguments, "x-filter", true);
     consume(&h, &arguments);
-    hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - invalid arg 'x-filter' for queue 'log' "
-              "in vhost '/': expected a string, an array of strings or a table of headers\" class_id=60 method_id=20");
+    hears(&h,
+          "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - invalid arg 'x-filter' for queue 'log' "
+          "in vhost '/': expected a string, an array of strings or a table of headers\" class_id=60 method_id=20");
     say_empty(&h, 1, AMQP_CHANNEL_CLOSE_OK);
     harness_close(&h);
 }
@@ -466,6 +483,7 @@ int main(void)
         cmocka_unit_test(a_transaction_stores_when_it_is_committed),
         cmocka_unit_test(an_offset_that_is_still_to_come_is_waited_for),
         cmocka_unit_test(a_global_prefetch_is_no_consumers),
+        cmocka_unit_test(batches_before_the_starting_time_are_skipped),
         cmocka_unit_test(only_what_is_wanted_comes),
         cmocka_unit_test(headers_match_as_in_a_headers_exchange),
         cmocka_unit_test(properties_are_named_beside_headers),

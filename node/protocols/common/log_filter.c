@@ -1,4 +1,4 @@
-#include "node/protocols/amqp/session/log_filter.h"
+#include "node/protocols/common/log_filter.h"
 
 #include <stddef.h>
 #include <stdio.h>
@@ -11,7 +11,10 @@
 /* --- properties --- */
 
 #define PREFIX "properties."
-#define TEXT(flag, member) {flag, offsetof(struct amqp_properties, member), PREFIX #member}
+#define TEXT(flag, member)                                             \
+    {                                                                  \
+        flag, offsetof(struct amqp_properties, member), PREFIX #member \
+    }
 
 static bool names_properties(const struct table_value *table)
 {
@@ -30,11 +33,16 @@ static void put_properties(struct buf *table, const struct amqp_properties *p)
         size_t offset;
         const char *name;
     } texts[] = {
-        TEXT(AMQP_HAS_CONTENT_TYPE, content_type),     TEXT(AMQP_HAS_CONTENT_ENCODING, content_encoding),
-        TEXT(AMQP_HAS_CORRELATION_ID, correlation_id), TEXT(AMQP_HAS_REPLY_TO, reply_to),
-        TEXT(AMQP_HAS_EXPIRATION, expiration),         TEXT(AMQP_HAS_MESSAGE_ID, message_id),
-        TEXT(AMQP_HAS_TYPE, type),                     TEXT(AMQP_HAS_USER_ID, user_id),
-        TEXT(AMQP_HAS_APP_ID, app_id),                 TEXT(AMQP_HAS_CLUSTER_ID, cluster_id),
+        TEXT(AMQP_HAS_CONTENT_TYPE, content_type),
+        TEXT(AMQP_HAS_CONTENT_ENCODING, content_encoding),
+        TEXT(AMQP_HAS_CORRELATION_ID, correlation_id),
+        TEXT(AMQP_HAS_REPLY_TO, reply_to),
+        TEXT(AMQP_HAS_EXPIRATION, expiration),
+        TEXT(AMQP_HAS_MESSAGE_ID, message_id),
+        TEXT(AMQP_HAS_TYPE, type),
+        TEXT(AMQP_HAS_USER_ID, user_id),
+        TEXT(AMQP_HAS_APP_ID, app_id),
+        TEXT(AMQP_HAS_CLUSTER_ID, cluster_id),
     };
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         const struct slice *text = (const void *)((const char *)p + texts[i].offset);
