@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "config/config.h"
+#include "node/access/auth/undecided.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/definitions/definitions.h"
@@ -162,6 +163,7 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
         login_refused(r->http, a);
         a->challenge = true;
     } else if (!has_tag(r, e)) {
+        r->undecided = r->caller.identity.may_lack_tags;
         refuse(a, r->wanted);
     } else if (would_be_lost(r, e)) {
         answer_error(a, 503, "service_unavailable",
@@ -179,6 +181,30 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
         else if (!e->guard || e->guard(r, a)) handle(r, e, a);
         audit(r, &e->audit, a);
     }
+}
+
+/* Neither a refusal nor a listing with gaps may pass for a definite answer. */
+static void withdraw_if_undecided(const struct request *r, struct answer *a)
+{
+    if (!r->undecided || a->status >= 500 || (a->status < 400 && r->method != HTTP_GET)) return;
+    if (a->stream.self) a->stream.close(a->stream.self, false, 0, 0);
+    buf_close(&a->body);
+    mem_free(a->location);
+    *a = (struct answer){.content_type = "application/json"};
+    answer_error(a, 503, "service_unavailable", AUTH_UNDECIDED_MARK "; try again, or see the node's log");
+}
+
+static void call_within_quotas(struct request *r, struct answer *a)
+{
+    struct http *h = r->http;
+    bool is_change = r->method != HTTP_GET, is_counted = quota_acquire(&h->requests, QUOTA_REQUESTS);
+    if (is_counted && (!is_change || quota_acquire(&h->changes, QUOTA_CHANGES))) {
+        call(r, r->entry, a);
+        if (is_change) quota_release(&h->changes);
+    } else {
+        answer_error(a, 503, "service_unavailable", "too many requests are in progress on this node; try again");
+    }
+    if (is_counted) quota_release(&h->requests);
 }
 
 /* Behind management.path_prefix; health checks and metrics have none. Empty: the prefix alone. NULL: the path is not
@@ -230,5 +256,7 @@ void routes_answer(struct request *r, const char *method, struct answer *a)
     if (r->path && !*r->path) redirect_to_prefix(r->http, a);
     else if (!r->entry) answer_not_found(a);
     else if (!strcmp(method, "OPTIONS")) a->allow = allowed(r->entry);
-    else call(r, r->entry, a);
+    else if (r->local || r->entry->handlers[HTTP_GET] == api_health_get) call(r, r->entry, a);
+    else call_within_quotas(r, a);
+    withdraw_if_undecided(r, a);
 }

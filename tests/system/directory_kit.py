@@ -74,14 +74,14 @@ def free_port() -> int:
 class Directory:
     """Like Active Directory, it takes a name with an empty password for an anonymous bind."""
 
-    def __init__(self, folder: pathlib.Path, certificate: list[pathlib.Path] | None, port: int) -> None:
+    def __init__(self, folder: pathlib.Path, certificate: list[pathlib.Path] | None, port: int, more: str = "") -> None:
         self.port, self.tls_port, self.config = port or free_port(), free_port(), folder / "slapd.conf"
         self.urls = f"ldap://127.0.0.1:{self.port}" + (f" ldaps://127.0.0.1:{self.tls_port}" if certificate else "")
         self.config.write_text(
             "".join(f"include /etc/ldap/schema/{name}.schema\n" for name in ("core", "cosine", "inetorgperson")) +
             ("TLSCertificateFile {}\nTLSCertificateKeyFile {}\n".format(*certificate) if certificate else "") +
             "modulepath /usr/lib/ldap\nmoduleload back_mdb\nallow bind_anon_dn\nloglevel 0\n"
-            f'database mdb\ndbnosync\nsuffix "{BASE}"\nrootdn "{SERVICE}"\ndirectory {folder}\n')
+            f'database mdb\ndbnosync\nsuffix "{BASE}"\nrootdn "{SERVICE}"\ndirectory {folder}\n{more}\n')
         subprocess.run(["/usr/sbin/slapadd", "-f", self.config], input=entries(), text=True, check=True)
         self.start()
 
@@ -120,11 +120,12 @@ class Directory:
 
 
 @contextlib.contextmanager
-def running(certificate=None, port=0):
+def running(certificate=None, port=0, more=""):
+    """`more` is appended to slapd.conf."""
     if not shutil.which("/usr/sbin/slapd"):
         raise kit.Skip("slapd is not installed; ha/setup test does it")
     with tempfile.TemporaryDirectory() as folder:
-        directory = Directory(pathlib.Path(folder), certificate, port)
+        directory = Directory(pathlib.Path(folder), certificate, port, more)
         try:
             yield directory
         finally:

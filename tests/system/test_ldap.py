@@ -162,7 +162,8 @@ def test_certificates():
     """LDAPS with a lookup after the bind; a certificate of another issuer or for another name lets nobody in"""
     authority, other = (certificates.Authority(os.environ["TMPDIR"], name) for name in ("ca", "other"))
     with directory_kit.running(authority.issue("slapd")) as directory:
-        for trusted, name, code in ((authority, "none", 0), (other, "none", 403), (authority, "other.example", 403)):
+        for trusted, name, code in ((authority, "none", 0), (other, "none", 403), (authority, "other.example", 403),
+                                    (authority, "localhost", 0), (other, "localhost", 403)):
             settings = directory.settings({
                 "port": directory.tls_port, "use_ssl": "true", "ssl_options.cacertfile": trusted.file, "ssl_options.sni": name,
                 "user_bind_pattern": directory_kit.PATTERN, "user_dn_pattern": "${username}-id", "dn_lookup_attribute": "uid",
@@ -170,6 +171,16 @@ def test_certificates():
             with kit.cluster(nodes=1, settings=settings) as cluster:
                 assert decide(cluster.nodes[0], "anna", "anna secret") == code, f"{trusted.file.name}, {name}"
                 assert ("TLS handshake" in kit.read_log(cluster.nodes[0])) == (code != 0), "the log names the cause"
+
+
+def test_localhost_needs_its_own_certificate():
+    """Warren checks the name `localhost` itself, and refuses a trusted certificate for another name"""
+    authority = certificates.Authority(os.environ["TMPDIR"])
+    with directory_kit.running(authority.issue("slapd", "/CN=other.example", "DNS:other.example")) as directory:
+        settings = directory.settings({"servers.1": "localhost", "use_starttls": "true", "ssl_options.cacertfile": authority.file})
+        with kit.cluster(nodes=1, settings=settings) as cluster:
+            assert decide(cluster.nodes[0], "anna", "anna secret") == 403
+            kit.wait_for("the log names the cause", lambda: "TLS handshake" in kit.read_log(cluster.nodes[0]))
 
 
 def test_directory_hangs_during_a_failover():

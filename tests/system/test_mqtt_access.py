@@ -156,7 +156,7 @@ def test_failing_backend():
         assert (judge.about("/user")[0]["client_id"], judge.about("/topic")[0]["variable_map.client_id"]) == ("anna-1", "anna-1"), \
             "the client ID in the backend's requests"
 
-        judge.rules["/topic"] = lambda form: 500
+        judge.rules["/topic"] = lambda form: 429
         kit.wait_for("the failure", lambda: code_of(lambda: logged_in(node, "anna-1", **login).close()) == UNAVAILABLE)
         kit.wait_for("the failure for the will's topic",
                      lambda: code_of(lambda: logged_in(node, "anna-3", will=will_for("will"), **login).close()) == UNAVAILABLE)

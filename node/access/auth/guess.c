@@ -69,9 +69,3 @@ uint32_t guess_failed(struct guesses *g, struct slice address, uint64_t now_ms)
     uint32_t steps = who->failures - GUESS_FREE;
     return steps < GUESS_DELAY_MAX_MS / GUESS_STEP_MS ? steps * GUESS_STEP_MS : GUESS_DELAY_MAX_MS;
 }
-
-void guess_right(struct guesses *g, struct slice address)
-{
-    struct guesser *who = map_str_get(&g->by_address, address);
-    if (who) forget(g, who);
-}

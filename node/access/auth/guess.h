@@ -1,4 +1,5 @@
 /* Passwords that were guessed wrong, by address: whoever fails again and again waits longer for each no.
+ * A successful login resets nothing, because the guesser may have an account too, or share the address with its victim.
  *
  * Thread: its shard's. Lifetime: guess_create() .. guess_destroy(). Time is given, in milliseconds. */
 #ifndef WARREN_NODE_AUTH_GUESS_H
@@ -20,7 +21,5 @@ struct guesses *guess_create(void);
 void guess_destroy(struct guesses *g);
 /* A login from the address failed; returns how long the answer shall wait. */
 uint32_t guess_failed(struct guesses *g, struct slice address, uint64_t now_ms);
-/* One went well: its failures were a person's. */
-void guess_right(struct guesses *g, struct slice address);
 
 #endif

@@ -9,12 +9,12 @@
 
 enum { AUTH_LDAP_GROUPS_MAX = 4096 /* groups that one in_group_nested visits; more are an error */ };
 
-/* Only AUTH_LDAP_TRUE grants access, and `not` leaves the last two as they are. */
+/* Only AUTH_LDAP_TRUE grants access, and `not` turns the last two into AUTH_LDAP_ERROR. */
 enum auth_ldap_verdict {
     AUTH_LDAP_FALSE,
     AUTH_LDAP_TRUE,
-    AUTH_LDAP_UNDEFINED, /* An entry is missing or hidden, or no clause of a `for` applies. */
-    AUTH_LDAP_ERROR,
+    AUTH_LDAP_UNDEFINED, /* An entry is missing or hidden, or no clause of a `for` applies. This denies access. */
+    AUTH_LDAP_ERROR,     /* The query cannot be decided. */
 };
 
 enum auth_ldap_scope { AUTH_LDAP_BASE, AUTH_LDAP_ONE_LEVEL, AUTH_LDAP_SUBTREE };
@@ -23,7 +23,9 @@ struct auth_ldap_search {
     struct slice base;
     enum auth_ldap_scope scope;
     const char *attribute; /* The filter is attribute=value. NULL: every entry. */
-    struct slice value;    /* Not escaped. */
+    struct slice value;    /* Not escaped. Without data: any value. */
+    bool negated;          /* Finds the entries for which the server knows that filter to be false. */
+    const char *filter;    /* If it is not NULL, it is the whole filter. */
     const char *wanted;    /* The attribute whose values are returned. NULL: the entries' DNs. */
 };
 

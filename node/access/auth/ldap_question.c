@@ -13,8 +13,8 @@ static void write_fields(struct buf *out, const struct slice *fields, size_t cou
 
 void auth_ldap_question_write(struct buf *out, const struct auth_ldap_question *q)
 {
-    const struct slice fields[] = {q->user,     q->password, q->user_dn,    q->vhost,
-                                   q->resource, q->name,     q->permission, q->routing_key};
+    const struct slice fields[] = {q->user, q->password,   q->user_dn,     q->vhost,     q->resource,
+                                   q->name, q->permission, q->routing_key, q->client_id, q->canonical_user};
     buf_clear(out);
     buf_put_slice(out, slice_str(AUTH_LDAP_LETTER));
     buf_put_u8(out, (uint8_t)q->kind);
@@ -25,8 +25,8 @@ void auth_ldap_question_write(struct buf *out, const struct auth_ldap_question *
 struct auth_ldap_question auth_ldap_question_read(struct slice bytes)
 {
     struct auth_ldap_question q = {0};
-    struct slice *fields[] = {&q.user,     &q.password, &q.user_dn,    &q.vhost,
-                              &q.resource, &q.name,     &q.permission, &q.routing_key};
+    struct slice *fields[] = {&q.user, &q.password,   &q.user_dn,     &q.vhost,     &q.resource,
+                              &q.name, &q.permission, &q.routing_key, &q.client_id, &q.canonical_user};
     CHECK(bytes.size > 3);
     q.kind = bytes.data[1];
     q.has_fallback = bytes.data[2];
@@ -37,20 +37,27 @@ struct auth_ldap_question auth_ldap_question_read(struct slice bytes)
 
 void auth_ldap_login_write(struct buf *out, const struct auth_ldap_login *login)
 {
-    const struct slice fields[] = {login->tags, login->user_dn, login->password};
+    const struct slice fields[] = {login->user, login->tags, login->user_dn, login->password};
     buf_clear(out);
     buf_put_u8(out, login->needs_password);
     buf_put_u8(out, login->allows_all);
     buf_put_u8(out, login->can_recheck);
+    buf_put_u8(out, login->needs_client_id);
+    buf_put_u8(out, login->may_lack_tags);
     write_fields(out, fields, sizeof fields / sizeof fields[0]);
 }
 
 struct auth_ldap_login auth_ldap_login_read(struct slice bytes)
 {
-    CHECK(bytes.size > 3);
-    struct auth_ldap_login login = {
-        .needs_password = bytes.data[0], .allows_all = bytes.data[1], .can_recheck = bytes.data[2]};
-    struct reader r = reader_of(slice_of(bytes.data + 3, bytes.size - 3));
+    struct auth_ldap_login login;
+    struct reader r = reader_of(bytes);
+    CHECK(bytes.size);
+    login.needs_password = reader_u8(&r);
+    login.allows_all = reader_u8(&r);
+    login.can_recheck = reader_u8(&r);
+    login.needs_client_id = reader_u8(&r);
+    login.may_lack_tags = reader_u8(&r);
+    login.user = reader_counted(&r);
     login.tags = reader_counted(&r);
     login.user_dn = reader_counted(&r);
     login.password = reader_counted(&r);

@@ -20,16 +20,20 @@ enum auth_ldap_kind {
 struct auth_ldap_question {
     enum auth_ldap_kind kind;
     bool has_fallback; /* An internal user has the same credentials, and must not wait for a directory that hangs. */
-    struct slice user, password, user_dn;
-    struct slice vhost, resource, name, permission, routing_key;
+    struct slice user, password;          /* As the client gave them. */
+    struct slice canonical_user, user_dn; /* From the login. */
+    struct slice vhost, resource, name, permission, routing_key, client_id;
 };
 
 struct auth_ldap_login {
+    struct slice user; /* The canonical name. */
     struct slice tags, user_dn;
     struct slice password; /* Only in a connection's own copy, and only if `needs_password`. */
     bool needs_password;   /* Queries run as the user. */
     bool can_recheck;      /* AUTH_LDAP_RECHECK would have found the user at the time of the login. */
     uint8_t allows_all;    /* Bit 1 << kind: there is no need to ask. */
+    uint8_t needs_client_id; /* Bit 1 << kind. Otherwise all MQTT clients of the user share one cached decision. */
+    bool may_lack_tags;      /* The server has failed during the query for a tag. */
 };
 
 /* Replaces the contents of `out`. */

@@ -51,20 +51,23 @@ void auth_ldap_escape(struct buf *out, struct slice value, enum auth_ldap_escape
     }
 }
 
-void auth_ldap_fill(struct buf *out, const char *pattern, const struct auth_ldap_variables *v,
+bool auth_ldap_fill(struct buf *out, const char *pattern, const struct auth_ldap_variables *v,
                     enum auth_ldap_escape escape)
 {
     if (escape == AUTH_LDAP_DN && !strchr(pattern, '=')) escape = AUTH_LDAP_PLAIN;
+    bool is_complete = true;
     buf_clear(out);
     while (*pattern) {
         const char *end = pattern[0] == '$' && pattern[1] == '{' ? strchr(pattern, '}') : NULL;
         struct slice name = end ? slice_of(pattern + 2, (size_t)(end - pattern) - 2) : slice_str("");
         const struct slice *value = end ? auth_ldap_get(v, name) : NULL;
         if (!value) {
+            if (end) is_complete = false;
             buf_put_u8(out, (uint8_t)*pattern++);
             continue;
         }
         auth_ldap_escape(out, *value, escape == AUTH_LDAP_DN && slice_is(name, "user_dn") ? AUTH_LDAP_PLAIN : escape);
         pattern = end + 1;
     }
+    return is_complete;
 }

@@ -4,7 +4,7 @@
 
 #include "base/buf.h"
 
-enum { AUTH_LDAP_VARIABLES_MAX = 12 };
+enum { AUTH_LDAP_VARIABLES_MAX = 16 };
 
 /* Names and values are borrowed. A zeroed struct has no variables. */
 struct auth_ldap_variables {
@@ -33,8 +33,8 @@ void auth_ldap_escape(struct buf *out, struct slice value, enum auth_ldap_escape
 
 /* Replaces the contents of `out` with the filled pattern. Values are never searched for variables, and an unknown
  * variable stays as it is. In a DN, ${user_dn} is not escaped; nor is anything in a pattern without `=`, which is a
- * name such as user@example.com. */
-void auth_ldap_fill(struct buf *out, const char *pattern, const struct auth_ldap_variables *v,
+ * name such as user@example.com. Returns false if a variable is unknown. */
+bool auth_ldap_fill(struct buf *out, const char *pattern, const struct auth_ldap_variables *v,
                     enum auth_ldap_escape escape);
 
 #endif

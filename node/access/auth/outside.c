@@ -105,16 +105,20 @@ static struct slice trim(struct slice s)
     return s;
 }
 
+static bool begins_with_word(struct slice text, const char *word)
+{
+    size_t size = strlen(word);
+    return text.size >= size && strncasecmp((const char *)text.data, word, size) == 0 &&
+           (text.size == size || text.data[size] <= ' ');
+}
+
 enum auth_word auth_outside_read(bool success, struct slice body, struct slice *tags)
 {
-    static const char allow[] = "allow";
-    size_t size = sizeof allow - 1;
     body = trim(body);
     if (tags) *tags = (struct slice){0};
-    if (!success || body.size < size || strncasecmp((const char *)body.data, allow, size) != 0) return AUTH_NO;
-    struct slice rest = slice_of(body.data + size, body.size - size);
-    if (rest.size && rest.data[0] > ' ') return AUTH_NO; /* another word */
-    if (tags) *tags = trim(rest);
+    if (success && begins_with_word(body, "deny")) return AUTH_NO;
+    if (!success || !begins_with_word(body, "allow")) return AUTH_FAILED;
+    if (tags) *tags = trim(slice_of(body.data + strlen("allow"), body.size - strlen("allow")));
     return AUTH_YES;
 }
 

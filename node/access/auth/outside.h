@@ -23,7 +23,13 @@ enum auth_word {
 };
 
 /* The paths, as letters of a question. */
-enum auth_path { AUTH_PATH_USER = 'u', AUTH_PATH_VHOST = 'v', AUTH_PATH_RESOURCE = 'r', AUTH_PATH_TOPIC = 't' };
+enum auth_path {
+    AUTH_PATH_USER = 'u',
+    AUTH_PATH_USER_WITH_FALLBACK = 'U', /* An internal user has the same credentials, and must not wait for long. */
+    AUTH_PATH_VHOST = 'v',
+    AUTH_PATH_RESOURCE = 'r',
+    AUTH_PATH_TOPIC = 't',
+};
 
 /* Each begins a new question in `q`. `tags`: of the user, with spaces between. */
 void auth_ask_user(struct buf *q, struct slice user, const struct slice *password /* NULL: a certificate vouches */);
@@ -35,7 +41,7 @@ void auth_ask_topic(struct buf *q, struct slice user, struct slice tags, struct 
 /* Adds an MQTT client ID, unless it is empty, to any of these questions. */
 void auth_ask_for_client(struct buf *q, struct slice client_id);
 
-/* "allow", behind a user's also tags, or "deny" and anything else. `tags` (may be NULL) borrows from the body. */
+/* Reads "allow", with a user's tags, or "deny". Anything else is AUTH_FAILED. `tags` (may be NULL) borrows from the body. */
 enum auth_word auth_outside_read(bool success, struct slice body, struct slice *tags);
 unsigned auth_tag_bits(struct slice tags); /* of enum auth_tag, from words with spaces or commas between */
 

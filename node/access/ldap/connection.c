@@ -5,6 +5,7 @@
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <openldap.h>
+#include <openssl/x509v3.h>
 #include <strings.h>
 #include <unistd.h>
 #include <uv.h>
@@ -92,6 +93,18 @@ static bool has_allowed_version(LDAP *handle, const struct directory_settings *s
     return allowed;
 }
 
+static bool has_certificate_for(LDAP *handle, const char *name)
+{
+    struct berval der = {0};
+    ldap_get_option(handle, LDAP_OPT_X_TLS_PEERCERT, &der);
+    const unsigned char *at = (const unsigned char *)der.bv_val;
+    X509 *certificate = at ? d2i_X509(NULL, &at, (long)der.bv_len) : NULL;
+    bool fits = certificate && X509_check_host(certificate, name, 0, 0, NULL) == 1;
+    X509_free(certificate);
+    ldap_memfree(der.bv_val);
+    return fits;
+}
+
 int directory_check_tls(const struct directory_settings *s, struct err *err)
 {
     LDAP *handle;
@@ -164,8 +177,13 @@ static bool open_session(struct directory_connection *c, struct err *err)
     ldap_set_option(c->handle, LDAP_OPT_REFERRALS, LDAP_OPT_OFF);
     if (!s->use_ssl && !s->use_starttls) return true;
     if (!set_tls(c->handle, s)) return end(c, LDAP_LOCAL_ERROR, "loading the files of auth_ldap.ssl_options", err);
+    /* libldap would look for the machine's host name in place of "localhost". This turns off only its check of the name:
+     * the TLS context, which checks the issuer, has been made already. */
+    bool checks_name = s->verify && strcasecmp(name, "localhost") == 0;
+    if (checks_name) ldap_set_option(c->handle, LDAP_OPT_X_TLS_REQUIRE_CERT, &(int){LDAP_OPT_X_TLS_ALLOW});
     begin(c);
     int code = s->use_ssl ? ldap_install_tls(c->handle) : ldap_start_tls_s(c->handle, NULL, NULL);
+    if (code == LDAP_SUCCESS && checks_name && !has_certificate_for(c->handle, name)) code = LDAP_CONNECT_ERROR;
     if (code == LDAP_SUCCESS && !has_allowed_version(c->handle, s))
         return end(c, LDAP_NOT_SUPPORTED, "the server's TLS version is too old", err);
     return end(c, code, "TLS handshake (check the port, and the issuer and name of the server's certificate)", err);
@@ -179,6 +197,36 @@ void directory_connect(struct directory_connection *c, size_t server, struct err
 
 /* --- Operations --- */
 
+static int simple_bind(struct directory_connection *c, const char *name, struct slice password, struct err *err)
+{
+    struct berval secret = {password.size, (char *)password.data};
+    c->bound_as = NULL;
+    begin(c);
+    int code = ldap_sasl_bind_s(c->handle, name, LDAP_SASL_SIMPLE, &secret, NULL, NULL, NULL);
+    end(c, code, "bind", err);
+    return code;
+}
+
+static bool is_wrong_login(int code)
+{
+    return code == LDAP_INVALID_CREDENTIALS || code == LDAP_INVALID_DN_SYNTAX || code == LDAP_NO_SUCH_OBJECT;
+}
+
+/* FreeIPA and 389 Directory Server have these results for a disabled or locked account, but so has a server that takes no
+ * binds at all. A bind as an entry that does not exist tells which it is. */
+static bool is_disabled_account(struct directory_connection *c, const char *name, int code, struct err *err)
+{
+    if (code != LDAP_UNWILLING_TO_PERFORM && code != LDAP_CONSTRAINT_VIOLATION && code != LDAP_INAPPROPRIATE_AUTH &&
+        code != LDAP_INSUFFICIENT_ACCESS)
+        return false;
+    const char *equals_sign = strchr(name, '='), *value = equals_sign ? equals_sign + 1 : name;
+    struct buf nobody = {0};
+    buf_printf(&nobody, "%.*swarren-probe-%s%c", (int)(value - name), name, value, 0);
+    bool takes_binds = is_wrong_login(simple_bind(c, (const char *)nobody.data, slice_str("none"), err));
+    buf_close(&nobody);
+    return takes_binds;
+}
+
 enum auth_ldap_verdict directory_bind(struct directory_connection *c, struct slice dn, struct slice password,
                                       struct err *err)
 {
@@ -186,15 +234,25 @@ enum auth_ldap_verdict directory_bind(struct directory_connection *c, struct sli
     if (!dn.size != !password.size) return AUTH_LDAP_FALSE; /* It would be an anonymous bind. */
     char *name = copy_text(dn);
     if (!name) return AUTH_LDAP_FALSE;
-    struct berval secret = {password.size, (char *)password.data};
-    c->bound_as = NULL;
-    begin(c);
-    int code = ldap_sasl_bind_s(c->handle, name, LDAP_SASL_SIMPLE, &secret, NULL, NULL, NULL);
+    int code = simple_bind(c, name, password, err);
+    bool refused = is_wrong_login(code) || is_disabled_account(c, name, code, err);
     mem_free(name);
-    if (end(c, code, "bind", err)) return AUTH_LDAP_TRUE;
-    bool refused = code == LDAP_INVALID_CREDENTIALS || code == LDAP_INVALID_DN_SYNTAX || code == LDAP_NO_SUCH_OBJECT;
+    if (code == LDAP_SUCCESS) return AUTH_LDAP_TRUE;
     c->server_error |= !refused;
     return refused ? AUTH_LDAP_FALSE : AUTH_LDAP_ERROR;
+}
+
+bool directory_who_am_i(struct directory_connection *c, struct buf *dn, struct err *err)
+{
+    struct berval *id = NULL;
+    size_t prefix = strlen("dn:");
+    if (c->failed) return false;
+    begin(c);
+    bool is_dn = end(c, ldap_whoami_s(c->handle, &id, NULL, NULL), "who am I", err) && id && id->bv_len > prefix &&
+                 memcmp(id->bv_val, "dn:", prefix) == 0;
+    if (is_dn) buf_set(dn, slice_of(id->bv_val + prefix, id->bv_len - prefix));
+    ber_bvfree(id);
+    return is_dn;
 }
 
 /* These results follow from the request and the directory's contents, and would be the same the next time. */
@@ -220,10 +278,14 @@ static void take_entry(LDAP *handle, LDAPMessage *entry, const char *wanted, str
 
 static void write_filter(struct buf *filter, const struct auth_ldap_search *search)
 {
-    buf_printf(filter, "(%s=", search->attribute ? search->attribute : "objectClass");
-    if (search->attribute) auth_ldap_escape(filter, search->value, AUTH_LDAP_FILTER);
+    if (search->filter) {
+        buf_put(filter, search->filter, strlen(search->filter) + 1);
+        return;
+    }
+    buf_printf(filter, "%s(%s=", search->negated ? "(!" : "", search->attribute ? search->attribute : "objectClass");
+    if (search->attribute && search->value.data) auth_ldap_escape(filter, search->value, AUTH_LDAP_FILTER);
     else buf_put_u8(filter, '*');
-    buf_put(filter, ")", sizeof ")");
+    buf_printf(filter, ")%s%c", search->negated ? ")" : "", 0);
 }
 
 enum auth_ldap_verdict directory_search(void *connection, const struct auth_ldap_search *search, struct buf *results,

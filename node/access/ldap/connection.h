@@ -49,6 +49,10 @@ bool directory_disconnect(struct directory_connection *c);
 enum auth_ldap_verdict directory_bind(struct directory_connection *c, struct slice dn, struct slice password,
                                       struct err *err);
 
+/* Replaces `dn` with that of the entry which the connection is bound as (RFC 4532). Returns false if the server does not
+ * say; `failed` and `err` are set as by the other operations. */
+bool directory_who_am_i(struct directory_connection *c, struct buf *dn, struct err *err);
+
 /* The two functions of struct auth_ldap_directory. `connection` is a struct directory_connection. */
 enum auth_ldap_verdict directory_search(void *connection, const struct auth_ldap_search *search, struct buf *results,
                                         struct err *err);

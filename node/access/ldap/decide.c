@@ -1,6 +1,7 @@
 #include "node/access/ldap/decide.h"
 
 #include "base/reader.h"
+#include "node/access/ldap/name.h"
 
 /* One attempt to answer a question on one connection. */
 struct attempt {
@@ -55,7 +56,7 @@ static enum auth_ldap_verdict look_up(const struct attempt *a, struct buf *dn)
     struct auth_ldap_search search = {.base = slice_str(a->settings->lookup_base),
                                       .scope = AUTH_LDAP_SUBTREE,
                                       .attribute = a->settings->lookup_attribute,
-                                      .value = buf_slice(&value)};
+                                      .value = value.size ? buf_slice(&value) : slice_str("")};
     enum auth_ldap_verdict verdict = directory_search(a->connection, &search, &found, a->err);
     if (verdict == AUTH_LDAP_UNDEFINED) verdict = fail(a, "auth_ldap.dn_lookup_base does not exist or is hidden");
     if (verdict == AUTH_LDAP_TRUE && !found.size) verdict = AUTH_LDAP_FALSE;
@@ -108,6 +109,27 @@ static enum auth_ldap_verdict find_entry(const struct attempt *a, struct buf *dn
     return verdict == AUTH_LDAP_TRUE ? look_up(a, dn) : verdict;
 }
 
+#define LOCKED_FILTERS "(nsAccountLock=TRUE)(pwdAccountLockedTime=000001010000Z)"
+
+/* Without a bind as the user, only the entry shows a disabled account: in FreeIPA and 389 Directory Server, in Active
+ * Directory, and in OpenLDAP. A server ignores the attributes that it does not know. */
+static enum auth_ldap_verdict check_enabled(const struct attempt *a, struct slice dn)
+{
+    struct buf found = {0};
+    struct auth_ldap_search search = {.base = dn,
+                                      .filter = "(|" LOCKED_FILTERS "(userAccountControl:1.2.840.113556.1.4.803:=2))"};
+    enum auth_ldap_verdict verdict = directory_search(a->connection, &search, &found, a->err);
+    if (verdict == AUTH_LDAP_ERROR) { /* Small servers refuse a filter with a matching rule. */
+        a->connection->server_error = false;
+        search.filter = "(|" LOCKED_FILTERS ")";
+        verdict = directory_search(a->connection, &search, &found, a->err);
+    }
+    if (verdict != AUTH_LDAP_ERROR || !a->connection->server_error)
+        verdict = found.size ? AUTH_LDAP_FALSE : AUTH_LDAP_TRUE;
+    buf_close(&found);
+    return verdict;
+}
+
 static enum auth_ldap_verdict find_user(const struct attempt *a, struct buf *dn)
 {
     const struct directory_settings *s = a->settings;
@@ -115,7 +137,68 @@ static enum auth_ldap_verdict find_user(const struct attempt *a, struct buf *dn)
     if (a->question->kind == AUTH_LDAP_LOGIN || (s->other.as_user && a->question->password.size))
         return check_password(a, dn);
     if (s->other.as_user) return fail(a, "a login without a password needs auth_ldap.other_bind");
-    return find_entry(a, dn);
+    enum auth_ldap_verdict verdict = find_entry(a, dn);
+    return verdict == AUTH_LDAP_TRUE ? check_enabled(a, buf_slice(dn)) : verdict;
+}
+
+static void set_user(struct attempt *a, struct slice name)
+{
+    a->variables.count = 0;
+    auth_ldap_set_user(&a->variables, name);
+}
+
+/* Some servers allow nothing but binds, so a search that is refused does not fail the login. */
+static void name_by_dn(struct attempt *a, struct buf *dn, struct buf *name)
+{
+    struct directory_connection *c = a->connection;
+    const char *pattern = a->settings->user_dn_pattern;
+    struct buf found = {0};
+    bool is_named = false;
+    if (dn->size && memchr(dn->data, '=', dn->size)) {
+        directory_search(c, &(struct auth_ldap_search){.base = buf_slice(dn)}, &found, a->err);
+        struct reader r = reader_of(buf_slice(&found));
+        if (found.size) is_named = directory_name_from_dn(name, pattern, reader_counted(&r));
+        else if (!c->bound_as && directory_who_am_i(c, &found, a->err))
+            is_named = directory_name_from_dn(name, pattern, buf_slice(&found));
+        c->server_error = false;
+    }
+    if (!is_named) directory_name_fold(name);
+    set_user(a, buf_slice(name));
+    auth_ldap_fill(dn, pattern, &a->variables, AUTH_LDAP_DN);
+    buf_close(&found);
+}
+
+static enum auth_ldap_verdict name_by_attribute(struct attempt *a, struct slice dn, struct buf *name)
+{
+    const struct directory_settings *s = a->settings;
+    struct auth_ldap_search search = {.base = dn, .wanted = s->lookup_attribute};
+    struct buf found = {0};
+    if (!s->lookup.as_user && bind_account(a, &s->lookup) != AUTH_LDAP_TRUE) return AUTH_LDAP_ERROR;
+    directory_search(a->connection, &search, &found, a->err);
+    bool is_named = directory_name_from_values(name, s->user_dn_pattern, buf_slice(&found), dn);
+    if (!is_named) directory_name_fold(name);
+    set_user(a, buf_slice(name));
+    enum auth_ldap_verdict verdict = a->connection->server_error ? AUTH_LDAP_ERROR : AUTH_LDAP_TRUE;
+    /* An entry can have several names, and must not get one that another entry has too. */
+    if (verdict == AUTH_LDAP_TRUE && is_named && !slice_equal(buf_slice(name), a->question->user))
+        verdict = look_up(a, &found);
+    buf_close(&found);
+    return verdict;
+}
+
+/* Writes the user's canonical name, from which the variables borrow afterwards. */
+static enum auth_ldap_verdict name_user(struct attempt *a, struct buf *dn, struct buf *name)
+{
+    buf_set(name, a->question->user);
+    if (a->settings->lookup_attribute) return name_by_attribute(a, buf_slice(dn), name);
+    name_by_dn(a, dn, name);
+    return a->connection->failed ? AUTH_LDAP_ERROR : AUTH_LDAP_TRUE;
+}
+
+static enum auth_ldap_verdict bind_for_queries(const struct attempt *a, struct slice dn)
+{
+    if (!a->settings->other.as_user) return bind_account(a, &a->settings->other);
+    return a->connection->bound_as ? bind_user(a, dn) : AUTH_LDAP_TRUE;
 }
 
 /* A user can bind although other_bind cannot see the entry. That must not look like a removed user later. */
@@ -133,7 +216,7 @@ static bool can_recheck(const struct attempt *a, struct slice dn)
 }
 
 /* A tag whose query fails is not given. */
-static void describe_user(const struct attempt *a, struct slice dn)
+static void describe_user(const struct attempt *a, struct slice name, struct slice dn)
 {
     const struct erlang_term *queries = a->settings->queries[CONFIG_LDAP_TAGS];
     struct buf tags = {0};
@@ -143,10 +226,13 @@ static void describe_user(const struct attempt *a, struct slice dn)
         if (verdict == AUTH_LDAP_TRUE) buf_printf(&tags, "%s%s", tags.size ? " " : "", pair[0]->text);
         a->decision->has_error |= verdict == AUTH_LDAP_ERROR;
     }
-    struct auth_ldap_login login = {.tags = buf_slice(&tags),
+    struct auth_ldap_login login = {.user = name,
+                                    .tags = buf_slice(&tags),
                                     .user_dn = dn,
                                     .needs_password = a->settings->other.as_user,
-                                    .can_recheck = can_recheck(a, dn)};
+                                    .needs_client_id = a->settings->needs_client_id,
+                                    .may_lack_tags = a->connection->server_error};
+    login.can_recheck = can_recheck(a, dn);
     for (unsigned kind = AUTH_LDAP_VHOST; kind <= AUTH_LDAP_TOPIC; kind++)
         if (auth_ldap_allows_all(a->settings->queries[kind])) login.allows_all |= 1u << kind;
     auth_ldap_login_write(&a->decision->login, &login);
@@ -155,13 +241,15 @@ static void describe_user(const struct attempt *a, struct slice dn)
 
 static enum auth_ldap_verdict log_in(struct attempt *a)
 {
-    struct buf dn = {0};
+    struct buf dn = {0}, name = {0};
     enum auth_ldap_verdict verdict = find_user(a, &dn);
     if (verdict == AUTH_LDAP_TRUE && a->question->kind != AUTH_LDAP_RECHECK) {
-        if (!a->settings->other.as_user) verdict = bind_account(a, &a->settings->other);
+        verdict = name_user(a, &dn, &name);
+        if (verdict == AUTH_LDAP_TRUE) verdict = bind_for_queries(a, buf_slice(&dn));
         auth_ldap_set(&a->variables, "user_dn", buf_slice(&dn));
-        if (verdict == AUTH_LDAP_TRUE) describe_user(a, buf_slice(&dn));
+        if (verdict == AUTH_LDAP_TRUE) describe_user(a, buf_slice(&name), buf_slice(&dn));
     }
+    buf_close(&name);
     buf_close(&dn);
     return verdict;
 }
@@ -175,6 +263,8 @@ _Static_assert((int)AUTH_LDAP_VHOST == CONFIG_LDAP_VHOST && (int)AUTH_LDAP_RESOU
 static enum auth_ldap_verdict check_permission(struct attempt *a)
 {
     const struct auth_ldap_question *q = a->question;
+    set_user(a, q->canonical_user);
+    if (q->client_id.size) auth_ldap_set(&a->variables, "client_id", q->client_id);
     auth_ldap_set(&a->variables, "user_dn", q->user_dn);
     auth_ldap_set(&a->variables, "vhost", q->vhost);
     if (q->kind != AUTH_LDAP_VHOST) {
@@ -184,7 +274,8 @@ static enum auth_ldap_verdict check_permission(struct attempt *a)
     }
     if (q->kind == AUTH_LDAP_TOPIC) {
         auth_ldap_set(&a->variables, "routing_key", q->routing_key);
-        auth_ldap_set(&a->variables, "variable_map.username", q->user);
+        auth_ldap_set(&a->variables, "variable_map.username", q->canonical_user);
+        if (q->client_id.size) auth_ldap_set(&a->variables, "variable_map.client_id", q->client_id);
         auth_ldap_set(&a->variables, "variable_map.vhost", q->vhost);
     }
     enum auth_ldap_verdict verdict =
@@ -203,6 +294,7 @@ static void try_server(struct directory_connection *c, const struct auth_ldap_qu
     d->allowed = verdict == AUTH_LDAP_TRUE;
     d->has_error |= verdict == AUTH_LDAP_ERROR;
     d->undecided = verdict == AUTH_LDAP_ERROR && (c->server_error || q->kind >= AUTH_LDAP_LOGIN);
+    d->inconclusive = verdict == AUTH_LDAP_ERROR && !d->undecided;
 }
 
 void directory_decide(struct directory_connection *c, struct directory_servers *servers,

@@ -17,6 +17,7 @@ struct directory_decision {
     bool allowed;
     bool unavailable;  /* No server answered. */
     bool undecided;    /* An error of the server stands in the way of a decision. Implied by `unavailable`. */
+    bool inconclusive; /* The server works, but the query cannot be decided. An earlier grant ends. */
     bool bad_password; /* A bind as the user was refused. */
     bool has_error;    /* `error` has a reason for the log, and the decision must not be cached. */
     struct err error;

@@ -174,7 +174,7 @@ static void finish(struct directory *d, struct entry *e, const struct directory_
         buf_put_slice(&e->data, buf_slice(&decision->login));
     }
     LIST_FOR_SAFE(&e->waiters, link) {
-        release(d, LIST_ITEM(link, struct waiter, of_entry), !decision->undecided,
+        release(d, LIST_ITEM(link, struct waiter, of_entry), !decision->undecided && !decision->inconclusive,
                 decision->has_error ? decision->error.text : NULL);
     }
     forget_question(e);

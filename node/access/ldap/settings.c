@@ -141,6 +141,7 @@ static int read_queries(struct directory_settings *s, const struct config *c, st
     for (enum config_ldap_query i = CONFIG_LDAP_VHOST; i < CONFIG_LDAP_QUERY_COUNT; i++) {
         const char *otherwise = i == CONFIG_LDAP_TAGS ? "[]" : "{constant, true}";
         const char *query = *c->ldap.queries[i] ? c->ldap.queries[i] : otherwise;
+        if (strstr(query, "client_id")) s->needs_client_id |= 1u << i;
         s->queries[i] = auth_ldap_parse(slice_str(query), i == CONFIG_LDAP_TAGS, err);
         if (!s->queries[i]) return (int)err_wrap(err, "%s", config_ldap_query_key(i));
     }

@@ -23,6 +23,7 @@ struct directory_settings {
     bool use_ssl, use_starttls, verify, only_tls13;
     const char *cacertfile, *certfile, *keyfile, *server_name;
     struct erlang_term *queries[CONFIG_LDAP_QUERY_COUNT];
+    uint8_t needs_client_id; /* Bit 1 << query: it mentions the MQTT client ID. */
 };
 
 /* Fails with a message that names the key. Call directory_settings_close() in either case. */

@@ -1,5 +1,7 @@
 /* The principal's lifecycle, and how a request waits. */
 #include "base/mem.h"
+#include "node/access/auth/ldap_question.h"
+#include "node/access/auth/token.h"
 #include "node/access/rules/access_internal.h"
 
 enum { WAIT_CHANNEL = 0 };
@@ -82,15 +84,17 @@ void access_identity_copy(struct access_identity *to, const struct access_identi
 {
     access_identity_close(to);
     *to = *from;
-    to->user = to->tags = to->authz_data = (struct buf){0};
+    to->user = to->given_name = to->tags = to->authz_data = (struct buf){0};
     buf_set(&to->user, buf_slice(&from->user));
     buf_set(&to->tags, buf_slice(&from->tags));
+    if (from->given_name.size) buf_set(&to->given_name, buf_slice(&from->given_name));
     if (from->authz_data.size) buf_set(&to->authz_data, buf_slice(&from->authz_data));
 }
 
 void access_identity_close(struct access_identity *identity)
 {
     buf_close(&identity->user);
+    buf_close(&identity->given_name);
     buf_close(&identity->tags);
     if (identity->authz_data.data) explicit_bzero(identity->authz_data.data, identity->authz_data.capacity);
     buf_close(&identity->authz_data);
@@ -103,6 +107,13 @@ struct slice access_host_of(const char *peer)
     size_t size = end ? (size_t)(end - peer) : strlen(peer);
     while (size && peer[size - 1] != ':') size--;
     return slice_of(peer, size ? size - 1 : 0);
+}
+
+enum auth_backend_kind access_queried_backend(const struct principal *p)
+{
+    CHECK(p->query.size);
+    if (p->query.data[0] == TOKEN_REQUEST_KEYS) return AUTH_BACKEND_OAUTH2;
+    return p->query.data[0] == AUTH_LDAP_LETTER[0] ? AUTH_BACKEND_LDAP : AUTH_BACKEND_HTTP;
 }
 
 void access_wait_on(struct principal *p, struct backend_channel *channel)

@@ -7,6 +7,9 @@
  * topology may be out of date. After a restart, access_login() and access_check() also wait until the topology has
  * caught up; every publish, declare and consume begins with one of them.
  *
+ * A backend allows, denies, or cannot decide. The last two are both RULE_REFUSED, so whoever deletes or ends something
+ * because of a refusal must ask rule_is_denied().
+ *
  * Permissions are checked before an object is looked up, so a refusal does not reveal whether the object exists. */
 #ifndef WARREN_NODE_RULES_ACCESS_H
 #define WARREN_NODE_RULES_ACCESS_H
@@ -27,12 +30,14 @@ enum resource_kind { RESOURCE_QUEUE, RESOURCE_EXCHANGE };
 
 /* The result of a login. */
 struct access_identity {
-    struct buf user;
+    struct buf user;              /* The canonical name. */
+    struct buf given_name;        /* The spelling that an LDAP directory was asked about; otherwise empty. */
     struct buf tags;              /* From external backends, separated by spaces. The registry may have more. */
     struct buf authz_data;        /* A token's grant, or an LDAP login. It may hold a secret, and is wiped. */
     enum auth_backend_kind authn; /* The backend that authenticated the user. */
     enum auth_backend_kind authz; /* The backend that decides the user's permissions. */
     uint64_t expires_ms;          /* When the credentials expire, by the session's clock; 0: never. */
+    bool may_lack_tags;           /* The backend could not decide about a tag. */
 };
 
 /* One check of an open connection, which is under way. */
@@ -68,7 +73,8 @@ struct principal {
     uint8_t token_result;            /* The check that it failed: enum token_result. */
     uint32_t renewals;               /* Each new secret ends the permits of the one before. */
     struct buf generated_name;       /* Of a server-named queue whose declare had to wait. */
-    bool undecided;                  /* The last AUTH_NO of an external backend was a failure, and no decision. */
+    uint64_t undecided_entries;      /* Bits for the entries of the chain that could not decide the login in hand. */
+    uint8_t skipped_backends;        /* Bit 1 << kind: a reply that is not cached counts as undecided. */
     bool is_withdrawn;               /* The directory no longer accepts the user, or not in this vhost. */
     bool owner_is_parsed;            /* A delegate's name is no longer the text of its owner. */
     struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */
@@ -127,6 +133,9 @@ static inline struct topology *access_topology(const struct principal *p)
 /* After RULE_WAIT: requests the missing information on channel 0 of the backend. The reply arrives as session_reply()
  * for channel 0, possibly during this call; pass it on with access_resume(). Returns true while it is outstanding. */
 bool access_wait(struct principal *p);
+
+/* Returns the backend that `p->query` is for. */
+enum auth_backend_kind access_queried_backend(const struct principal *p);
 
 /* Takes the reply to access_wait(). The caller then repeats the request. Does nothing if no wait is outstanding. */
 void access_resume(struct principal *p);
@@ -199,7 +208,7 @@ static inline bool access_has_token(const struct principal *p)
 /* Takes a new secret on an open connection. Refuses another user's name with REFUSED_NOT_ALLOWED, and a wrong secret
  * with REFUSED_ACCESS and a delay as access_login() does. After RULE_DONE the protocol must check the vhost and all
  * consumers and publishers again, unless access_is_rechecked(). The backends of the first login decide, and a token
- * names the user itself. If the directory cannot check a password, the connection keeps the one that it has. */
+ * names the user itself. If the backend cannot check the secret, the connection keeps the one that it has. */
 enum rule_result access_renew(struct principal *p, const struct credentials *credentials, uint32_t *delay_ms,
                               struct refusal *refusal);
 

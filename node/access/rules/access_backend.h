@@ -1,7 +1,8 @@
 /* What access.h needs from an authentication or authorization backend. Each backend has a file access_backend_*.c.
  *
  * A function that needs a reply from another server writes its question into `p->query` and returns
- * access_cached_reply(). On AUTH_UNKNOWN the request waits, and the function is called again when the reply is there. */
+ * access_cached_reply(). On AUTH_UNKNOWN the request waits, and the function is called again when the reply is there.
+ * AUTH_FAILED means that the backend could not decide, and must never be turned into AUTH_YES or AUTH_NO. */
 #ifndef WARREN_NODE_RULES_ACCESS_BACKEND_H
 #define WARREN_NODE_RULES_ACCESS_BACKEND_H
 

@@ -12,6 +12,7 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
     struct slice tags = {0};
     if (!p->backend->may_come(p->backend->self, c->user, p->loopback)) return AUTH_NO;
     auth_ask_user(&p->query, c->user, c->certificate ? NULL : &c->password);
+    if (access_is_internal_login(p, c)) p->query.data[0] = AUTH_PATH_USER_WITH_FALLBACK;
     enum auth_word reply = reply_for_client(p, &tags);
     if (reply == AUTH_YES && tags.size) buf_set(&identity->tags, tags);
     return reply;

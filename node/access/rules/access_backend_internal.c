@@ -14,6 +14,17 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
                                  : backend->login(backend->self, c->user, c->password, p->loopback));
 }
 
+bool access_is_internal_login(const struct principal *p, const struct credentials *c)
+{
+    for (size_t i = 0; i < p->settings->auth_chain_count; i++) {
+        if (p->settings->auth_chain[i].authn != AUTH_BACKEND_INTERNAL) continue;
+        if (i == 0 && p->settings->auth_chain[i].authz == AUTH_BACKEND_INTERNAL) return false; /* It has refused. */
+        return c->certificate ? auth_has_user(access_auth(p), c->user)
+                              : auth_password_fits(access_auth(p), c->user, c->password);
+    }
+    return false;
+}
+
 static enum auth_word admit(struct principal *p, const struct credentials *c, struct access_identity *identity)
 {
     (void)c;

@@ -19,14 +19,11 @@ static bool is_valid_password(struct slice password)
     return password.size && password.size <= CREDENTIAL_SIZE_MAX && !memchr(password.data, 0, password.size);
 }
 
-static bool is_internal_user(const struct principal *p, const struct credentials *c)
+/* A user of the registry keeps the registry's name, even if the directory spells it differently. */
+static bool takes_name(const struct principal *p, const struct access_identity *identity, struct slice name)
 {
-    for (size_t i = 0; i < p->settings->auth_chain_count; i++) {
-        if (p->settings->auth_chain[i].authn != AUTH_BACKEND_INTERNAL) continue;
-        return c->certificate ? auth_has_user(access_auth(p), c->user)
-                              : auth_password_fits(access_auth(p), c->user, c->password);
-    }
-    return false;
+    if (identity->authn == AUTH_BACKEND_INTERNAL) return false;
+    return identity->authz != AUTH_BACKEND_INTERNAL || auth_has_user(access_auth(p), name);
 }
 
 static enum auth_word log_in(struct principal *p, const struct auth_ldap_question *q, struct access_identity *identity)
@@ -37,6 +34,10 @@ static enum auth_word log_in(struct principal *p, const struct auth_ldap_questio
     enum auth_word reply = access_cached_reply(p, &data);
     if (reply != AUTH_YES) return reply;
     struct auth_ldap_login login = auth_ldap_login_read(data);
+    if (p->kind == PRINCIPAL_CLIENT && !p->backend->may_come(p->backend->self, login.user, p->loopback)) return AUTH_NO;
+    buf_set(&identity->given_name, q->user);
+    if (takes_name(p, identity, login.user)) buf_set(&identity->user, login.user);
+    identity->may_lack_tags = login.may_lack_tags && identity->authz != AUTH_BACKEND_INTERNAL;
     if (identity->authz == AUTH_BACKEND_INTERNAL) login.tags = (struct slice){0};
     if (identity->tags.size && login.tags.size) buf_put_u8(&identity->tags, ' ');
     buf_put_slice(&identity->tags, login.tags);
@@ -50,7 +51,7 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
     if (!c->certificate && !is_valid_password(c->password)) return AUTH_NO;
     if (!p->backend->may_come(p->backend->self, c->user, p->loopback)) return AUTH_NO;
     struct auth_ldap_question q = {.kind = c->certificate ? AUTH_LDAP_ADMIT : AUTH_LDAP_LOGIN,
-                                   .has_fallback = is_internal_user(p, c),
+                                   .has_fallback = access_is_internal_login(p, c),
                                    .user = c->user};
     if (!c->certificate) q.password = c->password;
     return log_in(p, &q, identity);
@@ -73,7 +74,9 @@ static enum auth_word ask(struct principal *p, struct auth_ldap_question q)
 {
     if (allows_all(p, q.kind)) return AUTH_YES;
     struct auth_ldap_login login = auth_ldap_login_read(buf_slice(&p->identity.authz_data));
-    q.user = access_user(p);
+    q.user = buf_slice(&p->identity.given_name);
+    q.canonical_user = login.user;
+    if (login.needs_client_id >> q.kind & 1) q.client_id = p->client_id;
     q.user_dn = login.user_dn;
     q.password = login.password;
     auth_ldap_question_write(&p->query, &q);
@@ -114,13 +117,14 @@ static bool has_topic_permissions(const struct principal *p, struct slice exchan
 
 enum auth_word access_ldap_knows_user(struct principal *p, const char **reason)
 {
-    *reason = "is no longer in the LDAP directory";
+    *reason = "is no longer in the LDAP directory, or is disabled there";
     if (!p->identity.authz_data.size) return AUTH_YES; /* A link whose permissions come from another backend. */
     struct auth_ldap_login login = auth_ldap_login_read(buf_slice(&p->identity.authz_data));
     if (!login.can_recheck) return AUTH_YES;
     if (login.needs_password)
         *reason = "is refused by the LDAP directory: the password has changed, or the user is removed or disabled";
-    struct auth_ldap_question q = {.kind = AUTH_LDAP_RECHECK, .user = access_user(p), .password = login.password};
+    struct auth_ldap_question q = {
+        .kind = AUTH_LDAP_RECHECK, .user = buf_slice(&p->identity.given_name), .password = login.password};
     auth_ldap_question_write(&p->query, &q);
     return access_cached_reply(p, NULL);
 }

@@ -4,14 +4,14 @@
 #include "node/access/auth/token.h"
 #include "node/access/rules/access_internal.h"
 
-/* Returns true if the node has to fetch the provider's keys before it can decide. */
-static bool waits_for_keys(struct principal *p, const struct token *token)
+/* Returns AUTH_NO if no newer key can help the token, and AUTH_FAILED if the provider has not supplied its keys. */
+static enum auth_word ask_for_keys(struct principal *p, const struct token *token)
 {
-    if (token->result != TOKEN_UNKNOWN_KEY || !p->settings->tokens->fetches_keys) return false;
+    if (token->result != TOKEN_UNKNOWN_KEY || !p->settings->tokens->fetches_keys) return AUTH_NO;
     buf_clear(&p->query);
     buf_put_u8(&p->query, TOKEN_REQUEST_KEYS);
     buf_put_slice(&p->query, slice_str(token->key_id));
-    return access_cached_reply(p, NULL) == AUTH_UNKNOWN;
+    return access_cached_reply(p, NULL);
 }
 
 static void set_grant(struct access_identity *identity, struct slice user, struct slice grant)
@@ -31,9 +31,8 @@ static enum auth_word authenticate(struct principal *p, const struct credentials
     struct token token;
     if (c->certificate) return AUTH_NO;
     identity->expires_ms = verifier->check(verifier->self, c->password, &token);
-    if (waits_for_keys(p, &token)) {
-        reply = AUTH_UNKNOWN;
-    } else if (token.result != TOKEN_ACCEPTED) {
+    if (token.result != TOKEN_ACCEPTED) {
+        reply = ask_for_keys(p, &token);
         p->token_result = (uint8_t)token.result;
         buf_set(&p->token_reason, slice_of(token.reason, strlen(token.reason) + 1));
     } else if (p->backend->may_come(p->backend->self, slice_str(token.user), p->loopback)) {

@@ -21,14 +21,35 @@ static inline bool access_is_registry_user(const struct access_identity *identit
 }
 
 /* Looks up the cached reply to `p->query`. On AUTH_UNKNOWN the rule must return RULE_WAIT. `data` may be NULL; it is
- * borrowed until the shard's next turn. A failure of the backend is AUTH_NO with `p->undecided`. */
+ * borrowed until the shard's next turn. */
 static inline enum auth_word access_cached_reply(struct principal *p, struct slice *data)
 {
     enum auth_word reply = p->backend->outside(p->backend->self, buf_slice(&p->query), data);
+    if (reply == AUTH_UNKNOWN && p->skipped_backends >> access_queried_backend(p) & 1) reply = AUTH_FAILED;
     p->needs_backend = reply == AUTH_UNKNOWN;
-    p->undecided = reply == AUTH_FAILED;
-    return p->undecided ? AUTH_NO : reply;
+    return reply;
 }
+
+/* Returns true if the reply refuses the request, definitely or not. */
+static inline bool access_is_refusal(enum auth_word reply)
+{
+    return reply == AUTH_NO || reply == AUTH_FAILED;
+}
+
+/* Returns the rule's result for such a reply. The caller has filled `refusal`. */
+static inline enum rule_result access_refuse(struct principal *p, enum auth_word reply, struct refusal *refusal)
+{
+    return reply == AUTH_FAILED ? refusal_mark_undecided(refusal) : access_when_current(p, RULE_REFUSED);
+}
+
+/* Returns true for the user's canonical name, and for the spelling of it that the client logged in with. */
+static inline bool access_is_own_name(const struct principal *p, struct slice name)
+{
+    return slice_equal(name, access_user(p)) || (name.size && slice_equal(name, buf_slice(&p->identity.given_name)));
+}
+
+/* Returns true if the internal backend is in use and accepts the credentials, so that the login can do without others. */
+bool access_is_internal_login(const struct principal *p, const struct credentials *c);
 
 /* A value of `recheck_at_ms` that is always due. Opening a connection does not know the time. */
 enum { ACCESS_RECHECK_UNSCHEDULED = 1 };

@@ -92,13 +92,15 @@ static enum auth_word try_entry(struct principal *p, const struct auth_chain_ent
     return reply;
 }
 
-static enum rule_result refuse_login(struct principal *p, struct slice user, struct refusal *refusal)
+static enum rule_result refuse_login(struct principal *p, enum auth_word reply, struct slice user,
+                                     struct refusal *refusal)
 {
     if (!auth_is_open(access_auth(p)) && !registry_is_seeded(access_topology(p))) {
         p->needs_backend = false;
         return RULE_WAIT;
     }
     rule_refuse(refusal, REFUSED_ACCESS, "login of user '%.*s' failed", SLICE_ARG(user));
+    if (reply == AUTH_FAILED) refusal_mark_undecided(refusal);
     enum rule_result result = access_when_current(p, RULE_REFUSED);
     if (result == RULE_REFUSED && p->token_reason.size)
         p->settings->tokens->log_refusal(p->settings->tokens->self, slice_str(p->peer), p->token_result,
@@ -114,11 +116,15 @@ static enum auth_word try_realm(struct principal *p, enum auth_backend_kind real
     enum auth_word reply = AUTH_NO;
     if (realm == AUTH_BACKEND_INTERNAL && !auth_has_user(access_auth(p), name)) return AUTH_NO;
     /* The entries that the registry authenticates come first. */
-    for (int own = 1; own >= 0; own--)
-        for (size_t i = 0; i < count && reply == AUTH_NO; i++)
-            if ((chain[i].authn == AUTH_BACKEND_INTERNAL) == own && chain[i].authz != AUTH_BACKEND_OAUTH2 &&
-                auth_realm_of(chain[i].authn, chain[i].authz) == realm)
-                reply = try_entry(p, &chain[i], name, NULL);
+    for (int own = 1; own >= 0; own--) {
+        for (size_t i = 0; i < count && access_is_refusal(reply); i++) {
+            if ((chain[i].authn == AUTH_BACKEND_INTERNAL) != own || chain[i].authz == AUTH_BACKEND_OAUTH2 ||
+                auth_realm_of(chain[i].authn, chain[i].authz) != realm)
+                continue;
+            enum auth_word next = try_entry(p, &chain[i], name, NULL);
+            if (next != AUTH_NO) reply = next;
+        }
+    }
     return reply;
 }
 
@@ -139,23 +145,28 @@ static enum rule_result identify_delegate(struct principal *p, struct refusal *r
         if (reply == AUTH_NO) reply = try_realm(p, AUTH_BACKEND_HTTP, owner);
         if (reply == AUTH_NO) reply = try_realm(p, AUTH_BACKEND_OAUTH2, owner);
     }
-    if (reply == AUTH_NO) return refuse_login(p, owner, refusal);
+    if (access_is_refusal(reply)) return refuse_login(p, reply, owner, refusal);
     p->owner_is_parsed = reply == AUTH_YES;
     return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
 }
 
+_Static_assert(CONFIG_LIST_MAX <= 64, "undecided_entries has a bit for each entry of the chain");
+
+/* A failure is cached only briefly. If it were not remembered here, two slow backends would be asked in turn for ever. */
 static enum rule_result try_chain(struct principal *p, const struct credentials *credentials, struct refusal *refusal)
 {
     const struct auth_chain_entry *chain;
     size_t count = configured_chain(p, &chain);
-    buf_clear(&p->token_reason);
+    if (!p->undecided_entries) buf_clear(&p->token_reason);
     for (size_t i = 0; i < count; i++) {
         if (credentials->bearer && chain[i].authn != AUTH_BACKEND_OAUTH2) continue;
+        if (p->undecided_entries >> i & 1) continue;
         enum auth_word reply = try_entry(p, &chain[i], credentials->user, credentials);
         if (reply == AUTH_UNKNOWN) return RULE_WAIT; /* A later backend must not overtake this one. */
         if (reply == AUTH_YES) return RULE_DONE;
+        if (reply == AUTH_FAILED) p->undecided_entries |= UINT64_C(1) << i;
     }
-    return refuse_login(p, credentials->user, refusal);
+    return refuse_login(p, p->undecided_entries ? AUTH_FAILED : AUTH_NO, credentials->user, refusal);
 }
 
 enum rule_result access_authenticate(struct principal *p, const struct credentials *credentials,
@@ -169,7 +180,9 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
         p->identity = identity;
         return RULE_DONE;
     }
-    return try_chain(p, credentials, refusal);
+    enum rule_result result = try_chain(p, credentials, refusal);
+    if (result != RULE_WAIT) p->undecided_entries = 0;
+    return result;
 }
 
 static uint32_t count_attempt(const struct principal *p, struct slice user, bool succeeded)
@@ -201,9 +214,10 @@ enum rule_result access_login(struct principal *p, const struct credentials *cre
 static enum auth_word renew_token_only(struct principal *p, const struct credentials *credentials,
                                        struct access_identity *identity)
 {
-    buf_set(&identity->tags, buf_slice(&p->identity.tags));
-    buf_set(&identity->authz_data, buf_slice(&p->identity.authz_data));
-    return access_backend_oauth2.authenticate(p, credentials, identity);
+    access_identity_copy(identity, &p->identity);
+    enum auth_word reply = access_backend_oauth2.authenticate(p, credentials, identity);
+    if (access_is_own_name(p, buf_slice(&identity->user))) buf_set(&identity->user, access_user(p));
+    return reply;
 }
 
 /* A renewal keeps to the backends of the first login. Another backend's user of this name is somebody else. */
@@ -212,7 +226,6 @@ static enum rule_result renew(struct principal *p, const struct credentials *cre
     struct access_identity identity = {.authn = p->identity.authn, .authz = p->identity.authz};
     buf_set(&identity.user, credentials->user);
     buf_clear(&p->token_reason);
-    p->undecided = false;
     enum auth_word reply = access_has_token(p) && access_is_rechecked(p) ? renew_token_only(p, credentials, &identity)
                                                                          : identify(p, credentials, &identity);
     bool is_same_user = slice_equal(buf_slice(&identity.user), access_user(p));
@@ -222,10 +235,11 @@ static enum rule_result renew(struct principal *p, const struct credentials *cre
     }
     access_identity_close(&identity);
     if (reply == AUTH_UNKNOWN) return RULE_WAIT;
-    if (reply == AUTH_NO) return p->undecided ? RULE_DONE : refuse_login(p, credentials->user, refusal);
-    if (is_same_user) return RULE_DONE;
-    p->settings->tokens->log_refusal(p->settings->tokens->self, slice_str(p->peer), TOKEN_BAD_USER,
-                                     "the new token is another user's");
+    if (reply == AUTH_NO) return refuse_login(p, reply, credentials->user, refusal);
+    if (reply == AUTH_FAILED || is_same_user) return RULE_DONE;
+    if (access_has_token(p))
+        p->settings->tokens->log_refusal(p->settings->tokens->self, slice_str(p->peer), TOKEN_BAD_USER,
+                                         "the new token is another user's");
     return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
 }
 
@@ -235,7 +249,7 @@ enum rule_result access_renew(struct principal *p, const struct credentials *cre
     *delay_ms = 0;
     if (access_has_token(p)) return renew(p, credentials, refusal);
     /* The name comes first. Otherwise the reply would tell whether another user's password is right. */
-    if (!slice_equal(credentials->user, access_user(p)))
+    if (!access_is_own_name(p, credentials->user))
         return rule_refuse(refusal, REFUSED_NOT_ALLOWED, "cannot change the user of an open connection");
     enum rule_result result =
         p->kind == PRINCIPAL_CLIENT ? renew(p, credentials, refusal) : access_authenticate(p, credentials, refusal);
@@ -265,10 +279,10 @@ enum rule_result access_check_vhost(struct principal *p, struct slice vhost, str
         return access_when_current(p,
                                    rule_refuse(refusal, REFUSED_NOT_ALLOWED, "vhost %.*s not found", SLICE_ARG(vhost)));
     enum auth_word reply = exists ? may_use_vhost(p, vhost) : AUTH_NO;
-    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    if (!access_is_refusal(reply)) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
     rule_refuse(refusal, REFUSED_NOT_ALLOWED, "access to vhost '%.*s' refused for user '%.*s'", SLICE_ARG(vhost),
                 SLICE_ARG(p->identity.user));
-    return access_when_current(p, RULE_REFUSED);
+    return access_refuse(p, reply, refusal);
 }
 
 static void set_vhost(struct principal *p, struct slice vhost)
@@ -292,15 +306,15 @@ static bool is_reached(const struct principal *p, enum backend_census what, stru
     return p->backend->count(p->backend->self, what, name) >= (uint64_t)limit;
 }
 
-/* A directory takes "Alice" for "alice", so all spellings share the limits that are set for one of them. */
+/* A directory takes "Alice" for "alice", so limits that are set for either apply. Those of the exact name come first. */
 static void find_limits(struct principal *p)
 {
     const struct registry_item *item;
     struct slice user = access_user(p);
     buf_clear(&p->counted_as);
     if (access_realm(&p->identity) != AUTH_BACKEND_LDAP) return;
-    for (uint64_t at = 0; !p->counted_as.size && (item = registry_next(access_topology(p), REGISTRY_USER_LIMIT, &at));)
-        if (item->name.size == user.size &&
+    for (uint64_t at = 0; (item = registry_next(access_topology(p), REGISTRY_USER_LIMIT, &at));)
+        if (item->name.size == user.size && (!p->counted_as.size || slice_equal(item->name, user)) &&
             strncasecmp((const char *)item->name.data, (const char *)user.data, user.size) == 0)
             buf_set(&p->counted_as, item->name);
 }

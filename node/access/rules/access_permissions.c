@@ -36,20 +36,20 @@ enum rule_result access_check(struct principal *p, enum auth_permission permissi
 {
     if (access_waits_after_start(p)) return RULE_WAIT;
     enum auth_word reply = may_use(p, permission, kind, name);
-    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    if (!access_is_refusal(reply)) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
     if (!name.size) name = slice_str("amq.default");
     rule_refuse(refusal, REFUSED_ACCESS, "%s access to %s '%.*s' in vhost '%.*s' refused for user '%.*s'",
                 permission_names[permission], access_resource_name(kind), SLICE_ARG(name), SLICE_ARG(p->vhost),
                 SLICE_ARG(p->identity.user));
-    return access_when_current(p, RULE_REFUSED);
+    return access_refuse(p, reply, refusal);
 }
 
 enum rule_result access_check_read_or_write(struct principal *p, enum resource_kind kind, struct slice name,
                                             struct refusal *refusal)
 {
     enum auth_word reply = may_use(p, AUTH_READ, kind, name);
-    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
-    return access_check(p, AUTH_WRITE, kind, name, refusal);
+    if (!access_is_refusal(reply)) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    return access_check(p, reply == AUTH_FAILED ? AUTH_READ : AUTH_WRITE, kind, name, refusal);
 }
 
 bool access_has_topic_permissions(const struct principal *p, struct slice exchange)
@@ -77,18 +77,17 @@ enum rule_result access_check_topic_by_name(struct principal *p, enum auth_permi
                                             struct slice routing_key, struct refusal *refusal)
 {
     enum auth_word reply = may_use_topic(p, permission, exchange, routing_key);
-    if (reply != AUTH_NO) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
+    if (!access_is_refusal(reply)) return reply == AUTH_YES ? RULE_DONE : RULE_WAIT;
     rule_refuse(refusal, REFUSED_ACCESS,
                 "%s access to topic '%.*s' in exchange '%.*s' in vhost '%.*s' refused for user '%.*s'",
                 permission_names[permission], SLICE_ARG(routing_key), SLICE_ARG(exchange), SLICE_ARG(p->vhost),
                 SLICE_ARG(p->identity.user));
-    return access_when_current(p, RULE_REFUSED);
+    return access_refuse(p, reply, refusal);
 }
 
 bool access_may_claim_user(const struct principal *p, struct slice user_id)
 {
-    return p->kind != PRINCIPAL_CLIENT || slice_equal(user_id, access_user(p)) ||
-           (access_tags(p) & AUTH_TAG_IMPERSONATOR);
+    return p->kind != PRINCIPAL_CLIENT || access_is_own_name(p, user_id) || (access_tags(p) & AUTH_TAG_IMPERSONATOR);
 }
 
 struct permit access_permit(const struct principal *p, uint64_t now_ms)

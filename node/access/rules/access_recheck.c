@@ -21,7 +21,7 @@ static enum auth_word take_reply(struct access_recheck *r, enum auth_word reply)
     if (reply == AUTH_UNKNOWN)
         reply = p->backend->prefetch(p->backend->self, buf_slice(&p->query), p->recheck_began_ms);
     r->incomplete |= reply == AUTH_UNKNOWN;
-    return reply == AUTH_FAILED || (reply == AUTH_NO && p->undecided) ? AUTH_YES : reply;
+    return reply == AUTH_FAILED ? AUTH_YES : reply;
 }
 
 static bool is_revoked(struct access_recheck *r, enum auth_word reply)

@@ -3,6 +3,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "node/access/auth/undecided.h"
+
 static const char *prefix_of(uint16_t code)
 {
     switch (code) {
@@ -52,4 +54,15 @@ const char *refusal_reason(const struct refusal *refusal)
     const char *prefix = prefix_of(refusal->code);
     size_t size = strlen(prefix);
     return strncmp(refusal->text, prefix, size) == 0 ? refusal->text + size : refusal->text;
+}
+
+enum rule_result refusal_mark_undecided(struct refusal *refusal)
+{
+    struct refusal plain = *refusal;
+    return rule_refuse(refusal, plain.code, AUTH_UNDECIDED_MARK ": %s", refusal_reason(&plain));
+}
+
+bool refusal_is_undecided(const struct refusal *refusal)
+{
+    return auth_text_is_undecided(slice_str(refusal->text));
 }

@@ -44,6 +44,25 @@ enum rule_result rule_refuse(struct refusal *refusal, uint16_t code, const char 
 /* The same for a `text` that already begins with the code's name, as those of the topology do. */
 enum rule_result rule_refuse_text(struct refusal *refusal, uint16_t code, struct slice text);
 
+/* Marks a refusal as caused by an auth backend that could not decide. Returns RULE_REFUSED. */
+enum rule_result refusal_mark_undecided(struct refusal *refusal);
+
+/* Returns true for such a refusal. It denies the request in hand, but is no reason to delete or end anything else. */
+bool refusal_is_undecided(const struct refusal *refusal);
+
+/* Returns true if a rule has refused, and not merely because an auth backend could not decide. */
+static inline bool rule_is_denied(enum rule_result result, const struct refusal *refusal)
+{
+    return result == RULE_REFUSED && !refusal_is_undecided(refusal);
+}
+
+/* Returns true for the other refusals. Checks of what is already running should stop at the first of them, because each
+ * further one may take a whole timeout. */
+static inline bool rule_is_undecided(enum rule_result result, const struct refusal *refusal)
+{
+    return result == RULE_REFUSED && refusal_is_undecided(refusal);
+}
+
 /* Returns the reason without the code's name in front. It borrows from `refusal`. */
 const char *refusal_reason(const struct refusal *refusal);
 

@@ -71,6 +71,7 @@ void api_explain_token(struct request *r, struct answer *a)
     if (!body_requires(r, needed, a)) return;
     /* The login comes first, because it fetches a key that the node does not know yet. */
     bool accepted = api_session_authenticate(r, &credentials, true, &identity, &tags);
+    r->undecided = false; /* The explanation names a key that is missing. */
     identity_provider_check(provider, credentials.password, &token);
     json_t *o = token_json(&token, identity_provider_settings(provider));
     if (o) put_decision(o, &token, accepted && token.result == TOKEN_ACCEPTED, &identity);

@@ -53,7 +53,8 @@ static bool run_check(struct request *r, const json_t *check, json_t *results, s
         bool is_permitted = operation_check_permission(r, body_text(r, "vhost", "/"), known[i].permission,
                                                        is_queue ? RESOURCE_QUEUE : RESOURCE_EXCHANGE, name, &why);
         json_array_append_new(results, json_boolean(is_permitted));
-        return true;
+        if (r->undecided) answer_refusal(a, &why);
+        return !r->undecided;
     }
     answer_bad(a, "a check must be an array of a permission (configure, write or read), queue or exchange, and a name");
     return false;

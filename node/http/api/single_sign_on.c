@@ -2,6 +2,7 @@
  *
  * The node exchanges the code, so the client secret stays out of the browser. The browser keeps the state and the
  * verifier, so behind a load balancer any node can serve any step. */
+#include <ctype.h>
 #include <microhttpd.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
@@ -12,10 +13,7 @@
 #include "node/runtime/shard/identity_provider.h"
 #include "router/json.h"
 
-enum {
-    RANDOM_BYTES = 32,
-    EXCHANGES_MAX = 32, /* At a time. They need no login, and each holds a connection while the provider replies. */
-};
+enum { RANDOM_BYTES = 32 };
 
 /* Returns NULL if single sign-on is off. */
 static struct identity_provider *provider_of(const struct request *r)
@@ -138,6 +136,41 @@ static void answer_tokens(struct answer *a, int status, json_t *reply, const str
     }
 }
 
+/* Writes the Origin header that the browser would have sent to the provider, and a NUL. */
+static void put_origin(struct buf *header, const struct request *r)
+{
+    const char *page = request_header(r, "Origin"), *host = request_header(r, "Host");
+    if (!page || !strstr(page, "://")) page = json_string_value(json_object_get(r->body, "redirect_uri"));
+    const char *separator = page ? strstr(page, "://") : NULL;
+    if (separator) host = separator + strlen("://");
+    buf_printf(header, "Origin: %s://", separator && strncmp(page, "http:", strlen("http:")) == 0 ? "http" : "https");
+    for (; host && *host && (isalnum((unsigned char)*host) || strchr("-._:[]", *host)); host++)
+        buf_put_u8(header, (uint8_t)*host);
+    buf_put_u8(header, 0);
+}
+
+/* Entra ID demands an Origin header for a single-page registration, and refuses it for all others. Other providers may
+ * refuse an origin that is not registered. So the first request is a guess, which Entra ID's error code corrects. */
+static void redeem(struct request *r, struct identity_provider *p, const char *url, const char *form, struct answer *a)
+{
+    struct buf origin = {0};
+    struct err err;
+    json_t *reply;
+    put_origin(&origin, r);
+    const char *header = (const char *)origin.data;
+    bool with_origin = !*identity_provider_settings(p)->client_secret &&
+                       (strstr(url, "microsoftonline") || strstr(url, "/oauth2/v2.0/token"));
+    int status = identity_provider_request(p, url, form, with_origin ? header : NULL, &reply, &err);
+    const char *error = json_string_value(json_object_get(reply, "error_description"));
+    if (error && strstr(error, with_origin ? "AADSTS9002326" : "AADSTS9002327")) {
+        json_decref(reply);
+        status = identity_provider_request(p, url, form, with_origin ? NULL : header, &reply, &err);
+    }
+    answer_tokens(a, status, reply, &err);
+    json_decref(reply);
+    buf_close(&origin);
+}
+
 void api_sign_on_token(struct request *r, struct answer *a)
 {
     static const char *const needed[] = {"code", "verifier", "redirect_uri", NULL};
@@ -145,17 +178,13 @@ void api_sign_on_token(struct request *r, struct answer *a)
     if (!json_object_get(r->body, "refresh_token") && !body_requires(r, needed, a)) return;
     struct identity_provider *p = find_endpoint(r, "token_endpoint", &url, a);
     if (!p) return;
-    if (atomic_fetch_add(&r->http->sign_ons, 1) < EXCHANGES_MAX) {
-        struct err err;
-        json_t *reply;
+    if (quota_acquire(&r->http->sign_ons, QUOTA_SIGN_ONS)) {
         put_token_request(&form, r, identity_provider_settings(p));
-        int status = identity_provider_post(p, (const char *)url.data, (const char *)form.data, &reply, &err);
-        answer_tokens(a, status, reply, &err);
-        json_decref(reply);
+        redeem(r, p, (const char *)url.data, (const char *)form.data, a);
+        quota_release(&r->http->sign_ons);
     } else {
         answer_error(a, MHD_HTTP_SERVICE_UNAVAILABLE, "service_unavailable", "too many logins at once; try again");
     }
-    atomic_fetch_sub(&r->http->sign_ons, 1);
     buf_close(&url);
     buf_close(&form);
 }

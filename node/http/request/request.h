@@ -56,6 +56,7 @@ struct request {
     bool looked_at; /* routes_look() was called */
     uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
     bool too_large;
+    bool undecided;    /* an auth backend could not decide something that the answer depends on */
     bool trusted;      /* it is the node's own: nobody asks for rights */
     bool local;        /* it came by the socket of this machine */
     bool metrics_only; /* it came on the port that knows nothing but metrics */

@@ -11,6 +11,7 @@
 
 #include "config/config.h"
 #include "node/access/auth/sources.h"
+#include "node/http/request/quota.h"
 #include "node/runtime/shard/node.h"
 
 struct MHD_Daemon;
@@ -105,7 +106,7 @@ struct http {
     struct guesses *guesses;      /* the same */
     struct lobby *lobby;          /* connections of all ports but the local one */
     struct closer *closer;
-    atomic_uint sign_ons; /* api/single_sign_on.c: requests that wait for the identity provider */
+    struct quota requests, changes, sign_ons, auth_backends[AUTH_BACKEND_COUNT];
     atomic_ullong fetched_bytes; /* api/get_reply.c: of the replies that have not been sent yet */
     atomic_bool closing;
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */

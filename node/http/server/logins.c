@@ -15,9 +15,7 @@ static uint64_t now_ms(void)
 /* The socket of this machine has no address: who reaches it is not slowed. */
 static uint32_t weigh(struct guesses *g, struct slice address, bool welcome)
 {
-    if (!welcome) return address.size ? guess_failed(g, address, now_ms()) : 0;
-    guess_right(g, address);
-    return 0;
+    return !welcome && address.size ? guess_failed(g, address, now_ms()) : 0;
 }
 
 uint32_t logins_note(struct http *h, const struct sockaddr *from, const char *user, bool welcome)

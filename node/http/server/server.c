@@ -2,6 +2,7 @@
  *
  * Each connection has a thread, because a request may wait for a majority or for a peer; health checks must not. */
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -49,12 +50,15 @@ static void be_served(const struct request *r, bool served)
     if (info && info->socket_context) lobby_serve(r->http->lobby, info->socket_context, served);
 }
 
-/* On the connection's own thread; the node does not wait for it when it stops. */
+/* On the connection's own thread; the node does not wait for it when it stops. A connection that the lobby has
+ * shut down must free its thread at once. */
 static void let_wait(const struct request *r)
 {
     enum { STEP_MS = 50 };
+    const union MHD_ConnectionInfo *info = MHD_get_connection_info(r->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    struct pollfd hangup = {.fd = info ? info->connect_fd : -1};
     for (uint32_t waited = 0; waited < r->refused_after_ms && !atomic_load(&r->http->closing); waited += STEP_MS)
-        nanosleep(&(struct timespec){.tv_nsec = STEP_MS * 1000000L}, NULL);
+        if (poll(&hangup, 1, STEP_MS) > 0) return;
 }
 
 static enum MHD_Result answer_request(struct request *r, const char *method)
@@ -84,7 +88,11 @@ static enum MHD_Result on_request(void *self, struct MHD_Connection *connection,
     }
     r->http->routes->look(r, method, path);
     if (!*data_size) return answer_request(r, method);
+    bool may_log_in =
+        r->login == LOGIN_NOT_TRIED && !r->too_large && r->bytes.size + *data_size > HTTP_STRANGER_BODY_MAX;
+    if (may_log_in) be_served(r, true); /* Its thread cannot leave while it waits for an auth backend. */
     take_body(r, data, *data_size);
+    if (may_log_in) be_served(r, false);
     *data_size = 0;
     return MHD_YES;
 }

@@ -20,7 +20,7 @@ enum {
 /* The request's thread fills in the first part. The rest belongs to the shard while an operation is running. */
 struct api_session {
     struct session session; /* First, so that the broker's events can be cast back. */
-    const struct request *request;
+    struct request *request;
     struct audit_actor actor;
     struct buf vhost;
     bool has_vhost; /* False for a login. */
@@ -32,6 +32,7 @@ struct api_session {
     struct api_client client;
     struct counts counts;
     struct broker_connection *connection; /* NULL before the first operation, and after the last. */
+    struct quota *quota;                  /* Held while it waits for an auth backend. */
     bool ended;                           /* The channel is closed, and further operations are refused. */
     enum rule_result result;
     struct refusal refusal;
@@ -63,11 +64,37 @@ static void finish(struct api_session *s, enum rule_result result)
     set_running(s, false);
 }
 
+static unsigned quota_of_each_backend(const struct session_settings *settings)
+{
+    unsigned kinds = 0;
+    for (size_t i = 0; i < settings->auth_chain_count; i++)
+        kinds |= 1u << settings->auth_chain[i].authn | 1u << settings->auth_chain[i].authz;
+    kinds &= ~(1u << AUTH_BACKEND_INTERNAL);
+    CHECK(kinds);
+    return QUOTA_AUTH_BACKENDS / (unsigned)__builtin_popcount(kinds);
+}
+
+static bool acquire_quota(struct api_session *s)
+{
+    const struct principal *p = &s->client.principal;
+    struct quota *quota = &s->request->http->auth_backends[access_queried_backend(p)];
+    CHECK(!s->quota);
+    if (quota_acquire(quota, quota_of_each_backend(p->settings))) s->quota = quota;
+    return s->quota != NULL;
+}
+
+static void release_quota(struct api_session *s)
+{
+    if (s->quota) quota_release(s->quota);
+    s->quota = NULL;
+}
+
 static void close_channels(struct api_session *s)
 {
     const struct backend *backend = s->client.principal.backend;
     struct backend_channel *channel = s->client.publisher.channel;
     access_cancel_wait(&s->client.principal);
+    release_quota(s);
     publisher_close(&s->client.publisher);
     if (channel) backend->channel_close(backend->self, channel);
 }
@@ -98,9 +125,16 @@ static enum rule_result try_operation(struct api_session *s)
 
 static void advance(struct api_session *s)
 {
+    struct principal *p = &s->client.principal;
     s->client.submitted = false;
     enum rule_result result = try_operation(s);
-    if (result == RULE_WAIT) access_wait(&s->client.principal);
+    /* A backend whose quota is used up counts as undecided, so the next one in the chain can still accept a login. */
+    while (result == RULE_WAIT && p->needs_backend && !acquire_quota(s)) {
+        p->skipped_backends |= 1u << access_queried_backend(p);
+        result = try_operation(s);
+    }
+    p->skipped_backends = 0;
+    if (result == RULE_WAIT) access_wait(p);
     else if (!s->client.submitted) finish(s, result);
 }
 
@@ -118,6 +152,7 @@ static void on_reply(struct session *session, uint16_t channel, const struct bac
         return;
     }
     access_resume(&s->client.principal);
+    release_quota(s);
     if (reply->reply_code) finish(s, rule_refuse_text(&s->refusal, reply->reply_code, reply->text));
     else advance(s);
     shard_flush_local_clients(s->client.shard);
@@ -297,6 +332,7 @@ bool api_session_wait(struct api_session *s, struct refusal *refusal)
         timeout_ms = node_settings(s->request->http->params.node)->session.publish_timeout_ms + TIMEOUT_MARGIN_MS;
     while (!finishes_within(s, timeout_ms)) shard_call_any(s->client.shard, time_out, s);
     if (s->result != RULE_DONE) *refusal = s->refusal;
+    if (s->result != RULE_DONE && refusal_is_undecided(refusal)) s->request->undecided = true;
     return s->result == RULE_DONE;
 }
 

@@ -59,7 +59,8 @@ static enum stomp_progress log_in(struct stomp_session *s, const struct stomp_fr
     s->by_certificate = credentials.certificate;
     enum rule_result result = access_login(&s->principal, &credentials, &delay_ms, &refusal);
     if (result != RULE_REFUSED || refusal.code != REFUSED_ACCESS) return stomp_follow(s, result, &refusal);
-    snprintf(refusal.text, sizeof refusal.text, "Access refused for user '%.*s'", SLICE_ARG(credentials.user));
+    if (!refusal_is_undecided(&refusal))
+        snprintf(refusal.text, sizeof refusal.text, "Access refused for user '%.*s'", SLICE_ARG(credentials.user));
     stomp_fail_with(s, &(struct stomp_error){.message = "Bad CONNECT"}, refusal.text, delay_ms);
     return STOMP_DONE;
 }

@@ -69,30 +69,25 @@ static bool log_in(struct stream_session *s, const struct stream_frame *f, const
     return true;
 }
 
-/* Sets *revoked if the user has lost the permission. Returns false if the check has to wait. */
-static bool recheck(struct stream_session *s, const struct stream_target *target, enum auth_permission permission,
-                    bool *revoked)
+/* Ends the use of a stream for which the user has lost the permission. RULE_REFUSED means that the backend cannot decide. */
+static enum rule_result recheck(struct stream_session *s, struct stream_target *target, enum auth_permission permission)
 {
     struct refusal refusal;
     enum rule_result result =
         access_check(&s->principal, permission, RESOURCE_QUEUE, stream_target_name(target), &refusal);
-    *revoked = result == RULE_REFUSED;
-    return result != RULE_WAIT;
+    if (!rule_is_denied(result, &refusal)) return result;
+    stream_revoke(s, target);
+    return RULE_DONE;
 }
 
-/* Ends the publishers and subscriptions for which the user has no permission any more. Returns false if it has to wait. */
-static bool recheck_streams(struct stream_session *s)
+static enum rule_result recheck_streams(struct stream_session *s)
 {
-    bool revoked;
-    for (unsigned id = 0; id < STREAM_IDS; id++) {
-        struct stream_publisher *publisher = s->publishers[id];
-        if (publisher && !recheck(s, &publisher->to, AUTH_WRITE, &revoked)) return false;
-        if (publisher && revoked) stream_revoke(s, &publisher->to);
-        struct stream_subscription *subscription = s->subscriptions[id];
-        if (subscription && !recheck(s, &subscription->from, AUTH_READ, &revoked)) return false;
-        if (subscription && revoked) stream_revoke(s, &subscription->from);
+    enum rule_result result = RULE_DONE;
+    for (unsigned id = 0; id < STREAM_IDS && result == RULE_DONE; id++) {
+        if (s->publishers[id]) result = recheck(s, &s->publishers[id]->to, AUTH_WRITE);
+        if (s->subscriptions[id] && result == RULE_DONE) result = recheck(s, &s->subscriptions[id]->from, AUTH_READ);
     }
-    return true;
+    return result;
 }
 
 void stream_list_consumers(void *session, struct access_recheck *recheck)
@@ -107,20 +102,21 @@ static bool renew(struct stream_session *s, const struct stream_frame *f, const 
 {
     struct principal *p = &s->principal;
     struct refusal refusal;
-    uint32_t delay_ms;
+    uint32_t delay_ms, renewals = p->renewals;
     enum rule_result result = access_renew(p, credentials, &delay_ms, &refusal);
     if (result == RULE_REFUSED) {
         if (refusal.code == REFUSED_NOT_ALLOWED) refuse(s, f, STREAM_USER_CANNOT_CHANGE, refusal_reason(&refusal));
         else fail_login(s, f, delay_ms, &refusal);
         return true;
     }
-    bool checks = s->conn.phase == CONN_RUNNING && !access_is_rechecked(p);
+    bool checks = s->conn.phase == CONN_RUNNING && !access_is_rechecked(p) && p->renewals != renewals;
     if (result == RULE_DONE && checks) result = access_check_vhost(p, access_vhost(p), &refusal);
-    if (result == RULE_REFUSED) {
+    if (rule_is_denied(result, &refusal)) {
         refuse(s, f, STREAM_VHOST_ACCESS_FAILURE, refusal_reason(&refusal));
         return true;
     }
-    if (result == RULE_WAIT || (checks && !recheck_streams(s))) return stream_wait(s);
+    if (result == RULE_DONE && checks) result = recheck_streams(s);
+    if (result == RULE_WAIT) return stream_wait(s);
     stream_answer(s, f, STREAM_OK);
     return true;
 }

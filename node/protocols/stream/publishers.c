@@ -179,6 +179,11 @@ bool stream_publish(struct stream_session *s, const struct stream_frame *f)
     enum rule_result result =
         publish_check_stream(&s->publisher, stream_target_name(&p->to), &p->permit, s->conn.now_ms, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
+    if (p->reference_size && rule_is_undecided(result, &refusal)) {
+        /* If a later message were accepted, these would be taken for duplicates when the client sends them again. */
+        stream_fail(s, STREAM_INTERNAL_ERROR, "the auth backend could not decide whether the user may publish");
+        return true;
+    }
     if (result == RULE_DONE) publish(s, p, f);
     else if (stream_message_next(&r, f->version, &m)) refuse_rest(s, f, &r, &m, STREAM_ACCESS_REFUSED);
     return true;

@@ -98,9 +98,7 @@ static uint32_t backend_logged_in(void *self, struct slice address, struct slice
         login_sources_note(&b->ports->login_sources, address, user, welcome);
     }
     events_login(self, user, welcome);
-    if (!welcome) return guess_failed(b->ports->guesses, address, b->now_ms);
-    guess_right(b->ports->guesses, address);
-    return 0;
+    return welcome ? 0 : guess_failed(b->ports->guesses, address, b->now_ms);
 }
 
 static bool backend_admit(void *self, struct slice user, bool loopback)

@@ -18,6 +18,7 @@ struct job {
     struct list link; /* fetch.waiting, then fetch.running */
     CURL *curl;
     char *form;
+    struct curl_slist *headers;
     struct buf body;
     char error[CURL_ERROR_SIZE];
     const struct tls_settings *tls;
@@ -128,6 +129,8 @@ static struct job *job_create(const struct fetch_request *r)
     curl_easy_setopt(j->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)r->connect_timeout_ms);
     curl_easy_setopt(j->curl, CURLOPT_TIMEOUT_MS, (long)r->timeout_ms);
     set_tls(j, r->tls);
+    if (r->header) j->headers = curl_slist_append(NULL, r->header);
+    curl_easy_setopt(j->curl, CURLOPT_HTTPHEADER, j->headers);
     if (r->form) {
         j->form = mem_strdup(r->form);
         curl_easy_setopt(j->curl, CURLOPT_POSTFIELDS, j->form);
@@ -138,6 +141,7 @@ static struct job *job_create(const struct fetch_request *r)
 static void job_destroy(struct job *j)
 {
     curl_easy_cleanup(j->curl);
+    curl_slist_free_all(j->headers);
     buf_close(&j->body);
     mem_free(j->form);
     mem_free(j);

@@ -1,5 +1,6 @@
 /* The provider's lifecycle, and the thread that decides when to fetch. */
 #include <ctype.h>
+#include <uv.h>
 
 #include "base/mem.h"
 #include "node/runtime/shard/identity_provider_internal.h"
@@ -10,6 +11,8 @@
 enum {
     FETCH_PAUSE_MS = 2000, /* Between two fetches, so that forged key IDs cannot flood the provider. */
     RETRY_MS = 10000,      /* After a fetch that failed. */
+    KEY_WAIT_MS = 6000,    /* Of a login. This and a pause fit into a client's handshake timeout. */
+    NS_PER_MS = 1000000,
     MS_PER_S = 1000,
     WAITERS_MAX = 1 << 17, /* Further tokens with an unknown key are refused at once. */
     KEY_FILE_MAX = 1 << 20,
@@ -99,20 +102,26 @@ int identity_provider_open(struct identity_provider **out, const struct config *
     return 0;
 }
 
-static void release(struct refresh_waiters *waiters)
+/* Releases the waiters with a deadline up to `until_ms`. They are in the order of their deadlines. */
+static void release(struct refresh_waiters *waiters, uint64_t until_ms, bool is_fresh)
 {
-    for (size_t i = 0; i < waiters->count; i++) waiters->items[i].done(waiters->items[i].arg);
+    size_t count = 0;
+    for (; count < waiters->count && waiters->items[count].deadline_ms <= until_ms; count++)
+        waiters->items[count].done(waiters->items[count].arg, is_fresh);
+    waiters->count -= count;
+    if (waiters->count) {
+        memmove(waiters->items, waiters->items + count, waiters->count * sizeof *waiters->items);
+        return;
+    }
     mem_free(waiters->items);
+    *waiters = (struct refresh_waiters){0};
 }
 
-/* With the lock held, which the callbacks run without. */
-static void release_all(struct identity_provider *p)
+void identity_provider_release_overdue(struct identity_provider *p)
 {
-    struct refresh_waiters waiters = p->waiters;
-    p->waiters = (struct refresh_waiters){0};
-    pthread_mutex_unlock(&p->lock);
-    release(&waiters);
-    pthread_mutex_lock(&p->lock);
+    uint64_t now_ms = uv_hrtime() / NS_PER_MS;
+    release(&p->served, now_ms, false);
+    release(&p->waiters, now_ms, false);
 }
 
 /* With the lock held. It returns early at a stop, and for a waiter if `until_wanted` is set. */
@@ -129,14 +138,14 @@ static void *run(void *arg)
     pthread_mutex_lock(&p->lock);
     while (!p->stopping) {
         /* Later waiters get the next fetch, because their key may be newer than this one's reply. */
-        struct refresh_waiters served = p->waiters;
+        p->served = p->waiters;
         p->waiters = (struct refresh_waiters){0};
         pthread_mutex_unlock(&p->lock);
         uint64_t interval_ms = (uint64_t)p->settings.refresh_interval_s * MS_PER_S;
         if (!identity_provider_update(p) && interval_ms > RETRY_MS) interval_ms = RETRY_MS;
-        release(&served);
         pthread_mutex_lock(&p->lock);
-        if (!p->key_set_is_fresh) release_all(p); /* A second timeout would outlast their handshake. */
+        release(&p->served, UINT64_MAX, p->key_set_is_fresh);
+        if (!p->key_set_is_fresh) release(&p->waiters, UINT64_MAX, false);
         pause_for(p, FETCH_PAUSE_MS, false);
         if (interval_ms > FETCH_PAUSE_MS) pause_for(p, interval_ms - FETCH_PAUSE_MS, true);
     }
@@ -166,7 +175,7 @@ void identity_provider_close(struct identity_provider *p)
         fetch_close(fetch); /* This ends a request that the thread waits for. */
         pthread_join(p->thread, NULL);
     }
-    release(&p->waiters);
+    release(&p->waiters, UINT64_MAX, false);
     key_set_close(&p->configured);
     key_set_close(&p->published);
     json_decref(p->documents);
@@ -195,18 +204,18 @@ void identity_provider_check(struct identity_provider *p, struct slice text, str
     pthread_rwlock_unlock(&p->keys_lock);
 }
 
-void identity_provider_refresh(struct identity_provider *p, void (*done)(void *arg), void *arg)
+void identity_provider_refresh(struct identity_provider *p, void (*done)(void *arg, bool is_fresh), void *arg)
 {
     struct refresh_waiters *waiters = &p->waiters;
     pthread_mutex_lock(&p->lock);
     bool fits = waiters->count < WAITERS_MAX;
     if (fits) {
         waiters->items = mem_grow(waiters->items, &waiters->capacity, waiters->count + 1, sizeof *waiters->items);
-        waiters->items[waiters->count++] = (struct refresh_waiter){done, arg};
+        waiters->items[waiters->count++] = (struct refresh_waiter){done, arg, uv_hrtime() / NS_PER_MS + KEY_WAIT_MS};
         pthread_cond_broadcast(&p->changed);
     }
     pthread_mutex_unlock(&p->lock);
-    if (!fits) done(arg);
+    if (!fits) done(arg, false);
 }
 
 bool identity_provider_endpoint(struct identity_provider *p, const char *name, struct buf *url)

@@ -34,18 +34,19 @@ bool identity_provider_fetches_keys(const struct identity_provider *p);
 /* Calls token_check() with the present keys and time. */
 void identity_provider_check(struct identity_provider *p, struct slice text, struct token *token);
 
-/* Calls `done`, from any thread, when a fetch has succeeded that began after this call, or when one has failed. One
- * fetch serves all who wait. It does not block. */
-void identity_provider_refresh(struct identity_provider *p, void (*done)(void *arg), void *arg);
+/* Calls `done` from any thread: with true when a fetch has succeeded that began after this call, and with false when one
+ * has failed or takes longer than a login can wait. One fetch serves all who wait. It does not block, and
+ * `done` must not call the provider. */
+void identity_provider_refresh(struct identity_provider *p, void (*done)(void *arg, bool is_fresh), void *arg);
 
 /* Appends the URL of an endpoint for the page's login, such as "token_endpoint", and a NUL. Returns false if neither
  * the configuration nor the discovery document has it. */
 bool identity_provider_endpoint(struct identity_provider *p, const char *name, struct buf *url);
 
-/* Posts a form and waits for the reply. Returns the HTTP status, and in *reply the new JSON body or NULL. Returns 0 and
- * fills `err` if there was no reply. */
-int identity_provider_post(struct identity_provider *p, const char *url, const char *form, json_t **reply,
-                           struct err *err);
+/* Posts a form, or sends a GET if it is NULL, and waits for the reply. Returns the HTTP status, and in *reply the new JSON body or NULL. Returns 0 and
+ * fills `err` if there was no reply. `header` is as in struct fetch_request. */
+int identity_provider_request(struct identity_provider *p, const char *url, const char *form, const char *header,
+                              json_t **reply, struct err *err);
 
 /* Appends `name`=`value`, URL-encoded, to a form or query. A `&` is put between the fields. */
 void form_put(struct buf *form, const char *name, struct slice value);

@@ -3,11 +3,12 @@
 #include "node/runtime/logger/logger.h"
 #include "node/runtime/shard/identity_provider_internal.h"
 #include "replication/sys/fs.h"
+#include "replication/sys/wait.h"
 #include "router/json.h"
 
 enum {
-    REQUEST_TIMEOUT_MS = 3000, /* Two of these and a pause fit into a client's handshake timeout. */
-    POST_TIMEOUT_MS = 10000,
+    REQUEST_TIMEOUT_MS = 30000, /* A fetch continues after the logins have stopped waiting for it. */
+    TICK_MS = 250,
     DOCUMENT_BYTES_MAX = 1 << 20,
     SAVED_BYTES_MAX = 16 << 20,
     STATUS_OK = 200,
@@ -38,27 +39,25 @@ static void on_reply(void *arg, const struct fetch_answer *reply)
     pthread_mutex_unlock(&p->lock);
 }
 
-static int send_request(struct identity_provider *p, const char *url, const char *form, json_t **reply, struct err *err)
+int identity_provider_request(struct identity_provider *p, const char *url, const char *form, const char *header,
+                              json_t **reply, struct err *err)
 {
-    uint32_t timeout_ms = form ? POST_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
-    struct fetch_request request = {url, form, &p->tls, timeout_ms, timeout_ms};
+    struct fetch_request request = {url, form, &p->tls, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS, header};
     struct pending_reply x = {.provider = p, .err = err};
     pthread_mutex_lock(&p->lock);
     if (p->fetch) {
         fetch_start(p->fetch, &request, on_reply, &x);
-        while (!x.done) pthread_cond_wait(&p->changed, &p->lock);
+        while (!x.done) {
+            struct timespec tick = wait_end(TICK_MS);
+            pthread_cond_timedwait(&p->changed, &p->lock, &tick);
+            identity_provider_release_overdue(p);
+        }
     } else {
         err_set(err, ERR_CLOSED, "the node is starting or stopping");
     }
     pthread_mutex_unlock(&p->lock);
     *reply = x.body;
     return x.status;
-}
-
-int identity_provider_post(struct identity_provider *p, const char *url, const char *form, json_t **reply,
-                           struct err *err)
-{
-    return send_request(p, url, form, reply, err);
 }
 
 static void log_failure(struct identity_provider *p, const char *url, const char *reason)
@@ -76,7 +75,7 @@ static json_t *get(struct identity_provider *p, const char *url)
 {
     struct err err;
     json_t *document;
-    int status = send_request(p, url, NULL, &document, &err);
+    int status = identity_provider_request(p, url, NULL, NULL, &document, &err);
     if (status == STATUS_OK && json_is_object(document)) return document;
     if (status == STATUS_OK) err_set(&err, ERR_FORMAT, "the reply is not a JSON object");
     else if (status) err_set(&err, ERR_REFUSED, "the server replied with HTTP status %d", status);
@@ -181,9 +180,16 @@ bool identity_provider_update(struct identity_provider *p)
         is_complete = false;
     }
     p->key_set_is_fresh = keys.count > 0;
-    if (strcmp(p->login_url, p->discovery_url) != 0)
-        is_complete = update_discovery(p, p->login_url, "token_endpoint", next) && is_complete;
+    /* The keys must not wait for the document of the page's login. */
+    bool has_own_login = *p->login_url && strcmp(p->login_url, p->discovery_url) != 0;
+    json_t *login = has_own_login ? json_object_get(p->documents, p->login_url) : NULL;
+    if (login) json_object_set(next, p->login_url, login);
     install(p, next, &keys);
+    if (has_own_login) {
+        next = json_copy(p->documents);
+        is_complete = update_discovery(p, p->login_url, "token_endpoint", next) && is_complete;
+        install(p, next, &(struct key_set){0});
+    }
     if (p->unsaved) save(p);
     return is_complete && !p->unsaved;
 }

@@ -8,8 +8,9 @@
 #include "node/runtime/shard/identity_provider.h"
 
 struct refresh_waiter {
-    void (*done)(void *arg);
+    void (*done)(void *arg, bool is_fresh);
     void *arg;
+    uint64_t deadline_ms;
 };
 
 struct refresh_waiters {
@@ -38,11 +39,15 @@ struct identity_provider {
 
     pthread_mutex_t lock; /* Of the rest. */
     pthread_cond_t changed;
-    struct refresh_waiters waiters;
+    struct refresh_waiters waiters; /* For the next fetch. */
+    struct refresh_waiters served;  /* For the fetch that is running. */
     struct fetch *fetch; /* NULL before the start, and when it is being closed. */
     pthread_t thread;
     bool started, stopping;
 };
+
+/* Releases the waiters whose deadline has passed. The caller holds `lock`. */
+void identity_provider_release_overdue(struct identity_provider *p);
 
 /* Loads the saved documents, if there are any. A file that cannot be used is ignored. */
 void identity_provider_load(struct identity_provider *p);

@@ -74,10 +74,11 @@ static void close_oauth2(void *self)
     mem_free(o);
 }
 
-/* The reply says only that the fetch is over. The rule then checks the token again. */
-static void on_refreshed(void *request)
+/* The reply says only whether the keys are up to date. The rule then checks the token again. */
+static void on_refreshed(void *request, bool is_fresh)
 {
-    outside_reply(request, &(struct outside_result){.word = AUTH_NO, .keep_ms = UNKNOWN_KEY_KEPT_MS});
+    outside_reply(request,
+                  &(struct outside_result){.word = is_fresh ? AUTH_NO : AUTH_FAILED, .keep_ms = UNKNOWN_KEY_KEPT_MS});
 }
 
 static void ask(void *self, struct slice question, struct outside_request *request)

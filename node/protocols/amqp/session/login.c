@@ -111,7 +111,7 @@ enum rule_result session_login_secure(struct amqp_session *s, struct slice respo
 }
 
 /* Closes the channel if the user may no longer read from one of its consumers' queues. A consumer that has passed is
- * not checked again when update-secret is repeated after a wait. */
+ * not checked again when update-secret is repeated after a wait. RULE_REFUSED means that the backend cannot decide. */
 static enum rule_result check_consumers(struct channel *ch)
 {
     struct amqp_session *s = ch->session;
@@ -122,7 +122,10 @@ static enum rule_result check_consumers(struct channel *ch)
         const struct queue_record *queue = topology_queue_by_id(access_topology(&s->principal), c->queue);
         if (!queue || c->id == ch->reply_consumer || c->checked_secrets > s->secrets) continue;
         enum rule_result result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, queue->name, &refusal);
-        if (result == RULE_REFUSED) channel_refuse(ch, &refusal);
+        if (rule_is_denied(result, &refusal)) {
+            channel_refuse(ch, &refusal);
+            return RULE_DONE;
+        }
         if (result != RULE_DONE) return result;
         c->checked_secrets = s->secrets + 1;
     }
@@ -153,10 +156,13 @@ enum rule_result session_login_again(struct amqp_session *s, struct slice secret
     enum rule_result result = RULE_DONE;
     if (access_has_token(p)) result = access_renew(p, &(struct credentials){.password = secret}, &delay_ms, &refusal);
     if (result == RULE_DONE && !access_is_rechecked(p)) result = access_check_vhost(p, access_vhost(p), &refusal);
-    if (result == RULE_REFUSED) session_fail(s, AMQP_NOT_ALLOWED, "New secret was refused by one of the backends");
-    if (result != RULE_DONE) return result;
-    for (uint64_t at = 0; !access_is_rechecked(p) && (ch = session_walk_channels(s, &at));)
-        if (ch->state == CHANNEL_OPEN && check_consumers(ch) == RULE_WAIT) return RULE_WAIT;
+    if (rule_is_denied(result, &refusal)) {
+        session_fail(s, AMQP_NOT_ALLOWED, "New secret was refused by one of the backends");
+        return result;
+    }
+    for (uint64_t at = 0; result == RULE_DONE && !access_is_rechecked(p) && (ch = session_walk_channels(s, &at));)
+        if (ch->state == CHANNEL_OPEN) result = check_consumers(ch);
+    if (result == RULE_WAIT) return result;
     struct amqp_method ok = amqp_method_of(AMQP_CONNECTION_UPDATE_SECRET_OK);
     session_handshake_send(s, &ok);
     s->secrets++;

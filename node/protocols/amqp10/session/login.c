@@ -74,7 +74,9 @@ static enum amqp10_progress log_in(struct amqp10_connection *c, struct slice res
     enum rule_result result = access_login(&c->principal, &credentials, &delay_ms, &refusal);
     if (result == RULE_WAIT) return amqp10_wait(c);
     if (result == RULE_REFUSED)
-        return refuse_login(c, refusal.code == REFUSED_ACCESS ? AMQP10_SASL_AUTH : AMQP10_SASL_SYS_TEMP,
+        return refuse_login(c,
+                            refusal.code == REFUSED_ACCESS && !refusal_is_undecided(&refusal) ? AMQP10_SASL_AUTH
+                                                                                              : AMQP10_SASL_SYS_TEMP,
                             refusal_reason(&refusal), delay_ms);
     amqp10_send(c, 0, &(struct amqp10_performative){.code = AMQP10_SASL_OUTCOME, .sasl.outcome = AMQP10_SASL_OK});
     c->handshake = AMQP10_AWAITS_HEADER;

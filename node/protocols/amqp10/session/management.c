@@ -156,7 +156,7 @@ static enum rule_result check_consumers(struct amqp10_connection *c, struct refu
              result == RULE_DONE && (link = map_u64_next(&amqp10_session_at(turn)->consumers, &at, &id));)
             result = check_consumer(&c->principal, link, refusal);
     }
-    return result;
+    return rule_is_undecided(result, refusal) ? RULE_DONE : result;
 }
 
 /* Publishers need no check here, because the permission for each message is checked when it arrives. */

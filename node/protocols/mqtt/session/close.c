@@ -114,10 +114,11 @@ void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text)
 
 uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal)
 {
+    (void)s;
     switch (refusal->code) {
     case REFUSED_ACCESS:
     case REFUSED_NOT_ALLOWED:
-        return s->principal.undecided ? MQTT_UNAVAILABLE : MQTT_NOT_AUTHORIZED;
+        return refusal_is_undecided(refusal) ? MQTT_UNAVAILABLE : MQTT_NOT_AUTHORIZED;
     case REFUSED_BY_SITE:
     case REFUSED_OUTCOME_UNKNOWN:
         return MQTT_UNAVAILABLE;

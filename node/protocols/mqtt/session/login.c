@@ -99,11 +99,6 @@ enum mqtt_progress mqtt_open_vhost(struct mqtt_session *s, const struct mqtt_con
 
 /* --- Later checks. A backend that fails has refused nothing, so it ends nothing. --- */
 
-static bool is_revoked(const struct mqtt_session *s, enum rule_result result)
-{
-    return result == RULE_REFUSED && !s->principal.undecided;
-}
-
 static void revoke_will(struct mqtt_session *s)
 {
     if (!s->group || !s->will_key.size) return;
@@ -117,9 +112,8 @@ static enum rule_result recheck_will(struct mqtt_session *s)
     struct slice key = buf_slice(&s->will_key);
     struct refusal refusal;
     if (!key.size) return RULE_DONE;
-    s->principal.undecided = false;
     enum rule_result result = publish_check_target(&s->principal, mqtt_exchange(s), &key, NULL, &refusal);
-    if (is_revoked(s, result) && refusal.code == REFUSED_ACCESS) revoke_will(s);
+    if (rule_is_denied(result, &refusal) && refusal.code == REFUSED_ACCESS) revoke_will(s);
     return result == RULE_WAIT ? RULE_WAIT : RULE_DONE;
 }
 
@@ -185,11 +179,9 @@ static enum rule_result recheck_access(struct mqtt_session *s, struct refusal *r
     struct reader r = reader_of(buf_slice(&s->subscriptions));
     if (access_is_rechecked(&s->principal)) return RULE_DONE;
     enum rule_result result = access_check_vhost(&s->principal, access_vhost(&s->principal), refusal);
-    while (result != RULE_WAIT && !is_revoked(s, result)) {
-        if (!mqtt_subscription_next(&r, &sub)) return RULE_DONE;
+    while (result == RULE_DONE && mqtt_subscription_next(&r, &sub))
         result = mqtt_check_subscription(s, sub.filter, refusal);
-    }
-    return result;
+    return rule_is_undecided(result, refusal) ? RULE_DONE : result;
 }
 
 enum mqtt_progress mqtt_on_auth(struct mqtt_session *s, const struct mqtt_packet *p)

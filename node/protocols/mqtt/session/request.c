@@ -12,7 +12,6 @@ void mqtt_request_finish(struct mqtt_session *s)
     if (r->refusal) mem_free(r->refusal);
     *r = (struct mqtt_request){0};
     access_finish(&s->principal);
-    s->principal.undecided = false;
 }
 
 enum mqtt_progress mqtt_follow(struct mqtt_session *s, enum rule_result result, const struct refusal *refusal)

@@ -53,7 +53,6 @@ enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice fi
 {
     struct mqtt_name queue, key;
     struct binding binding = binding_of(s, mqtt_queue_of(s, filter, &queue), mqtt_key_of(s, filter, &key));
-    s->principal.undecided = false;
     enum rule_result result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, binding.destination, refusal);
     return result == RULE_DONE && filter.size ? declare_check_binding(&s->principal, &binding, refusal) : result;
 }

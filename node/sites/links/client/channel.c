@@ -1,4 +1,5 @@
 /* Channels: requests and their answers, content in, publishes out. */
+#include "node/access/auth/undecided.h"
 #include "node/sites/links/client/client_internal.h"
 
 struct client_channel *client_channel_find(const struct client *c, uint16_t channel)
@@ -190,6 +191,8 @@ static void on_channel_close(struct client *c, uint16_t channel, const struct am
                              .text = m->close.reply_text};
     struct amqp_method ok = amqp_method_of(AMQP_CHANNEL_CLOSE_OK);
     bool closing = client_channel_find(c, channel)->closing;
+    /* Links give up messages and queues when access is refused. Here they must fail, and try again. */
+    if (auth_text_is_undecided(e.text)) e.reply_code = AMQP_INTERNAL_ERROR;
     client_put(c, channel, &ok);
     if (closing) return; /* the answer to ours is still to come */
     client_channel_forget(c, channel);

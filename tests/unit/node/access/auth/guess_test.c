@@ -22,14 +22,10 @@ static void the_first_failures_are_free_and_then_it_takes_longer(void **state)
     guess_destroy(g);
 }
 
-static void a_right_password_and_time_forgive(void **state)
+static void time_forgives(void **state)
 {
     (void)state;
     struct guesses *g = guess_create();
-    for (int i = 0; i < 10; i++) guess_failed(g, S("a"), 0);
-    guess_right(g, S("a"));
-    guess_right(g, S("nobody"));
-    assert_int_equal(guess_failed(g, S("a"), 0), 0);
     for (int i = 0; i < 10; i++) guess_failed(g, S("a"), 0);
     assert_true(guess_failed(g, S("a"), GUESS_MEMORY_MS - 1) > 0);
     assert_true(guess_failed(g, S("a"), 2 * GUESS_MEMORY_MS - 2) > 0); /* it went on */
@@ -59,7 +55,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_first_failures_are_free_and_then_it_takes_longer),
-        cmocka_unit_test(a_right_password_and_time_forgive),
+        cmocka_unit_test(time_forgives),
         cmocka_unit_test(memory_is_bounded_and_keeps_who_goes_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

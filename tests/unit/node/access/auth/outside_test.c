@@ -36,11 +36,14 @@ static void answers_are_read_as_rabbitmq_does(void **state)
         {true, "allow", AUTH_YES, ""},
         {true, " Allow administrator  management\r\n", AUTH_YES, "administrator  management"},
         {true, "deny", AUTH_NO, ""},
-        {true, "allowed", AUTH_NO, ""},
-        {true, "", AUTH_NO, ""},
-        {true, "allo", AUTH_NO, ""},
-        {false, "allow", AUTH_NO, ""},
-        {false, "", AUTH_NO, ""},
+        {true, "Deny no such user\n", AUTH_NO, ""},
+        {true, "allowed", AUTH_FAILED, ""},
+        {true, "", AUTH_FAILED, ""},
+        {true, "allo", AUTH_FAILED, ""},
+        {true, "<html>", AUTH_FAILED, ""},
+        {false, "allow", AUTH_FAILED, ""},
+        {false, "deny", AUTH_FAILED, ""},
+        {false, "", AUTH_FAILED, ""},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct slice tags;

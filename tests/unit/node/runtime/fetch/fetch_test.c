@@ -80,7 +80,7 @@ static int ask(const struct server *s, const char *form, char body[64])
     struct buf got = {0};
     struct err err;
     snprintf(url, sizeof url, "http://127.0.0.1:%u/user", s->port);
-    const struct fetch_request request = {url, form, NULL, 5000, 5000};
+    const struct fetch_request request = {url, form, NULL, 5000, 5000, NULL};
     int code = fetch_once(&request, &got, &err);
     snprintf(body, 64, "%.*s", (int)got.size, got.data ? (const char *)got.data : "");
     buf_close(&got);

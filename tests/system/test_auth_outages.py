@@ -1,0 +1,148 @@
+"""Auth backends and identity providers that are slow or cannot decide, and the delay for guessed passwords."""
+
+import concurrent.futures
+import contextlib
+import http.server
+import json
+import struct
+import threading
+import time
+
+import pytest
+
+import directory_kit
+import kit
+import stream_client
+from http_api import Api
+from oauth2_kit import BACKENDS, bearer, logs_in, signer
+from test_auth_http import Judge
+from test_ldap_changes import consuming, shovel
+
+QUOTA_AUTH_BACKENDS = 128
+
+
+def generous_judge():
+    judge = Judge()
+    judge.rules = dict.fromkeys(("/user", "/vhost", "/resource", "/topic"), lambda form: "allow policymaker")
+    return judge
+
+
+@contextlib.contextmanager
+def provider(reply):
+    """Yields the URL of a server. `reply` takes a request's headers, and returns a status and a JSON value."""
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, body = reply(self.headers)
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(json.dumps(body).encode())
+
+        do_POST = do_GET
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def test_undecided_is_no_refusal():
+    """A throttled service ends no consumer, hides no vhost, leaves no gap in a stream, and costs a shovel no durable queue"""
+    judge, port = generous_judge(), directory_kit.free_port()
+    more = {"auth_cache.cache_ttl": 0, "auth_http.request_timeout": round(1000 * kit.busyness()),
+            "stream.listeners.tcp.1": f"127.0.0.1:{port}"}
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings(**more)) as cluster:
+        node = cluster.nodes[0]
+        api, anna = Api(node), Api(node, "anna", "x")
+        producer = stream_client.Client("127.0.0.1", port, user="anna", password="x")
+        kit.wait_for("the stream exists", lambda: producer.create("s") == stream_client.OK)
+        producer.declare(1, "s", "named")
+        consumer = consuming(node, "anna", "q")
+        judge.rules["/resource"] = lambda form: "allow" if form["name"].startswith("amq.") or form["name"] == "out" else 429
+        anna.put("/parameters/shovel/%2F/s", {"value": {
+            "src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"}})
+        kit.wait_for("the shovel fails", lambda: "could not decide" in shovel(api, "s").get("reason", ""))
+        kit.wait_for("the cached permission expires", lambda: anna("DELETE", "/queues/%2F/q/contents").status == 503)
+        consumer.call(0, "connection.update-secret", "connection.update-secret-ok", new_secret="x", reason="")
+        consumer.call(1, "basic.qos")
+        message = struct.pack(">BIQI", 1, 1, 1, 1) + b"x"
+        producer.send(stream_client.PUBLISH, message)
+        producer.wait_for(stream_client.CLOSE)
+        judge.rules["/vhost"] = lambda form: "<html>"
+        api.put("/vhosts/new")
+        anna("GET", "/vhosts", expect=503)
+        for said, status in (404, 503), (403, 401), ("deny", 401):
+            judge.rules["/user"] = lambda form: said
+            Api(node, "bob", said)("GET", "/whoami", expect=status)
+
+
+def test_internal_user_after_a_hung_service():
+    """An internal user does not wait for the timeout of an HTTP service that comes first"""
+    judge = generous_judge()
+    settings = judge.settings(**{"auth_backends.1": "http", "auth_backends.2": "internal", "auth_http.request_timeout": 60000})
+    judge.answers.clear()
+    with judge.sitting(), kit.cluster(nodes=1, settings=settings) as cluster:
+        assert Api(cluster.nodes[0]).get("/whoami")["tags"] == ["administrator"]
+
+
+def test_quota():
+    """Requests beyond a backend's quota get 503, others are served meanwhile, and the quota is free afterwards"""
+    with directory_kit.running() as directory, concurrent.futures.ThreadPoolExecutor(QUOTA_AUTH_BACKENDS + 1) as pool:
+        with kit.cluster(nodes=1, settings=directory.settings({"queries.tags": "[{management, {constant, true}}]"})) as cluster:
+            node = cluster.nodes[0]
+            directory.hang()
+            calls = [pool.submit(Api(node, "bob", "bob secret"), "GET", "/whoami") for _ in range(QUOTA_AUTH_BACKENDS + 1)]
+            assert next(concurrent.futures.as_completed(calls)).result().status == 503
+            Api(node).put("/users/new", {"password": "x", "tags": "management"})
+            Api(node, "new", "x").get("/health/checks/alarms")
+            directory.hang(False)
+            assert [call.result().status for call in calls].count(200) == QUOTA_AUTH_BACKENDS
+            Api(node, "anna", "anna secret").get("/whoami")
+
+
+@pytest.mark.long
+def test_slow_provider():
+    """A login stops waiting for the keys, but their fetch continues"""
+    may_reply, requests = threading.Event(), []
+
+    def key_set(headers):
+        requests.append(headers)
+        may_reply.wait()
+        return (200, {"keys": [sign.jwk()]}) if headers is requests[0] else (500, {})
+
+    with signer() as sign, provider(key_set) as url, kit.cluster(nodes=1, settings={**BACKENDS, "auth_oauth2.jwks_uri": url}) as made:
+        bearer(made.nodes[0], sign())("GET", "/whoami", expect=503)
+        may_reply.set()
+        kit.wait_for("the token is accepted", lambda: logs_in(made.nodes[0], sign()))
+
+
+@pytest.mark.parametrize("path", ["/oauth2/v2.0/token", "/token"])
+def test_origin_for_entra_id(path):
+    """A public client's token request ends up with an Origin header only if its registration needs one"""
+    def redeem(headers):
+        if headers["Origin"] == wanted:
+            return 200, {"access_token": "t"}
+        return 400, {"error": "invalid_request", "error_description": "AADSTS9002327" if wanted else "AADSTS9002326"}
+
+    with signer() as sign, provider(redeem) as url, kit.cluster(nodes=1, settings={
+            **BACKENDS, **sign.settings, "management.oauth_enabled": "true", "management.oauth_client_id": "page",
+            "auth_oauth2.authorization_endpoint": url, "auth_oauth2.token_endpoint": url + path}) as cluster:
+        api, page = Api(cluster.nodes[0]), "https://page.example:8443"
+        for wanted in page, None:
+            api.post("/auth/oauth2/token", {"code": "c", "verifier": "v", "redirect_uri": f"{page}/callback"})
+            api("POST", "/auth/oauth2/token", {"refresh_token": "r"}, expect=200, Origin=page)
+
+
+def test_login_does_not_reset_the_delay():
+    """The fifth wrong password is refused slowly although a right one came before each"""
+    with kit.cluster(nodes=1, settings={"shards": 1}) as cluster:
+        node = cluster.nodes[0]
+        for accepts in (lambda *login: directory_kit.decide(node, *login) == 0,
+                        lambda *login: Api(node, *login)("GET", "/whoami").status == 200):
+            for _ in range(5):
+                assert accepts("guest", "guest")
+                began = time.monotonic()
+                assert not accepts("admin", "wrong")
+            assert time.monotonic() - began > 0.4

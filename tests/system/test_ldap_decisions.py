@@ -1,0 +1,104 @@
+"""Deny lists, canonical names, disabled accounts and MQTT client IDs, with a real OpenLDAP server."""
+
+import pytest
+
+import directory_kit
+import kit
+import mqtt_kit
+from directory_kit import BASE, GROUPS, PEOPLE, decide
+from http_api import Api
+from test_ldap_changes import ADMINISTRATORS, SHORT_CACHE, close_reason, consuming
+
+BOB = f"cn=bob,{PEOPLE}"
+LOOKUP = {"user_dn_pattern": "${username}-id", "dn_lookup_attribute": "uid", "dn_lookup_base": PEOPLE, "dn_lookup_bind": "anon"}
+
+
+def test_deny_lists():
+    """`not` admits a user only if the directory has proved the inner query false"""
+    groups = {f"cn=outside,{BASE}": BOB, f"cn=Äußere,{GROUPS}": BOB, f"cn=via-outside,{GROUPS}": f"cn=outside,{BASE}",
+              f"cn=secret,{GROUPS}": BOB, f"cn=via-secret,{GROUPS}": f"cn=secret,{GROUPS}"}
+    decided = ['{in_group_nested, "cn=outside,%s"}' % BASE, '{equals, "${username}", "Bob"}',
+               '{equals, {attribute, "${user_dn}", "title"}, "blocked"}',
+               *('{in_group_nested, "cn=%s,%s"}' % (name, GROUPS) for name in ("äußere", "via-outside", "staff"))]
+    undecided = ['{in_group, "cn=secret,%s"}' % GROUPS, '{in_group_nested, "cn=via-secret,%s"}' % GROUPS,
+                 '{in_group, "cn=team,%s", "membr"}' % GROUPS, '{match, "${user}", "bob"}', '{equals, "${ad_user}", "bob"}',
+                 *('{equals, {attribute, "${user_dn}", "%s"}, "x"}' % name for name in ("sn", "titel"))]
+    clauses = ", ".join("""{name, "%d", {'not', %s}}""" % pair for pair in enumerate(decided + undecided))
+    hidden = f'access to dn="cn=secret,{GROUPS}" attrs=member by * none\naccess to attrs=sn by * none\naccess to * by * read'
+    with directory_kit.running(more=hidden) as directory:
+        for dn, member in groups.items():
+            directory.change(dn, f"add\nobjectClass: groupOfNames\nmember: {member}")
+        directory.change(BOB, "modify\nadd: title\ntitle: blocked")
+        settings = directory.settings({**ADMINISTRATORS, "queries.resource_access": "{for, [%s]}" % clauses})
+        with kit.cluster(nodes=1, settings=settings) as cluster:
+            node = cluster.nodes[0]
+            for number, query in enumerate(decided + undecided):
+                assert decide(node, "BOB", "bob secret", "/", "declare", str(number)) == 403, query
+                status = Api(node, "carl", "carl secret")("PUT", f"/queues/%2F/{number}", {"durable": True}).status
+                assert status == (201 if query in decided else 503), query
+
+
+@pytest.mark.parametrize("keys, access", [({}, "read"), ({}, "auth"), (LOOKUP, "read")], ids=["pattern", "hidden", "lookup"])
+def test_canonical_name(keys, access):
+    """Every spelling of a name becomes the directory's own, in queries, listings, commands and the log"""
+    queries = {**keys, **ADMINISTRATORS, "queries.resource_access": '{equals, "${name}", "${username}"}'}
+    with directory_kit.running(more=f"access to * by * {access}") as directory:
+        with kit.cluster(nodes=1, settings=directory.settings(queries)) as cluster:
+            node = cluster.nodes[0]
+            connections = [consuming(node, spelling, "bob", "bob secret") for spelling in ("BOB", "ｂob")]
+            assert Api(node, "dOE,   j. (*)", "Doe, J. (*) secret").get("/whoami")["name"] == "Doe, J. (*)"
+            Api(node).delete("/connections/username/bob")
+            for connection in connections:
+                close_reason(connection)
+            assert "BOB" not in kit.read_log(node)
+
+
+def test_aliases():
+    """A second value of the lookup attribute is the same user, and never gives the name of another"""
+    with directory_kit.running() as directory, kit.cluster(nodes=1, settings=directory.settings({**LOOKUP, **ADMINISTRATORS})) as made:
+        directory.change(BOB, "modify\nadd: uid\nuid: robert-id")
+        directory.change(f"cn=carl,{PEOPLE}", "modify\nreplace: uid\nuid: anna-id\nuid: carl-id")
+        assert Api(made.nodes[0], "robert", "bob secret").get("/whoami")["name"] == "bob"
+        assert decide(made.nodes[0], "carl", "carl secret") == 403
+
+
+def test_unwilling_to_bind():
+    """Result 53 closes a user's connections if it is for that account, and not if the server gives it to everybody"""
+    bind_result, replaced = b"\x61\x07\x0a\x01", []
+
+    def rewrite(reply):
+        for code in replaced:
+            reply = reply.replace(bind_result + bytes([code]), bind_result + bytes([53]))
+        return reply
+
+    with directory_kit.running() as directory, directory_kit.proxy(directory.port, on_reply=rewrite) as port:
+        with kit.cluster(nodes=1, settings={**directory.settings({"port": port}), **SHORT_CACHE}) as cluster:
+            consumer = consuming(cluster.nodes[0], "bob", "q")
+            replaced = [0, 49]
+            kit.wait_for("two checks fail", lambda: kit.read_log(cluster.nodes[0]).count("ldap_failed") >= 2)
+            kit.declare(consumer, "q")
+            replaced = [0]
+            assert "disabled" in close_reason(consumer)
+
+
+def test_disabled_entry():
+    """With other_bind, an entry that is marked as disabled loses its connections"""
+    schema = "attributetype ( 1.1.2.1 NAME 'nsAccountLock' SUP name )"
+    with directory_kit.running(more=schema) as directory:
+        with kit.cluster(nodes=1, settings={**directory.settings({"other_bind": "anon"}), **SHORT_CACHE}) as cluster:
+            bob, anna = (consuming(cluster.nodes[0], user, "q") for user in ("bob", "anna"))
+            directory.change(BOB, "modify\nadd: objectClass\nobjectClass: extensibleObject\n-\nadd: nsAccountLock\nnsAccountLock: true")
+            assert "disabled" in close_reason(bob)
+            kit.declare(anna, "q")
+
+
+def test_client_id():
+    """Each MQTT client of a user gets its own decisions"""
+    queries = {"queries.vhost_access": '{match, "${client_id}", "^meter"}',
+               "queries.topic_access": '{equals, "${routing_key}", "${variable_map.client_id}"}'}
+    with directory_kit.running() as directory, mqtt_kit.mqtt_cluster(settings=directory.settings(queries)) as cluster:
+        def log_in(client_id):
+            return mqtt_kit.logged_in(cluster.nodes[0], client_id, user="bob", password="bob secret", will=mqtt_kit.will_for("meter1"))
+
+        log_in("meter1").close()
+        assert [mqtt_kit.code_of(lambda: log_in(other)) for other in ("meter2", "pump")] == [0x87] * 2
