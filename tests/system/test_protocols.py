@@ -1,0 +1,197 @@
+"""The same scenarios against every protocol. A new protocol needs only a client in protocol_clients.py."""
+
+import concurrent.futures
+import contextlib
+import time
+
+import pytest
+
+import kit
+import amqp
+import mqtt_codec
+import mqtt_kit
+import stomp_kit
+from http_api import Api
+from ports import free_base_port
+from protocol_clients import PROTOCOLS
+from test_many_queues import cpu_seconds
+
+OBSERVATION = 1.0   # seconds for which a test watches that something does not happen
+
+
+def for_each(protocols):
+    return pytest.mark.parametrize("protocol", protocols, ids=lambda protocol: protocol.__name__.lower())
+
+
+@contextlib.contextmanager
+def serving(protocol, nodes=1, groups=2, **settings):
+    """Yields a cluster with the protocol's source and target, and its first node."""
+    listeners = {**mqtt_kit.listeners(), "stream.listeners.tcp.1": f"127.0.0.1:{free_base_port() // 10}{{node}}"}
+    settings = {**listeners, "shards": 1, "stream.frame_max": 4 << 20, "cluster.groups": groups, **settings}
+    with stomp_kit.stomp_cluster(nodes, settings) as cluster:
+        mqtt_kit.add_addresses(cluster)
+        protocol.create_source(cluster.nodes[0])
+        protocol.declare(cluster.nodes[0], "target")
+        yield cluster, cluster.nodes[0]
+
+
+def fill_source(node, bodies):
+    """Uses MQTT, because only its messages reach an MQTT subscriber with QoS 2."""
+    with contextlib.closing(mqtt_kit.logged_in(node)) as client:
+        for number, body in enumerate(bodies, 1):
+            mqtt_kit.send(client, number, "source", body, qos=2)
+            assert client.wait_for(mqtt_codec.PUBREC, number).codes == [0]
+            client.acknowledge(mqtt_codec.PUBREL, number)
+
+
+def subscriber(protocol, node, prefetch=10):
+    client = protocol(node)
+    client.subscribe(prefetch)
+    return client
+
+
+def wait_for_messages(node, queue, count):
+    kit.wait_for(f"{queue} has {count} messages", lambda: kit.queue_facts(node, queue).get("messages") == count)
+
+
+def set_policy(node, queue, definition):
+    Api(node).put("/policies/%2F/test", {"pattern": f"^{queue}$", "definition": definition})
+
+
+def set_alarm(node, is_on):
+    node.change("PUT", "/api/this-node/limits", body={"vm_memory_high_watermark": {"absolute": 1 << (20 if is_on else 40)}})
+    kit.wait_for("the alarm changes", lambda: node.get_json("/api/nodes")[0]["mem_alarm"] == is_on)
+
+
+def check_others_are_served(node, bystander, is_over):
+    """Measures the wait in the node's CPU time, which does not depend on how busy the machine is."""
+    while not is_over():
+        began = cpu_seconds(node)
+        bystander.call(1, "basic.qos")
+        assert cpu_seconds(node) - began < kit.seconds(0.3), "another client's wait"
+        time.sleep(0.02)
+
+
+def observe(node):
+    with kit.connected(node) as bystander:
+        end = time.monotonic() + OBSERVATION
+        check_others_are_served(node, bystander, lambda: time.monotonic() > end)
+
+
+@for_each(PROTOCOLS)
+def test_alarm(protocol):
+    """During a memory alarm, messages stay in their sockets while a consumer works and leaves; afterwards they are stored"""
+    count, body = 12, b"." * 3500000
+    with concurrent.futures.ThreadPoolExecutor(count) as pool, serving(protocol) as (_, node):
+        fill_source(node, [b"first", b"second"])
+        clients = [protocol(node) for _ in range(count)]
+        for client in clients:
+            client.publish(b"before")
+        set_alarm(node, True)
+        before = node.process.resident_mib()
+        publishes = [pool.submit(client.publish, body) for client in clients]
+        observe(node)
+        for expected in b"first", b"second":
+            with contextlib.closing(subscriber(protocol, node)) as consumer:
+                tag, received = consumer.receive()
+                assert received == expected
+                consumer.ack(tag)
+        assert not [publish.result() for publish in publishes if publish.done()], "confirmed during the alarm"
+        assert node.process.resident_mib() - before < kit.mebibytes(20)
+        set_alarm(node, False)
+        for publish in publishes:
+            publish.result(kit.PATIENCE)
+        wait_for_messages(node, "target", 2 * count)
+
+
+@for_each(PROTOCOLS)
+def test_slow_reader(protocol):
+    """A consumer that stops reading costs bounded memory, delays nobody, and later gets every message in order"""
+    bodies = [name.ljust(500000) for name in kit.numbered(80)]
+    with serving(protocol) as (_, node):
+        fill_source(node, bodies)
+        before = node.process.resident_mib()
+        client = subscriber(protocol, node, len(bodies))
+        observe(node)
+        assert node.process.resident_mib() - before < kit.mebibytes(25)
+        for body in bodies:
+            tag, received = client.receive()
+            assert (received.strip(), len(received)) == (body.strip(), len(body))
+            client.ack(tag)
+
+
+@for_each(PROTOCOLS)
+def test_oversized_work(protocol):
+    """Costly frames, whether they are served or refused, do not stop the other clients of their shard"""
+    def work(client):
+        with contextlib.suppress(amqp.Closed, amqp.ChannelClosed, ConnectionError):
+            client.send_costly_work()
+            client.close()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, serving(protocol) as (_, node), kit.connected(node) as bystander:
+        job = pool.submit(work, protocol(node))
+        check_others_are_served(node, bystander, job.done)
+        job.result()
+        protocol(node).publish(b"afterwards")
+
+
+@for_each(PROTOCOLS)
+def test_commit_under_a_crash(protocol):
+    """If a worker's node crashes just after a commit, the moved messages are in the target and not in the source"""
+    with serving(protocol, nodes=3) as (cluster, node):
+        fill_source(node, kit.numbered(5))
+        crashing = kit.others(cluster, node, cluster.leader(protocol.source))[0]
+        worker = subscriber(protocol, crashing, 100)
+        worker.move([worker.receive() for _ in range(5)])
+        kit.kill(crashing)
+        kit.start(cluster, crashing)
+        wait_for_messages(node, "target", 5)
+        kit.wait_for("the worker is gone", lambda: kit.queue_facts(node, protocol.source).get("consumers") == 0)
+        fill_source(node, [b"next"])
+        assert subscriber(protocol, node).receive()[1] == b"next"
+
+
+@for_each([protocol for protocol in PROTOCOLS if protocol.has_transactions])
+def test_refused_commit(protocol):
+    """If the target refuses a message, the commit fails and acknowledges nothing, even within one Raft group"""
+    with serving(protocol, groups=1) as (_, node):
+        set_policy(node, "target", {"max-length": 1, "overflow": "reject-publish"})
+        fill_source(node, kit.numbered(3))
+        with contextlib.closing(subscriber(protocol, node)) as worker:
+            deliveries = [worker.receive() for _ in range(3)]
+            with pytest.raises((amqp.Closed, amqp.ChannelClosed)):
+                worker.move(deliveries)
+        successor = subscriber(protocol, node)
+        assert [successor.receive()[1] for _ in range(3)] == kit.numbered(3)
+
+
+@for_each(PROTOCOLS)
+def test_orderly_close(protocol):
+    """Workers that take one message and leave keep their ack, and do not spend the delivery limit of prefetched messages"""
+    with serving(protocol) as (_, node):
+        if protocol.queue_type != "stream":
+            set_policy(node, protocol.source, {"delivery-limit": 2})
+        fill_source(node, kit.numbered(8))
+        for done in range(8):
+            with contextlib.closing(subscriber(protocol, node)) as worker:
+                tag, body = worker.receive()
+                assert body == b"m%d" % done
+                worker.ack(tag)
+            fill_source(node, [b"later"])
+
+
+@for_each(PROTOCOLS)
+def test_consumer_timeout(protocol):
+    """A consumer that holds a message too long is cancelled and loses it; a stream's reader holds nothing, and continues"""
+    with serving(protocol, consumer_timeout=1000) as (_, node):
+        fill_source(node, [b"held"])
+        idle = subscriber(protocol, node)
+        assert idle.receive()[1] == b"held"
+        if protocol.queue_type == "stream":
+            time.sleep(1 + OBSERVATION)
+            fill_source(node, [b"next"])
+            assert idle.receive()[1] == b"next"
+        else:
+            with pytest.raises(amqp.Closed, match="(?i)cancel|consumer timeout"):
+                idle.receive()
+        assert subscriber(protocol, node).receive()[1] == b"held"
