@@ -236,6 +236,34 @@ def test_a_transaction_replaces_a_key():
         assert kit.bodies_of(kit.consume(connection, "work", 1)) == [b"new"], "the queue after the commit"
 
 
+def test_a_transaction_replaces_a_key_after_a_delay():
+    """The new message may be due before the ack is applied; other delayed duplicates are still dropped"""
+    def publish_with_an_ack(worker, body, key, delay_ms):
+        worker.ack(1, kit.get(worker, "other", no_ack=False).fields["delivery_tag"])
+        worker.publish(1, "later", "work", body, headers={"x-deduplication-header": key, "x-delay": delay_ms})
+        worker.call(1, "tx.commit")
+
+    with kit.cluster(nodes=1) as cluster:
+        node, = cluster.nodes
+        with kit.connected(node) as connection, kit.connected(node) as worker:
+            kit.declare(connection, "work", arguments={"x-message-deduplication": True})
+            kit.declare(connection, "other")
+            connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True,
+                            arguments={"x-delayed-type": "direct"})
+            connection.call(1, "queue.bind", queue="work", exchange="later", routing_key="work")
+            kit.publish(connection, "other", kit.numbered(2))
+            for key in "held", "ready":
+                kit.publish(connection, "work", [key.encode()], headers={"x-deduplication-header": key})
+            kit.get(worker, "work", no_ack=False)   # It stands for a message whose ack is still on its way.
+            worker.call(1, "tx.select")
+            kit.publish(connection, "work", [b"no transaction"], "later", mandatory=False,
+                        headers={"x-deduplication-header": "held", "x-delay": 1})
+            publish_with_an_ack(worker, b"duplicate", "ready", 1)
+            publish_with_an_ack(worker, b"new", "held", 1)
+            kit.wait_for("a delayed message arrives", lambda: kit.declare(connection, "work", passive=True).fields["message_count"] > 1)
+            assert kit.bodies_of(kit.consume(connection, "work", 2)) == [b"ready", b"new"]
+
+
 def test_a_full_target_delays_no_other_move():
     """While thousands of dead letters wait for a full queue, messages of the same source move to another queue"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection:

@@ -87,6 +87,7 @@ void forward_message_publish(struct forward_message *m, struct publish *publish)
                          .priority = d->priority,
                          .ttl_ms = d->ttl_ms,
                          .marks = d->marked ? &d->marks : NULL};
+    if (m->record->with_acks) publish->flags |= ENQUEUE_WITH_ACKS;
 }
 
 /* --- routing --- */

@@ -92,6 +92,7 @@ struct effect {
     uint8_t type; /* enum effect_type */
     uint8_t code; /* enum reply_code, or a kind of pending_kind.h */
     bool redelivered; /* dead letter: pending_message.was_queued */
+    bool with_acks;   /* dead letter: pending_message.with_acks */
     uint32_t consumer;
     uint64_t port;
     uint64_t number; /* command number, dead-letter number, topology index; deliver: the message's place in its queue */

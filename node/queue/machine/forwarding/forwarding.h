@@ -27,6 +27,7 @@ struct pending_message {
     /* The sender sets these. */
     uint8_t kind;    /* see pending_kind.h */
     bool was_queued; /* It came with ENQUEUE_JUDGED. */
+    bool with_acks;  /* It came with ENQUEUE_WITH_ACKS. */
     bool is_traced;
     uint64_t source;                 /* the queue that it has left, or 0 */
     uint64_t trace_position;         /* in that queue */
@@ -76,7 +77,7 @@ uint64_t forwarding_count(const struct queue_machine *m, uint64_t source, uint32
 
 /* Schedules a message of a delayed exchange, and takes a reference to its content. */
 void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
-                      const struct stored *content, bool was_queued);
+                      const struct stored *content, uint8_t enqueue_flags);
 /* Returns true if the producer has published this sequence to the exchange before. Otherwise remembers it. */
 bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
                             const struct enqueue_store *store, struct slice routing_key);

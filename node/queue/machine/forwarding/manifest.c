@@ -4,7 +4,7 @@
 #include "node/queue/machine/trace_block.h"
 
 enum { COST_ITEM = 100 }; /* ns, for the fiber */
-enum { RECORD_TAKEN = 1, RECORD_WAS_QUEUED = 2, RECORD_TRACED = 4, RECORD_ANNOTATED = 8 };
+enum { RECORD_TAKEN = 1, RECORD_WAS_QUEUED = 2, RECORD_TRACED = 4, RECORD_ANNOTATED = 8, RECORD_WITH_ACKS = 16 };
 enum { KIND_HAS_TARGETS = 0x80 };
 #define SERIAL_IS_RETRY (UINT64_C(1) << 63)
 
@@ -22,7 +22,8 @@ static void encode_accounting(struct buf *b, const struct pending_message *d)
     CHECK(!d->annotations || d->annotations->size);
     buf_put_varint(b, d->owner);
     buf_put_u8(b, (d->taken ? RECORD_TAKEN : 0) | (d->was_queued ? RECORD_WAS_QUEUED : 0) |
-                      (d->is_traced ? RECORD_TRACED : 0) | (d->annotations ? RECORD_ANNOTATED : 0));
+                      (d->is_traced ? RECORD_TRACED : 0) | (d->annotations ? RECORD_ANNOTATED : 0) |
+                      (d->with_acks ? RECORD_WITH_ACKS : 0));
     if (d->is_traced) buf_put_varint(b, d->trace_position);
     if (d->annotations) buf_put_counted(b, slice_of(d->annotations->data, d->annotations->size));
 }
@@ -112,6 +113,7 @@ static void restore_accounting(struct reader *r, struct pending_message *d)
     CHECK(!d->annotations);
     d->owner = reader_varint(r);
     uint8_t flags = reader_u8(r);
+    d->with_acks = flags & RECORD_WITH_ACKS;
     d->taken = flags & RECORD_TAKEN;
     d->was_queued = flags & RECORD_WAS_QUEUED;
     d->is_traced = flags & RECORD_TRACED;

@@ -56,6 +56,7 @@ void pending_emit(const struct pending_message *d, struct effects *effects)
     e->code = d->kind;
     e->b = d->owner;
     e->redelivered = d->was_queued;
+    e->with_acks = d->with_acks;
     e->content = stored_part(&d->kept.content);
     e->location = d->kept.content.where;
     if (e->content.blob) effects_hold(effects, e->content.blob);

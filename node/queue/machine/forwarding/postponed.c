@@ -114,14 +114,15 @@ static struct pending_message *pop(struct queue_machine *m)
 }
 
 void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,
-                      const struct stored *content, bool was_queued)
+                      const struct stored *content, uint8_t enqueue_flags)
 {
     CHECK(store->kind == ENQUEUE_STORE_DELAY);
     CHECK(content->blob);
     struct pending_message *d = pending_create(PENDING_DELAYED);
     ledger_accept(m, NULL, 1);
     d->owner = store->owner;
-    d->was_queued = was_queued;
+    d->was_queued = enqueue_flags & ENQUEUE_JUDGED;
+    d->with_acks = (enqueue_flags & ENQUEUE_WITH_ACKS) && machine_has(m, SINCE_DELAYED_WITH_ACKS);
     d->due_ms = timer_end_ms(m, store->value);
     d->serial = ++m->forwarding->last_serial;
     d->kept.content = *content;

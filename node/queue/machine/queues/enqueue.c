@@ -242,7 +242,7 @@ static bool keep(struct queue_machine *m, struct machine_port *port, const struc
         if (store.owner || store.exchange_id) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
         if (store.kind != ENQUEUE_STORE_DELAY) history_keep(m, c->marks.vhost, &store, content);
         else if (!postponed_is_duplicate(m, &c->marks, &store, parsed->routing_key))
-            forwarding_delay(m, c->marks.vhost, &store, content, c->flags & ENQUEUE_JUDGED);
+            forwarding_delay(m, c->marks.vhost, &store, content, c->flags);
         else ledger_discard_arrival(m, NULL, REMOVED_DUPLICATE, 1);
     }
     return true;
@@ -262,11 +262,16 @@ static bool is_closed(const struct queue *q, const struct machine_port *port)
     return q->settings.publishes_paused && port && port_id_node(port->base.id) != PORT_NODE_GROUP;
 }
 
+static const struct recall_entry *find_key_holder(const struct queue *q, const struct command_enqueue *c)
+{
+    bool keyed = q->dedup && (c->flags & ENQUEUE_MARKED) && c->marks.key.data;
+    return keyed ? recall_find(&q->dedup->held, c->marks.key) : NULL;
+}
+
 /* A transaction publishes before it acks, so the message that it replaces still holds the key. */
 static void release_own_key(struct queue *q, struct machine_port *port, const struct command_enqueue *c)
 {
-    bool keyed = q->dedup && (c->flags & ENQUEUE_MARKED) && c->marks.key.data;
-    const struct recall_entry *holder = keyed ? recall_find(&q->dedup->held, c->marks.key) : NULL;
+    const struct recall_entry *holder = find_key_holder(q, c);
     const struct unacked_item *item;
     for (uint64_t dseq = 0; holder && (item = unacked_next(port, &dseq));) {
         if (item->queue != q->id || dedup_place(item->level, item->number) != holder->value) continue;
@@ -371,6 +376,17 @@ static bool put_with_report(struct queue_machine *m, struct queue *q, const stru
     return is_taken;
 }
 
+/* A delayed message of a transaction can be due before the ack of the message that it replaces has arrived. Its port is
+ * no longer known, so any unacknowledged message gives up the key. */
+static void release_unacked_key(struct queue_machine *m, struct queue *q, const struct command_enqueue *c)
+{
+    const struct recall_entry *holder = find_key_holder(q, c);
+    if (!holder) return;
+    uint8_t level = dedup_place_level(holder->value);
+    const struct slot *slot = queue_slot(m, q, level, holder->value ^ dedup_place(level, 0));
+    if (slot && slot->state == SLOT_UNACKED) dedup_gone(q->dedup, holder->value);
+}
+
 bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source, const struct command *command,
                        struct part chunk, struct effects *effects)
 {
@@ -385,6 +401,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
     }
     if (parsed.mqtt.size && mqtt_take_departure(m, q, parsed.mqtt, effects)) return true;
     bool windowed = is_windowed(&c, 0);
+    if (c.flags & ENQUEUE_WITH_ACKS) release_unacked_key(m, q, &c);
     fork_note_forwarded(m, q, level_of(q, &c));
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
         return put_if_empty(m, q, &c, &content, effects);
