@@ -41,6 +41,16 @@ foreach(source ${fuzzers})
     add_dependencies(fuzzers ${target})
     target_compile_options(${target} PRIVATE -Wno-missing-prototypes) # LLVMFuzzerTestOneInput has no header
     target_link_libraries(${target} ${rooms})
+    if(name MATCHES "^(amqp|mqtt_packet|stomp|stream)|session$")
+        set(us_per_byte 2)
+        if(name MATCHES "session$") # Their fake broker takes a turn after every few bytes.
+            set(us_per_byte 20)
+        endif()
+        set_source_files_properties(${source} PROPERTIES COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=fuzz_one_input)
+        target_sources(${target} PRIVATE cost.c)
+        target_compile_definitions(${target} PRIVATE US_PER_BYTE=${us_per_byte}
+            SLOWDOWN=$<IF:$<OR:$<BOOL:${WARREN_FUZZ}>,$<BOOL:${WARREN_SANITIZE}>>,20,1>)
+    endif()
     if(WARREN_FUZZ)
         set(found ${CMAKE_CURRENT_BINARY_DIR}/found/${name})
         file(MAKE_DIRECTORY ${found})

@@ -418,6 +418,13 @@ static void check_leaders(struct world *w)
         world_fail(w, "%u times a group got a leader, though nothing broke", w->elections);
 }
 
+/* Every step of a session seems to take 1 ms, so that its work budget runs out often. Only differences matter. */
+static uint64_t work_clock_ms(void)
+{
+    static uint64_t now_ms;
+    return ++now_ms;
+}
+
 struct session_settings world_session_settings(void)
 {
     return (struct session_settings){.channel_max = 16,
@@ -429,7 +436,8 @@ struct session_settings world_session_settings(void)
                                      .version = "3.13.0",
                                      .cluster_name = "sim",
                                      .node_name = "sim",
-                                     .output_high_water = 64 << 10};
+                                     .output_high_water = 64 << 10,
+                                     .work_clock_ms = work_clock_ms};
 }
 
 static void setup(struct world *w)

@@ -116,6 +116,29 @@ def check_alarm(node, api):
     assert client.receive().payload == b"3", "after the alarm"
 
 
+def test_wills_during_an_alarm():
+    """DISCONNECT discards the will however many blocked messages precede it, and a client that only vanishes has its will published"""
+    with mqtt_cluster() as cluster:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        watcher = logged_in(node)
+        watcher.subscribe("wills")
+        cases = [(web, count, size) for web in (False, True) for count, size in ((1, 1), (100, 1000), (1, 280000))]
+        clients = [logged_in(node, web=case[0], will=will_for("wills", repr(case).encode())) for case in cases]
+        vanishing = logged_in(node, will=will_for("wills", b"vanished"))
+        api.put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": 1000000}}, expect=204)
+        kit.wait_for("the alarm", lambda: api.get("/nodes")[0]["mem_alarm"])
+        for client, (_, count, size) in zip([vanishing, *clients], [cases[0], *cases]):
+            client.write(publishes("readings", [bytes(size)] * count))
+        kit.wait_for("blocked clients", lambda: [one["state"] for one in api.get("/connections")].count("blocked") == len(cases) + 1)
+        for client in clients:
+            client.write(codec.packet(codec.DISCONNECT))
+            client.socket.close()
+        kit.wait_for("they have left", lambda: len(api.get("/connections")) == 2)
+        vanishing.socket.close()
+        assert watcher.receive().payload == b"vanished"
+        assert ping(watcher) == []
+
+
 def test_stuck_sessions():
     """A session goes on after its queue or binding is deleted, a timeout, a purge, a message that is too large, or an alarm"""
     with mqtt_cluster() as cluster:

@@ -27,7 +27,8 @@ static bool mqtt_details_are_valid(struct slice bytes)
     if (details.topic.size && (!mqtt_is_string(details.topic) || !mqtt_topic_is_valid(details.topic))) return false;
     struct reader r = reader_of(details.properties);
     while (mqtt_property_next(&r, &property))
-        if (property.id == MQTT_TOPIC_ALIAS || property.id == MQTT_MESSAGE_EXPIRY || property.id == MQTT_WILL_DELAY)
+        if (!mqtt_property_is_valid(&property) || property.id == MQTT_TOPIC_ALIAS ||
+            property.id == MQTT_MESSAGE_EXPIRY || property.id == MQTT_WILL_DELAY)
             return false;
     return !r.failed && !reader_left(&r);
 }

@@ -181,16 +181,10 @@ static bool heartbeat(struct stream_session *s, const struct stream_frame *f)
 /* Returns false if the frame must wait. A reply may arrive during the handler's own request. */
 static bool run_handler(struct stream_session *s, const struct stream_frame *f)
 {
-    do {
-        if (s->question.key || s->principal.waiting) return false;
-        s->repeat = false;
-        if (handlers[f->key].handler(s, f)) {
-            access_finish(&s->principal);
-            s->refresh_failed = false;
-            return true;
-        }
-    } while (s->repeat);
-    return false;
+    if (s->question.key || s->principal.waiting || !handlers[f->key].handler(s, f)) return false;
+    access_finish(&s->principal);
+    s->refresh_failed = false;
+    return true;
 }
 
 static bool take_frame(struct stream_session *s, struct slice frame)
@@ -228,10 +222,12 @@ enum conn_step stream_step(struct conn *conn, struct fifo *input)
     struct slice rest = fifo_rest(input);
     size_t whole = 0;
     enum stream_parse outcome = stream_frame_cut(rest, s->frame_max, &whole);
+    s->repeat = false;
     conn->gathers = outcome == STREAM_PARSE_MORE && whole > STREAM_COLLECT_MIN;
     if (outcome == STREAM_PARSE_MORE) return CONN_NEEDS_INPUT;
     if (outcome != STREAM_PARSE_DONE) bad_frame(s, outcome);
-    else if (conn_output_is_full(conn) || !take_frame(s, slice_of(rest.data, whole))) return CONN_WAITS;
+    else if (conn_output_is_full(conn) || !take_frame(s, slice_of(rest.data, whole)))
+        return s->repeat ? CONN_ADVANCED : CONN_WAITS;
     else input->taken += whole;
     return CONN_ADVANCED;
 }

@@ -6,7 +6,8 @@
 static void destroy(struct conn *conn)
 {
     struct stream_session *s = stream_of(&conn->session);
-    struct buf *all[] = {&s->mechanism, &s->client_properties, &s->connection_name, &s->question.name};
+    struct buf *all[] = {&s->mechanism, &s->client_properties, &s->connection_name, &s->question.name,
+                         &s->lookup.streams};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) buf_close(all[i]);
 }
 

@@ -108,6 +108,13 @@ struct stream_progress {
     bool created;       /* This request created the exchange, so it may undo the creation. */
 };
 
+/* How far Metadata has come. */
+struct stream_lookup {
+    size_t cursor; /* The offset of the next name. */
+    struct buf streams;
+    bool has_found;
+};
+
 /* An offset that a reader wants kept, until the end of the turn. */
 struct stream_stored {
     struct stream_target to; /* queue 0: there is none */
@@ -133,6 +140,7 @@ struct stream_session {
     struct publisher publisher; /* of `channel` */
     struct stream_question question;
     struct stream_progress super_stream;
+    struct stream_lookup lookup;
     struct stream_publisher *publishers[STREAM_IDS];
     struct stream_subscription *subscriptions[STREAM_IDS];
     uint32_t publisher_serial;
@@ -184,7 +192,7 @@ uint16_t stream_code_of(const struct refusal *refusal);
 uint16_t stream_refusal_code(const struct stream_session *s, const struct refusal *refusal);
 /* A handler returns the result of one of the next three functions. This one is for RULE_WAIT. */
 bool stream_wait(struct stream_session *s);
-/* Has the frame handled again: after the reply to the open question, or at once if there is none. */
+/* Has the frame handled again: after the reply to the open question, or in the next step if there is none. */
 bool stream_repeat(struct stream_session *s);
 /* Waits on RULE_WAIT, and sends the refusal's response code on RULE_REFUSED. */
 bool stream_refuse(struct stream_session *s, const struct stream_frame *to, enum rule_result result,

@@ -103,6 +103,8 @@ void stream_changed(struct stream_session *s, const struct stream_question *q, c
     if (q->key == STREAM_DELETE) stream_report_deletions(s);
 }
 
+enum { NAMES_PER_STEP = 4096 };
+
 static enum rule_result check_metadata(struct stream_session *s, struct slice name, struct refusal *refusal)
 {
     enum rule_result result = access_check_read_or_write(&s->principal, RESOURCE_QUEUE, name, refusal);
@@ -117,28 +119,31 @@ bool stream_metadata(struct stream_session *s, const struct stream_frame *f)
     struct reader r = reader_of(f->list.items);
     struct stream_item name;
     struct refusal refusal;
-    struct buf broker = {0}, streams = {0};
-    while (stream_item_next(&r, STREAM_TEXTS, &name)) {
+    struct stream_lookup *lookup = &s->lookup;
+    struct buf broker = {0};
+    reader_bytes(&r, lookup->cursor);
+    for (unsigned count = 0; stream_item_next(&r, STREAM_TEXTS, &name); count++) {
+        if (count == NAMES_PER_STEP) return stream_repeat(s);
         enum rule_result result = check_metadata(s, name.text, &refusal);
-        if (result == RULE_WAIT) {
-            buf_close(&streams);
-            return stream_wait(s);
-        }
+        if (result == RULE_WAIT) return stream_wait(s);
         struct stream_item item = {.text = name.text, .code = STREAM_OK};
         if (result == RULE_REFUSED) {
             item.code = stream_refusal_code(s, &refusal);
             item.key = UINT16_MAX;
         }
-        if (result == RULE_DONE) answer.list.count = 1;
-        stream_item_put(&streams, STREAM_STREAMS, &item);
-        answer.more.count++;
+        lookup->has_found |= result == RULE_DONE;
+        stream_item_put(&lookup->streams, STREAM_STREAMS, &item);
+        lookup->cursor = f->list.items.size - reader_left(&r);
     }
+    answer.list.count = lookup->has_found;
+    answer.more.count = f->list.count;
     stream_item_put(&broker, STREAM_BROKERS,
                     &(struct stream_item){.text = stream_advertised_host(s), .number = stream_advertised_port(s)});
     if (answer.list.count) answer.list.items = buf_slice(&broker);
-    answer.more.items = buf_slice(&streams);
+    answer.more.items = buf_slice(&lookup->streams);
     stream_send(s, &answer);
     buf_close(&broker);
-    buf_close(&streams);
+    buf_close(&lookup->streams);
+    *lookup = (struct stream_lookup){0};
     return true;
 }

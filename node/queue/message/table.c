@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/field_table.h"
+#include "base/map.h"
 
 static bool read_value(struct reader *r, struct amqp_value *v);
 static bool validate_run(struct slice run, bool keyed, unsigned depth);
@@ -152,22 +153,39 @@ static bool find(struct slice table, struct slice key, struct amqp_value *value)
     return false;
 }
 
-/* Of repeated keys the first counts. Values are compared in one direction only: comparing both ways at each level would
- * double the work with each level of nesting, and a client chooses the nesting. */
+/* Maps each key to its first entry. Returns false if the table is malformed. */
+static bool index_entries(struct slice table, struct map_str *entries)
+{
+    struct reader r = reader_of(table);
+    struct slice key;
+    struct amqp_value value;
+    map_str_guard(entries);
+    for (const uint8_t *entry = r.at; amqp_table_next(&r, &key, &value); entry = r.at)
+        if (!map_str_get(entries, key)) map_str_set(entries, key, (void *)entry);
+    return !r.failed;
+}
+
+static bool read_entry(struct slice table, const uint8_t *entry, struct amqp_value *value)
+{
+    if (!entry) return false;
+    struct reader r = reader_of(slice_of(entry, table.size - (size_t)(entry - table.data)));
+    return amqp_table_next(&r, &(struct slice){0}, value);
+}
+
+/* Of repeated keys the first counts. Each value is compared once, because a client chooses the sizes and the nesting. */
 bool amqp_table_equal(struct slice a, struct slice b)
 {
     if (slice_equal(a, b)) return true;
-    struct reader left = reader_of(a), right = reader_of(b);
+    struct map_str left = {0}, right = {0};
     struct slice key;
-    struct amqp_value x, y, any;
-    while (amqp_table_next(&right, &key, &any))
-        if (!find(a, key, &x)) return false;
-    while (amqp_table_next(&left, &key, &any)) {
-        if (!find(b, key, &y)) return false;
-        CHECK(find(a, key, &x));
-        if (!amqp_value_equal(&x, &y)) return false;
-    }
-    return !left.failed && !right.failed;
+    struct amqp_value x, y;
+    const uint8_t *entry;
+    bool equal = index_entries(a, &left) && index_entries(b, &right) && left.count == right.count;
+    for (size_t at = 0; equal && (entry = map_str_next(&left, &at, &key));)
+        equal = read_entry(a, entry, &x) && read_entry(b, map_str_get(&right, key), &y) && amqp_value_equal(&x, &y);
+    map_str_close(&left);
+    map_str_close(&right);
+    return equal;
 }
 
 static void put_key(struct buf *b, struct slice key)

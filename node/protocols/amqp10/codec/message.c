@@ -35,8 +35,7 @@ static bool take_body(struct amqp10_message *m, unsigned section, const struct a
     } else {
         m->body.size = (size_t)(whole.data + whole.size - m->body.data);
     }
-    m->body_sections++;
-    return true;
+    return ++m->body_sections <= AMQP10_CHECKED_VALUES_MAX;
 }
 
 static bool take_section(struct amqp10_message *m, unsigned section, const struct amqp10_value *v, struct slice whole)
@@ -79,13 +78,13 @@ bool amqp10_message_read(struct slice bytes, struct amqp10_message *m)
         bool again = section == last && (section == AMQP10_DATA || section == AMQP10_SEQUENCE);
         if (!section || (section <= last && !again)) return false;
         bool is_body = section >= AMQP10_DATA && section <= AMQP10_ONE_VALUE;
-        if (v.type >= AMQP10_LIST && !(is_body ? amqp10_is_valid_body(whole) : amqp10_is_valid(whole))) return false;
+        if (v.type >= AMQP10_LIST && !is_body && !amqp10_is_valid(whole)) return false;
         if (!take_section(m, section, &v, whole)) return false;
         if (section >= AMQP10_PROPERTIES && !m->bare.data)
             m->bare = slice_of(at, (size_t)(bytes.data + bytes.size - at));
         last = section;
     }
-    return last != 0;
+    return last != 0 && (m->body_section <= AMQP10_DATA || amqp10_is_valid_body(m->body));
 }
 
 bool amqp10_data_next(struct reader *r, struct slice *data)

@@ -259,53 +259,59 @@ bool amqp10_array_next(struct amqp10_array *a, struct amqp10_value *v)
     return read_value(&a->items, a->code, v);
 }
 
-static bool is_whole(const struct amqp10_value *v, unsigned depth, uint64_t *empty_items);
+struct tally {
+    uint64_t values, empty_items;
+};
 
-static bool are_whole(struct slice values, uint32_t count, unsigned depth, uint64_t *empty_items)
+static bool is_whole(const struct amqp10_value *v, unsigned depth, struct tally *tally);
+
+static bool are_whole(struct slice values, uint32_t count, unsigned depth, struct tally *tally)
 {
     struct reader r = reader_of(values);
     struct amqp10_value v;
     uint32_t found = 0;
     for (; amqp10_next(&r, &v); found++)
-        if (!is_whole(&v, depth, empty_items)) return false;
+        if (!is_whole(&v, depth, tally)) return false;
     return !r.failed && found == count;
 }
 
-static bool is_whole(const struct amqp10_value *v, unsigned depth, uint64_t *empty_items)
+static bool is_whole(const struct amqp10_value *v, unsigned depth, struct tally *tally)
 {
     struct amqp10_array a;
     struct amqp10_value item;
+    if (++tally->values > AMQP10_CHECKED_VALUES_MAX) return false;
     if (v->type < AMQP10_LIST) return true;
     if (depth >= AMQP10_DEPTH_MAX || (v->type == AMQP10_MAP && v->count % 2)) return false;
-    if (v->type != AMQP10_ARRAY) return are_whole(v->bytes, v->count, depth + 1, empty_items);
+    if (v->type != AMQP10_ARRAY) return are_whole(v->bytes, v->count, depth + 1, tally);
     if (!amqp10_array_open(v, &a)) return false;
     if (takes_no_bytes(a.code) && a.left) {
-        *empty_items += a.left;
+        tally->empty_items += a.left;
         a.left = 1; /* They are all the same. */
     }
     while (amqp10_array_next(&a, &item))
-        if (!is_whole(&item, depth + 1, empty_items)) return false;
+        if (!is_whole(&item, depth + 1, tally)) return false;
     return !a.items.failed && !reader_left(&a.items);
 }
 
-static bool validate(struct slice values, uint64_t *empty_items)
+static bool validate(struct slice values, struct tally *tally)
 {
     struct reader r = reader_of(values);
     struct amqp10_value v;
     while (amqp10_next(&r, &v))
-        if (!is_whole(&v, 0, empty_items)) return false;
+        if (!is_whole(&v, 0, tally)) return false;
     return !r.failed;
 }
 
 bool amqp10_is_valid(struct slice values)
 {
-    uint64_t empty_items = 0;
-    return validate(values, &empty_items) && empty_items <= AMQP10_EMPTY_ITEMS_TOTAL_MAX;
+    struct tally tally = {0};
+    return validate(values, &tally) && tally.empty_items <= AMQP10_EMPTY_ITEMS_TOTAL_MAX;
 }
 
 bool amqp10_is_valid_body(struct slice values)
 {
-    return validate(values, &(uint64_t){0});
+    struct tally tally = {0};
+    return validate(values, &tally) || tally.values > AMQP10_CHECKED_VALUES_MAX;
 }
 
 void amqp10_put_null(struct buf *b)

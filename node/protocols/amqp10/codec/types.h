@@ -17,6 +17,8 @@ enum {
 
 /* The same for all arrays of a value together. In a field table, three bytes of such an array can become 1,280. */
 enum { AMQP10_EMPTY_ITEMS_TOTAL_MAX = 4096 };
+/* Bounds the time of one check. Only a body may have more values, which its consumer then has to check. */
+enum { AMQP10_CHECKED_VALUES_MAX = 1 << 18 };
 
 enum amqp10_type {
     AMQP10_NULL,

@@ -235,7 +235,8 @@ enum amqp10_progress amqp10_on_control(struct amqp10_link *link, struct slice pa
     struct amqp10_state request;
     if (link->arrival.settled || link->arrival.transactional)
         return amqp10_link_detach(link, FAULT(CONDITION_ILLEGAL_STATE, "declare and discharge must be sent unsettled"));
-    if (amqp10_sections_read(payload, &sections) && amqp10_state_read(sections.body, &request)) {
+    if (payload.size <= link->session->connection->frame_max && amqp10_sections_read(payload, &sections) &&
+        amqp10_state_read(sections.body, &request)) {
         if (request.code == AMQP10_DECLARE) return declare(link, &request);
         if (request.code == AMQP10_DISCHARGE) return discharge(link, &request);
     }

@@ -87,6 +87,7 @@ enum mqtt_property_id {
 };
 
 enum { MQTT_LENGTH_MAX = (1 << 28) - 1 /* of what follows a packet's fixed header */ };
+enum { MQTT_PROPERTIES_MAX = 16384 /* in one packet */ };
 
 /* A subscription's options (section 3.8.3.1). */
 enum {
@@ -119,6 +120,8 @@ uint8_t mqtt_properties_read(struct reader *r, uint8_t type, struct mqtt_propert
 
 /* Reads one property. Returns false at the end, and fails `r` if the property is malformed. */
 bool mqtt_property_next(struct reader *r, struct mqtt_property *property);
+/* Checks the texts of a property, which mqtt_property_next() does not. */
+bool mqtt_property_is_valid(const struct mqtt_property *property);
 
 /* Returns true if the list has the property. */
 static inline bool mqtt_has(const struct mqtt_properties *properties, enum mqtt_property_id id)

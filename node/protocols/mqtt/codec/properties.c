@@ -80,16 +80,20 @@ bool mqtt_property_next(struct reader *r, struct mqtt_property *p)
     if (!start || !reader_left(r)) return false;
     *p = (struct mqtt_property){.id = reader_u8(r)};
     enum property_kind kind = p->id < MQTT_PROPERTY_IDS ? definitions[p->id].kind : UNKNOWN;
-    if (kind == PAIR) p->name = mqtt_read_string(r);
+    if (kind == PAIR) p->name = mqtt_read_binary(r);
     if (kind == FLAG) p->number = reader_u8(r);
     else if (kind == TWO_BYTES) p->number = reader_be16(r);
     else if (kind == FOUR_BYTES) p->number = reader_be32(r);
     else if (kind == VARINT) p->number = mqtt_read_varint(r);
-    else if (kind == STRING || kind == PAIR) p->value = mqtt_read_string(r);
-    else if (kind == BINARY) p->value = mqtt_read_binary(r);
+    else if (kind == STRING || kind == PAIR || kind == BINARY) p->value = mqtt_read_binary(r);
     else reader_fail(r);
     p->bytes = slice_of(start, (size_t)(r->at - start));
     return !r->failed;
+}
+
+bool mqtt_property_is_valid(const struct mqtt_property *p)
+{
+    return definitions[p->id].kind == BINARY || (mqtt_is_string(p->name) && mqtt_is_string(p->value));
 }
 
 uint8_t mqtt_properties_read(struct reader *r, uint8_t type, struct mqtt_properties *properties)
@@ -97,7 +101,9 @@ uint8_t mqtt_properties_read(struct reader *r, uint8_t type, struct mqtt_propert
     struct mqtt_property p;
     *properties = (struct mqtt_properties){.bytes = reader_bytes(r, mqtt_read_varint(r))};
     struct reader list = reader_of(properties->bytes);
-    while (mqtt_property_next(&list, &p)) {
+    for (size_t count = 1; mqtt_property_next(&list, &p); count++) {
+        if (count > MQTT_PROPERTIES_MAX) return MQTT_TOO_LARGE;
+        if (!mqtt_property_is_valid(&p)) return MQTT_MALFORMED;
         if (p.id == MQTT_SUBSCRIPTION_ID && type == MQTT_PUBLISH) return MQTT_PROTOCOL_ERROR;
         if (!(definitions[p.id].packets >> type & 1)) return MQTT_MALFORMED;
         if (mqtt_has(properties, p.id) && p.id != MQTT_USER_PROPERTY) return MQTT_PROTOCOL_ERROR;

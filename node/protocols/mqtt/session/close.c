@@ -81,6 +81,7 @@ static void put_last_packet(struct mqtt_session *s, uint8_t reason, struct slice
     else if (s->version == MQTT_5)
         mqtt_put_notice(&s->conn.last_frame, MQTT_DISCONNECT, reason == MQTT_UNAVAILABLE ? MQTT_ERROR : reason,
                         buf_slice(&properties));
+    if (s->conn.last_frame.size > s->sending.packet_size_max) buf_clear(&s->conn.last_frame);
     buf_close(&properties);
 }
 

@@ -37,6 +37,8 @@ static enum mqtt_progress handle(struct mqtt_session *s, const struct mqtt_frame
     r->decoded_from = frame->body.data;
     if (!reason) return packets[frame->type].handler(s, &r->packet);
     const char *name = packets[frame->type].name;
+    if (reason == MQTT_TOO_LARGE)
+        return mqtt_fail(s, reason, "a packet has more than %d properties", MQTT_PROPERTIES_MAX);
     if (!name) return mqtt_fail(s, reason, "a client must not send packets of type %u", frame->type);
     return mqtt_fail(s, reason, "the %s packet %s", name,
                      reason == MQTT_MALFORMED ? "is malformed" : "violates the protocol");

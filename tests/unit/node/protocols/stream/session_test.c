@@ -654,9 +654,31 @@ static void a_timeout_is_not_reported_as_an_outcome(void **state)
     harness_close(&h);
 }
 
+static void metadata_of_many_streams_takes_several_steps(void **state)
+{
+    (void)state;
+    enum { NAMES = 10000 };
+    struct harness h = {0};
+    struct buf names = {0};
+    struct stream_item item;
+    open_with_stream(&h);
+    for (int i = 0; i < NAMES; i++)
+        stream_item_put(&names, STREAM_TEXTS, &(struct stream_item){.text = slice_str(i % 3 ? "none" : "s")});
+    ask(&h, (struct stream_frame){.key = STREAM_METADATA, .list = {NAMES, buf_slice(&names)}});
+    struct reader r = reader_of(hears(&h).more.items);
+    for (int i = 0; i < NAMES; i++) {
+        assert_true(stream_item_next(&r, STREAM_STREAMS, &item));
+        assert_int_equal(item.code, i % 3 ? STREAM_DOES_NOT_EXIST : STREAM_OK);
+    }
+    assert_int_equal(reader_left(&r), 0);
+    buf_close(&names);
+    harness_close(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(metadata_of_many_streams_takes_several_steps),
         cmocka_unit_test(a_timeout_is_not_reported_as_an_outcome),
         cmocka_unit_test(a_connection_goes_through_its_steps),
         cmocka_unit_test(who_may_not_come_in_is_told_and_sent_away),

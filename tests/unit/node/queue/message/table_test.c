@@ -1,6 +1,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -166,9 +167,25 @@ static void what_is_built_is_read_back_and_printed(void **state)
     buf_close(&b);
 }
 
+static void large_tables_are_compared_quickly(void **state)
+{
+    (void)state;
+    struct buf a = {0}, b = {0};
+    for (uint32_t i = 0, j = 19999; i < 20000; i++, j--) {
+        amqp_table_put_value(&a, slice_of(&i, sizeof i), &(struct amqp_value){.type = 'V'});
+        amqp_table_put_value(&b, slice_of(&j, sizeof j), &(struct amqp_value){.type = 'V'});
+    }
+    clock_t began = clock();
+    assert_true(amqp_table_equal(buf_slice(&a), buf_slice(&b)));
+    assert_true(clock() - began < CLOCKS_PER_SEC);
+    buf_close(&a);
+    buf_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(large_tables_are_compared_quickly),
         cmocka_unit_test(every_type_is_read),
         cmocka_unit_test(an_unknown_type_is_a_syntax_error),
         cmocka_unit_test(every_prefix_of_a_table_is_refused),

@@ -146,9 +146,24 @@ static void values_nest_only_so_deep(void **state)
     buf_close(&b);
 }
 
+static void a_check_looks_at_a_bounded_number_of_values(void **state)
+{
+    (void)state;
+    struct buf b = {0};
+    for (int i = 0; i < AMQP10_CHECKED_VALUES_MAX; i++) amqp10_put_null(&b);
+    assert_true(amqp10_is_valid(buf_slice(&b)));
+    amqp10_put_null(&b);
+    assert_false(amqp10_is_valid(buf_slice(&b)));
+    buf_put_u8(&b, 0xff);
+    assert_true(amqp10_is_valid_body(buf_slice(&b)));
+    assert_false(amqp10_is_valid_body(slice_of(b.data + 1, b.size - 1)));
+    buf_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_check_looks_at_a_bounded_number_of_values),
         cmocka_unit_test(values_take_their_shortest_form),
         cmocka_unit_test(lists_and_maps_grow_a_longer_head_when_they_need_it),
         cmocka_unit_test(every_constructor_is_read),

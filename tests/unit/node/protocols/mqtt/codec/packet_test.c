@@ -175,9 +175,25 @@ static void replies_have_the_form_of_their_version(void **state)
     check_output(&out, BYTES("\x3b\6\0\1t\0\7x\x3b\x09\0\1t\0\7\2\1\1x"));
 }
 
+static void the_number_of_properties_is_bounded(void **state)
+{
+    (void)state;
+    for (unsigned count = MQTT_PROPERTIES_MAX; count <= MQTT_PROPERTIES_MAX + 1; count++) {
+        struct mqtt_properties properties;
+        struct buf b = {0};
+        buf_put_varint(&b, UINT64_C(7) * count);
+        for (unsigned i = 0; i < count; i++) mqtt_put_user_property(&b, slice_str("k"), slice_str("v"));
+        struct reader r = reader_of(buf_slice(&b));
+        assert_int_equal(mqtt_properties_read(&r, MQTT_PUBLISH, &properties),
+                         count > MQTT_PROPERTIES_MAX ? MQTT_TOO_LARGE : 0);
+        buf_close(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_number_of_properties_is_bounded),
         cmocka_unit_test(a_partial_packet_has_its_size_early),
         cmocka_unit_test(connect_has_every_field),
         cmocka_unit_test(connect_is_checked),
