@@ -25,10 +25,9 @@ static bool hears_close_ok(const uint8_t *data, size_t size)
     return memmem(data, size, close_ok, sizeof close_ok) != NULL;
 }
 
-static enum amqp_parse next_frame(const struct amqp_session *s, struct slice input, struct amqp_frame *f)
+static uint32_t frame_max_of(const struct amqp_session *s)
 {
-    bool from_link = s->link_id && s->conn.phase == CONN_RUNNING;
-    return amqp_frame_parse(input, from_link ? amqp_link_frame_max(s->frame_max) : s->frame_max, f);
+    return s->link_id && s->conn.phase == CONN_RUNNING ? amqp_link_frame_max(s->frame_max) : s->frame_max;
 }
 
 static void bad_frame(struct amqp_session *s, enum amqp_parse outcome, const uint8_t *start, struct amqp_frame *f)
@@ -50,16 +49,18 @@ static enum conn_step take_frames(struct amqp_session *s, struct fifo *input)
 {
     enum { FRAMES_PER_STEP = 48 };
     uint8_t phase = s->conn.phase;
-    for (int left = FRAMES_PER_STEP; s->conn.phase == phase && (left > 0 || (s->borrower && left > -2)); left--) {
+    uint32_t frame_max = frame_max_of(s);
+    int left = phase == CONN_LOGIN ? 1 : FRAMES_PER_STEP; /* The handshake changes `frame_max`. */
+    for (; s->conn.phase == phase && (left > 0 || (s->borrower && left > -2)); left--) {
         struct slice rest = slice_of(input->bytes.data + input->taken, input->bytes.size - input->taken);
         struct amqp_frame f;
-        enum amqp_parse outcome = next_frame(s, rest, &f);
+        enum amqp_parse outcome = amqp_frame_parse(rest, frame_max, &f);
         if (outcome == AMQP_PARSE_MORE) return CONN_NEEDS_INPUT;
         if (outcome != AMQP_PARSE_DONE) {
             bad_frame(s, outcome, rest.data, &f);
             break;
         }
-        bool is_full = conn_output_is_full(&s->conn) && phase == CONN_RUNNING;
+        bool is_full = f.type == AMQP_FRAME_METHOD && conn_output_is_full(&s->conn) && phase == CONN_RUNNING;
         if (is_full || !take_frame(s, &f)) {
             s->stalled_channel = is_full ? 0 : f.channel;
             return CONN_WAITS;
@@ -91,7 +92,7 @@ bool amqp_session_skim(struct conn *conn, struct fifo *input)
 {
     struct amqp_frame f;
     struct amqp_method m;
-    while (next_frame(amqp_of(&conn->session), fifo_rest(input), &f) == AMQP_PARSE_DONE) {
+    while (amqp_frame_parse(fifo_rest(input), frame_max_of(amqp_of(&conn->session)), &f) == AMQP_PARSE_DONE) {
         input->taken += AMQP_FRAME_OVERHEAD + f.payload.size;
         if (f.channel || f.type != AMQP_FRAME_METHOD || amqp_method_decode(f.payload, &m)) continue;
         if (amqp_method_number(&m) != AMQP_CONNECTION_CLOSE) continue;
