@@ -81,7 +81,7 @@ async function retained(context) {
         h(
             "div",
             {className: "tools"},
-            h("input", {type: "search", placeholder: "Topic filter, such as home/#", "aria-label": "Topic filter", value: filter, onchange}),
+            h("input", {type: "search", placeholder: "Filter, as in home/#", "aria-label": "Topic filter", value: filter, onchange}),
             turn("◀", !cursors.length, cursors.slice(0, -1)),
             h("span", {}, `Page ${cursors.length + 1}`),
             turn("▶", !next, [...cursors, next]),

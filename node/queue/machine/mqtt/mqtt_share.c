@@ -21,6 +21,7 @@ void mqtt_share_set(struct queue *q, struct mqtt_member member)
 {
     struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
     size_t count = share ? share->count : 0, at = find_member(share, member.client);
+    CHECK(at <= count);
     if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
     if (at == MQTT_SHARE_MEMBERS_MAX) { /* No client has the hash 0, so none can withdraw this member. */
         at--;
