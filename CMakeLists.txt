@@ -141,7 +141,7 @@ warren_room(node/queue/message LINK base PkgConfig::JANSSON)
 warren_room(node/protocols/amqp/codec LINK node_queue_message)
 warren_room(node/protocols/amqp10/codec LINK node_protocols_amqp_codec)
 warren_room(node/access/audit LINK node_queue_message)
-warren_room(node/protocols/mqtt/codec LINK node_queue_message)
+warren_room(node/protocols/mqtt/codec LINK node_queue_message PkgConfig::CRYPTO)
 warren_room(node/queue/machine LINK base router replication_store node_queue_message node_protocols_mqtt_codec)
 file(GLOB machine_parts CONFIGURE_DEPENDS node/queue/machine/*/*.c) # They call each other, so they share one library.
 target_sources(node_queue_machine PRIVATE ${machine_parts})

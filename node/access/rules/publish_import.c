@@ -209,20 +209,32 @@ static void take_envelope_from_entry(struct import *i, struct buf *envelope)
     if (!content_envelope_is_valid(content)) content->envelope = (struct slice){0};
 }
 
+/* The message no longer comes from an MQTT connection, so it must neither meet a fence nor raise one. */
+static void remove_stamp(struct content *content, struct buf *space)
+{
+    struct mqtt_details details;
+    if (!content->mqtt.size || !mqtt_details_read(content->mqtt, &details)) return;
+    details.stamp = (struct mqtt_stamp){0};
+    mqtt_details_put(space, &details);
+    content->mqtt = buf_slice(space);
+}
+
 static enum rule_result send_content(struct publisher *publisher, const struct imported_message *message,
                                      const struct queue_record *queue, uint64_t now_ms, struct refusal *refusal)
 {
     struct import i = {.publisher = publisher, .message = message};
-    struct buf envelope = {0};
+    struct buf envelope = {0}, details = {0};
     i.plan.message.route = &i.route;
     if (queue) route_add_queue(&i.route, queue);
     enum rule_result result = check_content(&i, refusal);
     if (result == RULE_DONE) take_envelope_from_entry(&i, &envelope);
+    if (result == RULE_DONE) remove_stamp(&i.plan.message.publish.content, &details);
     if (result == RULE_DONE && !queue) result = route_by_exchange(&i, refusal);
     if (result == RULE_DONE && !queue && message->half_user.data) result = route_to_transaction(&i, refusal);
     if (result == RULE_DONE) publish_send(publisher, &i.plan.message, now_ms);
     route_close(&i.route);
     buf_close(&envelope);
+    buf_close(&details);
     return result;
 }
 

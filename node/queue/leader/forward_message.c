@@ -5,6 +5,7 @@
 #include "node/protocols/common/amqp10_content.h"
 #include "node/queue/leader/deaths.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/pending_kind.h"
 
 enum {
@@ -158,8 +159,11 @@ static enum forward_way route_to_retained(const struct topology *t, const struct
                                           struct route *route)
 {
     route->stores = mem_grow(route->stores, &route->store_capacity, 1, sizeof *route->stores);
-    route->stores[route->store_count++] = (struct route_store){
-        .group = topology_retained_group(t, m->death.vhost), .kind = ROUTE_STORE_RETAINED, .owner = m->owner};
+    route->stores[route->store_count++] =
+        (struct route_store){.group = topology_retained_group(t, m->death.vhost),
+                             .kind = ROUTE_STORE_RETAINED,
+                             .length = m->record->code == PENDING_MQTT_STORING ? MQTT_RETAINED_ONLY : 0,
+                             .owner = m->owner};
     return FORWARD_WAY_FOUND;
 }
 
@@ -178,7 +182,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
-    if (e->code == PENDING_MQTT_RETAINING) return route_to_retained(t, m, route);
+    if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
     death_route(t, &m->death, route);
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);

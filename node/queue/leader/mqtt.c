@@ -30,7 +30,7 @@ bool death_compose_mqtt(struct death *d, struct slice names, struct slice conten
     if (amqp_properties_brief(d->content.properties, &brief)) return false;
     d->persistent = details.qos > 0;
     d->ttl_ms = death_ttl(brief.expiration);
-    if (reason == PENDING_MQTT_PUBLISHED) return death_look_at_headers(d);
+    if (reason != PENDING_MQTT_COPY && !pending_kind_has(reason, PENDING_TO_RETAINED)) return death_look_at_headers(d);
     if (reason == PENDING_MQTT_COPY) mark_as_copy(d, &details, value);
     return true;
 }

@@ -24,7 +24,8 @@ bool enqueue_store_next(struct reader *r, struct enqueue_store *s)
     s->owner = kind & STORE_HAS_OWNER ? reader_varint(r) : 0;
     s->exchange_id = kind & STORE_HAS_EXCHANGE_ID ? reader_varint(r) : 0;
     bool known = s->kind >= ENQUEUE_STORE_DELAY && s->kind <= ENQUEUE_STORE_ONCE;
-    if (!known || s->value > COMMAND_TIME_MS_MAX || s->exchange.size > UINT8_MAX) reader_fail(r);
+    bool is_name = s->kind < ENQUEUE_STORE_RETAINED; /* The stores of MQTT list queues instead. */
+    if (!known || s->value > COMMAND_TIME_MS_MAX || (is_name && s->exchange.size > UINT8_MAX)) reader_fail(r);
     return !r->failed;
 }
 

@@ -21,8 +21,12 @@ enum mqtt_op {
     /* Copies the retained messages that match the filter `name` to `queue`, beginning after the topic `data`. REPLY_OK
      * has the topic to continue after as its text, or none at the end. REPLY_IN_USE: ask again later. */
     MQTT_OP_FETCH,
-    MQTT_OP_FITS, /* REPLY_IN_USE unless a retained message of `number` bytes for the topic `name` is within `limits`. */
-    MQTT_OP_PENDING, /* Replies in `a` how many messages of the publisher `number` the group has yet to forward. */
+    /* REPLY_IN_USE unless the group can forward a message to the queues in `data`, and a retained message of `number`
+     * bytes for the topic `name`, if there is one, is within `limits`. */
+    MQTT_OP_FITS,
+    /* Replies in `a` how many messages of the publisher `number` the group has yet to forward, and in `b` how many of them
+     * it relays. `queue` and `generation` are a struct mqtt_stamp, which raises the fence. REPLY_EXCLUSIVE: it is higher. */
+    MQTT_OP_PENDING,
     /* Sets the session's expiry, and with MQTT_DROPS_WILL discards its will. With MQTT_LEAVES the client then goes
      * offline; `number` is the last delivery that it was sent. */
     MQTT_OP_UPDATE,
@@ -40,14 +44,24 @@ enum {
     MQTT_ONLY_TAKES_OVER = 64, /* MQTT_OP_CONNECT gets REPLY_IN_USE unless it replaces a connection of the same user. */
     MQTT_AT_QOS_1 = 64,        /* For MQTT_OP_SENDING. The ID is kept until MQTT_OP_PUBCOMP. */
 };
+enum { MQTT_IS_DRAINED = 128 /* With MQTT_LEAVES: no group has to forward a message of the client. */ };
 enum {
     MQTT_CONNECTED_PRESENT = 1,
-    MQTT_CONNECTED_PENDING = 2, /* See MQTT_OP_PENDING. */
-    MQTT_CONNECTED_LOW_IDS = 4, /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
+    MQTT_CONNECTED_PENDING = 2,    /* See MQTT_OP_PENDING. */
+    MQTT_CONNECTED_LOW_IDS = 4,    /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
+    MQTT_CONNECTED_UNDRAINED = 64, /* The previous connection has ended without MQTT_IS_DRAINED, or with a will. */
 };
 
 /* As the value of ENQUEUE_STORE_RETAINED: the message replaces no other, and is not sent to current subscribers. */
 enum { MQTT_RETAINED_IMPORT = 1 };
+/* The same, but it does replace the topic's message. */
+enum { MQTT_RETAINED_ONLY = 2 };
+/* Flags in the value of a stamped message's store. In place of an exchange, that store has the varint IDs of the queues. */
+enum {
+    MQTT_CONFIRMS_EARLY = 1 << 16, /* The confirm need not wait until the queues have the message. */
+    MQTT_RELAYS = 1 << 17,         /* The session's group sends it through the group of the retained messages. */
+    MQTT_STORES_APART = 1 << 18,   /* The session's group sends it to its queues, even if it is retained. */
+};
 #define MQTT_NEVER_EXPIRES UINT32_MAX
 /* A port learns of a takeover as the cancellation of this consumer. */
 #define MQTT_TAKEOVER_CONSUMER UINT32_MAX

@@ -22,6 +22,10 @@ enum {
     PENDING_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
     PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a` is mqtt_copy_value() */
     PENDING_MQTT_DEPARTURE = 14, /* tells a shared queue that a session has ended; `a` is its mqtt_client_hash() */
+    /* These are variants of the first two kinds of MQTT. */
+    PENDING_MQTT_STORING = 15,   /* It is only to be retained. A twin goes to its exchange. */
+    PENDING_MQTT_REFUSED = 16,   /* It was refused for the sake of some queues, and goes to the others. */
+    PENDING_MQTT_CONFIRMED = 17, /* Its publisher is confirmed at once. */
     PENDING_KINDS
 };
 
@@ -57,6 +61,8 @@ enum pending_trait {
     PENDING_IS_INTERNAL = 4,    /* The broker has made it, so it is neither counted nor exported. */
     PENDING_DELAYS_CONFIRM = 8, /* Its publisher is confirmed once the message is in its queues. */
     PENDING_WANTS_REPORT = 16,  /* Its source is told when a consumer receives it. */
+    PENDING_SKIPS_LONG = 32,    /* It joins no lane that has FORWARD_LONG_LANE messages. */
+    PENDING_TO_RETAINED = 64,   /* It goes to the group of the retained messages instead of its exchange. */
 };
 
 struct pending_kind {

@@ -12,6 +12,12 @@ struct mqtt_retained_limits {
     uint64_t messages, bytes;
 };
 
+/* The connection that has published a message. */
+struct mqtt_stamp {
+    uint64_t client;     /* mqtt_client_key() */
+    uint64_t generation; /* It rises with each connection and will of the client. 0: there is no stamp. */
+};
+
 struct mqtt_details {
     uint8_t qos;
     bool retain;
@@ -21,6 +27,7 @@ struct mqtt_details {
     struct mqtt_retained_limits limits; /* Only with `retain`. */
     struct slice topic;      /* Empty: it is the routing key with slashes for dots. Never so with `retain`. */
     struct slice properties; /* Those that subscribers get unchanged, encoded as in a packet. */
+    struct mqtt_stamp stamp;
 };
 
 /* Appends the details. */
@@ -34,6 +41,9 @@ struct slice mqtt_details_topic(struct slice bytes);
 
 /* Returns a number that stands for a client ID, and is never 0. */
 uint64_t mqtt_client_hash(struct slice client_id);
+
+/* Returns a number that stands for a client ID in a vhost. Nobody can choose an ID that gives another client's number. */
+uint64_t mqtt_client_key(uint64_t vhost_id, struct slice client_id);
 
 /* Returns a number that tells a session's filters apart. */
 uint32_t mqtt_filter_hash(struct slice filter);

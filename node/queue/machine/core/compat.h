@@ -58,6 +58,8 @@ enum machine_change {
     SINCE_SHARE_DEPARTURES = MACHINE_VERSION_1_0,
     /* A fork notes which retained messages are older. */
     SINCE_RETAINED_MARK = MACHINE_VERSION_1_0,
+    /* MQTT clients are fenced, wills follow their messages, and a full queue refuses only its own messages. */
+    SINCE_MQTT_ORDER = MACHINE_VERSION_1_0,
     /* A refused sequence number is no duplicate, and stream publishers share no sequence with producer IDs. */
     SINCE_EXACT_SEQUENCES = MACHINE_VERSION_1_0,
     /* An expired message that has not been removed yet holds no deduplication key. */

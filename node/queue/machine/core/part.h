@@ -38,6 +38,7 @@ enum block_id {
     BLOCK_MQTT,
     BLOCK_RETAINED_MARK,
     BLOCK_RESTART_POINTS,
+    BLOCK_MQTT_FENCES,
     BLOCK_COUNT
 };
 
@@ -55,6 +56,7 @@ enum section {
     SECTION_MQTT = 10,
     SECTION_RETAINED_MARK = 11,
     SECTION_RESTART_POINTS = 20,
+    SECTION_MQTT_FENCES = 30,
 };
 
 struct state_block {

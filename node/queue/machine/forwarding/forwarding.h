@@ -16,7 +16,7 @@ union pending_details {
     uint64_t history_queue; /* PENDING_HISTORY: the newly bound queue, or 0 if an exchange was bound */
     uint64_t status_check;  /* PENDING_STATUS_CHECK: half_question() */
     uint64_t outcome;       /* PENDING_OUTCOME: enum half_outcome */
-    uint64_t publisher;     /* PENDING_MQTT_PUBLISHED and PENDING_MQTT_RETAINING: mqtt_client_hash() */
+    uint64_t publisher;     /* an MQTT publish or will: mqtt_client_hash() */
     uint64_t retained_copy; /* PENDING_MQTT_COPY: mqtt_copy_value() */
     uint64_t encoded;       /* any of them, in manifests and effects */
 };
@@ -68,6 +68,9 @@ bool pending_describe_unrouted(const struct queue_machine *m, struct visited_mes
 /* Returns the le64 targets that are decided and still lack the message. The result borrows from `targets`. */
 struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets);
 
+enum { FORWARD_LONG_LANE = 8192 /* messages; replicated behaviour */ };
+/* Returns whether at least so many routed messages wait for the target. */
+bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
 /* Returns the last number that was given to a message. */
 uint64_t forwarding_last_number(const struct queue_machine *m);
 /* Returns the oldest unrouted message whose number is at least `number`, or NULL. */

@@ -90,6 +90,12 @@ void outbox_clear(struct queue_machine *m)
     map_u64_close(&o->lanes);
 }
 
+bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target)
+{
+    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
+    return lane && lane->end - lane->head >= FORWARD_LONG_LANE;
+}
+
 /* --- commands --- */
 
 static void announce(const struct lane *lane, struct effects *effects)
@@ -104,12 +110,15 @@ static void send_to(struct queue_machine *m, struct pending_message *d, struct s
 {
     struct reader r = reader_of(destinations);
     struct forward_destination to;
-    list_append(&m->forwarding->outbox.routed, &d->link);
+    bool skips = pending_kind_has(d->kind, PENDING_SKIPS_LONG);
     while (forward_destination_next(&r, &to)) {
+        if (skips && forwarding_lane_is_long(m, to.target)) continue;
         lane_append(&m->forwarding->outbox, &to, d);
         if (effects) announce(map_u64_get(&m->forwarding->outbox.lanes, to.target), effects);
     }
-    CHECK(d->lanes > 0);
+    CHECK(d->lanes || skips);
+    if (d->lanes) list_append(&m->forwarding->outbox.routed, &d->link);
+    else pending_remove(m, d, REMOVED_LENGTH_LIMIT);
 }
 
 /* Only the oldest unrouted message can be routed. That keeps the numbers in every lane rising, and it makes a repeated

@@ -10,6 +10,9 @@
  * group has forwarded it. Returns false if it is refused. */
 bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
                const struct enqueue_store *store, const struct stored *content, struct effects *effects);
+/* Notes the stamp of a message that arrives with MQTT details. Returns false if the group has already seen a later
+ * connection of its publisher, or the will of its own. */
+bool mqtt_note_arrival(struct queue_machine *m, struct slice encoded_details);
 /* The port's client is gone, and so are its consumers. */
 void mqtt_port_leave(struct queue_machine *m, struct machine_port *port, struct effects *effects);
 /* Makes `q` the queue of the port's session. Returns false if the port has none, or the queue is another session's. */

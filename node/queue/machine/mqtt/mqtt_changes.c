@@ -77,7 +77,11 @@ static void update(struct queue_machine *m, struct mqtt_record *s, const struct 
 {
     s->expiry_s = c->expiry_s;
     if (c->flags & MQTT_DROPS_WILL) mqtt_will_remove(m, s, REMOVED_SUPERSEDED);
-    if (c->flags & MQTT_LEAVES) mqtt_record_leave(m, s, c->number, effects);
+    if (!(c->flags & MQTT_LEAVES)) return;
+    bool is_drained = (c->flags & MQTT_IS_DRAINED) && !s->will.size;
+    uint64_t client = mqtt_record_key(s);
+    mqtt_record_leave(m, s, c->number, effects);
+    if (is_drained) mqtt_fence_set_drained(m, client);
 }
 
 uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,

@@ -155,17 +155,9 @@ static bool read_will(struct slice will, struct content *parts, struct mqtt_deta
 static void publish_will(struct queue_machine *m, struct mqtt_record *s, struct effects *effects)
 {
     CHECK(!s->port);
-    const struct mqtt_vhost *v = s->timer.vhost;
     struct content parts;
     struct mqtt_details details;
-    if (read_will(buf_slice(&s->will), &parts, &details)) {
-        struct stored content = {.blob = blob_copy(s->will.data, s->will.size),
-                                 .size = (uint32_t)s->will.size,
-                                 .body = (uint32_t)parts.body.size};
-        mqtt_forward(m, details.retain ? PENDING_MQTT_RETAINING : PENDING_MQTT_PUBLISHED, v->name, v->id, &content,
-                     effects);
-        blob_unref(content.blob);
-    }
+    if (read_will(buf_slice(&s->will), &parts, &details)) mqtt_forward_will(m, s, effects);
     mqtt_will_remove(m, s, REMOVED_FORWARDED);
     CHECK(!s->will.size);
 }
@@ -223,6 +215,7 @@ static struct mqtt_record *go_offline(struct queue_machine *m, struct mqtt_recor
     if (s->queue) machine_port_return_deliveries(m, s->port, s->queue, last_sent, effects);
     port_parts_of(s->port)->mqtt = NULL;
     s->port = NULL;
+    if (machine_has(m, SINCE_MQTT_ORDER)) mqtt_fence_departed(m, mqtt_record_key(s));
     if (!s->expiry_s) {
         end(m, s, effects);
         return NULL;
@@ -279,13 +272,14 @@ static void reply_connected(struct queue_machine *m, struct mqtt_record *s, uint
 {
     CHECK(!s->is_forked);
     CHECK(!s->expires_ms);
-    bool is_pending = mqtt_pending(m, mqtt_client_hash(buf_slice(&s->client_id))) > 0;
+    bool is_pending = mqtt_backlog_of(m, s->timer.vhost->id, mqtt_client_hash(buf_slice(&s->client_id))).all > 0;
     uint64_t flags = (is_present ? MQTT_CONNECTED_PRESENT : 0) | (is_pending ? MQTT_CONNECTED_PENDING : 0);
     struct buf text = {0};
     if (s->has_low_ids) flags |= MQTT_CONNECTED_LOW_IDS;
+    if (mqtt_fence_is_undrained(m, mqtt_record_key(s))) flags |= MQTT_CONNECTED_UNDRAINED;
     buf_put_counted(&text, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, &text);
-    buf_put_varint(&text, m->mqtt->serial);
+    buf_put_varint(&text, mqtt_generation_next(m));
     port_table_reply(port_base_of(s->port), number, REPLY_OK, flags, s->queue, buf_slice(&text), effects);
     buf_close(&text);
 }
@@ -307,7 +301,7 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
         s = NULL;
     }
     bool is_present = s != NULL;
-    m->mqtt->serial++; /* It is also the generation of this connection. */
+    m->mqtt->serial++;
     if (!s) s = mqtt_record_create(v, c->name, m->mqtt->serial);
     s->port = port;
     port_parts_of(port)->mqtt = s;

@@ -1,7 +1,6 @@
-/* What sessions and retained messages have in common: their commands, vhosts, timers and forwarded messages. */
+/* What sessions and retained messages have in common: their commands, vhosts and timers. */
 #include "base/heap.h"
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/queues/queues.h"
 
@@ -67,6 +66,7 @@ void mqtt_state_close(struct queue_machine *m)
     CHECK(!state->timer_count);
     for (size_t at = 0; (count = map_u64_next(&state->pending, &at, &(uint64_t){0}));) mem_free(count);
     map_u64_close(&state->pending);
+    mqtt_fences_close(&state->fences);
     map_str_close(&state->vhosts);
     mem_free((void *)state->timers);
     mem_free(state);
@@ -115,65 +115,11 @@ void mqtt_timers_run(struct queue_machine *m, struct effects *effects)
     }
 }
 
-/* --- Published messages --- */
-
-/* Publishers are counted under their hashes, which do not come near these values. */
-static uint64_t pending_key_of_vhost(uint64_t id)
-{
-    return ~id;
-}
-
-static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending)
-{
-    uint64_t *count = map_u64_get(pending, key);
-    if (is_pending && !count) {
-        count = mem_zalloc(sizeof *count);
-        map_u64_set(pending, key, count);
-    }
-    CHECK(count);
-    if (is_pending) ++*count;
-    else if (!--*count) mem_free(map_u64_remove(pending, key));
-}
-
-void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
-{
-    if (d->kind == PENDING_MQTT_DEPARTURE) count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
-    if (d->kind != PENDING_MQTT_PUBLISHED && d->kind != PENDING_MQTT_RETAINING) return;
-    count_pending(&m->mqtt->pending, d->details.publisher, is_pending);
-    count_pending(&m->mqtt->pending, pending_key_of_vhost(d->owner), is_pending);
-}
-
-uint64_t mqtt_pending(const struct queue_machine *m, uint64_t publisher)
-{
-    const uint64_t *count = map_u64_get(&m->mqtt->pending, publisher);
-    return count ? *count : 0;
-}
-
-/* Messages that wait for a full queue stay in memory, and no length limit counts them. */
-static bool is_congested(const struct queue_machine *m, uint64_t vhost_id)
-{
-    return mqtt_pending(m, pending_key_of_vhost(vhost_id)) >= MQTT_PENDING_MAX;
-}
-
-void mqtt_forward(struct queue_machine *m, uint8_t reason, struct slice vhost, uint64_t vhost_id,
-                  const struct stored *content, struct effects *effects)
-{
-    struct content parts;
-    struct mqtt_details details;
-    CHECK(content_decode(part_slice(stored_part(content)), &parts));
-    CHECK(mqtt_details_read(parts.mqtt, &details));
-    struct pending_message *d = pending_create(reason);
-    d->owner = vhost_id;
-    d->details.publisher = details.publisher;
-    d->kept.content = stored_copy(m, content);
-    pending_set_destination(d, vhost, parts.exchange);
-    ledger_accept(m, NULL, 1);
-    pending_submit(m, d, effects);
-}
+/* --- Retained messages --- */
 
 /* A message without a payload removes the retained one, and so does one that expires at once. */
-static bool retain(struct queue_machine *m, struct mqtt_vhost *v, const struct mqtt_details *details,
-                   const struct stored *content, uint64_t ttl_ms)
+bool mqtt_retain(struct queue_machine *m, struct mqtt_vhost *v, const struct mqtt_details *details,
+                 const struct stored *content, uint64_t ttl_ms)
 {
     bool stays = content->body && ttl_ms;
     if (stays && !mqtt_retained_fits(v, details->topic, content->size, details->limits)) return false;
@@ -187,45 +133,17 @@ static bool retain(struct queue_machine *m, struct mqtt_vhost *v, const struct m
     return true;
 }
 
-bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct command_enqueue *c,
-               const struct enqueue_store *store, const struct stored *content, struct effects *effects)
-{
-    struct content parts;
-    struct mqtt_details details;
-    uint8_t reason = PENDING_MQTT_PUBLISHED;
-    if (!content_decode(c->content, &parts) || !mqtt_details_read(parts.mqtt, &details)) return false;
-    machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
-    if (!m->mqtt->serial) m->mqtt->serial++;
-    if (store->kind == ENQUEUE_STORE_ONCE) {
-        if (!port || !port_parts_of(port)->mqtt || !store->value || store->value > UINT16_MAX) return false;
-        if (mqtt_ids_have(&port_parts_of(port)->mqtt->received, (uint16_t)store->value)) return true;
-        if (is_congested(m, store->owner)) return false;
-        mqtt_ids_add(&port_parts_of(port)->mqtt->received, (uint16_t)store->value);
-        if (details.retain) reason = PENDING_MQTT_RETAINING;
-    } else if (details.retain) {
-        if (port && is_congested(m, store->owner)) return false;
-        struct mqtt_vhost *v = mqtt_vhost_find(m, c->marks.vhost, store->owner, true);
-        bool is_imported = store->value == MQTT_RETAINED_IMPORT;
-        bool is_outdated = is_imported && mqtt_retained_exists(v, details.topic);
-        bool fits = is_outdated || retain(m, v, &details, content, c->ttl_ms);
-        mqtt_vhost_release(m, v);
-        if (is_imported) return fits;
-        if (!fits && port) return false; /* A will cannot be refused, so it still reaches the subscribers. */
-    }
-    mqtt_forward(m, reason, c->marks.vhost, store->owner, content, effects);
-    return true;
-}
-
 /* --- Commands --- */
 
 static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, const struct command_mqtt *c,
                            struct effects *effects)
 {
-    if (c->op == MQTT_OP_PENDING) return REPLY_OK;
+    if (c->op == MQTT_OP_PENDING)
+        return mqtt_fence_pass(m, (struct mqtt_stamp){c->queue, c->generation}) ? REPLY_OK : REPLY_EXCLUSIVE;
     if (c->op == MQTT_OP_FITS) {
         const struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, false);
-        bool fits = mqtt_retained_fits(v, c->name, c->number, c->limits) && !is_congested(m, c->vhost_id);
-        return fits ? REPLY_OK : REPLY_IN_USE;
+        bool fits = !c->name.size || mqtt_retained_fits(v, c->name, c->number, c->limits);
+        return fits && !mqtt_congestion_of(m, c->vhost_id, c->data) ? REPLY_OK : REPLY_IN_USE;
     }
     if (c->op != MQTT_OP_SHARE) return mqtt_record_change(m, port, c, effects);
     struct queue *q = queue_find(m, c->queue);
@@ -250,9 +168,11 @@ void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct
         mqtt_retained_fetch(m, port, command->number, &c, effects);
     } else {
         uint8_t code = apply_plain(m, port, &c, effects);
-        uint64_t pending = c.op == MQTT_OP_PENDING ? mqtt_pending(m, c.number) : 0;
+        struct mqtt_backlog backlog = {0};
+        if (c.op == MQTT_OP_PENDING) backlog = mqtt_backlog_of(m, c.vhost_id, c.number);
         if (mqtt_op_is_replied(c.op))
-            port_table_reply(port_base_of(port), command->number, code, pending, 0, (struct slice){0}, effects);
+            port_table_reply(port_base_of(port), command->number, code, backlog.all, backlog.relayed, (struct slice){0},
+                             effects);
         else if (code) port_table_refuse(port_base_of(port), command->number, effects);
     }
 }

@@ -6,6 +6,7 @@ static void open_state(struct queue_machine *m)
     CHECK(!m->mqtt);
     m->mqtt = mem_zalloc(sizeof *m->mqtt);
     list_init(&m->mqtt->vhost_order);
+    list_init(&m->mqtt->fences.order);
 }
 
 static bool exists(const struct queue_machine *m)
@@ -143,4 +144,6 @@ const struct machine_part mqtt_part = {
     .add_metrics = add_metrics,
     .blocks[BLOCK_MQTT] = {SECTION_MQTT, exists, encode, mqtt_state_restore, digest},
     .blocks[BLOCK_RETAINED_MARK] = {SECTION_RETAINED_MARK, has_mark, NULL, restore_mark, digest_mark},
+    .blocks[BLOCK_MQTT_FENCES] = {SECTION_MQTT_FENCES, mqtt_fences_exist, NULL, mqtt_fences_restore,
+                                  mqtt_fences_encode},
 };

@@ -11,6 +11,7 @@
 #include "base/map.h"
 #include "base/sorted_set.h"
 #include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/mqtt/mqtt_fence.h"
 #include "node/queue/machine/mqtt_command.h"
 
 /* These are replicated behaviour, so they change only with the feature level. */
@@ -20,7 +21,9 @@ enum {
     MQTT_FETCH_EXAMINED_MAX = 8192,     /* topics that one MQTT_OP_FETCH compares */
     MQTT_FETCH_COPIES_MAX = 1024,       /* and messages that it copies */
     MQTT_FETCH_BACKLOG_MAX = 16384,     /* messages on their way to a queue, beyond which it copies none */
-    MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost that a group has yet to forward */
+    MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost to forward, beyond which long lanes get no more */
+    MQTT_PENDING_TOTAL_MAX = 1 << 20,   /* and beyond which all publishes are refused */
+    MQTT_CONFIRMED_EARLY_MAX = 2048,    /* messages of one publisher that are confirmed before they are forwarded */
     MQTT_SHARE_MEMBERS_MAX = 1024,      /* of a shared subscription; further ones count as one that never leaves */
 };
 
@@ -85,6 +88,7 @@ struct mqtt_state {
     struct mqtt_timer **timers; /* heap */
     size_t timer_count, timer_capacity;
     struct map_u64 pending; /* By publisher and by vhost: a uint64_t that counts forwarded messages. Derived. */
+    struct mqtt_fences fences;
 };
 
 /* --- mqtt_state.c --- */
@@ -95,12 +99,9 @@ void mqtt_state_close(struct queue_machine *m);
 void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                 struct effects *effects);
 
-/* Sends a message on to its exchange or, with PENDING_MQTT_RETAINING, to the retained messages. Takes a reference. */
-void mqtt_forward(struct queue_machine *m, uint8_t reason, struct slice vhost, uint64_t vhost_id,
-                  const struct stored *content, struct effects *effects);
-
-/* Returns how many messages of a publisher are pending. */
-uint64_t mqtt_pending(const struct queue_machine *m, uint64_t publisher);
+/* Makes the message its topic's retained one, and takes a reference. Returns false if it exceeds the limits. */
+bool mqtt_retain(struct queue_machine *m, struct mqtt_vhost *v, const struct mqtt_details *details,
+                 const struct stored *content, uint64_t ttl_ms);
 
 /* Returns the vhost's state. If there is none, it creates that or returns NULL. */
 struct mqtt_vhost *mqtt_vhost_find(struct queue_machine *m, struct slice name, uint64_t id, bool creates);
@@ -118,7 +119,28 @@ void mqtt_timer_set(struct queue_machine *m, struct mqtt_timer *timer, uint64_t 
 uint64_t mqtt_timers_time(const struct mqtt_state *state);
 void mqtt_timers_run(struct queue_machine *m, struct effects *effects);
 
+/* --- mqtt_publish.c --- */
+
+struct mqtt_backlog {
+    uint64_t all;
+    uint64_t relayed; /* Those that the group of the retained messages will forward to their queues. */
+};
+enum mqtt_congestion { MQTT_NOT_CONGESTED, MQTT_TARGET_CONGESTED, MQTT_VHOST_CONGESTED };
+
+/* Returns how many messages of a publisher the group has yet to forward. */
+struct mqtt_backlog mqtt_backlog_of(const struct queue_machine *m, uint64_t vhost_id, uint64_t publisher);
+/* Returns whether the group can take another message for the queues whose varint IDs are in `targets`. */
+enum mqtt_congestion mqtt_congestion_of(const struct queue_machine *m, uint64_t vhost_id, struct slice targets);
+/* Forwards a copy of the session's will, which must be well-formed. */
+void mqtt_forward_will(struct queue_machine *m, const struct mqtt_record *s, struct effects *effects);
+
 /* --- mqtt_record.c --- */
+
+/* Returns the key of the client's fences. */
+static inline uint64_t mqtt_record_key(const struct mqtt_record *s)
+{
+    return mqtt_client_key(s->timer.vhost->id, buf_slice(&s->client_id));
+}
 
 /* Adds an empty session, or removes one without any effect. Neither changes whether the vhost's state exists. */
 struct mqtt_record *mqtt_record_create(struct mqtt_vhost *v, struct slice client_id, uint64_t serial);

@@ -319,7 +319,8 @@ void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, co
         c.flags &= (uint8_t) ~(ENQUEUE_JUDGED | ENQUEUE_WITH_ACKS); /* as older replicas do */
     bool refused = false;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
-    if (((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
+    bool is_fenced = parsed.mqtt.size && !mqtt_note_arrival(m, parsed.mqtt);
+    if (is_fenced || ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
         (port && port->link.ordered && !link_may_enqueue(m, port, &c, &parsed))) {
         machine_port_refuse(port, command, effects);
         return;
@@ -394,6 +395,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
     struct content parsed;
     if (!command_enqueue_decode(command->payload, &c) || !content_decode(c.content, &parsed)) return false;
     struct stored content = content_in(chunk, &c, &parsed);
+    if (parsed.mqtt.size) mqtt_note_arrival(m, parsed.mqtt); /* It may be confirmed, so no fence stops it. */
     if (!q) {
         if (!c.marks.store_count || c.marks.half.verb) return false;
         keep(m, NULL, &c, &content, &parsed, effects);
