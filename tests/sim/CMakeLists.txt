@@ -11,7 +11,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/amqp10_message.c swarm/temporary.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
-    mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
+    mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session)
 
 add_executable(warren-sim main.c bug_search.c swarm/run.c swarm/scenarios.c)

@@ -12,7 +12,7 @@
 #include "router/route.h"
 
 enum {
-    FORWARD_WINDOW = 256,        /* messages that are routed with one entry, and messages in one batch */
+    FORWARD_WINDOW = 4096,       /* messages that are routed with one entry, and messages in one batch */
     FORWARD_BYTES_MAX = 4 << 20, /* contents on their way to one group; one message may always go */
     FORWARD_REPEAT_MS = 1000,    /* a proposal or a batch without a result is repeated after this long */
 };

@@ -20,6 +20,8 @@ enum {
     SILENCES_MAX = 3,            /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,          /* a deleted queue whose group has had no leader for this long is not asked any more */
     SHARE_MISSES_MAX = 32,       /* other lanes that are compared in vain before a batch goes without the rest */
+    BATCH_ASSURED = 256,         /* messages that a batch may have, however many lanes there are */
+    BATCHES_SHARED = 16384,      /* further messages, which the lanes divide among themselves */
     BATCH_OVERHEAD = 256         /* bytes that a batch counts for besides its contents */
 };
 
@@ -223,9 +225,11 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_close(&message);
 }
 
-static uint32_t batch_limit(const struct sending_lane *lane)
+/* A target applies a shared batch once for each queue, so many lanes need smaller batches. */
+static uint32_t batch_limit(const struct host *h, const struct sending_lane *lane)
 {
-    return lane->repeats ? 1 : lane->batch_max;
+    uint32_t share = BATCH_ASSURED + (uint32_t)(BATCHES_SHARED / h->forwarding.sending.lanes.count);
+    return lane->repeats ? 1 : lane->batch_max < share ? lane->batch_max : share;
 }
 
 /* Begins to read what the lane's next batch needs from segments. */
@@ -233,7 +237,7 @@ static void request_contents(struct host *h, const struct sending_lane *lane)
 {
     struct slice details;
     uint64_t after = lane->taken;
-    for (uint32_t count = 0; count < batch_limit(lane); count++) {
+    for (uint32_t count = 0; count < batch_limit(h, lane); count++) {
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
         if (!content_reader_request(&peer_of(h, lane)->reader, h, &h->answers.items[0])) break;
@@ -249,7 +253,7 @@ static void fill_batch(struct host *h, const struct sending_lane *lane, struct b
     struct slice details, content;
     if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane);
     if (content_reader_is_busy(&peer->reader)) return;
-    for (uint64_t after = lane->taken; batch->commands.count < batch_limit(lane); after = batch->number) {
+    for (uint64_t after = lane->taken; batch->commands.count < batch_limit(h, lane); after = batch->number) {
         if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;

@@ -30,6 +30,13 @@ struct dead_letter {
     unsigned pending; /* target groups that have not applied it */
 };
 
+enum { LEGACY_WINDOW = 256 }; /* The targets remember only PORT_REFUSED_KEPT_OF_GROUP refusals. */
+
+static uint32_t window(const struct host *h)
+{
+    return bound_or(queue_machine_bounds(h->queues)->forward_window, LEGACY_WINDOW);
+}
+
 static void drop(struct dead_letter *d)
 {
     list_remove(&d->link);
@@ -119,7 +126,7 @@ static uint64_t window_end(const struct host *h)
 {
     uint64_t first = queue_machine_first_unrouted(h->queues), last = queue_machine_legacy_number(h->queues);
     if (first > last || first == UINT64_MAX) return 0;
-    return last - first < forward_window(h) ? last : first + forward_window(h) - 1;
+    return last - first < window(h) ? last : first + window(h) - 1;
 }
 
 static bool may_take_up(const struct host *h)
@@ -132,7 +139,7 @@ static void take_up_more(struct host *h)
     if (!window_end(h)) h->dead_letter_wake = false;
     if (!may_take_up(h)) return;
     effects_clear(&h->answers);
-    queue_machine_dead_letters(h->queues, h->dead_letter_cursor, forward_window(h), &h->answers);
+    queue_machine_dead_letters(h->queues, h->dead_letter_cursor, window(h), &h->answers);
     if (!h->answers.count) h->dead_letter_wake = false;
     for (size_t i = 0; i < h->answers.count && may_take_up(h); i++) {
         if (h->answers.items[i].number <= window_end(h)) take_up(h, &h->answers.items[i]);

@@ -24,8 +24,8 @@ enum mqtt_op {
     /* REPLY_IN_USE unless the group can forward a message to the queues in `data`, and a retained message of `number`
      * bytes for the topic `name`, if there is one, is within `limits`. */
     MQTT_OP_FITS,
-    /* Replies in `a` how many messages of the publisher `number` the group has yet to forward, and in `b` how many of them
-     * it relays. `queue` and `generation` are a struct mqtt_stamp, which raises the fence. REPLY_EXCLUSIVE: it is higher. */
+    /* Replies in `a` how many messages of the publisher `number` the group has yet to forward, and in `b` MQTT_BACKLOG_
+     * flags. `queue` and `generation` are a struct mqtt_stamp, which raises the fence. REPLY_EXCLUSIVE: it is higher. */
     MQTT_OP_PENDING,
     /* Sets the session's expiry, and with MQTT_DROPS_WILL discards its will. With MQTT_LEAVES the client then goes
      * offline; `number` is the last delivery that it was sent. */
@@ -50,6 +50,10 @@ enum {
     MQTT_CONNECTED_PENDING = 2,    /* See MQTT_OP_PENDING. */
     MQTT_CONNECTED_LOW_IDS = 4,    /* Since a fork, only the packet IDs that CONNECT has released are safe at QoS 2. */
     MQTT_CONNECTED_UNDRAINED = 64, /* The previous connection has ended without MQTT_IS_DRAINED, or with a will. */
+};
+enum {
+    MQTT_BACKLOG_TO_QUEUES = 1, /* The group forwards messages of the publisher to their queues. */
+    MQTT_BACKLOG_RELAYED = 2,   /* It has some that the group of the retained messages is to forward. */
 };
 
 /* As the value of ENQUEUE_STORE_RETAINED: the message replaces no other, and is not sent to current subscribers. */

@@ -146,14 +146,15 @@ static void receive_on_former(void *owner, const struct packet_seen *p)
     d->former_qos = p->qos;
 }
 
-/* None of this may have an effect, so the transcript does not excuse it. */
+/* None of this may have an effect, except for a publish below QoS 2 that precedes all of the new connection's. */
 static void act_on_former(struct device *d)
 {
     struct buf *out = &d->former->input;
     uint8_t version = d->plan.version;
     /* Half of the time, it is the only filter for its topic, so that its loss shows. */
     enum filter filter = (enum filter)DRAW(d->s->random, FILTER_B, (int64_t)random_below(d->s->random, FILTERS));
-    int64_t action = DRAW(d->s->random, FORMER_UNSUBSCRIBES, (int64_t)random_below(d->s->random, FORMER_ACTIONS));
+    int64_t action =
+        DRAW(d->s->random, FORMER_UNSUBSCRIBES, FORMER_PUBLISHES, (int64_t)random_below(d->s->random, FORMER_ACTIONS));
     d->former_has_acted = true;
     world_say(d->s->w, "MQTT connection %u acts after its takeover: %u, filter %s", d->former->record->number,
               (unsigned)action, filter_text(filter));
@@ -163,8 +164,7 @@ static void act_on_former(struct device *d)
     if (action == FORMER_ENDS_SESSION) packets_put_disconnect(out, version == MQTT_5);
     if (action != FORMER_PUBLISHES) return;
     struct transcript_message *m = traffic_draw_message(d, d->former->record);
-    m->qos = 2;
-    m->is_fenced = true;
+    m->is_fenced = m->qos == 2;
     m->body_bytes += sizeof m->id;
     packets_put_publish(out, version, m, FORMER_ID, false);
 }

@@ -152,7 +152,7 @@ bool fleet_judge(struct fleet *f, struct finding *finding)
     const struct transcript *t = &f->transcript;
     struct verdict *v = &f->verdict;
     if (model_check_sessions(t, v) && model_check_wills(t, v) && model_check_deliveries(t, v) &&
-        model_check_retained(t, v))
+        model_check_publishers(t, v) && model_check_retained(t, v))
         return true;
     transcript_print_client(t, v->client_id, stdout);
     if (v->message && v->message->connection->client_id != v->client_id)

@@ -46,6 +46,14 @@ bool model_subscription_explains(const struct transcript_subscription *s, const 
 /* Returns whether the broker may have taken the message more than once. */
 bool model_may_repeat(const struct transcript *t, const struct transcript_message *m);
 
+/* --- model_order.c --- */
+
+/* Returns whether one client ID has made its last attempt to publish `a` before its first for `b`. */
+bool model_precedes(const struct transcript_message *a, const struct transcript_message *b);
+
+/* No message or will reaches a subscriber after one that it precedes. */
+bool model_check_publishers(const struct transcript *t, struct verdict *v);
+
 /* --- model_retained.c --- */
 
 /* A new subscription gets the last retained message of each topic, and never an older one after a newer one. */

@@ -72,8 +72,6 @@ static bool comes_before(const struct transcript_message *a, const struct transc
 {
     if (a->connection->client_id != b->connection->client_id || b->is_will || b->topic == TOPIC_WORK) return false;
     if (a->is_will) return b->connection->number > a->connection->number && !a->connection->will_delay_s;
-    /* docs/use/mqtt.md promises the order of one connection. A later one does not wait for a retained message. */
-    if (a->retain && !b->retain && a->last_connection != b->last_connection) return false;
     return a->id < b->id;
 }
 

@@ -27,7 +27,9 @@ static uint64_t written_by_ms(const struct transcript *t, const struct transcrip
 static bool replaces(const struct transcript *t, const struct transcript_message *newer,
                      const struct transcript_message *m, uint64_t written_ms)
 {
-    if (!newer->retain || newer->topic != m->topic || newer->id <= m->id || newer->is_will) return false;
+    if (!newer->retain || newer->topic != m->topic || newer->is_will) return false;
+    if (model_precedes(m, newer)) return true;
+    if (newer->id <= m->id) return false;
     if (written_ms < newer->sent_ms) return true;
     return m->acked_ms != NEVER && newer->connection == m->connection && newer->qos == m->qos &&
            !model_may_repeat(t, m);
@@ -38,7 +40,7 @@ static const struct transcript_message *find_newer(const struct transcript *t, c
                                                    uint64_t at_ms)
 {
     uint64_t written_ms = written_by_ms(t, m);
-    for (size_t i = m->id; i < t->message_count && t->messages[i]->sent_ms < at_ms; i++)
+    for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms < at_ms; i++)
         if (replaces(t, t->messages[i], m, written_ms) && stored_by_ms(t, t->messages[i]) < at_ms)
             return t->messages[i];
     return NULL;
@@ -54,7 +56,7 @@ static bool check_copy(const struct transcript *t, const struct transcript_deliv
     if (newer) return verdict_report(v, client_id, m, newer, "gets the outdated retained message %u", m->id);
     if (d->dup || !d->qos) return true; /* It may have come before, in its proper place. */
     uint64_t written_ms = written_by_ms(t, m);
-    for (size_t i = m->id; i < t->message_count; i++) {
+    for (size_t i = 0; i < t->message_count; i++) {
         if (!replaces(t, t->messages[i], m, written_ms)) continue;
         FOR_DELIVERIES_OF(before, t->messages[i])
         if (before->connection->client_id == client_id && before->sequence < d->sequence && before->forks == d->forks)

@@ -1,5 +1,4 @@
-/* PUBACK, PUBREC and PUBCOMP, which leave in the order of the client's packets (section 4.6), and the order of the
- * client's messages in their queues. */
+/* PUBACK, PUBREC and PUBCOMP, which leave in the order of the client's packets (section 4.6). */
 #include "node/protocols/mqtt/session/session_internal.h"
 
 void mqtt_expect_answer(struct mqtt_session *s, struct mqtt_answer answer)
@@ -80,29 +79,4 @@ void mqtt_reset_publisher(struct mqtt_session *s)
     publisher_init(&s->publisher, &s->principal, s->channel, MQTT_CHANNEL, &s->stats, &s->counts);
     confirms_enable(&s->publisher.confirms);
     s->inbound.last_tag = s->inbound.check_at_ms = 0;
-}
-
-/* Messages on one path keep their order, so they are pipelined. Before the path changes, the groups on the old one are
- * asked until they have forwarded all. A queue that stays full or unreachable delays the client only once. */
-enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path)
-{
-    struct mqtt_inbound *in = &s->inbound;
-    struct mqtt_request *r = &s->request;
-    if (in->path == path) return MQTT_DONE;
-    if (confirms_outstanding(&s->publisher.confirms)) return MQTT_BLOCKED;
-    if (r->asked_pending) {
-        uint8_t asked = in->path & MQTT_VIA_SESSION ? MQTT_VIA_SESSION : MQTT_VIA_RETAINED;
-        r->asked_pending = false;
-        if (r->reply.a && !(in->stuck & asked) && mqtt_retry_later(s)) return MQTT_AGAIN;
-        in->stuck = r->reply.a ? in->stuck | asked : in->stuck & ~asked;
-        mqtt_stop_retrying(s);
-        in->path = in->path & MQTT_VIA_SESSION ? in->path & MQTT_VIA_RETAINED : MQTT_DIRECT;
-    }
-    if (in->path == MQTT_DIRECT || in->path == path) {
-        in->path = path;
-        return MQTT_DONE;
-    }
-    r->asked_pending = true;
-    return mqtt_ask(s, in->path & MQTT_VIA_SESSION ? s->group : mqtt_retained_group(s),
-                    &(struct command_mqtt){.op = MQTT_OP_PENDING, .number = s->client_hash});
 }

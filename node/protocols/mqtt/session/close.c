@@ -13,6 +13,7 @@ enum {
 static void leave_record(struct mqtt_session *s)
 {
     bool has_deliveries = s->expiry_s && mqtt_consumer_of(s, (struct slice){0});
+    if (mqtt_order_is_drained(s)) s->leaving_flags |= MQTT_IS_DRAINED;
     if (!s->group || (!s->leaving_flags && !has_deliveries)) return;
     if (topology_level(access_topology(&s->principal)) < LEVEL_OLDEST_PEER) return; /* The site has become a standby. */
     struct command_mqtt update = {.op = MQTT_OP_UPDATE,

@@ -155,10 +155,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
     s->sending.has_low_ids = reply->a & MQTT_CONNECTED_LOW_IDS;
     s->request.queue = reply->b;
-    /* The will of the previous connection must not follow this one's first message. If that will was retained, it may
-     * have left the session's group without having reached its queues. */
-    if (c->has_will && c->will.retain) s->inbound.path = MQTT_VIA_RETAINED;
-    if (reply->a & MQTT_CONNECTED_PENDING) s->inbound.path = MQTT_VIA_SESSION | MQTT_VIA_RETAINED | MQTT_VIA_UNKNOWN;
+    mqtt_order_begin(s, reply->a, c->has_will && c->will.retain);
     s->conn.phase_ends_ms = UINT64_MAX; /* There may be many subscriptions, and each request has its own timeout. */
     return go_to(s, RESTORE);
 }

@@ -1,7 +1,8 @@
 /* PUBLISH and PUBREL from the client.
  *
  * A message goes straight to its queues, unless it has QoS 2 or is retained. Then the Raft group of the session or of the
- * retained messages takes it together with that state, and forwards it (docs/internals/forwarding.md). */
+ * retained messages takes it together with that state, and forwards it (docs/internals/forwarding.md). order.c can
+ * send other messages the same way. */
 #include "node/protocols/mqtt/codec/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
 
@@ -25,6 +26,7 @@ void mqtt_make_content(struct mqtt_session *s, const struct mqtt_message *m, str
     struct buf *stored = &s->stored;
     struct mqtt_details details = {
         .qos = m->qos, .retain = m->retain, .publisher = s->client_hash, .limits = settings->retained};
+    details.stamp = mqtt_stamp_of(s);
     if (m->retain || key.size != m->topic.size || memchr(m->topic.data, '.', m->topic.size)) details.topic = m->topic;
     buf_clear(stored);
     mqtt_convert_annotated(stored, m, settings->key_style,
@@ -58,29 +60,89 @@ static enum mqtt_progress refuse(struct mqtt_session *s, const struct mqtt_packe
     return MQTT_DONE;
 }
 
-/* The session's group cannot refuse a message once it has recorded its ID, so the retained store is asked first. */
-static enum mqtt_progress ask_if_it_fits(struct mqtt_session *s, const struct mqtt_message *m,
-                                         const struct content *content)
+/* A group that forwards the message refuses it only if one of these queues has too long a backlog there. */
+static struct slice list_targets(const struct mqtt_session *s, const struct route *route, struct buf *space)
 {
-    struct command_mqtt command = {
-        .op = MQTT_OP_FITS, .name = m->topic, .number = content_size(content), .limits = s->settings->retained};
-    s->request.step = ASKED_IF_IT_FITS;
-    return mqtt_ask(s, mqtt_retained_group(s), &command);
+    if (!route->count || !mqtt_stamp_of(s).generation) return slice_str("");
+    for (size_t i = 0; i < route->count; i++) buf_put_varint(space, route->targets[i].queue);
+    return buf_slice(space);
 }
 
-static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, struct publish_plan *plan)
+static bool takes_retained_space(const struct mqtt_message *m)
+{
+    return m->retain && m->payload.size;
+}
+
+/* The group of the retained messages cannot refuse what the session's group has taken, so it is asked first. */
+static bool must_ask_if_it_fits(const struct mqtt_session *s, const struct mqtt_message *m)
+{
+    uint8_t path = s->inbound.order.path;
+    if (s->request.step != SEND || !(path & MQTT_VIA_SESSION)) return false;
+    return takes_retained_space(m) || (path == MQTT_VIA_BOTH && !m->retain);
+}
+
+static enum mqtt_progress ask_if_it_fits(struct mqtt_session *s, const struct mqtt_message *m,
+                                         const struct outgoing *message)
+{
+    struct buf targets = {0};
+    struct command_mqtt command = {.op = MQTT_OP_FITS,
+                                   .number = content_size(&message->publish.content),
+                                   .limits = s->settings->retained,
+                                   .data = list_targets(s, message->route, &targets)};
+    if (takes_retained_space(m)) command.name = m->topic;
+    s->request.step = ASKED_IF_IT_FITS;
+    mqtt_ask(s, mqtt_retained_group(s), &command);
+    buf_close(&targets);
+    return MQTT_AGAIN;
+}
+
+/* Returns the store of the first group on the path. */
+static struct route_store store_for(const struct mqtt_session *s, const struct mqtt_packet *p, uint8_t path)
 {
     const struct mqtt_message *m = &p->message;
-    struct route_store store = {.group = s->group, .kind = ROUTE_STORE_ONCE, .length = p->id, .owner = s->vhost_id};
-    bool is_unheard = m->qos == 1 && route_goes_nowhere(plan->message.route);
-    if (path_of(m) == MQTT_VIA_RETAINED)
-        store =
-            (struct route_store){.group = mqtt_retained_group(s), .kind = ROUTE_STORE_RETAINED, .owner = s->vhost_id};
-    if (path_of(m) != MQTT_DIRECT) publish_redirect(plan, store);
+    uint32_t mode = mqtt_order_is_mixing(s) ? MQTT_CONFIRMS_EARLY : 0;
+    if (path == MQTT_VIA_RETAINED)
+        return (struct route_store){mqtt_retained_group(s), ROUTE_STORE_RETAINED, mode, .owner = s->vhost_id};
+    if (m->qos == 2) mode |= p->id;
+    if (path == MQTT_VIA_BOTH && !m->retain) mode |= MQTT_RELAYS;
+    if (path == MQTT_VIA_SESSION && m->retain) mode |= MQTT_STORES_APART;
+    return (struct route_store){s->group, ROUTE_STORE_ONCE, mode, .owner = s->vhost_id};
+}
+
+static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, struct publish_plan *plan, uint8_t path)
+{
+    const struct mqtt_message *m = &p->message;
+    const struct route *route = plan->message.route;
+    struct buf targets = {0};
+    bool is_unheard = m->qos == 1 && route_goes_nowhere(route);
+    if (path != MQTT_DIRECT) {
+        publish_redirect(plan, store_for(s, p, path));
+        plan->store.exchange = list_targets(s, route, &targets);
+    }
     if (m->qos == 2) mqtt_ids_add(&s->inbound.received, p->id);
     s->inbound.requested += m->qos > 0;
     mqtt_expect_answer(s, answer_to(p, is_unheard ? MQTT_NO_SUBSCRIBERS : MQTT_SUCCESS));
     publish_send(&s->publisher, &plan->message, s->conn.now_ms);
+    buf_close(&targets);
+}
+
+static enum mqtt_progress send_in_order(struct mqtt_session *s, const struct mqtt_packet *p, struct publish_plan *plan)
+{
+    const struct outgoing *message = &plan->message;
+    uint8_t usual = path_of(&p->message);
+    if (usual == MQTT_DIRECT && !message->route->count && !message->route->store_count) {
+        send_planned(s, p, plan, MQTT_DIRECT); /* It goes nowhere, so it overtakes nothing. */
+        return MQTT_DONE;
+    }
+    /* A forwarded message is not deduplicated by its sequence number. */
+    bool has_sequence = message->publish.marks && message->publish.marks->producer.size;
+    uint8_t wanted = usual != MQTT_DIRECT || has_sequence ? usual : mqtt_order_plain_path(s);
+    enum mqtt_progress progress = s->request.step == SEND ? mqtt_await_order(s, wanted) : MQTT_DONE;
+    if (progress != MQTT_DONE) return progress;
+    if (must_ask_if_it_fits(s, &p->message)) return ask_if_it_fits(s, &p->message, message);
+    mqtt_order_note_sent(s, usual);
+    send_planned(s, p, plan, s->inbound.order.path);
+    return MQTT_DONE;
 }
 
 static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_packet *p, struct slice key)
@@ -90,7 +152,6 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
     struct publish_plan plan;
     struct refusal refusal;
     struct content content;
-    enum mqtt_progress progress = MQTT_DONE;
     /* An outdated topology may lack the binding of a subscriber that already has its SUBACK. */
     if ((m->qos || m->retain) && access_when_current(&s->principal, RULE_DONE) == RULE_WAIT) {
         access_wait(&s->principal);
@@ -103,9 +164,7 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
     enum rule_result result = publish_prepare(&s->publisher, &request, s->conn.now_ms, &plan, &refusal);
     if (result != RULE_DONE) return result == RULE_WAIT ? mqtt_follow(s, result, &refusal) : refuse(s, p, &refusal);
     plan.message.publish.content.mqtt = content.mqtt;
-    if (m->qos == 2 && m->retain && m->payload.size && s->request.step == SEND)
-        progress = ask_if_it_fits(s, m, &content);
-    else send_planned(s, p, &plan);
+    enum mqtt_progress progress = send_in_order(s, p, &plan);
     publish_plan_close(&plan);
     return progress;
 }
@@ -118,8 +177,6 @@ static bool is_settled_at_qos_2(struct mqtt_session *s, const struct mqtt_packet
     else if (s->version == MQTT_5 && mqtt_ids_count(&s->inbound.received) >= MQTT_OUR_RECEIVE_MAXIMUM)
         mqtt_fail(s, MQTT_RECEIVE_MAXIMUM_EXCEEDED, "the client has more than %d unreleased messages",
                   MQTT_OUR_RECEIVE_MAXIMUM);
-    else if (s->request.step == ASKED_IF_IT_FITS && s->request.reply.code != REPLY_OK)
-        mqtt_answer_in_turn(s, answer_to(p, MQTT_QUOTA_EXCEEDED));
     else return false;
     return true;
 }
@@ -137,8 +194,9 @@ enum mqtt_progress mqtt_on_publish(struct mqtt_session *s, const struct mqtt_pac
     if (publish_check_size(&s->principal, p.message.payload.size, &refusal) != RULE_DONE)
         return mqtt_fail(s, MQTT_TOO_LARGE, "%s", refusal_reason(&refusal));
     if (p.message.qos == 2 && is_settled_at_qos_2(s, &p)) return MQTT_DONE;
-    enum mqtt_progress progress = mqtt_await_order(s, path_of(&p.message));
-    return progress == MQTT_DONE ? publish(s, &p, key) : progress;
+    if (s->request.step == SEND || s->request.reply.code == REPLY_OK) return publish(s, &p, key);
+    mqtt_answer_in_turn(s, answer_to(&p, MQTT_QUOTA_EXCEEDED));
+    return MQTT_DONE;
 }
 
 /* PUBCOMP lets the client use the ID again, also on another connection, so it waits for the commit. */

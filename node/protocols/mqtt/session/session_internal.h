@@ -16,6 +16,7 @@
 #include "node/protocols/mqtt/codec/lists.h"
 #include "node/protocols/mqtt/codec/packet.h"
 #include "node/protocols/mqtt/codec/topic.h"
+#include "node/protocols/mqtt/session/order.h"
 #include "node/protocols/mqtt/session/session.h"
 #include "node/queue/machine/effect.h"
 
@@ -63,14 +64,6 @@ struct mqtt_request {
     char *refusal; /* Why the connection ends after SUBACK, or unless CONNECT takes over; NULL: it does not. */
 };
 
-/* The Raft groups that a published message passes before its queues, as bits. */
-enum mqtt_path {
-    MQTT_DIRECT = 0,
-    MQTT_VIA_SESSION = 1,
-    MQTT_VIA_RETAINED = 2,
-    MQTT_VIA_UNKNOWN = 4, /* The messages are those of an earlier connection. */
-};
-
 /* What the client gets when a PUBLISH or PUBREL is complete. */
 struct mqtt_answer {
     uint16_t id;
@@ -84,8 +77,7 @@ struct mqtt_inbound {
     uint64_t check_at_ms;          /* When to look for publishes that have timed out; 0: never. */
     uint64_t requested, confirmed; /* Publishes above QoS 0. */
     struct buf received;           /* The IDs of QoS 2 messages that the client has not released. */
-    uint8_t path;                  /* Of the messages that may not be in their queues yet. */
-    uint8_t stuck;                 /* The groups, as bits of a path, whose messages have been waited for in vain. */
+    struct mqtt_order order;
 };
 
 /* The topics of the aliases from 1 on. An unused one is empty. */
@@ -117,7 +109,7 @@ struct mqtt_flight {
     uint64_t tag; /* In the session's `deliveries`; 0: it was not delivered on this connection. */
     uint64_t dseq, place;
     uint16_t id;
-    uint8_t state; /* enum mqtt_flight_state */
+    uint8_t state;        /* enum mqtt_flight_state */
     uint8_t recorded_qos; /* With which the record has the ID; 0: it does not have it. */
     bool is_shared;
 };
@@ -279,8 +271,24 @@ void mqtt_flush_answers(struct mqtt_session *s);
 void mqtt_check_publishes(struct mqtt_session *s);
 /* Sets up the publisher, or frees its memory if nothing is outstanding. */
 void mqtt_reset_publisher(struct mqtt_session *s);
-/* A step that returns MQTT_DONE once a message that takes `path` can overtake none of the client's earlier ones. */
-enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t path);
+
+/* --- order.c. `usual` is the enum mqtt_path that a message needs for its QoS and its retain flag. --- */
+
+/* Continues after the client's previous connection, as the MQTT_CONNECTED_ flags describe it. */
+void mqtt_order_begin(struct mqtt_session *s, uint64_t connected_flags, bool has_retained_will);
+/* Returns the stamp for the connection's messages. It is empty before CONNECT is committed, and during an upgrade. */
+struct mqtt_stamp mqtt_stamp_of(const struct mqtt_session *s);
+/* Returns the best path for a message that is not retained and has a QoS below 2. */
+uint8_t mqtt_order_plain_path(const struct mqtt_session *s);
+/* A step that returns MQTT_DONE once a message can take `inbound.order.path` and overtake none of the client's earlier
+ * ones. That is the `wanted` path, unless those are stuck on another. */
+enum mqtt_progress mqtt_await_order(struct mqtt_session *s, uint8_t wanted);
+/* Counts a message that has been sent after that step. */
+void mqtt_order_note_sent(struct mqtt_session *s, uint8_t usual);
+/* Returns whether the client changes between kinds of messages too often to wait at each change. */
+bool mqtt_order_is_mixing(const struct mqtt_session *s);
+/* Returns whether the connection may leave with MQTT_IS_DRAINED. */
+bool mqtt_order_is_drained(const struct mqtt_session *s);
 
 /* --- aliases.c --- */
 

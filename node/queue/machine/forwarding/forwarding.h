@@ -68,7 +68,7 @@ bool pending_describe_unrouted(const struct queue_machine *m, struct visited_mes
 /* Returns the le64 targets that are decided and still lack the message. The result borrows from `targets`. */
 struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets);
 
-enum { FORWARD_LONG_LANE = 8192 /* messages; replicated behaviour */ };
+enum { FORWARD_LONG_LANE = 16384 /* messages; replicated behaviour */ };
 /* Returns whether at least so many routed messages wait for the target. */
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
 /* Returns the last number that was given to a message. */

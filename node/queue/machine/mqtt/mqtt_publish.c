@@ -13,9 +13,10 @@ static uint64_t key_of_vhost(uint64_t id)
     return ~id;
 }
 
-static uint64_t key_of_publisher(uint64_t vhost_id, uint64_t publisher, bool is_relayed)
+/* `way` is one of the MQTT_BACKLOG_ flags, or 0 for departures. */
+static uint64_t key_of_publisher(uint64_t vhost_id, uint64_t publisher, uint8_t way)
 {
-    return publisher ^ hash_u64(vhost_id << 1 | is_relayed);
+    return publisher ^ hash_u64(vhost_id << 2 | way);
 }
 
 static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending)
@@ -32,10 +33,12 @@ static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending
 
 void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
 {
+    if (d->kind == PENDING_MQTT_DEPARTURE)
+        count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, 0), is_pending);
     if (pending_kind_of(d->kind)->origin != PENDING_FROM_MQTT || d->kind == PENDING_MQTT_COPY) return;
-    bool is_relayed = d->kind == PENDING_MQTT_RETAINING;
+    uint8_t way = d->kind == PENDING_MQTT_RETAINING ? MQTT_BACKLOG_RELAYED : MQTT_BACKLOG_TO_QUEUES;
     count_pending(&m->mqtt->pending, d->details.publisher, is_pending); /* Older entries ignore the vhost. */
-    count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, is_relayed), is_pending);
+    count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, way), is_pending);
     count_pending(&m->mqtt->pending, key_of_vhost(d->owner), is_pending);
 }
 
@@ -48,8 +51,13 @@ static uint64_t count_of(const struct queue_machine *m, uint64_t key)
 struct mqtt_backlog mqtt_backlog_of(const struct queue_machine *m, uint64_t vhost_id, uint64_t publisher)
 {
     if (!machine_has(m, SINCE_MQTT_ORDER)) return (struct mqtt_backlog){count_of(m, publisher), 0};
-    uint64_t relayed = count_of(m, key_of_publisher(vhost_id, publisher, true));
-    return (struct mqtt_backlog){relayed + count_of(m, key_of_publisher(vhost_id, publisher, false)), relayed};
+    struct mqtt_backlog backlog = {0};
+    for (unsigned way = 0; way <= MQTT_BACKLOG_RELAYED; way++) {
+        uint64_t count = count_of(m, key_of_publisher(vhost_id, publisher, (uint8_t)way));
+        backlog.all += count;
+        if (count) backlog.ways |= way;
+    }
+    return backlog;
 }
 
 /* Messages that wait for a full queue stay in memory, and no length limit counts them. */
@@ -161,7 +169,7 @@ void mqtt_forward_will(struct queue_machine *m, const struct mqtt_record *s, str
     CHECK(mqtt_details_read(parts.mqtt, &a.details));
     if (machine_has(m, SINCE_MQTT_ORDER)) {
         struct mqtt_backlog backlog = mqtt_backlog_of(m, a.vhost_id, a.details.publisher);
-        a.mode = backlog.all && !backlog.relayed ? MQTT_STORES_APART : MQTT_RELAYS;
+        a.mode = backlog.ways == MQTT_BACKLOG_TO_QUEUES ? MQTT_STORES_APART : MQTT_RELAYS;
         a.details.stamp = mqtt_fence_departed(m, mqtt_record_key(s));
         mqtt_details_put(&details, &a.details);
         parts.mqtt = buf_slice(&details);

@@ -71,7 +71,7 @@ static void send_departure(struct queue_machine *m, const struct mqtt_record *s,
     d->details.publisher = mqtt_client_hash(buf_slice(&s->client_id));
     buf_put_u8(&details, DEPARTURE_MARK);
     buf_put_le64(&details, d->details.publisher);
-    buf_put_varint(&details, m->mqtt->serial);
+    buf_put_varint(&details, mqtt_generation_next(m));
     content_encode(&encoded, &(struct content){.routing_key = queue,
                                                .properties = slice_of(no_properties, sizeof no_properties),
                                                .mqtt = buf_slice(&details)});

@@ -171,7 +171,7 @@ void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct
         struct mqtt_backlog backlog = {0};
         if (c.op == MQTT_OP_PENDING) backlog = mqtt_backlog_of(m, c.vhost_id, c.number);
         if (mqtt_op_is_replied(c.op))
-            port_table_reply(port_base_of(port), command->number, code, backlog.all, backlog.relayed, (struct slice){0},
+            port_table_reply(port_base_of(port), command->number, code, backlog.all, backlog.ways, (struct slice){0},
                              effects);
         else if (code) port_table_refuse(port_base_of(port), command->number, effects);
     }

@@ -23,7 +23,7 @@ enum {
     MQTT_FETCH_BACKLOG_MAX = 16384,     /* messages on their way to a queue, beyond which it copies none */
     MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost to forward, beyond which long lanes get no more */
     MQTT_PENDING_TOTAL_MAX = 1 << 20,   /* and beyond which all publishes are refused */
-    MQTT_CONFIRMED_EARLY_MAX = 2048,    /* messages of one publisher that are confirmed before they are forwarded */
+    MQTT_CONFIRMED_EARLY_MAX = 8192,    /* messages of one publisher that are confirmed before they are forwarded */
     MQTT_SHARE_MEMBERS_MAX = 1024,      /* of a shared subscription; further ones count as one that never leaves */
 };
 
@@ -123,7 +123,7 @@ void mqtt_timers_run(struct queue_machine *m, struct effects *effects);
 
 struct mqtt_backlog {
     uint64_t all;
-    uint64_t relayed; /* Those that the group of the retained messages will forward to their queues. */
+    unsigned ways; /* MQTT_BACKLOG_ flags */
 };
 enum mqtt_congestion { MQTT_NOT_CONGESTED, MQTT_TARGET_CONGESTED, MQTT_VHOST_CONGESTED };
 

@@ -9,9 +9,12 @@ enum { TEST_VHOST_ID = 5, TEST_RETAINED_MAX = 4, TEST_RETAINED_BYTES_MAX = 400 }
 
 struct test_message {
     const char *topic, *body;
-    bool retain, at_qos_0, is_unlimited;
+    bool retain, at_qos_0;
     uint16_t once;             /* The packet ID of a publish at QoS 2; otherwise 0. */
     uint64_t vhost_id, ttl_ms; /* 0: TEST_VHOST_ID; none. */
+    bool is_unlimited;
+    struct mqtt_stamp stamp;
+    uint8_t target; /* The queue that it is for, below 128; 0: none. */
 };
 
 /* The result borrows from `details`, which the caller closes. */
@@ -23,7 +26,8 @@ static inline struct content test_content(struct test_message m, struct buf *det
                                                      .retain = m.retain,
                                                      .publisher = mqtt_client_hash(slice_str("a")),
                                                      .limits = limits,
-                                                     .topic = slice_str(m.topic)});
+                                                     .topic = slice_str(m.topic),
+                                                     .stamp = m.stamp});
     return (struct content){.exchange = slice_str("amq.topic"),
                             .routing_key = slice_str(m.topic),
                             .properties = slice_of("\0\0", 2),
@@ -37,7 +41,8 @@ static inline void put_mqtt_publish(struct chunk_writer *w, struct test_message 
     struct buf details = {0}, stores = {0};
     struct content content = test_content(m, &details);
     enqueue_store_put(&stores, &(struct enqueue_store){m.once ? ENQUEUE_STORE_ONCE : ENQUEUE_STORE_RETAINED, m.once,
-                                                       slice_str(""), m.vhost_id ? m.vhost_id : TEST_VHOST_ID});
+                                                       slice_of(&m.target, m.target > 0),
+                                                       m.vhost_id ? m.vhost_id : TEST_VHOST_ID});
     struct enqueue_marks marks = {.vhost = slice_str("/"), .store_count = 1, .stores = buf_slice(&stores)};
     command_enqueue_marked_encode(w, 0, 0, 0, m.ttl_ms ? m.ttl_ms : UINT64_MAX, &(uint64_t){0}, 0, &marks, &content);
     buf_close(&details);
