@@ -103,12 +103,12 @@ def pattern_of(call):
 def level_of(call):
     level = call.words[-1]
     if level not in LEVELS:
-        raise Failure(f"level {level} is not supported. Try one of debug, info, warning, error, none")
+        raise Failure(f"level {level} is not supported. Try one of debug, info, warning, error, critical, none")
     return {"level": level, **({"category": call.words[0]} if len(call.words) == 2 else {})}
 
 
 @command("set_log_level", "[<category>] <log_level>", "Sets log level in the running node", CONFIGURATION,
-         (CTL, DIAGNOSTICS), words=(1, 2),
+         (CTL, DIAGNOSTICS), words=(1, 2), check=level_of,
          banner=lambda call: f'Setting log level to "{call.words[-1]}" ...',
          details=[("<log_level>", "debug, info, warning, error or none"),
                   ("<category>", "set the level of one category only: connection, federation, shovel, ra or default (a Warren extension)")],

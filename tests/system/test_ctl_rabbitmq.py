@@ -237,6 +237,7 @@ def comparable(text):
     """Without colours, usage lines (they name our switches), and the order of rows."""
     text = re.sub(r"\x1b\[\d+m", "", text).replace(THEIRS, OURS)
     text = text.partition("\nUsage\n")[0]
+    text = re.sub(r"Warning: not available in Warren: .*", "", text)    # advice that precedes RabbitMQ's error
     text = re.sub(r"\n(,)?(?=\{)", "\n", text)      # rows of JSON: the comma stands before all but the first
     return sorted(line for line in text.splitlines() if line.strip())
 
