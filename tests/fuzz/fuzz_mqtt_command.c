@@ -12,7 +12,7 @@
 enum { PORTS = 4, QUEUES = 3, STEPS_MAX = 256, TIME_SHIFT = 4, TIME_STEP_MS = 100 };
 enum action {
     /* The numbers before these are those of enum mqtt_op. */
-    PUBLISH_KEPT = MQTT_OPS,
+    PUBLISH_KEPT = MQTT_OP_PROGRESS,
     PUBLISH,
     DECLARE,
     ATTACH,
@@ -42,6 +42,7 @@ static void put_operation(struct chunk_writer *w, uint8_t op, uint8_t a, uint8_t
                              .number = b % 8,
                              .name = slice_str(names[a % (op == MQTT_OP_CONNECT ? 2 : 8)])};
     if (op == MQTT_OP_SUBSCRIBE && (a & 8)) c.name = slice_str("$share/g/a");
+    if (op == MQTT_OP_FITS && (a & 128)) c.op = MQTT_OP_PROGRESS + b % (MQTT_OPS - MQTT_OP_PROGRESS);
     put_mqtt(w, c, op == MQTT_OP_CONNECT && (b & 8) ? &will : NULL);
 }
 
@@ -70,7 +71,7 @@ static void put_action(struct chunk_writer *w, uint8_t action, uint8_t a, uint8_
     const struct command_attach attach = {
         .queue = 1 + a % QUEUES, .consumer = 1 + b % 2, .flags = b & 2 ? 0 : ATTACH_MQTT_SESSION | ATTACH_TIME_LEFT};
     const struct command_forget forget = {.vhost = slice_str("/"), .below = TEST_VHOST_ID + a % 3};
-    if (action && action < MQTT_OPS) put_operation(w, action, a, b);
+    if (action && action < PUBLISH_KEPT) put_operation(w, action, a, b);
     else if (action == PUBLISH_KEPT) put_mqtt_publish(w, m);
     else if (action == PUBLISH) command_enqueue_encode(w, 0, 0, 0, UINT64_MAX, &attach.queue, 1, &content);
     else if (action == DECLARE) put_declare(w, attach.queue, b);

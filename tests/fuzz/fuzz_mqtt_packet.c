@@ -3,6 +3,7 @@
  * their way to other protocols and back. The first byte chooses the version and the style of routing keys. */
 #include "node/protocols/mqtt/codec/convert.h"
 #include "node/protocols/mqtt/codec/details.h"
+#include "node/protocols/mqtt/codec/retained_page.h"
 #include "node/protocols/mqtt/codec/topic.h"
 
 static void check_name(struct slice name, unsigned style)
@@ -68,6 +69,14 @@ static void check_packet(const struct mqtt_frame *frame, uint8_t version, unsign
         check_name(filter, style);
 }
 
+static void check_retained(struct slice bytes)
+{
+    struct retained_request request;
+    struct retained_item item;
+    if (retained_request_read(bytes, &request)) CHECK(request.filters.size);
+    for (struct reader r = reader_of(bytes); retained_item_next(&r, &item);) CHECK(item.bytes.size < bytes.size);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct mqtt_frame frame;
@@ -75,6 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t at = 1; at < size && mqtt_frame(slice_of(data + at, size - at), &frame) == MQTT_FRAME_WHOLE;) {
         check_packet(&frame, (uint8_t)(MQTT_3_1 + (data[0] >> 2) % 3), data[0] & 3);
         mqtt_details_read(frame.body, &details);
+        check_retained(frame.body);
         at += frame.size;
     }
     return 0;

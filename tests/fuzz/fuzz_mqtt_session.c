@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 #include "node/protocols/mqtt/codec/packet.h"
+#include "node/protocols/mqtt/codec/retained_page.h"
 #include "node/protocols/mqtt/session/session.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 
@@ -15,6 +16,7 @@ struct fixture {
     uint8_t mode;
     struct buf tags; /* Those of operations that wait for their confirm, oldest first. */
     struct buf output;
+    bool wants_page;
 };
 
 static void fake_mqtt(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
@@ -36,7 +38,41 @@ static void fake_mqtt(void *self, struct backend_channel *c, uint32_t group, con
         reply.text = slice_of(record, sizeof record - 1);
     }
     if (command->op == MQTT_OP_FITS && (f->mode & REFUSES)) reply.code = REPLY_IN_USE;
+    if (command->op == MQTT_OP_BARRIER) reply.a = 1;
     fake_question(&f->h, c, &reply);
+}
+
+static void fake_binding(void *self, struct backend_channel *c, const struct topology_command *command)
+{
+    struct fixture *f = self;
+    struct topology_result result;
+    harness_apply(&f->h, command, &result);
+    session_reply(f->h.session, fake_number(c),
+                  &(struct backend_reply){.reply_code = result.reply_code, .ahead = true});
+}
+
+static void fake_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request)
+{
+    (void)c, (void)group;
+    CHECK(!request.size || retained_request_read(request, &(struct retained_request){0}));
+    ((struct fixture *)self)->wants_page = request.size;
+}
+
+static void send_page(struct fixture *f, size_t turn)
+{
+    struct buf details = {0}, content = {0}, page = {0};
+    mqtt_details_put(
+        &details, &(struct mqtt_details){.qos = turn % 3, .retain = true, .publisher = 1, .topic = slice_str("a/b")});
+    content_encode(&content, &(struct content){.body = slice_str("old"), .mqtt = buf_slice(&details)});
+    retained_item_put(&page, &(struct retained_item){RETAINED_MESSAGE, turn, .bytes = buf_slice(&content)});
+    retained_item_put(&page, &(struct retained_item){.kind = turn % 4 ? RETAINED_END : RETAINED_CURSOR});
+    struct part part = {blob_copy(page.data, page.size), 0, (uint32_t)page.size};
+    f->wants_page = false;
+    session_piece(f->h.session, 1, 0, part, 0);
+    blob_unref(part.blob);
+    buf_close(&details);
+    buf_close(&content);
+    buf_close(&page);
 }
 
 static void deliver(struct harness *h, const struct session_consumer_info *consumer)
@@ -65,6 +101,7 @@ static void act_as_broker(struct fixture *f, size_t turn)
     for (struct reader r = reader_of(buf_slice(&f->tags)); reader_left(&r);)
         session_confirm(h->session, 1, reader_le64(&r), !(f->mode & REFUSES) || turn % 16 != 15);
     buf_clear(&f->tags);
+    if (f->wants_page) send_page(f, turn);
     for (size_t at = 0; session_next_consumer(h->session, 1, &at, &consumer);) deliver(h, &consumer);
     if (!(f->mode & DISTURBS)) return;
     session_block(h->session, turn % 8 > 4 ? "low on memory" : NULL);
@@ -117,6 +154,8 @@ static void fixture_init(struct fixture *f, uint8_t mode)
                                          .session_max = 1,
                                          .websocket = mode & WEB ? &websocket : NULL};
     h->backend.mqtt = fake_mqtt;
+    h->backend.declare_ahead = fake_binding;
+    h->backend.read_retained = fake_read_retained;
     h->slow = mode & SLOW;
     h->stale = mode & STALE;
     h->confirm_now = mode & CONFIRMS;

@@ -45,10 +45,12 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         broker_port_mail(b, m);
         return;
     case MAIL_READ:
+    case MAIL_RETAINED_READ:
         broker_take_read(b, m);
         return;
     case MAIL_PIECE:
     case MAIL_PLACE:
+    case MAIL_RETAINED_PAGE:
         reader_mail(b, m);
         return;
     case MAIL_LEADER:

@@ -59,6 +59,9 @@ enum mail_type {
     /* between any node and a group's leader (node/cluster/control/removal_check.c); older versions ignore both */
     MAIL_QUORUM_REQUEST = 48, /* port: the check; term, a: the entry that must be committed, or 0 at first */
     MAIL_QUORUM_REPLY,        /* the same; part: four sets of nodes */
+    /* between an MQTT connection and a replica (node/protocols/mqtt/codec/retained_page.h) */
+    MAIL_RETAINED_READ = 56, /* port: the request's key, as a port's id; part: the request */
+    MAIL_RETAINED_PAGE,      /* port: the same; part: the page */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

@@ -142,6 +142,9 @@ struct backend {
      * `tag`, unless that is 0. */
     void (*mqtt)(void *self, struct backend_channel *c, uint32_t group, const struct command_mqtt *command,
                  uint64_t tag);
+    /* Asks a replica for a page of retained messages (node/protocols/mqtt/codec/retained_page.h), until session_piece()
+     * brings it. It cancels the channel's earlier request, and an empty `request` does only that. */
+    void (*read_retained)(void *self, struct backend_channel *c, uint32_t group, struct slice request);
 
     /* --- answered --- */
     void (*attach)(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach);
@@ -156,8 +159,8 @@ struct backend {
      * its group (reply: a = ready, b = consumers); QUEUE_DELETE empties it there first (flags DELETE_IF_*; reply:
      * a = messages lost). */
     void (*change)(void *self, struct backend_channel *c, const struct topology_command *command, uint8_t delete_flags);
-    /* The same for a QUEUE_DECLARE that is not exclusive, but the channel may ask more before the answer, which says `ahead`.
-     * NULL: they go one by one. */
+    /* The same for BIND, UNBIND or a QUEUE_DECLARE that is not exclusive, but the channel may ask more before the answer,
+     * which says `ahead`. NULL: they go one by one. */
     void (*declare_ahead)(void *self, struct backend_channel *c, const struct topology_command *command);
     /* Answered when this shard's topology is as new as the meta leader's was when asked. Before a client is told
      * "not found". */

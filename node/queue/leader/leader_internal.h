@@ -30,6 +30,7 @@ struct reads {
     size_t fetch_count;
     struct list queued; /* of them, those that wait for their turn on the disk */
     unsigned running;
+    struct list pages; /* retained_reads.c */
 };
 
 /* Queues that the topology has and the machine may lack (births.c): a ring, by numbers that only rise. */
@@ -192,6 +193,12 @@ bool host_find_place(struct host *h, uint64_t queue, uint8_t from, uint64_t valu
 void reads_open(struct host *h);
 void reads_tick(struct host *h);
 void reads_close(struct host *h);
+void reads_reply(struct host *h, struct mail *m);   /* to the shard that has the reader; moves */
+bool reads_have_room(struct host *h, uint64_t key); /* on the way to the reader's node */
+
+/* retained_reads.c */
+void retained_reads_serve(struct host *h, struct mail *m); /* MAIL_RETAINED_READ; moves */
+void retained_reads_close(struct host *h);
 
 /* meta_wait.c */
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node); /* true: kept; node 0: for a port of this node */

@@ -7,7 +7,7 @@
 #include "replication/store/run.h"
 
 enum {
-    READ_KEPT_MS = 15000,          /* a reader that still wants it has asked again by then (node/queue/port/readers.c) */
+    READ_KEPT_MS = 15000, /* a reader that still wants it has asked again by then (node/queue/port/readers.c) */
     READ_LINK_BYTES_MAX = 4 << 20, /* that wait on the way to a node; then its readers wait */
     PIECES_KEPT = 8,
     FETCHES_AT_ONCE = 2 /* keep the disk's thread busy; whoever begins at a time waits for no more */
@@ -49,8 +49,7 @@ static void read_free(struct host *h, struct read *r)
     mem_free(r);
 }
 
-/* To the shard that has the reader; moves. */
-static void send_to_reader(struct host *h, struct mail *m)
+void reads_reply(struct host *h, struct mail *m)
 {
     struct broker *b = h->broker;
     uint8_t node = port_id_node(m->port);
@@ -75,7 +74,7 @@ static void answer(struct host *h, struct read *r, struct part piece, uint64_t n
     m->term = r->wants_newest ? ends.newest : ends.next;
     if (piece.blob) m->part = (struct part){blob_ref(piece.blob), piece.offset, piece.size};
     read_free(h, r);
-    send_to_reader(h, m);
+    reads_reply(h, m);
 }
 
 static void give(struct host *h, struct fetch *f, struct read *r)
@@ -213,7 +212,7 @@ static void begin_fetch(struct host *h, struct read *r)
     go_on(h);
 }
 
-static bool has_room(struct host *h, uint64_t key)
+bool reads_have_room(struct host *h, uint64_t key)
 {
     struct broker *b = h->broker;
     uint8_t node = port_id_node(key);
@@ -253,7 +252,7 @@ static void serve(struct host *h, struct read *r)
     if (r->offset < first) r->offset = first;
     struct run *run = queue_machine_run(h->queues, r->queue, r->offset);
     struct fetch *f = find_fetch(h, r);
-    if (!run || run_written(run) <= r->offset || !has_room(h, r->key)) list_append(&h->reads.waiting, &r->link);
+    if (!run || run_written(run) <= r->offset || !reads_have_room(h, r->key)) list_append(&h->reads.waiting, &r->link);
     else if (f && f->ready) give(h, f, r);
     else if (f) list_append(&f->reads, &r->link);
     else begin_fetch(h, r);
@@ -279,6 +278,10 @@ static void on_written(void *arg)
 
 void host_read(struct host *h, struct mail *m)
 {
+    if (m->type == MAIL_RETAINED_READ) {
+        retained_reads_serve(h, m);
+        return;
+    }
     struct reader what = reader_of(part_slice(m->part));
     struct read *r = mem_zalloc(sizeof *r), *before = map_u64_get(&h->reads.by_key, m->port);
     *r = (struct read){.key = m->port, .serial = m->b, .offset = m->a, .since_ms = h->broker->now_ms};
@@ -317,7 +320,7 @@ void host_seek(struct host *h, struct mail *question)
     m->b = question->b;
     if (what.failed || !h->queues || !host_find_place(h, queue, from, value, &m->a, &m->term)) m->a = READER_GONE;
     mail_destroy(question);
-    send_to_reader(h, m);
+    reads_reply(h, m);
 }
 
 void reads_open(struct host *h)
@@ -325,6 +328,7 @@ void reads_open(struct host *h)
     list_init(&h->reads.waiting);
     list_init(&h->reads.fetches);
     list_init(&h->reads.queued);
+    list_init(&h->reads.pages);
     if (h->queues) runs_watch(h->store, on_written, h);
 }
 
@@ -355,4 +359,5 @@ void reads_close(struct host *h)
         f->host = NULL;
     }
     map_u64_close(&h->reads.by_key);
+    retained_reads_close(h);
 }

@@ -9,7 +9,7 @@
 #include "node/protocols/mqtt/codec/topic.h"
 #include "node/queue/machine/command.h"
 
-/* The operations up to MQTT_OP_PENDING are replied to. The others are refused if they have no effect. */
+/* The operations for which mqtt_op_is_replied() is false are refused if they have no effect. */
 enum mqtt_op {
     /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags in `a`, the session's queue in `b`, and its
      * counted lists of subscriptions, received IDs and struct mqtt_outbound, and then the generation, as text.
@@ -35,6 +35,15 @@ enum mqtt_op {
     MQTT_OP_PUBREC,  /* Acknowledges the delivery `number`, and marks the ID as released. */
     MQTT_OP_PUBCOMP, /* Forgets the ID of a sent message. */
     MQTT_OP_SHARE,   /* The client `number` wants `queue` kept for `expiry_s` without consumers; 0 withdraws that. */
+    /* The following ones exist from feature level 13 on. */
+    MQTT_OP_PROGRESS, /* MQTT_OP_SUBSCRIBE_MANY without a reply, for changes of MQTT_OPTION_COPYING. */
+    /* Adds or replaces all subscriptions in `data`, or none with REPLY_IN_USE. `a` is the ready messages of `queue`. */
+    MQTT_OP_SUBSCRIBE_MANY,
+    MQTT_OP_UNSUBSCRIBE_MANY, /* Removes the subscriptions in `data`. */
+    /* Replies in `a` with a serial number that separates earlier retained messages from later ones, and in `b` with the
+     * group's time. REPLY_EMPTY: the vhost has none. REPLY_IN_USE: earlier messages may be on their way to `queue`; ask
+     * again with `b` as the `number`. */
+    MQTT_OP_BARRIER,
     MQTT_OPS
 };
 
@@ -66,6 +75,8 @@ enum {
     MQTT_RELAYS = 1 << 17,         /* The session's group sends it through the group of the retained messages. */
     MQTT_STORES_APART = 1 << 18,   /* The session's group sends it to its queues, even if it is retained. */
 };
+/* Marks the place of a retained message that is sent without passing the queue. That place is also its delivery number. */
+#define MQTT_PLACE_OF_COPY (UINT64_C(1) << 55)
 #define MQTT_NEVER_EXPIRES UINT32_MAX
 /* A port learns of a takeover as the cancellation of this consumer. */
 #define MQTT_TAKEOVER_CONSUMER UINT32_MAX
@@ -98,7 +109,7 @@ bool command_mqtt_decode(struct slice payload, struct command_mqtt *c);
 /* Returns true if the operation gets a reply. */
 static inline bool mqtt_op_is_replied(uint8_t op)
 {
-    return op <= MQTT_OP_PENDING;
+    return op <= MQTT_OP_PENDING || (op >= MQTT_OP_SUBSCRIBE_MANY && op <= MQTT_OP_BARRIER);
 }
 
 /* Returns the name of a shared subscription's queue in `space`. Its data is NULL if the filter cannot be part of one. */

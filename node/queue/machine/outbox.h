@@ -23,6 +23,9 @@ bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, u
 /* Counts the messages that are on their way to `target` or may yet be routed there. With `copies`, only replayed ones.
  * Returns `enough` while that many messages are unrouted. */
 uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough);
+/* Returns `last` if a message up to that number may still be on its way to `target`, and otherwise 0. A `last` of 0 stands
+ * for the newest number. */
+uint64_t queue_machine_awaited_by(const struct queue_machine *m, uint64_t target, uint64_t last);
 
 /* Adds an EFFECT_DEAD_LETTER for the first message in the target's lane whose number is above `after`, and sets
  * `details`, which is valid until the next apply. Returns false if there is no such message. */

@@ -172,6 +172,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     if (c->question) question_forget(c->question);
     LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
+    retained_requests_cancel(c);
     events_channel(c, false);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
@@ -353,7 +354,7 @@ static void backend_mqtt(void *self, struct backend_channel *c, uint32_t group, 
         return;
     }
     struct question *q = question_new(p->broker, c, QUESTION_MQTT);
-    q->opened_port = is_new && command->op == MQTT_OP_FETCH;
+    q->opened_port = is_new && (command->op == MQTT_OP_FETCH || command->op == MQTT_OP_BARRIER);
     question_on(q, p);
 }
 
@@ -568,6 +569,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .confirm_settlements = backend_confirm_settlements,
         .credit = backend_credit,
         .mqtt = backend_mqtt,
+        .read_retained = backend_read_retained,
         .limit = backend_limit,
         .link = backend_link,
         .attach = backend_attach,

@@ -185,6 +185,7 @@ struct backend_channel {
     struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
     struct map_u64 consumer_events;   /* the same for its consumers, by their number */
     struct map_u64 readers;           /* of logs, by the session's number: struct log_reader */
+    struct retained_fetch *retained_fetch; /* NULL: it waits for no page of retained messages */
     struct list link;
 };
 
@@ -305,6 +306,22 @@ void readers_flush(struct broker *b);
 void readers_tick(struct broker *b);
 void readers_leader_changed(struct broker *b, uint32_t group);
 
+/* ---------------------------------------------------------------- retained_requests.c */
+
+struct retained_requests {
+    struct map_u64 by_key;
+    struct list queued, posted;
+    unsigned counted; /* Those that have been posted recently. */
+    uint32_t counter;
+};
+
+void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request);
+void retained_requests_cancel(struct backend_channel *c);
+bool retained_requests_have_work(const struct broker *b);
+void retained_requests_flush(struct broker *b);
+void retained_requests_mail(struct broker *b, struct mail *m); /* MAIL_RETAINED_PAGE; moves */
+void retained_requests_tick(struct broker *b);
+
 /* ---------------------------------------------------------------- census.c */
 
 struct census {
@@ -347,6 +364,7 @@ struct ports {
     struct list readers, readers_dirty; /* struct log_reader: all; those that have to ask, or to hear something */
     bool readers_look;                  /* queues were deleted: some may be theirs */
     struct map_u64 readers_by_key;
+    struct retained_requests retained;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */
     struct list owner_waits;  /* struct question */

@@ -25,6 +25,8 @@ void ports_open(struct broker *b)
     list_init(&ports->deletion_watchers);
     list_init(&ports->readers);
     list_init(&ports->readers_dirty);
+    list_init(&ports->retained.queued);
+    list_init(&ports->retained.posted);
     list_init(&ports->owners_asked);
     list_init(&ports->owner_waits);
 }
@@ -57,6 +59,7 @@ void ports_tick(struct broker *b)
     orphans_tick(b);
     closing_ports_tick(b);
     readers_tick(b);
+    retained_requests_tick(b);
     owners_look(b);
 }
 
@@ -72,6 +75,7 @@ void ports_flush(struct broker *b)
         patience_rides(b);
     }
     readers_flush(b);
+    retained_requests_flush(b);
     pace_turn(b);
 }
 
@@ -79,7 +83,7 @@ bool ports_have_work(const struct broker *b)
 {
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->readers_dirty) || ports->readers_look ||
-           !list_empty(&ports->owners_asked) || pace_has_work(b);
+           !list_empty(&ports->owners_asked) || pace_has_work(b) || retained_requests_have_work(b);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

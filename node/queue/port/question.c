@@ -188,7 +188,8 @@ void broker_change(struct broker *b, const struct topology_command *command,
 
 void question_declare_ahead(struct broker *b, struct backend_channel *c, const struct topology_command *command)
 {
-    CHECK(command->type == TOPOLOGY_QUEUE_DECLARE && !command->exclusive);
+    CHECK(command->type == TOPOLOGY_QUEUE_DECLARE || command->type == TOPOLOGY_BIND || command->type == TOPOLOGY_UNBIND);
+    CHECK(!command->exclusive);
     struct question *q = question_new(b, NULL, QUESTION_CHANGE);
     q->channel = c;
     list_append(&c->ahead, &q->ahead_link);

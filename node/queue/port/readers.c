@@ -23,8 +23,8 @@ struct log_reader {
     unsigned wanted; /* pieces */
     uint8_t from;    /* enum log_from: where it wants to begin ... */
     uint64_t value;
-    bool seeks;      /* ... which the leader is asked by mail */
-    bool placed;     /* the group has said where it begins */
+    bool seeks;  /* ... which the leader is asked by mail */
+    bool placed; /* the group has said where it begins */
     bool asked;
     bool wants_newest;
     bool deleted;           /* the queue is: its client has to hear of it */
@@ -223,6 +223,10 @@ static void take_piece(struct log_reader *r, const struct mail *m)
 
 void readers_mail(struct broker *b, struct mail *m)
 {
+    if (m->type == MAIL_RETAINED_PAGE) {
+        retained_requests_mail(b, m);
+        return;
+    }
     struct log_reader *r = map_u64_get(&b->ports->readers_by_key, m->port);
     bool awaited = r && r->asked && r->serial == m->b;
     if (awaited && m->type == MAIL_PLACE) take_place(r, m);

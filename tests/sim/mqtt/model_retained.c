@@ -90,6 +90,39 @@ static bool has_received(const struct transcript *t, const struct transcript_sub
     return false;
 }
 
+/* Returns whether a message of the topic may have taken the place of the copy, which a later connection can still read. */
+static bool may_be_superseded(const struct transcript *t, const struct transcript_subscription *s, enum topic topic)
+{
+    uint64_t read_by_ms = transcript_settled_ms(t, s->acked_ms);
+    if (s->connection->ended_ms <= read_by_ms) read_by_ms = NEVER;
+    for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms <= read_by_ms; i++) {
+        const struct transcript_message *m = t->messages[i];
+        if (m->topic != topic) continue;
+        if (m->retain && written_by_ms(t, m) >= s->sent_ms) return true;
+        FOR_DELIVERIES_OF(d, m)
+        if (!d->is_copy && d->connection->client_id == s->connection->client_id && d->at_ms >= s->sent_ms) return true;
+    }
+    return false;
+}
+
+/* A copy must not follow a message of its topic that was published after the copy's original, and after SUBACK. */
+static bool check_copy_is_first(const struct transcript *t, const struct transcript_delivery *d, struct verdict *v)
+{
+    const struct transcript_message *m = d->message;
+    uint64_t since_ms = written_by_ms(t, m);
+    FOR_SUBSCRIPTIONS(s, t)
+    if (model_subscription_explains(s, d)) since_ms = later(since_ms, s->acked_ms);
+    for (size_t i = m->id; i < t->message_count; i++) {
+        const struct transcript_message *newer = t->messages[i];
+        if (newer->topic != m->topic || newer->sent_ms <= since_ms) continue;
+        FOR_DELIVERIES_OF(before, newer)
+        if (before->connection == d->connection && before->sequence < d->sequence)
+            return verdict_report(v, d->connection->client_id, m, newer,
+                                  "gets the retained message %u after the live %u", m->id, newer->id);
+    }
+    return true;
+}
+
 static bool check_subscription(const struct transcript *t, const struct transcript_subscription *s, struct verdict *v)
 {
     unsigned client_id = s->connection->client_id;
@@ -98,7 +131,7 @@ static bool check_subscription(const struct transcript *t, const struct transcri
     for (enum topic topic = 0; topic < TOPICS; topic++) {
         const struct transcript_message *proof = filter_takes(s->filter, topic) ? find_proof(t, s, topic) : NULL;
         v->retained += proof != NULL;
-        if (proof && !has_received(t, s, topic))
+        if (proof && !has_received(t, s, topic) && !may_be_superseded(t, s, topic))
             return verdict_report(v, client_id, proof, NULL, "connection %u gets no retained message of %s for %s",
                                   s->connection->number, topic_text(topic), filter_text(s->filter));
     }
@@ -108,7 +141,7 @@ static bool check_subscription(const struct transcript *t, const struct transcri
 bool model_check_retained(const struct transcript *t, struct verdict *v)
 {
     for (const struct transcript_delivery *d = t->deliveries; d; d = d->next)
-        if (d->is_copy && !check_copy(t, d, v)) return false;
+        if (d->is_copy && !(check_copy(t, d, v) && check_copy_is_first(t, d, v))) return false;
     FOR_SUBSCRIPTIONS(s, t)
     if (!check_subscription(t, s, v)) return false;
     return true;

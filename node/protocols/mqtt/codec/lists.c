@@ -15,6 +15,7 @@ void mqtt_subscription_put(struct buf *list, const struct mqtt_subscription *sub
     buf_put_counted(list, subscription->filter);
     buf_put_u8(list, subscription->options);
     buf_put_varint(list, subscription->id);
+    if (subscription->options & MQTT_OPTION_COPYING) buf_put_counted(list, subscription->copied);
 }
 
 bool mqtt_subscription_next(struct reader *r, struct mqtt_subscription *subscription)
@@ -23,6 +24,7 @@ bool mqtt_subscription_next(struct reader *r, struct mqtt_subscription *subscrip
     subscription->filter = reader_counted(r);
     subscription->options = reader_u8(r);
     subscription->id = (uint32_t)reader_varint(r);
+    subscription->copied = subscription->options & MQTT_OPTION_COPYING ? reader_counted(r) : (struct slice){0};
     return !r->failed;
 }
 
@@ -42,6 +44,35 @@ void mqtt_subscription_remove(struct buf *list, struct slice filter)
         mqtt_list_cut(list, list->size - left, left - reader_left(&r));
         return;
     }
+}
+
+void mqtt_subscriptions_index(struct slice list, struct map_str *index)
+{
+    struct reader r = reader_of(list);
+    struct mqtt_subscription sub;
+    map_str_guard(index);
+    for (const uint8_t *at = r.at; mqtt_subscription_next(&r, &sub); at = r.at)
+        map_str_set(index, sub.filter, (void *)at);
+}
+
+struct buf mqtt_subscriptions_merge(struct slice list, struct slice changes, bool adds, bool *has_new)
+{
+    struct reader r = reader_of(list);
+    struct mqtt_subscription sub;
+    struct map_str changed = {0};
+    struct buf merged = {0};
+    size_t replaced = 0;
+    mqtt_subscriptions_index(changes, &changed);
+    while (mqtt_subscription_next(&r, &sub)) {
+        if (map_str_get(&changed, sub.filter)) replaced++;
+        else mqtt_subscription_put(&merged, &sub);
+    }
+    r = reader_of(changes);
+    for (const uint8_t *at = r.at; adds && mqtt_subscription_next(&r, &sub); at = r.at)
+        if (map_str_get(&changed, sub.filter) == at) mqtt_subscription_put(&merged, &sub);
+    if (has_new) *has_new = changed.count > replaced;
+    map_str_close(&changed);
+    return merged;
 }
 
 /* --- Packet IDs, in rising order --- */

@@ -2,7 +2,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/copies.h"
 #include "router/members.h"
 
 enum {
@@ -29,6 +29,7 @@ void mqtt_release(struct conn *conn)
     const struct backend *backend = s->backend;
     if (!s->channel) return;
     mqtt_flush_settlements(s);
+    mqtt_copies_record(s, true);
     leave_record(s);
     s->conn.partings += !backend->channel_close(backend->self, s->channel);
     s->channel = NULL;

@@ -92,6 +92,15 @@ static void put_properties(struct mqtt_session *s, const struct session_delivery
         mqtt_put_number(&s->properties, MQTT_MESSAGE_EXPIRY, left_s < UINT32_MAX ? (uint32_t)left_s : UINT32_MAX);
 }
 
+/* Returns false if the packet is too large for the client. */
+static bool complete(struct mqtt_session *s, const struct session_delivery *delivery, const struct delivered *d,
+                     struct mqtt_message *m)
+{
+    if (s->version == MQTT_5) put_properties(s, delivery, d);
+    m->properties.bytes = buf_slice(&s->properties);
+    return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;
+}
+
 bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *delivery,
                   uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m)
 {
@@ -108,7 +117,23 @@ bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const s
     if (recorded_qos) m->qos = recorded_qos;
     /* At QoS 2 the record knows whether it was sent. A shared message may have been another member's. */
     m->dup = recorded_qos ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
-    if (s->version == MQTT_5) put_properties(s, delivery, &d);
-    m->properties.bytes = buf_slice(&s->properties);
-    return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;
+    return complete(s, delivery, &d, m);
+}
+
+bool mqtt_compose_copy(struct mqtt_session *s, const struct mqtt_subscription *sub,
+                       const struct session_delivery *delivery, bool is_begun, struct mqtt_message *m)
+{
+    struct delivered d;
+    d.is_foreign = false;
+    if (!mqtt_details_read(delivery->content.mqtt, &d.details)) return false;
+    if ((sub->options & MQTT_OPTION_NO_LOCAL) && d.details.publisher == s->client_hash) return false;
+    *m = (struct mqtt_message){.qos = sub->options & MQTT_OPTION_QOS,
+                               .retain = true,
+                               .topic = d.details.topic,
+                               .payload = delivery->content.body};
+    if (d.details.qos < m->qos) m->qos = d.details.qos;
+    if (is_begun) m->qos = 2;
+    buf_clear(&s->properties);
+    if (sub->id) mqtt_put_number(&s->properties, MQTT_SUBSCRIPTION_ID, sub->id);
+    return complete(s, delivery, &d, m);
 }

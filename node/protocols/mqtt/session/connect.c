@@ -1,9 +1,23 @@
 /* CONNECT: the client ID, the will, taking the session, restoring its subscriptions, and CONNACK. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/batch.h"
+#include "node/protocols/mqtt/session/copies.h"
 #include "node/queue/message/table.h"
 #include "router/replicas.h"
 
-enum { BEGIN, LOG_IN, OPEN_VHOST, CHECK_WILL, TAKE, TAKEN, REPLACE_USER, RESTORE, END_SUBSCRIPTION, DRAIN, ACCEPT };
+enum {
+    BEGIN,
+    LOG_IN,
+    OPEN_VHOST,
+    CHECK_WILL,
+    TAKE,
+    TAKEN,
+    REPLACE_USER,
+    RESTORE,
+    END_SUBSCRIPTION,
+    DRAIN,
+    COPY,
+    ACCEPT
+};
 enum {
     PREFIX_SIZE = sizeof TOPOLOGY_MQTT_QUEUE_PREFIX - 1,
     CLIENT_ID_MAX = TOPOLOGY_NAME_MAX - PREFIX_SIZE - (sizeof TOPOLOGY_MQTT_QUEUE_SUFFIX - 1),
@@ -175,32 +189,42 @@ static enum mqtt_progress restore(struct mqtt_session *s)
 {
     struct mqtt_subscription sub;
     size_t size = subscription_in_hand(s, &sub);
-    if (!size) return go_to(s, DRAIN);
+    if (!size) return go_to(s, s->request.batch ? END_SUBSCRIPTION : DRAIN);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &sub);
     if (progress != MQTT_DONE || s->conn.phase != CONN_LOGIN) return progress;
-    if (s->request.result || (sub.options & MQTT_OPTION_ENDING)) return go_to(s, END_SUBSCRIPTION);
     s->request.cursor += size;
-    return MQTT_AGAIN;
+    if (!s->request.result && !(sub.options & MQTT_OPTION_ENDING)) {
+        if (sub.options & MQTT_OPTION_COPYING) mqtt_copies_add(s, &sub, 0);
+        return MQTT_AGAIN;
+    }
+    if (!s->request.batch) mqtt_batch_begin(s);
+    mqtt_batch_add_ending(s, sub.filter);
+    return go_to(s, mqtt_batch_is_full(s) ? END_SUBSCRIPTION : RESTORE);
 }
 
-/* Its UNSUBSCRIBE was interrupted, or the user may no longer have it. Refusing CONNECT instead would lock the client out
- * of its other subscriptions. */
+/* Their UNSUBSCRIBE was interrupted, or the user may no longer have them. Refusing CONNECT instead would lock the client
+ * out of its other subscriptions. */
 static enum mqtt_progress end_subscription(struct mqtt_session *s)
 {
-    struct mqtt_subscription sub;
-    struct buf filter = {0};
-    CHECK(subscription_in_hand(s, &sub));
-    buf_set(&filter, sub.filter);
-    enum mqtt_progress progress = mqtt_remove_subscription(s, buf_slice(&filter));
-    buf_close(&filter);
-    return progress == MQTT_DONE && s->conn.phase == CONN_LOGIN ? go_to(s, RESTORE) : progress;
+    size_t unrestored = s->subscriptions.size - s->request.cursor;
+    enum mqtt_progress progress = mqtt_batch_unsubscribe(s);
+    if (progress != MQTT_DONE || s->conn.phase != CONN_LOGIN) return progress;
+    s->request.cursor = s->subscriptions.size - unrestored;
+    mqtt_batch_end(s);
+    return go_to(s, RESTORE);
 }
 
 /* A queue without subscriptions may still have messages that were begun at QoS 2, and others that are to be dropped. */
 static enum mqtt_progress drain(struct mqtt_session *s)
 {
-    if (!s->request.queue) return go_to(s, ACCEPT);
+    if (!s->request.queue) return go_to(s, COPY);
     enum mqtt_progress progress = mqtt_restore_subscription(s, &(struct mqtt_subscription){0});
+    return progress == MQTT_DONE && s->conn.phase == CONN_LOGIN ? go_to(s, COPY) : progress;
+}
+
+static enum mqtt_progress resume_copies(struct mqtt_session *s)
+{
+    enum mqtt_progress progress = s->request.bindings ? MQTT_BLOCKED : mqtt_copies_start(s);
     return progress == MQTT_DONE && s->conn.phase == CONN_LOGIN ? go_to(s, ACCEPT) : progress;
 }
 
@@ -228,6 +252,7 @@ static enum mqtt_progress send_connack(struct mqtt_session *s, const struct mqtt
     s->conn.phase = CONN_RUNNING;
     s->conn.silence_ms = (uint64_t)s->keep_alive_s * MQTT_SECOND_MS * 3 / 2;
     mqtt_flights_restore(s, buf_slice(&s->request.kept), s->request.queue);
+    if (!s->copies) mqtt_flights_release_copies(s);
     return MQTT_DONE;
 }
 
@@ -259,6 +284,8 @@ enum mqtt_progress mqtt_on_connect(struct mqtt_session *s, const struct mqtt_fra
         return end_subscription(s);
     case DRAIN:
         return drain(s);
+    case COPY:
+        return resume_copies(s);
     default:
         return send_connack(s, &c);
     }

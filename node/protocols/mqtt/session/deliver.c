@@ -2,7 +2,7 @@
  *
  * A delivery waits while the client's window or the output is full. A PUBLISH at QoS 2 is gated until its packet ID is
  * committed, and so are the packets behind it. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/copies.h"
 
 enum { ALIAS_SIZE_MAX = 5 /* bytes by which a Topic Alias can lengthen a packet, with its two lengths */ };
 
@@ -88,11 +88,28 @@ static void use_alias(struct mqtt_session *s, struct mqtt_message *m)
     if (is_known) m->topic.size = 0;
 }
 
-/* Sends or drops a delivery. Returns false if it has to wait for the window. */
-static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
+bool mqtt_window_takes(const struct mqtt_session *s, uint8_t qos, const struct mqtt_flight *reserved)
+{
+    return !qos || (mqtt_in_flight(s) < s->sending.window && (reserved || s->sending.flights.count < UINT16_MAX));
+}
+
+/* A copy of a retained message has the group 0, because it comes from no queue. */
+struct mqtt_flight *mqtt_send_publish(struct mqtt_session *s, const struct mqtt_consumer *c,
+                                      const struct session_delivery *d, struct mqtt_message m,
+                                      struct mqtt_flight *reserved)
+{
+    struct mqtt_flight *f = m.qos ? mqtt_flight_begin(s, c, d, m.qos, reserved) : NULL;
+    if (s->sending.alias_max) use_alias(s, &m);
+    send_or_gate(s, &m, f, (struct sent){d->dseq, d->group, d->group && !c->share.size, !m.qos});
+    deliveries_count(&s->deliveries, d, c->queue, c->counts, !m.qos);
+    return f;
+}
+
+/* Returns false if the delivery has to wait for the window. */
+static bool send_or_drop(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
+                         bool has_expired)
 {
     struct mqtt_sending *out = &s->sending;
-    const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
     struct mqtt_name space;
     struct mqtt_message m;
     if (!c) { /* Its shared subscription has ended, so it is another member's. */
@@ -109,17 +126,25 @@ static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, b
         else deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_ACK);
         return true;
     }
-    if (m.qos && (mqtt_in_flight(s) >= out->window || (!f && out->flights.count == UINT16_MAX))) return false;
-    if (m.qos) f = mqtt_flight_begin(s, c, d, m.qos, f);
-    if (out->alias_max) use_alias(s, &m);
-    send_or_gate(s, &m, f, (struct sent){d->dseq, d->group, !c->share.size, !m.qos});
-    deliveries_count(&s->deliveries, d, c->queue, c->counts, !m.qos);
+    if (!mqtt_window_takes(s, m.qos, f)) return false;
+    if (s->copies && !c->share.size) mqtt_copies_note_delivery(s, d, &m);
+    mqtt_send_publish(s, c, d, m, f);
+    return true;
+}
+
+/* Returns false if the delivery has to wait. */
+static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
+{
+    const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
+    bool is_own = c && !c->share.size;
+    if ((is_own && s->copies && mqtt_copies_are_due(s)) || !send_or_drop(s, c, d, has_expired)) return false;
+    s->sending.dispatched += is_own;
     return true;
 }
 
 /* --- Waiting --- */
 
-static bool may_send(const struct mqtt_session *s)
+bool mqtt_may_send(const struct mqtt_session *s)
 {
     if (s->conn.phase != CONN_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
     return conn_output_size(&s->conn) + s->sending.gated_bytes < s->principal.settings->output_high_water;
@@ -129,7 +154,9 @@ void mqtt_deliver(struct session *session, uint16_t channel, const struct sessio
 {
     struct mqtt_session *s = mqtt_of(session);
     if (channel != MQTT_CHANNEL || !s->channel) return;
-    if (list_empty(&s->sending.waiting) && may_send(s) && dispatch(s, d, false)) return;
+    const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
+    s->sending.arrived += c && !c->share.size;
+    if (list_empty(&s->sending.waiting) && mqtt_may_send(s) && dispatch(s, d, false)) return;
     struct waiting_delivery *w = mem_alloc(sizeof *w);
     *w = (struct waiting_delivery){.delivery = *d};
     w->delivery.blob = NULL;
@@ -162,18 +189,24 @@ static void note_arrivals(struct mqtt_session *s)
     }
 }
 
-void mqtt_send_waiting(struct mqtt_session *s)
+static void dispatch_waiting(struct mqtt_session *s)
 {
-    note_arrivals(s);
     LIST_FOR_SAFE(&s->sending.waiting, link) {
         struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
         struct session_delivery d = w->delivery;
         uint64_t waited_ms = s->conn.now_ms > w->since_ms ? s->conn.now_ms - w->since_ms : 0;
         bool has_expired = d.expires && waited_ms > d.ready_left;
         if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;
-        if (!may_send(s) || !dispatch(s, &d, has_expired)) return;
+        if (!mqtt_may_send(s) || !dispatch(s, &d, has_expired)) return;
         free_waiting(s, w);
     }
+}
+
+void mqtt_send_waiting(struct mqtt_session *s)
+{
+    note_arrivals(s);
+    do dispatch_waiting(s);
+    while (mqtt_copies_send(s));
 }
 
 void mqtt_deliveries_close(struct mqtt_session *s)

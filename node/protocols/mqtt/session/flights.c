@@ -2,7 +2,7 @@
  *
  * At QoS 2, the client gets PUBLISH only after the record has the ID, and PUBREL only after the message has left its
  * queue. A later connection therefore repeats the one or the other, but never a message that has been released. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/copies.h"
 #include "router/members.h"
 
 /* Marks a tag that is a packet ID, and not the publisher's. */
@@ -60,6 +60,7 @@ void mqtt_flights_restore(struct mqtt_session *s, struct slice recorded, uint64_
     struct mqtt_outbound o;
     for (struct reader r = reader_of(recorded); mqtt_outbound_next(&r, &o);) {
         if (c && c->queue != queue) o.place = 0; /* A new queue has other messages in these places. */
+        if (map_u64_get(&s->sending.reserved, o.place)) o.place = 0; /* A repeated SUBSCRIBE has copied it twice. */
         if (o.is_qos_1 && !o.place) {
             mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_PUBCOMP, .packet_id = o.id}, 0);
             continue;
@@ -95,6 +96,8 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
     if (f) {
         map_u64_remove(&s->sending.reserved, f->place);
         f->state = qos == 1 ? MQTT_AWAITS_PUBACK : MQTT_AWAITS_PUBREC;
+    } else if (qos == 2 && !d->group && !s->expiry_s) { /* It is in no queue, and no later connection needs its ID. */
+        f = add(s, choose_id(s, s->sending.has_low_ids ? 1 : d->place), d->place, MQTT_AWAITS_PUBREC);
     } else if (qos == 2) {
         f = add(s, choose_id(s, s->sending.has_low_ids ? 1 : d->place), d->place, MQTT_RECORDING_ID);
         f->recorded_qos = 2;
@@ -116,7 +119,7 @@ void mqtt_flights_record(struct mqtt_session *s)
     struct mqtt_flight *f;
     if (!s->expiry_s || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1) return;
     for (size_t at = 0; s->channel && (f = map_u64_next(&s->sending.flights, &at, NULL));) {
-        if (f->recorded_qos || f->is_shared || !f->dseq) continue;
+        if (f->recorded_qos || f->is_shared || !f->dseq || f->copy) continue;
         struct command_mqtt command = {MQTT_OP_SENDING, MQTT_AT_QOS_1, f->id, .number = f->dseq};
         f->recorded_qos = 1;
         mqtt_tell(s, &command, 0);
@@ -128,7 +131,21 @@ void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
     CHECK(f->state == MQTT_AWAITS_PUBREC);
     f->state = MQTT_RECORDING_PUBREC;
     unacked_take(&s->deliveries.unacked, unacked_find(&s->deliveries.unacked, f->tag));
-    tell(s, MQTT_OP_PUBREC, f);
+    if (f->recorded_qos) tell(s, MQTT_OP_PUBREC, f);
+    else mqtt_flight_confirm(s, FLIGHT_TAG | f->id, true);
+}
+
+void mqtt_flights_release_copies(struct mqtt_session *s)
+{
+    struct mqtt_flight *f;
+    for (size_t at = 0; s->sending.reserved.count && (f = map_u64_next(&s->sending.flights, &at, NULL));) {
+        if (f->state != MQTT_RESERVED || !(f->place & MQTT_PLACE_OF_COPY)) continue;
+        map_u64_remove(&s->sending.reserved, f->place);
+        s->sending.inherited++;
+        f->dseq = f->place;
+        f->state = MQTT_RECORDING_PUBREC;
+        tell(s, MQTT_OP_PUBREC, f);
+    }
 }
 
 bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok)
@@ -175,6 +192,7 @@ static void acknowledge(struct mqtt_session *s, struct mqtt_flight *f, uint8_t r
 {
     struct unacked_entry *e = unacked_find(&s->deliveries.unacked, f->tag);
     bool is_accepted = reason < MQTT_ERROR;
+    if (f->copy) mqtt_copy_acknowledged(s, f);
     if (is_accepted && f->state == MQTT_AWAITS_PUBREC) {
         deliveries_count_ack(&s->deliveries, e);
         mqtt_flight_release(s, f);

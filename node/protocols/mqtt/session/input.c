@@ -59,8 +59,8 @@ static bool next_frame(struct mqtt_session *s, struct mqtt_frame *frame)
     return framing == MQTT_FRAME_WHOLE && s->conn.phase <= CONN_RUNNING;
 }
 
-/* An alarm may last until this very client has consumed its messages. So the input is read on, and the packets that
- * need not wait are handled and cut out of it. */
+/* An alarm may last until this very client has consumed its messages, and a SUBSCRIBE must not hold up pings and
+ * deliveries. So the input is read on, and the packets that need not wait are handled and cut out of it. */
 static enum conn_step overtake(struct mqtt_session *s, size_t blocked_size)
 {
     struct buf *input = &s->conn.input.bytes;
@@ -68,7 +68,7 @@ static enum conn_step overtake(struct mqtt_session *s, size_t blocked_size)
     size_t kept = s->conn.input.taken + s->overtaken, at = kept;
     for (; mqtt_frame(slice_of(input->data + at, input->size - at), &frame) == MQTT_FRAME_WHOLE; at += frame.size) {
         if (s->conn.phase != CONN_RUNNING) return CONN_ADVANCED;
-        if (packets[frame.type].overtakes) {
+        if (packets[frame.type].overtakes && (s->conn.blocked || frame.type != MQTT_DISCONNECT)) {
             handle(s, &frame);
             s->request.decoded_from = NULL;
             s->conn.received_frames++;
@@ -76,10 +76,13 @@ static enum conn_step overtake(struct mqtt_session *s, size_t blocked_size)
         }
         if (kept < at) memmove(input->data + kept, input->data + at, frame.size);
         kept += frame.size;
+        /* If the end of the connection were read now, such a packet would be lost. */
+        s->request.pauses_input |= s->request.batch && packets[frame.type].handler != mqtt_on_filters;
     }
     if (kept < at) mqtt_list_cut(input, kept, at - kept);
     s->overtaken = kept - s->conn.input.taken;
     if (kept < at) return CONN_ADVANCED;
+    if (s->request.pauses_input) return CONN_WAITS;
     return fifo_rest(&s->conn.input).size - blocked_size >= MQTT_OVERTAKEN_MAX ? CONN_WAITS : CONN_NEEDS_INPUT;
 }
 
@@ -91,11 +94,13 @@ enum conn_step mqtt_step(struct conn *conn, struct fifo *input)
         mqtt_fail(s, s->ending_reason, "%s", s->ending_text);
         return CONN_ADVANCED;
     }
-    if (s->request.awaits_reply || s->request.retry_at_ms || s->principal.waiting) return CONN_WAITS;
+    bool waits = s->request.awaits_reply || s->request.retry_at_ms || s->principal.waiting;
+    bool changes_filters = s->request.batch && conn->phase == CONN_RUNNING;
+    if (waits && !changes_filters) return CONN_WAITS;
     if (!next_frame(s, &frame)) return CONN_NEEDS_INPUT;
     if (conn_output_is_full(conn)) return CONN_WAITS;
-    enum mqtt_progress progress = handle(s, &frame);
-    if (progress == MQTT_BLOCKED) return conn->blocked ? overtake(s, frame.size) : CONN_WAITS;
+    enum mqtt_progress progress = waits ? MQTT_BLOCKED : handle(s, &frame);
+    if (progress == MQTT_BLOCKED) return conn->blocked || changes_filters ? overtake(s, frame.size) : CONN_WAITS;
     if (progress == MQTT_AGAIN) return CONN_ADVANCED;
     mqtt_request_finish(s);
     conn->received_frames++;

@@ -1,5 +1,5 @@
 /* How the packet in hand waits for the rules, for the backend and for a time. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/batch.h"
 
 enum { IMMEDIATE_TRIES = 4, RETRY_MS = 100 };
 
@@ -8,7 +8,7 @@ void mqtt_request_finish(struct mqtt_session *s)
     struct mqtt_request *r = &s->request;
     if (r->text.data) buf_close(&r->text);
     if (r->kept.data) buf_close(&r->kept);
-    if (r->fetched_topic.data) buf_close(&r->fetched_topic);
+    if (r->batch) mqtt_batch_end(s);
     if (r->refusal) mem_free(r->refusal);
     *r = (struct mqtt_request){0};
     access_finish(&s->principal);
@@ -44,6 +44,23 @@ void mqtt_submit(struct mqtt_session *s, const struct declare_plan *plan)
     declare_submit(&s->principal, s->channel, plan);
 }
 
+void mqtt_change_binding(struct mqtt_session *s, const struct topology_command *command)
+{
+    s->request.bindings++;
+    s->request.is_binding = command->type == TOPOLOGY_BIND;
+    s->backend->declare_ahead(s->backend->self, s->channel, command);
+}
+
+uint64_t mqtt_queue_end(const struct mqtt_session *s)
+{
+    return s->request.arrived + s->request.reply.a;
+}
+
+void mqtt_request_wake(struct mqtt_session *s)
+{
+    if (s->request.batch && s->conn.phase == CONN_RUNNING) s->conn.has_work = s->conn.stalled = true;
+}
+
 void mqtt_reply(struct session *session, uint16_t channel, const struct backend_reply *reply)
 {
     struct mqtt_session *s = mqtt_of(session);
@@ -54,7 +71,13 @@ void mqtt_reply(struct session *session, uint16_t channel, const struct backend_
         mqtt_fail_soon(s, MQTT_UNAVAILABLE,
                        "timed out waiting for the cluster; check that a majority of the nodes is running");
     if (channel != MQTT_CHANNEL) access_resume(&s->principal);
-    if (channel != MQTT_CHANNEL || !r->awaits_reply) return;
+    mqtt_request_wake(s);
+    if (reply->ahead && r->bindings) r->bindings--;
+    if (reply->ahead && reply->reply_code && r->is_binding)
+        mqtt_fail_soon(s, MQTT_ERROR,
+                       "the binding of a subscription was refused; its queue or exchange may be deleted");
+    if (channel != MQTT_CHANNEL || reply->ahead || !r->awaits_reply) return;
+    r->arrived = s->sending.arrived;
     r->awaits_reply = false;
     r->reply = *reply;
     buf_clear(&r->text);

@@ -1,5 +1,5 @@
 /* The connection's lifecycle, its timers and its table of functions. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/copies.h"
 
 enum { TRIM_INTERVAL_MS = 2000 /* How long an active connection keeps empty buffers. */ };
 
@@ -11,6 +11,7 @@ static uint64_t deadline_ms(const struct conn *conn)
 {
     const struct mqtt_session *s = mqtt_of(&conn->session);
     uint64_t first = conn_earlier(UINT64_MAX, s->inbound.check_at_ms);
+    if (s->copies) first = conn_earlier(first, s->copies->due_ms);
     return conn_earlier(conn_earlier(first, s->request.retry_at_ms), s->sending.acks_due_ms);
 }
 
@@ -33,8 +34,12 @@ static void tick(struct conn *conn)
 {
     struct mqtt_session *s = mqtt_of(&conn->session);
     mqtt_flush_or_defer_settlements(s);
-    if (conn_is_due(conn, s->request.retry_at_ms)) s->request.retry_at_ms = 0;
+    if (conn_is_due(conn, s->request.retry_at_ms)) {
+        s->request.retry_at_ms = 0;
+        mqtt_request_wake(s);
+    }
     if (conn_is_due(conn, s->inbound.check_at_ms)) mqtt_check_publishes(s);
+    if (s->copies && conn_is_due(conn, s->copies->due_ms)) mqtt_copies_time_out(s);
 }
 
 static void time_out(struct conn *conn, bool is_silent)
@@ -77,6 +82,7 @@ static void destroy(struct conn *conn)
                              &s->will_key,   &s->subscriptions,     &s->inbound.received};
     mqtt_request_finish(s);
     mqtt_deliveries_close(s);
+    mqtt_copies_close(s);
     while (s->consumer_count) mqtt_consumer_remove(s, &s->consumers[s->consumer_count - 1]);
     mqtt_aliases_close(&s->aliases_in);
     mqtt_aliases_close(&s->aliases_out);
@@ -106,6 +112,7 @@ static const struct conn_protocol protocol = {
     .session.parted = conn_parted,
     .session.confirm = confirm,
     .session.deliver = mqtt_deliver,
+    .session.piece = mqtt_take_page,
     .session.is_holding = mqtt_is_holding,
     .session.wants_deliveries = conn_wants_deliveries,
     .session.consumer_cancelled = mqtt_consumer_cancelled,

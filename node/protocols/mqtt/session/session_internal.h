@@ -47,17 +47,17 @@ struct mqtt_request {
     uint8_t stage;  /* Of the subscription in hand. */
     uint8_t tries;  /* Of what the stage or the step repeats. */
     uint8_t result; /* The reason code for the subscription in hand. */
-    bool existed;   /* That subscription replaces one. */
-    bool awaits_reply, asked_pending, holds_deliveries;
+    bool awaits_reply, asked_pending, holds_deliveries, pauses_input;
     uint64_t queue;                   /* The session's, as CONNECT has found it; 0: it has none. */
-    uint32_t binds;                   /* Of the session's queue when the end of the subscription in hand began. */
-    uint64_t bound_queue;             /* That queue, or 0. */
+    uint32_t bindings;                /* Changes of bindings without a reply. */
+    bool is_binding;                  /* They add bindings. */
+    uint64_t arrived;                 /* `sending.arrived` at the last reply. */
     size_t cursor;                    /* The offset of the subscription in hand. */
     uint64_t retry_at_ms, give_up_ms; /* 0: the request is not waiting for a time. */
     struct backend_reply reply;       /* The last one. Its text borrows from `text`. */
     struct buf text;
-    struct buf kept; /* The handler's own: the reason codes so far, or the IDs to release after CONNACK. */
-    struct buf fetched_topic;
+    struct buf kept;          /* The handler's own: the reason codes so far, or the IDs to release after CONNACK. */
+    struct mqtt_batch *batch; /* NULL unless subscriptions are being changed. */
     struct mqtt_packet packet;
     const uint8_t *decoded_from; /* The packet is decoded again only if the input has moved. */
     uint32_t subscription_id;
@@ -108,6 +108,7 @@ enum mqtt_flight_state {
 struct mqtt_flight {
     uint64_t tag; /* In the session's `deliveries`; 0: it was not delivered on this connection. */
     uint64_t dseq, place;
+    struct sent_copy *copy; /* Set for a retained message, until PUBACK or PUBREC. */
     uint16_t id;
     uint8_t state;        /* enum mqtt_flight_state */
     uint8_t recorded_qos; /* With which the record has the ID; 0: it does not have it. */
@@ -122,8 +123,9 @@ struct mqtt_sending {
     size_t waiting_bytes, gated_bytes;
     size_t inherited; /* Flights that were released before CONNACK. They take no part of the window (section 4.9). */
     uint64_t last_tag;
-    uint64_t acks_due_ms; /* 0: no settlements have been deferred. */
-    uint64_t last_sent;   /* The number of a delivery from the session's queue. */
+    uint64_t acks_due_ms;         /* 0: no settlements have been deferred. */
+    uint64_t last_sent;           /* The number of a delivery from the session's queue. */
+    uint64_t arrived, dispatched; /* Counts of the deliveries from that queue. */
     uint32_t packet_size_max;
     uint16_t window, alias_max;
     bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
@@ -162,6 +164,7 @@ struct mqtt_session {
     struct mqtt_inbound inbound;
     struct mqtt_sending sending;
     struct deliveries deliveries;
+    struct mqtt_copies *copies; /* NULL unless a subscription is owed retained messages. */
     struct mqtt_aliases aliases_in, aliases_out;
 
     uint16_t keep_alive_s;
@@ -204,6 +207,12 @@ enum mqtt_progress mqtt_ask(struct mqtt_session *s, uint32_t group, struct comma
 void mqtt_tell(struct mqtt_session *s, const struct command_mqtt *command, uint64_t tag);
 /* Submits a plan. The reply will be in `request.reply`. */
 void mqtt_submit(struct mqtt_session *s, const struct declare_plan *plan);
+/* Requests BIND or UNBIND, and counts it in `request.bindings` until its reply. A refusal closes the connection. */
+void mqtt_change_binding(struct mqtt_session *s, const struct topology_command *command);
+/* For a reply that counts the ready messages of the session's queue, returns what `sending.arrived` will be after them. */
+uint64_t mqtt_queue_end(const struct mqtt_session *s);
+/* Has a SUBSCRIBE or UNSUBSCRIBE continued, behind which the input was being read. */
+void mqtt_request_wake(struct mqtt_session *s);
 /* Lets the request wait a moment before it asks again. Returns false after MQTT_RETRY_MAX_MS. */
 bool mqtt_retry_later(struct mqtt_session *s);
 /* Ends such a series of attempts. */
@@ -300,19 +309,22 @@ void mqtt_aliases_close(struct mqtt_aliases *aliases);
 
 /* --- subscription.c: steps for one subscription. At MQTT_DONE, `request.result` has 0 or a reason code. --- */
 
-/* Adds or replaces a subscription, and requests its retained messages. */
-enum mqtt_progress mqtt_add_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
+/* Checks a subscription for the request's batch, and declares its queue. */
+enum mqtt_progress mqtt_prepare_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
+/* Consumes from that queue and requests the binding, once the subscription is recorded. */
+enum mqtt_progress mqtt_activate_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub,
+                                              bool existed);
 /* Puts a recorded subscription into effect. With an empty filter, it only consumes from the session's queue. */
 enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub);
 /* Checks the permissions that a subscription needs as long as it lasts. */
 enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal);
-
-/* --- subscribe.c --- */
-
-/* A step that ends a subscription. `filter` must not borrow from `s->subscriptions`. */
-enum mqtt_progress mqtt_remove_subscription(struct mqtt_session *s, struct slice filter);
 /* Closes the connection if an operator has removed a subscription's binding. */
 void mqtt_check_bindings(struct mqtt_session *s);
+
+/* --- batch.c --- */
+
+/* Returns true if all nodes know batches of subscriptions and pages of retained messages. */
+bool mqtt_has_batches(const struct mqtt_session *s);
 
 /* --- consumers.c --- */
 
@@ -342,9 +354,20 @@ void mqtt_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint
  * if the client is not to get the message. With a `recorded_qos`, it is sent even if its subscription has ended. */
 bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
                   uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m);
+/* The same for a retained message that `sub` has asked for. */
+bool mqtt_compose_copy(struct mqtt_session *s, const struct mqtt_subscription *sub,
+                       const struct session_delivery *delivery, bool is_begun, struct mqtt_message *m);
 
 /* --- deliver.c --- */
 
+/* Returns true if the connection's state and its output allow a PUBLISH. */
+bool mqtt_may_send(const struct mqtt_session *s);
+/* Returns true if the client's window allows it. `reserved` is as for mqtt_flight_begin(). */
+bool mqtt_window_takes(const struct mqtt_session *s, uint8_t qos, const struct mqtt_flight *reserved);
+/* Sends a composed PUBLISH. Returns its flight, or NULL at QoS 0. */
+struct mqtt_flight *mqtt_send_publish(struct mqtt_session *s, const struct mqtt_consumer *c,
+                                      const struct session_delivery *d, struct mqtt_message m,
+                                      struct mqtt_flight *reserved);
 void mqtt_deliver(struct session *session, uint16_t channel, const struct session_delivery *d);
 bool mqtt_is_holding(const struct session *session, uint16_t channel);
 /* Sends the deliveries that wait, as far as the window and the output allow. */
@@ -372,6 +395,8 @@ void mqtt_flight_drop(struct mqtt_session *s, struct mqtt_flight *f);
 /* Records the unacknowledged messages at QoS 1, so that a later connection repeats them whatever its subscriptions are.
  * Call it before the subscriptions change. */
 void mqtt_flights_record(struct mqtt_session *s);
+/* Releases the IDs that an earlier connection has used for retained messages that will not be sent again. */
+void mqtt_flights_release_copies(struct mqtt_session *s);
 /* Takes a confirm. Returns false if the tag is the publisher's. */
 bool mqtt_flight_confirm(struct mqtt_session *s, uint64_t tag, bool ok);
 /* Hands the collected settlements to the backend. */

@@ -1,111 +1,9 @@
-/* SUBSCRIBE and UNSUBSCRIBE, one filter after the other, and the end of a subscription. */
-#include "node/protocols/mqtt/session/session_internal.h"
+/* SUBSCRIBE and UNSUBSCRIBE. Their filters are checked one by one, and then take effect in batches. */
+#include "node/protocols/mqtt/session/batch.h"
+#include "node/protocols/mqtt/session/copies.h"
 
-/* --- Ending a subscription --- */
-
-enum { MARK, STOP, FORGET, FORGOTTEN };
-
-/* The filters `a/b` and `a.b` have the same binding. */
-static bool shares_its_binding(const struct mqtt_session *s, struct slice filter, struct slice key)
-{
-    struct mqtt_subscription other;
-    struct mqtt_name space;
-    for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &other);) {
-        if (mqtt_filter_is_shared(other.filter) || slice_equal(other.filter, filter)) continue;
-        if (slice_equal(mqtt_key_of(s, other.filter, &space), key)) return true;
-    }
-    return false;
-}
-
-/* The topology and a shared queue know nothing of takeovers. The mark therefore comes first: it fails if the session is
- * no longer this connection's, and tells the next connection to finish the job. A BIND after it voids the UNBIND. */
-static enum mqtt_progress mark(struct mqtt_session *s, struct mqtt_subscription sub)
-{
-    const struct queue_record *queue =
-        topology_queue(access_topology(&s->principal), access_vhost(&s->principal), buf_slice(&s->queue_name));
-    struct buf encoded = {0};
-    s->request.bound_queue = queue ? queue->id : 0;
-    s->request.binds = queue ? (uint32_t)queue->binds : 0;
-    sub.options |= MQTT_OPTION_ENDING;
-    mqtt_subscription_put(&encoded, &sub);
-    mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .data = buf_slice(&encoded)});
-    buf_close(&encoded);
-    return MQTT_AGAIN;
-}
-
-/* The binding is the session's own, so removing it needs no permission. A shared one goes with its queue. */
-static void stop(struct mqtt_session *s, struct slice filter)
-{
-    struct mqtt_name space;
-    struct slice key = mqtt_key_of(s, filter, &space);
-    struct mqtt_consumer *c = mqtt_consumer_of(s, filter);
-    mqtt_leave_share(s, filter);
-    if (c && c->share.size) {
-        uint32_t group = c->group, id = c->id;
-        mqtt_consumer_remove(s, c);
-        mqtt_flush_settlements(s);
-        s->request.awaits_reply = true;
-        s->backend->detach(s->backend->self, s->channel, group, id);
-    } else if (!mqtt_filter_is_shared(filter) && key.data && s->request.bound_queue &&
-               !shares_its_binding(s, filter, key)) {
-        struct declare_plan plan = {.action = DECLARE_CHANGE,
-                                    .command = {.type = TOPOLOGY_UNBIND,
-                                                .vhost = access_vhost(&s->principal),
-                                                .name = buf_slice(&s->queue_name),
-                                                .source = mqtt_exchange(s),
-                                                .routing_key = key,
-                                                .queue_id = s->request.bound_queue,
-                                                .epoch = s->request.binds,
-                                                .connection = s->principal.connection}};
-        mqtt_submit(s, &plan);
-    }
-}
-
-enum mqtt_progress mqtt_remove_subscription(struct mqtt_session *s, struct slice filter)
-{
-    struct mqtt_request *r = &s->request;
-    struct mqtt_subscription sub;
-    if (r->stage == MARK) {
-        r->result = MQTT_NO_SUBSCRIPTION;
-        if (!mqtt_subscription_find(buf_slice(&s->subscriptions), filter, &sub)) return MQTT_DONE;
-        r->stage = STOP;
-        return mark(s, sub);
-    }
-    if (r->stage != FORGET && r->reply.code != REPLY_OK)
-        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
-    if (r->stage == STOP) {
-        r->stage = FORGET;
-        stop(s, filter);
-        return MQTT_AGAIN;
-    }
-    if (r->stage == FORGET) {
-        r->stage = FORGOTTEN;
-        return mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_UNSUBSCRIBE, .name = filter});
-    }
-    mqtt_subscription_remove(&s->subscriptions, filter);
-    mqtt_update_prefetch(s);
-    r->stage = MARK;
-    r->result = MQTT_SUCCESS;
-    return MQTT_DONE;
-}
-
-void mqtt_check_bindings(struct mqtt_session *s)
-{
-    const struct topology *t = access_topology(&s->principal);
-    struct mqtt_subscription sub;
-    struct mqtt_name queue, key;
-    if (s->bindings_checked == topology_version(t) || !s->backend->topology_is_fresh(s->backend->self)) return;
-    s->bindings_checked = topology_version(t);
-    for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);)
-        if (!topology_has_binding(t, access_vhost(&s->principal), mqtt_exchange(s),
-                                  mqtt_queue_of(s, sub.filter, &queue), mqtt_key_of(s, sub.filter, &key)))
-            mqtt_fail_soon(s, MQTT_ADMINISTRATIVE_ACTION, "the binding of a subscription was removed");
-}
-
-/* --- The packets --- */
-
-enum { VALIDATE, AWAIT_PUBLISHES, FILTERS };
-enum { VALIDATED_BYTES_PER_STEP = 16 << 10 };
+enum { VALIDATE, AWAIT_PUBLISHES, COLLECT, RECORDED, ACTIVATE, END, ANSWER };
+enum { VALIDATED_BYTES_PER_STEP = 16 << 10, SUBSCRIPTION_OVERHEAD_MAX = 8 /* bytes besides its filter */ };
 
 static uint8_t read_filter(const struct mqtt_session *s, const struct mqtt_packet *p, struct reader *r,
                            struct mqtt_subscription *sub)
@@ -137,44 +35,123 @@ static enum mqtt_progress validate(struct mqtt_session *s, const struct mqtt_pac
     return MQTT_AGAIN;
 }
 
+static enum mqtt_progress next_batch(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    s->request.step = s->request.cursor < p->message.payload.size ? COLLECT : ANSWER;
+    if (s->request.step == COLLECT) mqtt_batch_begin(s);
+    return MQTT_AGAIN;
+}
+
 /* What the client has published before is routed by the subscriptions that it had then. */
 static enum mqtt_progress await_publishes(struct mqtt_session *s, const struct mqtt_packet *p)
 {
     if (confirms_outstanding(&s->publisher.confirms)) return MQTT_BLOCKED;
     enum mqtt_progress progress = mqtt_await_order(s, MQTT_DIRECT);
     if (progress != MQTT_DONE) return progress;
-    s->request.holds_deliveries = p->type == MQTT_SUBSCRIBE; /* Clients expect SUBACK before the first message. */
-    s->request.step = FILTERS;
-    return MQTT_AGAIN;
+    /* Clients expect SUBACK before their first message, but the messages of other subscriptions must not wait. */
+    s->request.holds_deliveries = p->type == MQTT_SUBSCRIBE && !s->subscriptions.size;
+    return next_batch(s, p);
 }
 
-static enum mqtt_progress next_filter(struct mqtt_session *s, const struct mqtt_packet *p)
+/* Adds a subscription that has passed its checks to the batch. Returns the reason code for SUBACK. */
+static uint8_t admit(struct mqtt_session *s, struct mqtt_subscription sub)
+{
+    struct mqtt_batch *b = s->request.batch;
+    bool existed = map_str_get(&b->recorded, sub.filter), is_shared = mqtt_filter_is_shared(sub.filter);
+    uint8_t handling = sub.options >> MQTT_RETAIN_HANDLING_SHIFT;
+    size_t size = b->list.size;
+    /* A message at QoS 2 could not go to another member once one has begun with it. */
+    if (is_shared && (sub.options & MQTT_OPTION_QOS) == 2) sub.options--;
+    if (s->is_bridge) sub.options |= MQTT_OPTION_RETAIN_AS_PUBLISHED | (is_shared ? 0 : MQTT_OPTION_NO_LOCAL);
+    if (!is_shared && (handling == MQTT_RETAINED_ALWAYS || (handling == MQTT_RETAINED_IF_NEW && !existed)))
+        sub.options |= MQTT_OPTION_COPYING;
+    if (!existed && s->subscriptions.size + b->new_bytes + sub.filter.size + SUBSCRIPTION_OVERHEAD_MAX >
+                        MQTT_SUBSCRIPTIONS_BYTES_MAX)
+        return MQTT_QUOTA_EXCEEDED;
+    mqtt_batch_add(s, &sub, existed);
+    if (!existed) b->new_bytes += b->list.size - size;
+    b->new_shares += is_shared && !existed;
+    return sub.options & MQTT_OPTION_QOS;
+}
+
+static enum mqtt_progress collect(struct mqtt_session *s, const struct mqtt_packet *p)
 {
     struct mqtt_request *request = &s->request;
     struct reader r = reader_of(p->message.payload);
     struct mqtt_subscription sub;
     reader_bytes(&r, request->cursor);
     read_filter(s, p, &r, &sub);
-    /* A message at QoS 2 could not go to another member once one has begun with it. */
-    if (mqtt_filter_is_shared(sub.filter) && (sub.options & MQTT_OPTION_QOS) == 2) sub.options--;
-    if (s->is_bridge) sub.options |= MQTT_OPTION_RETAIN_AS_PUBLISHED;
-    if (s->is_bridge && !mqtt_filter_is_shared(sub.filter)) sub.options |= MQTT_OPTION_NO_LOCAL;
-    mqtt_flights_record(s);
-    enum mqtt_progress progress =
-        p->type == MQTT_SUBSCRIBE ? mqtt_add_subscription(s, &sub) : mqtt_remove_subscription(s, sub.filter);
-    if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;
-    buf_put_u8(&request->kept, request->result ? request->result : sub.options & MQTT_OPTION_QOS);
+    if (p->type == MQTT_SUBSCRIBE) {
+        enum mqtt_progress progress = mqtt_prepare_subscription(s, &sub);
+        if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;
+        buf_put_u8(&request->kept, request->result ? request->result : admit(s, sub));
+    } else {
+        buf_put_u8(&request->kept, mqtt_batch_add_ending(s, sub.filter));
+    }
     request->cursor = p->message.payload.size - reader_left(&r);
-    if (reader_left(&r)) return MQTT_AGAIN;
+    if (reader_left(&r) && !mqtt_batch_is_full(s)) return MQTT_AGAIN;
+    if (!request->batch->list.size) return next_batch(s, p);
+    request->step = p->type == MQTT_SUBSCRIBE ? RECORDED : END;
+    return p->type == MQTT_SUBSCRIBE ? mqtt_batch_record(s, true) : MQTT_AGAIN;
+}
+
+static enum mqtt_progress recorded(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    struct mqtt_request *request = &s->request;
+    struct mqtt_subscription sub;
+    if (request->reply.code == REPLY_IN_USE) {
+        for (size_t i = request->batch->first_result; i < request->kept.size; i++)
+            if (request->kept.data[i] < MQTT_ERROR) request->kept.data[i] = MQTT_QUOTA_EXCEEDED;
+        return next_batch(s, p);
+    }
+    if (request->reply.code != REPLY_OK)
+        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
+    for (struct reader r = reader_of(buf_slice(&request->batch->list)); mqtt_subscription_next(&r, &sub);) {
+        if (sub.options & MQTT_OPTION_COPYING) mqtt_copies_add(s, &sub, mqtt_queue_end(s));
+        else mqtt_copies_revise(s, &sub); /* The batch may have the filter twice. */
+    }
+    mqtt_batch_apply(s, true);
+    request->step = ACTIVATE;
+    return MQTT_AGAIN;
+}
+
+static enum mqtt_progress activate(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    struct mqtt_batch *b = s->request.batch;
+    struct mqtt_subscription sub;
+    size_t size = mqtt_batch_peek(b, &sub);
+    if (!size) return s->request.bindings ? MQTT_BLOCKED : next_batch(s, p);
+    enum mqtt_progress progress = mqtt_activate_subscription(s, &sub, b->existed.data[b->done]);
+    if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;
+    b->cursor += size;
+    b->done++;
+    return MQTT_AGAIN;
+}
+
+static enum mqtt_progress end(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    enum mqtt_progress progress = mqtt_batch_unsubscribe(s);
+    return progress == MQTT_DONE && s->conn.phase == CONN_RUNNING ? next_batch(s, p) : progress;
+}
+
+static enum mqtt_progress answer(struct mqtt_session *s, const struct mqtt_packet *p)
+{
+    enum mqtt_progress progress = mqtt_copies_start(s);
+    if (progress != MQTT_DONE || s->conn.phase != CONN_RUNNING) return progress;
     size_t start = s->conn.output.size;
-    mqtt_put_results(&s->conn.output, s->version, p->type + 1, p->id, buf_slice(&request->kept));
+    mqtt_put_results(&s->conn.output, s->version, p->type + 1, p->id, buf_slice(&s->request.kept));
     mqtt_emit(s, start);
-    if (request->refusal) mqtt_fail(s, MQTT_NOT_AUTHORIZED, "%s", request->refusal);
+    if (s->request.refusal) mqtt_fail(s, MQTT_NOT_AUTHORIZED, "%s", s->request.refusal);
     return MQTT_DONE;
 }
 
 enum mqtt_progress mqtt_on_filters(struct mqtt_session *s, const struct mqtt_packet *p)
 {
-    if (s->request.step == VALIDATE) return validate(s, p);
-    return s->request.step == AWAIT_PUBLISHES ? await_publishes(s, p) : next_filter(s, p);
+    static mqtt_handler *const steps[] = {
+        [VALIDATE] = validate, [AWAIT_PUBLISHES] = await_publishes,
+        [COLLECT] = collect,   [RECORDED] = recorded,
+        [ACTIVATE] = activate, [END] = end,
+        [ANSWER] = answer,
+    };
+    return steps[s->request.step](s, p);
 }

@@ -2,10 +2,10 @@
  *
  * The record and the binding are in different Raft groups. A subscription enters the record before it gets its binding,
  * and leaves it afterwards, so all that a crash can leave is a missing binding, which the next CONNECT adds. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/batch.h"
 #include "node/queue/message/table.h"
 
-enum { CHECK_ACCESS, DECLARE, DECLARED, RECORD, RECORDED, ATTACH, ATTACHED, BIND, BOUND, FETCH, FETCHED };
+enum { CHECK_ACCESS, DECLARE, DECLARED, PREPARED, ATTACH, ATTACHED, BIND };
 enum {
     ATTACH_TRIES_MAX = 8,     /* Each fails only if the queue has just been deleted. */
     UNOWNED_QUEUE_MS = 60000, /* x-expires, which removes a queue whose client vanished before it consumed from it */
@@ -14,7 +14,7 @@ enum {
 /* What all stages need to know. */
 struct wanted {
     const struct mqtt_subscription *sub;
-    bool is_restored;
+    bool is_restored, existed;
     struct slice queue, key;
 };
 
@@ -60,11 +60,10 @@ enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice fi
 /* This comes first, so that a refused subscription changes nothing. */
 static enum mqtt_progress check_access(struct mqtt_session *s, const struct wanted *w)
 {
-    struct mqtt_subscription former;
     struct refusal refusal;
     if (!w->queue.data || !w->key.data) return finish(s, MQTT_INVALID_FILTER);
     bool is_new_share = mqtt_filter_is_shared(w->sub->filter) && !mqtt_consumer_of(s, w->sub->filter);
-    if (is_new_share && !w->is_restored && s->consumer_count >= MQTT_CONSUMERS_MAX)
+    if (is_new_share && !w->is_restored && s->consumer_count + s->request.batch->new_shares >= MQTT_CONSUMERS_MAX)
         return finish(s, MQTT_QUOTA_EXCEEDED);
     enum rule_result result = mqtt_check_subscription(s, w->sub->filter, &refusal);
     if (result == RULE_DONE && !w->is_restored)
@@ -72,9 +71,7 @@ static enum mqtt_progress check_access(struct mqtt_session *s, const struct want
     if (result == RULE_DONE) result = declare_find_exchange(&s->principal, mqtt_exchange(s), &refusal);
     if (result == RULE_DONE) result = access_when_current(&s->principal, RULE_DONE);
     if (result != RULE_DONE) return wait_or_decline(s, w, result, &refusal);
-    s->request.existed =
-        w->is_restored || mqtt_subscription_find(buf_slice(&s->subscriptions), w->sub->filter, &former);
-    return go_to(s, mqtt_consumer_of(s, w->sub->filter) ? RECORD : DECLARE);
+    return go_to(s, mqtt_consumer_of(s, w->sub->filter) ? PREPARED : DECLARE);
 }
 
 /* --- The queue --- */
@@ -105,7 +102,7 @@ static enum mqtt_progress declare(struct mqtt_session *s, const struct wanted *w
     struct declare_plan plan;
     struct refusal refusal;
     if (existing && is_unusable(s, w, existing)) return refuse_unusable(s, w);
-    if (existing && !s->request.tries) return go_to(s, RECORD);
+    if (existing && !s->request.tries) return go_to(s, PREPARED);
     if (existing) {
         request.durable = existing->durable;
         request.auto_delete = existing->auto_delete;
@@ -130,7 +127,12 @@ static enum mqtt_progress declared(struct mqtt_session *s, const struct wanted *
         return s->request.tries ? mqtt_refuse(s, &refusal) : wait_or_decline(s, w, RULE_REFUSED, &refusal);
     s->stats.queues_declared++;
     s->stats.queues_created += s->request.reply.created;
-    return go_to(s, s->request.tries ? ATTACH : RECORD);
+    return go_to(s, s->request.tries ? ATTACH : PREPARED);
+}
+
+static enum mqtt_progress prepared(struct mqtt_session *s, const struct wanted *w)
+{
+    return w->is_restored ? go_to(s, ATTACH) : finish(s, MQTT_SUCCESS);
 }
 
 static enum mqtt_progress declare_again(struct mqtt_session *s, const struct wanted *w)
@@ -162,28 +164,7 @@ static enum mqtt_progress attached(struct mqtt_session *s, const struct wanted *
     return mqtt_fail(s, MQTT_UNAVAILABLE, "queue '%.*s' has an exclusive consumer", SLICE_ARG(w->queue));
 }
 
-/* --- The record and the binding --- */
-
-static enum mqtt_progress record(struct mqtt_session *s, const struct wanted *w)
-{
-    struct buf encoded = {0};
-    if (w->is_restored) return go_to(s, ATTACH);
-    mqtt_subscription_put(&encoded, w->sub);
-    mqtt_ask(s, s->group, &(struct command_mqtt){.op = MQTT_OP_SUBSCRIBE, .data = buf_slice(&encoded)});
-    buf_close(&encoded);
-    return go_to(s, RECORDED);
-}
-
-static enum mqtt_progress recorded(struct mqtt_session *s, const struct wanted *w)
-{
-    if (s->request.reply.code == REPLY_IN_USE) return finish(s, MQTT_QUOTA_EXCEEDED);
-    if (s->request.reply.code != REPLY_OK)
-        return mqtt_fail(s, MQTT_TAKEN_OVER, "another connection has taken over the session");
-    mqtt_subscription_remove(&s->subscriptions, w->sub->filter);
-    mqtt_subscription_put(&s->subscriptions, w->sub);
-    mqtt_update_prefetch(s);
-    return go_to(s, ATTACH);
-}
+/* --- The binding --- */
 
 static enum mqtt_progress bind_queue(struct mqtt_session *s, const struct wanted *w)
 {
@@ -193,75 +174,55 @@ static enum mqtt_progress bind_queue(struct mqtt_session *s, const struct wanted
     struct refusal refusal;
     mqtt_stop_retrying(s);
     if (!w->sub->filter.size) return finish(s, MQTT_SUCCESS);
-    if (s->request.existed &&
-        topology_has_binding(access_topology(p), access_vhost(p), binding.source, w->queue, w->key))
-        return go_to(s, FETCH);
+    if (w->existed && topology_has_binding(access_topology(p), access_vhost(p), binding.source, w->queue, w->key))
+        return finish(s, MQTT_SUCCESS);
     enum rule_result result = declare_binding(p, &binding, false, &plan, &refusal);
-    if (result == RULE_DONE) mqtt_submit(s, &plan);
+    if (result == RULE_DONE) mqtt_change_binding(s, &plan.command);
     declare_plan_close(&plan);
-    return result == RULE_DONE ? go_to(s, BOUND) : mqtt_follow(s, result, &refusal);
+    return result == RULE_DONE ? finish(s, MQTT_SUCCESS) : mqtt_follow(s, result, &refusal);
 }
 
-static enum mqtt_progress bound(struct mqtt_session *s, const struct wanted *w)
+void mqtt_check_bindings(struct mqtt_session *s)
 {
-    struct refusal refusal;
-    enum rule_result result = declare_read_reply(&s->principal, w->queue, false, &s->request.reply, &refusal);
-    return result == RULE_DONE ? go_to(s, FETCH) : mqtt_refuse(s, &refusal);
-}
-
-/* --- Retained messages. They are requested after the binding is in effect, so that none falls in between. --- */
-
-static enum mqtt_progress fetch(struct mqtt_session *s, const struct wanted *w)
-{
-    uint8_t handling = w->sub->options >> MQTT_RETAIN_HANDLING_SHIFT;
-    bool is_wanted = handling == MQTT_RETAINED_ALWAYS || (handling == MQTT_RETAINED_IF_NEW && !s->request.existed);
-    if (!is_wanted || w->is_restored || mqtt_filter_is_shared(w->sub->filter)) return finish(s, MQTT_SUCCESS);
-    struct command_mqtt command = {.op = MQTT_OP_FETCH,
-                                   .queue = mqtt_consumer_of(s, w->sub->filter)->queue,
-                                   .name = w->sub->filter,
-                                   .data = buf_slice(&s->request.fetched_topic)};
-    mqtt_ask(s, mqtt_retained_group(s), &command);
-    return go_to(s, FETCHED);
-}
-
-static enum mqtt_progress fetched(struct mqtt_session *s)
-{
-    struct mqtt_request *r = &s->request;
-    if (r->reply.code != REPLY_OK) {
-        if (mqtt_retry_later(s)) return go_to(s, FETCH);
-        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the session's queue has no room for the retained messages");
-    }
-    mqtt_stop_retrying(s);
-    buf_clear(&r->fetched_topic);
-    buf_put_slice(&r->fetched_topic, r->reply.text);
-    return r->fetched_topic.size ? go_to(s, FETCH) : finish(s, MQTT_SUCCESS);
-}
-
-static enum mqtt_progress run_stage(struct mqtt_session *s, const struct mqtt_subscription *sub, bool is_restored)
-{
+    const struct topology *t = access_topology(&s->principal);
+    struct mqtt_subscription sub;
     struct mqtt_name queue, key;
-    struct wanted w = {sub, is_restored, mqtt_queue_of(s, sub->filter, &queue), mqtt_key_of(s, sub->filter, &key)};
-    static enum mqtt_progress (*const stages[])(struct mqtt_session *, const struct wanted *) = {
-        [CHECK_ACCESS] = check_access,
-        [DECLARE] = declare,
-        [DECLARED] = declared,
-        [RECORD] = record,
-        [RECORDED] = recorded,
-        [ATTACH] = attach,
-        [ATTACHED] = attached,
-        [BIND] = bind_queue,
-        [BOUND] = bound,
-        [FETCH] = fetch,
-    };
-    return s->request.stage == FETCHED ? fetched(s) : stages[s->request.stage](s, &w);
+    if (s->request.batch) return; /* Its bindings are being changed. */
+    if (s->bindings_checked == topology_version(t) || !s->backend->topology_is_fresh(s->backend->self)) return;
+    s->bindings_checked = topology_version(t);
+    for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);)
+        if (!topology_has_binding(t, access_vhost(&s->principal), mqtt_exchange(s),
+                                  mqtt_queue_of(s, sub.filter, &queue), mqtt_key_of(s, sub.filter, &key)))
+            mqtt_fail_soon(s, MQTT_ADMINISTRATIVE_ACTION, "the binding of a subscription was removed");
 }
 
-enum mqtt_progress mqtt_add_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub)
+/* --- The steps --- */
+
+static enum mqtt_progress run_stage(struct mqtt_session *s, struct wanted w)
 {
-    return run_stage(s, sub, false);
+    static enum mqtt_progress (*const stages[])(struct mqtt_session *, const struct wanted *) = {
+        [CHECK_ACCESS] = check_access, [DECLARE] = declare, [DECLARED] = declared,
+        [PREPARED] = prepared,         [ATTACH] = attach,   [ATTACHED] = attached,
+        [BIND] = bind_queue,
+    };
+    struct mqtt_name queue, key;
+    w.queue = mqtt_queue_of(s, w.sub->filter, &queue);
+    w.key = mqtt_key_of(s, w.sub->filter, &key);
+    return stages[s->request.stage](s, &w);
+}
+
+enum mqtt_progress mqtt_prepare_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub)
+{
+    return run_stage(s, (struct wanted){sub});
+}
+
+enum mqtt_progress mqtt_activate_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub, bool existed)
+{
+    if (s->request.stage == CHECK_ACCESS) s->request.stage = ATTACH;
+    return run_stage(s, (struct wanted){sub, .existed = existed});
 }
 
 enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struct mqtt_subscription *sub)
 {
-    return run_stage(s, sub, true);
+    return run_stage(s, (struct wanted){sub, .is_restored = true, .existed = true});
 }

@@ -255,6 +255,15 @@ uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target
     return count;
 }
 
+uint64_t queue_machine_awaited_by(const struct queue_machine *m, uint64_t target, uint64_t last)
+{
+    const struct list *unrouted = &m->forwarding->unrouted;
+    uint64_t first = queue_machine_lane_after(m, target, 0);
+    if (!last) last = m->forwarding->last_number;
+    if (first && first <= last) return last;
+    return !list_empty(unrouted) && LIST_ITEM(unrouted->next, struct pending_message, link)->number <= last ? last : 0;
+}
+
 bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uint64_t after, struct effects *effects,
                              struct slice *details)
 {

@@ -29,6 +29,27 @@ static uint8_t subscribe(struct mqtt_record *s, struct slice encoded)
     return REPLY_OK;
 }
 
+static uint8_t change_many(struct mqtt_record *s, struct slice changes, bool adds)
+{
+    struct reader r = reader_of(changes);
+    struct mqtt_subscription sub;
+    bool has_new;
+    while (mqtt_subscription_next(&r, &sub))
+        if (!mqtt_filter_is_valid(sub.filter) || sub.copied.size > MQTT_KEY_MAX) return REPLY_INVALID;
+    if (r.failed) return REPLY_INVALID;
+    struct buf merged = mqtt_subscriptions_merge(buf_slice(&s->subscriptions), changes, adds, &has_new);
+    CHECK(s->timer.vhost->session_bytes >= s->subscriptions.size);
+    uint64_t total = s->timer.vhost->session_bytes - s->subscriptions.size + merged.size;
+    if (adds && has_new && (merged.size > MQTT_SUBSCRIPTIONS_BYTES_MAX || total > MQTT_SESSION_BYTES_MAX)) {
+        buf_close(&merged);
+        return REPLY_IN_USE;
+    }
+    buf_close(&s->subscriptions);
+    s->subscriptions = merged;
+    s->timer.vhost->session_bytes = total;
+    return REPLY_OK;
+}
+
 /* --- The packet IDs of sent messages --- */
 
 static struct mqtt_outbound *find_outbound(const struct mqtt_record *s, uint16_t id)
@@ -42,8 +63,10 @@ static struct mqtt_outbound *find_outbound(const struct mqtt_record *s, uint16_t
 static uint8_t note_sending(struct mqtt_record *s, uint16_t id, uint64_t dseq, bool is_qos_1)
 {
     struct delivered_message sent = machine_port_delivery(s->port, dseq);
-    if (!id || !sent.is_unacked || find_outbound(s, id)) return REPLY_INVALID;
+    bool is_copy = dseq & MQTT_PLACE_OF_COPY;
+    if (!id || !(is_copy || sent.is_unacked) || find_outbound(s, id)) return REPLY_INVALID;
     uint64_t place = s->queue && sent.queue == s->queue ? sent.place + 1 : 0;
+    if (is_copy) place = dseq;
     s->outbound = mem_grow(s->outbound, &s->outbound_capacity, s->outbound_count + 1, sizeof *s->outbound);
     s->outbound[s->outbound_count++] = (struct mqtt_outbound){id, place, is_qos_1};
     return REPLY_OK;
@@ -53,10 +76,11 @@ static uint8_t note_pubrec(struct queue_machine *m, struct mqtt_record *s, const
                            struct effects *effects)
 {
     struct mqtt_outbound *o = find_outbound(s, c->packet_id);
-    if (!o || !machine_port_delivery(s->port, c->number).is_unacked)
+    bool is_copy = c->number & MQTT_PLACE_OF_COPY;
+    if (!o || !(is_copy || machine_port_delivery(s->port, c->number).is_unacked))
         return REPLY_INVALID; /* A consumer timeout has requeued it. */
     o->place = 0;
-    settle_and_deliver(m, s->port, (struct command_settle){SETTLE_ACK, c->number, c->number}, effects);
+    if (!is_copy) settle_and_deliver(m, s->port, (struct command_settle){SETTLE_ACK, c->number, c->number}, effects);
     return REPLY_OK;
 }
 
@@ -90,6 +114,8 @@ uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, c
     struct mqtt_record *s = port_parts_of(port)->mqtt;
     if (!s) return REPLY_NOT_FOUND;
     CHECK(s->port == port);
+    if (c->op == MQTT_OP_SUBSCRIBE_MANY || c->op == MQTT_OP_PROGRESS) return change_many(s, c->data, true);
+    if (c->op == MQTT_OP_UNSUBSCRIBE_MANY) return change_many(s, c->data, false);
     if (c->op == MQTT_OP_SUBSCRIBE) return subscribe(s, c->data);
     if (c->op == MQTT_OP_SENDING) return note_sending(s, c->packet_id, c->number, c->flags & MQTT_AT_QOS_1);
     if (c->op == MQTT_OP_PUBREC) return note_pubrec(m, s, c, effects);

@@ -80,6 +80,7 @@ static void release_orphans(struct queue_machine *m, struct mqtt_record *s)
     CHECK(s->port);
     struct queue *q = s->queue ? queue_find(m, s->queue) : NULL;
     for (struct mqtt_outbound *o = s->outbound; s->outbound_count && o < s->outbound + s->outbound_count; o++) {
+        if (o->place & MQTT_PLACE_OF_COPY) continue; /* The connection finds out whether it is still retained. */
         if (o->place && !queue_has_message(m, q, o->place - 1)) o->place = 0;
     }
 }

@@ -88,7 +88,18 @@ uint64_t mqtt_retained_discard(struct queue_machine *m, const struct content_ran
     return removed;
 }
 
-/* --- Copies for a new subscription --- */
+/* A deletion takes no serial number, so the barrier takes one. A replica that has reached it has all earlier changes. */
+void mqtt_retained_barrier(struct queue_machine *m, struct machine_port *port, uint64_t number,
+                           const struct command_mqtt *c, struct effects *effects)
+{
+    const struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, false);
+    uint64_t awaited = c->queue ? queue_machine_awaited_by(m, c->queue, c->number) : 0;
+    uint8_t code = !v || !v->retained_count ? REPLY_EMPTY : awaited ? REPLY_IN_USE : REPLY_OK;
+    port_table_reply(port_base_of(port), number, code, ++m->mqtt->serial, awaited ? awaited : m->now_ms,
+                     (struct slice){0}, effects);
+}
+
+/* --- Copies through the subscriber's queue, which connections request below feature level 13 --- */
 
 /* The copy takes the same lane to the queue as every retained message of the vhost, so it cannot follow a newer one.
  * Returns 1 if it is made. */

@@ -152,6 +152,12 @@ static uint8_t apply_plain(struct queue_machine *m, struct machine_port *port, c
     return REPLY_OK;
 }
 
+static uint64_t count_ready(const struct queue_machine *m, uint64_t queue)
+{
+    struct queue_stat stat;
+    return queue_machine_stat(m, queue, &stat) ? stat.ready : 0;
+}
+
 void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                 struct effects *effects)
 {
@@ -166,12 +172,15 @@ void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct
         mqtt_record_connect(m, port, command->number, &c, effects);
     } else if (c.op == MQTT_OP_FETCH) {
         mqtt_retained_fetch(m, port, command->number, &c, effects);
+    } else if (c.op == MQTT_OP_BARRIER) {
+        mqtt_retained_barrier(m, port, command->number, &c, effects);
     } else {
         uint8_t code = apply_plain(m, port, &c, effects);
         struct mqtt_backlog backlog = {0};
         if (c.op == MQTT_OP_PENDING) backlog = mqtt_backlog_of(m, c.vhost_id, c.number);
+        uint64_t count = c.op == MQTT_OP_SUBSCRIBE_MANY ? count_ready(m, c.queue) : backlog.all;
         if (mqtt_op_is_replied(c.op))
-            port_table_reply(port_base_of(port), command->number, code, backlog.all, backlog.ways, (struct slice){0},
+            port_table_reply(port_base_of(port), command->number, code, count, backlog.ways, (struct slice){0},
                              effects);
         else if (code) port_table_refuse(port_base_of(port), command->number, effects);
     }

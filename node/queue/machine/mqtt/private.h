@@ -205,6 +205,10 @@ struct sorted_cursor mqtt_retained_after(const struct mqtt_vhost *v, struct slic
 /* Returns the message at the cursor and advances it, or returns NULL at the end. */
 const struct mqtt_retained *mqtt_retained_next(const struct mqtt_vhost *v, struct sorted_cursor *cursor);
 
+/* Applies MQTT_OP_BARRIER, and replies. */
+void mqtt_retained_barrier(struct queue_machine *m, struct machine_port *port, uint64_t number,
+                           const struct command_mqtt *c, struct effects *effects);
+
 /* Applies MQTT_OP_FETCH, and replies. */
 void mqtt_retained_fetch(struct queue_machine *m, struct machine_port *port, uint64_t number,
                          const struct command_mqtt *c, struct effects *effects);

@@ -58,6 +58,10 @@ static inline void put_mqtt(struct chunk_writer *w, struct command_mqtt c, const
     if (!c.user.size) c.user = slice_str("ann");
     if (c.op == MQTT_OP_CONNECT && !c.number) c.number = UINT32_MAX;
     if (c.op == MQTT_OP_SUBSCRIBE) mqtt_subscription_put(&data, &(struct mqtt_subscription){c.name, c.flags});
+    if (c.op >= MQTT_OP_PROGRESS && c.op <= MQTT_OP_UNSUBSCRIBE_MANY && !c.data.size) {
+        mqtt_subscription_put(&data, &(struct mqtt_subscription){c.name, c.flags, .copied = slice_str("a")});
+        mqtt_subscription_put(&data, &(struct mqtt_subscription){slice_str("b")});
+    }
     if (will) {
         struct content content = test_content(*will, &details);
         content_encode(&data, &content);

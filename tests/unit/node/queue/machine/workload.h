@@ -118,7 +118,7 @@ static inline void put_any_mqtt(const struct workload *w, struct chunk_writer *o
     struct test_message message = {
         any_text(w, 3),     die(w, 4, 5) ? "body" : "", die(w, 5, 3), false, die(w, 6, 2) * die(w, 7, 9), 0,
         die(w, 8, 2) * 2000};
-    struct command_mqtt c = {.op = die(w, 9, 4) ? 1 + die(w, 10, MQTT_OPS - 1) : MQTT_OP_CONNECT,
+    struct command_mqtt c = {.op = die(w, 9, 4) ? 1 + die(w, 10, MQTT_OP_SHARE) : MQTT_OP_CONNECT,
                              .flags = die(w, 11, 2) * die(w, 12, 16),
                              .packet_id = 1 + die(w, 13, 3),
                              .expiry_s = die(w, 14, 5),

@@ -1,0 +1,152 @@
+"""Retained messages for new subscriptions, and packets with many filters."""
+
+import contextlib
+import signal
+
+import pytest
+
+import kit
+import mqtt_codec as codec
+from http_api import Api
+from mqtt_kit import PERSISTENT, check_nothing_more, logged_in, mqtt_cluster, ping, send
+
+NO_SUBSCRIPTION, INVALID_FILTER, QUOTA_EXCEEDED = 0x11, 0x8F, 0x97
+
+
+def retain(client, prefix, count, payload=b"old", qos=1):
+    """Returns the topics in their order."""
+    topics = [f"{prefix}/{number:05}" for number in range(count)]
+    for number, topic in enumerate(topics, 1):
+        send(client, number, topic, payload, qos, retain=True)
+    for _ in topics:
+        reply = client.wait_for(codec.PUBACK if qos == 1 else codec.PUBREC)
+        if qos == 2:
+            client.acknowledge(codec.PUBREL, reply.id)
+    client.unsubscribe("nothing")     # It waits until the messages are stored.
+    return topics
+
+
+def filters_packet(kind, filters, qos=0):
+    options = bytes([qos]) if kind == codec.SUBSCRIBE else b""
+    return codec.packet(kind, b"\0\1\0" + b"".join(codec.string(text) + options for text in filters))
+
+
+def test_order():
+    """Retained messages follow what was published before SUBSCRIBE, and precede what is published after SUBACK"""
+    with mqtt_cluster(3) as cluster:
+        publisher = logged_in(cluster.nodes[0])
+        topics = retain(publisher, "room", 600)
+        for node in cluster.nodes:
+            client = logged_in(node)
+            client.subscribe("room/#")
+            publisher.publish(topics[-1], b"new")
+            received = [(one.topic, one.payload, one.retain) for one in (client.receive() for _ in range(601))]
+            assert received == [(topic, b"old", True) for topic in topics] + [(topics[-1], b"new", False)], "a new subscription"
+            client.close()
+
+        client = logged_in(cluster.nodes[1], receive_maximum=1)
+        client.subscribe("counter")
+        for value in range(1, 21):
+            publisher.publish("counter", b"%d" % value, retain=True)
+        client.subscribe("counter")
+        assert [int(client.receive().payload) for _ in range(21)] == [*range(1, 21), 20], "a repeated subscription with a backlog"
+
+        for attempt in range(9):
+            client, topic = logged_in(cluster.nodes[attempt % 3]), f"race/{attempt}"
+            for value in range(1, 301):
+                send(publisher, value, topic, b"%d" % value, retain=True)
+                if value == 30 * (attempt + 1):
+                    client.write(filters_packet(codec.SUBSCRIBE, [topic]))
+            for _ in range(300):
+                publisher.wait_for(codec.PUBACK)
+            client.wait_for(codec.SUBACK)
+            publisher.publish(topic, b"0")
+            values = list(iter(lambda: int(client.receive().payload), 0))
+            assert values == sorted(values) and values[-1] == 300, "a subscription while the value changes"
+
+
+def test_pace():
+    """Retained messages are read from disk without passing the queue, and UNSUBSCRIBE stops them"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        Api(node).put("/policies/%2F/short", {"pattern": "^mqtt-", "definition": {"max-length": 1, "overflow": "reject-publish"}})
+        topics = retain(logged_in(node), "home", 1500, b"x" * 300) + retain(logged_in(node), "large", 2, b"x" * 500000)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        stalled, clients = logged_in(node, receive_maximum=1), [logged_in(node) for _ in range(40)]
+        stalled.subscribe("#")
+        for client in clients:
+            client.write(filters_packet(codec.SUBSCRIBE, ["#"]))
+        for client in clients:
+            assert client.next().type == codec.SUBACK, "the first packet"
+            assert [one.topic for one in (client.next() for _ in topics) if not one.payload.strip(b"x")] == topics, "the topics"
+        stalled.unsubscribe("#")
+        assert stalled.receive().topic == topics[0], "the message that was sent before UNSUBSCRIBE"
+        check_nothing_more(stalled)
+
+
+@pytest.mark.parametrize("qos", [1, 2])
+def test_resume(qos):
+    """A resumed session continues its retained messages with the unacknowledged one, and leaves out those that are outdated"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        publisher = logged_in(node)
+        topics = retain(publisher, "t", 12, qos=qos)
+        client = logged_in(node, "panel", receive_maximum=1, **PERSISTENT)
+        client.subscribe("t/#", qos)
+        assert [client.receive().topic for _ in range(5)] == topics[:5], "the first connection"
+        unacknowledged = client.wait_for(codec.PUBLISH)
+        publisher.publish(topics[-1], b"new")
+        client.close()
+        kit.terminate(node)
+        kit.start(cluster, node)
+        client = logged_in(node, "panel", **PERSISTENT)
+        newer, *rest = (client.receive() for _ in range(7))
+        assert newer.payload == b"new" and [one.topic for one in rest] == topics[5:-1], "the second connection"
+        assert rest[0].dup and rest[0].id == unacknowledged.id, "the repeated message"
+        check_nothing_more(client)
+        client.close()
+        check_nothing_more(logged_in(node, "panel", **PERSISTENT))
+
+
+def commits(node):
+    return kit.metric(node, "warren_commits_total")
+
+
+def test_many_filters():
+    """The filters of a packet share their commits, and each gets its own result and its retained message"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        topics, client = retain(logged_in(node), "device", 1500), logged_in(node, "hub", **PERSISTENT)
+        before = commits(node)
+        client.write(filters_packet(codec.SUBSCRIBE, ["x" * 300, "$share/g/work", "a/b", "a.b", "a/b", *topics], 2))
+        assert list(client.next().codes) == [INVALID_FILTER, 1] + [2] * 1503, "SUBACK"
+        assert 0 < commits(node) - before < 150, "the commits of SUBSCRIBE"
+        assert [client.receive().topic for _ in topics] == topics, "the retained messages"
+        before = commits(node)
+        client.write(filters_packet(codec.UNSUBSCRIBE, ["unknown", "$share/g/work", "a/b", "a/b", *topics]))
+        assert list(client.next().codes) == [NO_SUBSCRIPTION, 0, 0, NO_SUBSCRIPTION] + [0] * 1500, "UNSUBACK"
+        assert commits(node) - before < 150, "the commits of UNSUBSCRIBE"
+        bindings = Api(node).get("/bindings/%2F/e/amq.topic/q/mqtt-subscription-hubqos1")
+        assert [one["routing_key"] for one in bindings] == ["a.b"], "the bindings"
+        client.write(filters_packet(codec.SUBSCRIBE, [f"{number:0250}" for number in range(1100)]))
+        codes = list(client.next().codes)
+        assert codes == sorted(codes) and codes[1000] == 0 and codes[-1] == QUOTA_EXCEEDED, "filters beyond the session's limit"
+
+
+def test_while_subscribing():
+    """Pings, acknowledgements and deliveries continue while a SUBSCRIBE waits for the cluster"""
+    with mqtt_cluster(3) as cluster:
+        client = logged_in(cluster.nodes[0], receive_maximum=1)
+        topics = retain(logged_in(cluster.nodes[0]), "t", 3)
+        client.subscribe("t/#")
+        first = client.next()
+        with contextlib.ExitStack() as frozen:
+            for node in cluster.nodes[1:]:
+                node.process.send(signal.SIGSTOP)
+                frozen.callback(node.process.send, signal.SIGCONT)
+            client.write(filters_packet(codec.SUBSCRIBE, ["other"]))
+            assert ping(client) == [] and ping(client) == [], "the packets before PINGRESP"
+            client.acknowledge(codec.PUBACK, first.id)
+            assert [client.receive().topic for _ in range(2)] == topics[1:], "the deliveries"
+        assert list(client.wait_for(codec.SUBACK).codes) == [0], "SUBACK"
