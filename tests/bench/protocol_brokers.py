@@ -27,11 +27,11 @@ def listener_ports(base_port, nodes):
 class Warren(brokers.Warren):
     title = "Warren"
 
-    def __init__(self, directory, build, nodes=brokers.NODES):
+    def __init__(self, directory, build, nodes=brokers.NODES, extra_settings=None):
         base_port = free_base_port()
         self.ports = listener_ports(base_port, nodes)
         settings = {f"{name}.listeners.tcp.1": f"127.0.0.1:{self.ports[name][0] // 10}{{node}}" for name in ("stomp", "mqtt")}
-        super().__init__(directory, base_port, build / "warrend", settings, nodes)
+        super().__init__(directory, base_port, build / "warrend", settings | (extra_settings or {}), nodes)
 
     def ready(self):
         """A new cluster offers the newer protocols once its nodes have agreed on the feature level."""

@@ -71,3 +71,13 @@ def test_benchmark():
     rates = [one for one in report["measurements"] if "rate" in one]
     assert len(rates) == 6 and all(one["rate"] > 0 and not one["dropped"] for one in rates), f"the rates: {rates}"
     assert [goal["unit"] for goal in report["goals"]] == ["times"] * 3 + ["KiB"] * 4, "the goals"
+
+
+@pytest.mark.long
+def test_retained_benchmark():
+    """tests/bench/retained measures all its parts"""
+    build = pathlib.Path(kit.binary()).parent
+    if not (build / "warren-mqtt-load").exists():
+        raise kit.Skip("the load generator is not built beside the program under test")
+    output = output_of(ROOT / "tests/bench/retained", "--smoke", "--warren-only", "--build", build)
+    assert all(text in output for text in ("9 subscribers", "Alternating relative", "# with 1,000 messages")), output

@@ -14,12 +14,11 @@
 
 enum { CONNECT = 1, CONNACK = 2, PUBLISH = 3, PUBACK = 4, SUBSCRIBE = 8, SUBACK = 9 };
 enum { SESSION_EXPIRY = 17, RECEIVE_MAXIMUM = 33 };
-enum { USER_PASSWORD_AND_CLEAN_START = 0xc2, KEEP_ALIVE_S = 3600, FIRST_ERROR = 0x80 };
+enum { USER_PASSWORD_AND_CLEAN_START = 0xc2, KEEP_ALIVE_S = 3600, FIRST_ERROR = 0x80, QOS_1_FLAG = 2 };
 enum { READ_SIZE = 256 << 10, EVENTS_MAX = 1024, CLIENTS_PER_ADDRESS = 5000 };
 
 static void put_text(struct buf *out, const char *text);
 static void put_packet(struct buf *out, uint8_t first, struct buf *body);
-static void flush(struct client *client, struct clients *all);
 static void receive(struct client *client, struct clients *all);
 
 void load_fail(const char *format, ...)
@@ -44,6 +43,16 @@ static int open_socket(uint64_t number)
         bind(fd, (struct sockaddr *)&source, sizeof source))
         load_fail("cannot open a socket: %s", strerror(errno));
     return fd;
+}
+
+static void put_subscribe(struct buf *out, const char *filter, uint8_t qos)
+{
+    struct buf body = {0};
+    buf_put_be16(&body, 1);
+    buf_put_varint(&body, 0);
+    put_text(&body, filter);
+    buf_put_u8(&body, qos);
+    put_packet(out, SUBSCRIBE << 4 | 2, &body);
 }
 
 void client_open(struct client *client, struct clients *all, const struct client_plan *plan)
@@ -71,13 +80,14 @@ void client_open(struct client *client, struct clients *all, const struct client
     put_text(&body, "guest");
     put_text(&body, "guest");
     put_packet(&client->output, CONNECT << 4, &body);
-    flush(client, all);
-    if (!plan->filter) return;
-    buf_put_be16(&body, 1);
-    buf_put_varint(&body, 0);
-    put_text(&body, plan->filter);
-    buf_put_u8(&body, plan->qos);
-    put_packet(&client->subscribe, SUBSCRIBE << 4 | 2, &body);
+    client_flush(client, all);
+    if (plan->filter) put_subscribe(&client->subscribe, plan->filter, plan->qos);
+}
+
+void client_subscribe(struct client *client, struct clients *all, const char *filter, uint8_t qos)
+{
+    put_subscribe(&client->output, filter, qos);
+    client_flush(client, all);
 }
 
 void client_close(struct client *client)
@@ -88,21 +98,23 @@ void client_close(struct client *client)
     buf_close(&client->output);
 }
 
+void client_put_publish(struct client *client, const char *topic, uint8_t qos, bool retain, struct slice payload)
+{
+    struct buf *out = &client->output;
+    buf_put_u8(out, (uint8_t)(PUBLISH << 4 | qos << 1 | retain));
+    buf_put_varint(out, 2 + strlen(topic) + (qos ? 2 : 0) + 1 + payload.size);
+    put_text(out, topic);
+    client->last_id = (uint16_t)(client->last_id % UINT16_MAX + 1);
+    if (qos) buf_put_be16(out, client->last_id);
+    buf_put_varint(out, 0);
+    buf_put_slice(out, payload);
+}
+
 void client_publish(struct client *client, struct clients *all, const char *topic, uint8_t qos, struct slice payload,
                     uint64_t count)
 {
-    struct buf *out = &client->output;
-    size_t size = 2 + strlen(topic) + (qos ? 2 : 0) + 1 + payload.size;
-    for (uint64_t i = 0; i < count; i++) {
-        buf_put_u8(out, (uint8_t)(PUBLISH << 4 | qos << 1));
-        buf_put_varint(out, size);
-        put_text(out, topic);
-        client->last_id = (uint16_t)(client->last_id % UINT16_MAX + 1);
-        if (qos) buf_put_be16(out, client->last_id);
-        buf_put_varint(out, 0);
-        buf_put_slice(out, payload);
-    }
-    flush(client, all);
+    for (uint64_t i = 0; i < count; i++) client_put_publish(client, topic, qos, false, payload);
+    client_flush(client, all);
 }
 
 bool clients_poll(struct clients *all, int timeout_ms)
@@ -110,7 +122,7 @@ bool clients_poll(struct clients *all, int timeout_ms)
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(all->epoll, events, EVENTS_MAX, timeout_ms);
     for (int i = 0; i < count; i++) {
-        if (events[i].events & EPOLLOUT) flush(events[i].data.ptr, all);
+        if (events[i].events & EPOLLOUT) client_flush(events[i].data.ptr, all);
         if (events[i].events != EPOLLOUT) receive(events[i].data.ptr, all);
     }
     return count > 0;
@@ -130,7 +142,7 @@ static void put_packet(struct buf *out, uint8_t first, struct buf *body)
     buf_close(body);
 }
 
-static void flush(struct client *client, struct clients *all)
+void client_flush(struct client *client, struct clients *all)
 {
     if (!client->output.size) return;
     ssize_t sent = send(client->socket, client->output.data, client->output.size, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -187,21 +199,26 @@ static void take_connack(struct client *client, struct clients *all, struct read
     }
     buf_put_slice(&client->output, buf_slice(&client->subscribe));
     buf_close(&client->subscribe);
-    flush(client, all);
+    client_flush(client, all);
 }
 
-static void take_packet(struct client *client, struct clients *all, uint8_t type, struct slice bytes)
+static void take_packet(struct client *client, struct clients *all, uint8_t first, struct slice bytes)
 {
     struct reader body = reader_of(bytes);
-    uint8_t code;
+    uint8_t code, type = first >> 4;
     switch (type) {
     case PUBLISH:
         all->delivered++;
+        if (!(first & QOS_1_FLAG)) break;
+        reader_bytes(&body, reader_be16(&body));
+        buf_put_u8(&client->output, PUBACK << 4);
+        buf_put_counted(&client->output, reader_bytes(&body, 2));
         break;
     case PUBACK:
         reader_be16(&body);
         /* "No matching subscribers" is a failure here too, because such a message is not stored. */
-        if (reader_left(&body) && (code = reader_u8(&body))) load_fail("PUBACK has reason code 0x%02x", code);
+        code = reader_left(&body) ? reader_u8(&body) : 0;
+        if (code >= (all->needs_no_subscribers ? FIRST_ERROR : 1)) load_fail("PUBACK has reason code 0x%02x", code);
         all->acknowledged++;
         break;
     case CONNACK:
@@ -234,9 +251,10 @@ static void receive(struct client *client, struct clients *all)
         uint8_t first = reader_u8(&in);
         struct slice body = reader_counted(&in);
         if (in.failed) break;
-        take_packet(client, all, first >> 4, body);
+        take_packet(client, all, first, body);
         rest = slice_of(rest.data + (rest.size - reader_left(&in)), reader_left(&in));
     }
     if (continues) buf_consume(&client->input, client->input.size - rest.size);
     else if (rest.size) buf_put_slice(&client->input, rest);
+    client_flush(client, all);
 }

@@ -13,6 +13,7 @@ struct clients {
     uint16_t port;
     uint64_t started, accepted, ready; /* Clients that have sent CONNECT, got CONNACK, and got all replies. */
     uint64_t acknowledged, delivered;
+    bool needs_no_subscribers; /* The messages are retained, so they are stored even without one. */
 };
 
 struct client_plan {
@@ -38,6 +39,13 @@ _Noreturn void load_fail(const char *format, ...) __attribute__((format(printf, 
 /* Connects, logs in and subscribes. `all->ready` rises once the broker has replied. Borrows the plan. */
 void client_open(struct client *client, struct clients *all, const struct client_plan *plan);
 void client_close(struct client *client);
+
+/* Subscribes. `all->ready` rises once more when the broker has replied. */
+void client_subscribe(struct client *client, struct clients *all, const char *filter, uint8_t qos);
+
+/* Appends a message with QoS 0 or 1 to the output, which client_flush() sends. */
+void client_put_publish(struct client *client, const char *topic, uint8_t qos, bool retain, struct slice payload);
+void client_flush(struct client *client, struct clients *all);
 
 /* Sends `count` equal messages with QoS 0 or 1, in one write if the socket has space. */
 void client_publish(struct client *client, struct clients *all, const char *topic, uint8_t qos, struct slice payload,
