@@ -66,7 +66,7 @@ void deliveries_count(struct deliveries *d, const struct session_delivery *deliv
                       bool no_ack)
 {
     struct session_stats *all = d->publisher->stats;
-    struct session_queue_counts *own = counts_queue(d->publisher->counts, counts);
+    struct session_queue_counts *own = counts ? &d->publisher->counts->queues[counts - 1] : NULL;
     if (delivery->consumer) {
         ++*(no_ack ? &all->deliver_no_ack : &all->deliver);
         if (own) ++*(no_ack ? &own->deliver_no_ack : &own->deliver);
@@ -81,9 +81,8 @@ void deliveries_count(struct deliveries *d, const struct session_delivery *deliv
 
 void deliveries_count_ack(struct deliveries *d, const struct unacked_entry *e)
 {
-    struct session_queue_counts *own = counts_queue(d->publisher->counts, e->counts);
     d->publisher->stats->ack++;
-    if (own) own->ack++;
+    if (e->counts) d->publisher->counts->queues[e->counts - 1].ack++;
 }
 
 /* --- Settlements --- */

@@ -126,8 +126,8 @@ static enum amqp10_progress read_address(const struct attaching *a)
     bool is_topic = amqp10_symbols_have(a->node.capabilities, "topic") ||
                     amqp10_symbols_have(a->node.capabilities, "temporary-topic");
     /* JMS clients do not check the answer, and would consume the messages that they meant to leave to others. */
-    const char *filter = amqp10_terminus_find_jms_filter(&a->node);
-    if (filter) return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "JMS %s are not supported", filter));
+    const char *reason = amqp10_check_filters(a->node.filter, true);
+    if (reason) return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "%s", reason));
     if (a->node.dynamic) return read_dynamic(a);
     if (is_source && !a->node.code) return read_subscription(a);
     const char *error = amqp10_address_parse(a->node.address, is_topic, &link->node);

@@ -206,7 +206,7 @@ static enum amqp10_progress consuming(const struct attaching *a)
     }
     if (!link->queue) return subscribe_again(a); /* See amqp10_link_lose_queue(). */
     link->owns_queue = false;                    /* From here on it goes with its last consumer. */
-    if (link->reader) amqp10_reader_begin(link->reader, &a->c->request.reply);
+    if (link->reader) stream_reader_begin(&link->reader->stream, &a->c->request.reply);
     if (!link->reader || !amqp10_shovel_id(a->c)) return amqp10_attach_accept(a, NO_PROPERTIES);
     amqp10_expect_reply(link->session, amqp10_name_slice(&link->queue_name));
     a->c->backend->stream_end(a->c->backend->self, link->session->channel, link->group, link->queue, false);

@@ -170,8 +170,6 @@ void amqp10_report_old_address(struct amqp10_connection *c, struct slice address
 
 /* Appends the terminus that `link` really has, where the client has asked for `wanted`. */
 void amqp10_terminus_put_answer(struct buf *out, const struct amqp10_link *link, const struct amqp10_terminus *wanted);
-/* Returns the kind of JMS filter that `source` has, in the plural, or NULL. */
-const char *amqp10_terminus_find_jms_filter(const struct amqp10_terminus *source);
 
 /* --- transfer.c --- */
 
@@ -267,16 +265,10 @@ void amqp10_settle(struct amqp10_session *s, uint32_t group, uint64_t dseq, uint
 /* Creates `link->reader` from the source's `filters`, and asks the backend for the position. Returns false and fills
  * `err` if a filter is invalid. */
 bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct err *err);
-/* Takes the backend's reply to that. */
-void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *reply);
 /* Returns NULL if a source of this kind applies all of `filters`, or else a constant text that says why not. */
 const char *amqp10_check_filters(struct slice filters, bool is_stream);
-/* Records where the stream ended when the client asked for a drain or an echo. */
-void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end);
 /* Appends the link properties that tell a shovel which stream it reads, from the backend's `reply` to stream_end. */
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply);
-/* Returns the offset of the next message. */
-uint64_t amqp10_reader_offset(const struct amqp10_reader *r);
 /* Frees `link->reader`, if there is one. */
 void amqp10_reader_close(struct amqp10_link *link);
 /* Delivers from the session's streams as far as credit, window and output allow. */

@@ -113,7 +113,7 @@ bool amqp10_next_consumer(const struct session *session, uint16_t channel, size_
                                            .queue = link->queue,
                                            .no_ack = link->settle_mode == AMQP10_SEND_SETTLED,
                                            .reads = link->reader != NULL,
-                                           .next = link->reader ? amqp10_reader_offset(link->reader) : 0};
+                                           .next = link->reader ? link->reader->stream.offset : 0};
     return true;
 }
 

@@ -5,17 +5,8 @@
 #include "node/protocols/amqp10/codec/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
-#include "node/protocols/common/stream_reader.h"
 
 enum filter_kind { FILTER_OFFSET, FILTER_VALUES, FILTER_UNFILTERED, FILTER_EXPRESSION, FILTER_UNKNOWN };
-
-struct amqp10_reader {
-    struct list order; /* In the session's `readers`. */
-    struct amqp10_link *link;
-    struct stream_reader stream; /* Its filter borrows from the link's arguments. */
-    struct amqp10_filter *expressions;
-    uint64_t end; /* The offset after the stream, as far as that is known. */
-};
 
 /* --- Filters --- */
 
@@ -50,9 +41,10 @@ const char *amqp10_check_filters(struct slice filters, bool is_stream)
     struct filter_entry e;
     bool seen[FILTER_UNKNOWN] = {false};
     for (struct reader entries = entries_of(filters); next_filter(&entries, &e);) {
-        bool is_empty = e.value.type == AMQP10_NULL || (e.value.type == AMQP10_STRING && !e.value.bytes.size);
+        bool is_empty =
+            e.value.type == AMQP10_NULL ? !e.value.described : e.value.type == AMQP10_STRING && !e.value.bytes.size;
         if (e.kind == FILTER_UNFILTERED || (e.kind == FILTER_UNKNOWN && is_empty)) continue; /* They exclude nothing. */
-        if (e.kind == FILTER_UNKNOWN) return "the source has a filter of an unknown type";
+        if (e.kind == FILTER_UNKNOWN) return "JMS selectors, no-local and filters of unknown types are not supported";
         if (!is_stream) return "only streams support filters, and this source is not a stream";
         if (seen[e.kind] && e.kind != FILTER_EXPRESSION) return "the source has the same stream filter twice";
         seen[e.kind] = true;
@@ -121,16 +113,6 @@ bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct e
     return true;
 }
 
-void amqp10_reader_begin(struct amqp10_reader *r, const struct backend_reply *reply)
-{
-    stream_reader_begin(&r->stream, reply);
-}
-
-void amqp10_reader_set_end(struct amqp10_reader *r, uint64_t end)
-{
-    r->end = end;
-}
-
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply)
 {
     struct buf text = {0};
@@ -140,11 +122,6 @@ void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, 
     amqp10_put_string(out, buf_slice(&text));
     amqp10_close(out, map, 2);
     buf_close(&text);
-}
-
-uint64_t amqp10_reader_offset(const struct amqp10_reader *r)
-{
-    return r->stream.offset;
 }
 
 void amqp10_reader_close(struct amqp10_link *link)

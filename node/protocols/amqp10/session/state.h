@@ -14,6 +14,7 @@
 #include "node/protocols/amqp10/session/connection.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
+#include "node/protocols/common/stream_reader.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
@@ -69,6 +70,14 @@ struct amqp10_subscription {
     bool is_lookup;    /* The client gave no source, and wants the existing subscription. */
     bool unsubscribes; /* The client has closed the link, which deletes the queue. */
     uint8_t attempts;  /* How often attaching has started again. */
+};
+
+struct amqp10_reader {
+    struct list order; /* In the session's `readers`. */
+    struct amqp10_link *link;
+    struct stream_reader stream; /* Its filter borrows from the link's arguments. */
+    struct amqp10_filter *expressions;
+    uint64_t end; /* The offset after the stream, as far as that is known. */
 };
 
 struct amqp10_link {

@@ -1,24 +1,6 @@
 /* The terminus in the answer to an attach. It says only what Warren does, whatever the client has asked for. */
 #include "node/protocols/amqp10/session/internal.h"
 
-#define SELECTOR_CODE UINT64_C(0x0000468C00000004)
-#define NO_LOCAL_CODE UINT64_C(0x0000468C00000003)
-
-const char *amqp10_terminus_find_jms_filter(const struct amqp10_terminus *source)
-{
-    struct reader r = reader_of(source->filter);
-    struct amqp10_value map, key, v;
-    if (!amqp10_next(&r, &map)) return NULL;
-    for (r = reader_of(map.bytes); amqp10_next(&r, &key) && amqp10_next(&r, &v);) {
-        if (!v.described || (v.type == AMQP10_STRING && !v.bytes.size)) continue;
-        if (v.symbol.data ? slice_is(v.symbol, "apache.org:selector-filter:string") : v.descriptor == SELECTOR_CODE)
-            return "selectors";
-        if (v.symbol.data ? slice_is(v.symbol, "apache.org:no-local-filter:list") : v.descriptor == NO_LOCAL_CODE)
-            return "no-local filters";
-    }
-    return NULL;
-}
-
 static void put_capabilities(struct buf *out, const struct amqp10_link *link, struct slice wanted)
 {
     static const char *const transactions[] = {"amqp:local-transactions", "amqp:multi-txns-per-ssn", NULL};
