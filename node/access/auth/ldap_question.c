@@ -51,7 +51,7 @@ struct auth_ldap_login auth_ldap_login_read(struct slice bytes)
 {
     struct auth_ldap_login login;
     struct reader r = reader_of(bytes);
-    CHECK(bytes.size);
+    CHECK(bytes.data);
     login.needs_password = reader_u8(&r);
     login.allows_all = reader_u8(&r);
     login.can_recheck = reader_u8(&r);
