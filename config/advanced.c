@@ -61,6 +61,17 @@ void advanced_put(struct advanced *a, unsigned line, const char *key, const char
     }
 }
 
+void advanced_remove_keys(struct config *c, struct config_pair pairs[CONFIG_PAIRS_MAX], const char *setting)
+{
+    size_t kept = 0, count = 0, size = strlen(setting);
+    for (; count < CONFIG_PAIRS_MAX && *pairs[count].name; count++) {
+        const char *name = pairs[count].name;
+        if (strncmp(name, setting, size) == 0 && (!name[size] || name[size] == '.')) config_secret_forget(c, name);
+        else memmove(&pairs[kept++], &pairs[count], sizeof *pairs);
+    }
+    while (kept < count) *pairs[kept++].name = '\0';
+}
+
 /* --- values --- */
 
 static bool is_named(const struct erlang_term *t)
@@ -82,9 +93,10 @@ static void flatten_member(struct advanced *a, const char *key, const struct erl
 void advanced_flatten(struct advanced *a, const char *key, const struct erlang_term *value)
 {
     bool members = value->type == ERLANG_LIST && value->count && is_named(value->items[0]);
+    if (advanced_take_oauth2(a, key, value)) return;
     if (value->text) {
         advanced_put(a, value->line, key, value->text);
-    } else if (value->type == ERLANG_LIST) {
+    } else if (value->type == ERLANG_LIST || value->type == ERLANG_MAP) {
         for (size_t i = 0; i < value->count; i++)
             if (!members || is_named(value->items[i])) flatten_member(a, key, value->items[i], i + 1);
     } else if (value->count == 2 && erlang_is(value->items[0], "encrypted") && value->items[1]->text) {
@@ -153,7 +165,8 @@ static void take_setting(struct advanced *a, const char *prefix, const struct er
         advanced_lose(a, pair->line, pair->text ? pair->text : key);
         return;
     }
-    if (!advanced_take(a, key, value) && !advanced_take_ldap(a, key, value)) advanced_flatten(a, key, value);
+    if (value->type == ERLANG_OPAQUE) advanced_lose(a, value->line, key);
+    else if (!advanced_take(a, key, value) && !advanced_take_ldap(a, key, value)) advanced_flatten(a, key, value);
 }
 
 bool advanced_knows(const char *application)
@@ -169,6 +182,7 @@ void advanced_take_application(struct advanced *a, const struct erlang_term *pai
     const struct erlang_term *settings = erlang_member(pair, &name);
     for (size_t i = 0; i < sizeof applications / sizeof applications[0]; i++)
         if (!strcmp(applications[i].name, name)) prefix = applications[i].prefix;
+    if (prefix && settings->type == ERLANG_OPAQUE) advanced_refuse(a, settings->line, name, "expected a list");
     for (size_t i = 0; settings && i < settings->count; i++) {
         const char *setting = "?";
         erlang_member(settings->items[i], &setting);
@@ -192,6 +206,7 @@ int config_load_terms(struct config *c, const char *path, struct err *err)
         err_set(&own, ERR_FORMAT, "%s:%s", path, why);
     }
     if (!file) refuse(&a, &own);
+    else if (file->type == ERLANG_OPAQUE) advanced_refuse(&a, file->line, "the file", "expected a list");
     for (size_t i = 0; file && i < file->count; i++) advanced_take_application(&a, file->items[i]);
     erlang_free(file);
     buf_close(&text);

@@ -215,7 +215,8 @@ static void take_tls(struct advanced *a, const char *key, const struct erlang_te
         snprintf(name, sizeof name, "%s.%.120s", key, word);
         if (!strcmp(word, "versions")) clear_list(a->config->ssl_options.versions);
         if (!strcmp(word, "ciphers")) clear_list(a->config->ssl_options.ciphers);
-        if (!strcmp(word, "sni_hosts")) take_server_names(a, name, value);
+        if (value->type == ERLANG_OPAQUE) advanced_lose(a, value->line, name);
+        else if (!strcmp(word, "sni_hosts")) take_server_names(a, name, value);
         else if (!strcmp(word, "ciphers")) take_ciphers(a, name, value);
         else advanced_flatten(a, name, value);
     }

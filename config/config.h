@@ -78,6 +78,13 @@ struct config_pair {
 
 enum { CONFIG_CORS_MAX = 32 };
 
+/* An entry of a list that has a name instead of a number, such as ssl_options.versions.modern. */
+enum { CONFIG_NAMED_ENTRIES_MAX = 128 };
+struct config_named_entry {
+    char key[CONFIG_TEXT_MAX];
+    size_t offset; /* Of its value in struct config. */
+};
+
 /* What the management port adds to its answers, and what it counts. */
 struct config_management {
     char path_prefix[CONFIG_TEXT_MAX];                   /* "/warren", without a stroke at its end; or empty */
@@ -196,7 +203,8 @@ struct config {
     struct config_websocket web_amqp;
     struct config_amqp10 amqp10;
     char listeners_tcp_none[CONFIG_TEXT_MAX]; /* "none": no plain port */
-    char listeners_ssl_none[CONFIG_TEXT_MAX];
+    char listeners_ssl_none[CONFIG_TEXT_MAX], prometheus_tcp_none[CONFIG_TEXT_MAX];
+    struct config_named_entry named_entries[CONFIG_NAMED_ENTRIES_MAX];
     char listener_names[CONFIG_NAMES_MAX][CONFIG_TEXT_MAX]; /* listeners.tcp.NAME: its place is counted from the end */
     char node_ip[CONFIG_TEXT_MAX]; /* with node_port: where clients are heard if no listener is named */
     int64_t node_port;
@@ -274,7 +282,7 @@ struct config {
     int64_t consumer_timeout_ms, consumer_disconnected_timeout_ms;
     char queue_leader_locator[CONFIG_TEXT_MAX];
     char default_queue_type[CONFIG_TEXT_MAX];
-    bool relaxed_redeclare;
+    bool relaxed_redeclare, strict_permissions;
     int64_t tcp_backlog, tcp_sndbuf, tcp_recbuf; /* buffers: 0: the kernel's */
     bool tcp_nodelay, tcp_keepalive, tcp_linger;
     int64_t tcp_linger_s;

@@ -111,4 +111,7 @@ int config_form(struct config *c, struct err *err);
 /* lone_node.c: sets cluster.listen and the secret of a node without peers that is configured as RabbitMQ is. */
 void config_lone_node_listen(struct config *c);
 
+/* names.c: returns Warren's spelling of a value for which RabbitMQ has several, or else `value`. */
+const char *config_other_value(const char *name, const char *value);
+
 #endif

@@ -11,10 +11,12 @@ enum { ERLANG_NESTING_MAX = 64 };
 
 enum erlang_type {
     ERLANG_ATOM,
-    ERLANG_TEXT, /* "text" and <<"text">> */
-    ERLANG_NUMBER,
+    ERLANG_TEXT,   /* "text" and <<"text">> */
+    ERLANG_NUMBER, /* 16#ff, $a, 1_000 and 1.0e3 are converted to plain decimal notation. */
     ERLANG_LIST,
-    ERLANG_TUPLE
+    ERLANG_TUPLE,
+    ERLANG_MAP,   /* Its items are tuples {Key, Value}. */
+    ERLANG_OPAQUE /* Valid, but no setting can use it: a fun, an improper list, or data that is not text. */
 };
 
 struct erlang_term {

@@ -28,10 +28,7 @@ static void put_name(struct buf *json, const char *name)
 static bool put_scalar(struct buf *json, const struct erlang_term *t)
 {
     if (!t->text) return false;
-    if (t->type == ERLANG_NUMBER) {
-        for (const char *at = t->text; *at; at++)
-            if (*at != '_') buf_put_u8(json, (uint8_t)*at); /* 60_000 */
-    } else if (erlang_is(t, "true") || erlang_is(t, "false")) {
+    if (t->type == ERLANG_NUMBER || erlang_is(t, "true") || erlang_is(t, "false")) {
         buf_put_slice(json, slice_str(t->text));
     } else if (erlang_is(t, "undefined")) {
         buf_put_slice(json, slice_str("null"));

@@ -287,7 +287,7 @@ const struct key keys[] = {
      "Slow down messages larger than 1 MiB while small messages are being published, so that the latency of small "
      "messages stays low."},
     {"handshake_timeout", KEY_INTEGER, AT(handshake_timeout_ms), "10000", 100, 600000,
-     "The time that a client has to complete the connection handshake, in milliseconds."},
+     "The time that a client has to complete the connection handshake, in milliseconds.", .infinite = true},
     {"publish_timeout_ms", KEY_INTEGER, AT(publish_timeout_ms), "10000", 100, 600000,
      "How long a publish or a declaration waits for a quorum, in milliseconds. After the timeout the client receives "
      "an error, but the operation may still take effect."},
@@ -379,7 +379,8 @@ const struct key keys[] = {
     {"web_stomp.tcp.ip", KEY_TEXT, AT(STOMP.web.tcp_ip), "", 0, 0,
      "The address of the Web STOMP listener without TLS. Default: all addresses."},
     {"web_stomp.tcp.listener", KEY_TEXT, AT(STOMP.web.tcp_none), "", 0, 0,
-     "Set to `none` to disable the Web STOMP listener without TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web STOMP listener without TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     {"web_stomp.ws_path", KEY_TEXT, AT(STOMP.web.path), "/ws", 0, 0, "The path of the WebSocket's URL."},
     {"web_stomp.ws_frame", KEY_TEXT, AT(STOMP.web.frame), "text", 0, 0,
      "The type of the WebSocket messages that the node sends. A frame that is not valid UTF-8 is always sent as "
@@ -399,7 +400,8 @@ const struct key keys[] = {
     {"web_stomp.ssl.ip", KEY_TEXT, AT(STOMP.web.ssl_ip), "", 0, 0,
      "The address of the Web STOMP listener with TLS. Default: all addresses."},
     {"web_stomp.ssl.listener", KEY_TEXT, AT(STOMP.web.ssl_none), "", 0, 0,
-     "Set to `none` to disable the Web STOMP listener with TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web STOMP listener with TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     TLS_FILES("web_stomp.ssl.", STOMP.web.tls, "the Web STOMP listener with TLS"),
     {"web_stomp.ssl.verify", KEY_TEXT, AT(STOMP.web.rules.verify), "verify_none", 0, 0,
      "Whether to verify client certificates, as with ssl_options.verify.", .choices = "verify_none|verify_peer"},
@@ -503,7 +505,8 @@ const struct key keys[] = {
     {"web_mqtt.tcp.ip", KEY_TEXT, AT(MQTT.web.tcp_ip), "", 0, 0,
      "The address of the Web MQTT listener without TLS. Default: all addresses."},
     {"web_mqtt.tcp.listener", KEY_TEXT, AT(MQTT.web.tcp_none), "", 0, 0,
-     "Set to `none` to disable the Web MQTT listener without TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web MQTT listener without TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     {"web_mqtt.ws_path", KEY_TEXT, AT(MQTT.web.path), "/ws", 0, 0, "The path of the WebSocket's URL."},
     {"web_mqtt.allow_origins.", KEY_WORDS, AT(MQTT.web.origins), "", 0, CONFIG_LIST_MAX - 1,
      "An origin whose pages may connect. Default: all origins.", .example = "https://shop.example.com"},
@@ -516,7 +519,8 @@ const struct key keys[] = {
     {"web_mqtt.ssl.ip", KEY_TEXT, AT(MQTT.web.ssl_ip), "", 0, 0,
      "The address of the Web MQTT listener with TLS. Default: all addresses."},
     {"web_mqtt.ssl.listener", KEY_TEXT, AT(MQTT.web.ssl_none), "", 0, 0,
-     "Set to `none` to disable the Web MQTT listener with TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web MQTT listener with TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     TLS_FILES("web_mqtt.ssl.", MQTT.web.tls, "the Web MQTT listener with TLS"),
     {"web_mqtt.ssl.verify", KEY_TEXT, AT(MQTT.web.rules.verify), "verify_none", 0, 0,
      "Whether to verify client certificates, as with ssl_options.verify.", .choices = "verify_none|verify_peer"},
@@ -546,7 +550,8 @@ const struct key keys[] = {
     {"web_amqp.tcp.ip", KEY_TEXT, AT(web_amqp.tcp_ip), "", 0, 0,
      "The address of the Web AMQP listener without TLS. Default: all addresses."},
     {"web_amqp.tcp.listener", KEY_TEXT, AT(web_amqp.tcp_none), "", 0, 0,
-     "Set to `none` to disable the Web AMQP listener without TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web AMQP listener without TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     {"web_amqp.ws_path", KEY_TEXT, AT(web_amqp.path), "/ws", 0, 0, "The path of the WebSocket's URL."},
     {"web_amqp.allow_origins.", KEY_WORDS, AT(web_amqp.origins), "", 0, CONFIG_LIST_MAX - 1,
      "An origin whose pages may connect. Default: all origins.", .example = "https://shop.example.com"},
@@ -559,7 +564,8 @@ const struct key keys[] = {
     {"web_amqp.ssl.ip", KEY_TEXT, AT(web_amqp.ssl_ip), "", 0, 0,
      "The address of the Web AMQP listener with TLS. Default: all addresses."},
     {"web_amqp.ssl.listener", KEY_TEXT, AT(web_amqp.ssl_none), "", 0, 0,
-     "Set to `none` to disable the Web AMQP listener with TLS.", .choices = "none", .example = "none"},
+     "`ADDRESS:PORT` of the Web AMQP listener with TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     TLS_FILES("web_amqp.ssl.", web_amqp.tls, "the Web AMQP listener with TLS"),
     {"web_amqp.ssl.verify", KEY_TEXT, AT(web_amqp.rules.verify), "verify_none", 0, 0,
      "Whether to verify client certificates, as with ssl_options.verify.", .choices = "verify_none|verify_peer"},
@@ -607,6 +613,9 @@ const struct key keys[] = {
      "The backend that the `cache` backend uses for authentication only.", .example = "http"},
     {"auth_cache.cached_backend.authz", KEY_TEXT, AT(auth_cached_authz), "", 0, 0,
      "The backend that the `cache` backend uses for authorization only.", .example = "internal"},
+    {"strict_permissions", KEY_BOOLEAN, AT(strict_permissions), "false", 0, 0,
+     "Apply topic permissions to forwarded messages, and keep policymakers from global parameters, key files and the "
+     "passwords of other users' links. RabbitMQ has none of these checks. Use the same value on all nodes."},
     {"auth_cache.cache_ttl", KEY_INTEGER, AT(auth_cache_ttl_ms), "15000", 0, 86400000,
      "How long decisions of the HTTP and LDAP backends are cached, in milliseconds, whether or not the `cache` "
      "backend is configured. For HTTP, the effective value is "
@@ -947,6 +956,9 @@ const struct key keys[] = {
      .section = "Prometheus"},
     {"prometheus.tcp.ip", KEY_TEXT, AT(prometheus_tcp_ip), "", 0, 0,
      "The address of the metrics listener. Default: all addresses."},
+    {"prometheus.tcp.listener", KEY_TEXT, AT(prometheus_tcp_none), "", 0, 0,
+     "`ADDRESS:PORT` of the metrics listener without TLS, or `none` to disable it.", .choices = "none",
+     .example = "none"},
     {"prometheus.ssl.port", KEY_INTEGER, AT(prometheus_ssl_port), "0", 0, 65535,
      "The port of an HTTPS metrics listener, which can run with or without prometheus.tcp.port. Setting it to 0 "
      "disables the listener. If this key is not set but prometheus.ssl.certfile is, the port is 15691, as in "

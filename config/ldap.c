@@ -77,19 +77,6 @@ static void write_term(struct buf *out, const struct erlang_term *t)
     buf_put_u8(out, t->type == ERLANG_LIST ? ']' : '}');
 }
 
-/* A setting in advanced.config replaces all keys that rabbitmq.conf has for it. */
-static void remove_keys(struct config *c, const char *setting)
-{
-    struct config_pair *pairs = c->ldap.keys;
-    size_t kept = 0, count = 0, size = strlen(setting);
-    for (; count < CONFIG_PAIRS_MAX && *pairs[count].name; count++) {
-        const char *name = pairs[count].name;
-        if (strncmp(name, setting, size) == 0 && (!name[size] || name[size] == '.')) config_secret_forget(c, name);
-        else memmove(&pairs[kept++], &pairs[count], sizeof *pairs);
-    }
-    while (kept < count) *pairs[kept++].name = '\0';
-}
-
 bool advanced_take_ldap(struct advanced *a, const char *key, const struct erlang_term *value)
 {
     char name[ADVANCED_KEY_SIZE];
@@ -102,7 +89,7 @@ bool advanced_take_ldap(struct advanced *a, const char *key, const struct erlang
         buf_close(&text);
         return true;
     }
-    remove_keys(a->config, key);
+    advanced_remove_keys(a->config, a->config->ldap.keys, key);
     bool is_account = strcmp(key, "auth_ldap.other_bind") == 0 || strcmp(key, "auth_ldap.dn_lookup_bind") == 0;
     if (!is_account || value->type != ERLANG_TUPLE || value->count != 2) return false;
     for (size_t i = 0; i < value->count; i++) {

@@ -38,7 +38,13 @@ static const struct {
     {"*.log_alert", "TLS alerts are always logged when the connection closes"},
     /* limits */
     {"message_interceptors.*", "message interceptors are not supported"},
+    {"mqtt.message_interceptors.*", "this message interceptor is not supported"},
+    {"ranch_connection_max", "use connection_max"},
+    {"runtime_parameters.limits.*", "the number of parameters is not configurable"},
+    {"queue_types.*.enabled", "all queue types are always available"},
+    {"exchange_types.*.enabled", "exchange types cannot be disabled"},
     /* identity */
+    {"prevent_startup_if_node_was_reset", "a node that has lost its data rejoins under a new node ID"},
     {"feature_flags.*", "features are enabled automatically once all nodes support them"},
     {"deprecated_features.permit.*", "features that RabbitMQ deprecates are always available"},
     {"permit_deprecated_features.*", "features that RabbitMQ deprecates are always available"},
@@ -94,6 +100,7 @@ static const struct {
     {"mnesia_table_loading_retry_*", "each node loads its state from its own disk without waiting for peers"},
     {"schema_db.*", "each node loads its state from its own disk without waiting for peers"},
     {"khepri_*", "Warren stores metadata in its own Raft group, not in Khepri"},
+    {"metadata_store.*", "Warren stores metadata in its own Raft group, not in Khepri"},
     /* replication */
     {"quorum_queue.commands_soft_limit",
      "flow control of publishers uses a fixed limit of unconfirmed bytes per connection"},
@@ -109,6 +116,8 @@ static const struct {
     /* rights */
     {"auth_cache.cache_module*", "authentication and authorization results are always cached in the node's memory"},
     {"auth_cache.cache_refusals", "refusals are always cached for as long as approvals"},
+    {"credentials_obfuscation.*", "Warren does not use Erlang"},
+    {"management.enable_uaa", "use management.oauth_enabled and the keys that belong to it"},
     /* definitions */
     /* management, metrics */
     {"management.http.*", "this HTTP server setting is not configurable"},
@@ -158,7 +167,9 @@ static const struct {
     {"log.*.file", "all log categories share one file; see log.file and log.file.rotation.*"},
     {"log.error_logger*", "Warren has no separate error log; see log.file and log.console"},
     {"log.error.*", "Warren has no separate error log; see log.file and log.console"},
+    {"log.summarize_process_state", "Warren does not use Erlang"},
     /* plugins of RabbitMQ */
+    {"tracing.*", "Warren does not write trace files"},
     {"federation.*", "federation links are configured by their upstream parameters"},
     {"*mqtt.num_*", "the number of acceptors is not configurable"},
     {"mqtt.tcp_listen_options*", "the kernel's default is used"},
@@ -180,7 +191,7 @@ static const struct {
     {"web_mqtt.ws_opts.*", "mqtt.max_packet_size_authenticated and the MQTT keep-alive also apply to Web MQTT"},
     {"web_mqtt.cowboy_*", "this HTTP server setting is not configurable"},
     {"web_mqtt.hsts.*", "this HTTP server setting is not configurable"},
-    {"web_mqtt.use_file_handle_cache", "Warren has no such cache"},
+    {"web_*.use_file_handle_cache", "Warren has no such cache"},
     {"web_stomp.*.backlog", "tcp_listen_options.backlog also applies to Web STOMP"},
     {"web_stomp.*.max_connections", "web_stomp.max_connections limits both listeners together"},
     {"web_stomp.ws_opts.compress", "WebSocket messages are never compressed"},
@@ -205,6 +216,22 @@ const char *config_other_name(const char *name, char space[CONFIG_TEXT_MAX])
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (!strcmp(name, names[i].other)) return names[i].name;
     return name;
+}
+
+const char *config_other_value(const char *name, const char *value)
+{
+    static const char *const values[][3] = {
+        {"cluster_formation.discovery_retry_limit", "unlimited", "1000000"},
+        {"default_queue_type", "rabbit_classic_queue", "classic"},
+        {"default_queue_type", "rabbit_quorum_queue", "quorum"},
+        {"definitions.import_backend", "local", "local_filesystem"},
+        {"definitions.import_backend", "rabbit_definitions_import_local_filesystem", "local_filesystem"},
+        {"definitions.import_backend", "http", "https"},
+        {"definitions.import_backend", "rabbit_definitions_import_https", "https"},
+    };
+    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
+        if (!strcmp(name, values[i][0]) && !strcmp(value, values[i][1])) return values[i][2];
+    return value;
 }
 
 const char *config_without_effect(const char *name)

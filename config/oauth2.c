@@ -157,7 +157,8 @@ static int read_pair(struct oauth2_settings *s, const struct config_pair *pair, 
     struct slice nested = slice_str(pair->name);
     /* advanced.config has some settings in a list called key_config. */
     if (!split_prefix(&nested, "auth_oauth2.key_config.")) snprintf(name, sizeof name, "%s", pair->name);
-    else if (!fnmatch("*verif*", pair->name, 0) || slice_is(nested, "cacertfile") || slice_is(nested, "depth"))
+    else if (!fnmatch("*verif*", pair->name, 0) ||
+             split_has_word(slice_str("cacertfile,depth,crl_check,fail_if_no_peer_cert"), (const char *)nested.data))
         snprintf(name, sizeof name, "auth_oauth2.https.%.200s", (const char *)nested.data);
     else snprintf(name, sizeof name, "auth_oauth2.%.240s", (const char *)nested.data);
 

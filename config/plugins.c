@@ -92,7 +92,8 @@ bool config_plugin_address(const struct config *c, enum config_plugin_port port,
         return config_protocol_address(c, CONFIG_PROTOCOL_MQTT, port == CONFIG_PLUGIN_WEB_MQTT, address);
     if (port == CONFIG_PLUGIN_MANAGEMENT && !*c->management_tcp && !c->management_tcp_port && !c->management_ssl_port)
         config_join_address(address, c->management_tcp_ip, MANAGEMENT_PORT);
-    else if (port == CONFIG_PLUGIN_PROMETHEUS && !c->prometheus_tcp_port && !c->prometheus_ssl_port)
+    else if (port == CONFIG_PLUGIN_PROMETHEUS && !c->prometheus_tcp_port && !c->prometheus_ssl_port &&
+             !*c->prometheus_tcp_none)
         config_join_address(address, c->prometheus_tcp_ip, PROMETHEUS_PORT);
     else if (port == CONFIG_PLUGIN_STREAM && !configures_streams(c)) config_join_address(address, "", STREAM_PORT);
     else return false;

@@ -98,6 +98,7 @@ int config_check_ports(struct config *c, struct err *err)
     place_older_listener(c);
     open_for_certificates(c);
     open_for_plugins(c);
+    if (*c->prometheus_tcp_none) c->prometheus_tcp_port = 0;
     if (c->management_ssl_port && !*c->management_ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "management.ssl.certfile is required because management.ssl.port is set");
     if (c->prometheus_ssl_port && !*c->prometheus_ssl.certfile)

@@ -21,6 +21,9 @@ static const struct {
     {"definitions.tls.reuse_session*", "*", NULL},
     {"ssl_options", "none", "set individual keys such as ssl_options.certfile instead"},
     {"management.listener.ssl_opts", "none", "set individual keys such as management.ssl.certfile instead"},
+    {"auth_http.ssl_options", "none", "set individual keys such as auth_http.ssl_options.cacertfile instead"},
+    {"auth_http.ssl_options.dh*", "*", NULL}, /* The server chooses these parameters. */
+    {"ssl_options.crl_sources.*", "", "revocation lists are read only from ssl_options.crlfile"},
     {"*ssl*.user_lookup_fun", "", no_psk},
     {"*ssl*.psk_identity", "", no_psk},
     {"*ssl*.cert", "", in_a_file},
@@ -49,7 +52,7 @@ static const struct {
     {"mqtt.subscription_ttl", "", "use mqtt.max_session_expiry_interval_seconds, which is in seconds"},
     /* the management port */
     {"management.cors.allow_origins", "none", "use numbered keys, such as management.cors.allow_origins.1"},
-    {"management.enable_uaa", "false", "use management.oauth_enabled and the keys that belong to it"},
+    {"http_dispatch.auth_backends.*", "", "the HTTP API has no backends of its own; list them in auth_backends"},
     {"management.uaa_*", "*", NULL},
     {"management.restrictions.*", "false",
      "Warren cannot restrict what administrators do; remove this key and give the administrator tag only to trusted "

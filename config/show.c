@@ -14,7 +14,7 @@ static bool is_secret(const char *name, const char *value)
     return ends_with(name, "password") || ends_with(name, "_pass") || ends_with(name, ".secret") ||
            ends_with(name, "_secret") ||
            ends_with(name, ".passphrase") || strstr(name, "uri") || strstr(name, "token_endpoint_params.") ||
-           (host && strchr(host, '@'));
+           (host && strchr(host, '@')) || (strstr(name, "signing_keys.") && strpbrk(value, "{\n"));
 }
 
 struct showing {

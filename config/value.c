@@ -1,6 +1,7 @@
 /* Finds the key of a name, and puts a value into its place. */
 #include <ctype.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 
 #include "config/config_internal.h"
@@ -109,6 +110,45 @@ static int64_t listener_place(struct config *c, const char *name)
     return -1;
 }
 
+/* In these lists, RabbitMQ takes any word in place of the number. */
+static bool takes_names(const struct key *key)
+{
+    return key->type == KEY_WORDS && !key->suffix && key->offset != offsetof(struct config, auth_backends);
+}
+
+static struct config_named_entry *named_entry_at(struct config *c, size_t offset)
+{
+    for (size_t i = 0; i < CONFIG_NAMED_ENTRIES_MAX; i++)
+        if (*c->named_entries[i].key && c->named_entries[i].offset == offset) return &c->named_entries[i];
+    return NULL;
+}
+
+static bool take_free_place(struct config *c, const struct key *key, struct config_named_entry *entry)
+{
+    for (size_t at = 1; at <= (size_t)key->high; at++) {
+        size_t offset = key->offset + at * CONFIG_TEXT_MAX;
+        if (((char *)c)[offset] || named_entry_at(c, offset)) continue;
+        entry->offset = offset;
+        return true;
+    }
+    return false;
+}
+
+static int refuse_full_list(const char *name, struct err *err)
+{
+    return (int)err_set(err, ERR_INVALID, "%s: the list has too many entries", name);
+}
+
+static int set_named_entry(struct config *c, const struct key *key, const char *name, const char *value,
+                           struct err *err)
+{
+    struct config_named_entry *entry = c->named_entries, *end = entry + CONFIG_NAMED_ENTRIES_MAX;
+    while (entry < end && *entry->key && strcmp(entry->key, name) != 0) entry++;
+    if (entry == end || (!*entry->key && !take_free_place(c, key, entry))) return refuse_full_list(name, err);
+    snprintf(entry->key, sizeof entry->key, "%s", name);
+    return set_words((char *)c + entry->offset, key, value, err, name);
+}
+
 static int set_list(struct config *c, const struct key *key, const char *name, const char *value, struct err *err)
 {
     char number[CONFIG_TEXT_MAX];
@@ -123,11 +163,16 @@ static int set_list(struct config *c, const struct key *key, const char *name, c
             return (int)err_set(err, ERR_INVALID, "%s: there are more than %d named listeners", name, CONFIG_NAMES_MAX);
         found = true;
     }
-    if (!found && (!parse_digits(number, key->high, &at) || at < key->low))
+    found = found || (parse_digits(number, key->high, &at) && at >= key->low);
+    if (!found && *number && takes_names(key)) return set_named_entry(c, key, name, value, err);
+    if (!found)
         return (int)err_set(err, ERR_INVALID, "%s: %s must be a number from %lld to %lld", name,
                             key->suffix ? number : "the last part of the key", (long long)key->low,
                             (long long)key->high);
     char *place = (char *)c + key->offset + (size_t)at * CONFIG_TEXT_MAX;
+    struct config_named_entry *displaced = named_entry_at(c, (size_t)(place - (char *)c));
+    if (displaced && !take_free_place(c, key, displaced)) return refuse_full_list(name, err);
+    if (displaced) memcpy((char *)c + displaced->offset, place, CONFIG_TEXT_MAX);
     if (key->type == KEY_WORDS) return set_words(place, key, value, err, name);
     if (*value && !is_address(value))
         return (int)err_set(err, ERR_INVALID, "%s = %s: expected host:port or a port number", name, value);
@@ -154,11 +199,28 @@ static int set_pair(struct config_pair *pairs, size_t max, struct config_place p
     return 0;
 }
 
+/* PREFIX.listener = ADDRESS:PORT stands for PREFIX.ip and PREFIX.port. */
+static int set_listener(struct config *c, const struct key *key, const char *value, struct err *err)
+{
+    char name[CONFIG_TEXT_MAX], ip[CONFIG_TEXT_MAX];
+    const char *colon = strrchr(value, ':');
+    int prefix = (int)(strrchr(key->name, '.') - key->name);
+    if (!colon || !is_address(value) || strlen(value) >= sizeof ip)
+        return (int)err_set(err, ERR_INVALID, "%s = %s: expected ADDRESS:PORT or none", key->name, value);
+    ((char *)c)[key->offset] = '\0';
+    snprintf(ip, sizeof ip, "%.*s", (int)(colon - value), value);
+    snprintf(name, sizeof name, "%.*s.ip", prefix, key->name);
+    int code = config_set_key(c, config_find_key(name), key->name, ip, err);
+    snprintf(name, sizeof name, "%.*s.port", prefix, key->name);
+    return code ? code : config_set_key(c, config_find_key(name), key->name, colon + 1, err);
+}
+
 int config_set_key(struct config *c, const struct key *key, const char *name, const char *value, struct err *err)
 {
     void *place = (char *)c + key->offset;
     int64_t number;
     double decimal;
+    value = config_other_value(key->name, value);
     switch (key->type) {
     case KEY_INTEGER:
         if (key->infinite && !strcmp(value, "infinity")) {
@@ -197,6 +259,8 @@ int config_set_key(struct config *c, const struct key *key, const char *name, co
     case KEY_PAIRS:
         return set_pair(place, config_pairs_max(key), c->place, name, value, err);
     case KEY_TEXT:
+        if (*value && !fnmatch("*.???.listener", key->name, 0) && strcasecmp(value, "none") != 0)
+            return set_listener(c, key, value, err);
         break;
     }
     return set_words(place, key, value, err, name);

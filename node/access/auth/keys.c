@@ -104,6 +104,17 @@ static bool is_for_signatures(const json_t *jwk)
     return verifies && (!json_object_get(jwk, "use") || slice_is(json_text(jwk, "use"), "sig"));
 }
 
+/* UAA's type MAC has the secret as plain text. */
+static bool read_secret(struct buf *secret, const json_t *jwk)
+{
+    struct slice type = json_text(jwk, "kty");
+    if (!slice_is(type, "MAC")) return slice_is(type, "oct") && base64url_decode(secret, json_text(jwk, "k"));
+    buf_put_slice(secret, json_text(jwk, "value"));
+    return true;
+}
+
+static void import_pem(struct signing_key *key, struct slice text);
+
 /* Only the public members are read. */
 static void import_jwk(struct signing_key *key, const json_t *jwk, bool may_be_secret)
 {
@@ -112,13 +123,13 @@ static void import_jwk(struct signing_key *key, const json_t *jwk, bool may_be_s
     const char *algorithm = json_string_value(json_object_get(jwk, "alg"));
     if (!is_for_signatures(jwk) || (algorithm && !key_algorithm_is_supported(algorithm))) return;
     if (slice_is(type, "RSA")) {
-        if (base64url_decode(&a, json_text(jwk, "n")) && base64url_decode(&b, json_text(jwk, "e")))
+        if (!json_object_get(jwk, "n")) import_pem(key, json_text(jwk, "value")); /* UAA's form. */
+        else if (base64url_decode(&a, json_text(jwk, "n")) && base64url_decode(&b, json_text(jwk, "e")))
             make_rsa(key, &a, &b);
     } else if (slice_is(type, "EC")) {
         if (base64url_decode(&a, json_text(jwk, "x")) && base64url_decode(&b, json_text(jwk, "y")))
             make_ec(key, json_text(jwk, "crv"), &a, &b);
-    } else if (may_be_secret && slice_is(type, "oct") && base64url_decode(&a, json_text(jwk, "k")) &&
-               a.size >= KEY_SECRET_BYTES_MIN) {
+    } else if (may_be_secret && read_secret(&a, jwk) && a.size >= KEY_SECRET_BYTES_MIN) {
         key->type = TYPE_SECRET;
         key->jwk = cjose_jwk_create_oct_spec(a.data, a.size, NULL);
     }

@@ -69,7 +69,9 @@ static int read_key_files(struct identity_provider *p, struct err *err)
     for (size_t i = 0; i < p->settings.signing_keys.count; i++) {
         const struct oauth2_pair *file = &p->settings.signing_keys.items[i];
         struct buf text = {0};
-        int code = config_read_text(file->value, KEY_FILE_MAX, &text, err);
+        bool is_inline = *file->value == '{' || strstr(file->value, "-----BEGIN "); /* As in advanced.config. */
+        if (is_inline) buf_set(&text, slice_str(file->value));
+        int code = is_inline ? 0 : config_read_text(file->value, KEY_FILE_MAX, &text, err);
         if (!code) code = key_set_add_file(&p->configured, file->name, buf_slice(&text), err);
         buf_close(&text);
         if (code) return (int)err_wrap(err, "auth_oauth2.signing_keys.%s", file->name);
