@@ -1,10 +1,10 @@
 #include "node/access/auth/auth.h"
 
 #include <ctype.h>
-#include <limits.h>
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/split.h"
 #include "router/json.h"
 #include "router/pattern.h"
 
@@ -20,6 +20,7 @@ struct rule {
 
 struct topic_rules {
     struct slice exchange; /* borrowed from the registry's item */
+    bool writes_all;
     struct rule rules[AUTH_PERMISSION_COUNT];
 };
 
@@ -144,45 +145,68 @@ static bool rule_fits(const struct rule *rule, struct slice name)
     return rule->all || (rule->pattern && pattern_matches(rule->pattern, name));
 }
 
-static void replace(struct buf *text, const char *variable, struct slice value)
+/* No byte of the name has a meaning in the result, which cannot contain another variable either. */
+static void put_literal(struct buf *out, struct slice name, bool can_match)
 {
-    size_t size = strlen(variable);
-    for (size_t at = 0; at + size <= text->size;) {
-        if (memcmp(text->data + at, variable, size) != 0) {
-            at++;
-            continue;
-        }
-        struct buf out = {0};
-        buf_put(&out, text->data, at);
-        buf_put_slice(&out, value);
-        size_t next = out.size;
-        buf_put(&out, text->data + at + size, text->size - at - size);
-        buf_close(text);
-        *text = out;
-        at = next;
+    buf_printf(out, can_match ? "(?:" : "(?:(?!)");
+    for (size_t i = 0; i < name.size; i++) {
+        if (name.data[i] <= ' ' || ispunct(name.data[i])) buf_printf(out, "\\x%02x", name.data[i]);
+        else buf_put_u8(out, name.data[i]);
     }
+    buf_put_u8(out, ')');
 }
 
-/* A client chooses its own ID, so no byte of it may have a meaning in the expression. An ID with a `reserved` byte
- * matches nothing. */
+/* Makes each `variable` in the expression match exactly `name`, or nothing. This also holds between \Q and \E. */
+static void substitute(struct buf *expression, const char *variable, struct slice name, bool can_match)
+{
+    struct buf out = {0};
+    bool is_quoted = false, is_escaped = false;
+    for (struct slice rest = buf_slice(expression); rest.size;) {
+        if (split_prefix(&rest, variable)) {
+            if (is_quoted) buf_printf(&out, "\\E");
+            put_literal(&out, name, can_match);
+            if (is_quoted) buf_printf(&out, "\\Q");
+            is_escaped = false;
+            continue;
+        }
+        uint8_t byte = rest.data[0];
+        if (is_escaped && (byte == 'Q' || byte == 'E')) is_quoted = byte == 'Q';
+        is_escaped = byte == '\\' && (is_quoted || !is_escaped);
+        buf_put_u8(&out, byte);
+        rest = slice_of(rest.data + 1, rest.size - 1);
+    }
+    buf_close(expression);
+    *expression = out;
+}
+
+/* An ID with a `reserved` byte matches nothing. */
 static bool rule_fits_client(const struct rule *rule, struct slice name, struct slice client_id, const char *reserved)
 {
     if (!client_id.size || !rule->for_clients.size) return rule_fits(rule, name);
-    struct buf expression = {0}, literal = {0};
-    buf_printf(&literal, "(?:");
-    for (size_t i = 0; i < client_id.size; i++) {
-        uint8_t byte = client_id.data[i];
-        if (strchr(reserved, byte)) buf_printf(&literal, "(?!)");
-        if (byte <= SCHAR_MAX && !isalnum(byte)) buf_put_u8(&literal, '\\');
-        buf_put_u8(&literal, byte);
-    }
-    buf_put_u8(&literal, ')');
+    struct buf expression = {0};
+    bool can_match = true;
+    for (size_t i = 0; i < client_id.size; i++) can_match &= !strchr(reserved, client_id.data[i]);
     buf_set(&expression, buf_slice(&rule->for_clients));
-    replace(&expression, client_variable, buf_slice(&literal));
+    substitute(&expression, client_variable, client_id, can_match);
     bool fits = pattern_matches_once(buf_slice(&expression), name);
     buf_close(&expression);
-    buf_close(&literal);
     return fits;
+}
+
+/* A binding key is a pattern too, in which such a name would select the topics of others. */
+static bool has_wildcard(struct slice name)
+{
+    while (name.size) {
+        struct slice word = split_next(&name, '.');
+        if (slice_is(word, "*") || slice_is(word, "#")) return true;
+    }
+    return false;
+}
+
+static bool is_catch_all(struct slice expression)
+{
+    split_prefix(&expression, "^");
+    return slice_is(expression, ".*") || slice_is(expression, ".*$");
 }
 
 static void add_topics(struct grants *g, const struct auth *a, struct slice user, struct slice vhost)
@@ -193,12 +217,12 @@ static void add_topics(struct grants *g, const struct auth *a, struct slice user
         json_t *value = json_of(item->value, NULL);
         g->topics = mem_grow(g->topics, &g->topic_capacity, g->topic_count + 1, sizeof *g->topics);
         struct topic_rules *topic = &g->topics[g->topic_count++];
-        *topic = (struct topic_rules){.exchange = item->detail};
+        *topic = (struct topic_rules){.exchange = item->detail, .writes_all = is_catch_all(json_text(value, "write"))};
         for (int p = AUTH_WRITE; p <= AUTH_READ; p++) {
             struct buf expression = {0};
             buf_put_slice(&expression, json_text(value, permission_keys[p]));
-            replace(&expression, "{username}", user);
-            replace(&expression, "{vhost}", vhost);
+            substitute(&expression, "{username}", user, !has_wildcard(user));
+            substitute(&expression, "{vhost}", vhost, !has_wildcard(vhost));
             topic->rules[p] = rule_of(buf_slice(&expression));
             buf_close(&expression);
         }
@@ -243,16 +267,22 @@ bool auth_client_may(struct auth *a, const struct auth_client *c, enum auth_perm
     return rule_fits_client(rule, name.size ? name : slice_str("amq.default"), c->id, "");
 }
 
+/* Returns NULL if the user has no topic permission for the exchange. */
+static const struct topic_rules *topics_of(struct auth *a, struct slice user, struct slice vhost, struct slice exchange)
+{
+    if (a->open) return NULL;
+    const struct grants *g = grants_of(a, user, vhost);
+    for (size_t i = 0; i < g->topic_count; i++)
+        if (slice_equal(g->topics[i].exchange, exchange)) return &g->topics[i];
+    return NULL;
+}
+
 bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum auth_permission permission,
                            struct slice exchange, struct slice routing_key)
 {
-    if (a->open) return true;
-    const struct grants *g = grants_of(a, c->user, c->vhost);
+    const struct topic_rules *topics = topics_of(a, c->user, c->vhost, exchange);
     /* An ID with a separator or a wildcard would reach into the topics of other clients. */
-    for (size_t i = 0; i < g->topic_count; i++)
-        if (slice_equal(g->topics[i].exchange, exchange))
-            return rule_fits_client(&g->topics[i].rules[permission], routing_key, c->id, "/.*+#");
-    return true;
+    return !topics || rule_fits_client(&topics->rules[permission], routing_key, c->id, "/.*+#");
 }
 
 bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission, struct slice name)
@@ -268,11 +298,13 @@ bool auth_may_topic(struct auth *a, struct slice user, struct slice vhost, enum 
 
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange)
 {
-    if (a->open) return false;
-    const struct grants *g = grants_of(a, user, vhost);
-    for (size_t i = 0; i < g->topic_count; i++)
-        if (slice_equal(g->topics[i].exchange, exchange)) return true;
-    return false;
+    return topics_of(a, user, vhost, exchange) != NULL;
+}
+
+bool auth_may_write_all_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange)
+{
+    const struct topic_rules *topics = topics_of(a, user, vhost, exchange);
+    return !topics || topics->writes_all;
 }
 
 /* --- limits --- */

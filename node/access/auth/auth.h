@@ -50,6 +50,8 @@ bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum aut
                            struct slice exchange, struct slice routing_key);
 /* There are topic permissions for the exchange; false: auth_may_topic() always says yes. */
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange);
+/* Returns true if the user may publish to the exchange with any key: it has no topic permission there, or `.*`. */
+bool auth_may_write_all_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange);
 /* -1: none. `limit`: "max-connections", "max-channels". */
 int64_t auth_user_limit(const struct auth *a, struct slice user, const char *limit);
 int64_t auth_vhost_limit(const struct auth *a, struct slice vhost, const char *limit);

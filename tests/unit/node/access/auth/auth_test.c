@@ -119,6 +119,32 @@ static void topic_permissions_know_variables(void **state)
     topology_destroy(t);
 }
 
+static void names_in_topic_permissions_are_literal(void **state)
+{
+    (void)state;
+    static const char *const cases[][3] = {
+        /* The user, a key that it may use, and one that it may not. */
+        {"j.doe", "j.doe.v.1", "jxdoe.v.1"}, {"a+b", "a+b.v.1", "aab.v.1"},  {"x|", "x|.v.1", "bob.v.1"},
+        {"D\\Ed(", "D\\Ed(.v.1", "Dd.v.1"},  {"ann", "ann.v.1", "ann.vx1"},  {"{vhost}", "{vhost}.v.1", "v.1.v.1"},
+        {"#", NULL, "#.v.1"},                {"a.*", NULL, "a.*.v.1"},       {"{client_id}", NULL, "bob.v.1"},
+    };
+    struct topology *t = topology_create(1);
+    struct auth *a = auth_create(t, false);
+    set(t, REGISTRY_VHOST, "", "v.1", "", "{}");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct auth_client client = {slice_str(cases[i][0]), S("v.1"), S("bob")};
+        set_user(t, cases[i][0], "", "sha256", "");
+        set(t, REGISTRY_TOPIC_PERMISSION, "v.1", cases[i][0], "amq.topic",
+            "{\"read\":\"^{username}[.]{vhost}$\",\"write\":\"^\\\\Q{username}.\\\\E{vhost}$\"}");
+        for (enum auth_permission p = AUTH_WRITE; p <= AUTH_READ; p++) {
+            if (cases[i][1]) assert_true(auth_client_may_topic(a, &client, p, S("amq.topic"), slice_str(cases[i][1])));
+            assert_false(auth_client_may_topic(a, &client, p, S("amq.topic"), slice_str(cases[i][2])));
+        }
+    }
+    auth_destroy(a);
+    topology_destroy(t);
+}
+
 static void tags_and_limits_are_read(void **state)
 {
     (void)state;
@@ -201,6 +227,7 @@ int main(void)
         cmocka_unit_test(a_new_hash_is_salted_sha256),
         cmocka_unit_test(permissions_are_expressions_per_vhost),
         cmocka_unit_test(topic_permissions_know_variables),
+        cmocka_unit_test(names_in_topic_permissions_are_literal),
         cmocka_unit_test(tags_and_limits_are_read),
         cmocka_unit_test(a_seed_makes_a_user_who_may_log_in),
         cmocka_unit_test(a_seed_may_have_no_user),
