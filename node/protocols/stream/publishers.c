@@ -52,9 +52,13 @@ bool stream_delete_publisher(struct stream_session *s, const struct stream_frame
 
 bool stream_query_sequence(struct stream_session *s, const struct stream_frame *f)
 {
-    bool handled;
-    const struct queue_record *q = stream_use(s, f, AUTH_WRITE, &handled);
-    if (!q) return handled;
+    struct refusal refusal;
+    enum rule_result result = access_check_read_or_write(&s->principal, RESOURCE_QUEUE, f->stream, &refusal);
+    if (result != RULE_DONE) return stream_refuse(s, f, result, &refusal);
+    const struct queue_record *q = stream_find(s, f->stream);
+    if (!q)
+        return stream_refuse(s, f, declare_refuse_missing(&s->principal, RESOURCE_QUEUE, f->stream, &refusal),
+                             &refusal);
     if (f->text.size > STREAM_NAME_MAX) { /* No publisher can have this reference, so its sequence is 0. */
         stream_answer(s, f, STREAM_OK);
         return true;
@@ -91,13 +95,30 @@ static void refuse_ids(struct stream_session *s, uint8_t publisher, struct slice
     buf_close(&b);
 }
 
+/* A stream drops every ID below a named publisher's highest as a duplicate, and confirms it. So nothing may overtake a
+ * refused message, which the client may still repeat. */
+static void widen_gap(struct stream_publisher *p, uint64_t id)
+{
+    if (!p->has_gap || id < p->gap_first) p->gap_first = id;
+    if (!p->has_gap || id > p->gap_last) p->gap_last = id;
+    p->has_gap = true;
+}
+
+static bool may_store(const struct stream_publisher *p, const struct stream_message *m)
+{
+    return m->messages && (!p->has_gap || m->id <= p->gap_first);
+}
+
 /* The rest of a frame, from `m` on. */
 static void refuse_rest(struct stream_session *s, const struct stream_frame *f, struct reader *r,
                         struct stream_message *m, uint16_t code)
 {
     struct buf ids = {0};
-    do buf_put_be64(&ids, m->id);
-    while (stream_message_next(r, f->version, m));
+    struct stream_publisher *p = s->publishers[f->id];
+    do {
+        buf_put_be64(&ids, m->id);
+        if (p && p->reference_size) widen_gap(p, m->id);
+    } while (stream_message_next(r, f->version, m));
     refuse_ids(s, f->id, buf_slice(&ids), code);
     buf_close(&ids);
 }
@@ -151,13 +172,14 @@ static void publish(struct stream_session *s, struct stream_publisher *p, const 
     struct reader r = reader_of(f->bytes);
     struct stream_message m;
     bool more = stream_message_next(&r, f->version, &m);
-    while (more && m.messages) {
+    while (more && may_store(p, &m)) {
         struct stream_batch *b = open_batch(s, p, f->id);
         struct command_append append = {0};
         do {
             add(s, b, &append, &m);
+            if (p->has_gap && m.id == p->gap_first) p->has_gap = p->gap_first++ < p->gap_last;
             more = stream_message_next(&r, f->version, &m);
-        } while (more && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
+        } while (more && may_store(p, &m) && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
         send_batch(s, p, &append);
     }
     if (more) refuse_rest(s, f, &r, &m, STREAM_PRECONDITION_FAILED);

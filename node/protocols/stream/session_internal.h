@@ -52,6 +52,8 @@ struct stream_publisher {
     uint8_t reference_size;
     uint8_t reference[STREAM_NAME_MAX];
     uint64_t published, confirmed, errored;
+    bool has_gap; /* The publishing IDs from `gap_first` to `gap_last` were refused and have not been repeated. */
+    uint64_t gap_first, gap_last;
 };
 
 /* Of a subscription in a team (node/queue/machine/team.h):
