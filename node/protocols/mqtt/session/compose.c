@@ -83,6 +83,51 @@ static bool is_addressed(const struct mqtt_session *s, const struct content *con
            amqp_table_find(d->stored.headers, "CC", &copies);
 }
 
+/* `keys` is the array of a CC or BCC header. */
+static bool subscribes_to_any(const struct mqtt_session *s, const struct mqtt_consumer *c, struct slice keys)
+{
+    struct delivered copy = {.is_foreign = true};
+    struct mqtt_subscription sub;
+    struct mqtt_name space;
+    struct amqp_value key;
+    for (struct reader k = reader_of(keys); amqp_array_next(&k, &key);) {
+        if (key.type != 'S' || key.bytes.size > TOPOLOGY_NAME_MAX) continue;
+        copy.details.topic = mqtt_key_to_topic(key.bytes, s->settings->key_style, &space);
+        for (struct reader r = reader_of(buf_slice(&s->subscriptions)); mqtt_subscription_next(&r, &sub);)
+            if (subscription_matches(s, c, &sub, &copy)) return true;
+    }
+    return false;
+}
+
+/* Returns true if the way by which a message came is still permitted: a shared subscription, the queue's own name, or
+ * a copy for a current subscription. */
+static bool has_permitted_route(const struct mqtt_session *s, const struct mqtt_consumer *c,
+                                const struct content *content, const struct delivered *d)
+{
+    struct amqp_value cc;
+    if (c->share.size) return true;
+    if (!d->is_foreign) return false;
+    if (!content->exchange.size || subscribes_to_any(s, c, content->bcc)) return true;
+    return amqp_table_find(d->stored.headers, "CC", &cc) && cc.type == 'A' && subscribes_to_any(s, c, cc.bytes);
+}
+
+/* Any other message may have come through a subscription that has been revoked, or that another user has made. */
+static enum rule_result check_topic(struct mqtt_session *s, struct slice routing_key)
+{
+    struct principal *p = &s->principal;
+    struct refusal refusal;
+    bool was_refreshed = p->refreshed;
+    p->refreshed = true; /* The topology was current when the consumer was attached. */
+    enum rule_result result = access_check(p, AUTH_READ, RESOURCE_EXCHANGE, mqtt_exchange(s), &refusal);
+    if (result == RULE_DONE) result = access_check_topic_by_name(p, AUTH_READ, mqtt_exchange(s), routing_key, &refusal);
+    if (rule_is_undecided(result, &refusal)) {
+        mqtt_fail_soon(s, MQTT_UNAVAILABLE, "the auth backend failed to decide whether a queued message may be read");
+        result = RULE_WAIT;
+    }
+    p->refreshed = was_refreshed;
+    return result;
+}
+
 static void put_properties(struct mqtt_session *s, const struct session_delivery *delivery, const struct delivered *d)
 {
     uint64_t left_s = (delivery->ready_left + MQTT_SECOND_MS - 1) / MQTT_SECOND_MS;
@@ -101,23 +146,28 @@ static bool complete(struct mqtt_session *s, const struct session_delivery *deli
     return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;
 }
 
-bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *delivery,
-                  uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m)
+enum rule_result mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c,
+                              const struct session_delivery *delivery, uint8_t recorded_qos, struct mqtt_name *space,
+                              struct mqtt_message *m)
 {
     struct delivered d;
-    if (!read_delivery(s, &delivery->content, space, &d)) return false;
+    if (!read_delivery(s, &delivery->content, space, &d)) return RULE_REFUSED;
     *m =
         (struct mqtt_message){.retain = d.details.is_copy, .topic = d.details.topic, .payload = delivery->content.body};
     buf_clear(&s->properties);
     if (!apply_subscriptions(s, c, &d, m)) {
-        if (!recorded_qos && !is_addressed(s, &delivery->content, &d)) return false;
+        if (!recorded_qos && !is_addressed(s, &delivery->content, &d)) return RULE_REFUSED;
+        if (!has_permitted_route(s, c, &delivery->content, &d)) {
+            enum rule_result result = check_topic(s, delivery->content.routing_key);
+            if (result != RULE_DONE) return result;
+        }
         m->qos = 1;
     }
     if (d.details.qos < m->qos) m->qos = d.details.qos;
     if (recorded_qos) m->qos = recorded_qos;
     /* At QoS 2 the record knows whether it was sent. A shared message may have been another member's. */
     m->dup = recorded_qos ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
-    return complete(s, delivery, &d, m);
+    return complete(s, delivery, &d, m) ? RULE_DONE : RULE_REFUSED;
 }
 
 bool mqtt_compose_copy(struct mqtt_session *s, const struct mqtt_subscription *sub,

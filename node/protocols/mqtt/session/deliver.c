@@ -105,41 +105,44 @@ struct mqtt_flight *mqtt_send_publish(struct mqtt_session *s, const struct mqtt_
     return f;
 }
 
-/* Returns false if the delivery has to wait for the window. */
-static bool send_or_drop(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
-                         bool has_expired)
+enum dispatched { DISPATCHED, HELD /* by the window, or behind retained messages */, NEEDS_PERMISSION };
+
+static enum dispatched send_or_drop(struct mqtt_session *s, const struct mqtt_consumer *c,
+                                    const struct session_delivery *d, bool has_expired)
 {
     struct mqtt_sending *out = &s->sending;
     struct mqtt_name space;
     struct mqtt_message m;
     if (!c) { /* Its shared subscription has ended, so it is another member's. */
         deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
-        return true;
+        return DISPATCHED;
     }
     struct mqtt_flight *f = out->reserved.count && !c->share.size ? map_u64_get(&out->reserved, d->place) : NULL;
     if (has_expired && !f) { /* The queue removes it, with a dead letter if it has an exchange for that. */
         deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_UNSEEN);
-        return true;
+        return DISPATCHED;
     }
-    if (!mqtt_compose(s, c, d, f ? f->recorded_qos : 0, &space, &m)) {
+    enum rule_result result = mqtt_compose(s, c, d, f ? f->recorded_qos : 0, &space, &m);
+    if (result == RULE_WAIT) return NEEDS_PERMISSION;
+    if (result == RULE_REFUSED) {
         if (f) mqtt_flight_drop(s, mqtt_flight_begin(s, c, d, f->recorded_qos, f));
         else deliveries_settle(&s->deliveries, d->group, d->dseq, SETTLE_ACK);
-        return true;
+        return DISPATCHED;
     }
-    if (!mqtt_window_takes(s, m.qos, f)) return false;
+    if (!mqtt_window_takes(s, m.qos, f)) return HELD;
     if (s->copies && !c->share.size) mqtt_copies_note_delivery(s, d, &m);
     mqtt_send_publish(s, c, d, m, f);
-    return true;
+    return DISPATCHED;
 }
 
-/* Returns false if the delivery has to wait. */
-static bool dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
+static enum dispatched dispatch(struct mqtt_session *s, const struct session_delivery *d, bool has_expired)
 {
     const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
     bool is_own = c && !c->share.size;
-    if ((is_own && s->copies && mqtt_copies_are_due(s)) || !send_or_drop(s, c, d, has_expired)) return false;
-    s->sending.dispatched += is_own;
-    return true;
+    if (is_own && s->copies && mqtt_copies_are_due(s)) return HELD;
+    enum dispatched result = send_or_drop(s, c, d, has_expired);
+    s->sending.dispatched += is_own && result == DISPATCHED;
+    return result;
 }
 
 /* --- Waiting --- */
@@ -156,7 +159,7 @@ void mqtt_deliver(struct session *session, uint16_t channel, const struct sessio
     if (channel != MQTT_CHANNEL || !s->channel) return;
     const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
     s->sending.arrived += c && !c->share.size;
-    if (list_empty(&s->sending.waiting) && mqtt_may_send(s) && dispatch(s, d, false)) return;
+    if (list_empty(&s->sending.waiting) && mqtt_may_send(s) && dispatch(s, d, false) == DISPATCHED) return;
     struct waiting_delivery *w = mem_alloc(sizeof *w);
     *w = (struct waiting_delivery){.delivery = *d};
     w->delivery.blob = NULL;
@@ -197,7 +200,12 @@ static void dispatch_waiting(struct mqtt_session *s)
         uint64_t waited_ms = s->conn.now_ms > w->since_ms ? s->conn.now_ms - w->since_ms : 0;
         bool has_expired = d.expires && waited_ms > d.ready_left;
         if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;
-        if (!mqtt_may_send(s) || !dispatch(s, &d, has_expired)) return;
+        if (!mqtt_may_send(s)) return;
+        enum dispatched result = dispatch(s, &d, has_expired);
+        /* A later reply to this wait, or to that of a packet, leads to another turn. */
+        if (result == NEEDS_PERMISSION && !s->ending_text && !s->principal.waiting && !access_wait(&s->principal))
+            result = dispatch(s, &d, has_expired);
+        if (result != DISPATCHED) return;
         free_waiting(s, w);
     }
 }

@@ -350,11 +350,12 @@ void mqtt_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint
 
 /* --- compose.c --- */
 
-/* Makes the PUBLISH for a delivery, without an alias. It borrows from `d`, `space` and `s->properties`. Returns false
- * if the client is not to get the message. With a `recorded_qos`, it is sent even if its subscription has ended. */
-bool mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
-                  uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m);
-/* The same for a retained message that `sub` has asked for. */
+/* Makes the PUBLISH for a delivery, without an alias. It borrows from `d`, `space` and `s->properties`. Returns
+ * RULE_REFUSED if the client is not to get the message, and RULE_WAIT if an auth backend has not decided that. With a
+ * `recorded_qos`, it is sent even if its subscription has ended, provided that the user may read its topic. */
+enum rule_result mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c, const struct session_delivery *d,
+                              uint8_t recorded_qos, struct mqtt_name *space, struct mqtt_message *m);
+/* The same for a retained message that `sub` has asked for. Returns false if the client is not to get it. */
 bool mqtt_compose_copy(struct mqtt_session *s, const struct mqtt_subscription *sub,
                        const struct session_delivery *delivery, bool is_begun, struct mqtt_message *m);
 
