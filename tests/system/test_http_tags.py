@@ -47,6 +47,9 @@ def test_policymaker_sets_global_parameters() -> None:
         ann.put("/global-parameters/colour", {"value": "red"})
         assert admin.get("/global-parameters/colour") == {"name": "colour", "value": "red"}, "what ann set"
         ann.delete("/global-parameters/colour")
+        for name in "mqtt_port_to_vhost_mapping", "mqtt_default_vhosts", "imported_definition_hash_value", "not_yet_invented", "warren.x":
+            ann.put(f"/global-parameters/{name}", {"value": {}}, expect=401)
+            ann.delete(f"/global-parameters/{name}", expect=401)
         make_user(cluster.nodes[0], "bob", "monitoring")("PUT", "/global-parameters/colour", {"value": "red"}, expect=401)
 
 

@@ -1,5 +1,6 @@
 /* Plans, the broker's replies to them, and names. */
 #include "node/access/rules/declare_internal.h"
+#include "node/access/rules/forwarding.h"
 #include "node/queue/machine/effect.h"
 #include "node/queue/message/table.h"
 
@@ -76,13 +77,16 @@ enum rule_result declare_examine(const struct principal *p, const struct topolog
 enum rule_result declare_check_forwarding(struct principal *p, enum resource_kind kind, struct slice name,
                                           struct slice arguments, const char *key, struct refusal *refusal)
 {
-    struct slice target;
+    struct slice target, routing_key;
     if (!amqp_table_find_string(arguments, key, &target)) return RULE_DONE;
     if (target.size > TOPOLOGY_NAME_MAX)
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "invalid arg '%s': an exchange name must be at most %d bytes long", key, TOPOLOGY_NAME_MAX);
     enum rule_result result = access_check(p, AUTH_READ, kind, name, refusal);
-    return result == RULE_DONE ? access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, target, refusal) : result;
+    if (result == RULE_DONE) result = access_check(p, AUTH_WRITE, RESOURCE_EXCHANGE, target, refusal);
+    if (kind != RESOURCE_QUEUE || !amqp_table_find_string(arguments, "x-dead-letter-routing-key", &routing_key))
+        routing_key = (struct slice){0};
+    return result == RULE_DONE ? forwarding_check_topics(p, target, routing_key, refusal) : result;
 }
 
 void declare_submit(const struct principal *p, struct backend_channel *channel, const struct declare_plan *plan)

@@ -2,6 +2,7 @@
 #include "base/field_table.h"
 #include "node/access/rules/arguments.h"
 #include "node/access/rules/declare_internal.h"
+#include "node/access/rules/forwarding.h"
 #include "node/queue/message/table.h"
 
 static bool exists(const struct principal *p, struct slice name)
@@ -12,6 +13,14 @@ static bool exists(const struct principal *p, struct slice name)
 static enum rule_result refuse_default_exchange(struct refusal *refusal)
 {
     return rule_refuse(refusal, REFUSED_ACCESS, "operation not permitted on the default exchange");
+}
+
+/* Status checks and abandoned half messages reveal what was published to the exchange. */
+static bool forwards_half_messages(struct slice arguments)
+{
+    struct amqp_value target;
+    return amqp_table_find(arguments, "x-half-check-queue", &target) ||
+           amqp_table_find(arguments, "x-half-dead-letter-exchange", &target);
 }
 
 static enum rule_result check_new(struct principal *p, struct slice name, struct slice arguments,
@@ -27,6 +36,8 @@ static enum rule_result check_new(struct principal *p, struct slice name, struct
                            table_type_name(alternate.type), SLICE_ARG(name), SLICE_ARG(p->vhost));
     enum rule_result result =
         declare_check_forwarding(p, RESOURCE_EXCHANGE, name, arguments, "alternate-exchange", refusal);
+    if (result == RULE_DONE && forwards_half_messages(arguments))
+        result = access_check(p, AUTH_READ, RESOURCE_EXCHANGE, name, refusal);
     uint64_t max = p->settings->cluster_exchange_max;
     if (result != RULE_DONE || !max || topology_exchange_count(access_topology(p)) < max) return result;
     return rule_refuse(refusal, REFUSED_PRECONDITION,
@@ -114,5 +125,8 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     c->routing_key = request->routing_key;
     c->arguments = request->arguments;
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
+    /* The binding's key restricts nothing at the destination, because a CC header adds other keys. */
+    if (result == RULE_DONE && c->to_exchange && !unbind)
+        result = forwarding_check_topics(p, c->name, (struct slice){0}, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;
 }

@@ -2,11 +2,14 @@
 
 #include <stdio.h>
 
+#include "config/config.h"
 #include "node/http/request/json_amqp.h"
+#include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
 #include "node/protocols/amqp10/session/address.h"
+#include "node/queue/message/table.h"
 #include "node/sites/links/client/uri.h"
 #include "node/sites/links/federation/upstream.h"
 #include "router/json.h"
@@ -14,6 +17,11 @@
 #include "router/members.h"
 #include "router/pattern.h"
 #include "router/pattern_prefixes.h"
+
+bool delegation_is_strict(const struct request *r)
+{
+    return r->http->params.config->strict_permissions && !r->trusted && !caller_has(r, TAG_ADMINISTRATOR);
+}
 
 /* --- links --- */
 
@@ -57,7 +65,13 @@ static bool check_end(struct request *r, const struct link_end *end, struct refu
         struct err err;
         const json_t *text = json_is_array(end->uris) ? json_array_get(end->uris, i) : end->uris;
         if (client_uri_parse(slice_json(text), &uri, &err)) continue;
-        if (uri.local && !(end->is_amqp10 && client_uri_adapt_to_amqp10(&uri, &err)))
+        if ((uri.certfile || uri.keyfile) && delegation_is_strict(r)) {
+            /* The node's files have no owner, so any of them may be the key of another link, or of the node. */
+            rule_refuse(why, REFUSED_ACCESS,
+                        "with strict_permissions, certfile and keyfile in a URI require the administrator tag");
+            allowed = false;
+        }
+        if (allowed && uri.local && !(end->is_amqp10 && client_uri_adapt_to_amqp10(&uri, &err)))
             allowed = check_local_end(r, end, uri.vhost_given ? slice_str(uri.vhost) : end->default_vhost, why);
         client_uri_close(&uri);
     }
@@ -122,6 +136,16 @@ json_t *delegation_own_link(struct item_name name, json_t *value, struct slice o
     return owned;
 }
 
+bool delegation_shows_secrets(struct request *r, struct slice owner)
+{
+    return !delegation_is_strict(r) || slice_equal(owner, caller_link_owner(r));
+}
+
+bool delegation_restore_secrets(struct request *r, json_t *value, const json_t *stored)
+{
+    return secrets_restore(value, delegation_shows_secrets(r, link_owner(stored)) ? stored : NULL);
+}
+
 /* --- policies --- */
 
 /* What a key of a policy makes the broker do with each object that the policy applies to. */
@@ -148,7 +172,8 @@ struct matching {
     struct pattern *pattern;
     uint64_t cursor;
     bool more;
-    struct buf names; /* counted */
+    struct buf names;                 /* counted */
+    bool wants_dead_letter_exchanges; /* Collect these arguments of the queues instead of their names. */
 };
 
 static void find_matches(struct shard *s, void *arg)
@@ -161,8 +186,11 @@ static void find_matches(struct shard *s, void *arg)
         m->more = q || x;
         if (!m->more || !slice_equal(q ? q->vhost : x->vhost, m->vhost)) continue;
         struct slice name = q ? q->name : x->name;
-        if (name.size && !topology_is_reply_queue(name) && pattern_matches(m->pattern, name))
-            buf_put_counted(&m->names, name);
+        if (!name.size || topology_is_reply_queue(name) || !pattern_matches(m->pattern, name)) continue;
+        if (q && m->wants_dead_letter_exchanges &&
+            !amqp_table_find_string(q->arguments, "x-dead-letter-exchange", &name))
+            continue;
+        buf_put_counted(&m->names, name);
     }
 }
 
@@ -215,6 +243,33 @@ static bool check_matches(struct request *r, struct slice vhost, const json_t *p
     pattern_destroy(m.pattern);
     buf_close(&m.names);
     return allowed;
+}
+
+/* The policy's dead-letter routing key also applies to queues that name their own dead-letter exchange. */
+static bool check_redirection(struct request *r, struct slice vhost, const json_t *policy, struct slice key,
+                              struct refusal *why)
+{
+    struct matching m = {vhost, RESOURCE_QUEUE, pattern_create(json_text(policy, "pattern"), NULL), .more = true,
+                         .wants_dead_letter_exchanges = true};
+    bool allowed = true;
+    while (m.pattern && m.more) shard_call_any(node_shard(r->http->params.node, 0), find_matches, &m);
+    for (struct reader names = reader_of(buf_slice(&m.names)); allowed && reader_left(&names);)
+        allowed = operation_check_forwarding(r, vhost, reader_counted(&names), key, why);
+    pattern_destroy(m.pattern);
+    buf_close(&m.names);
+    return allowed;
+}
+
+static bool check_topics(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)
+{
+    const json_t *definition = json_object_get(policy, "definition");
+    struct slice key = json_text(definition, "dead-letter-routing-key"), own_keys = {0};
+    for (size_t i = 0; i < sizeof flows / sizeof flows[0]; i++) {
+        struct slice target = json_text(definition, flows[i].key);
+        if (!target.data || !flows[i].names_target || flows[i].target != RESOURCE_EXCHANGE) continue;
+        if (!operation_check_forwarding(r, vhost, target, flows[i].of_queues ? key : own_keys, why)) return false;
+    }
+    return !key.data || check_redirection(r, vhost, policy, key, why);
 }
 
 struct upstream_search {
@@ -291,5 +346,6 @@ bool delegation_check_policy(struct request *r, struct slice vhost, const json_t
         if (to_exchanges && flow->of_exchanges && !check_matches(r, vhost, policy, RESOURCE_EXCHANGE, permission, why))
             return false;
     }
+    if (delegation_is_strict(r) && !check_topics(r, vhost, policy, why)) return false;
     return check_named_upstreams(r, vhost, policy, why);
 }

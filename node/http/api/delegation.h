@@ -9,6 +9,15 @@
 
 struct refusal;
 
+/* Returns true if strict_permissions is set and the caller is no administrator. */
+bool delegation_is_strict(const struct request *r);
+
+/* Returns true if the caller may see the passwords of a link that has this owner. */
+bool delegation_shows_secrets(struct request *r, struct slice owner);
+
+/* Like secrets_restore(), but only for passwords that the caller may see: whoever sets a link becomes its owner. */
+bool delegation_restore_secrets(struct request *r, json_t *value, const json_t *stored);
+
 /* Checks the local ends that a parameter's value names: access to their vhosts, read permission on the source and write
  * permission on the destination. Other components and invalid values pass. Returns false and fills `why` otherwise.
  * While the link runs, the session of each local end checks every operation again. */

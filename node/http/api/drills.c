@@ -19,7 +19,7 @@ enum {
 
 static const char prefix[] = "drill-report ";
 
-bool is_drill_report_name(struct slice name)
+static bool is_drill_report_name(struct slice name)
 {
     return name.size >= sizeof prefix - 1 && !memcmp(name.data, prefix, sizeof prefix - 1);
 }

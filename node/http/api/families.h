@@ -115,7 +115,6 @@ bool exchange_answer(struct request *r, struct answer *a);
 bool queue_answer(struct request *r, struct answer *a);
 
 /* --- objects in the shapes of definitions --- */
-bool is_drill_report_name(struct slice global_parameter);
 json_t *users_shown(struct http *h);
 json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner);
 json_t *policy_value(const json_t *body);

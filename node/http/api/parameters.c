@@ -1,6 +1,8 @@
 /* /api/parameters, /api/global-parameters, /api/policies, /api/operator-policies */
+#include <ctype.h>
 #include <stdlib.h>
 
+#include "base/split.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -14,7 +16,6 @@
 #include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/link_owner.h"
-#include "router/leader_preference.h"
 
 static void answer_one(struct request *r, struct item_name n, struct answer *a)
 {
@@ -28,6 +29,8 @@ static void answer_one(struct request *r, struct item_name n, struct answer *a)
     json_put(item, "name", json_slice(n.name));
     json_put(item, "detail", json_slice(n.detail));
     json_put(item, "value", value);
+    if (n.kind == REGISTRY_PARAMETER && !delegation_shows_secrets(r, link_owner(value)))
+        json_put(item, "value", secrets_hide(value));
     answer_json(a, item_json(n.kind, item));
     json_decref(item);
 }
@@ -163,7 +166,7 @@ static bool component_answer(struct slice component, struct answer *a)
 static bool restored_answer(struct request *r, struct answer *a)
 {
     json_t *stored = item_get(r->http, parameter_of(r));
-    bool whole = secrets_restore(json_object_get(r->body, "value"), stored);
+    bool whole = delegation_restore_secrets(r, json_object_get(r->body, "value"), stored);
     json_decref(stored);
     if (!whole)
         answer_bad(a, "a password is " SECRET_HIDDEN ", the placeholder that listings show; specify the real password");
@@ -213,13 +216,20 @@ void api_global_parameter_get(struct request *r, struct answer *a)
     answer_one(r, global_of(r), a);
 }
 
-/* Only administrators may change these, as on the other paths with the same effect. False: answered 401. */
+/* The names that are left to applications. Parameters that Warren or RabbitMQ act on have an underscore, a space or
+ * the prefix "warren.", so a new one needs no entry anywhere to be protected. */
+static bool is_application_name(struct slice name)
+{
+    for (size_t i = 0; i < name.size; i++)
+        if (!isalnum(name.data[i]) && name.data[i] != '-' && name.data[i] != '.') return false;
+    return !split_prefix(&name, "warren.");
+}
+
+/* Global parameters affect all vhosts. Returns false after it has answered 401. */
 static bool may_change_global(const struct request *r, struct answer *a)
 {
-    struct slice name = r->captures[0];
-    bool reserved = is_drill_report_name(name) || slice_is(name, "cluster_name") || slice_is(name, "internal_cluster_id") ||
-                    slice_is(name, LEADER_PREFERENCE_PARAMETER);
-    if (!reserved || caller_has(r, TAG_ADMINISTRATOR)) return true;
+    if (caller_has(r, TAG_ADMINISTRATOR) || (is_application_name(r->captures[0]) && !delegation_is_strict(r)))
+        return true;
     answer_error(a, 401, "not_authorised", "Not administrator user");
     return false;
 }

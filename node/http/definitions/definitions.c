@@ -3,10 +3,12 @@
 #include "node/http/definitions/definitions.h"
 
 #include "base/mem.h"
+#include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
+#include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/shards.h"
@@ -233,6 +235,17 @@ json_t *definitions_of_all(struct http *h)
     return o;
 }
 
+static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
+{
+    const json_t *all = json_object_get(definitions, "parameters");
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        json_t *parameter = json_array_get(all, i);
+        if (!delegation_shows_secrets(r, slice_json(json_object_get(parameter, "owner"))))
+            json_put(parameter, "value", secrets_hide(json_object_get(parameter, "value")));
+    }
+    return definitions;
+}
+
 void api_definitions_get(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
@@ -241,5 +254,6 @@ void api_definitions_get(struct request *r, struct answer *a)
     /* The site's own topology is outdated then, and an export of it would look valid. */
     if (!site_owns_definitions(&view.site)) answer_error(a, 409, "conflict", view.refusal);
     else if (!vhost.data) answer_json(a, definitions_of_all(r->http));
-    else if (vhost_answer(r, vhost, a)) answer_json(a, definitions_of_vhost(r->http, vhost));
+    else if (vhost_answer(r, vhost, a))
+        answer_json(a, without_foreign_secrets(r, definitions_of_vhost(r->http, vhost)));
 }

@@ -13,6 +13,7 @@
 #include "node/http/definitions/upload.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
+#include "node/http/request/secrets.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
@@ -181,10 +182,17 @@ static void set_parameter(struct import *i, struct item_name name, json_t *value
 {
     struct request *r = i->request;
     json_t *stored = item_get(r->http, name), *unchanged = link_with_owner(value, link_owner(stored));
+    /* A policymaker's export may have placeholders for passwords. They must never replace the stored ones. */
+    bool is_unchanged = secrets_restore(unchanged, stored) && json_equal(stored, unchanged);
+    json_t *whole = json_deep_copy(is_unchanged ? stored : value);
+    bool has_secrets = is_unchanged || !stored || delegation_restore_secrets(r, whole, stored);
     struct slice owner = caller_link_owner(r);
     if (r->trusted && named_owner.size) owner = named_owner;
-    else if (json_equal(stored, unchanged)) owner = link_owner(stored);
-    set(i, "parameter", name, delegation_own_link(name, value, owner));
+    else if (is_unchanged) owner = link_owner(stored);
+    if (has_secrets) set(i, "parameter", name, delegation_own_link(name, json_incref(whole), owner));
+    else report(i, "parameter", name.detail, "a password is the placeholder " SECRET_HIDDEN "; specify the real one");
+    json_decref(whole);
+    json_decref(value);
     json_decref(unchanged);
     json_decref(stored);
 }

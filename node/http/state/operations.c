@@ -1,5 +1,6 @@
 #include "node/http/state/operations.h"
 
+#include "node/access/rules/forwarding.h"
 /* --- Permissions --- */
 
 struct check {
@@ -30,6 +31,12 @@ static enum rule_result check_all_topics(struct api_client *c, void *arg, struct
 {
     const struct slice *exchange = arg;
     return access_check_topic_by_name(&c->principal, AUTH_READ, *exchange, slice_str("#"), refusal);
+}
+
+static enum rule_result check_forwarding(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    const struct check *check = arg;
+    return forwarding_check_topics(&c->principal, check->name, check->routing_key, refusal);
 }
 
 static enum rule_result check_user_id(struct api_client *c, void *arg, struct refusal *refusal)
@@ -71,6 +78,14 @@ bool operation_check_all_topics(struct request *r, struct slice vhost, struct sl
 {
     static const struct api_operation operation = {.start = check_all_topics};
     return api_session_once(r, vhost, &operation, &exchange, refusal);
+}
+
+bool operation_check_forwarding(struct request *r, struct slice vhost, struct slice exchange, struct slice routing_key,
+                                struct refusal *refusal)
+{
+    static const struct api_operation operation = {.start = check_forwarding};
+    struct check check = {.name = exchange, .routing_key = routing_key};
+    return api_session_once(r, vhost, &operation, &check, refusal);
 }
 
 bool operation_check_user_id(struct request *r, struct slice vhost, struct slice user_id, struct refusal *refusal)

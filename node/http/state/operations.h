@@ -22,6 +22,10 @@ bool operation_check_topic(struct request *r, struct slice vhost, enum auth_perm
  * need not exist. */
 bool operation_check_all_topics(struct request *r, struct slice vhost, struct slice exchange, struct refusal *refusal);
 
+/* Checks access to the vhost, and then calls forwarding_check_topics(). */
+bool operation_check_forwarding(struct request *r, struct slice vhost, struct slice exchange, struct slice routing_key,
+                                struct refusal *refusal);
+
 /* Checks access to the vhost, and that the caller may publish messages with this user_id property. */
 bool operation_check_user_id(struct request *r, struct slice vhost, struct slice user_id, struct refusal *refusal);
 

@@ -39,6 +39,7 @@ struct session_settings {
     const struct token_verifier *tokens; /* node/access/auth/token.h; NULL unless the chain has OAuth 2 */
     bool topics_outside;                 /* the HTTP server is asked about routing keys, too */
     const char *mechanisms;              /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
+    bool strict_permissions;             /* Topic permissions also apply to forwarded messages. */
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */
     const char *default_queue_type; /* of a queue that names none, in a vhost that names none; NULL or "": none */
     const char *product;            /* "RabbitMQ" */

@@ -136,6 +136,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
                     .consumer_timeout_ms = (uint64_t)c->consumer_timeout_ms,
                     .default_queue_type = c->default_queue_type,
                     .compares_labels = !c->relaxed_redeclare,
+                    .strict_permissions = c->strict_permissions,
                     .product = c->product_name,
                     .version = c->product_version,
                     .cluster_name = c->cluster_name,

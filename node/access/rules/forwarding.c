@@ -1,0 +1,31 @@
+#include "node/access/rules/forwarding.h"
+
+#include "node/access/rules/access_internal.h"
+
+static enum rule_result check_all_keys(struct principal *p, struct slice exchange, struct refusal *refusal)
+{
+    if (p->identity.authz == AUTH_BACKEND_INTERNAL) {
+        if (auth_may_write_all_topics(access_auth(p), access_user(p), access_vhost(p), exchange)) return RULE_DONE;
+        rule_refuse(refusal, REFUSED_ACCESS,
+                    "user '%.*s' cannot forward messages to exchange '%.*s' in vhost '%.*s': strict_permissions "
+                    "requires write access to all its topics, or a permitted dead-letter routing key",
+                    SLICE_ARG(p->identity.user), SLICE_ARG(exchange), SLICE_ARG(p->vhost));
+        return access_when_current(p, RULE_REFUSED);
+    }
+    /* Other backends decide on single keys, so # stands for all. Of scopes, only * also matches the empty key. */
+    enum rule_result result = access_check_topic_by_name(p, AUTH_WRITE, exchange, slice_str("#"), refusal);
+    if (result != RULE_DONE || p->identity.authz != AUTH_BACKEND_OAUTH2) return result;
+    return access_check_topic_by_name(p, AUTH_WRITE, exchange, slice_str(""), refusal);
+}
+
+enum rule_result forwarding_check_topics(struct principal *p, struct slice exchange, struct slice routing_key,
+                                         struct refusal *refusal)
+{
+    if (!p->settings->strict_permissions || !exchange.size || !access_has_topic_permissions(p, exchange))
+        return RULE_DONE;
+    /* An exchange that is missing may be declared as a topic exchange later. */
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
+    if (x && !slice_is(x->type, "topic")) return RULE_DONE;
+    if (!routing_key.data) return check_all_keys(p, exchange, refusal);
+    return access_check_topic_by_name(p, AUTH_WRITE, exchange, routing_key, refusal);
+}
