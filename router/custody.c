@@ -144,6 +144,15 @@ struct topology_command custody_forwarding_command(uint32_t group)
     return (struct topology_command){.type = TOPOLOGY_MEMBERS, .epoch = ACTION_NOTE_FORWARDING, .group = group};
 }
 
+struct topology_command custody_voter_change_command(const struct topology *t, uint32_t group, uint64_t index)
+{
+    return (struct topology_command){.type = TOPOLOGY_MEMBERS,
+                                     .epoch = ACTION_ANNOUNCE_VOTER_CHANGE,
+                                     .group = group,
+                                     .connection = custody_of(t, group).voter_change,
+                                     .queue_id = index};
+}
+
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     if (topology_level(t) < LEVEL_OF_VERSION_1 || c->group > last_group(t)) {
@@ -153,6 +162,8 @@ void custody_change(struct topology *t, const struct topology_command *c, bool c
     struct custody *custody = &t->members->groups[c->group].custody;
     if (c->epoch == ACTION_NOTE_FORWARDING) {
         if (change) custody->has_forwarded = true;
+    } else if (c->epoch == ACTION_ANNOUNCE_VOTER_CHANGE) {
+        if (change && c->connection == custody->voter_change) custody->voter_change = c->queue_id;
     } else if (c->epoch == ACTION_RELEASE_QUEUE) {
         if (c->node && custody->has_forwarded) return;
         /* Unlike a count, the sum cannot reach zero while another deleted queue is still part of it. */
@@ -182,6 +193,7 @@ struct removal_guard removal_guard_of(const struct topology *t, uint8_t node)
         uint64_t nodes = custody_nodes(t, group);
         if (nodes >> (node % MEMBERS_MAX) & 1 && custody_holds_messages(t, group))
             digest = hash_u64(hash_u64(digest + group) + nodes);
+        digest = hash_u64(digest + custody_of(t, group).voter_change);
     }
     for (size_t i = 1; i < sizeof guard.bytes; i++, digest >>= 8) guard.bytes[i] = (uint8_t)digest;
     return guard;
@@ -214,6 +226,7 @@ void custody_encode(const struct topology *t, struct buf *b)
         buf_put_varint(b, custody.former_nodes);
         buf_put_varint(b, custody.deleted_queues);
         buf_put_u8(b, custody.has_forwarded);
+        buf_put_varint(b, custody.voter_change);
     }
 }
 
@@ -225,6 +238,7 @@ bool custody_restore(struct topology *t, struct reader *r)
         custody->former_nodes = reader_varint(r);
         custody->deleted_queues = reader_varint(r);
         custody->has_forwarded = reader_u8(r);
+        custody->voter_change = reader_varint(r);
     }
     return !r->failed;
 }

@@ -16,6 +16,7 @@ struct custody {
     uint64_t version;        /* grows with each new placement and each deletion */
     uint64_t former_nodes;   /* They have left the placement, but may still have a replica. Bit 0: any node may. */
     uint64_t deleted_queues; /* of a spare group: the sum of the hashes of their IDs, or 0 if there are none */
+    uint64_t voter_change;   /* identifies the last announced change of voters: an index in the group's log */
     bool has_forwarded;      /* of a spare group: it may have, since it was last empty */
 };
 
@@ -50,6 +51,10 @@ bool custody_overlooks_forwarding(const struct topology *t, uint32_t group);
 
 /* Returns the command that records that a group forwards messages. */
 struct topology_command custody_forwarding_command(uint32_t group);
+
+/* Returns the command that announces a change of a group's voters, which outdates all guards. It has no effect if another
+ * announcement for the group is applied first. */
+struct topology_command custody_voter_change_command(const struct topology *t, uint32_t group, uint64_t index);
 
 /* A digest of all facts in the topology on which the safety of a node's removal depends. */
 struct removal_guard {

@@ -258,6 +258,7 @@ void members_change(struct topology *t, const struct topology_command *c, bool c
     case ACTION_CONFIRM_CUSTODY:
     case ACTION_RELEASE_QUEUE:
     case ACTION_NOTE_FORWARDING:
+    case ACTION_ANNOUNCE_VOTER_CHANGE:
         custody_change(t, c, change, r);
         return;
     case ACTION_TELL:

@@ -23,6 +23,7 @@ enum members_action {
     ACTION_CONFIRM_CUSTODY,
     ACTION_RELEASE_QUEUE,
     ACTION_NOTE_FORWARDING,
+    ACTION_ANNOUNCE_VOTER_CHANGE,
 };
 
 struct placed_group {

@@ -64,14 +64,18 @@ void removal_check_take_reply(struct broker *b, const struct mail *reply); /* on
 /* Repeats the open requests, and ends the checks that are outdated. */
 void removal_checks_tick(struct broker *b);
 
-/* replica_removal.c. The state starts as all zeros. */
-struct replica_removal {
+/* voter_change.c. The state starts as all zeros. */
+struct voter_change {
     uint8_t node;
     uint64_t configuration, until_ms;
+    uint64_t checked_nodes; /* bits of the nodes whose removal from the cluster was checked during this attempt */
+    bool is_sent;           /* the announcement */
     struct quorum_proof proof;
 };
-/* Removes `node` from a group that this shard leads, once that is proven safe. Call it each time the order is repeated. */
-void replica_removal_order(struct broker *b, struct group *group, uint8_t node, struct replica_removal *removal);
+/* Promotes or removes `node` in a group that this shard leads, once that is safe. Call it each time the order is repeated. */
+void voter_change_order(struct broker *b, uint32_t group, enum group_change what, uint8_t node,
+                        struct voter_change *change);
+struct voter_change *control_voter_change(struct broker *b, uint32_t group);
 
 /* custody_report.c. The state starts as all zeros. */
 struct custody_report {

@@ -29,7 +29,7 @@ struct membership {
     struct removal_checks removal_checks;
     struct own_settings own_settings;
     struct custody_report *custody_reports; /* by group */
-    struct replica_removal *removals;       /* by group */
+    struct voter_change *voter_changes;     /* by group */
     bool settled;           /* nothing moves, and the plan wants nothing else */
     uint32_t moves_open;    /* groups that are not yet where they belong */
     uint32_t moves_running; /* of them, those whose new places can be filled */
@@ -42,7 +42,7 @@ void membership_open(struct broker *b)
     b->membership->params = b->params.membership;
     b->membership->reports = mem_zalloc(b->params.group_count * sizeof *b->membership->reports);
     b->membership->custody_reports = mem_zalloc(b->params.group_count * sizeof *b->membership->custody_reports);
-    b->membership->removals = mem_zalloc(b->params.group_count * sizeof *b->membership->removals);
+    b->membership->voter_changes = mem_zalloc(b->params.group_count * sizeof *b->membership->voter_changes);
     b->membership->wanted = wanted_open(b->params.group_count);
 }
 
@@ -51,7 +51,7 @@ void membership_close(struct broker *b)
     if (!b->membership) return;
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) removal_check_reset(b, node);
     mem_free(b->membership->custody_reports);
-    mem_free(b->membership->removals);
+    mem_free(b->membership->voter_changes);
     mem_free(b->membership->reports);
     wanted_close(b->membership->wanted);
     mem_free(b->membership);
@@ -75,6 +75,11 @@ const struct report *control_reports(const struct broker *b)
 struct removal_checks *control_removal_checks(struct broker *b)
 {
     return &b->membership->removal_checks;
+}
+
+struct voter_change *control_voter_change(struct broker *b, uint32_t group)
+{
+    return &b->membership->voter_changes[group];
 }
 
 void control_send(struct broker *b, uint8_t node, struct mail *m)
@@ -144,8 +149,8 @@ static void carry_out(struct broker *b, const struct mail *m)
     group_status(host_group(h), &s);
     if (m->a == ORDER_HAND_OVER) group_transfer(host_group(h), (uint8_t)m->b, b->now_ms);
     else if (s.configuration_index != m->port) return;
-    else if (m->a == ORDER_REMOVE)
-        replica_removal_order(b, host_group(h), (uint8_t)m->b, &b->membership->removals[m->group]);
+    else if (m->a == ORDER_REMOVE || m->a == ORDER_PROMOTE)
+        voter_change_order(b, m->group, (enum group_change)m->a, (uint8_t)m->b, control_voter_change(b, m->group));
     else group_change(host_group(h), (enum group_change)m->a, (uint8_t)m->b, b->now_ms);
 }
 

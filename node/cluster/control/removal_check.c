@@ -30,6 +30,7 @@ void removal_check_answer(struct broker *b, const struct mail *request)
     struct group_status status;
     struct buf sets = {0};
     if (!host || !host_leads(host)) return;
+    control_voter_change(b, request->group)->checked_nodes |= UINT64_C(1) << (request->port % MEMBERS_MAX);
     uint64_t stored = group_prove_quorum(host_group(host), &proof, b->now_ms);
     group_status(host_group(host), &status);
     buf_put_le64(&sets, group_status_nodes(&status, false));

@@ -200,12 +200,40 @@ static void old_move(const struct script *script)
     AWAIT(script, asked->running && custody_of(node_topology(asked), group).former_nodes >> holder->member & 1);
 }
 
+/* A stopped node passes the check for being forgotten, but the command is delayed. The node returns, and a group shrinks to
+ * this node and one other. The command must now be refused. */
+static void late_forget(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct group_status status;
+    struct removal_verdict verdict;
+    const uint32_t group = 1;
+    const struct sim_node *asked = s->w->nodes[1];
+    struct sim_node *stopped = s->w->nodes[2];
+    AWAIT(script, meta_leader(s) && broker_settled(meta_leader(s)));
+    node_die(stopped, DEATH_OF_PROCESS);
+    stopped->start_at_ms = NEVER;
+    AWAIT(script, (verdict = removal_check_poll(node_broker(asked), stopped->member)).may_forget);
+    stopped->start_at_ms = swarm_now_ms(s);
+    struct topology_command command = members_remove_replica_command(group, s->w->nodes[3]->member);
+    broker_change(node_broker(asked), &command, NULL, NULL);
+    AWAIT(script, world_leader_of(s->w, group, &status) && status.member_count == 2);
+
+    command = member_state_command(stopped->member, MEMBER_GONE);
+    removal_guard_attach(&verdict.guard, &command);
+    broker_change(node_broker(asked), &command, NULL, NULL);
+    uint64_t end_ms = swarm_now_ms(s) + REMOVAL_CHECK_MS;
+    AWAIT(script, swarm_now_ms(s) >= end_ms);
+    if (knows_of_removal(asked, stopped)) world_fail(s->w, "one of a group's two voters was forgotten");
+}
+
 const struct scenario *scenario_find(const char *name)
 {
     static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
                                                 {"new-witness", new_witness, true, 0},
                                                 {"last-leaver", last_leaver, false, 0},
                                                 {"drained-pair", drained_pair, false, 0},
+                                                {"late-forget", late_forget, false, 0},
                                                 {"old-move", old_move, false, LEVEL_NOW - LEVEL_OLDEST_PEER}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];

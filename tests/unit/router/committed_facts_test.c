@@ -261,6 +261,12 @@ static void a_removal_is_refused_if_its_check_is_outdated(void **state)
     struct removal_guard before_placement = removal_guard_of(t, 2);
     place(1, 2);
     assert_int_equal(remove_guarded(2, before_placement), REMOVAL_GUARD_REFUSAL);
+    struct topology_command first_change = custody_voter_change_command(t, 1, 7);
+    must_apply(first_change);
+    struct removal_guard before_second_change = removal_guard_of(t, 2);
+    must_apply(custody_voter_change_command(t, 1, 9));
+    must_apply(first_change);
+    assert_int_equal(remove_guarded(2, before_second_change), REMOVAL_GUARD_REFUSAL);
 }
 
 static void a_mixed_cluster_applies_commands_as_the_older_version_does(void **state)
