@@ -28,7 +28,7 @@ static bool replaces(const struct transcript *t, const struct transcript_message
                      const struct transcript_message *m, uint64_t written_ms)
 {
     if (!newer->retain || newer->topic != m->topic || newer->is_will) return false;
-    if (model_precedes(m, newer)) return true;
+    if (model_precedes(t, m, newer)) return true;
     if (newer->id <= m->id) return false;
     if (written_ms < newer->sent_ms) return true;
     return m->acked_ms != NEVER && newer->connection == m->connection && newer->qos == m->qos &&
