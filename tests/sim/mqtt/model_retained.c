@@ -111,7 +111,11 @@ static bool check_copy_is_first(const struct transcript *t, const struct transcr
     const struct transcript_message *m = d->message;
     uint64_t since_ms = written_by_ms(t, m);
     FOR_SUBSCRIPTIONS(s, t)
-    if (model_subscription_explains(s, d)) since_ms = later(since_ms, s->acked_ms);
+    {
+        if (!model_subscription_explains(s, d)) continue;
+        if (!model_has_fences(t, s->connection)) return true; /* Before the upgrade, copies pass the queue. */
+        since_ms = later(since_ms, s->acked_ms);
+    }
     for (size_t i = m->id; i < t->message_count; i++) {
         const struct transcript_message *newer = t->messages[i];
         if (newer->topic != m->topic || newer->sent_ms <= since_ms) continue;
