@@ -22,6 +22,18 @@ def leave_state(node):
     return received.id
 
 
+def check_subscribing(node):
+    """Checks a packet with several filters and its retained messages, without changing the state."""
+    client = logged_in(node, session_expiry=1)
+    filters = [codec.string(text) for text in ("kept/#", "none", "+/a")]
+    client.write(codec.packet(codec.SUBSCRIBE, b"\0\1\0" + b"".join(text + b"\1" for text in filters)))
+    assert list(client.wait_for(codec.SUBACK).codes) == [1, 1, 1], "SUBACK"
+    assert [client.receive().payload for _ in range(2)] == [b"retained"] * 2, "the retained messages"
+    client.write(codec.packet(codec.UNSUBSCRIBE, b"\0\2\0" + b"".join(filters)))
+    assert list(client.wait_for(codec.UNSUBACK).codes) == [0, 0, 0], "UNSUBACK"
+    client.close()
+
+
 def check_state(node, unreleased_id, is_fork=False):
     subscriber, publisher = logged_in(node, "subscriber", **PERSISTENT), logged_in(node, "publisher", **PERSISTENT)
     assert [one.connack.session_present for one in (subscriber, publisher)] == [True, True], "Session Present"

@@ -95,6 +95,7 @@ def test_rolling_upgrade() -> None:
                     load.wait_for_progress()
                     assert level_of(cluster) == last_release.LEVEL
                     restart(node, program, traffic)
+                    mqtt_state.check_subscribing(node)
                 kit.wait_for("the next feature level", lambda: level_of(cluster) > last_release.LEVEL)
                 load.wait_for_progress()
                 restart(second, new, traffic)   # replays a log with entries of both levels

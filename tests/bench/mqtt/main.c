@@ -104,6 +104,7 @@ static void run_publish(struct load *load, const char *topic, bool alternates)
 static void run_fan_out(struct load *load, uint64_t subscribers)
 {
     static const char topic[] = "load/all";
+    CHECK(subscribers);
     load->clients = mem_zalloc((subscribers + 1) * sizeof *load->clients);
     for (uint64_t i = 0; i < subscribers; i++) add_client(load, (struct client_plan){.filter = topic});
     add_client(load, (struct client_plan){0});

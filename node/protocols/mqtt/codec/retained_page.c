@@ -40,7 +40,7 @@ void retained_item_put(struct buf *page, const struct retained_item *item)
 
 bool retained_item_next(struct reader *r, struct retained_item *item)
 {
-    if (!reader_left(r)) return false;
+    if (!r->at || !reader_left(r)) return false;
     item->kind = reader_u8(r);
     item->serial = reader_varint(r);
     item->expires_ms = reader_varint(r);
