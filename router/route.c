@@ -95,12 +95,20 @@ static void visit_later(struct walk *w, struct exchange_record *x)
     t->pending[t->pending_count++] = x;
 }
 
-static void take(void *arg, struct binding_record *b)
+static void take(struct walk *w, struct binding_record *b)
 {
-    struct walk *w = arg;
     w->found++;
     if (b->to_queue) append(w->route, &b->to_queue->base, w->windowed);
     else visit_later(w, b->to_exchange);
+}
+
+/* Thousands of CC keys can match the same bindings, which are taken only once. */
+static void take_chain(void *arg, struct binding_record *first)
+{
+    struct walk *w = arg;
+    if (!first || first->visited == w->topology->walk) return;
+    first->visited = w->topology->walk;
+    for (struct binding_record *b = first; b; b = b->same_key) take(w, b);
 }
 
 static void by_key(struct walk *w, struct exchange_record *x, struct slice key)
@@ -111,19 +119,21 @@ static void by_key(struct walk *w, struct exchange_record *x, struct slice key)
         w->found++;
         append(w->route, &q->base, w->windowed);
     } else if (x->kind == EXCHANGE_DIRECT) {
-        for (struct binding_record *b = map_str_get(&x->by_key, key); b; b = b->same_key) take(w, b);
+        take_chain(w, map_str_get(&x->by_key, key));
     } else {
-        topic_match(x->topics, key, take, w);
+        topic_match(x->topics, key, take_chain, w);
     }
 }
 
 /* MQTT's `+` matches a level with dots. For all other queues, `*` stays one word. */
 static void take_for_mqtt(void *arg, struct binding_record *b)
 {
-    if (!b->to_queue) return;
-    struct slice name = b->to_queue->base.name;
-    if (split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))
-        take(arg, b);
+    for (; b; b = b->same_key) {
+        if (!b->to_queue) continue;
+        struct slice name = b->to_queue->base.name;
+        if (split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))
+            take(arg, b);
+    }
 }
 
 static void by_keys(struct walk *w, struct exchange_record *x)

@@ -165,7 +165,7 @@ static void take_words(struct topic_index *index, struct slice words)
 static void end_match(const struct topic_index *index, void (*each)(void *arg, struct binding_record *b), void *arg)
 {
     for (size_t i = 0; i < index->now.count; i++)
-        for (struct binding_record *b = index->now.nodes[i]->bindings; b; b = b->same_key) each(arg, b);
+        if (index->now.nodes[i]->bindings) each(arg, index->now.nodes[i]->bindings);
 }
 
 void topic_match(struct topic_index *index, struct slice key, void (*each)(void *arg, struct binding_record *b),

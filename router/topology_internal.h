@@ -83,6 +83,7 @@ struct binding_record {
     struct slice routing_key, arguments;
     struct slice identity; /* key in vhost.bindings */
     uint64_t serial;
+    uint64_t visited; /* The last walk that took the `same_key` chain that begins here. */
     struct list source_link, destination_link;
     /* the next and the one before with the same routing key (direct, or in a topic node); both ways, because a client may
      * bind one key a hundred thousand times and take all of it away at once */
@@ -235,6 +236,7 @@ void same_key_remove(struct binding_record *b);
 void topic_insert(struct topic_index **index, struct binding_record *b);
 void topic_remove(struct topic_index **index, struct binding_record *b);
 void topic_free(struct topic_index *index);
+/* Calls `each` with the first binding of every `same_key` chain that matches. */
 void topic_match(struct topic_index *index, struct slice key, void (*each)(void *arg, struct binding_record *b),
                  void *arg);
 /* Like topic_match(), but `*` takes a whole level of the MQTT topic that `key` was made from. Finds nothing if each

@@ -212,6 +212,33 @@ static void numbers_may_be_texts_and_are_bounded(void **state)
     topology_destroy(t);
 }
 
+static void keys_that_match_the_same_bindings_do_not_multiply_the_route(void **state)
+{
+    (void)state;
+    static const char *const kinds[] = {"direct", "topic"};
+    struct topology *t = topology_create(HARNESS_GROUPS);
+    struct route route = {0};
+    struct buf keys = {0};
+    declare_queue(t, "q");
+    declare_queue(t, "r");
+    for (int i = 0; i < 1000; i++) put_item(&keys, "a");
+    for (size_t i = 0; i < 2; i++) {
+        struct route_query query = {.vhost = S("/"), .exchange = S(kinds[i]), .further = {buf_slice(&keys)}};
+        query.routing_key = S("k");
+        declare_exchange(t, kinds[i], kinds[i]);
+        accepted(t, bind_of(kinds[i], "q", "a"));
+        accepted(t, bind_of(kinds[i], "r", "a"));
+        for (int message = 0; message < 2; message++) {
+            assert_true(route_find(t, &query, &route));
+            assert_int_equal(route.count, 2);
+            assert_true(route.capacity < 10);
+        }
+    }
+    buf_close(&keys);
+    route_close(&route);
+    topology_destroy(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -220,6 +247,7 @@ int main(void)
         cmocka_unit_test(a_queue_is_behind_the_window_only_if_every_way_is),
         cmocka_unit_test(a_history_keeps_what_may_be_kept_and_routes_on),
         cmocka_unit_test(a_message_with_several_keys_comes_by_once),
+        cmocka_unit_test(keys_that_match_the_same_bindings_do_not_multiply_the_route),
         cmocka_unit_test(wrong_arguments_are_refused),
         cmocka_unit_test(numbers_may_be_texts_and_are_bounded),
     };
