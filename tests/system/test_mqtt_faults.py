@@ -122,12 +122,15 @@ def test_wills_during_an_alarm():
         node, api = cluster.nodes[0], Api(cluster.nodes[0])
         watcher = logged_in(node)
         watcher.subscribe("wills")
-        cases = [(web, count, size) for web in (False, True) for count, size in ((1, 1), (100, 1000), (1, 280000))]
+        cases = [(web, resets, count, size) for web in (False, True) for resets in (False, True)
+                 for count, size in ((1, 1), (100, 1000), (1, 280000))]
         clients = [logged_in(node, web=case[0], will=will_for("wills", repr(case).encode())) for case in cases]
         vanishing = logged_in(node, will=will_for("wills", b"vanished"))
         api.put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": 1000000}}, expect=204)
         kit.wait_for("the alarm", lambda: api.get("/nodes")[0]["mem_alarm"])
-        for client, (_, count, size) in zip([vanishing, *clients], [cases[0], *cases]):
+        for client, (_, resets, count, size) in zip([vanishing, *clients], [cases[0], *cases]):
+            if resets:  # The unread reply turns the close into a reset.
+                client.write(codec.packet(codec.PINGREQ))
             client.write(publishes("readings", [bytes(size)] * count))
         kit.wait_for("blocked clients", lambda: [one["state"] for one in api.get("/connections")].count("blocked") == len(cases) + 1)
         for client in clients:

@@ -235,9 +235,25 @@ static bool report_hangup(struct net_socket *s)
 {
     if (!s->minds_hangup || !s->events->hung_up) return false;
     net_socket_mind_hangup(s, false);
+    s->hung_up = true;
     s->events->hung_up(s->self);
     net_socket_poke(s);
     return true;
+}
+
+/* A peer that closes with unread bytes sends a reset. The kernel still has what came before that, perhaps a goodbye. */
+static void end_broken(struct net_socket *s, int error, const char *what)
+{
+    enum { READS_MAX = 4 }; /* After `hung_up` there is no limit, because the owner only skims the bytes. */
+    report_hangup(s);
+    for (int reads = 0; s->events->hung_up && (s->hung_up || reads < READS_MAX); reads++) {
+        if (!s->opened || s->closing || s->ended || !may_read(s)) break;
+        uint64_t before = s->bytes_in;
+        if (s->tls) net_socket_tls_read(s);
+        else read_some(s);
+        if (s->bytes_in == before) break;
+    }
+    if (!s->closing && !s->ended) end_errno(s, error, what);
 }
 
 static void on_ready(void *self, unsigned events)
@@ -246,12 +262,12 @@ static void on_ready(void *self, unsigned events)
     if (s->ended) return;
     if (events & LOOP_ERROR) {
         int error = socket_error(s->fd);
-        end_errno(s, error ? error : s->write_error ? s->write_error : ECONNRESET, "connection");
+        end_broken(s, error ? error : s->write_error ? s->write_error : ECONNRESET, "connection");
         return;
     }
     if ((events & LOOP_WRITE) && !net_socket_flushed(s) && !s->write_error) net_socket_write_rest(s);
     if (s->write_error && !s->closing) {
-        end_errno(s, s->write_error, "write");
+        end_broken(s, s->write_error, "write");
         return;
     }
     if ((events & LOOP_HANGUP) && !s->closing && !may_read(s)) {

@@ -31,6 +31,7 @@ struct net_socket {
     bool wrote_part; /* a net_socket_write() waits for the kernel: `drained` is owed */
     bool read_enabled;
     bool minds_hangup; /* net_socket_mind_hangup() */
+    bool hung_up;      /* `hung_up` was called */
     bool ended;        /* `ended` was called: neither read nor written any more */
     bool closing;
     bool loopback;

@@ -145,6 +145,7 @@ static void on_hung_up(void *self)
 {
     struct connection *c = self;
     session_hang_up(c->session);
+    resume_backlog(c);
     touch(c);
 }
 
