@@ -151,12 +151,21 @@ static bool field_matches(const struct field *field, const struct amqp10_message
     return slice_equal(slice_of(found.bytes.data + at, part.size), part);
 }
 
+size_t amqp10_filter_part_count(const struct amqp10_filter *filter)
+{
+    return filter->field_count + filter->condition_count;
+}
+
+bool amqp10_filter_part_matches(const struct amqp10_filter *filter, size_t part, const struct amqp10_message *message,
+                                int64_t wall_ms)
+{
+    if (part < filter->field_count) return field_matches(&filter->fields[part], message);
+    return sql_matches(filter->conditions[part - filter->field_count], message, wall_ms);
+}
+
 bool amqp10_filter_matches(const struct amqp10_filter *filter, const struct amqp10_message *message, int64_t wall_ms)
 {
-    if (!filter) return true;
-    for (size_t i = 0; i < filter->field_count; i++)
-        if (!field_matches(&filter->fields[i], message)) return false;
-    for (size_t i = 0; i < filter->condition_count; i++)
-        if (!sql_matches(filter->conditions[i], message, wall_ms)) return false;
+    for (size_t part = 0; filter && part < amqp10_filter_part_count(filter); part++)
+        if (!amqp10_filter_part_matches(filter, part, message, wall_ms)) return false;
     return true;
 }

@@ -81,6 +81,7 @@ static void time_out(struct conn *conn, bool is_silent)
 static void turn_end(struct conn *conn)
 {
     struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    c->filters_until_ms = 0;
     LIST_FOR(&c->turns, turn) {
         struct amqp10_session *s = amqp10_session_at(turn);
         amqp10_flush_confirms(s);

@@ -54,6 +54,10 @@ enum conn_step amqp10_step(struct conn *conn, struct fifo *input)
     struct amqp10_connection *c = amqp10_connection_of(&conn->session);
     struct amqp10_request *r = &c->request;
     struct amqp10_frame f;
+    if (c->filters_yield) { /* Progress earns the connection another turn. */
+        c->filters_yield = false;
+        return CONN_ADVANCED;
+    }
     if (r->awaits_reply || c->principal.waiting) return CONN_WAITS;
     if (c->handshake == AMQP10_AWAITS_SASL_HEADER || c->handshake == AMQP10_AWAITS_HEADER) return take_header(c);
     if (!r->begun) choose_request(c);

@@ -145,18 +145,41 @@ void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct
     if (link && link->reader) stream_reader_receive(&link->reader->stream, piece);
 }
 
-/* Leaves the message for the client in the connection's `message`. Returns false if the filters exclude it. */
-static bool encode(struct amqp10_reader *r, const struct log_message *m)
+/* Expressions can cost far more than the bytes that they look at, so each connection has a budget for them in a turn. */
+static bool passes_expressions(struct amqp10_reader *r, const struct amqp10_message *message)
+{
+    struct amqp10_connection *c = r->link->session->connection;
+    uint64_t (*clock_ms)(void) = c->principal.settings->work_clock_ms;
+    int64_t wall_ms = c->settings->wall_clock_ms ? (int64_t)c->settings->wall_clock_ms() : 0;
+    bool passes = true;
+    if (clock_ms && !c->filters_until_ms) c->filters_until_ms = clock_ms() + CONN_BUDGET_MS;
+    while (passes && r->next_part < amqp10_filter_part_count(r->expressions)) {
+        if (c->filters_yield) return false;
+        passes = amqp10_filter_part_matches(r->expressions, r->next_part++, message, wall_ms);
+        c->filters_yield = clock_ms && clock_ms() >= c->filters_until_ms;
+        if (c->filters_yield) conn_wake(&c->conn);
+    }
+    r->next_part = 0;
+    return passes;
+}
+
+/* Leaves the next message for the client in the connection's `message`. Returns false if there is none in this turn. */
+static bool encode_next(struct amqp10_reader *r)
 {
     struct amqp10_connection *c = r->link->session->connection;
     struct slice stream = amqp10_name_slice(&r->link->queue_name);
     struct amqp10_message parsed;
-    buf_clear(&c->message);
-    amqp10_delivery_put_from_stream(&c->message, m, stream);
-    if (!r->expressions) return true;
-    int64_t wall_ms = c->settings->wall_clock_ms ? (int64_t)c->settings->wall_clock_ms() : 0;
-    return amqp10_message_read(buf_slice(&c->message), &parsed) &&
-           amqp10_filter_matches(r->expressions, &parsed, wall_ms);
+    while (!r->expressions || !c->filters_yield) {
+        if (!r->next_part) {
+            r->traced = (struct content){0};
+            if (!stream_reader_next(&r->stream, stream, &r->message, c->principal.traced ? &r->traced : NULL)) break;
+        }
+        buf_clear(&c->message);
+        amqp10_delivery_put_from_stream(&c->message, &r->message, stream);
+        if (!r->expressions) return true;
+        if (amqp10_message_read(buf_slice(&c->message), &parsed) && passes_expressions(r, &parsed)) return true;
+    }
+    return false;
 }
 
 static void deliver(struct amqp10_reader *r)
@@ -165,12 +188,8 @@ static void deliver(struct amqp10_reader *r)
     struct amqp10_session *s = link->session;
     struct amqp10_connection *c = s->connection;
     struct backend_reads reads = {0};
-    struct log_message m;
-    struct session_delivery d = {.consumer = link->consumer};
-    struct content *traced = c->principal.traced ? &d.content : NULL;
-    while (link->credit && amqp10_session_can_send(s) &&
-           stream_reader_next(&r->stream, amqp10_name_slice(&link->queue_name), &m, traced)) {
-        if (!encode(r, &m)) continue;
+    while (link->credit && amqp10_session_can_send(s) && encode_next(r)) {
+        struct session_delivery d = {.consumer = link->consumer, .content = r->traced};
         if (!amqp10_link_send(link, buf_slice(&c->message), &d)) break;
         *(link->settle_mode == AMQP10_SEND_SETTLED ? &reads.deliver_no_ack : &reads.deliver) += 1;
     }
@@ -181,7 +200,7 @@ static void serve(struct amqp10_reader *r)
 {
     struct amqp10_link *link = r->link;
     if (amqp10_link_is_open(link)) deliver(r);
-    uint64_t left = r->end > r->stream.offset ? r->end - r->stream.offset : 0;
+    uint64_t left = (r->end > r->stream.offset ? r->end - r->stream.offset : 0) + (r->next_part != 0);
     link->available = left < UINT32_MAX ? (uint32_t)left : UINT32_MAX;
     link->queue_credit.answered = !link->drain || !link->credit || !left;
     amqp10_consumer_flush_flow(link);
@@ -190,7 +209,9 @@ static void serve(struct amqp10_reader *r)
 void amqp10_readers_deliver(struct amqp10_session *s)
 {
     if (list_empty(&s->readers)) return;
+    bool had_budget = !s->connection->filters_yield;
     LIST_FOR(&s->readers, order) serve(LIST_ITEM(order, struct amqp10_reader, order));
+    if (!had_budget) return;              /* The first reader has not had its turn. */
     struct list *first = s->readers.next; /* Otherwise the first reader could keep the window for itself. */
     list_remove(first);
     list_append(&s->readers, first);

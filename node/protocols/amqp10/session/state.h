@@ -77,7 +77,10 @@ struct amqp10_reader {
     struct amqp10_link *link;
     struct stream_reader stream; /* Its filter borrows from the link's arguments. */
     struct amqp10_filter *expressions;
-    uint64_t end; /* The offset after the stream, as far as that is known. */
+    struct log_message message; /* The last one from `stream`. */
+    struct content traced;      /* Its content, if the connection is traced. */
+    size_t next_part; /* Of `expressions`, if the budget ran out in the middle of that message; otherwise 0. */
+    uint64_t end;     /* The offset after the stream, as far as that is known. */
 };
 
 struct amqp10_link {
@@ -187,6 +190,9 @@ struct amqp10_connection {
 
     struct session_stats stats; /* Of the sessions that are gone. */
     struct counts counts;
+
+    uint64_t filters_until_ms; /* The end of this turn's budget for filter expressions; 0: none has run yet. */
+    bool filters_yield;        /* It is used up. */
 };
 
 #endif
