@@ -7,6 +7,7 @@ send_costly_work()                          Sends about a megabyte that is as ex
 close()                                     Closes the connection with the protocol's handshake.
 """
 
+import collections
 import struct
 
 import kit
@@ -66,6 +67,8 @@ class Amqp091(Client):
         self.connection.call(1, "tx.commit")
 
     def send_costly_work(self):
+        for number in range(500):
+            self.connection.call(1, "queue.bind", queue="target", exchange="amq.topic", routing_key="*.a", arguments={"n": number})
         for _ in range(10):
             self.connection.publish(1, "amq.topic", "target", b"", headers={"CC": [f"{key}.a" for key in range(10000)]})
         self.connection.flush()
@@ -76,6 +79,7 @@ class Amqp10Session(amqp10_client.Receiver):
 
     def attach(self, address):
         self.ready, self.states, self.next_id = set(), {}, 0
+        self.messages, self._parts = collections.deque(), []
 
     def subscribe(self, address):
         super().attach(address)
@@ -149,8 +153,9 @@ class Amqp10(Client):
         self.control(self.DISCHARGE, transaction)
 
     def send_costly_work(self):
-        nulls = amqp10.Encoded(struct.pack(">BIIB", 0xf0, 5, 65535, 0x40))  # An array whose items need no bytes.
+        nulls = amqp10.Encoded(struct.pack(">BIIB", 0xf0, 5, 256, 0x40))  # An array whose items need no bytes.
         annotations = Described(amqp10.MESSAGE_ANNOTATIONS, {amqp10.symbol(f"x-{key}"): nulls for key in range(50000)})
+        self.connection.send(1, self.TARGET, amqp10.encode(Described(self.VALUE, [nulls] * 400000)))
         self.connection.send(1, self.TARGET, amqp10.encode(annotations) + amqp10.encode(Described(amqp10.DATA, b"")))
 
 

@@ -8,12 +8,13 @@ import pytest
 
 import kit
 import amqp
+import amqp10_codec as amqp10
 import mqtt_codec
 import mqtt_kit
 import stomp_kit
 from http_api import Api
 from ports import free_base_port
-from protocol_clients import PROTOCOLS
+from protocol_clients import PROTOCOLS, Amqp10, Stream
 from test_many_queues import cpu_seconds
 
 OBSERVATION = 1.0   # seconds for which a test watches that something does not happen
@@ -133,6 +134,26 @@ def test_oversized_work(protocol):
         check_others_are_served(node, bystander, job.done)
         job.result()
         protocol(node).publish(b"afterwards")
+
+
+def test_costly_filters():
+    """Costly SQL filters, on many small messages or on a large one, select the right messages and do not stop other clients"""
+    condition = amqp10.Encoded(b"\0" + amqp10.encode(amqp10.symbol("amqp:sql-filter")) + amqp10.encode("a LIKE '%y' OR " * 240 + "wanted"))
+    filters = {amqp10.symbol(f"sql{number}"): condition for number in range(16)} | {amqp10.symbol("rabbitmq:stream-offset-spec"): "first"}
+    source = amqp10.Described(amqp10.SOURCE, ["/queues/source", *[None] * 6, filters])
+    bodies = kit.numbered(200)
+
+    def read(client):
+        client.connection.write(amqp10.frame(amqp10.ATTACH, ["reader", 0, True, None, None, source, amqp10.Described(amqp10.TARGET, [])]))
+        client.connection.grant(len(bodies))
+        return [client.receive()[1] for _ in bodies[::2]]
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, serving(Stream) as (_, node), kit.connected(node) as bystander:
+        for number, body in enumerate(bodies):
+            bystander.publish(1, "", "source", body, headers={"a": "x" * (400 if number else 40000), "wanted": number % 2 == 0})
+        job = pool.submit(read, Amqp10(node))
+        check_others_are_served(node, bystander, job.done)
+        assert job.result() == bodies[::2]
 
 
 @for_each(PROTOCOLS)
