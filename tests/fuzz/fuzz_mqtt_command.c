@@ -6,6 +6,7 @@
  * The input is a run of steps: u8 action | u8 port and time | u8 a | u8 b. */
 #include "node/queue/machine/close_command.h"
 #include "node/queue/machine/topology_sync.h"
+#include "node/queue/machine/transaction_command.h"
 #include "tests/fuzz/queue_bench.h"
 #include "tests/unit/node/queue/machine/mqtt_commands.h"
 
@@ -76,6 +77,8 @@ static void put_action(struct chunk_writer *w, uint8_t action, uint8_t a, uint8_
     else if (action == PUBLISH) command_enqueue_encode(w, 0, 0, 0, UINT64_MAX, &attach.queue, 1, &content);
     else if (action == DECLARE) put_declare(w, attach.queue, b);
     else if (action == ATTACH) command_attach_encode(w, &attach);
+    else if (action == SETTLE && b & SETTLE_IF_STORED)
+        command_conditional_settle_encode(w, &(struct command_conditional_settle){{b % 8, a % 4, a % 8}, a >> 3});
     else if (action == SETTLE) command_settle_encode(w, b % (SETTLE_RELEASE + 1), 1 + a % 4, 1 + a % 8);
     else if (action == PURGE) command_queue_encode(w, COMMAND_PURGE, attach.queue);
     else if (action == DELETE) command_delete_encode(w, attach.queue, 0);

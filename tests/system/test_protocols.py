@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import signal
 import time
 
 import pytest
@@ -184,6 +185,28 @@ def test_refused_commit(protocol):
                 worker.move(deliveries)
         successor = subscriber(protocol, node)
         assert [successor.receive()[1] for _ in range(3)] == kit.numbered(3)
+
+
+def test_interrupted_commit_in_one_queue():
+    """An AMQP 0-9-1 worker that vanishes during its commit leaves either its input or its output"""
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as observer:
+        node, = cluster.nodes
+        kit.declare(observer, "work")
+        kit.publish(observer, "work", [b"job"])
+        for _ in range(10):
+            with kit.connected(node) as worker:
+                worker.call(1, "tx.select")
+                job, = kit.consume(worker, "work", 1, ack=False)
+                worker.ack(1, job.fields["delivery_tag"])
+                worker.publish(1, "", "work", b"job")
+                worker.call(1, "basic.qos")
+                node.process.send(signal.SIGSTOP)   # It will find the commit and the end of the connection together.
+                worker.send(1, "tx.commit")
+                worker.flush()
+                worker.abort()
+                node.process.send(signal.SIGCONT)
+        kit.wait_for("the workers are gone", lambda: len(node.get_json("/api/connections")) == 1)
+        kit.wait_for("one job is left", lambda: kit.declare(observer, "work", passive=True).fields["message_count"] == 1)
 
 
 @for_each(PROTOCOLS)

@@ -15,6 +15,7 @@ from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
 from test_backup_tools import DATA, depth
+from test_forwarding import declare_delayed_exchange, wait_for_messages
 from test_standby import Site, pair, prepared_site, wait_caught_up
 from test_timelines import publish, restore, running_site, undone
 
@@ -172,3 +173,30 @@ def test_disks_from_before_the_upgrade_keep_a_newer_backup() -> None:
             site.made.binary = str(last_release.binary())
         site.wait_healthy()
         assert "not in this cluster's history" in site.ctl("backup", folder, code=DATA)
+
+
+@pytest.mark.limit(600)
+def test_delayed_replacement_beside_the_release() -> None:
+    """A transaction's delayed message is kept although it is due before the ack that frees its deduplication key"""
+    if not last_release.is_available():
+        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+    settings = {"cluster.groups": 1, "shards": 1}
+    with places.prepared_cluster(binary=str(last_release.binary()), settings=settings) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        kit.wait_for("the release's feature level", lambda: level_of(cluster) == last_release.LEVEL)
+        node = cluster.nodes[0]
+        kit.terminate(node)
+        cluster.binary = str(kit.binary())
+        kit.start(cluster, node)
+        with kit.connected(node) as connection, kit.connected(node) as worker:
+            kit.declare(connection, "work", arguments={"x-message-deduplication": True})
+            declare_delayed_exchange(connection, "later", "work")
+            for key in "held", "acked":
+                kit.publish(connection, "work", [b"old"], headers={"x-deduplication-header": key})
+            worker.call(1, "tx.select")
+            kit.get(worker, "work", no_ack=False)   # It stands for a message whose ack is still on its way.
+            worker.ack(1, kit.get(worker, "work", no_ack=False).fields["delivery_tag"])
+            worker.publish(1, "later", "work", b"new", headers={"x-deduplication-header": "held", "x-delay": 1})
+            worker.call(1, "tx.commit")
+            wait_for_messages(connection, "work", 1)
+            assert kit.get(connection, "work").body == b"new"

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "node/queue/machine/link_port.h"
 #include "node/queue/machine/port_client.h"
+#include "node/queue/machine/transaction_command.h"
 #include "node/queue/message/properties.h"
 #include "node/queue/message/table.h"
 #include "node/queue/port/publish.h"
@@ -228,12 +229,36 @@ static bool publish_in_place(struct port *p, uint8_t flags, const struct publish
     return done;
 }
 
+static bool may_hold_keys(const struct backend_channel *c)
+{
+    for (uint32_t group = 1; group < c->connection->broker->params.group_count; group++) {
+        const struct port *p = channel_port_or_null(c, group);
+        if (p && p->prompt_up_to) return true;
+    }
+    return false;
+}
+
+/* A transaction's delayed message can be due before the ack that frees its key. Older replicas would drop it then, so while
+ * there may be any, its key is not checked. */
+static uint8_t flags_for_delay_with_acks(const struct backend_channel *c, const struct enqueue_marks *marks)
+{
+    struct enqueue_store store;
+    if (!marks || !marks->key.data) return 0;
+    for (struct reader r = reader_of(marks->stores); enqueue_store_next(&r, &store);) {
+        if (store.kind != ENQUEUE_STORE_DELAY) continue;
+        if (topology_level(backend_topology(c->connection)) >= LEVEL_OF_VERSION_1) return ENQUEUE_DELAYED_WITH_ACKS;
+        return may_hold_keys(c) ? ENQUEUE_JUDGED : 0;
+    }
+    return 0;
+}
+
 static void publish_share(void *arg, const struct publish *m, const struct publish_share *share)
 {
     struct publishing *publishing = arg;
     struct backend_channel *c = publishing->channel;
     struct port *p = channel_port(c, share->group);
     uint8_t flags = publish_flags(m, share);
+    if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(c, share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (publish_in_place(p, flags, m, share, publishing->tag)) return;
     if (share->of_log) port_append(p, share->queues[0], &m->content);
@@ -301,7 +326,14 @@ static void backend_settle(void *self, struct backend_channel *c, uint32_t group
                            uint8_t outcome, uint32_t spare)
 {
     (void)self;
-    port_settle(channel_port(c, group), outcome, first, last, spare);
+    struct port *p = channel_port(c, group);
+    if (!(outcome & SETTLE_IF_STORED)) {
+        port_settle(p, outcome, first, last, spare);
+        return;
+    }
+    struct command_conditional_settle command = {{outcome ^ SETTLE_IF_STORED, first, last}, p->applied};
+    command_conditional_settle_encode(port_write(p), &command);
+    port_written(p);
 }
 
 static void backend_orderly(void *self, struct backend_channel *c, enum orderly_close kind)

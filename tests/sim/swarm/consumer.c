@@ -314,7 +314,7 @@ static struct message *publish_copy_of(struct consumer *c, const struct delivery
     if (c->connection.is_transactional && copy->key == c->queue) {
         copy->replaces = d->message;
         copy->dedup_key = d->message->dedup_key;
-        bool may_delay = c->s->plan.uses[USE_DELAYS] && !c->s->plan.levels_behind;
+        bool may_delay = c->s->plan.uses[USE_DELAYS];
         if (may_delay && random_percent(c->s->random, 30)) copy->exchange = X_DELAYED, copy->delay_ms = 1;
     }
     connection_publish(&c->connection, copy);

@@ -64,8 +64,6 @@ enum machine_change {
     SINCE_EXACT_SEQUENCES = MACHINE_VERSION_1_0,
     /* An expired message that has not been removed yet holds no deduplication key. */
     SINCE_EXPIRED_KEYS = MACHINE_VERSION_1_0,
-    /* A delayed message keeps ENQUEUE_WITH_ACKS until it is due. */
-    SINCE_DELAYED_WITH_ACKS = MACHINE_VERSION_1_0,
     /* A status check counts only when a consumer has received it. */
     SINCE_DELIVERED_CHECKS = MACHINE_VERSION_1_0,
     /* A stream keeps a segment without which it would be far below its size limit. */

@@ -2,6 +2,7 @@
 #include "base/heap.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/transaction_command.h"
 
 static bool before(const void *left, const void *right)
 {
@@ -122,7 +123,7 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
     ledger_accept(m, NULL, 1);
     d->owner = store->owner;
     d->was_queued = enqueue_flags & ENQUEUE_JUDGED;
-    d->with_acks = (enqueue_flags & ENQUEUE_WITH_ACKS) && machine_has(m, SINCE_DELAYED_WITH_ACKS);
+    d->with_acks = (enqueue_flags & ENQUEUE_WITH_ACKS) && (enqueue_flags & ENQUEUE_DELAYED_WITH_ACKS);
     d->due_ms = timer_end_ms(m, store->value);
     d->serial = ++m->forwarding->last_serial;
     d->kept.content = *content;

@@ -5,6 +5,7 @@
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
+#include "node/queue/machine/transaction_command.h"
 
 enum { SMALL_MESSAGE_MAX = 64 << 10 /* bytes; who sends more does not count milliseconds */ };
 
@@ -398,6 +399,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
     if (parsed.mqtt.size) mqtt_note_arrival(m, parsed.mqtt); /* It may be confirmed, so no fence stops it. */
     if (!q) {
         if (!c.marks.store_count || c.marks.half.verb) return false;
+        c.flags |= ENQUEUE_DELAYED_WITH_ACKS; /* If it has come with ENQUEUE_WITH_ACKS, it keeps that again. */
         keep(m, NULL, &c, &content, &parsed, effects);
         return true;
     }

@@ -3,6 +3,7 @@
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/traces/traces.h"
+#include "node/queue/machine/transaction_command.h"
 
 enum { WINDOW_CAPACITY_MIN = 16 };
 
@@ -193,11 +194,20 @@ void settle_and_deliver(struct queue_machine *m, struct machine_port *port, stru
     queues_deliver_changed(m, effects); /* what came back may go to consumers of other ports */
 }
 
+/* Refusals are in ascending order, and the oldest are forgotten. */
+static bool may_have_refused_after(const struct port_base *port, uint64_t number)
+{
+    if (port->applied - number > PORT_REFUSED_KEPT) return true;
+    return port->refused_count && port->refused[port->refused_count - 1] > number;
+}
+
 void queues_apply_settle(struct queue_machine *m, struct machine_port *port, const struct command *command,
                          struct effects *effects)
 {
-    struct command_settle s;
-    if (command_settle_decode(command->payload, &s)) settle_and_deliver(m, port, s, effects);
+    struct command_conditional_settle c;
+    if (command_settle_decode(command->payload, &c.settle) ||
+        (command_conditional_settle_decode(command->payload, &c) && !may_have_refused_after(&port->base, c.confirmed)))
+        settle_and_deliver(m, port, c.settle, effects);
 }
 
 void settle_modified(struct queue_machine *m, struct machine_port *port, const struct command *command,
