@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     auth_ldap_set_user(&variables, user);
     auth_ldap_set(&variables, "user_dn", user);
     auth_ldap_set(&variables, "permission", slice_str("read"));
-    struct auth_ldap_directory directory = {NULL, search, slice_equal, "ou=groups"};
+    struct auth_ldap_directory directory = {NULL, search, slice_equal, "ou=groups", true};
     err.text[0] = '\0';
     if (auth_ldap_evaluate(query, &variables, &directory, &err) == AUTH_LDAP_ERROR) CHECK(err.text[0]);
     erlang_free(query);

@@ -4,21 +4,27 @@ import concurrent.futures
 import contextlib
 import http.server
 import json
+import signal
 import struct
 import threading
 import time
 
 import pytest
 
+import amqp10_kit
 import directory_kit
 import kit
+import mqtt_codec
 import stream_client
 from http_api import Api
+from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, ping, will_for
 from oauth2_kit import BACKENDS, bearer, logs_in, signer
 from test_auth_http import Judge
 from test_ldap_changes import consuming, shovel
+from test_mqtt_access import UNAVAILABLE, add_user, allow_topics
+from test_oauth2 import renew_stream
 
-QUOTA_AUTH_BACKENDS = 128
+QUOTA_REQUESTS, QUOTA_CHANGES, QUOTA_AUTH_BACKENDS = 224, 192, 128
 
 
 def generous_judge():
@@ -85,6 +91,98 @@ def test_internal_user_after_a_hung_service():
     judge.answers.clear()
     with judge.sitting(), kit.cluster(nodes=1, settings=settings) as cluster:
         assert Api(cluster.nodes[0]).get("/whoami")["tags"] == ["administrator"]
+
+
+def test_fallback_deletes_nothing():
+    """The narrower permissions of a later backend cost an MQTT session nothing, but what that backend revokes is revoked"""
+    judge = generous_judge()
+    judge.rules["/user"] = lambda form: {"outside": "allow", "anna": 429}.get(form["password"], "deny")
+    with judge.sitting(), mqtt_cluster(settings=judge.settings(**{"auth_backends.1": "http", "auth_backends.2": "internal"})) as made:
+        node, api = made.nodes[0], Api(made.nodes[0])
+        fallback, usual = add_user(api, "anna"), {"user": "anna", "password": "outside", **PERSISTENT}
+        allow_topics(api, "anna", read="^$")
+        watcher, client = logged_in(node), logged_in(node, "a", **usual)
+        client.subscribe("a")
+        client.close()
+        watcher.publish("a", b"before")
+        code = code_of(lambda: logged_in(node, "a", **fallback, **PERSISTENT))
+        assert (code, watcher.publish("a", b"after")) == (UNAVAILABLE, 0)
+        client = logged_in(node, "a", **usual)
+        assert [client.receive().payload for _ in range(2)] == [b"before", b"after"]
+
+        watcher.subscribe("will")
+        client = logged_in(node, "b", will=will_for("will"), **fallback)
+        allow_topics(api, "anna", write="^$")
+        ping(client)
+        client.write(mqtt_codec.packet(mqtt_codec.DISCONNECT, b"\4"))
+        end_of(client)
+        logged_in(node, "b", **fallback).close()
+        check_nothing_more(watcher)
+
+
+def test_denial_for_a_missing_tag():
+    """A service's denial is not definite if the directory has failed to supply the user's tags"""
+    judge = generous_judge()
+    judge.rules["/topic"] = lambda form: "allow" if form["tags"] else "deny"
+    with judge.sitting(), directory_kit.running() as directory, directory_kit.failing(directory.port) as proxy:
+        keys = {"port": proxy.port, "queries.tags": '[{management, {exists, "${user_dn}"}}]'}
+        settings = {**judge.settings(), **directory.settings(keys), "auth_backends.1.authn": "ldap", "auth_backends.1.authz": "http"}
+        del settings["auth_backends.1"]
+        with mqtt_cluster(settings=settings) as made:
+            for proxy.code, user, code in (0, "anna", None), (80, "bob", UNAVAILABLE):
+                assert code_of(lambda: logged_in(made.nodes[0], user, user=user, password=f"{user} secret", will=will_for("w"))) == code
+
+
+@pytest.mark.long
+def test_undecided_renewal():
+    """MQTT, AMQP 1.0 and stream clients keep their old token if the key of the new one cannot be fetched"""
+    port = directory_kit.free_port()
+    with signer() as sign, provider(lambda headers: (500, {})) as url, mqtt_cluster(settings={
+            **BACKENDS, **sign.settings, "auth_oauth2.jwks_uri": url, "stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as made:
+        node, old = made.nodes[0], sign("warren.configure:*/* warren.write:*/*/* warren.read:*/*/*")
+        new, method = sign("warren.read:*/none", header={"kid": "new"}), {"authentication_method": "OAUTH2-JWT"}
+        mqtt = logged_in(node, user=None, password=None, authentication_data=old, **method)
+        mqtt.subscribe("a")
+        properties = mqtt_codec.encode_properties(mqtt_codec.V5, {**method, "authentication_data": new})
+        mqtt.write(mqtt_codec.packet(mqtt_codec.AUTH, b"\x19" + properties))
+        mqtt.wait_for(mqtt_codec.AUTH)
+        mqtt.publish("a", b"x")
+        assert mqtt.receive().payload == b"x"
+        with contextlib.closing(amqp10_kit.Client(node.host, node.amqp_port, password=old)) as client:
+            client.link(2, "/topic/a", receives=True)
+            client.request("PUT", "/auth/tokens", new.encode())
+            client.link(3, "/topic/b", receives=True)
+        stream = stream_client.Client("127.0.0.1", port, password=old)
+        assert (renew_stream(stream, new), stream.create("s")) == (stream_client.OK, stream_client.OK)
+
+
+def test_quotas_of_requests():
+    """Changes that wait for a majority leave room for reads, and all requests together leave room for health checks"""
+    judge = generous_judge()
+    with judge.sitting(), kit.cluster(nodes=2, settings=judge.settings(**{"raft.election_timeout_ms": 2000})) as cluster:
+        node, other = cluster.nodes
+        api, health = Api(node), Api(node)
+        health.prefix = "/health"
+        api.put("/vhosts/first")
+
+        def overfill(quota, request):
+            calls = [pool.submit(request, number) for number in range(quota + 1)]
+            assert b"too many requests" in next(concurrent.futures.as_completed(calls)).result().body
+            return calls
+
+        with concurrent.futures.ThreadPoolExecutor(QUOTA_REQUESTS + 2) as pool:
+            judge.answers.clear()
+            other.process.send(signal.SIGSTOP)
+            try:
+                calls = overfill(QUOTA_CHANGES, lambda number: api("PUT", f"/global-parameters/p{number}", {"value": 1}))
+                api.get("/auth")
+                calls += overfill(QUOTA_REQUESTS - QUOTA_CHANGES, lambda _: Api(node, "bob", "x")("GET", "/whoami"))
+                health("GET", "/live", expect=200)
+            finally:
+                other.process.send(signal.SIGCONT)
+                judge.answers.set()
+        assert sum(b"too many requests" in call.result().body for call in calls) == 2
+        api.put("/vhosts/last")
 
 
 def test_quota():

@@ -16,15 +16,18 @@ LOOKUP = {"user_dn_pattern": "${username}-id", "dn_lookup_attribute": "uid", "dn
 def test_deny_lists():
     """`not` admits a user only if the directory has proved the inner query false"""
     groups = {f"cn=outside,{BASE}": BOB, f"cn=Äußere,{GROUPS}": BOB, f"cn=via-outside,{GROUPS}": f"cn=outside,{BASE}",
-              f"cn=secret,{GROUPS}": BOB, f"cn=via-secret,{GROUPS}": f"cn=secret,{GROUPS}"}
+              f"cn=secret,{GROUPS}": BOB, f"cn=via-secret,{GROUPS}": f"cn=secret,{GROUPS}",
+              f"cn=beside,{PEOPLE}": BOB, f"cn=via-beside,{GROUPS}": f"cn=beside,{PEOPLE}\nmember: cn=deleted,{PEOPLE}",
+              f"cn=secret,{PEOPLE}": BOB, f"cn=via-secret-beside,{GROUPS}": f"cn=secret,{PEOPLE}"}
     decided = ['{in_group_nested, "cn=outside,%s"}' % BASE, '{equals, "${username}", "Bob"}',
                '{equals, {attribute, "${user_dn}", "title"}, "blocked"}',
-               *('{in_group_nested, "cn=%s,%s"}' % (name, GROUPS) for name in ("äußere", "via-outside", "staff"))]
+               *('{in_group_nested, "cn=%s,%s"}' % (name, GROUPS) for name in ("äußere", "via-outside", "via-beside", "staff"))]
     undecided = ['{in_group, "cn=secret,%s"}' % GROUPS, '{in_group_nested, "cn=via-secret,%s"}' % GROUPS,
+                 '{in_group_nested, "cn=via-secret-beside,%s"}' % GROUPS,
                  '{in_group, "cn=team,%s", "membr"}' % GROUPS, '{match, "${user}", "bob"}', '{equals, "${ad_user}", "bob"}',
                  *('{equals, {attribute, "${user_dn}", "%s"}, "x"}' % name for name in ("sn", "titel"))]
     clauses = ", ".join("""{name, "%d", {'not', %s}}""" % pair for pair in enumerate(decided + undecided))
-    hidden = f'access to dn="cn=secret,{GROUPS}" attrs=member by * none\naccess to attrs=sn by * none\naccess to * by * read'
+    hidden = 'access to dn.regex="^cn=secret," attrs=member by * none\naccess to attrs=sn by * none\naccess to * by * read'
     with directory_kit.running(more=hidden) as directory:
         for dn, member in groups.items():
             directory.change(dn, f"add\nobjectClass: groupOfNames\nmember: {member}")
@@ -36,6 +39,24 @@ def test_deny_lists():
                 assert decide(node, "BOB", "bob secret", "/", "declare", str(number)) == 403, query
                 status = Api(node, "carl", "carl secret")("PUT", f"/queues/%2F/{number}", {"durable": True}).status
                 assert status == (201 if query in decided else 503), query
+
+
+@pytest.mark.parametrize("keys", [{}, {"dn_lookup_attribute": "cn", "dn_lookup_base": PEOPLE}], ids=["plain", "lookup"])
+def test_bind_name_without_entry(keys):
+    """A name that binds but leads to no entry, as a UPN can in Active Directory, passes no deny list"""
+    alias = "bob@".ljust(len(BOB), "x")
+
+    def rewrite(request):
+        return request.replace(alias.encode(), (BOB if b"bob secret" in request else BOB.replace("bob", "nil")).encode())
+
+    queries = ['{constant, false}', '{in_group, "cn=team,%s"}' % GROUPS, '{in_group_nested, "cn=staff,%s"}' % GROUPS,
+               '{equals, "${username}", "bob"}']
+    clauses = ", ".join("""{name, "%d", {'not', %s}}""" % pair for pair in enumerate(queries))
+    with directory_kit.running() as directory, directory_kit.proxy(directory.port, on_request=rewrite) as port:
+        keys = {**keys, "port": port, "user_dn_pattern": "${username}", "queries.resource_access": "{for, [%s]}" % clauses}
+        with kit.cluster(nodes=1, settings=directory.settings(keys)) as cluster:
+            codes = [decide(cluster.nodes[0], alias, "bob secret", "/", "declare", str(number)) for number in range(len(queries))]
+            assert codes == [0, 403, 403, 403]
 
 
 @pytest.mark.parametrize("keys, access", [({}, "read"), ({}, "auth"), (LOOKUP, "read")], ids=["pattern", "hidden", "lookup"])

@@ -54,6 +54,19 @@ static struct slice user_dn(const struct evaluation *e)
     return dn->size ? *dn : slice_str(""); /* A value without data would match every member. */
 }
 
+/* If no lookup has found the user's entry, user_dn may be only a name to bind with, which proves nothing. */
+static enum auth_ldap_verdict false_if_identified(const struct evaluation *e)
+{
+    struct slice dn = user_dn(e);
+    if (memchr(dn.data, '=', dn.size)) return AUTH_LDAP_FALSE;
+    return undefined(e, "auth_ldap.dn_lookup_attribute is not set, or does not find the user", dn);
+}
+
+static bool holds_dns(const char *attribute)
+{
+    return attribute && (strcasecmp(attribute, "member") == 0 || strcasecmp(attribute, "uniqueMember") == 0);
+}
+
 static enum auth_ldap_verdict fill(const struct evaluation *e, struct buf *out, const char *pattern,
                                    enum auth_ldap_escape escape)
 {
@@ -77,6 +90,7 @@ static enum auth_ldap_verdict examine(const struct evaluation *e, struct auth_ld
 {
     enum auth_ldap_verdict verdict = finds(e, search, results);
     if (verdict != AUTH_LDAP_FALSE || !e->needs_proof) return verdict;
+    if (holds_dns(search.attribute) && false_if_identified(e) != AUTH_LDAP_FALSE) return AUTH_LDAP_UNDEFINED;
     struct buf found = {0};
     if (search.wanted) search = (struct auth_ldap_search){.base = search.base, .attribute = search.wanted};
     search.negated = true;
@@ -164,12 +178,25 @@ static bool is_beside_user(const struct evaluation *e, struct slice dn)
     return e->directory->same_dn(parent_of(dn), parent_of(user_dn(e)));
 }
 
-/* Walks from the group down to its members, which also meets groups that are hidden or outside the search base. If users
- * have a container of their own, its entries are taken for users: they are many, and often hidden from each other. */
+static enum auth_ldap_verdict has_groups(const struct evaluation *e, struct slice base, enum auth_ldap_scope scope)
+{
+    static const char filter[] = "(|(objectClass=group)(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)"
+                                 "(objectClass=groupOfMembers)(objectClass=groupOfEntries)(objectClass=posixGroup))";
+    struct buf found = {0};
+    enum auth_ldap_verdict verdict =
+        finds(e, (struct auth_ldap_search){.base = base, .scope = scope, .filter = filter}, &found);
+    buf_close(&found);
+    return verdict;
+}
+
+/* Walks from the group down to its members, which also meets groups that are hidden or outside the search base. An entry
+ * in the users' container counts only if it shows itself to be a group: users get deleted, and are often hidden from each
+ * other. They are also many, so one search first tells whether the container has any group. */
 static enum auth_ldap_verdict walk_members(const struct evaluation *e, const char *attribute, struct slice target,
                                            struct buf *seen, struct buf *members)
 {
     bool skips_users = !is_beside_user(e, target);
+    bool is_mixed = skips_users && has_groups(e, parent_of(user_dn(e)), AUTH_LDAP_ONE_LEVEL) != AUTH_LDAP_FALSE;
     enum auth_ldap_verdict result = AUTH_LDAP_FALSE;
     size_t count = 0;
     buf_clear(seen);
@@ -183,7 +210,12 @@ static enum auth_ldap_verdict walk_members(const struct evaluation *e, const cha
             examine(e, (struct auth_ldap_search){.base = group, .attribute = attribute, .value = user_dn(e)}, members);
         for (struct reader r = reader_of(buf_slice(members)); result == AUTH_LDAP_FALSE && reader_left(&r);) {
             struct slice member = reader_counted(&r);
-            if (!member.size || (skips_users && is_beside_user(e, member)) || contains(seen, member)) continue;
+            if (!member.size || contains(seen, member)) continue;
+            if (skips_users && is_beside_user(e, member)) {
+                enum auth_ldap_verdict is_group = is_mixed ? has_groups(e, member, AUTH_LDAP_BASE) : AUTH_LDAP_FALSE;
+                if (is_group == AUTH_LDAP_ERROR) return is_group;
+                if (is_group != AUTH_LDAP_TRUE) continue;
+            }
             if (++count > AUTH_LDAP_GROUPS_MAX) return fail(e, "a group under 'not' has too many nested members");
             buf_put_counted(seen, member);
         }
@@ -300,9 +332,10 @@ static enum auth_ldap_verdict compare(const struct evaluation *e, const struct e
     if (verdict == AUTH_LDAP_TRUE)
         verdict = values_of(e, query->items[2], match ? AUTH_LDAP_REGEX : AUTH_LDAP_PLAIN, &right);
     if (verdict == AUTH_LDAP_TRUE) verdict = any_pair(e, buf_slice(&left), buf_slice(&right), match, false);
+    bool excludes_user = e->needs_proof && (is_user_variable(query->items[1]) || is_user_variable(query->items[2]));
+    if (verdict == AUTH_LDAP_FALSE && excludes_user && e->directory->allows_aliases) verdict = false_if_identified(e);
     /* Whoever excludes "eve" also means the user whom the directory calls "Eve". */
-    if (verdict == AUTH_LDAP_FALSE && e->needs_proof &&
-        (is_user_variable(query->items[1]) || is_user_variable(query->items[2])) &&
+    if (verdict == AUTH_LDAP_FALSE && excludes_user &&
         any_pair(e, buf_slice(&left), buf_slice(&right), match, true) != AUTH_LDAP_FALSE)
         verdict = undefined(e, "it has this user's name in another case", user_dn(e));
     buf_close(&left);

@@ -38,6 +38,7 @@ struct auth_ldap_directory {
     /* Returns true if both name the same entry. */
     bool (*same_dn)(struct slice a, struct slice b);
     const char *group_base; /* For in_group_nested. NULL: none is configured. */
+    bool allows_aliases;    /* A user whose DN is unknown may have logged in with any of several names. */
 };
 
 /* Parses and checks a query, or with `tags` a list of {Tag, Query}. The final full stop is optional. Returns NULL and

@@ -41,8 +41,11 @@ static enum auth_ldap_verdict bind_user(const struct attempt *a, struct slice na
 
 static enum auth_ldap_verdict evaluate(const struct attempt *a, const struct erlang_term *query)
 {
-    struct auth_ldap_directory directory = {a->connection, directory_search, directory_same_dn,
-                                            a->settings->group_base};
+    const struct directory_settings *s = a->settings;
+    /* Active Directory binds one account as DOMAIN\user, as user@domain, and by its display name. */
+    bool allows_aliases = s->lookup_attribute || strcmp(s->user_bind_pattern, "${username}") == 0;
+    struct auth_ldap_directory directory = {a->connection, directory_search, directory_same_dn, s->group_base,
+                                            allows_aliases};
     return auth_ldap_evaluate(query, &a->variables, &directory, a->err);
 }
 

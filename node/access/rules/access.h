@@ -75,6 +75,7 @@ struct principal {
     struct buf generated_name;       /* Of a server-named queue whose declare had to wait. */
     uint64_t undecided_entries;      /* Bits for the entries of the chain that could not decide the login in hand. */
     uint8_t skipped_backends;        /* Bit 1 << kind: a reply that is not cached counts as undecided. */
+    bool may_lack_permissions;       /* Part of the login was undecided, so no denial is definite. */
     bool is_withdrawn;               /* The directory no longer accepts the user, or not in this vhost. */
     bool owner_is_parsed;            /* A delegate's name is no longer the text of its owner. */
     struct buf counted_as;           /* The user whose limits apply, if that name is spelled differently. */

@@ -39,7 +39,8 @@ static inline bool access_is_refusal(enum auth_word reply)
 /* Returns the rule's result for such a reply. The caller has filled `refusal`. */
 static inline enum rule_result access_refuse(struct principal *p, enum auth_word reply, struct refusal *refusal)
 {
-    return reply == AUTH_FAILED ? refusal_mark_undecided(refusal) : access_when_current(p, RULE_REFUSED);
+    if (reply == AUTH_FAILED || p->may_lack_permissions) refusal_mark_undecided(refusal);
+    return reply == AUTH_FAILED ? RULE_REFUSED : access_when_current(p, RULE_REFUSED);
 }
 
 /* Returns true for the user's canonical name, and for the spelling of it that the client logged in with. */

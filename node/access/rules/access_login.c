@@ -181,6 +181,10 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
         return RULE_DONE;
     }
     enum rule_result result = try_chain(p, credentials, refusal);
+    /* An earlier backend might have allowed more, and so might an HTTP service that had been sent all tags. */
+    if (result == RULE_DONE)
+        p->may_lack_permissions =
+            p->undecided_entries || (p->identity.may_lack_tags && p->identity.authz == AUTH_BACKEND_HTTP);
     if (result != RULE_WAIT) p->undecided_entries = 0;
     return result;
 }
@@ -232,6 +236,7 @@ static enum rule_result renew(struct principal *p, const struct credentials *cre
     if (reply == AUTH_YES && is_same_user) {
         access_identity_copy(&p->identity, &identity);
         p->renewals++;
+        if (access_has_token(p)) p->may_lack_permissions = false; /* A narrower token must end consumers. */
     }
     access_identity_close(&identity);
     if (reply == AUTH_UNKNOWN) return RULE_WAIT;

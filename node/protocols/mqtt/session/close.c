@@ -115,9 +115,8 @@ void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text)
     conn_wake(&s->conn);
 }
 
-uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal)
+uint8_t mqtt_reason_of(const struct refusal *refusal)
 {
-    (void)s;
     switch (refusal->code) {
     case REFUSED_ACCESS:
     case REFUSED_NOT_ALLOWED:
@@ -132,7 +131,7 @@ uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refus
 
 enum mqtt_progress mqtt_refuse(struct mqtt_session *s, const struct refusal *refusal)
 {
-    return mqtt_fail(s, mqtt_reason_of(s, refusal), "%s", refusal_reason(refusal));
+    return mqtt_fail(s, mqtt_reason_of(refusal), "%s", refusal_reason(refusal));
 }
 
 /* All of these have the same code, so only the text tells a stopping node from an operator who closes one connection. */

@@ -147,7 +147,7 @@ static enum mqtt_progress replace_user(struct mqtt_session *s, const struct mqtt
     enum rule_result result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, queue, &refusal);
     if (result == RULE_DONE) result = access_check(&s->principal, AUTH_READ, RESOURCE_QUEUE, queue, &refusal);
     if (result == RULE_REFUSED)
-        return mqtt_fail(s, mqtt_reason_of(s, &refusal), "the client ID is in use by another user, and %s",
+        return mqtt_fail(s, mqtt_reason_of(&refusal), "the client ID is in use by another user, and %s",
                          refusal_reason(&refusal));
     return result == RULE_DONE ? take(s, c, MQTT_REPLACES_USER) : mqtt_follow(s, result, &refusal);
 }

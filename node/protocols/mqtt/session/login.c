@@ -48,7 +48,7 @@ enum mqtt_progress mqtt_log_in(struct mqtt_session *s, const struct mqtt_connect
     s->by_certificate = credentials.certificate;
     enum rule_result result = access_login(&s->principal, &credentials, &delay_ms, &refusal);
     if (result != RULE_REFUSED) return mqtt_follow(s, result, &refusal);
-    uint8_t reason = mqtt_reason_of(s, &refusal);
+    uint8_t reason = mqtt_reason_of(&refusal);
     return mqtt_fail_slowly(s, reason == MQTT_NOT_AUTHORIZED ? MQTT_BAD_CREDENTIALS : reason, refusal_reason(&refusal),
                             delay_ms);
 }
@@ -112,7 +112,11 @@ static enum rule_result recheck_will(struct mqtt_session *s)
     struct slice key = buf_slice(&s->will_key);
     struct refusal refusal;
     if (!key.size) return RULE_DONE;
+    /* This login was allowed its will, so a denial is a revocation even if another login might have had more. */
+    bool may_lack_permissions = s->principal.may_lack_permissions;
+    s->principal.may_lack_permissions = false;
     enum rule_result result = publish_check_target(&s->principal, mqtt_exchange(s), &key, NULL, &refusal);
+    s->principal.may_lack_permissions = may_lack_permissions;
     if (rule_is_denied(result, &refusal) && refusal.code == REFUSED_ACCESS) revoke_will(s);
     return result == RULE_WAIT ? RULE_WAIT : RULE_DONE;
 }

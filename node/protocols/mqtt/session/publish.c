@@ -54,7 +54,7 @@ static uint8_t path_of(const struct mqtt_message *m)
 
 static enum mqtt_progress refuse(struct mqtt_session *s, const struct mqtt_packet *p, const struct refusal *refusal)
 {
-    if (mqtt_reason_of(s, refusal) != MQTT_NOT_AUTHORIZED || s->settings->disconnect_on_unauthorized)
+    if (mqtt_reason_of(refusal) != MQTT_NOT_AUTHORIZED || s->settings->disconnect_on_unauthorized)
         return mqtt_refuse(s, refusal);
     mqtt_answer_in_turn(s, answer_to(p, MQTT_NOT_AUTHORIZED));
     return MQTT_DONE;

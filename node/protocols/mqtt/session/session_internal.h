@@ -240,7 +240,7 @@ enum mqtt_progress mqtt_fail_slowly(struct mqtt_session *s, uint8_t reason, cons
 /* The same for events during which the channel must stay open. The next step closes it. `text` is a constant. */
 void mqtt_fail_soon(struct mqtt_session *s, uint8_t reason, const char *text);
 /* Returns the reason code for a rule's refusal. */
-uint8_t mqtt_reason_of(const struct mqtt_session *s, const struct refusal *refusal);
+uint8_t mqtt_reason_of(const struct refusal *refusal);
 /* Closes the connection because of a rule's refusal. Returns MQTT_DONE. */
 enum mqtt_progress mqtt_refuse(struct mqtt_session *s, const struct refusal *refusal);
 

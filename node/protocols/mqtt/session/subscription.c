@@ -37,7 +37,7 @@ static enum mqtt_progress wait_or_decline(struct mqtt_session *s, const struct w
                                           const struct refusal *refusal)
 {
     if (result == RULE_WAIT) return mqtt_follow(s, result, refusal);
-    uint8_t reason = mqtt_reason_of(s, refusal);
+    uint8_t reason = mqtt_reason_of(refusal);
     if (w->is_restored) return reason == MQTT_NOT_AUTHORIZED ? finish(s, reason) : mqtt_refuse(s, refusal);
     if (reason == MQTT_NOT_AUTHORIZED && s->settings->disconnect_on_unauthorized && !s->request.refusal)
         s->request.refusal = mem_strdup(refusal_reason(refusal));
