@@ -95,34 +95,6 @@ static void refuse_ids(struct stream_session *s, uint8_t publisher, struct slice
     buf_close(&b);
 }
 
-/* A stream drops every ID below a named publisher's highest as a duplicate, and confirms it. So nothing may overtake a
- * refused message, which the client may still repeat. */
-static void widen_gap(struct stream_publisher *p, uint64_t id)
-{
-    if (!p->has_gap || id < p->gap_first) p->gap_first = id;
-    if (!p->has_gap || id > p->gap_last) p->gap_last = id;
-    p->has_gap = true;
-}
-
-static bool may_store(const struct stream_publisher *p, const struct stream_message *m)
-{
-    return m->messages && (!p->has_gap || m->id <= p->gap_first);
-}
-
-/* The rest of a frame, from `m` on. */
-static void refuse_rest(struct stream_session *s, const struct stream_frame *f, struct reader *r,
-                        struct stream_message *m, uint16_t code)
-{
-    struct buf ids = {0};
-    struct stream_publisher *p = s->publishers[f->id];
-    do {
-        buf_put_be64(&ids, m->id);
-        if (p && p->reference_size) widen_gap(p, m->id);
-    } while (stream_message_next(r, f->version, m));
-    refuse_ids(s, f->id, buf_slice(&ids), code);
-    buf_close(&ids);
-}
-
 static struct stream_batch *open_batch(struct stream_session *s, const struct stream_publisher *p, uint8_t id)
 {
     const struct confirms *confirms = &s->publisher.confirms;
@@ -132,6 +104,7 @@ static struct stream_batch *open_batch(struct stream_session *s, const struct st
     struct stream_batch *b = batch_at(s, confirms->next);
     b->serial = p->serial;
     b->publisher = id;
+    b->refusal = 0;
     buf_clear(&b->ids);
     return b;
 }
@@ -148,6 +121,7 @@ static void send_batch(struct stream_session *s, struct stream_publisher *p, str
         append->ids = buf_slice(&s->ids);
     }
     s->unconfirmed += count;
+    if (b->refusal) count = 0;
     p->published += count;
     publish_append(&s->publisher, p->to.group, append, count, s->conn.now_ms);
     buf_clear(&s->entries);
@@ -167,19 +141,48 @@ static void add(struct stream_session *s, struct stream_batch *b, struct command
     if (!m->filter.size) append->flags |= APPEND_UNVALUED; /* Some clients send an empty value to mean none. */
 }
 
+/* A stream confirms and drops an ID below a named publisher's highest, unless it has refused that ID itself. So it gets
+ * the IDs without their messages, which it refuses, and the client hears of the refusal only after that. */
+static void record_refusals(struct stream_session *s, const struct stream_frame *f, struct slice ids, uint16_t code)
+{
+    struct stream_publisher *p = s->publishers[f->id];
+    for (struct reader r = reader_of(ids); reader_left(&r);) {
+        struct stream_batch *b = open_batch(s, p, f->id);
+        b->refusal = code;
+        while (reader_left(&r) && s->ids.size < STREAM_BATCH_BYTES) {
+            uint64_t id = reader_be64(&r);
+            buf_put_be64(&b->ids, id);
+            buf_put_le64(&s->ids, id);
+        }
+        send_batch(s, p, &(struct command_append){0});
+    }
+}
+
+/* The rest of a frame, from `m` on. */
+static void refuse_rest(struct stream_session *s, const struct stream_frame *f, struct reader *r,
+                        struct stream_message *m, uint16_t code)
+{
+    struct buf ids = {0};
+    const struct stream_publisher *p = s->publishers[f->id];
+    do buf_put_be64(&ids, m->id);
+    while (stream_message_next(r, f->version, m));
+    if (p && p->reference_size) record_refusals(s, f, buf_slice(&ids), code);
+    else refuse_ids(s, f->id, buf_slice(&ids), code);
+    buf_close(&ids);
+}
+
 static void publish(struct stream_session *s, struct stream_publisher *p, const struct stream_frame *f)
 {
     struct reader r = reader_of(f->bytes);
     struct stream_message m;
     bool more = stream_message_next(&r, f->version, &m);
-    while (more && may_store(p, &m)) {
+    while (more && m.messages) {
         struct stream_batch *b = open_batch(s, p, f->id);
         struct command_append append = {0};
         do {
             add(s, b, &append, &m);
-            if (p->has_gap && m.id == p->gap_first) p->has_gap = p->gap_first++ < p->gap_last;
             more = stream_message_next(&r, f->version, &m);
-        } while (more && may_store(p, &m) && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
+        } while (more && m.messages && s->entries.size + m.entry.size <= STREAM_BATCH_BYTES);
         send_batch(s, p, &append);
     }
     if (more) refuse_rest(s, f, &r, &m, STREAM_PRECONDITION_FAILED);
@@ -202,7 +205,7 @@ bool stream_publish(struct stream_session *s, const struct stream_frame *f)
         publish_check_stream(&s->publisher, stream_target_name(&p->to), &p->permit, s->conn.now_ms, &refusal);
     if (result == RULE_WAIT) return stream_wait(s);
     if (p->reference_size && rule_is_undecided(result, &refusal)) {
-        /* If a later message were accepted, these would be taken for duplicates when the client sends them again. */
+        /* Clients repeat unconfirmed messages after a reconnect, but give up refused ones. */
         stream_fail(s, STREAM_INTERNAL_ERROR, "the auth backend could not decide whether the user may publish");
         return true;
     }
@@ -227,7 +230,7 @@ static void tell(struct stream_session *s, struct stream_batch *b, bool ok)
     uint64_t count = b->ids.size / sizeof(uint64_t);
     if (!p || p->serial != b->serial) return; /* it was deleted, and waits for nothing */
     if (s->confirmed.size && s->confirmed_id != b->publisher) stream_confirms_flush(s);
-    if (ok) {
+    if (ok && !b->refusal) {
         s->confirmed_id = b->publisher;
         buf_put_slice(&s->confirmed, buf_slice(&b->ids));
         p->confirmed += count;
@@ -237,7 +240,8 @@ static void tell(struct stream_session *s, struct stream_batch *b, bool ok)
     stream_confirms_flush(s);
     p->errored += count;
     bool there = topology_queue_by_id(s->backend->topology(s->backend->self), p->to.queue);
-    refuse_ids(s, b->publisher, buf_slice(&b->ids), there ? STREAM_INTERNAL_ERROR : STREAM_DOES_NOT_EXIST);
+    uint16_t failure = there ? STREAM_INTERNAL_ERROR : STREAM_DOES_NOT_EXIST;
+    refuse_ids(s, b->publisher, buf_slice(&b->ids), b->refusal ? b->refusal : failure);
 }
 
 void stream_confirm(struct stream_session *s, uint64_t tag, bool ok)

@@ -52,8 +52,6 @@ struct stream_publisher {
     uint8_t reference_size;
     uint8_t reference[STREAM_NAME_MAX];
     uint64_t published, confirmed, errored;
-    bool has_gap; /* The publishing IDs from `gap_first` to `gap_last` were refused and have not been repeated. */
-    uint64_t gap_first, gap_last;
 };
 
 /* Of a subscription in a team (node/queue/machine/team.h):
@@ -88,7 +86,8 @@ struct stream_subscription {
 struct stream_batch {
     uint32_t serial; /* the publisher's */
     uint8_t publisher;
-    struct buf ids; /* be64 each; kept when the place is used again */
+    uint16_t refusal; /* The response code if the batch only records refused IDs, or else 0. */
+    struct buf ids;   /* be64 each; kept when the place is used again */
 };
 
 /* What the client's last command asked the broker. Its next frame waits. */

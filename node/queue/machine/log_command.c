@@ -34,9 +34,10 @@ bool command_append_decode(struct slice payload, struct command_append *c)
         c->ids = reader_counted(&r);
     }
     uint64_t originals = reader_varint(&r);
-    if (r.failed || originals >= reader_left(&r) || c->flags & ~APPEND_FLAGS) return false;
+    if (r.failed || (originals && originals >= reader_left(&r)) || c->flags & ~APPEND_FLAGS) return false;
     c->entries = reader_bytes(&r, reader_left(&r) - (size_t)originals);
     c->originals = reader_bytes(&r, (size_t)originals);
+    if (!c->entries.size && !c->ids.size) return false;
     return c->ids.size % 8 == 0 && !(originals && c->flags & APPEND_PRODUCER);
 }
 

@@ -257,11 +257,11 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
                 struct effects *effects)
 {
     struct command_append c;
-    bool sound = command_append_decode(command->payload, &c) && is_sound(&c);
+    bool sound = command_append_decode(command->payload, &c) && (!c.entries.size || is_sound(&c));
     struct queue *q = sound ? queue_find(m, c.queue) : NULL;
     bool from_client = port_id_node(port_base_of(port)->id) != PORT_NODE_GROUP;
     if (!q || !queue_current_settings(q)->is_log || (queue_current_settings(q)->publishes_paused && from_client) ||
-        machine_port_is_refusing(port)) {
+        machine_port_is_refusing(port) || !c.entries.size /* The session has refused these IDs. */) {
         if (q && queue_current_settings(q)->is_log) note_refusal(m, q, &c);
         machine_port_refuse(port, command, effects);
         return;

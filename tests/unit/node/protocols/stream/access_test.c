@@ -133,7 +133,7 @@ static void a_publisher_stops_when_its_permission_is_withdrawn(void **state)
     harness_close(&h);
 }
 
-static void nothing_overtakes_a_refused_publishing_id(void **state)
+static void a_named_publisher_continues_after_a_refusal(void **state)
 {
     (void)state;
     struct harness h;
@@ -143,17 +143,9 @@ static void nothing_overtakes_a_refused_publishing_id(void **state)
     publish(&h, 1, 1, "a");
     expect_error(&h, 1, 1, STREAM_ACCESS_REFUSED);
     grant(&h, ".*", ".*", ".*");
-    for (uint64_t id = 1; id <= 2; id++) {
-        publish(&h, 1, id + 1, "b");
-        expect_error(&h, 1, id + 1, STREAM_PRECONDITION_FAILED);
-        publish(&h, 1, id, "a");
-        expect_confirm(&h, 1, id, 1);
-    }
-    publish(&h, 1, 3, "c");
-    expect_confirm(&h, 1, 3, 1);
-    publish(&h, 1, 10, "d");
-    expect_confirm(&h, 1, 10, 1);
-    assert_int_equal(h.logs[0].next, 4);
+    publish(&h, 1, 2, "b");
+    expect_confirm(&h, 1, 2, 1);
+    assert_int_equal(h.logs[0].next, 1);
     harness_close(&h);
 }
 
@@ -283,7 +275,7 @@ int main(void)
         cmocka_unit_test(a_new_secret_does_not_test_the_password_of_another_user),
         cmocka_unit_test(a_new_secret_ends_what_the_user_may_no_longer_do),
         cmocka_unit_test(a_publisher_stops_when_its_permission_is_withdrawn),
-        cmocka_unit_test(nothing_overtakes_a_refused_publishing_id),
+        cmocka_unit_test(a_named_publisher_continues_after_a_refusal),
         cmocka_unit_test(a_refusal_does_not_reveal_whether_the_stream_exists),
         cmocka_unit_test(storing_an_offset_needs_the_read_permission),
         cmocka_unit_test(a_super_stream_needs_permissions_on_every_partition),

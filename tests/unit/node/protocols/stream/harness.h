@@ -201,7 +201,8 @@ static inline void fake_append(void *self, struct backend_channel *c, uint32_t g
     struct reader r = reader_of(batch->entries), ids = reader_of(batch->ids);
     struct run_entry e;
     (void)c, (void)group;
-    if (!h->refusing && log->line_count < HARNESS_LINES) {
+    bool stores = !h->refusing && batch->entries.size;
+    if (stores && log->line_count < HARNESS_LINES) {
         struct run_line *line = &log->lines[log->line_count++];
         *line = (struct run_line){.first = log->next,
                                   .ms = h->now_ms,
@@ -221,7 +222,7 @@ static inline void fake_append(void *self, struct backend_channel *c, uint32_t g
         buf_put_slice(&log->data, batch->entries);
         while (reader_left(&ids)) log->sequence = reader_le64(&ids);
     }
-    if (!h->silent) session_confirm(h->session, 1, tag, !h->refusing);
+    if (!h->silent) session_confirm(h->session, 1, tag, stores);
     for (uint32_t i = 0; i < HARNESS_READERS; i++)
         if (h->readers[i].queue == batch->queue) fake_serve(h, i);
 }
