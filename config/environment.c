@@ -155,6 +155,16 @@ int config_read_env_file(struct config *c, const char *path, struct err *err)
     return code;
 }
 
+/* Deployments use this instead of the key, which would stop a container that still runs an older version. */
+static int take_strict_permissions(struct config *c, struct err *err)
+{
+    char line[LINE_SIZE];
+    const char *name = "WARREN_STRICT_PERMISSIONS", *value = getenv(name);
+    if (!value || !*value) return 0;
+    snprintf(line, sizeof line, "strict_permissions=%s", value);
+    return config_assign(c, line, name, 0, err);
+}
+
 int config_environment(struct config *c, struct err *err)
 {
     const char *file = getenv("RABBITMQ_CONF_ENV_FILE");
@@ -167,7 +177,7 @@ int config_environment(struct config *c, struct err *err)
     config_take_plugins(c, "RABBITMQ_ENABLED_PLUGINS");
     int others[] = {take_file(c, "RABBITMQ_DEFAULT_USER_FILE", "default_user", code ? NULL : err),
                     take_file(c, "RABBITMQ_DEFAULT_PASS_FILE", "default_pass", code ? NULL : err),
-                    refuse_tls(c, code ? NULL : err)};
+                    take_strict_permissions(c, code ? NULL : err), refuse_tls(c, code ? NULL : err)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         if (!code) code = others[i];
     for (size_t i = 0; i < sizeof arguments / sizeof arguments[0]; i++) {

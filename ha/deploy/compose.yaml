@@ -9,6 +9,7 @@ x-node: &node
   stop_grace_period: 60s
   secrets: [warren]
   environment:
+    WARREN_STRICT_PERMISSIONS: "true"
     RABBITMQ_DEFAULT_USER: warren
     RABBITMQ_DEFAULT_PASS: ${WARREN_PASSWORD:?set WARREN_PASSWORD to the password of the first user}
 
@@ -18,21 +19,21 @@ services:
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=1", "--set", "node.name=warren@warren1",
-      "--set", "cluster.founders_timeout_ms=0", "--set", "strict_permissions=true"]
+      "--set", "cluster.founders_timeout_ms=0"]
     volumes: ["warren1:/var/lib/warren"]
   warren2:
     <<: *node
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=2", "--set", "node.name=warren@warren2",
-      "--set", "cluster.founders_timeout_ms=0", "--set", "strict_permissions=true"]
+      "--set", "cluster.founders_timeout_ms=0"]
     volumes: ["warren2:/var/lib/warren"]
   warren3:
     <<: *node
     command: [
       "--set", "cluster.secret_file=/run/secrets/warren", "--set", "cluster.listen=25672", "--set", "cluster.peers.1=warren1:25672",
       "--set", "cluster.peers.2=warren2:25672", "--set", "cluster.peers.3=warren3:25672", "--set", "node.id=3", "--set", "node.name=warren@warren3",
-      "--set", "cluster.founders_timeout_ms=0", "--set", "strict_permissions=true"]
+      "--set", "cluster.founders_timeout_ms=0"]
     volumes: ["warren3:/var/lib/warren"]
   haproxy:
     image: haproxy:lts

@@ -263,6 +263,19 @@ def test_lines_reach_the_journal():
         assert done.stderr == "", "what went to standard error besides"
 
 
+def test_strict_permissions_stop_no_older_version(tmp_path):
+    """The deployments turn strict permissions on, but never give the key to a version that would refuse it"""
+    for name in "compose.yaml", "kubernetes/warren.yaml", "helm/warren/templates/*":
+        text = "".join(path.read_text() for path in DEPLOY.glob(name))
+        assert "WARREN_STRICT_PERMISSIONS" in text and "strict_permissions" not in text, name
+    functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]
+    for program, kept in ("echo", ""), (kit.binary(), "strict_permissions = true\n"):
+        stubs = f'settings=warren.conf; runs() {{ false; }}; getent() {{ false; }}; warrend() {{ "{program}" "$@"; }}'
+        subprocess.run(["sh", "-c", f"{functions}\n{stubs}\nput 0640 warren.conf"], input=b"key = 1\nstrict_permissions = true\n",
+                       cwd=tmp_path, check=True)
+        assert (tmp_path / "warren.conf").read_text() == "key = 1\n" + kept
+
+
 def test_comments_restart_nothing():
     """ha/deploy rewrites a file in which only comments differ, but restarts neither the node nor HAProxy for it"""
     functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]

@@ -80,9 +80,10 @@ spec:
               --set cluster.listen=25672 --set cluster.secret_file=/etc/warren/secret
               --set cluster_formation.peer_discovery_backend=k8s --set cluster_formation.k8s.service_name=warren-nodes
               --set cluster_formation.target_cluster_size_hint=3 --set cluster.rejoin_after_removal=true
-              --set cluster.founders_timeout_ms=0 --set strict_permissions=true
+              --set cluster.founders_timeout_ms=0
           env:
             - {name: WARREN_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: WARREN_STRICT_PERMISSIONS, value: "true"}
             - {name: RABBITMQ_DEFAULT_USER, value: warren}
             - {name: RABBITMQ_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: warren-cluster, key: password}}}
           ports:

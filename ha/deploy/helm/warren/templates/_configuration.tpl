@@ -7,7 +7,6 @@ because a change to the file restarts all pods.
 {{- $v := .Values -}}
 data_dir = /var/lib/warren
 management.socket = /run/warren/warren.sock
-strict_permissions = true
 management.tcp.port = {{ int $v.containerPorts.manager }}
 listeners.tcp.default = {{ int $v.containerPorts.amqp }}
 {{- if $v.metrics.enabled }}

@@ -79,6 +79,8 @@ spec:
             - name: WARREN_WITNESS_OF
               value: {{ include "warren.fullname" . | quote }}
             {{- end }}
+            - name: WARREN_STRICT_PERMISSIONS
+              value: "true"
             - name: WARREN_URL
               value: unix:/run/warren/warren.sock
             - name: WARREN_CLUSTER_NAME

@@ -123,6 +123,10 @@ differs_only_in_comments() {
 put() {
     new=$(mktemp)
     cat >"$new"
+    # An older version does not start with this key.
+    if [ "$2" = "$settings" ] && ! warrend --print-keys 2>/dev/null | grep -q strict_permissions; then
+        sed -i '/^strict_permissions /d' "$new"
+    fi
     what="write $2$(restart_for "$2")"
     if [ "${2%.conf}" != "$2" ] && differs_only_in_comments "$new" "$2"; then
         what="update the comments in $2"
