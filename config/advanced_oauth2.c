@@ -13,14 +13,31 @@ static void refuse(struct advanced *a, unsigned line, const char *reason)
     if (!*c->oauth2.error) snprintf(c->oauth2.error, sizeof c->oauth2.error, "%.80s:%u: %.160s", a->path, line, reason);
 }
 
+/* Returns false if the value does not fit. */
+static bool attach_long_value(struct config_oauth2 *o, const char *key, struct slice value)
+{
+    uint32_t offset = o->long_values_end + 1;
+    if (value.size >= sizeof o->long_values - offset) return false;
+    memcpy(o->long_values + offset, value.data, value.size);
+    o->long_values_end = offset + (uint32_t)value.size;
+    o->long_values[o->long_values_end] = '\0';
+    for (size_t i = 0; i < CONFIG_PAIRS_MAX; i++)
+        if (strcmp(o->keys[i].name, key) == 0) o->keys[i].long_value = offset;
+    return true;
+}
+
 /* This bypasses the syntax of rabbitmq.conf, because a key ID may contain "=" and a secret "$(". */
 static void put(struct advanced *a, unsigned line, const char *key, struct slice value)
 {
     struct err err;
-    char *text = mem_strndup(value.size ? (const char *)value.data : "", value.size);
+    char text[CONFIG_PAIR_VALUE_MAX];
+    bool is_long = value.size >= sizeof text;
+    if (is_long) snprintf(text, sizeof text, "(%zu bytes)", value.size);
+    else snprintf(text, sizeof text, "%.*s", (int)value.size, value.size ? (const char *)value.data : "");
     config_place_begin(a->config, a->path, line);
     if (config_set_key(a->config, config_find_key(key), key, text, &err)) refuse(a, line, err.text);
-    mem_free(text);
+    else if (is_long && !attach_long_value(&a->config->oauth2, key, value))
+        refuse(a, line, "the signing keys and scope aliases exceed 256 KiB; use {pem_file, Path} for keys");
 }
 
 /* Alias => [Scope, ...] or Alias => "Scope Scope" */

@@ -74,6 +74,7 @@ struct config_pair {
     char name[CONFIG_TEXT_MAX];
     char value[CONFIG_PAIR_VALUE_MAX];
     struct config_place place;
+    uint32_t long_value; /* Unless 0, `value` is a placeholder for the text at this offset in oauth2.long_values. */
 };
 
 enum { CONFIG_CORS_MAX = 32 };
@@ -155,10 +156,14 @@ struct config_listeners {
 /* In the data directory. It records that the OAuth 2 settings take effect there; see oauth2_consent.c. */
 #define CONFIG_OAUTH2_FILE "oauth2"
 
+enum { CONFIG_LONG_VALUES_MAX = 256 << 10 };
+
 /* oauth2.h reads the keys. */
 struct config_oauth2 {
     char enabled[CONFIG_TEXT_MAX];
     struct config_pair keys[CONFIG_PAIRS_MAX], page_keys[CONFIG_PAIRS_MAX]; /* auth_oauth2.* and management.oauth_* */
+    char long_values[CONFIG_LONG_VALUES_MAX]; /* Certificates and scope lists from advanced.config. */
+    uint32_t long_values_end;                 /* The offset of the last terminator. */
     bool off, awaits_consent;  /* The chain leaves the backend out; the reason is an upgrade. */
     char error[ERR_TEXT_SIZE]; /* The first invalid line, which matters only if the backend is used. */
 };

@@ -124,7 +124,7 @@ static int store(struct oauth2_settings *s, const struct setting *setting, const
                  const struct config_pair *pair, struct err *err)
 {
     void *place = (char *)s + setting->offset;
-    const char *value = pair->value;
+    const char *value = pair->long_value ? s->long_values + pair->long_value : pair->value;
     if (setting->choices && !is_choice(setting->choices, value))
         return (int)err_set(err, ERR_INVALID, "%s = %s: expected %s", pair->name, value, setting->choices);
     if (setting->form == FORM_URL && *value && !config_oauth2_url_is_safe(value))
@@ -259,6 +259,7 @@ static int read_pairs(struct oauth2_settings *s, const struct config_pair *pairs
 int config_oauth2_read(const struct config *c, struct oauth2_settings *s, struct err *err)
 {
     set_defaults(s);
+    s->long_values = c->oauth2.long_values;
     int code = read_pairs(s, c->oauth2.keys, err);
     if (!code) code = read_pairs(s, c->oauth2.page_keys, err);
     if (!code) code = join_aliases(&s->aliases, err);

@@ -16,6 +16,8 @@ struct oauth2_list {
 
 /* The texts borrow from the configuration. One that is not set is empty, unless its comment says otherwise. */
 struct oauth2_settings {
+    const char *long_values; /* See struct config_pair. */
+
     /* What makes a token valid, and what it means. */
     const char *resource_server_id;
     const char *scope_prefix; /* NULL: the resource server's ID and a dot. */

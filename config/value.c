@@ -196,6 +196,7 @@ static int set_pair(struct config_pair *pairs, size_t max, struct config_place p
     strcpy(pairs[at].name, name);
     strcpy(pairs[at].value, value);
     pairs[at].place = place;
+    pairs[at].long_value = 0;
     return 0;
 }
 

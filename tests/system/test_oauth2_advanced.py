@@ -5,7 +5,7 @@ import json
 import textwrap
 
 import kit
-from oauth2_kit import BACKENDS, encoded, logs_in, signer
+from oauth2_kit import BACKENDS, encoded, logs_in, openssl, signer
 
 SECRET = "a $(shared) secret"
 
@@ -21,9 +21,12 @@ def test_maps(tmp_path, monkeypatch):
         keys = {"pem=": '{pem, <<"%s">>}' % textwrap.indent(pem, "    "), "file": '{pem_file, "%s"}' % sign.path,
                 "json": "{json, ~S|%s|}" % json.dumps(sign.jwk()), "jwk": erlang_map(**sign.jwk(), value=pem),
                 "uaa": erlang_map(kty="RSA", value=pem), "mac": erlang_map(kty="MAC", alg="HS256", value=SECRET)}
+        certificate = openssl("req", "-x509", "-key", sign.key, "-subj", "/OU=department" * 20).decode()
+        keys["certificate"] = '{pem, <<"%s">>}' % certificate
+        scopes = '<<"other">>, ' * 500
         (tmp_path / "advanced.config").write_text("""[{rabbitmq_management, [{enable_uaa, true}]}, {rabbitmq_auth_backend_oauth2, [
-            {scope_aliases, #{<<"cn=a.scope">> => [<<"other">>, <<"warren.read:*/*">>]}},
-            {key_config, [{signing_keys, #{%s}}]}]}].""" % ", ".join(f'<<"{name}">> => {key}' for name, key in keys.items()))
+            {scope_aliases, #{<<"cn=a.scope">> => [%s<<"warren.read:*/*">>]}},
+            {key_config, [{signing_keys, #{%s}}]}]}].""" % (scopes, ", ".join(f'<<"{name}">> => {key}' for name, key in keys.items())))
         monkeypatch.setenv("RABBITMQ_ADVANCED_CONFIG_FILE", str(tmp_path / "advanced.config"))
         with kit.cluster(nodes=1, settings={**BACKENDS, "auth_oauth2.scope_aliases.old": "warren.read:*/*"}) as cluster:
             node = cluster.nodes[0]
