@@ -1,13 +1,17 @@
 """Indirect ways to other users' topics, messages and credentials."""
 
+import struct
+
 import pytest
 
 import kit
 from http_api import Api
 from mqtt_kit import PERSISTENT, check_nothing_more, end_of, logged_in, mqtt_cluster
+from stream_client import ACCESS_REFUSED, PUBLISH, Client
 from test_auth_http import Judge
 from test_http_tags import make_user
 from test_mqtt_access import add_user, allow_topics
+from test_stream_protocol import create, read, settings
 
 UPSTREAM = "/parameters/federation-upstream/%2F/"
 URI = "amqps://link:hunter2@127.0.0.1:1"
@@ -45,6 +49,14 @@ def check_forwarding(admin, ann, strict):
     allow_topics(admin, "ann")
     for request in detours:
         assert ann(*request).status < 300, request
+    allow_topics(admin, "ann", write="^ann")
+    for request in detours[:4]:
+        assert ann(*request).status < 300, f"what exists can be declared again: {request}"
+
+    # The user could replace this exchange with a topic exchange afterwards.
+    ann.put("/exchanges/%2F/events", {"type": "fanout"})
+    assert admin("PUT", "/topic-permissions/%2F/ann", {"exchange": "events", "write": "^ann", "read": ""}).status < 300
+    ann.put("/queues/%2F/early", {"arguments": {"x-dead-letter-exchange": "events"}}, expect=401 if strict else 201)
 
 
 def check_links(admin, ann, strict):
@@ -80,6 +92,41 @@ def test_strict_permissions(strict):
         for key in "x-half-check-queue", "x-half-dead-letter-exchange":
             for owner, status in ("bob", 401), ("ann", 201):
                 ann.put(f"/exchanges/%2F/{owner}-{key}", {"type": "direct", "arguments": {key: "ann"}}, expect=status)
+
+
+def test_deny_list_of_a_backend(monkeypatch):
+    """A backend that permits the key # has not permitted all keys"""
+    monkeypatch.setenv("WARREN_STRICT_PERMISSIONS", "true")
+    judge = Judge()
+    judge.rules = dict.fromkeys(("/vhost", "/resource"), lambda form: "allow")
+    judge.rules["/user"] = lambda form: f"allow {form['username']}"
+    judge.rules["/topic"] = lambda form: "deny" if form["routing_key"] == "bob" else "allow"
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings()) as cluster:
+        for tag, key, status in ("management", "", 401), ("management", "bob", 401), ("management", "ann", 201), ("administrator", "", 201):
+            arguments = {"x-dead-letter-exchange": "amq.topic", **({"x-dead-letter-routing-key": key} if key else {})}
+            Api(cluster.nodes[0], tag, "secret").put(f"/queues/%2F/{tag}{key}", {"arguments": arguments}, expect=status)
+
+
+@pytest.mark.parametrize("reconnects", [False, True])
+def test_refused_publishing_id(reconnects):
+    """A stream publisher continues after a refusal, and the refused message is stored once when it is repeated"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        node, client = cluster.nodes[0], Client("127.0.0.1", base + 1)
+        create(client, "log")
+        client.declare(1, "log", "me")
+        Api(node).put("/permissions/%2F/guest", {"configure": ".*", "write": "^$", "read": ".*"}, expect=204)
+        client.send(PUBLISH, struct.pack(">BiQIc", 1, 1, 1, 1, b"1"))
+        assert client.read().fields == struct.pack(">BiQH", 1, 1, 1, ACCESS_REFUSED)
+        Api(node).put("/permissions/%2F/guest", {"configure": ".*", "write": ".*", "read": ".*"}, expect=204)
+        if reconnects:
+            client.close()
+            client = Client("127.0.0.1", base + 1)
+            client.declare(1, "log", "me")
+        for number in 2, 1, 1, 3, 4:
+            client.publish(1, number, [b"%d" % number])
+        client.subscribe(1, "log", 0)
+        assert [message.body for message in read(client, 3)][:3] == [b"2", b"1", b"3"]
 
 
 def leave_session(node, login):

@@ -110,6 +110,18 @@ enum rule_result declare_check_binding(struct principal *p, const struct binding
     return result == RULE_DONE ? access_check_topic(p, AUTH_READ, b->source, b->routing_key, refusal) : result;
 }
 
+/* The binding's key restricts nothing at the destination, because a CC header adds other keys. A binding that exists
+ * passes, because applications declare theirs at every start. */
+static enum rule_result check_destination_topics(struct principal *p, const struct topology_command *bind,
+                                                 struct refusal *refusal)
+{
+    struct topology_result examined = {0};
+    enum rule_result result = forwarding_check_topics(p, bind->name, (struct slice){0}, refusal);
+    if (result != RULE_REFUSED) return result;
+    topology_examine(access_topology(p), bind, &examined);
+    return access_when_current(p, examined.reply_code || examined.created ? RULE_REFUSED : RULE_DONE);
+}
+
 enum rule_result declare_binding(struct principal *p, const struct binding *request, bool unbind,
                                  struct declare_plan *plan, struct refusal *refusal)
 {
@@ -125,8 +137,6 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     c->routing_key = request->routing_key;
     c->arguments = request->arguments;
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
-    /* The binding's key restricts nothing at the destination, because a CC header adds other keys. */
-    if (result == RULE_DONE && c->to_exchange && !unbind)
-        result = forwarding_check_topics(p, c->name, (struct slice){0}, refusal);
+    if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;
 }

@@ -2,19 +2,28 @@
 
 #include "node/access/rules/access_internal.h"
 
+static enum rule_result refuse(struct principal *p, struct slice exchange, const char *lacking, struct refusal *refusal)
+{
+    rule_refuse(refusal, REFUSED_ACCESS,
+                "user '%.*s' cannot forward messages to exchange '%.*s' in vhost '%.*s': strict_permissions "
+                "requires %s, or a permitted dead-letter routing key",
+                SLICE_ARG(p->identity.user), SLICE_ARG(exchange), SLICE_ARG(p->vhost), lacking);
+    return access_when_current(p, RULE_REFUSED);
+}
+
 static enum rule_result check_all_keys(struct principal *p, struct slice exchange, struct refusal *refusal)
 {
     if (p->identity.authz == AUTH_BACKEND_INTERNAL) {
         if (auth_may_write_all_topics(access_auth(p), access_user(p), access_vhost(p), exchange)) return RULE_DONE;
-        rule_refuse(refusal, REFUSED_ACCESS,
-                    "user '%.*s' cannot forward messages to exchange '%.*s' in vhost '%.*s': strict_permissions "
-                    "requires write access to all its topics, or a permitted dead-letter routing key",
-                    SLICE_ARG(p->identity.user), SLICE_ARG(exchange), SLICE_ARG(p->vhost));
-        return access_when_current(p, RULE_REFUSED);
+        return refuse(p, exchange, "write access to all its topics", refusal);
     }
-    /* Other backends decide on single keys, so # stands for all. Of scopes, only * also matches the empty key. */
+    /* HTTP and LDAP backends decide on single keys, and no reply rules out a deny list. */
+    if (p->identity.authz != AUTH_BACKEND_OAUTH2)
+        return access_tags(p) & AUTH_TAG_ADMINISTRATOR ? RULE_DONE
+                                                       : refuse(p, exchange, "the administrator tag", refusal);
+    /* Of scopes, only * matches both keys. */
     enum rule_result result = access_check_topic_by_name(p, AUTH_WRITE, exchange, slice_str("#"), refusal);
-    if (result != RULE_DONE || p->identity.authz != AUTH_BACKEND_OAUTH2) return result;
+    if (result != RULE_DONE) return result;
     return access_check_topic_by_name(p, AUTH_WRITE, exchange, slice_str(""), refusal);
 }
 
@@ -23,9 +32,10 @@ enum rule_result forwarding_check_topics(struct principal *p, struct slice excha
 {
     if (!p->settings->strict_permissions || !exchange.size || !access_has_topic_permissions(p, exchange))
         return RULE_DONE;
-    /* An exchange that is missing may be declared as a topic exchange later. */
+    /* An exchange that is missing may be declared as a topic exchange later. So may one for which the user has a
+     * topic permission. */
     const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
-    if (x && !slice_is(x->type, "topic")) return RULE_DONE;
+    if (x && !slice_is(x->type, "topic") && p->identity.authz != AUTH_BACKEND_INTERNAL) return RULE_DONE;
     if (!routing_key.data) return check_all_keys(p, exchange, refusal);
     return access_check_topic_by_name(p, AUTH_WRITE, exchange, routing_key, refusal);
 }
