@@ -16,7 +16,9 @@ import directory_kit
 import kit
 import mqtt_codec
 import stream_client
+from certificates import Authority
 from http_api import Api
+from mqtt_client import Connection
 from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, ping, will_for
 from oauth2_kit import BACKENDS, bearer, logs_in, signer
 from test_auth_http import Judge
@@ -79,6 +81,8 @@ def test_undecided_is_no_refusal():
         judge.rules["/vhost"] = lambda form: "<html>"
         api.put("/vhosts/new")
         anna("GET", "/vhosts", expect=503)
+        judge.rules["/vhost"] = lambda form: "allow" if form["vhost"] == "new" else 403
+        assert [vhost["name"] for vhost in Api(node, "carl", "x").get("/vhosts")] == ["new"]
         for said, status in (404, 503), (403, 401), ("deny", 401):
             judge.rules["/user"] = lambda form: said
             Api(node, "bob", said)("GET", "/whoami", expect=status)
@@ -118,6 +122,31 @@ def test_fallback_deletes_nothing():
         end_of(client)
         logged_in(node, "b", **fallback).close()
         check_nothing_more(watcher)
+
+
+def test_certificate_after_a_directory(tmp_path):
+    """A directory that takes no certificates leaves the denials of an internal user definite"""
+    authority, port = Authority(tmp_path), directory_kit.free_port()
+    certificate, key = authority.issue("server")
+    tls = {"certfile": certificate, "keyfile": key, "cacertfile": authority.file, "verify": "verify_peer"}
+    settings = {"mqtt.listeners.ssl.1": f"127.0.0.1:{port}", "ssl_cert_login_from": "common_name", "mqtt.ssl_cert_login": "true",
+                **{f"ssl_options.{name}": value for name, value in tls.items()}}
+    with directory_kit.running() as directory, mqtt_cluster(settings={**directory.settings(), **settings}) as cluster:
+        api, context = Api(cluster.nodes[0]), authority.context(authority.issue("meter", "/CN=meter"))
+        add_user(api, "meter")
+
+        def resume():
+            client = Connection("127.0.0.1", port, tls=context)
+            client.log_in("meter", user=None, password=None, **PERSISTENT)
+            return contextlib.closing(client)
+
+        with resume() as client:
+            client.subscribe("revoked")
+            client.subscribe("kept")
+        allow_topics(api, "meter", read="^kept")
+        logged_in(cluster.nodes[0]).publish("kept", b"x")
+        with resume() as client:
+            assert client.receive().payload == b"x"
 
 
 def test_denial_for_a_missing_tag():
@@ -244,3 +273,17 @@ def test_login_does_not_reset_the_delay():
                 began = time.monotonic()
                 assert not accepts("admin", "wrong")
             assert time.monotonic() - began > 0.4
+
+
+def test_long_name_of_a_transaction():
+    """A backend's user whose name does not fit into a transaction cannot publish half messages"""
+    judge = generous_judge()
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings()) as cluster:
+        def hold(user):
+            with kit.connected(cluster.nodes[0], user=user, password="x") as connection:
+                kit.declare(connection, "q")
+                kit.publish(connection, "q", [b"x"], headers={"x-half-message": "t"})
+
+        with pytest.raises(kit.amqp.ChannelClosed, match="at most 255 bytes"):
+            hold("a" * 256)
+        hold("a" * 255)

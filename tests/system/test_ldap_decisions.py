@@ -74,6 +74,41 @@ def test_canonical_name(keys, access):
             assert "BOB" not in kit.read_log(node)
 
 
+@pytest.mark.parametrize("kind", ["half", "mqtt"])
+def test_messages_under_the_typed_name(kind):
+    """Messages that were stored while a name counted as typed, as in release 89d7b1b4, outlast its new spelling"""
+    keys = {"queries.topic_access": '{match, "${routing_key}", "^${username}"}'}
+    login = {"user": "bob", "password": "bob secret"}
+    with directory_kit.running() as directory, mqtt_kit.mqtt_cluster(settings=directory.settings(keys)) as cluster:
+        node = cluster.nodes[0]
+
+        def respell(name):
+            directory.change(BOB, f"modrdn\nnewrdn: cn={name}\ndeleteoldrdn: 1")
+            kit.terminate(node)
+            kit.start(cluster, node)
+
+        def resume():
+            return mqtt_kit.logged_in(node, "meter", **login, **mqtt_kit.PERSISTENT)
+
+        if kind == "half":
+            with kit.connected(node, **login) as connection:
+                kit.declare(connection, "q")
+                kit.publish(connection, "q", [b"kept"], headers={"x-half-message": "t"})
+            respell("Bob")
+            with kit.connected(node, **login) as connection:
+                kit.publish(connection, "", [b""], headers={"x-half-commit": "t"})
+                assert kit.bodies_of(kit.consume(connection, "q", 1)) == [b"kept"]
+        else:
+            client = resume()
+            client.subscribe("bob/#")
+            client.close()
+            mqtt_kit.logged_in(node).publish("bob/1", b"kept")
+            respell("Bob")
+            assert mqtt_kit.code_of(resume) == 0x87
+            respell("bob")
+            assert resume().receive().payload == b"kept"
+
+
 def test_aliases():
     """A second value of the lookup attribute is the same user, and never gives the name of another"""
     with directory_kit.running() as directory, kit.cluster(nodes=1, settings=directory.settings({**LOOKUP, **ADMINISTRATORS})) as made:

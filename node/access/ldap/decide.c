@@ -139,6 +139,8 @@ static enum auth_ldap_verdict find_user(const struct attempt *a, struct buf *dn)
     auth_ldap_fill(dn, s->user_dn_pattern, &a->variables, AUTH_LDAP_DN);
     if (a->question->kind == AUTH_LDAP_LOGIN || (s->other.as_user && a->question->password.size))
         return check_password(a, dn);
+    /* The directory can never accept this certificate, so the internal backend's decisions about it are definite. */
+    if (s->other.as_user && a->question->has_fallback) return AUTH_LDAP_FALSE;
     if (s->other.as_user) return fail(a, "a login without a password needs auth_ldap.other_bind");
     enum auth_ldap_verdict verdict = find_entry(a, dn);
     return verdict == AUTH_LDAP_TRUE ? check_enabled(a, buf_slice(dn)) : verdict;

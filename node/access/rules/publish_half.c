@@ -53,6 +53,12 @@ static enum rule_result check_targets(struct principal *p, const struct publish_
     return result;
 }
 
+/* Earlier releases have stored transactions under the login's spelling. A canonical name could not commit those. */
+static struct slice owner_name(const struct principal *p)
+{
+    return p->identity.given_name.size ? buf_slice(&p->identity.given_name) : access_user(p);
+}
+
 enum rule_result publish_half_check(struct principal *p, const struct publish_request *request, struct amqp_half *half,
                                     struct refusal *refusal)
 {
@@ -61,6 +67,9 @@ enum rule_result publish_half_check(struct principal *p, const struct publish_re
     if (half->verb && request->transactional)
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "half messages cannot be published on a transactional channel; use publisher confirms");
+    if (half->verb && owner_name(p).size > TOPOLOGY_NAME_MAX)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "half messages need a user name of at most %d bytes",
+                           TOPOLOGY_NAME_MAX);
     /* Checking this first keeps the exchange's arguments, and its existence, from a user who may not publish to it. */
     enum rule_result result = RULE_DONE;
     if (half->verb <= AMQP_HALF_KEEP)
@@ -122,7 +131,7 @@ void publish_half_route(const struct principal *p, const struct publish_request 
     if (plan->half.verb == AMQP_HALF_KEEP) *command = hold_command(p, request->exchange, plan->half.terms);
     else *command = (struct enqueue_half){.tell = request->brief->reply_to.size > 0};
     command->verb = plan->half.verb;
-    command->user = access_user(p);
+    command->user = owner_name(p);
     command->id = amqp_half_id(&plan->half);
     uint32_t group = topology_home_group(access_topology(p), access_vhost(p), command->id);
     publish_redirect(plan, (struct route_store){.group = group, .kind = ROUTE_STORE_HALF});

@@ -66,10 +66,10 @@ json_t *halves_here(struct http *h)
 }
 
 /* A half message records only the name of its publisher, so it may be that of an internal namesake. */
-static bool name_is_own(const struct request *r)
+static bool name_is_own(const struct request *r, struct slice name)
 {
     if (access_realm(&r->caller.identity) == AUTH_BACKEND_INTERNAL) return true;
-    json_t *namesake = item_get(r->http, (struct item_name){.kind = REGISTRY_USER, .name = slice_str(r->caller.user)});
+    json_t *namesake = item_get(r->http, (struct item_name){.kind = REGISTRY_USER, .name = name});
     bool is_own = !namesake;
     json_decref(namesake);
     return is_own;
@@ -81,7 +81,9 @@ static json_t *readable(struct request *r, json_t *halves)
 {
     if (caller_monitors(r)) return halves;
     json_t *shown = json_array(), *half, *checked = NULL;
-    bool allowed = false, by_name = name_is_own(r);
+    struct slice given = buf_slice(&r->caller.identity.given_name);
+    bool allowed = false, by_name = name_is_own(r, slice_str(r->caller.user));
+    bool by_given_name = given.size && name_is_own(r, given);
     size_t i;
     halves = listing_sort(halves, "vhost,exchange"); /* one check for each exchange */
     json_array_foreach(halves, i, half)
@@ -93,7 +95,8 @@ static json_t *readable(struct request *r, json_t *halves)
             allowed = operation_check_permission(r, slice_json(vhost), AUTH_READ, RESOURCE_EXCHANGE,
                                                  slice_json(exchange), &why);
         checked = half;
-        if (allowed || (by_name && slice_is(slice_json(json_object_get(half, "user")), r->caller.user)))
+        struct slice user = slice_json(json_object_get(half, "user"));
+        if (allowed || (by_name && slice_is(user, r->caller.user)) || (by_given_name && slice_equal(user, given)))
             json_array_append(shown, half);
     }
     json_decref(halves);

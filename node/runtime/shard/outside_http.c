@@ -35,7 +35,7 @@ struct ask {
     struct pool *pool;
     const char *path; /* the configuration's */
     uint64_t keep_ms;
-    bool is_login;
+    bool is_admission; /* of a user, or to a vhost */
 };
 
 static int open_provider(void **self, const struct config *c, struct node_settings *settings, struct err *err)
@@ -106,8 +106,8 @@ static void on_answer(void *arg, const struct fetch_answer *got)
     struct slice said;
     enum auth_word word = auth_outside_read(fetch_is_success(got->status), got->body, &said);
     bool success = word != AUTH_FAILED;
-    /* Some services refuse a password like this. For a permission it may be a gateway's reply, and must revoke nothing. */
-    if (ask->is_login && (got->status == STATUS_UNAUTHORIZED || got->status == STATUS_FORBIDDEN)) word = AUTH_NO;
+    /* Some services refuse like this. For a resource or topic it may be a gateway's reply, and must revoke nothing. */
+    if (ask->is_admission && (got->status == STATUS_UNAUTHORIZED || got->status == STATUS_FORBIDDEN)) word = AUTH_NO;
     atomic_fetch_sub(&ask->pool->waiting, 1);
     for (size_t i = 0; i < said.size; i++) buf_put_u8(&tags, (uint8_t)tolower(said.data[i])); /* ADMINISTRATOR */
     if (!success)
@@ -129,7 +129,7 @@ static void send_question(void *self, struct slice question, struct outside_requ
     struct ask *ask = mem_alloc(sizeof *ask);
     *ask =
         (struct ask){.request = request, .pool = &o->pools[pool], .path = path_of(o, question), .keep_ms = o->keep_ms};
-    ask->is_login = pool != POOL_PERMISSIONS;
+    ask->is_admission = pool != POOL_PERMISSIONS || question.data[0] == AUTH_PATH_VHOST;
     struct fetch_request http = request_of(o, question, &url, &form);
     if (pool == POOL_LOGINS_WITH_FALLBACK && http.timeout_ms > AUTH_HTTP_FALLBACK_MS)
         http.timeout_ms = AUTH_HTTP_FALLBACK_MS;

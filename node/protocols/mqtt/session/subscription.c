@@ -32,13 +32,25 @@ static enum mqtt_progress finish(struct mqtt_session *s, uint8_t result)
     return MQTT_DONE;
 }
 
+/* Earlier releases put an LDAP user's name into permissions as it was typed. A filter with that spelling may be denied now
+ * although nobody has revoked it, so its messages must stay. */
+static bool has_other_spelling_of_user(const struct principal *p, struct slice filter)
+{
+    struct slice given = buf_slice(&p->identity.given_name);
+    return given.size && filter.size && !slice_equal(given, access_user(p)) &&
+           memmem(filter.data, filter.size, given.data, given.size);
+}
+
 /* For a rule that has not returned RULE_DONE while the record is still unchanged. */
 static enum mqtt_progress wait_or_decline(struct mqtt_session *s, const struct wanted *w, enum rule_result result,
                                           const struct refusal *refusal)
 {
     if (result == RULE_WAIT) return mqtt_follow(s, result, refusal);
     uint8_t reason = mqtt_reason_of(refusal);
-    if (w->is_restored) return reason == MQTT_NOT_AUTHORIZED ? finish(s, reason) : mqtt_refuse(s, refusal);
+    if (w->is_restored) {
+        bool is_revoked = reason == MQTT_NOT_AUTHORIZED && !has_other_spelling_of_user(&s->principal, w->sub->filter);
+        return is_revoked ? finish(s, reason) : mqtt_refuse(s, refusal);
+    }
     if (reason == MQTT_NOT_AUTHORIZED && s->settings->disconnect_on_unauthorized && !s->request.refusal)
         s->request.refusal = mem_strdup(refusal_reason(refusal));
     return finish(s, reason == MQTT_UNAVAILABLE ? MQTT_ERROR : reason);
