@@ -1,12 +1,16 @@
 """What clients of the surviving nodes see when nodes die, stop, or lose their majority."""
 
+import contextlib
 import signal
 import subprocess
 import time
 
 import amqp
 import kit
+import amqp10_codec as amqp10
 from processes import start_time
+from protocol_clients import Amqp10, Stomp
+from test_protocols import fill_source, serving, subscriber
 
 SLACK = 6.0             # seconds that a busy machine may take more; with the 2 s of a test still less than the usual publish_timeout_ms
 ELECTION = 3            # seconds at least without a leader when nobody takes over
@@ -71,6 +75,47 @@ def test_disconnected_consumer_gives_back():
         consumer.ack(1, held.fields["delivery_tag"])
         kit.publish(consumer, queue, [b"next"])
         assert kit.get(consumer, queue).body == b"next", "its connection goes on"
+
+
+def test_commit_after_a_disconnected_timeout():
+    """A commit fails if the queue has requeued its input while the node was unreachable, even if there was no consumer to cancel"""
+    with serving(Stomp, nodes=3, **{"cluster.node_timeout_ms": 90000, "consumer_disconnected_timeout": 100}) as (cluster, _):
+        leader = cluster.leader("source")
+        node = kit.others(cluster, leader)[0]
+        fill_source(leader, kit.numbered(4))
+        getter, canceller = kit.connect(node), kit.connect(node)
+        kit.get(getter, "source", no_ack=False)
+        canceller.call(1, "basic.qos", prefetch_count=1)
+        canceller.call(1, "basic.consume", queue="source", consumer_tag="c")
+        canceller.poll(kit.PATIENCE)
+        canceller.call(1, "basic.cancel", consumer_tag="c")
+        for connection in getter, canceller:
+            connection.call(1, "tx.select")
+            connection.ack(1, 1)
+        stomp = subscriber(Stomp, node, 1)
+        delivery = stomp.receive()
+        stomp.connection.call("UNSUBSCRIBE", {"id": 1})
+        jms = subscriber(Amqp10, node, 1)
+        tag, transaction = jms.receive()[0], jms.control(jms.DECLARE).field(0)
+        accepted = amqp10.Described(jms.TRANSACTIONAL_STATE, [transaction, amqp10.Described(amqp10.ACCEPTED, [])])
+        jms.connection.write(amqp10.frame(amqp10.DISPOSITION, [True, tag, tag, True, accepted]) + amqp10.frame(amqp10.DETACH, [0, True]))
+        with contextlib.suppress(amqp.Closed):
+            jms.connection.wait_for(amqp10.DETACH)
+
+        node.process.send(signal.SIGSTOP)
+        with kit.connected(leader) as observer:
+            kit.wait_for("the messages are back", lambda: kit.declare(observer, "source", passive=True).fields["message_count"] == 4, 60)
+        node.process.send(signal.SIGCONT)
+        commits = {"get": lambda: getter.call(1, "tx.commit"), "cancel": lambda: canceller.call(1, "tx.commit"),
+                   "unsubscribe": lambda: stomp.move([delivery]), "detach": lambda: jms.control(jms.DISCHARGE, transaction)}
+        succeeded = []
+        for name, commit in commits.items():
+            with contextlib.suppress(amqp.Closed, amqp.ChannelClosed, ConnectionError):
+                commit()
+                succeeded.append(name)
+        assert not succeeded
+        with kit.connected(node) as connection:
+            assert sorted(kit.bodies_of(kit.consume(connection, "source", 4))) == kit.numbered(4)
 
 
 def test_stream_is_exact_through_leader_changes():

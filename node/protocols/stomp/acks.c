@@ -81,6 +81,8 @@ static enum stomp_progress acknowledge(struct stomp_session *s, const struct sto
     if (!u && number && (uint64_t)number <= s->acks.forgotten) return STOMP_DONE;
     if (!u) return stomp_reject(s, "Message not found", NULL, "unknown delivery tag %lld\n", (long long)number);
     struct stomp_subscription *sub = u->owner;
+    struct transaction *t = s->transactions.committing;
+    if (t && outcome != SETTLE_REQUEUE) map_u64_set(&t->consumers, sub->id, t); /* It may outlive the subscription. */
     if (sub->ack_mode == STOMP_ACK_CUMULATIVE) settle_up_to(s, sub, u->tag, outcome);
     else settle(s, u, outcome);
     stomp_subscription_release(sub);

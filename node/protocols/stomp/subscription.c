@@ -152,13 +152,26 @@ void stomp_subscriptions_close(struct stomp_session *s)
     map_str_close(&s->subscription_tags);
 }
 
+/* A subscription that has ended lives on while it has unacknowledged deliveries. */
+static const struct stomp_subscription *find_ended(struct stomp_session *s, uint32_t id)
+{
+    UNACKED_FOR(&s->deliveries.unacked, e, 0, UINT64_MAX) {
+        const struct stomp_subscription *sub = e->owner;
+        if (sub->id == id) return sub;
+    }
+    return NULL;
+}
+
 /* The broker may be walking over this channel's consumers, so stomp_resume() closes the connection later. */
 void stomp_consumer_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t id,
                               uint64_t timeout_ms)
 {
     struct stomp_session *s = stomp_of(session);
     const struct stomp_subscription *sub = map_u64_get(&s->subscriptions, id);
-    if (channel != STOMP_CHANNEL || !sub || sub->group != group || s->conn.phase != CONN_RUNNING) return;
+    if (channel != STOMP_CHANNEL || s->conn.phase != CONN_RUNNING) return;
+    if (timeout_ms && s->transactions.committing) transaction_consumer_timed_out(s->transactions.committing, id);
+    if (timeout_ms && !sub) sub = find_ended(s, id);
+    if (!sub || sub->group != group) return;
     /* A timeout matters during UNSUBSCRIBE too, because a later COMMIT could not acknowledge the deliveries. */
     if (sub->state != STOMP_ATTACHED && !(timeout_ms && sub->unacked_count)) return;
     s->cancelled = sub;

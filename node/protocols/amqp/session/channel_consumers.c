@@ -96,8 +96,12 @@ void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t number, ui
 {
     struct channel *ch = session_channel(s, number);
     if (!ch || ch->state != CHANNEL_OPEN) return;
+    if (!id) { /* The group has requeued gets, and sends the number of the last one in place of a time. */
+        channel_tx_gets_timed_out(ch, group, timeout_ms);
+        return;
+    }
     struct consumer *c = map_u64_get(&ch->consumers, id);
-    if (c && timeout_ms) channel_tx_consumer_timed_out(ch, id);
+    if (timeout_ms) channel_tx_consumer_timed_out(ch, id);
     /* a cancel that crosses the client's own is answered by cancel-ok alone */
     if (!c || c->group != group || c->detaching) return;
     if (!c->announced) return; /* the reply to its attach says what happened */

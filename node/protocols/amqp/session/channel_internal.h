@@ -148,6 +148,8 @@ void channel_held_give_back(struct channel *ch, const struct consumer *c); /* it
 
 /* --- channel_tx.c --- */
 void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer);
+/* The group has requeued the gets up to `last_dseq`, so no commit can acknowledge them. */
+void channel_tx_gets_timed_out(struct channel *ch, uint32_t group, uint64_t last_dseq);
 void channel_tx_select(struct channel *ch);
 void channel_tx_commit(struct channel *ch);
 void channel_tx_rollback(struct channel *ch);

@@ -31,14 +31,24 @@ void channel_tx_publish(struct channel *ch, const struct outgoing *m)
     if (channel_tx_fits(ch)) publish_copy(m, copy);
 }
 
+static bool removes(uint8_t outcome)
+{
+    return outcome == SETTLE_ACK || outcome == SETTLE_REJECT;
+}
+
+static void fail_if_timed_out(struct channel *ch, const struct unacked_entry *held)
+{
+    if (held->timed_out && removes(held->outcome))
+        transaction_fail(&ch->tx.open, "a delivery exceeded the consumer timeout");
+}
+
 void channel_tx_settle(struct channel *ch, const struct unacked_entry *e, uint8_t outcome)
 {
     struct unacked_entry held = *e;
-    bool removes = outcome == SETTLE_ACK || outcome == SETTLE_REJECT;
     held.outcome = outcome;
     ch->tx.is_too_large |=
-        !transaction_add_settlement(&ch->tx.open, slice_of(&held, sizeof held), removes, e->consumer);
-    if (e->timed_out) transaction_consumer_timed_out(&ch->tx.open, e->consumer);
+        !transaction_add_settlement(&ch->tx.open, slice_of(&held, sizeof held), removes(outcome), e->consumer);
+    fail_if_timed_out(ch, &held);
 }
 
 void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer)
@@ -47,6 +57,21 @@ void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer)
     for (size_t i = 0; i < ch->tx.open.settlement_count; i++) held[i].timed_out |= held[i].consumer == consumer;
     UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) e->timed_out |= e->consumer == consumer;
     transaction_consumer_timed_out(&ch->tx.open, consumer);
+}
+
+static void mark_get(struct unacked_entry *e, uint32_t group, uint64_t last_dseq)
+{
+    e->timed_out |= !e->consumer && e->group == group && e->dseq <= last_dseq;
+}
+
+void channel_tx_gets_timed_out(struct channel *ch, uint32_t group, uint64_t last_dseq)
+{
+    struct unacked_entry *held = (void *)ch->tx.open.settlements.data;
+    for (size_t i = 0; i < ch->tx.open.settlement_count; i++) {
+        mark_get(&held[i], group, last_dseq);
+        fail_if_timed_out(ch, &held[i]);
+    }
+    UNACKED_FOR(&ch->deliveries.unacked, e, 0, UINT64_MAX) mark_get(e, group, last_dseq);
 }
 
 static bool is_selected(struct channel *ch)

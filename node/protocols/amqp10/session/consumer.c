@@ -153,7 +153,8 @@ void amqp10_consumer_cancelled(struct session *session, uint16_t channel, uint32
                                uint64_t timeout_ms)
 {
     struct amqp10_link *link = find_consumer(session, channel, id);
-    if (link && timeout_ms) amqp10_transactions_time_out(link->session, id);
+    struct amqp10_session *s = amqp10_session_of(session, channel);
+    if (s && timeout_ms) amqp10_transactions_time_out(s, id); /* A transaction outlives the link. */
     if (!link || link->group != group || link->state >= AMQP10_DETACHING) return;
     if (!timeout_ms) {
         amqp10_link_lose_queue(link);

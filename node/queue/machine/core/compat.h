@@ -54,6 +54,8 @@ enum machine_change {
     SINCE_TAKEOVER_DELIVERS = MACHINE_VERSION_1_0,
     /* An orderly close does not count as a failed delivery of the prefetched messages. */
     SINCE_ORDERLY_CLOSE = MACHINE_VERSION_1_0,
+    /* A port learns that the disconnected timeout has requeued its gets and the deliveries of its former consumers. */
+    SINCE_REQUEUE_NOTICES = MACHINE_VERSION_1_0,
     /* An MQTT session that ends leaves its shared subscriptions. */
     SINCE_SHARE_DEPARTURES = MACHINE_VERSION_1_0,
     /* A fork notes which retained messages are older. */

@@ -4,6 +4,8 @@
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/private.h"
 
+enum { FORMER_CONSUMERS_MAX = PORT_CANCELLED_KEPT / 4 }; /* More notices could displace those for live consumers. */
+
 static bool is_due(const struct queue *q, const struct command_node_silent *s)
 {
     int64_t own = q->settings.disconnected_timeout_ms;
@@ -29,10 +31,41 @@ static bool gives_back(struct queue_machine *m, struct machine_port *p, const st
     return q && is_due(q, s) && !(item->consumer && consumer_find(p, item->consumer));
 }
 
+static void notify(struct machine_port *p, uint32_t consumer, uint64_t value, struct effects *effects)
+{
+    CHECK(value);
+    consumer_keep_cancelled(p, (struct cancelled){consumer, value});
+    if (!effects) return;
+    struct effect *e = effects_add(effects, EFFECT_CANCELLED, p->base.id);
+    e->consumer = consumer;
+    e->a = value;
+}
+
+/* These deliveries have no consumer to cancel, but a commit that acknowledges one of them has to fail too. */
+static void notify_without_consumer(struct queue_machine *m, struct machine_port *p,
+                                    const struct command_node_silent *s, struct effects *effects)
+{
+    struct map_u64 notified = {0};
+    const struct unacked_item *item;
+    uint64_t last_get = 0;
+    for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));) {
+        if (!gives_back(m, p, item, s)) continue;
+        if (!item->consumer) {
+            last_get = dseq;
+        } else if (notified.count < FORMER_CONSUMERS_MAX && !map_u64_get(&notified, item->consumer)) {
+            map_u64_set(&notified, item->consumer, p);
+            notify(p, item->consumer, s->silent_ms ? s->silent_ms : 1, effects);
+        }
+    }
+    if (last_get) notify(p, 0, last_get, effects);
+    map_u64_close(&notified);
+}
+
 static void take_from(struct queue_machine *m, struct machine_port *p, const struct command_node_silent *s,
                       struct effects *effects)
 {
     CHECK(is_silent(p, s));
+    if (machine_has(m, SINCE_REQUEUE_NOTICES)) notify_without_consumer(m, p, s, effects);
     p->lost = true;
     LIST_FOR_SAFE(&p->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);

@@ -1,4 +1,5 @@
 /* Consumers of a node that is out of reach. */
+#include "node/queue/machine/core/compat.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct command_node_silent silence(uint64_t silent_ms, uint64_t timeout_ms)
@@ -73,6 +74,21 @@ static void gets_and_what_a_gone_consumer_holds_go_back_too(void **state)
     counts(b, 1, 0, 2);
     silent(b, silence(1000, UINT64_MAX));
     counts(b, 1, 2, 0);
+}
+
+static void the_port_learns_of_requeued_deliveries_without_a_consumer(void **state)
+{
+    struct bench *b = *state;
+    machine_upgrade(b->queues, MACHINE_VERSION_1_0);
+    gets_and_what_a_gone_consumer_holds_go_back_too(state);
+    restart(b);
+    effects_clear(&b->effects);
+    queue_machine_hello(b->queues, bench_port(1), true, 2, &b->effects);
+    assert_int_equal(b->effects.items[0].type, EFFECT_CANCELLED);
+    assert_int_equal(b->effects.items[0].consumer, 1);
+    assert_int_equal(b->effects.items[1].type, EFFECT_CANCELLED);
+    assert_int_equal(b->effects.items[1].consumer, 0);
+    assert_int_equal(b->effects.items[1].a, 1);
 }
 
 /* Its messages counted against the channel's limit. Consumers of queues that wait longer have that room now, and a
@@ -155,6 +171,7 @@ int main(void)
         BENCH_TEST(what_it_holds_goes_to_others_and_its_consumer_is_cancelled),
         BENCH_TEST(a_queue_without_a_time_of_its_own_has_the_nodes),
         BENCH_TEST(gets_and_what_a_gone_consumer_holds_go_back_too),
+        BENCH_TEST(the_port_learns_of_requeued_deliveries_without_a_consumer),
         BENCH_TEST(what_goes_back_makes_room_in_the_limit_of_its_channel),
         BENCH_TEST(consumers_without_acks_and_of_other_lives_are_left_alone),
         BENCH_TEST(deliveries_that_were_taken_back_are_named_when_it_is_back),
