@@ -38,6 +38,8 @@ def check_forwarding(admin, ann, strict):
     for request in detours:
         assert ann(*request).status in ((401,) if strict else (201, 204)), request
 
+    ann.put("/queues/%2F/long", {"arguments": {**to_topics, "x-dead-letter-routing-key": "ann" * 100}}, expect=400)
+
     # A permitted key replaces those in CC and BCC.
     ann.put("/queues/%2F/own", {"arguments": {**to_topics, "x-dead-letter-routing-key": "ann", "x-message-ttl": 0}})
     for name in "ann", "bob":
@@ -80,6 +82,26 @@ def check_links(admin, ann, strict):
                 expect=400 if strict else 201)
 
 
+def check_foreign_upstreams(admin, ann, strict):
+    def set_of(**entry):
+        return "PUT", "/parameters/federation-upstream-set/%2F/set", {"value": [{"upstream": "own"}, entry]}
+
+    def policy(key, name):
+        return "PUT", "/policies/%2F/federate", {"pattern": "^nothing", "definition": {"federation-" + key: name}}
+
+    admin.put("/parameters/federation-upstream-set/%2F/theirs", {"value": [{"upstream": "own", "uri": URI + "/payroll"}]})
+    for request in (set_of(upstream="keyfile", queue="payroll"), policy("upstream", "keyfile"), policy("upstream-pattern", "^key"),
+                    policy("upstream-set", "all"), policy("upstream-set", "theirs")):
+        assert ann(*request).status in ((400,) if strict else (201, 204)), request
+    for request in set_of(upstream="keyfile", uri=URI), policy("upstream", "own"), policy("upstream-set", "set"):
+        assert ann(*request).status < 300, request
+
+    # The set is older than the upstream that it names.
+    assert ann(*set_of(upstream="later")).status < 300
+    admin.put(UPSTREAM + "later", {"value": {"uri": URI}})
+    assert ann(*policy("upstream-set", "set")).status == (400 if strict else 204)
+
+
 @pytest.mark.parametrize("strict", [False, True])
 def test_strict_permissions(strict):
     """strict_permissions closes the detours that RabbitMQ leaves open; half messages are protected without it"""
@@ -87,6 +109,7 @@ def test_strict_permissions(strict):
         admin, ann = Api(cluster.nodes[0]), make_user(cluster.nodes[0], "ann", "policymaker")
         check_forwarding(admin, ann, strict)
         check_links(admin, ann, strict)
+        check_foreign_upstreams(admin, ann, strict)
         ann.put("/global-parameters/colour", {"value": 1}, expect=401 if strict else 201)
         admin.put("/permissions/%2F/ann", {"configure": ".*", "write": ".*", "read": "^ann"}, expect=204)
         for key in "x-half-check-queue", "x-half-dead-letter-exchange":
@@ -105,6 +128,25 @@ def test_deny_list_of_a_backend(monkeypatch):
         for tag, key, status in ("management", "", 401), ("management", "bob", 401), ("management", "ann", 201), ("administrator", "", 201):
             arguments = {"x-dead-letter-exchange": "amq.topic", **({"x-dead-letter-routing-key": key} if key else {})}
             Api(cluster.nodes[0], tag, "secret").put(f"/queues/%2F/{tag}{key}", {"arguments": arguments}, expect=status)
+
+
+def test_federation_from_a_strict_upstream():
+    """Two clusters of one name each get every message, although a backend checks the topics of their links' user"""
+    judge, name = Judge(), {"cluster.name": "shop"}
+    judge.rules = dict.fromkeys(("/user", "/vhost", "/resource", "/topic"), lambda form: "allow")
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings(strict_permissions="true")) as source, \
+            kit.cluster(nodes=1, settings=name) as first, kit.cluster(nodes=1, settings=name) as second:
+        node, shops = source.nodes[0], [Api(first.nodes[0]), Api(second.nodes[0])]
+        for shop in shops:
+            shop.put("/queues/%2F/q", {})
+            shop.post("/bindings/%2F/e/amq.topic/q/q", {"routing_key": "#"}, expect=201)
+            shop.put(UPSTREAM + "source", {"value": {"uri": f"amqp://link:secret@{node.host}:{node.amqp_port}"}})
+            shop.put("/policies/%2F/p", {"pattern": "^amq.topic$", "definition": {"federation-upstream": "source"}})
+            kit.wait_for("the link", lambda: [link["status"] for link in shop.get("/federation-links")] == ["running"])
+        assert len(Api(node).get("/queues")) == 2, "the clusters share a queue"
+        kit.wait_for("the bindings", lambda: len(Api(node).get("/exchanges/%2F/amq.topic/bindings/source")) >= 2)
+        publish(Api(node), "amq.topic", "price")
+        kit.wait_for("both copies", lambda: all(shop.get("/queues/%2F/q")["messages"] for shop in shops))
 
 
 @pytest.mark.parametrize("reconnects", [False, True])

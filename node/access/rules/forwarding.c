@@ -1,5 +1,6 @@
 #include "node/access/rules/forwarding.h"
 
+#include "base/split.h"
 #include "node/access/rules/access_internal.h"
 
 static enum rule_result refuse(struct principal *p, struct slice exchange, const char *lacking, struct refusal *refusal)
@@ -27,15 +28,24 @@ static enum rule_result check_all_keys(struct principal *p, struct slice exchang
     return access_check_topic_by_name(p, AUTH_WRITE, exchange, slice_str(""), refusal);
 }
 
+/* Returns true if the exchange is a topic exchange, or is likely to be declared as one later. */
+static bool may_have_topics(const struct principal *p, struct slice exchange)
+{
+    /* An internal user's topic permission names this very exchange. */
+    if (p->identity.authz == AUTH_BACKEND_INTERNAL) return true;
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
+    if (x) return slice_is(x->type, "topic");
+    /* A federation link claims its queue with an alternate exchange that is never declared. If that were refused, two
+     * clusters of the same name would share the queue, and each would miss messages. */
+    return !split_prefix(&exchange, "federation: ");
+}
+
 enum rule_result forwarding_check_topics(struct principal *p, struct slice exchange, struct slice routing_key,
                                          struct refusal *refusal)
 {
     if (!p->settings->strict_permissions || !exchange.size || !access_has_topic_permissions(p, exchange))
         return RULE_DONE;
-    /* An exchange that is missing may be declared as a topic exchange later. So may one for which the user has a
-     * topic permission. */
-    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), exchange);
-    if (x && !slice_is(x->type, "topic") && p->identity.authz != AUTH_BACKEND_INTERNAL) return RULE_DONE;
+    if (!may_have_topics(p, exchange)) return RULE_DONE;
     if (!routing_key.data) return check_all_keys(p, exchange, refusal);
     return access_check_topic_by_name(p, AUTH_WRITE, exchange, routing_key, refusal);
 }

@@ -119,12 +119,39 @@ static bool check_upstream(struct request *r, struct slice vhost, const json_t *
     return check_end(r, &source, why);
 }
 
+static bool refuse_foreign_uri(const struct request *r, struct slice upstream, struct refusal *why)
+{
+    snprintf(why->text, sizeof why->text,
+             "Validation failed\n\nwith strict_permissions, user \"%s\" cannot use another user's URI for upstream "
+             "\"%.*s\"\n",
+             r->caller.user, (int)upstream.size, (const char *)upstream.data);
+    why->code = 400;
+    return false;
+}
+
+/* Whoever federates from an upstream uses the password or the key file in its URI. */
+static bool check_upstream_owner(struct request *r, struct slice vhost, struct slice upstream, struct refusal *why)
+{
+    if (!delegation_is_strict(r) || !upstream.data) return true;
+    json_t *stored =
+        item_get(r->http, (struct item_name){REGISTRY_PARAMETER, vhost, slice_str("federation-upstream"), upstream});
+    bool allowed = !stored || delegation_shows_secrets(r, link_owner(stored));
+    json_decref(stored);
+    return allowed || refuse_foreign_uri(r, upstream, why);
+}
+
+static bool check_set_entry(struct request *r, struct slice vhost, const json_t *entry, struct refusal *why)
+{
+    if (json_object_get(entry, "uri")) return check_upstream(r, vhost, entry, why);
+    return check_upstream_owner(r, vhost, json_text(entry, "upstream"), why);
+}
+
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why)
 {
     if (r->trusted || !link_is_component(name.name)) return true;
     if (slice_is(name.name, "shovel")) return check_shovel(r, value, why);
     for (size_t i = 0; i < json_array_size(value); i++)
-        if (!check_upstream(r, name.vhost, json_array_get(value, i), why)) return false;
+        if (!check_set_entry(r, name.vhost, json_array_get(value, i), why)) return false;
     return check_upstream(r, name.vhost, value, why);
 }
 
@@ -279,6 +306,8 @@ struct upstream_search {
     struct slice owner;
     struct refusal *why;
     bool refused;
+    struct buf with_stored_uri;  /* Counted names of the upstreams whose URI no set replaces. */
+    struct buf with_foreign_uri; /* The same for those whose URI another user's set replaces. */
 };
 
 static bool is_local(const json_t *uris)
@@ -298,7 +327,9 @@ static bool is_local(const json_t *uris)
 static void refuse_if_foreign(void *arg, const char *name, const json_t *value, const json_t *overrides)
 {
     struct upstream_search *search = arg;
-    (void)overrides;
+    if (!json_object_get(overrides, "uri")) buf_put_counted(&search->with_stored_uri, slice_str(name));
+    else if (!slice_equal(link_owner(overrides), search->owner))
+        buf_put_counted(&search->with_foreign_uri, slice_str(name));
     if (slice_equal(link_owner(value), search->owner) || !is_local(json_object_get(value, "uri"))) return;
     snprintf(search->why->text, sizeof search->why->text,
              "Validation failed\n\nupstream \"%s\" has a local address and does not belong to user \"%s\"\n", name,
@@ -326,7 +357,15 @@ static bool check_named_upstreams(struct request *r, struct slice vhost, const j
     struct upstream_search search = {vhost, json_object_get(policy, "definition"), r->caller.user, caller_link_owner(r),
                                      why};
     shard_call_any(node_shard(r->http->params.node, 0), find_foreign_upstreams, &search);
-    return !search.refused;
+    bool allowed = !search.refused;
+    struct reader names = reader_of(buf_slice(&search.with_foreign_uri));
+    if (allowed && reader_left(&names) && delegation_is_strict(r))
+        allowed = refuse_foreign_uri(r, reader_counted(&names), why);
+    for (names = reader_of(buf_slice(&search.with_stored_uri)); allowed && reader_left(&names);)
+        allowed = check_upstream_owner(r, vhost, reader_counted(&names), why);
+    buf_close(&search.with_stored_uri);
+    buf_close(&search.with_foreign_uri);
+    return allowed;
 }
 
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)

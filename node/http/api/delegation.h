@@ -30,7 +30,7 @@ json_t *delegation_own_link(struct item_name name, json_t *value, struct slice o
 /* Checks a policy that sends messages elsewhere (dead letters, an alternate exchange, status checks of half messages) or
  * brings them in (federation). The caller needs write permission where the messages go, and read permission where they
  * come from, on all names that the policy's pattern can match. It may not federate from another user's
- * local upstream. Administrators pass: their policies
+ * local upstream, or with strict_permissions from any URI of another user. Administrators pass: their policies
  * span all tenants. Returns false and fills `why` otherwise. */
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why);
 
