@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import signal
+import threading
 import time
 
 import pytest
@@ -15,7 +16,7 @@ import mqtt_kit
 import stomp_kit
 from http_api import Api
 from ports import free_base_port
-from protocol_clients import PROTOCOLS, Amqp10, Stream
+from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Stream
 from test_many_queues import cpu_seconds
 
 OBSERVATION = 1.0   # seconds for which a test watches that something does not happen
@@ -60,8 +61,12 @@ def set_policy(node, queue, definition):
     Api(node).put("/policies/%2F/test", {"pattern": f"^{queue}$", "definition": definition})
 
 
+def set_watermark(node, mebibytes):
+    node.change("PUT", "/api/this-node/limits", body={"vm_memory_high_watermark": {"absolute": int(mebibytes) << 20}})
+
+
 def set_alarm(node, is_on):
-    node.change("PUT", "/api/this-node/limits", body={"vm_memory_high_watermark": {"absolute": 1 << (20 if is_on else 40)}})
+    set_watermark(node, 1 if is_on else 1 << 20)
     kit.wait_for("the alarm changes", lambda: node.get_json("/api/nodes")[0]["mem_alarm"] == is_on)
 
 
@@ -104,6 +109,74 @@ def test_alarm(protocol):
         for publish in publishes:
             publish.result(kit.PATIENCE)
         wait_for_messages(node, "target", 2 * count)
+
+
+@for_each(PROTOCOLS)
+def test_idle_buffers(protocol):
+    """A memory alarm frees the buffers that earlier large messages have left with their connections"""
+    with serving(protocol) as (_, node):
+        clients = [protocol(node) for _ in range(12)]
+        before = node.process.resident_mib()
+        for client in clients:
+            client.publish(bytes(3500000))
+        set_alarm(node, True)
+        kit.wait_for("the memory is free", lambda: node.process.resident_mib() - before < kit.mebibytes(30))
+
+
+class PausingSocket:
+    """Sends `allowance` bytes, and the rest once `resume` is set."""
+
+    def __init__(self, socket, allowance, resume):
+        self.socket, self.allowance, self.resume = socket, allowance, resume
+
+    def __getattr__(self, name):
+        return getattr(self.socket, name)
+
+    def send(self, data, *flags):
+        if not self.allowance:
+            self.resume.wait(3 * kit.PATIENCE)
+            return self.socket.send(data, *flags)
+        sent = self.socket.send(data[:self.allowance], *flags)
+        self.allowance -= sent
+        return sent
+
+    def sendall(self, data):
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self.send(rest):]
+
+
+@pytest.mark.long
+@for_each(PROTOCOLS)
+def test_unfinished_messages(protocol):
+    """The publishers of the largest partial messages are closed if that ends a memory alarm, and only then; the others finish"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    sockets, name = [], "_socket" if protocol is Amqp091 else "socket"
+    sizes, resume = [1 << 20] * 2 + [12 << 20] * 6, threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(len(sizes)) as pool, \
+            serving(protocol, shards=2, **{"stream.frame_max": 16 << 20, "stomp.max_frame_size": 16 << 20}) as (_, node):
+        clients = [protocol(node) for _ in sizes]
+        for client, size in zip(clients, sizes):
+            client.publish(b"before")
+            sockets.append(PausingSocket(getattr(client.connection, name), size - 1000, resume))
+            setattr(client.connection, name, sockets[-1])
+        publishes = [pool.submit(client.publish, bytes(size)) for client, size in zip(clients, sizes)]
+        try:
+            kit.wait_for("partial messages", lambda: not any(socket.allowance for socket in sockets))
+            observe(node)
+            set_alarm(node, True)
+            time.sleep(7 + OBSERVATION)
+            assert "closing_publishers" not in kit.read_log(node)
+            set_watermark(node, node.process.resident_mib() + 2)    # The alarm ends 32 MiB below it.
+            kit.wait_for("the alarm ends", lambda: not node.get_json("/api/nodes")[0]["mem_alarm"])
+            set_alarm(node, False)
+        finally:
+            resume.set()
+        closed = [size for size, publish in zip(sizes, publishes) if publish.exception(kit.PATIENCE)]
+        assert closed == [12 << 20] * 3
+        wait_for_messages(node, "target", 2 * len(sizes) - 3)
+        kit.wait_for("the reasons", lambda: kit.read_log(node).count("unfinished messages keep the memory alarm on") == 3)
 
 
 @for_each(PROTOCOLS)

@@ -58,6 +58,11 @@ static void confirm(struct session *session, uint16_t channel, uint64_t tag, boo
 
 /* --- Lifecycle --- */
 
+static size_t unfinished_bytes(const struct conn *conn)
+{
+    return conn->blocked ? stomp_of(&conn->session)->transactions.bytes : 0;
+}
+
 static void destroy(struct conn *conn)
 {
     struct stomp_session *s = stomp_of(&conn->session);
@@ -82,6 +87,7 @@ static const struct conn_protocol protocol = {
     .time_out = time_out,
     .step = stomp_step,
     .skim = stomp_skim,
+    .unfinished_bytes = unfinished_bytes,
     .release = stomp_release,
     .trim = trim,
     .trim_ms = TRIM_INTERVAL_MS,

@@ -138,10 +138,18 @@ static void queues_deleted(struct session *s)
     stream_report_deletions(stream_of(s));
 }
 
+static void trim(struct conn *conn)
+{
+    struct stream_session *s = stream_of(&conn->session);
+    if (!s->entries.size) buf_close(&s->entries);
+}
+
 static void end(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)
 {
     (void)reply_code;
     stream_of(session)->conn.now_ms = now_ms;
+    /* A blocked publisher is told why, but its reply could not be read. */
+    if (conn_of(session)->memory_is_low) stream_fail(stream_of(session), STREAM_INTERNAL_ERROR, text);
     stream_drop(stream_of(session), text);
 }
 
@@ -178,6 +186,7 @@ const struct conn_protocol stream_protocol = {
     .written = written,
     .drained = drained,
     .heartbeat = {heartbeat, sizeof heartbeat},
+    .trim = trim,
     .trim_ms = STREAM_TRIM_MS,
     .reads_in_place = true,
     .session.wants_deliveries = wants_deliveries,

@@ -4,6 +4,7 @@
 #include "base/circular.h"
 #include "node/queue/machine/port_table.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/port_trim.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -233,6 +234,16 @@ static void finish_chunk(struct port *p)
     p->writer_open = p->patient = false;
     port_end_batch(p);
     send_chunk(p, chunk_writer_finish(&p->writer, p->received));
+}
+
+void ports_trim(struct broker *b)
+{
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        LIST_FOR(&b->ports->of_group[group], link) {
+            struct port *p = LIST_ITEM(link, struct port, group_link);
+            if (!p->writer_open) chunk_writer_close(&p->writer);
+        }
+    }
 }
 
 void port_send_now(struct port *p)

@@ -67,11 +67,12 @@ uint64_t resident_bytes(void)
     return resident * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-static bool memory_is_low(const struct shard *s, bool was_low)
+uint64_t alarm_memory_excess(const struct shard *s, bool was_low)
 {
     uint64_t limit = node_limit_any(s->node, NODE_LIMIT_MEMORY);
     uint64_t clear = limit > CLEAR_BYTES ? limit - CLEAR_BYTES : 0;
-    return limit && resident_bytes() > (was_low ? clear : limit);
+    uint64_t used = limit ? resident_bytes() : 0, allowed = was_low ? clear : limit;
+    return used > allowed ? used - allowed : 0;
 }
 
 static const char *reason_of(uint8_t bits)
@@ -177,7 +178,7 @@ void alarm_look(struct shard *s)
     atomic_store(&s->alarm_hurried, false);
     uint8_t own = s->settings->node & 63, before = s->alarms[own];
     uint8_t now = (uint8_t)((disk_is_low(s, before & ALARM_DISK) ? ALARM_DISK : 0) |
-                            (memory_is_low(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));
+                            (alarm_memory_excess(s, before & ALARM_MEMORY) ? ALARM_MEMORY : 0));
     uint8_t bound = s->disk_bounds[own];
     bool moved = bound != s->disk_bound_told;
     s->disk_bound_told = bound;

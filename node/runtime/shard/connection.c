@@ -8,6 +8,7 @@
 
 #include "base/moments.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/events.h"
 
 struct connection {
@@ -486,6 +487,18 @@ void connections_block(struct shard *s, const char *reason)
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing || !c->session) continue;
         block(c, reason);
+        touch(c);
+    }
+}
+
+void connections_shed(struct shard *s, bool (*chooses)(void *arg, size_t bytes), void *arg)
+{
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->closing || !c->session || session_state(c->session) != SESSION_OPEN) continue;
+        if (!chooses(arg, conn_unfinished_bytes(conn_of(c->session)))) continue;
+        session_close(c->session, 320, "unfinished messages keep the memory alarm on; reconnect and publish them again",
+                      shard_now_ms(s));
         touch(c);
     }
 }

@@ -14,6 +14,7 @@
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/shard.h"
+#include "node/runtime/shard/shed.h"
 #include "replication/link/link.h"
 #include "replication/sys/fs_counted.h"
 #include "replication/sys/throttle.h"
@@ -128,6 +129,7 @@ struct shard {
     struct reserve reserve;
     struct freeing freeing;
     struct thrift thrift;
+    struct shed shed;
     uint8_t alarms[64];       /* by node */
     uint8_t disk_bounds[64];  /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */
     uint8_t disk_bound_told;  /* of this node, to the others */
@@ -221,6 +223,8 @@ void room_look(struct shard *s, const struct disk_room *room);
 
 /* alarm.c */
 uint64_t resident_bytes(void); /* of this process; 0: unknown */
+/* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
+uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first); /* a log has found no room: shard 0 looks at once */
 void alarm_look(struct shard *s); /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits); /* told by a sibling */

@@ -1,5 +1,6 @@
 /* Memory that a burst has left free goes back to the system soon after it. The allocator would keep it for the next one: it
  * gives back only what lies at the end of its heaps. */
+#include "node/queue/port/port_trim.h"
 #include "node/runtime/shard/shard_internal.h"
 
 enum {
@@ -35,6 +36,7 @@ void thrift_second(struct shard *s)
     bool has_alarm = shard_alarms(s, s->settings->node) & ALARM_MEMORY;
     if (has_alarm) {
         engine_release_memory(s->engine);
+        ports_trim(shard_broker(s));
         mem_trim_own_arena();
     }
     if (s->id != 0 || t->running || s->phase != SHARD_RUNNING) return;

@@ -184,6 +184,7 @@ static void io_second(void *self)
     membership_second(self);
     spread_second(self);
     thrift_second(self);
+    shed_second(self);
 }
 
 static void io_sessions(void *self)

@@ -9,6 +9,27 @@ static void release(struct conn *conn)
     s->borrower = NULL;
 }
 
+static size_t unfinished_bytes(const struct conn *conn)
+{
+    const struct channel *ch;
+    size_t bytes = 0;
+    for (uint64_t at = 0; (ch = session_walk_channels(amqp_of(&conn->session), &at));) {
+        if (ch->publishing.state == CONTENT_BODY) bytes += ch->publishing.properties.size + ch->publishing.body.size;
+        if (conn->blocked) bytes += ch->tx.bytes;
+    }
+    return bytes;
+}
+
+/* The part of a large body that has not arrived can take memory too, because of huge pages. */
+static void trim(struct conn *conn)
+{
+    const struct channel *ch;
+    for (uint64_t at = 0; conn->memory_is_low && (ch = session_walk_channels(amqp_of(&conn->session), &at));) {
+        const struct publishing *p = &ch->publishing;
+        if (p->large) mem_discard(p->large->data + CHUNK_SPACE + p->body.size, p->body_size - p->body.size);
+    }
+}
+
 static void destroy(struct conn *conn)
 {
     struct amqp_session *s = amqp_of(&conn->session);
@@ -148,11 +169,13 @@ const struct conn_protocol amqp_protocol = {
     .time_out = time_out,
     .step = amqp_session_step,
     .skim = amqp_session_skim,
+    .unfinished_bytes = unfinished_bytes,
     .release = release,
     .put_body = put_body,
     .drained = amqp_session_drained,
     .alarm_changed = amqp_session_alarm_changed,
     .heartbeat = {heartbeat, sizeof heartbeat},
+    .trim = trim,
     .trim_ms = SESSION_IDLE_MS,
     .reads_in_place = true,
     .session.reads_large = reads_large,

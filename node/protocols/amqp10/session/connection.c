@@ -111,6 +111,12 @@ static void alarm_changed(struct conn *conn)
     LIST_FOR(&c->turns, turn) amqp10_session_adjust_window(amqp10_session_at(turn));
 }
 
+static size_t unfinished_bytes(const struct conn *conn)
+{
+    const struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    return c->partial_bytes + (c->blocked_by_alarm ? c->transaction_bytes : 0);
+}
+
 static bool is_holding(const struct session *session, uint16_t channel)
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
@@ -140,6 +146,7 @@ const struct conn_protocol amqp10_protocol = {
     .time_out = time_out,
     .step = amqp10_step,
     .skim = amqp10_skim,
+    .unfinished_bytes = unfinished_bytes,
     .release = amqp10_release,
     .alarm_changed = alarm_changed,
     .trim = free_scratch,

@@ -106,7 +106,10 @@ uint64_t session_deadline_ms(const struct session *s)
 
 static void trim(struct conn *c)
 {
-    if (!c->input.bytes.size) buf_close(&c->input.bytes);
+    struct buf *input = &c->input.bytes;
+    if (!input->size) buf_close(input);
+    /* An earlier, larger message may have filled the rest of the buffer. */
+    else if (c->memory_is_low) mem_discard(input->data + input->size, input->capacity - input->size);
     if (!conn_output_size(c)) conn_output_close(c);
     if (conn_protocol_of(c)->trim) conn_protocol_of(c)->trim(c);
     c->trim_at_ms = 0;

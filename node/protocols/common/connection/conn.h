@@ -66,6 +66,8 @@ struct conn_protocol {
     bool (*skim)(struct conn *c, struct fifo *input);
     /* Frames the next piece of a body from conn_put_body(), and returns how many of its bytes that took. */
     size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body);
+    /* Returns the bytes that were taken from the input for partial messages and, while blocked, for transactions. */
+    size_t (*unfinished_bytes)(const struct conn *c);
     void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
     void (*written)(struct conn *c);
     void (*alarm_changed)(struct conn *c);
@@ -163,6 +165,9 @@ static inline bool conn_blocks_publish(struct conn *c)
     if (c->alarm) c->blocked = true;
     return c->alarm != NULL;
 }
+
+/* Returns the size of what has been received but cannot be published during an alarm. Closing frees it. */
+size_t conn_unfinished_bytes(const struct conn *c);
 
 /* --- Output --- */
 

@@ -133,10 +133,17 @@ void session_block(struct session *s, const char *reason)
     struct conn *c = conn_of(s);
     c->alarm = reason;
     c->memory_is_low = reason && strstr(reason, "memory");
+    if (c->memory_is_low) c->trim_at_ms = c->now_ms;
     if (c->blocked && c->phase <= CONN_RUNNING) c->has_work = true; /* The next step decides again. */
     if (!reason) c->stalled = session_has_backlog(s);
     c->blocked = false;
     if (conn_protocol_of(c)->alarm_changed) conn_protocol_of(c)->alarm_changed(c);
+}
+
+size_t conn_unfinished_bytes(const struct conn *c)
+{
+    const struct conn_protocol *protocol = conn_protocol_of(c);
+    return c->input.bytes.size + c->left_with_caller + (protocol->unfinished_bytes ? protocol->unfinished_bytes(c) : 0);
 }
 
 void session_hang_up(struct session *s)
