@@ -2,15 +2,16 @@
 
 import contextlib
 import signal
+import time
 
 import pytest
 
 import kit
 import mqtt_codec as codec
 from http_api import Api
-from mqtt_kit import PERSISTENT, check_nothing_more, logged_in, mqtt_cluster, ping, send
+from mqtt_kit import PERSISTENT, check_nothing_more, end_of, logged_in, mqtt_cluster, ping, send
 
-NO_SUBSCRIPTION, INVALID_FILTER, QUOTA_EXCEEDED = 0x11, 0x8F, 0x97
+NO_SUBSCRIPTION, KEEP_ALIVE_TIMEOUT, INVALID_FILTER, QUOTA_EXCEEDED = 0x11, 0x8D, 0x8F, 0x97
 
 
 def retain(client, prefix, count, payload=b"old", qos=1):
@@ -146,7 +147,101 @@ def test_while_subscribing():
                 node.process.send(signal.SIGSTOP)
                 frozen.callback(node.process.send, signal.SIGCONT)
             client.write(filters_packet(codec.SUBSCRIBE, ["other"]))
+            send(client, 1, "other", b"behind")
             assert ping(client) == [] and ping(client) == [], "the packets before PINGRESP"
             client.acknowledge(codec.PUBACK, first.id)
             assert [client.receive().topic for _ in range(2)] == topics[1:], "the deliveries"
         assert list(client.wait_for(codec.SUBACK).codes) == [0], "SUBACK"
+        assert client.receive().payload == b"behind", "the message that has waited behind SUBSCRIBE"
+
+
+@pytest.mark.parametrize("web", [False, True])
+def test_close_while_subscribing(web):
+    """A message behind a SUBSCRIBE is published even if the client closes its socket at once"""
+    with mqtt_cluster() as cluster:
+        watcher = logged_in(cluster.nodes[0])
+        watcher.subscribe("last")
+        for goodbye in (b"", codec.packet(codec.DISCONNECT)):
+            client = logged_in(cluster.nodes[0], web=web)
+            message = codec.publish(client.version, codec.Packet(codec.PUBLISH, topic="last", payload=b"words"))
+            client.write(filters_packet(codec.SUBSCRIBE, ["other"]) + message + goodbye)
+            client.socket.close()
+            assert watcher.receive().payload == b"words", "the message"
+
+
+def test_full_queue():
+    """A retained message waits for the older ones that a full queue has not taken yet"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        Api(node).put("/policies/%2F/short", {"pattern": "^mqtt-", "definition": {"max-length": 1, "overflow": "reject-publish"}})
+        publisher, client = logged_in(node), logged_in(node, receive_maximum=1)
+        client.subscribe("counter")
+        for value in range(1, 6):
+            publisher.publish("counter", b"%d" % value, retain=True)
+        client.subscribe("counter")
+        assert [int(client.receive().payload) for _ in range(6)] == [1, 2, 3, 4, 5, 5], "the values"
+
+
+def test_paused_queue():
+    """A retained message waits for the older ones in a queue that does not deliver"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        publisher, client = logged_in(node), logged_in(node, "panel")
+        client.subscribe("counter")
+        Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "pause"}, expect=204)
+        for value in range(1, 4):
+            publisher.publish("counter", b"%d" % value, retain=True)
+        client.subscribe("counter")
+        until = time.monotonic() + 2     # The connection checks its queue every second.
+        while time.monotonic() < until:
+            client.publish("elsewhere", b"busy", retain=True)
+            assert ping(client) == [], "the packets during the pause"
+        Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "resume"}, expect=204)
+        assert [int(client.receive().payload) for _ in range(4)] == [1, 2, 3, 3], "the values"
+
+
+def test_silence_while_waiting():
+    """The keep-alive of a client expires while its retained messages wait for a paused queue"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        publisher, client = logged_in(node), logged_in(node, "panel", keep_alive=2)
+        client.subscribe("counter")
+        Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "pause"}, expect=204)
+        publisher.publish("counter", b"1", retain=True)
+        client.subscribe("counter")
+        assert end_of(client) == KEEP_ALIVE_TIMEOUT, "the reason"
+
+
+def test_vanished_backlog():
+    """A live message that takes the position of a purged one is not followed by an older retained message"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        publisher, client = logged_in(node), logged_in(node, "panel", receive_maximum=1)
+        topics = retain(publisher, "t", 2)
+        client.subscribe("noise")
+        for _ in range(5):
+            publisher.publish("noise", b"noise")
+        client.subscribe("t/#")
+        Api(node).delete("/queues/%2F/mqtt-subscription-panelqos1/contents")
+        publisher.publish(topics[0], b"new")
+        received = [(one.topic, one.payload) for one in (client.receive() for _ in range(3))]
+        assert received == [("noise", b"noise"), (topics[0], b"new"), (topics[1], b"old")], "the messages"
+
+
+def test_failover():
+    """Retained messages continue when a node fails between two pages, and a replica that was frozen serves no old ones"""
+    with mqtt_cluster(3, {"cluster.groups": 1}) as cluster:
+        logged_in(cluster.nodes[0], "probe", **PERSISTENT).subscribe("nothing")
+        name = kit.queue_facts(cluster.nodes[0], "mqtt-subscription-probeqos1")["leader"]
+        leader = next(node for node in cluster.nodes if node.name == name)
+        follower = kit.others(cluster, leader)[0]
+        publisher, client = logged_in(leader), logged_in(follower, receive_maximum=5)
+        retain(publisher, "t", 300)
+        with contextlib.ExitStack() as frozen:
+            follower.process.send(signal.SIGSTOP)
+            frozen.callback(follower.process.send, signal.SIGCONT)
+            topics = retain(publisher, "t", 300, b"new" * 300)
+            client.write(filters_packet(codec.SUBSCRIBE, ["t/#"], 1))
+        client.wait_for(codec.SUBACK)
+        kit.kill(leader)
+        assert [one.topic for one in (client.receive() for _ in topics) if one.payload != b"old"] == topics, "the topics"

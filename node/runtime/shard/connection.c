@@ -161,6 +161,7 @@ static void on_ended(void *self, const struct err *err)
 {
     struct connection *c = self;
     c->ended = true;
+    if (c->session) session_hang_up(c->session);
     if (err && err->code == ERR_REFUSED && !c->session) refuse(c, err->text); /* a reset is how probes leave */
     touch(c);
 }

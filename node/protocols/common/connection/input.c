@@ -148,7 +148,10 @@ size_t conn_unfinished_bytes(const struct conn *c)
 
 void session_hang_up(struct session *s)
 {
-    conn_of(s)->hung_up = true;
+    struct conn *c = conn_of(s);
+    c->hung_up = true;
+    /* The protocol may have been reading on behind frames that wait. */
+    if (c->phase == CONN_RUNNING && fifo_rest(&c->input).size && !conn_protocol_of(c)->reads_in_place) conn_wake(c);
 }
 
 void session_abandon(struct session *s)

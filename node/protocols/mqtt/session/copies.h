@@ -15,7 +15,7 @@ struct copy_job {
     struct mqtt_subscription sub;  /* Its filter is in one block with this struct. */
     uint64_t serial;               /* Of its barrier; 0: it has not started. */
     uint64_t older;                /* The deliveries up to this position were queued before it was added. */
-    uint64_t position;             /* Its copies follow this delivery. */
+    uint64_t position;             /* Its copies follow this delivery; UINT64_MAX: that is not known yet. */
     struct buf sent, acknowledged; /* The last topics. */
     struct list unacknowledged;    /* struct sent_copy, from the oldest one without an acknowledgement on */
     uint32_t unacknowledged_count;
@@ -31,11 +31,13 @@ struct mqtt_copies {
     uint64_t barrier_serial;
     uint64_t clock_offset_ms; /* From the connection's time to that of the retained messages' group, modulo 2^64. */
     struct map_u64 delivered; /* By the hash of a topic: its last delivery from the queue. */
-    uint64_t passed;          /* The queue is not waited for up to this position. */
+    uint64_t awaited;         /* The barrier's number while earlier messages are on their way to the queue, or 0. */
+    uint64_t last_place;      /* In the queue, of the last delivery; 0: not known. */
+    uint64_t gap_at;          /* The first delivery before which queued messages may have vanished, or 0. */
     uint64_t idle_at;         /* The position at which the wait until `due_ms` began. */
 
     struct part page; /* Its unread part. Without a blob, there is none. */
-    bool awaits_page;
+    bool awaits_page, check_is_due, awaits_check;
     uint64_t due_ms; /* When the wait for the queue or for a page ends; 0: never. */
 };
 
@@ -67,8 +69,20 @@ void mqtt_copies_close(struct mqtt_session *s);
 enum mqtt_progress mqtt_copies_start(struct mqtt_session *s);
 /* Returns true while deliveries from the session's queue have to wait for copies. */
 bool mqtt_copies_are_due(const struct mqtt_session *s);
-/* Stops waiting for queued messages that do not arrive. Call it while the first job has started but is not due. */
+/* Sets the time for the next mqtt_copies_check_queue(). Call it while the first job has started but is not due. */
 void mqtt_copies_watch_queue(struct mqtt_session *s);
+/* If it is time, asks which messages the copies still have to wait for, and returns true. Until the reply,
+ * only pings and acknowledgements are handled. */
+bool mqtt_copies_check_queue(struct mqtt_session *s);
+/* Returns true until that reply. */
+static inline bool mqtt_copies_await_check(const struct mqtt_session *s)
+{
+    return s->copies && s->copies->awaits_check;
+}
+/* Takes that reply. */
+void mqtt_copies_take_check(struct mqtt_session *s, const struct backend_reply *reply);
+/* Notes a delivery from the session's queue that `sending.arrived` has just counted. */
+void mqtt_copies_note_arrival(struct mqtt_session *s, const struct session_delivery *d);
 /* Notes the next delivery from the session's queue, which is being sent as `m`. */
 void mqtt_copies_note_delivery(struct mqtt_session *s, const struct session_delivery *d, const struct mqtt_message *m);
 /* Returns true if the client may have been sent a newer value for the copy's topic. */

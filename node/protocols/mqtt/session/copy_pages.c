@@ -49,11 +49,10 @@ void mqtt_copies_drop_page(struct mqtt_session *s)
 void mqtt_copies_time_out(struct mqtt_session *s)
 {
     struct mqtt_copies *c = s->copies;
-    const struct copy_job *job = mqtt_copies_first(s);
     c->due_ms = 0;
     if (c->awaits_page)
         mqtt_fail(s, MQTT_UNAVAILABLE, "no replica could read the retained messages for %d ms", MQTT_PAGE_TIMEOUT_MS);
-    else if (job && c->idle_at == s->sending.arrived) c->passed = job->position;
+    else c->check_is_due = true;
     mqtt_send_waiting(s);
 }
 
@@ -105,6 +104,7 @@ bool mqtt_copies_send(struct mqtt_session *s)
     struct mqtt_copies *c = s->copies;
     if (!c || s->conn.phase != CONN_RUNNING) return false;
     bool were_due = mqtt_copies_are_due(s);
+    mqtt_copies_check_queue(s);
     while (!c->awaits_page && mqtt_copies_are_due(s) && mqtt_may_send(s)) {
         if (!c->page.blob) request_page(s);
         else if (!take_item(s)) break;
@@ -113,7 +113,7 @@ bool mqtt_copies_send(struct mqtt_session *s)
     if (mqtt_copies_are_due(s)) return false;
     const struct copy_job *job = mqtt_copies_first(s);
     if (job && job->serial) mqtt_copies_watch_queue(s);
-    if (!job && list_empty(&c->finishing)) {
+    if (!job && list_empty(&c->finishing) && !c->awaits_check) {
         mqtt_flights_release_copies(s);
         mqtt_copies_close(s);
     }

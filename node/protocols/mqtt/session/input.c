@@ -1,5 +1,5 @@
 /* From the client's bytes to the handlers of packets. */
-#include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/copies.h"
 
 static enum mqtt_progress on_pingreq(struct mqtt_session *s, const struct mqtt_packet *p)
 {
@@ -76,13 +76,14 @@ static enum conn_step overtake(struct mqtt_session *s, size_t blocked_size)
         }
         if (kept < at) memmove(input->data + kept, input->data + at, frame.size);
         kept += frame.size;
-        /* If the end of the connection were read now, such a packet would be lost. */
-        s->request.pauses_input |= s->request.batch && packets[frame.type].handler != mqtt_on_filters;
+        s->request.pauses_input |= frame.type == MQTT_DISCONNECT; /* Only the end of the connection can follow. */
     }
     if (kept < at) mqtt_list_cut(input, kept, at - kept);
     s->overtaken = kept - s->conn.input.taken;
     if (kept < at) return CONN_ADVANCED;
-    if (s->request.pauses_input) return CONN_WAITS;
+    /* A client that has hung up is kept for its waiting packets, but not for a lone SUBSCRIBE. */
+    bool has_packets = !s->request.batch || s->overtaken > blocked_size;
+    if (s->request.pauses_input || (s->conn.hung_up && has_packets)) return CONN_WAITS;
     return fifo_rest(&s->conn.input).size - blocked_size >= MQTT_OVERTAKEN_MAX ? CONN_WAITS : CONN_NEEDS_INPUT;
 }
 
@@ -95,12 +96,13 @@ enum conn_step mqtt_step(struct conn *conn, struct fifo *input)
         return CONN_ADVANCED;
     }
     bool waits = s->request.awaits_reply || s->request.retry_at_ms || s->principal.waiting;
-    bool changes_filters = s->request.batch && conn->phase == CONN_RUNNING;
-    if (waits && !changes_filters) return CONN_WAITS;
+    bool reads_on = (s->request.batch || mqtt_copies_await_check(s)) && conn->phase == CONN_RUNNING;
+    if (waits && !reads_on) return CONN_WAITS;
+    if (s->copies && mqtt_copies_check_queue(s)) return CONN_ADVANCED;
     if (!next_frame(s, &frame)) return CONN_NEEDS_INPUT;
     if (conn_output_is_full(conn)) return CONN_WAITS;
     enum mqtt_progress progress = waits ? MQTT_BLOCKED : handle(s, &frame);
-    if (progress == MQTT_BLOCKED) return conn->blocked || changes_filters ? overtake(s, frame.size) : CONN_WAITS;
+    if (progress == MQTT_BLOCKED) return conn->blocked || reads_on ? overtake(s, frame.size) : CONN_WAITS;
     if (progress == MQTT_AGAIN) return CONN_ADVANCED;
     mqtt_request_finish(s);
     conn->received_frames++;

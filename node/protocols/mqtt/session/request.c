@@ -1,5 +1,6 @@
 /* How the packet in hand waits for the rules, for the backend and for a time. */
 #include "node/protocols/mqtt/session/batch.h"
+#include "node/protocols/mqtt/session/copies.h"
 
 enum { IMMEDIATE_TRIES = 4, RETRY_MS = 100 };
 
@@ -58,7 +59,7 @@ uint64_t mqtt_queue_end(const struct mqtt_session *s)
 
 void mqtt_request_wake(struct mqtt_session *s)
 {
-    if (s->request.batch && s->conn.phase == CONN_RUNNING) s->conn.has_work = s->conn.stalled = true;
+    if (s->request.batch && s->conn.phase == CONN_RUNNING) conn_wake(&s->conn);
 }
 
 void mqtt_reply(struct session *session, uint16_t channel, const struct backend_reply *reply)
@@ -77,6 +78,10 @@ void mqtt_reply(struct session *session, uint16_t channel, const struct backend_
         mqtt_fail_soon(s, MQTT_ERROR,
                        "the binding of a subscription was refused; its queue or exchange may be deleted");
     if (channel != MQTT_CHANNEL || reply->ahead || !r->awaits_reply) return;
+    if (mqtt_copies_await_check(s)) {
+        mqtt_copies_take_check(s, reply);
+        return;
+    }
     r->arrived = s->sending.arrived;
     r->awaits_reply = false;
     r->reply = *reply;
