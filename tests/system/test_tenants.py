@@ -96,6 +96,16 @@ def check_foreign_upstreams(admin, ann, strict):
     for request in set_of(upstream="keyfile", uri=URI), policy("upstream", "own"), policy("upstream-set", "set"):
         assert ann(*request).status < 300, request
 
+    # A set's URI is out of use while its upstream is missing, so only the return of the upstream can be refused.
+    assert ann("DELETE", UPSTREAM + "own").status == 204
+    assert ann(*policy("upstream-set", "theirs")).status == 204
+    upstream = {"component": "federation-upstream", "name": "own", "value": {"uri": "amqp://127.0.0.1:1", "queue": "payroll"}}
+    ann.put(UPSTREAM + "own", upstream, expect=400 if strict else 201)
+    assert (ann("POST", "/definitions/%2F", {"parameters": [upstream]}).status == 400) == strict
+    admin.put("/parameters/federation-upstream-set/%2F/theirs", {"value": [{"upstream": "own"}]}, expect=204)
+    assert ann(*set_of(upstream="own", uri=URI)).status < 300
+    assert ann("PUT", UPSTREAM + "own", upstream).status < 300
+
     # The set is older than the upstream that it names.
     assert ann(*set_of(upstream="later")).status < 300
     admin.put(UPSTREAM + "later", {"value": {"uri": URI}})

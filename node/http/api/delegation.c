@@ -146,10 +146,30 @@ static bool check_set_entry(struct request *r, struct slice vhost, const json_t 
     return check_upstream_owner(r, vhost, json_text(entry, "upstream"), why);
 }
 
+/* If a set replaces an upstream's URI, the upstream still decides whether that URI is used, and what is read there. */
+static bool check_sets_of_upstream(struct request *r, struct item_name upstream, struct refusal *why)
+{
+    if (!delegation_is_strict(r)) return true;
+    json_t *parameters = items_list(r->http, REGISTRY_PARAMETER, upstream.vhost);
+    bool allowed = true;
+    for (size_t i = 0; i < json_array_size(parameters) && allowed; i++) {
+        const json_t *parameter = json_array_get(parameters, i), *set = json_object_get(parameter, "value");
+        if (!slice_is(json_text(parameter, "name"), "federation-upstream-set")) continue;
+        for (size_t k = 0; k < json_array_size(set) && allowed; k++) {
+            const json_t *entry = json_array_get(set, k);
+            if (json_object_get(entry, "uri") && slice_equal(json_text(entry, "upstream"), upstream.detail))
+                allowed = delegation_shows_secrets(r, link_owner(entry));
+        }
+    }
+    json_decref(parameters);
+    return allowed || refuse_foreign_uri(r, upstream.detail, why);
+}
+
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why)
 {
     if (r->trusted || !link_is_component(name.name)) return true;
     if (slice_is(name.name, "shovel")) return check_shovel(r, value, why);
+    if (slice_is(name.name, "federation-upstream") && !check_sets_of_upstream(r, name, why)) return false;
     for (size_t i = 0; i < json_array_size(value); i++)
         if (!check_set_entry(r, name.vhost, json_array_get(value, i), why)) return false;
     return check_upstream(r, name.vhost, value, why);
