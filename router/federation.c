@@ -1,5 +1,6 @@
 #include "router/federation.h"
 
+#include "base/split.h"
 #include "base/field_table.h"
 #include "router/topology_internal.h"
 
@@ -56,4 +57,9 @@ bool federation_forwards(struct slice arguments, struct slice headers)
     struct federation_site downstream = {text_of(arguments, "x-downstream-name"), text_of(arguments, "x-downstream-id"),
                                          text_of(arguments, "x-downstream-vhost")};
     return federation_may_travel(headers, hops.integer, &downstream);
+}
+
+bool federation_restores_origin(struct slice queue)
+{
+    return split_prefix(&queue, TOPOLOGY_MQTT_QUEUE_PREFIX) || split_prefix(&queue, TOPOLOGY_MQTT_SHARE_PREFIX);
 }

@@ -23,5 +23,8 @@ bool federation_mark_is_of(struct slice mark, const struct federation_site *site
 size_t federation_hops(struct slice headers);
 /* The rule alone. */
 bool federation_may_travel(struct slice headers, int64_t hops_max, const struct federation_site *downstream);
+/* Returns whether messages that queue federation brings to this queue get their original exchange and routing key back.
+ * That holds for the queues of MQTT subscriptions. */
+bool federation_restores_origin(struct slice queue);
 
 #endif

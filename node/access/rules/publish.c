@@ -266,6 +266,7 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     plan->properties = (struct buf){0};
     if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
     if (plan->half.verb) publish_half_route(p, request, plan);
+    else if (headers.size) publish_restore_origin(p, request, &plan->message.publish);
     return RULE_DONE;
 }
 

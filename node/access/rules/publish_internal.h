@@ -31,6 +31,12 @@ enum rule_result publish_check_properties(const struct principal *p, const struc
 /* Gives the planned message the properties that consumers see: without BCC, and with the real reply-to address. */
 void publish_rewrite_properties(const struct publish_request *request, struct publish_plan *plan);
 
+/* --- publish_origin.c --- */
+
+/* Gives a message its original exchange and routing key if a link brings it to the federated queue of an MQTT
+ * subscription. They borrow from the request. */
+void publish_restore_origin(const struct principal *p, const struct publish_request *request, struct publish *publish);
+
 /* --- publish_half.c --- */
 
 /* Reads the x-half-* headers into `half`, and checks the permissions on the queues and exchanges that they name. */

@@ -10,19 +10,21 @@ struct delivered {
     struct amqp_properties stored; /* ... and only then are these read. */
 };
 
-/* Queue federation publishes through the default exchange, so the routing key is only the name of the queue. */
-static struct slice original_key(const struct content *content, struct slice headers)
+static bool has_copy_keys(const struct content *content, const struct delivered *d)
 {
-    struct amqp_value links;
-    struct slice key;
-    bool is_federated = !content->exchange.size && amqp_table_find(headers, "x-received-from", &links) &&
-                        amqp_table_find_string(headers, "x-original-routing-key", &key) && key.size <= MQTT_KEY_MAX;
-    return is_federated && mqtt_topic_is_valid(key) && mqtt_is_string(key) ? key : content->routing_key;
+    struct amqp_value keys;
+    return content->bcc.size || amqp_table_find(d->stored.headers, "CC", &keys);
+}
+
+/* The default exchange has no topic permissions, so a message that names the queue in CC or BCC can have any key. */
+static bool may_have_forged_key(const struct mqtt_session *s, const struct content *content, const struct delivered *d)
+{
+    return s->principal.settings->strict_permissions && !content->exchange.size && has_copy_keys(content, d);
 }
 
 /* Returns false if the message has no topic that MQTT allows. */
-static bool read_delivery(const struct mqtt_session *s, const struct content *content, struct mqtt_name *space,
-                          struct delivered *d)
+static bool read_delivery(const struct mqtt_session *s, const struct mqtt_consumer *c, const struct content *content,
+                          struct mqtt_name *space, struct delivered *d)
 {
     d->is_foreign = !content->mqtt.size || !mqtt_details_read(content->mqtt, &d->details);
     if (!d->is_foreign) {
@@ -30,7 +32,9 @@ static bool read_delivery(const struct mqtt_session *s, const struct content *co
         return true;
     }
     if (amqp_properties_decode(content->properties, &d->stored)) d->stored = (struct amqp_properties){0};
-    struct slice key = original_key(content, d->stored.headers);
+    struct mqtt_name queue;
+    struct slice key = content->routing_key;
+    if (may_have_forged_key(s, content, d)) key = mqtt_queue_of(s, buf_slice(&c->share), &queue);
     d->details = (struct mqtt_details){.qos = d->stored.delivery_mode == AMQP_DELIVERY_PERSISTENT,
                                        .topic = mqtt_key_to_topic(key, s->settings->key_style, space)};
     return mqtt_topic_is_valid(d->details.topic) && mqtt_is_string(d->details.topic);
@@ -77,10 +81,10 @@ static bool apply_subscriptions(struct mqtt_session *s, const struct mqtt_consum
 /* Returns true if a message may have reached the queue by something else than its own key and a subscription's binding. */
 static bool is_addressed(const struct mqtt_session *s, const struct content *content, const struct delivered *d)
 {
-    struct amqp_value copies;
+    struct amqp_value federated;
     if (!d->is_foreign) return false;
-    return !slice_equal(content->exchange, mqtt_exchange(s)) || content->bcc.size ||
-           amqp_table_find(d->stored.headers, "CC", &copies);
+    return !slice_equal(content->exchange, mqtt_exchange(s)) || has_copy_keys(content, d) ||
+           amqp_table_find(d->stored.headers, "x-original-routing-key", &federated);
 }
 
 /* `keys` is the array of a CC or BCC header. */
@@ -151,7 +155,7 @@ enum rule_result mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer
                               struct mqtt_message *m)
 {
     struct delivered d;
-    if (!read_delivery(s, &delivery->content, space, &d)) return RULE_REFUSED;
+    if (!read_delivery(s, c, &delivery->content, space, &d)) return RULE_REFUSED;
     *m =
         (struct mqtt_message){.retain = d.details.is_copy, .topic = d.details.topic, .payload = delivery->content.body};
     buf_clear(&s->properties);

@@ -90,6 +90,7 @@ static int64_t prepare(struct buf *rest, struct buf *items, struct slice headers
     struct slice key;
     struct amqp_value value;
     bool has_origin = travelled && !exchange.size && amqp_table_find(headers, "x-original-routing-key", &value);
+    if (federation_restores_origin(from->queue)) has_origin = false; /* Then only a client can have set the header. */
     while (amqp_table_next(&r, &key, &value)) {
         bool original = slice_is(key, "x-original-exchange") || slice_is(key, "x-original-routing-key");
         if (slice_is(key, RECEIVED_FROM) || (original && !has_origin)) continue;
