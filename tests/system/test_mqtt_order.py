@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 import kit
+import amqp
 import mqtt_codec as codec
 from http_api import Api
 from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, send, will_for
@@ -26,8 +27,8 @@ def subscribe_with_full_queue(node, topic_filter):
 
 def publish_many(client, topic, count, retains):
     """Returns the reason codes."""
-    for number in range(count):
-        send(client, number + 1, topic, b"%d" % number, retain=retains(number))
+    packets = (codec.Packet(codec.PUBLISH, n + 1, topic=topic, payload=b"%d" % n, qos=1, retain=retains(n)) for n in range(count))
+    client.write(b"".join(codec.publish(client.version, packet) for packet in packets))
     return {client.wait_for(codec.PUBACK).codes[0] for _ in range(count)}
 
 
@@ -65,6 +66,21 @@ def test_gateway():
         logged_in(node, "gateway").publish("value", b"back")
         assert [watcher.receive().payload for _ in range(count + 2)] == [b"%d" % n for n in range(count)] + [b"gone", b"back"]
         assert subscribed(node, "late", "value").receive().payload == b"%d" % (count - 2)
+
+
+def test_unbinding_after_the_acknowledgement():
+    """A queue gets all acknowledged messages of an alternating publisher, even if it is unbound at once"""
+    count, rounds = 4, 100
+    with mqtt_cluster() as cluster, amqp.connected("127.0.0.1", cluster.nodes[0].amqp_port) as owner:
+        gateway, binding = logged_in(cluster.nodes[0], "gateway"), {"queue": "q", "exchange": "amq.topic", "routing_key": "value"}
+        owner.call(1, "queue.declare", queue="q", durable=True)
+        for _ in range(rounds):
+            owner.call(1, "queue.bind", **binding)
+            for _ in range(2):     # The second batch arrives while routing pauses after the first.
+                assert publish_many(gateway, "value", count // 2, lambda number: number % 2 == 0) == {0}
+            owner.call(1, "queue.unbind", **binding)
+        kit.wait_for("all messages",
+                     lambda: owner.call(1, "queue.declare", queue="q", passive=True).fields["message_count"] == count * rounds)
 
 
 @pytest.mark.long

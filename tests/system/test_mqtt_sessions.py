@@ -11,6 +11,7 @@ import types
 import pytest
 
 import kit
+import amqp
 import mqtt_codec as codec
 from http_api import Api
 from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, queue_names
@@ -102,9 +103,20 @@ def test_takeover_at_a_limit():
         assert logged_in(node, "offline", **PERSISTENT).connack.session_present, "after a refused clean start"
 
 
+@pytest.mark.parametrize("key", ["mqtt.max_connections", "connection_max", "channel_max_per_node"])
+def test_takeover_at_a_node_limit(key):
+    """A full node lets a client replace its connection to that node, but not one to another node"""
+    with mqtt_cluster(nodes=3, settings={key: 1}) as cluster:
+        node = cluster.nodes[0]
+        former, remote = logged_in(node, "device", **PERSISTENT), logged_in(cluster.nodes[1], "remote")
+        assert [code_of(lambda: logged_in(node, other)) for other in ("new", "remote")] == [0x97] * 2
+        assert logged_in(node, "device", **PERSISTENT).connack.session_present and end_of(former) == 0x8E
+        check_nothing_more(remote)
+
+
 def test_federated_queue():
-    """A session's messages keep their topics when queue federation moves them"""
-    with mqtt_cluster() as cluster:
+    """A session's messages keep their topics when queue federation moves them, and the default exchange cannot forge one"""
+    with mqtt_cluster(settings={"strict_permissions": "true"}) as cluster:
         node = cluster.nodes[0]
         api = Api(node)
         api.put("/vhosts/old")
@@ -112,12 +124,25 @@ def test_federated_queue():
         before, after = logged_in(node, "device", user="old:guest", **PERSISTENT), logged_in(node, "device")
         for client in before, after:
             client.subscribe("orders/#", subscription_ids=[7])
+        after.subscribe("other")
         before.close()
         logged_in(node, user="old:guest").publish("orders/north/1", b"moved")
         api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": f"amqp://guest:guest@127.0.0.1:{node.amqp_port}/old"}})
         api.put("/policies/%2F/move", {"pattern": "^mqtt-", "definition": {"federation-upstream": "up"}, "apply-to": "queues"})
         message = after.receive()
         assert (message.topic, message.properties["subscription_ids"]) == ("orders/north/1", [7])
+        after.unsubscribe("orders/#")
+        logged_in(node, user="old:guest").publish("orders/south", b"for a subscription that only the upstream has")
+        assert after.receive().topic == "orders/south"
+
+        queue = "mqtt-subscription-deviceqos1"
+        origin = {"x-received-from": [{"uri": "amqp://x"}], "x-original-exchange": "amq.topic", "x-original-routing-key": "orders.forged"}
+        for vhost in "/", "old":
+            with amqp.connected("127.0.0.1", node.amqp_port, vhost=vhost) as forger:
+                for key, headers in (queue, origin), ("orders.forged", {"CC": [queue]}), ("orders.forged", {"BCC": [queue]}):
+                    forger.publish(1, "", key, b"", headers=headers)
+                    forger.flush()
+                    assert after.receive().topic == queue, (vhost, headers)
 
 
 @contextlib.contextmanager

@@ -307,7 +307,7 @@ enum rule_result access_enter_vhost(struct principal *p, struct slice vhost, str
 static bool is_reached(const struct principal *p, enum backend_census what, struct slice name, int64_t limit)
 {
     if (limit < 0 || p->kind != PRINCIPAL_CLIENT) return false;
-    if (p->is_replacement && what != BACKEND_CONNECTIONS_OF_NODE && what != BACKEND_CHANNELS_OF_NODE) return !limit;
+    if (p->is_replacement) return !limit;
     return p->backend->count(p->backend->self, what, name) >= (uint64_t)limit;
 }
 

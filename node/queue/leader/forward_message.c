@@ -167,6 +167,14 @@ static enum forward_way route_to_retained(const struct topology *t, const struct
     return FORWARD_WAY_FOUND;
 }
 
+/* A subscription that is newer than the fixed targets may have read the retained messages before this one was stored. */
+static bool also_follows_bindings(const struct topology *t, const struct forward_message *m)
+{
+    struct mqtt_details details;
+    return m->record->code == PENDING_MQTT_CONFIRMED && m->composed &&
+           mqtt_details_read(m->death.content.mqtt, &details) && details.retain && owner_exists(t, m);
+}
+
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason)
 {
@@ -176,6 +184,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->a)) {
+        if (also_follows_bindings(t, m)) death_route(t, &m->death, route);
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);

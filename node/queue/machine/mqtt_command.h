@@ -51,6 +51,7 @@ enum { MQTT_CLEAN_START = 1, MQTT_REPLACES_USER = 2, MQTT_DROPS_WILL = 4, MQTT_L
 /* From feature level 13 on. So is MQTT_LEAVES in MQTT_OP_SHARE, which deletes the queue with its last member. */
 enum {
     MQTT_ONLY_TAKES_OVER = 64, /* MQTT_OP_CONNECT gets REPLY_IN_USE unless it replaces a connection of the same user. */
+    MQTT_ON_SAME_NODE = 32,    /* With that flag: the connection must also be on the same node. */
     MQTT_AT_QOS_1 = 64,        /* For MQTT_OP_SENDING. The ID is kept until MQTT_OP_PUBCOMP. */
 };
 enum { MQTT_IS_DRAINED = 128 /* With MQTT_LEAVES: no group has to forward a message of the client. */ };

@@ -117,6 +117,7 @@ static enum mqtt_progress take(struct mqtt_session *s, const struct mqtt_connect
     struct buf user = {0}, will = {0};
     struct content content;
     if (s->principal.is_replacement) flags |= MQTT_ONLY_TAKES_OVER;
+    if (s->request.node_is_full) flags |= MQTT_ON_SAME_NODE;
     auth_put_owner(&user, access_user(&s->principal), access_realm(&s->principal.identity));
     if (c->has_will) {
         mqtt_make_content(s, &c->will, buf_slice(&s->will_key), &content);

@@ -3,6 +3,8 @@
 #include "node/protocols/mqtt/session/vhost.h"
 #include "router/members.h"
 
+enum { MQTT_REPLACEMENTS_MAX = 1024 /* connections above the limit of a listener */ };
+
 /* --- CONNECT --- */
 
 /* Returns NULL, or why the client has no credentials. `c->user` must be without a vhost. */
@@ -59,6 +61,31 @@ static enum rule_result open_within_limits(struct principal *p, struct slice vho
     return result == RULE_DONE ? access_open_connection(p, vhost, refusal) : result;
 }
 
+/* The client's own former connection may fill a limit. Only the session's record can tell, so the refusal is kept. */
+static bool try_as_replacement(struct mqtt_session *s, const struct refusal *refusal)
+{
+    if (s->principal.is_replacement || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1)
+        return false;
+    s->principal.is_replacement = true;
+    s->request.refusal = mem_strdup(refusal_reason(refusal));
+    return true;
+}
+
+/* Returns false and fills `refusal` if the listener has no room, not even for a replacement. */
+static bool count_connection(struct mqtt_session *s, struct refusal *refusal)
+{
+    uint32_t max = s->settings->connection_max;
+    if (conn_count(&s->conn, s->settings->connections, max)) return true;
+    rule_refuse(refusal, REFUSED_NOT_ALLOWED, "the node's limit of %u MQTT connections is reached", max);
+    s->request.node_is_full = true;
+    return atomic_load(s->settings->connections) <= max + MQTT_REPLACEMENTS_MAX && try_as_replacement(s, refusal);
+}
+
+static bool node_has_reached(const struct principal *p, enum backend_census what, uint64_t limit)
+{
+    return limit && p->backend->count(p->backend->self, what, slice_str(p->settings->node_name)) >= limit;
+}
+
 static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice vhost)
 {
     struct principal *p = &s->principal;
@@ -67,16 +94,11 @@ static enum mqtt_progress open_connection(struct mqtt_session *s, struct slice v
     enum rule_result result = access_check_vhost(p, vhost, &refusal);
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* The vhost's ID must not be outdated. */
     if (result != RULE_DONE) return mqtt_follow(s, result, &refusal);
-    if (!conn_count(&s->conn, s->settings->connections, s->settings->connection_max))
-        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the node's limit of %u MQTT connections is reached",
-                         s->settings->connection_max);
+    if (!count_connection(s, &refusal)) return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "%s", refusal_reason(&refusal));
+    s->request.node_is_full |= node_has_reached(p, BACKEND_CONNECTIONS_OF_NODE, p->settings->node_connection_max) ||
+                               node_has_reached(p, BACKEND_CHANNELS_OF_NODE, p->settings->node_channel_max);
     result = open_within_limits(p, vhost, &refusal);
-    if (result == RULE_REFUSED && !p->is_replacement && topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1) {
-        /* The client's own former connection may fill the limit. Only the session's record can tell. */
-        p->is_replacement = true;
-        s->request.refusal = mem_strdup(refusal_reason(&refusal));
-        result = open_within_limits(p, vhost, &refusal);
-    }
+    if (result == RULE_REFUSED && try_as_replacement(s, &refusal)) result = open_within_limits(p, vhost, &refusal);
     if (result == RULE_REFUSED && refusal.code == REFUSED_NOT_ALLOWED)
         return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "%s", refusal_reason(&refusal));
     if (result == RULE_DONE) {

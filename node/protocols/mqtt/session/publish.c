@@ -7,6 +7,7 @@
 #include "node/protocols/mqtt/session/session_internal.h"
 
 enum { SEND, ASKED_IF_IT_FITS };
+enum { EARLY_TARGETS_MAX = 256 };
 
 bool mqtt_check_topics(struct mqtt_session *s, const struct mqtt_message *m, struct mqtt_name *space, struct slice *key)
 {
@@ -96,11 +97,19 @@ static enum mqtt_progress ask_if_it_fits(struct mqtt_session *s, const struct mq
     return MQTT_AGAIN;
 }
 
+/* A confirmed message must reach its targets whatever happens to the bindings, and the group records only queue IDs. */
+static bool may_confirm_early(const struct mqtt_session *s, const struct route *route)
+{
+    return mqtt_order_is_mixing(s) && route_is_lasting(route) && !route->store_count && !route->window.exchange.data &&
+           route->count <= EARLY_TARGETS_MAX;
+}
+
 /* Returns the store of the first group on the path. */
-static struct route_store store_for(const struct mqtt_session *s, const struct mqtt_packet *p, uint8_t path)
+static struct route_store store_for(const struct mqtt_session *s, const struct mqtt_packet *p,
+                                    const struct route *route, uint8_t path)
 {
     const struct mqtt_message *m = &p->message;
-    uint32_t mode = mqtt_order_is_mixing(s) ? MQTT_CONFIRMS_EARLY : 0;
+    uint32_t mode = may_confirm_early(s, route) ? MQTT_CONFIRMS_EARLY : 0;
     if (path == MQTT_VIA_RETAINED)
         return (struct route_store){mqtt_retained_group(s), ROUTE_STORE_RETAINED, mode, .owner = s->vhost_id};
     if (m->qos == 2) mode |= p->id;
@@ -116,7 +125,7 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     struct buf targets = {0};
     bool is_unheard = m->qos == 1 && route_goes_nowhere(route);
     if (path != MQTT_DIRECT) {
-        publish_redirect(plan, store_for(s, p, path));
+        publish_redirect(plan, store_for(s, p, route, path));
         plan->store.exchange = list_targets(s, route, &targets);
     }
     if (m->qos == 2) mqtt_ids_add(&s->inbound.received, p->id);

@@ -61,6 +61,7 @@ struct mqtt_request {
     struct mqtt_packet packet;
     const uint8_t *decoded_from; /* The packet is decoded again only if the input has moved. */
     uint32_t subscription_id;
+    bool node_is_full; /* CONNECT may only replace a connection to this node. */
     char *refusal; /* Why the connection ends after SUBACK, or unless CONNECT takes over; NULL: it does not. */
 };
 

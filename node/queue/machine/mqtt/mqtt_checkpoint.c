@@ -173,7 +173,8 @@ void mqtt_state_restore(struct queue_machine *m, struct reader *r)
     for (uint64_t id; (id = reader_varint(r));) {
         struct queue *q = queue_find(m, id);
         uint64_t client = reader_le64(r), generation = reader_varint(r);
-        if (q) mqtt_share_set(q, (struct mqtt_member){client, generation, reader_le32(r)});
+        uint32_t expiry_s = reader_le32(r);
+        if (q && expiry_s) mqtt_share_append(q, (struct mqtt_member){client, generation, expiry_s});
         else reader_fail(r);
     }
 }

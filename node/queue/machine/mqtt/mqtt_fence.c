@@ -38,6 +38,12 @@ void mqtt_fences_close(struct mqtt_fences *fences)
     map_u64_close(&fences->by_client);
 }
 
+/* The copy of the session's group may lack a generation that this group has seen, and the new clocks may be behind. */
+void mqtt_fences_fork(struct mqtt_fences *fences)
+{
+    LIST_FOR(&fences->order, link) LIST_ITEM(link, struct fence, link)->stamp.generation = 0;
+}
+
 static bool is_expired(const struct queue_machine *m, const struct fence *fence)
 {
     return m->now_ms >= fence->raised_ms + MQTT_FENCE_KEPT_MS;

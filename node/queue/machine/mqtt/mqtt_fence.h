@@ -21,6 +21,9 @@ struct mqtt_fences {
 /* Frees the fences. */
 void mqtt_fences_close(struct mqtt_fences *fences);
 
+/* Lowers all fences after a restore or a failover, which no connection outlasts. */
+void mqtt_fences_fork(struct mqtt_fences *fences);
+
 /* Raises the client's fence to the stamp. Returns false if it is already higher. An empty stamp always passes. */
 bool mqtt_fence_pass(struct queue_machine *m, struct mqtt_stamp stamp);
 

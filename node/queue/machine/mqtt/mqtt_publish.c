@@ -75,12 +75,23 @@ enum mqtt_congestion mqtt_congestion_of(const struct queue_machine *m, uint64_t 
 
 struct arrival {
     struct slice vhost, exchange;
+    struct slice targets; /* the varint IDs of the queues that the connection has routed it to */
     uint64_t vhost_id;
     const struct stored *content;
     struct mqtt_details details;
     uint64_t mode; /* the store's value */
     enum mqtt_congestion congestion;
 };
+
+/* A binding can be removed between the confirm and the leader's routing. */
+static void fix_targets(struct pending_message *d, struct slice ids)
+{
+    struct buf targets = {0};
+    for (struct reader r = reader_of(ids); ids.size && !r.failed && reader_left(&r);)
+        buf_put_le64(&targets, reader_varint(&r));
+    pending_set_targets(d, buf_slice(&targets));
+    buf_close(&targets);
+}
 
 static void forward_as(struct queue_machine *m, const struct arrival *a, uint8_t kind, struct effects *effects)
 {
@@ -90,6 +101,7 @@ static void forward_as(struct queue_machine *m, const struct arrival *a, uint8_t
     d->details.publisher = a->details.publisher;
     d->kept.content = stored_copy(m, a->content);
     pending_set_destination(d, a->vhost, a->exchange);
+    if (kind == PENDING_MQTT_CONFIRMED) fix_targets(d, a->targets);
     ledger_accept(m, NULL, 1);
     pending_submit(m, d, effects);
 }
@@ -147,7 +159,8 @@ bool mqtt_take(struct queue_machine *m, struct machine_port *port, const struct 
     machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
     if (!m->mqtt->serial) m->mqtt->serial++;
     a.exchange = parts.exchange;
-    if (port) a.congestion = mqtt_congestion_of(m, store->owner, store->exchange);
+    a.targets = store->exchange;
+    if (port) a.congestion = mqtt_congestion_of(m, store->owner, a.targets);
     if (store->kind == ENQUEUE_STORE_ONCE) return take_for_session(m, port, &a, effects);
     if (a.congestion == MQTT_VHOST_CONGESTED) return false;
     bool fits = !a.details.retain || store_retained(m, &a, c->ttl_ms);

@@ -4,6 +4,7 @@
 #include "node/protocols/mqtt/codec/packet.h"
 #include "node/protocols/mqtt/codec/topic.h"
 #include "node/queue/machine/mqtt/private.h"
+#include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/queues.h"
 
 enum { SECOND_MS = 1000 };
@@ -254,7 +255,14 @@ static struct mqtt_record *take_over(struct queue_machine *m, struct mqtt_record
     return go_offline(m, s, UINT64_MAX, effects);
 }
 
-static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_record *s, const struct command_mqtt *c)
+static bool replaces_connection(const struct mqtt_record *s, struct machine_port *port, uint8_t flags)
+{
+    if (!s->port || !(flags & MQTT_ON_SAME_NODE)) return s->port;
+    return port_id_node(port_base_of(s->port)->id) == port_id_node(port_base_of(port)->id);
+}
+
+static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_record *s, struct machine_port *port,
+                             const struct command_mqtt *c)
 {
     CHECK(!s || s->timer.vhost == v);
     struct content parts;
@@ -262,7 +270,7 @@ static uint8_t check_connect(const struct mqtt_vhost *v, const struct mqtt_recor
     if (!c->name.size || c->name.size > MQTT_KEY_MAX) return REPLY_INVALID;
     if (c->data.size && !read_will(c->data, &parts, &details)) return REPLY_INVALID;
     bool is_own = s && slice_equal(buf_slice(&s->user), c->user);
-    if ((c->flags & MQTT_ONLY_TAKES_OVER) && !(is_own && s->port)) return REPLY_IN_USE;
+    if ((c->flags & MQTT_ONLY_TAKES_OVER) && !(is_own && replaces_connection(s, port, c->flags))) return REPLY_IN_USE;
     if (s && !is_own && !(c->flags & MQTT_REPLACES_USER)) return REPLY_EXCLUSIVE;
     if (!s && v->sessions.count >= c->number) return REPLY_IN_USE;
     return v->session_bytes - (s ? s->will.size : 0) + c->data.size > MQTT_SESSION_BYTES_MAX ? REPLY_IN_USE : REPLY_OK;
@@ -290,7 +298,7 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
 {
     struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, true);
     struct mqtt_record *s = map_str_get(&v->sessions, c->name);
-    uint8_t code = port_parts_of(port)->mqtt ? REPLY_INVALID : check_connect(v, s, c);
+    uint8_t code = port_parts_of(port)->mqtt ? REPLY_INVALID : check_connect(v, s, port, c);
     if (code) {
         mqtt_vhost_release(m, v);
         port_table_reply(port_base_of(port), number, code, 0, 0, (struct slice){0}, effects);

@@ -17,18 +17,34 @@ static size_t find_member(const struct mqtt_share *share, uint64_t client)
     return at;
 }
 
-void mqtt_share_set(struct queue *q, struct mqtt_member member)
+void mqtt_share_append(struct queue *q, struct mqtt_member member)
+{
+    CHECK(member.expiry_s);
+    struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
+    if (!share) share = mem_zalloc(sizeof *share);
+    if (!(share->count & (share->count - 1))) /* The space doubles at each power of two. */
+        share = mem_realloc(share, sizeof *share + (2 * share->count + 1) * sizeof *share->members);
+    share->members[share->count++] = member;
+    if (member.expiry_s > share->longest_s) share->longest_s = member.expiry_s;
+    queue_parts_of(q)->mqtt_share = share;
+}
+
+/* An expiry of 0 withdraws the member. */
+static void set_member(struct queue *q, struct mqtt_member member, size_t count_max)
 {
     struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
     size_t count = share ? share->count : 0, at = find_member(share, member.client);
     CHECK(at <= count);
     if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
-    if (at == MQTT_SHARE_MEMBERS_MAX) { /* No client has the hash 0, so none can withdraw this member. */
+    if (!share || (at == count && count < count_max)) {
+        mqtt_share_append(q, member);
+        return;
+    }
+    if (at == count) { /* No client has the hash 0, so none can withdraw this member. */
         at--;
         member.client = 0;
         if (share->members[at].expiry_s > member.expiry_s) member.expiry_s = share->members[at].expiry_s;
     }
-    if (at == count) share = mem_realloc(share, sizeof *share + ++count * sizeof *share->members);
     if (member.expiry_s) share->members[at] = member;
     else memmove(&share->members[at], &share->members[at + 1], (--count - at) * sizeof *share->members);
     share->count = count;
@@ -52,7 +68,7 @@ void mqtt_share_change(struct queue_machine *m, struct queue *q, struct mqtt_mem
     struct queue_stat stat;
     if (!queue_current_settings(q)->auto_delete) return; /* An operator has declared it to stay. */
     bool had_members = parts->mqtt_share != NULL;
-    mqtt_share_set(q, member);
+    set_member(q, member, machine_has(m, SINCE_SHARE_DEPARTURES) ? MQTT_SHARE_MEMBERS_MAX : MQTT_SHARE_MEMBERS_OLD_MAX);
     queue_update_timer(m, q);
     if (!is_leaving || !had_members || parts->mqtt_share || parts->mqtt_record) return;
     if (queue_machine_stat(m, queue_id_of(q), &stat) && !stat.consumers) queue_request_deletion(q, effects);

@@ -24,7 +24,8 @@ enum {
     MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost to forward, beyond which long lanes get no more */
     MQTT_PENDING_TOTAL_MAX = 1 << 20,   /* and beyond which all publishes are refused */
     MQTT_CONFIRMED_EARLY_MAX = 8192,    /* messages of one publisher that are confirmed before they are forwarded */
-    MQTT_SHARE_MEMBERS_MAX = 1024,      /* of a shared subscription; further ones count as one that never leaves */
+    MQTT_SHARE_MEMBERS_MAX = 65536,     /* of a shared subscription; further ones count as one that never leaves */
+    MQTT_SHARE_MEMBERS_OLD_MAX = 1024,  /* the same, before SINCE_SHARE_DEPARTURES */
 };
 
 /* The first member of a session and of a retained message. */
@@ -175,8 +176,8 @@ uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, c
 
 /* --- mqtt_share.c --- */
 
-/* Sets for how long a client wants the queue kept, unless a later connection of it has done so. */
-void mqtt_share_set(struct queue *q, struct mqtt_member member);
+/* Adds a member without searching for its client. It must have an expiry. */
+void mqtt_share_append(struct queue *q, struct mqtt_member member);
 
 /* The same for a command. If the last member `is_leaving` a queue without consumers, the queue is deleted. */
 void mqtt_share_change(struct queue_machine *m, struct queue *q, struct mqtt_member member, bool is_leaving,

@@ -1,4 +1,5 @@
 /* The fences of MQTT clients, and the backlog of their forwarded messages. Each restart() also compares the digests. */
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/pending_kind.h"
@@ -45,6 +46,27 @@ static void a_fence_refuses_only_older_connections_of_its_client(void **state)
     assert_true(passes(b, 2, 5));
     ask(b, 2, (struct command_mqtt){.op = MQTT_OP_PENDING, .queue = 1, .generation = 7}, NULL);
     assert_false(passes(b, 1, 6));
+}
+
+static void a_fork_lowers_the_fences(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1(b);
+    ask(b, 2, (struct command_mqtt){.op = MQTT_OP_PENDING, .queue = 1, .generation = 9}, NULL);
+    queue_machine_promote(b->queues, &(struct promotion){.is_fork = true});
+    restart(b);
+    assert_true(passes(b, 1, 5));
+    assert_false(passes(b, 1, 4));
+}
+
+static void a_confirmed_message_remembers_its_queues(void **state)
+{
+    struct bench *b = *state;
+    assert_true(is_taken(b, (struct test_message){"t", "m", .confirms_early = true, .stamp = {1, 1}, .target = OTHER}));
+    restart(b);
+    const struct pending_message *d = forwarding_find_unrouted(b->queues, 0);
+    assert_int_equal(d->kind, PENDING_MQTT_CONFIRMED);
+    assert_true(pending_is_arriving(b->queues, d, OTHER));
 }
 
 static void old_fences_make_room_for_new_ones(void **state)
@@ -130,6 +152,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_fence_refuses_only_older_connections_of_its_client),
+        BENCH_TEST(a_fork_lowers_the_fences),
+        BENCH_TEST(a_confirmed_message_remembers_its_queues),
         BENCH_TEST(old_fences_make_room_for_new_ones),
         BENCH_TEST(a_will_takes_the_path_of_the_last_messages),
         BENCH_TEST(only_a_drained_connection_spares_the_next_one_a_wait),

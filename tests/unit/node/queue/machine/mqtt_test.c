@@ -307,6 +307,23 @@ static void a_shared_queue_stays_for_its_longest_member(void **state)
     hears(b, "unused q7");
 }
 
+static void a_shared_queue_ends_with_the_last_of_many_members(void **state)
+{
+    enum { MEMBERS = 3000 };
+    struct bench *b = *state;
+    struct command_mqtt share = {.op = MQTT_OP_SHARE, .queue = QUEUE, .expiry_s = 5};
+    reach_version_1(b);
+    declare_auto_delete(b);
+    for (share.number = 1; share.number <= MEMBERS; share.number++) ask(b, 1, share);
+    restart(b);
+    share.expiry_s = 0;
+    share.flags = MQTT_LEAVES;
+    for (share.number = 1; share.number <= MEMBERS; share.number++) {
+        ask(b, 1, share);
+        assert_int_equal(strstr(bench_line(b), "unused q7") != NULL, share.number == MEMBERS);
+    }
+}
+
 /* Returns the generation in the reply to CONNECT. */
 static uint64_t generation(struct bench *b)
 {
@@ -511,6 +528,7 @@ int main(void)
         BENCH_TEST(a_publish_at_qos_2_is_forwarded_once_until_its_release),
         BENCH_TEST(a_sent_id_is_kept_until_pubcomp),
         BENCH_TEST(the_id_of_a_purged_message_is_released),
+        BENCH_TEST(a_shared_queue_ends_with_the_last_of_many_members),
         BENCH_TEST(a_shared_queue_stays_for_its_longest_member),
         BENCH_TEST(an_older_connection_cannot_withdraw_a_member),
         BENCH_TEST(a_connect_at_a_limit_only_replaces_a_connection_of_its_user),
