@@ -9,13 +9,7 @@
 
 enum { FIXED_US = 10000, TRIES = 3, STRETCH_ONE_IN = 256, STRETCHED_BYTES = 64 << 10, PART_MAX = 32 };
 
-/* The build sets both for each fuzzer. These values are for tools that read the file alone. */
-#ifndef US_PER_BYTE
-#define US_PER_BYTE 1
-#define SLOWDOWN 1
-#endif
-
-/* The build gives the fuzzer's entry point this name. */
+/* The build gives the fuzzer's entry point this name, and defines US_PER_BYTE and SLOWDOWN. */
 int fuzz_one_input(const uint8_t *data, size_t size);
 
 /* The fastest run counts, because page faults and other processes can only add time. */
