@@ -138,12 +138,19 @@ void outbox_route(struct queue_machine *m, const struct command *command, struct
     if (effects && !list_empty(&m->forwarding->unrouted)) effects_add(effects, EFFECT_UNROUTED, 0);
 }
 
+/* A newer subscriber would get an MQTT message after its publisher's later ones. */
+static bool ends_with_its_targets(const struct queue_machine *m, const struct pending_message *d)
+{
+    return pending_kind_of(d->kind)->origin == PENDING_FROM_MQTT && machine_has(m, SINCE_MQTT_ORDER);
+}
+
 /* The message has left its last lane. If all its targets were deleted before they took it, it is routed again. */
 static void finish(struct queue_machine *m, struct pending_message *d, struct effects *effects)
 {
     CHECK(!d->lanes);
     list_remove(&d->link);
     if (d->taken) pending_complete(m, d, effects);
+    else if (ends_with_its_targets(m, d)) pending_remove(m, d, REMOVED_QUEUE_DELETED);
     else pending_append_unrouted(m, d, effects);
 }
 

@@ -126,6 +126,18 @@ static void route_all(struct bench *b, uint64_t last_target)
     buf_close(&destinations);
 }
 
+static void a_message_for_a_deleted_queue_is_not_routed_again(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1(b);
+    assert_true(passes(b, 1, 1));
+    route_all(b, FULL);
+    command_forwarded_encode(begin_system(b), &(struct command_forwarded){FULL, 0, true});
+    end_system(b);
+    restart(b);
+    assert_int_equal(forwarding_count(b->queues, 0, UINT32_MAX), 0);
+}
+
 static void a_full_queue_refuses_only_its_own_messages(void **state)
 {
     struct bench *b = *state;
@@ -157,6 +169,7 @@ int main(void)
         BENCH_TEST(old_fences_make_room_for_new_ones),
         BENCH_TEST(a_will_takes_the_path_of_the_last_messages),
         BENCH_TEST(only_a_drained_connection_spares_the_next_one_a_wait),
+        BENCH_TEST(a_message_for_a_deleted_queue_is_not_routed_again),
         BENCH_TEST(a_full_queue_refuses_only_its_own_messages),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
