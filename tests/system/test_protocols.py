@@ -16,7 +16,7 @@ import mqtt_kit
 import stomp_kit
 from http_api import Api
 from ports import free_base_port
-from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Stream
+from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Stomp, Stream
 from test_many_queues import cpu_seconds
 
 OBSERVATION = 1.0   # seconds for which a test watches that something does not happen
@@ -177,6 +177,29 @@ def test_unfinished_messages(protocol):
         assert closed == [12 << 20] * 3
         wait_for_messages(node, "target", 2 * len(sizes) - 3)
         kit.wait_for("the reasons", lambda: kit.read_log(node).count("unfinished messages keep the memory alarm on") == 3)
+
+
+@pytest.mark.long
+def test_alarm_spares_links():
+    """A memory alarm does not close a shovel's local end, whose messages the source may have given up already"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    with serving(Stomp, shards=2) as (_, node):
+        with kit.connected(node) as connection:
+            kit.publish(connection, "source", [bytes(10000)] * 100)
+        clients = [Stomp(node) for _ in range(300)]
+        for client in clients:
+            client.connection.write(b"SEND\ndestination:/topic/a\n\n" + b"x" * 30000)
+        set_alarm(node, True)
+        Api(node).put("/parameters/shovel/%2F/move", {"value": {
+            "src-uri": "amqp://", "src-queue": "source", "dest-uri": "amqp://", "dest-queue": "target", "ack-mode": "no-ack"}})
+        wait_for_messages(node, "source", 0)
+        time.sleep(2 * OBSERVATION)
+        set_watermark(node, node.process.resident_mib() + 28)   # The alarm ends 32 MiB below it.
+        kit.wait_for("publishers are closed", lambda: "closing_publishers" in kit.read_log(node))
+        time.sleep(2 * OBSERVATION)
+        set_alarm(node, False)
+        wait_for_messages(node, "target", 100)
 
 
 @for_each(PROTOCOLS)

@@ -497,6 +497,7 @@ void connections_shed(struct shard *s, bool (*chooses)(void *arg, size_t bytes),
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing || !c->session || session_state(c->session) != SESSION_OPEN) continue;
+        if (c->trusted) continue; /* A link's source may have dropped these messages already. */
         if (!chooses(arg, conn_unfinished_bytes(conn_of(c->session)))) continue;
         session_close(c->session, 320, "unfinished messages keep the memory alarm on; reconnect and publish them again",
                       shard_now_ms(s));

@@ -27,7 +27,7 @@ struct shed {
 /* Call it once a second on every shard. */
 void shed_second(struct shard *s);
 
-/* In connection.c: closes each open connection for whose unfinished bytes `chooses` returns true. */
+/* In connection.c: closes each open client connection for whose unfinished bytes `chooses` returns true. */
 void connections_shed(struct shard *s, bool (*chooses)(void *arg, size_t bytes), void *arg);
 
 #endif
