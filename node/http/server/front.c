@@ -96,7 +96,8 @@ static void on_closed(void *self)
     mem_free(r);
 }
 
-static const struct net_socket_events events = {on_opened, on_data, on_drained, on_ended, on_closed};
+static const struct net_socket_events events = {
+    .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended, .closed = on_closed};
 
 /* The other end of `fd`, which becomes a client of the daemon's with the address of the real one; -1: there is no room.
  */
