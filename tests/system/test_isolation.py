@@ -17,7 +17,7 @@ import pytest
 import kit
 
 def record(name, pid):
-    pathlib.Path(f"{name}.pid").write_text(str(pid))
+    pathlib.Path(__file__).with_name(f"{name}.pid").write_text(str(pid))
 
 def test_result_passes(node):
     record("fixture", node.process.pid())
