@@ -35,6 +35,7 @@ const REFRESH_MS = 5000;
 
 const place = id => document.getElementById(id);
 let shown = 0; // counts views, so that a slow answer of the view before does not overwrite this one
+let isRequested = false; // The user waits for a view, so a refresh that overtakes it has to show it.
 let me = null;
 const state = h("span", {className: "state"}); // of the cluster, in a word, on every page
 
@@ -177,8 +178,10 @@ async function drawBanner() {
     showBanner(found);
 }
 
-async function draw(fresh) {
+async function draw(byUser) {
+    isRequested ||= byUser;
     const mine = ++shown,
+        fresh = isRequested,
         {name, parts} = route();
     try {
         const [whole, may, vhosts] = await Promise.all([get("overview"), get("whoami").then(loadAccess), vhostNames()]);
@@ -191,8 +194,10 @@ async function draw(fresh) {
             const view = await VIEWS[name](parts, {redraw: () => draw(true), overview: whole, may});
             if (mine === shown && (fresh || !touched())) show(view);
         }
+        if (mine === shown) isRequested = false;
         await drawBanner();
     } catch (error) {
+        if (mine === shown) isRequested = false;
         if (error.status === 401) return askToSignIn("Your credentials are no longer valid. Log in again.");
         if (mine !== shown) return;
         if (error.status === 0) Object.assign(state, {className: "state", textContent: "health unknown"});

@@ -12,8 +12,20 @@ def search(tour, text):
             lambda field: field.send_keys(Keys.CONTROL, "a", Keys.NULL, text, Keys.ENTER))
 
 
+def stall_next_request(tour, text):
+    """The periodic refresh then overtakes the next request that has `text` in its URL."""
+    tour.browser.execute_script("""
+        const text = arguments[0], original = window.fetch;
+        window.fetch = (url, options) => {
+            if (!String(url).includes(text)) return original(url, options);
+            window.fetch = original;
+            return new Promise(() => {});
+        };""", text)
+
+
 def mqtt(tour):
     tour.go("connections", "Connections")
+    stall_next_request(tour, "name=gateway")
     search(tour, "gateway")
     tour.shows("1 of 2 items")
     tour.go("mqtt", "MQTT sessions")
