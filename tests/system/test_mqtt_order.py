@@ -70,17 +70,28 @@ def test_gateway():
 
 def test_unbinding_after_the_acknowledgement():
     """A queue gets all acknowledged messages of an alternating publisher, even if it is unbound at once"""
-    count, rounds = 4, 100
+    count, rounds, queue = 4, 100, "mqtt-subscription-panelqos1"
     with mqtt_cluster() as cluster, amqp.connected("127.0.0.1", cluster.nodes[0].amqp_port) as owner:
-        gateway, binding = logged_in(cluster.nodes[0], "gateway"), {"queue": "q", "exchange": "amq.topic", "routing_key": "value"}
-        owner.call(1, "queue.declare", queue="q", durable=True)
+        gateway, binding = logged_in(cluster.nodes[0], "gateway"), {"queue": queue, "exchange": "amq.topic", "routing_key": "value"}
+        subscribed(cluster.nodes[0], "panel", "other", **PERSISTENT).close()
         for _ in range(rounds):
             owner.call(1, "queue.bind", **binding)
             for _ in range(2):     # The second batch arrives while routing pauses after the first.
                 assert publish_many(gateway, "value", count // 2, lambda number: number % 2 == 0) == {0}
             owner.call(1, "queue.unbind", **binding)
         kit.wait_for("all messages",
-                     lambda: owner.call(1, "queue.declare", queue="q", passive=True).fields["message_count"] == count * rounds)
+                     lambda: owner.call(1, "queue.declare", queue=queue, passive=True).fields["message_count"] == count * rounds)
+
+
+def test_length_after_the_acknowledgement():
+    """An ordinary queue has an alternating publisher's messages at their PUBACK, so it cannot be deleted as empty"""
+    with mqtt_cluster() as cluster, amqp.connected("127.0.0.1", cluster.nodes[0].amqp_port) as owner:
+        gateway = logged_in(cluster.nodes[0], "gateway")
+        owner.call(1, "queue.declare", queue="q", durable=True)
+        owner.call(1, "queue.bind", queue="q", exchange="amq.topic", routing_key="value")
+        for _ in range(30):
+            assert publish_many(gateway, "value", 4, lambda number: number % 2 == 0) == {0}
+            assert owner.call(1, "queue.purge", queue="q").fields["message_count"] == 4
 
 
 @pytest.mark.long

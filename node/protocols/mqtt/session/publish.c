@@ -3,6 +3,7 @@
  * A message goes straight to its queues, unless it has QoS 2 or is retained. Then the Raft group of the session or of the
  * retained messages takes it together with that state, and forwards it (docs/internals/forwarding.md). order.c can
  * send other messages the same way. */
+#include "base/split.h"
 #include "node/protocols/mqtt/codec/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
 
@@ -97,11 +98,25 @@ static enum mqtt_progress ask_if_it_fits(struct mqtt_session *s, const struct mq
     return MQTT_AGAIN;
 }
 
+/* The owner of any other queue relies on its length, for example to delete it if it is empty. */
+static bool reaches_only_subscriptions(const struct mqtt_session *s, const struct route *route)
+{
+    for (size_t i = 0; i < route->count; i++) {
+        const struct queue_record *queue =
+            topology_queue_by_id(access_topology(&s->principal), route->targets[i].queue);
+        if (!queue) return false;
+        struct slice name = queue->name;
+        if (!split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) && !split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))
+            return false;
+    }
+    return true;
+}
+
 /* A confirmed message must reach its targets whatever happens to the bindings, and the group records only queue IDs. */
 static bool may_confirm_early(const struct mqtt_session *s, const struct route *route)
 {
     return mqtt_order_is_mixing(s) && route_is_lasting(route) && !route->store_count && !route->window.exchange.data &&
-           route->count <= EARLY_TARGETS_MAX;
+           route->count <= EARLY_TARGETS_MAX && reaches_only_subscriptions(s, route);
 }
 
 /* Returns the store of the first group on the path. */
