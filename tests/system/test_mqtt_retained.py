@@ -245,3 +245,20 @@ def test_failover():
         client.wait_for(codec.SUBACK)
         kit.kill(leader)
         assert [one.topic for one in (client.receive() for _ in topics) if one.payload != b"old"] == topics, "the topics"
+
+
+def test_older_value_in_the_backlog():
+    """A queued message of an earlier subscription does not replace a newer retained message"""
+    with mqtt_cluster() as cluster:
+        node = cluster.nodes[0]
+        publisher, client = logged_in(node), logged_in(node, "panel")
+        client.subscribe("door")
+        check_nothing_more(client)
+        Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "pause"}, expect=204)
+        publisher.publish("door", b"closed", retain=True)
+        client.unsubscribe("door")
+        publisher.publish("door", b"open", retain=True)
+        publisher.publish("window", b"last", retain=True)
+        client.subscribe("+")
+        Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "resume"}, expect=204)
+        assert list(iter(lambda: client.receive().payload, b"last")) == [b"closed", b"open"], "the values"

@@ -32,7 +32,6 @@ struct mqtt_copies {
     uint64_t clock_offset_ms; /* From the connection's time to that of the retained messages' group, modulo 2^64. */
     struct map_u64 delivered; /* By the hash of a topic: its last delivery from the queue. */
     uint64_t awaited;         /* The barrier's number while earlier messages are on their way to the queue, or 0. */
-    uint64_t last_place;      /* In the queue, of the last delivery; 0: not known. */
     uint64_t gap_at;          /* The first delivery before which queued messages may have vanished, or 0. */
     uint64_t idle_at;         /* The position at which the wait until `due_ms` began. */
 
@@ -81,7 +80,7 @@ static inline bool mqtt_copies_await_check(const struct mqtt_session *s)
 }
 /* Takes that reply. */
 void mqtt_copies_take_check(struct mqtt_session *s, const struct backend_reply *reply);
-/* Notes a delivery from the session's queue that `sending.arrived` has just counted. */
+/* Counts a delivery from the session's queue, also while no copies are owed. */
 void mqtt_copies_note_arrival(struct mqtt_session *s, const struct session_delivery *d);
 /* Notes the next delivery from the session's queue, which is being sent as `m`. */
 void mqtt_copies_note_delivery(struct mqtt_session *s, const struct session_delivery *d, const struct mqtt_message *m);

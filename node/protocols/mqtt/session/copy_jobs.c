@@ -81,23 +81,12 @@ static void cancel(struct mqtt_session *s, struct slice filter)
     mqtt_copies_end_job(s, job);
 }
 
-/* If the queue has a backlog, the window is usually full, so the last delivery is among these. */
-static uint64_t last_place_in_flight(const struct mqtt_session *s)
-{
-    const struct mqtt_flight *f;
-    uint64_t last = 0;
-    for (size_t at = 0; (f = map_u64_next(&s->sending.flights, &at, NULL));)
-        if (f->tag && !f->is_shared && f->place < MQTT_PLACE_OF_COPY && f->place > last) last = f->place;
-    return last;
-}
-
 void mqtt_copies_add(struct mqtt_session *s, const struct mqtt_subscription *sub, uint64_t older)
 {
     CHECK(sub->options & MQTT_OPTION_COPYING);
     cancel(s, sub->filter);
     if (!s->copies) {
         s->copies = mem_zalloc(sizeof *s->copies);
-        s->copies->last_place = last_place_in_flight(s);
         list_init(&s->copies->reading);
         list_init(&s->copies->finishing);
         map_str_guard(&s->copies->by_filter);

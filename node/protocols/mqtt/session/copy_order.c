@@ -187,9 +187,10 @@ void mqtt_copies_take_check(struct mqtt_session *s, const struct backend_reply *
 void mqtt_copies_note_arrival(struct mqtt_session *s, const struct session_delivery *d)
 {
     struct mqtt_copies *c = s->copies;
-    bool may_follow_gap = d->place != c->last_place + 1 && s->conn.phase == CONN_RUNNING;
-    if (may_follow_gap && !c->gap_at) c->gap_at = s->sending.arrived;
-    c->last_place = d->place;
+    bool may_follow_gap = d->place != s->sending.last_place + 1 && s->conn.phase == CONN_RUNNING;
+    s->sending.arrived++;
+    s->sending.last_place = d->place;
+    if (c && may_follow_gap && !c->gap_at) c->gap_at = s->sending.arrived;
 }
 
 static bool may_be_newer(const struct mqtt_copies *c, const struct copy_job *job, uint64_t position)

@@ -158,8 +158,7 @@ void mqtt_deliver(struct session *session, uint16_t channel, const struct sessio
     struct mqtt_session *s = mqtt_of(session);
     if (channel != MQTT_CHANNEL || !s->channel) return;
     const struct mqtt_consumer *c = mqtt_consumer_by_id(s, d->consumer);
-    s->sending.arrived += c && !c->share.size;
-    if (s->copies && c && !c->share.size) mqtt_copies_note_arrival(s, d);
+    if (c && !c->share.size) mqtt_copies_note_arrival(s, d);
     if (list_empty(&s->sending.waiting) && mqtt_may_send(s) && dispatch(s, d, false) == DISPATCHED) return;
     struct waiting_delivery *w = mem_alloc(sizeof *w);
     *w = (struct waiting_delivery){.delivery = *d};

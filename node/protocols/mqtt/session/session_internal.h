@@ -62,7 +62,7 @@ struct mqtt_request {
     const uint8_t *decoded_from; /* The packet is decoded again only if the input has moved. */
     uint32_t subscription_id;
     bool node_is_full; /* CONNECT may only replace a connection to this node. */
-    char *refusal; /* Why the connection ends after SUBACK, or unless CONNECT takes over; NULL: it does not. */
+    char *refusal;     /* Why the connection ends after SUBACK, or unless CONNECT takes over; NULL: it does not. */
 };
 
 /* What the client gets when a PUBLISH or PUBREL is complete. */
@@ -127,6 +127,7 @@ struct mqtt_sending {
     uint64_t acks_due_ms;         /* 0: no settlements have been deferred. */
     uint64_t last_sent;           /* The number of a delivery from the session's queue. */
     uint64_t arrived, dispatched; /* Counts of the deliveries from that queue. */
+    uint64_t last_place;          /* In that queue, of the last delivery; 0: there was none. */
     uint32_t packet_size_max;
     uint16_t window, alias_max;
     bool has_low_ids; /* See MQTT_CONNECTED_LOW_IDS. */
