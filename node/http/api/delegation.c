@@ -20,7 +20,7 @@
 
 bool delegation_is_strict(const struct request *r)
 {
-    return r->http->params.config->strict_permissions && !r->trusted && !caller_has(r, TAG_ADMINISTRATOR);
+    return !r->trusted && !caller_has(r, TAG_ADMINISTRATOR) && r->http->params.config->strict_permissions;
 }
 
 /* --- links --- */
