@@ -29,7 +29,7 @@ struct map_u64_old {
     size_t capacity, count, at;
 };
 
-static size_t u64_find(const struct map_u64_slot *slots, size_t capacity, uint64_t key)
+static inline size_t u64_find(const struct map_u64_slot *slots, size_t capacity, uint64_t key)
 {
     size_t at = hash_u64(key) & (capacity - 1);
     while (slots[at].value && slots[at].key != key) at = (at + 1) & (capacity - 1);

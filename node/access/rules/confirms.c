@@ -36,7 +36,7 @@ void confirms_enable(struct confirms *c)
     c->base = c->next - 1;
 }
 
-static struct outstanding_publish *publish_at(const struct confirms *c, uint64_t tag)
+static inline struct outstanding_publish *publish_at(const struct confirms *c, uint64_t tag)
 {
     return &c->ring[tag & (c->capacity - 1)];
 }

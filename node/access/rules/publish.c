@@ -22,7 +22,7 @@ struct publish_cache {
     uint64_t random; /* 0: not drawn yet. */
 };
 
-static bool name_is(const struct cached_name *cached, struct slice name)
+static inline bool name_is(const struct cached_name *cached, struct slice name)
 {
     return slice_equal(slice_of(cached->bytes, cached->size), name);
 }

@@ -1,6 +1,6 @@
 #include "node/protocols/amqp/session/channel_internal.h"
 
-static bool take_frame(struct amqp_session *s, const struct amqp_frame *f);
+static inline bool take_frame(struct amqp_session *s, const struct amqp_frame *f);
 static bool take_frame_zero(struct amqp_session *s, const struct amqp_frame *f);
 static size_t take_header(struct amqp_session *s, struct slice input);
 
@@ -123,7 +123,7 @@ static size_t take_header(struct amqp_session *s, struct slice input)
 }
 
 /* False: it must wait. */
-static bool take_frame(struct amqp_session *s, const struct amqp_frame *f)
+static inline bool take_frame(struct amqp_session *s, const struct amqp_frame *f)
 {
     if (s->conn.phase == CONN_LINGERING) {
         struct amqp_method m;

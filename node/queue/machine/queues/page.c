@@ -8,7 +8,7 @@ void level_init(struct level *l)
     *l = (struct level){0};
 }
 
-static struct page **at(const struct level *l, size_t i)
+static inline struct page **at(const struct level *l, size_t i)
 {
     return &l->pages[(l->head + i) & (l->capacity - 1)];
 }
@@ -79,7 +79,7 @@ struct page *level_page(const struct level *l, uint64_t number)
     return *at(l, page - l->first_page);
 }
 
-static struct slot *slot_in(struct page *p, uint64_t number)
+static inline struct slot *slot_in(struct page *p, uint64_t number)
 {
     uint32_t offset = number % PAGE_SLOTS;
     if (!p->slots || offset < p->base || offset >= (uint32_t)p->base + p->count) return NULL;
