@@ -614,8 +614,9 @@ const struct key keys[] = {
     {"auth_cache.cached_backend.authz", KEY_TEXT, AT(auth_cached_authz), "", 0, 0,
      "The backend that the `cache` backend uses for authorization only.", .example = "internal"},
     {"strict_permissions", KEY_BOOLEAN, AT(strict_permissions), "false", 0, 0,
-     "Apply topic permissions to forwarded messages, and keep policymakers from global parameters, key files and the "
-     "passwords of other users' links. RabbitMQ has none of these checks. Use the same value on all nodes."},
+     "Apply topic permissions to forwarded messages, and keep policymakers from global parameters, federation, key "
+     "files and the passwords of other users' links. RabbitMQ has none of these checks. Use the same value on all "
+     "nodes."},
     {"auth_cache.cache_ttl", KEY_INTEGER, AT(auth_cache_ttl_ms), "15000", 0, 86400000,
      "How long decisions of the HTTP and LDAP backends are cached, in milliseconds, whether or not the `cache` "
      "backend is configured. For HTTP, the effective value is "

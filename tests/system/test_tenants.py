@@ -7,13 +7,14 @@ import pytest
 import kit
 from http_api import Api
 from mqtt_kit import PERSISTENT, check_nothing_more, end_of, logged_in, mqtt_cluster
-from stream_client import ACCESS_REFUSED, PUBLISH, Client
+from stream_client import ACCESS_REFUSED, OK, PUBLISH, SEQUENCE, Client, text
 from test_auth_http import Judge
 from test_http_tags import make_user
 from test_mqtt_access import add_user, allow_topics
 from test_stream_protocol import create, read, settings
 
 UPSTREAM = "/parameters/federation-upstream/%2F/"
+SHOVEL = "/parameters/shovel/%2F/"
 URI = "amqps://link:hunter2@127.0.0.1:1"
 
 
@@ -72,44 +73,39 @@ def check_links(admin, ann, strict):
     assert (ann("POST", "/definitions/%2F", export).status == 400) == strict
     ann.put(UPSTREAM + "theirs", ann.get("/parameters")[0], expect=400 if strict else 204)
     assert admin.get(UPSTREAM + "theirs")["value"]["uri"] == URI
-    ann.put(UPSTREAM + "own", {"value": {"uri": URI}})
-    assert ann.get(UPSTREAM + "own")["value"]["uri"] == URI
+
+
+def check_shovels(admin, ann, strict):
+    def shovel(uri):
+        return {"value": {"src-uri": uri, "src-queue": "q", "dest-uri": URI, "dest-queue": "q"}}
+
+    admin.put(SHOVEL + "theirs", shovel(URI))
+    ann.put(SHOVEL + "theirs", ann.get("/parameters/shovel")[0], expect=400 if strict else 204)
+    ann.put(SHOVEL + "own", shovel(URI))
+    assert ann.get(SHOVEL + "own")["value"]["src-uri"] == URI
     for name in "certfile", "keyfile":
         uri = f"{URI}?{name}=missing.pem"
-        admin.put(UPSTREAM + name, {"value": {"uri": uri}})
-        ann.put(UPSTREAM + "own", {"value": {"uri": [URI, uri]}}, expect=400 if strict else 204)
-        ann.put(f"/parameters/federation-upstream-set/%2F/{name}", {"value": [{"upstream": "own", "uri": uri}]},
-                expect=400 if strict else 201)
+        admin.put(SHOVEL + name, shovel(uri))
+        ann.put(SHOVEL + "own", shovel([URI, uri]), expect=400 if strict else 204)
+    assert ann("DELETE", SHOVEL + "own").status == 204
 
 
-def check_foreign_upstreams(admin, ann, strict):
-    def set_of(**entry):
-        return "PUT", "/parameters/federation-upstream-set/%2F/set", {"value": [{"upstream": "own"}, entry]}
-
-    def policy(key, name):
-        return "PUT", "/policies/%2F/federate", {"pattern": "^nothing", "definition": {"federation-" + key: name}}
-
-    admin.put("/parameters/federation-upstream-set/%2F/theirs", {"value": [{"upstream": "own", "uri": URI + "/payroll"}]})
-    for request in (set_of(upstream="keyfile", queue="payroll"), policy("upstream", "keyfile"), policy("upstream-pattern", "^key"),
-                    policy("upstream-set", "all"), policy("upstream-set", "theirs")):
-        assert ann(*request).status in ((400,) if strict else (201, 204)), request
-    for request in set_of(upstream="keyfile", uri=URI), policy("upstream", "own"), policy("upstream-set", "set"):
-        assert ann(*request).status < 300, request
-
-    # A set's URI is out of use while its upstream is missing, so only the return of the upstream can be refused.
-    assert ann("DELETE", UPSTREAM + "own").status == 204
-    assert ann(*policy("upstream-set", "theirs")).status == 204
-    upstream = {"component": "federation-upstream", "name": "own", "value": {"uri": "amqp://127.0.0.1:1", "queue": "payroll"}}
-    ann.put(UPSTREAM + "own", upstream, expect=400 if strict else 201)
-    assert (ann("POST", "/definitions/%2F", {"parameters": [upstream]}).status == 400) == strict
-    admin.put("/parameters/federation-upstream-set/%2F/theirs", {"value": [{"upstream": "own"}]}, expect=204)
-    assert ann(*set_of(upstream="own", uri=URI)).status < 300
-    assert ann("PUT", UPSTREAM + "own", upstream).status < 300
-
-    # The set is older than the upstream that it names.
-    assert ann(*set_of(upstream="later")).status < 300
-    admin.put(UPSTREAM + "later", {"value": {"uri": URI}})
-    assert ann(*policy("upstream-set", "set")).status == (400 if strict else 204)
+def check_federation(admin, ann, strict):
+    """Even a reference to a missing upstream is refused, because another user can define it later."""
+    requests = []
+    for component, value in ("federation-upstream", {"uri": URI}), ("federation-upstream-set", [{"upstream": "later"}]):
+        path, parameter = f"/parameters/{component}/%2F/new", {"component": component, "name": "new", "value": value}
+        requests += [("POST", "/definitions/%2F", {"parameters": [parameter]}), ("PUT", path, parameter), ("DELETE", path)]
+    for key in "federation-upstream", "federation-upstream-set", "federation-upstream-pattern":
+        policy = {"name": "federate", "pattern": "^nothing", "definition": {key: "later"}}
+        parameter = {"component": "policy", "name": key, "value": policy}
+        requests += [("POST", "/definitions/%2F", {"policies": [policy]}), ("PUT", "/policies/%2F/federate", policy),
+                     ("POST", "/definitions/%2F", {"parameters": [parameter]})]
+    for request in requests:
+        if strict:
+            refusal = ann(*request)
+            assert refusal.status == 400 and "federation requires the administrator tag" in str(refusal.json), request
+        assert (admin if strict else ann)(*request).status < 300, request
 
 
 @pytest.mark.parametrize("strict", [False, True])
@@ -119,7 +115,8 @@ def test_strict_permissions(strict):
         admin, ann = Api(cluster.nodes[0]), make_user(cluster.nodes[0], "ann", "policymaker")
         check_forwarding(admin, ann, strict)
         check_links(admin, ann, strict)
-        check_foreign_upstreams(admin, ann, strict)
+        check_shovels(admin, ann, strict)
+        check_federation(admin, ann, strict)
         ann.put("/global-parameters/colour", {"value": 1}, expect=401 if strict else 201)
         admin.put("/permissions/%2F/ann", {"configure": ".*", "write": ".*", "read": "^ann"}, expect=204)
         for key in "x-half-check-queue", "x-half-dead-letter-exchange":
@@ -227,3 +224,15 @@ def test_undecided_mqtt_topic():
         publish(api, "amq.fanout", "undecided")
         assert end_of(client) == 0x80, "DISCONNECT has no code for an unavailable server"
         assert logged_in(node, "device", **PERSISTENT).receive().topic == "undecided"
+
+
+def test_sequence_query_with_either_permission():
+    """A query for a publisher's sequence needs read or write permission"""
+    base, set_up = settings()
+    with kit.cluster(nodes=1, settings=set_up) as cluster:
+        client = Client("127.0.0.1", base + 1)
+        create(client, "log")
+        for permission, code in ("read", OK), ("configure", ACCESS_REFUSED), ("write", OK):
+            Api(cluster.nodes[0]).put("/permissions/%2F/guest", {"configure": "", "write": "", "read": "", permission: ".*"}, expect=204)
+            client.ask(SEQUENCE, text("me") + text("log"), code)
+        client.close()

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/split.h"
 #include "config/config.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/secrets.h"
@@ -21,6 +22,15 @@
 bool delegation_is_strict(const struct request *r)
 {
     return !r->trusted && !caller_has(r, TAG_ADMINISTRATOR) && r->http->params.config->strict_permissions;
+}
+
+/* A federation link combines a policy, a set and an upstream. They refer to each other by name and can be defined in any
+ * order, so no check of one part can tell whose password or key file it will use. */
+bool delegation_check_federation(const struct request *r, struct slice name, struct refusal *why)
+{
+    if (!delegation_is_strict(r) || !split_prefix(&name, "federation-upstream")) return true;
+    *why = (struct refusal){.code = 400, .text = "with strict_permissions, federation requires the administrator tag"};
+    return false;
 }
 
 /* --- links --- */
@@ -119,59 +129,13 @@ static bool check_upstream(struct request *r, struct slice vhost, const json_t *
     return check_end(r, &source, why);
 }
 
-static bool refuse_foreign_uri(const struct request *r, struct slice upstream, struct refusal *why)
-{
-    snprintf(why->text, sizeof why->text,
-             "Validation failed\n\nwith strict_permissions, user \"%s\" cannot use another user's URI for upstream "
-             "\"%.*s\"\n",
-             r->caller.user, (int)upstream.size, (const char *)upstream.data);
-    why->code = 400;
-    return false;
-}
-
-/* Whoever federates from an upstream uses the password or the key file in its URI. */
-static bool check_upstream_owner(struct request *r, struct slice vhost, struct slice upstream, struct refusal *why)
-{
-    if (!delegation_is_strict(r) || !upstream.data) return true;
-    json_t *stored =
-        item_get(r->http, (struct item_name){REGISTRY_PARAMETER, vhost, slice_str("federation-upstream"), upstream});
-    bool allowed = !stored || delegation_shows_secrets(r, link_owner(stored));
-    json_decref(stored);
-    return allowed || refuse_foreign_uri(r, upstream, why);
-}
-
-static bool check_set_entry(struct request *r, struct slice vhost, const json_t *entry, struct refusal *why)
-{
-    if (json_object_get(entry, "uri")) return check_upstream(r, vhost, entry, why);
-    return check_upstream_owner(r, vhost, json_text(entry, "upstream"), why);
-}
-
-/* If a set replaces an upstream's URI, the upstream still decides whether that URI is used, and what is read there. */
-static bool check_sets_of_upstream(struct request *r, struct item_name upstream, struct refusal *why)
-{
-    if (!delegation_is_strict(r)) return true;
-    json_t *parameters = items_list(r->http, REGISTRY_PARAMETER, upstream.vhost);
-    bool allowed = true;
-    for (size_t i = 0; i < json_array_size(parameters) && allowed; i++) {
-        const json_t *parameter = json_array_get(parameters, i), *set = json_object_get(parameter, "value");
-        if (!slice_is(json_text(parameter, "name"), "federation-upstream-set")) continue;
-        for (size_t k = 0; k < json_array_size(set) && allowed; k++) {
-            const json_t *entry = json_array_get(set, k);
-            if (json_object_get(entry, "uri") && slice_equal(json_text(entry, "upstream"), upstream.detail))
-                allowed = delegation_shows_secrets(r, link_owner(entry));
-        }
-    }
-    json_decref(parameters);
-    return allowed || refuse_foreign_uri(r, upstream.detail, why);
-}
-
 bool delegation_check_link(struct request *r, struct item_name name, const json_t *value, struct refusal *why)
 {
     if (r->trusted || !link_is_component(name.name)) return true;
     if (slice_is(name.name, "shovel")) return check_shovel(r, value, why);
-    if (slice_is(name.name, "federation-upstream") && !check_sets_of_upstream(r, name, why)) return false;
+    if (!delegation_check_federation(r, name.name, why)) return false;
     for (size_t i = 0; i < json_array_size(value); i++)
-        if (!check_set_entry(r, name.vhost, json_array_get(value, i), why)) return false;
+        if (!check_upstream(r, name.vhost, json_array_get(value, i), why)) return false;
     return check_upstream(r, name.vhost, value, why);
 }
 
@@ -326,8 +290,6 @@ struct upstream_search {
     struct slice owner;
     struct refusal *why;
     bool refused;
-    struct buf with_stored_uri;  /* Counted names of the upstreams whose URI no set replaces. */
-    struct buf with_foreign_uri; /* The same for those whose URI another user's set replaces. */
 };
 
 static bool is_local(const json_t *uris)
@@ -347,9 +309,7 @@ static bool is_local(const json_t *uris)
 static void refuse_if_foreign(void *arg, const char *name, const json_t *value, const json_t *overrides)
 {
     struct upstream_search *search = arg;
-    if (!json_object_get(overrides, "uri")) buf_put_counted(&search->with_stored_uri, slice_str(name));
-    else if (!slice_equal(link_owner(overrides), search->owner))
-        buf_put_counted(&search->with_foreign_uri, slice_str(name));
+    (void)overrides;
     if (slice_equal(link_owner(value), search->owner) || !is_local(json_object_get(value, "uri"))) return;
     snprintf(search->why->text, sizeof search->why->text,
              "Validation failed\n\nupstream \"%s\" has a local address and does not belong to user \"%s\"\n", name,
@@ -377,15 +337,7 @@ static bool check_named_upstreams(struct request *r, struct slice vhost, const j
     struct upstream_search search = {vhost, json_object_get(policy, "definition"), r->caller.user, caller_link_owner(r),
                                      why};
     shard_call_any(node_shard(r->http->params.node, 0), find_foreign_upstreams, &search);
-    bool allowed = !search.refused;
-    struct reader names = reader_of(buf_slice(&search.with_foreign_uri));
-    if (allowed && reader_left(&names) && delegation_is_strict(r))
-        allowed = refuse_foreign_uri(r, reader_counted(&names), why);
-    for (names = reader_of(buf_slice(&search.with_stored_uri)); allowed && reader_left(&names);)
-        allowed = check_upstream_owner(r, vhost, reader_counted(&names), why);
-    buf_close(&search.with_stored_uri);
-    buf_close(&search.with_foreign_uri);
-    return allowed;
+    return !search.refused;
 }
 
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why)
@@ -398,6 +350,7 @@ bool delegation_check_policy(struct request *r, struct slice vhost, const json_t
         struct slice target = json_text(json_object_get(policy, "definition"), flow->key);
         enum auth_permission permission = flow->permission;
         if (!target.data) continue;
+        if (!delegation_check_federation(r, slice_str(flow->key), why)) return false;
         if (flow->names_target && !operation_check_permission(r, vhost, AUTH_WRITE, flow->target, target, why))
             return false;
         if (to_queues && flow->of_queues && !check_matches(r, vhost, policy, RESOURCE_QUEUE, permission, why))

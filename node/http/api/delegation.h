@@ -12,6 +12,10 @@ struct refusal;
 /* Returns true if strict_permissions is set and the caller is no administrator. */
 bool delegation_is_strict(const struct request *r);
 
+/* With strict_permissions, only administrators configure federation. `name` is a parameter's component or a policy's
+ * key; those of other features pass. Returns false and fills `why` otherwise. */
+bool delegation_check_federation(const struct request *r, struct slice name, struct refusal *why);
+
 /* Returns true if the caller may see the passwords of a link that has this owner. */
 bool delegation_shows_secrets(struct request *r, struct slice owner);
 
@@ -30,7 +34,7 @@ json_t *delegation_own_link(struct item_name name, json_t *value, struct slice o
 /* Checks a policy that sends messages elsewhere (dead letters, an alternate exchange, status checks of half messages) or
  * brings them in (federation). The caller needs write permission where the messages go, and read permission where they
  * come from, on all names that the policy's pattern can match. It may not federate from another user's
- * local upstream, or with strict_permissions from any URI of another user. Administrators pass: their policies
+ * local upstream, or with strict_permissions from any upstream. Administrators pass: their policies
  * span all tenants. Returns false and fills `why` otherwise. */
 bool delegation_check_policy(struct request *r, struct slice vhost, const json_t *policy, struct refusal *why);
 

@@ -193,7 +193,11 @@ void api_parameter_put(struct request *r, struct answer *a)
 
 void api_parameter_delete(struct request *r, struct answer *a)
 {
-    if (vhost_answer(r, r->captures[1], a)) item_delete(r, parameter_of(r), a);
+    struct item_name name = parameter_of(r);
+    struct refusal why;
+    if (!vhost_answer(r, name.vhost, a)) return;
+    if (delegation_check_federation(r, name.name, &why)) item_delete(r, name, a);
+    else answer_refusal(a, &why);
 }
 
 /* --- global parameters --- */
