@@ -22,6 +22,7 @@
 
 #include "base/mem.h"
 #include "node/queue/machine/command.h"
+#include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queue_machine.h"
 #include "replication/store/store.h"
