@@ -76,22 +76,35 @@ def test_unbinding_after_the_acknowledgement():
         subscribed(cluster.nodes[0], "panel", "other", **PERSISTENT).close()
         for _ in range(rounds):
             owner.call(1, "queue.bind", **binding)
-            for _ in range(2):     # The second batch arrives while routing pauses after the first.
-                assert publish_many(gateway, "value", count // 2, lambda number: number % 2 == 0) == {0}
+            assert publish_many(gateway, "value", count, lambda number: number % 2 == 0) == {0}
             owner.call(1, "queue.unbind", **binding)
         kit.wait_for("all messages",
                      lambda: owner.call(1, "queue.declare", queue=queue, passive=True).fields["message_count"] == count * rounds)
 
 
-def test_length_after_the_acknowledgement():
-    """An ordinary queue has an alternating publisher's messages at their PUBACK, so it cannot be deleted as empty"""
+@pytest.mark.parametrize("queue", ["q", "mqtt-subscription-panelqos1"])
+def test_length_after_the_acknowledgement(queue):
+    """A queue has an alternating publisher's messages at their PUBACK, so it cannot be deleted as empty"""
     with mqtt_cluster() as cluster, amqp.connected("127.0.0.1", cluster.nodes[0].amqp_port) as owner:
         gateway = logged_in(cluster.nodes[0], "gateway")
+        subscribed(cluster.nodes[0], "panel", "other", **PERSISTENT).close()
         owner.call(1, "queue.declare", queue="q", durable=True)
-        owner.call(1, "queue.bind", queue="q", exchange="amq.topic", routing_key="value")
+        owner.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="value")
+        kit.wait_for("the subscriber has left",
+                     lambda: owner.call(1, "queue.declare", queue=queue, passive=True).fields["consumer_count"] == 0)
         for _ in range(30):
             assert publish_many(gateway, "value", 4, lambda number: number % 2 == 0) == {0}
-            assert owner.call(1, "queue.purge", queue="q").fields["message_count"] == 4
+            assert owner.call(1, "queue.purge", queue=queue).fields["message_count"] == 4
+
+
+def test_refusal_reaches_a_gateway():
+    """An alternating publisher is told that a full queue has refused its plain messages"""
+    with mqtt_cluster() as cluster:
+        subscribe_with_full_queue(cluster.nodes[0], "value")
+        subscribed(cluster.nodes[0], "panel", "state", **PERSISTENT).close()
+        gateway = logged_in(cluster.nodes[0], "gateway")
+        assert publish_many(gateway, "state", 20, lambda number: number % 2 == 1) == {0}
+        assert publish_many(gateway, "value", 4, lambda _: False) == {QUOTA_EXCEEDED}
 
 
 @pytest.mark.long

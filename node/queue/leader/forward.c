@@ -71,13 +71,6 @@ void forward_tick(struct host *h)
     forward_send_tick(h);
 }
 
-uint64_t forward_deadline_ms(const struct host *h)
-{
-    const struct forward_routing *r = &h->forwarding.routing;
-    uint64_t sends_ms = forward_send_deadline_ms(h);
-    return r->wanted && r->resumes_ms && r->resumes_ms < sends_ms ? r->resumes_ms : sends_ms;
-}
-
 bool forward_rests(const struct host *h)
 {
     const struct forwarding *f = &h->forwarding;

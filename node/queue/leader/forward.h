@@ -21,7 +21,6 @@ struct forward_routing {
     bool wanted;       /* there may be unrouted messages */
     uint64_t proposed; /* the number of the last message whose route is proposed */
     uint64_t proposed_ms;
-    uint64_t resumes_ms; /* Routing pauses until then, to gather a larger batch; 0: it does not. */
     /* A message is discarded only by a topology that the meta group has confirmed after the message appeared. The
      * refresh with this ticket covers the messages up to `ticket_covers`. */
     uint64_t ticket, ticket_covers;
@@ -51,7 +50,6 @@ void forward_wake(struct host *h);
 void forward_effect(struct host *h, const struct effect *e);
 void forward_turn(struct host *h);
 void forward_tick(struct host *h); /* a few times a second */
-uint64_t forward_deadline_ms(const struct host *h); /* of the next turn; UINT64_MAX if nothing waits for a time */
 bool forward_rests(const struct host *h);
 uint32_t forward_window(const struct host *h);
 uint32_t forward_bytes_max(const struct host *h);

@@ -8,7 +8,7 @@
 #include "node/queue/machine/pending_kind.h"
 #include "router/members.h"
 
-enum { DETAILS_WAITS = 1, GATHER_MS = 10 };
+enum { DETAILS_WAITS = 1 };
 
 /* --- destinations --- */
 
@@ -140,22 +140,11 @@ static bool may_route(struct host *h)
     return false;
 }
 
-/* Each batch costs three commits. No publisher waits for messages that are already confirmed, so they share more. */
-static bool should_gather(const struct host *h, const struct effects *records)
-{
-    if (records->count == 1 || records->count == forward_window(h)) return false;
-    for (size_t i = 0; i < records->count; i++)
-        if (records->items[i].code != PENDING_MQTT_CONFIRMED) return false;
-    return h->forwarding.routing.proposed == records->items[records->count - 1].number;
-}
-
 void forward_route_turn(struct host *h)
 {
     struct forward_routing *r = &h->forwarding.routing;
     struct effects *records = &h->answers;
     struct slice content;
-    if (h->broker->now_ms < r->resumes_ms) return;
-    r->resumes_ms = 0;
     if (!r->wanted || !may_route(h)) return;
     effects_clear(records);
     queue_machine_dead_letters(h->queues, 0, forward_window(h), records);
@@ -171,6 +160,5 @@ void forward_route_turn(struct host *h)
         if (h->system.bytes.size >= FORWARD_BYTES_MAX) break;
     }
     if (!content_reader_is_busy(&r->reader)) content_reader_close(&r->reader);
-    if (should_gather(h, records)) r->resumes_ms = h->broker->now_ms + GATHER_MS;
     effects_clear(records);
 }

@@ -346,7 +346,7 @@ uint64_t hosts_deadline_ms(const struct broker *b)
     LIST_FOR(&b->awake, link) {
         const struct host *h = LIST_ITEM(link, struct host, awake_link);
         if (h->backpressure.holding) return b->now_ms + 1;
-        if (forward_deadline_ms(h) < at) at = forward_deadline_ms(h);
+        if (forward_send_deadline_ms(h) < at) at = forward_send_deadline_ms(h);
     }
     return at;
 }

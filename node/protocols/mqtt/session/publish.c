@@ -3,12 +3,12 @@
  * A message goes straight to its queues, unless it has QoS 2 or is retained. Then the Raft group of the session or of the
  * retained messages takes it together with that state, and forwards it (docs/internals/forwarding.md). order.c can
  * send other messages the same way. */
-#include "base/split.h"
 #include "node/protocols/mqtt/codec/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
+#include "router/policy.h"
 
 enum { SEND, ASKED_IF_IT_FITS };
-enum { EARLY_TARGETS_MAX = 256 };
+enum { KEPT_TARGETS_MAX = 256 };
 
 bool mqtt_check_topics(struct mqtt_session *s, const struct mqtt_message *m, struct mqtt_name *space, struct slice *key)
 {
@@ -98,25 +98,11 @@ static enum mqtt_progress ask_if_it_fits(struct mqtt_session *s, const struct mq
     return MQTT_AGAIN;
 }
 
-/* The owner of any other queue relies on its length, for example to delete it if it is empty. */
-static bool reaches_only_subscriptions(const struct mqtt_session *s, const struct route *route)
-{
-    for (size_t i = 0; i < route->count; i++) {
-        const struct queue_record *queue =
-            topology_queue_by_id(access_topology(&s->principal), route->targets[i].queue);
-        if (!queue) return false;
-        struct slice name = queue->name;
-        if (!split_prefix(&name, TOPOLOGY_MQTT_QUEUE_PREFIX) && !split_prefix(&name, TOPOLOGY_MQTT_SHARE_PREFIX))
-            return false;
-    }
-    return true;
-}
-
 /* A confirmed message must reach its targets whatever happens to the bindings, and the group records only queue IDs. */
-static bool may_confirm_early(const struct mqtt_session *s, const struct route *route)
+static bool may_keep_targets(const struct mqtt_session *s, const struct route *route)
 {
     return mqtt_order_is_mixing(s) && route_is_lasting(route) && !route->store_count && !route->window.exchange.data &&
-           route->count <= EARLY_TARGETS_MAX && reaches_only_subscriptions(s, route);
+           route->count <= KEPT_TARGETS_MAX;
 }
 
 /* Returns the store of the first group on the path. */
@@ -124,7 +110,7 @@ static struct route_store store_for(const struct mqtt_session *s, const struct m
                                     const struct route *route, uint8_t path)
 {
     const struct mqtt_message *m = &p->message;
-    uint32_t mode = may_confirm_early(s, route) ? MQTT_CONFIRMS_EARLY : 0;
+    uint32_t mode = may_keep_targets(s, route) ? MQTT_CONFIRMS_EARLY : 0;
     if (path == MQTT_VIA_RETAINED)
         return (struct route_store){mqtt_retained_group(s), ROUTE_STORE_RETAINED, mode, .owner = s->vhost_id};
     if (m->qos == 2) mode |= p->id;
@@ -150,6 +136,24 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     buf_close(&targets);
 }
 
+static bool may_refuse(const struct topology *t, uint64_t queue_id)
+{
+    const struct queue_record *queue = topology_queue_by_id(t, queue_id);
+    struct queue_settings settings;
+    if (!queue || (queue->paused & PAUSE_PUBLISHES) || !policy_queue_arguments(t, queue, &settings)) return true;
+    return settings.overflow != OVERFLOW_DROP_HEAD && (settings.max_length >= 0 || settings.max_length_bytes >= 0);
+}
+
+/* A forwarded message is not deduplicated by its sequence number, and its publisher is not told if a queue refuses it. */
+static uint8_t path_of_plain(const struct mqtt_session *s, const struct outgoing *message)
+{
+    uint8_t path = mqtt_order_plain_path(s);
+    if (path == MQTT_DIRECT || (message->publish.marks && message->publish.marks->producer.size)) return MQTT_DIRECT;
+    for (size_t i = 0; i < message->route->count; i++)
+        if (may_refuse(access_topology(&s->principal), message->route->targets[i].queue)) return MQTT_DIRECT;
+    return path;
+}
+
 static enum mqtt_progress send_in_order(struct mqtt_session *s, const struct mqtt_packet *p, struct publish_plan *plan)
 {
     const struct outgoing *message = &plan->message;
@@ -158,9 +162,7 @@ static enum mqtt_progress send_in_order(struct mqtt_session *s, const struct mqt
         send_planned(s, p, plan, MQTT_DIRECT); /* It goes nowhere, so it overtakes nothing. */
         return MQTT_DONE;
     }
-    /* A forwarded message is not deduplicated by its sequence number. */
-    bool has_sequence = message->publish.marks && message->publish.marks->producer.size;
-    uint8_t wanted = usual != MQTT_DIRECT || has_sequence ? usual : mqtt_order_plain_path(s);
+    uint8_t wanted = usual == MQTT_DIRECT ? path_of_plain(s, message) : usual;
     enum mqtt_progress progress = s->request.step == SEND ? mqtt_await_order(s, wanted) : MQTT_DONE;
     if (progress != MQTT_DONE) return progress;
     if (must_ask_if_it_fits(s, &p->message)) return ask_if_it_fits(s, &p->message, message);

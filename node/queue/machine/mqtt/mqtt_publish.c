@@ -83,7 +83,7 @@ struct arrival {
     enum mqtt_congestion congestion;
 };
 
-/* A binding can be removed between the confirm and the leader's routing. */
+/* After a timeout or a change of leader, the confirm precedes the routing. A binding can be removed in between. */
 static void fix_targets(struct pending_message *d, struct slice ids)
 {
     struct buf targets = {0};
@@ -110,10 +110,10 @@ static void forward_as(struct queue_machine *m, const struct arrival *a, uint8_t
 static void forward_to_queues(struct queue_machine *m, const struct arrival *a, struct effects *effects)
 {
     CHECK(a->congestion != MQTT_VHOST_CONGESTED);
-    bool is_early = (a->mode & MQTT_CONFIRMS_EARLY) &&
-                    mqtt_backlog_of(m, a->vhost_id, a->details.publisher).all < MQTT_CONFIRMED_EARLY_MAX;
+    bool is_targeted = (a->mode & MQTT_CONFIRMS_EARLY) &&
+                       mqtt_backlog_of(m, a->vhost_id, a->details.publisher).all < MQTT_TARGETED_MAX;
     if (a->congestion) forward_as(m, a, PENDING_MQTT_REFUSED, effects);
-    else forward_as(m, a, is_early ? PENDING_MQTT_CONFIRMED : PENDING_MQTT_PUBLISHED, effects);
+    else forward_as(m, a, is_targeted ? PENDING_MQTT_CONFIRMED : PENDING_MQTT_PUBLISHED, effects);
 }
 
 static void forward_from_session(struct queue_machine *m, const struct arrival *a, struct effects *effects)

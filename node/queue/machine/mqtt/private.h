@@ -23,7 +23,7 @@ enum {
     MQTT_FETCH_BACKLOG_MAX = 16384,     /* messages on their way to a queue, beyond which it copies none */
     MQTT_PENDING_MAX = 1 << 17,         /* messages of one vhost to forward, beyond which long lanes get no more */
     MQTT_PENDING_TOTAL_MAX = 1 << 20,   /* and beyond which all publishes are refused */
-    MQTT_CONFIRMED_EARLY_MAX = 8192,    /* messages of one publisher that are confirmed before they are forwarded */
+    MQTT_TARGETED_MAX = 8192,           /* pending messages of one publisher that record their queues */
     MQTT_SHARE_MEMBERS_MAX = 65536,     /* of a shared subscription; further ones count as one that never leaves */
     MQTT_SHARE_MEMBERS_OLD_MAX = 1024,  /* the same, before SINCE_SHARE_DEPARTURES */
 };

@@ -62,7 +62,7 @@ static void a_fork_lowers_the_fences(void **state)
 static void a_confirmed_message_remembers_its_queues(void **state)
 {
     struct bench *b = *state;
-    assert_true(is_taken(b, (struct test_message){"t", "m", .confirms_early = true, .stamp = {1, 1}, .target = OTHER}));
+    assert_true(is_taken(b, (struct test_message){"t", "m", .keeps_targets = true, .stamp = {1, 1}, .target = OTHER}));
     restart(b);
     const struct pending_message *d = forwarding_find_unrouted(b->queues, 0);
     assert_int_equal(d->kind, PENDING_MQTT_CONFIRMED);
