@@ -171,7 +171,7 @@ static enum forward_way route_to_retained(const struct topology *t, const struct
 static bool also_follows_bindings(const struct topology *t, const struct forward_message *m)
 {
     struct mqtt_details details;
-    return m->record->code == PENDING_MQTT_CONFIRMED && m->composed &&
+    return m->record->code == PENDING_MQTT_TARGETED && m->composed &&
            mqtt_details_read(m->death.content.mqtt, &details) && details.retain && owner_exists(t, m);
 }
 

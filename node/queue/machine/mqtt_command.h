@@ -72,9 +72,9 @@ enum { MQTT_RETAINED_IMPORT = 1 };
 enum { MQTT_RETAINED_ONLY = 2 };
 /* Flags in the value of a stamped message's store. In place of an exchange, that store has the varint IDs of the queues. */
 enum {
-    MQTT_CONFIRMS_EARLY = 1 << 16, /* The confirm need not wait until the queues have the message. */
-    MQTT_RELAYS = 1 << 17,         /* The session's group sends it through the group of the retained messages. */
-    MQTT_STORES_APART = 1 << 18,   /* The session's group sends it to its queues, even if it is retained. */
+    MQTT_KEEPS_TARGETS = 1 << 16, /* The message goes to the listed queues even if they are unbound. */
+    MQTT_RELAYS = 1 << 17,        /* The session's group sends it through the group of the retained messages. */
+    MQTT_STORES_APART = 1 << 18,  /* The session's group sends it to its queues, even if it is retained. */
 };
 /* Marks the place of a retained message that is sent without passing the queue. That place is also its delivery number. */
 #define MQTT_PLACE_OF_COPY (UINT64_C(1) << 55)

@@ -23,9 +23,9 @@ enum {
     PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a` is mqtt_copy_value() */
     PENDING_MQTT_DEPARTURE = 14, /* tells a shared queue that a session has ended; `a` is its mqtt_client_hash() */
     /* These are variants of the first two kinds of MQTT. */
-    PENDING_MQTT_STORING = 15,   /* It is only to be retained. A twin goes to its exchange. */
-    PENDING_MQTT_REFUSED = 16,   /* It was refused for the sake of some queues, and goes to the others. */
-    PENDING_MQTT_CONFIRMED = 17, /* Its publisher is confirmed at once. */
+    PENDING_MQTT_STORING = 15,  /* It is only to be retained. A twin goes to its exchange. */
+    PENDING_MQTT_REFUSED = 16,  /* It was refused for the sake of some queues, and goes to the others. */
+    PENDING_MQTT_TARGETED = 17, /* It keeps the queues that it had at its publish. */
     PENDING_KINDS
 };
 

@@ -110,7 +110,7 @@ static struct route_store store_for(const struct mqtt_session *s, const struct m
                                     const struct route *route, uint8_t path)
 {
     const struct mqtt_message *m = &p->message;
-    uint32_t mode = may_keep_targets(s, route) ? MQTT_CONFIRMS_EARLY : 0;
+    uint32_t mode = may_keep_targets(s, route) ? MQTT_KEEPS_TARGETS : 0;
     if (path == MQTT_VIA_RETAINED)
         return (struct route_store){mqtt_retained_group(s), ROUTE_STORE_RETAINED, mode, .owner = s->vhost_id};
     if (m->qos == 2) mode |= p->id;

@@ -101,7 +101,7 @@ static void forward_as(struct queue_machine *m, const struct arrival *a, uint8_t
     d->details.publisher = a->details.publisher;
     d->kept.content = stored_copy(m, a->content);
     pending_set_destination(d, a->vhost, a->exchange);
-    if (kind == PENDING_MQTT_CONFIRMED) fix_targets(d, a->targets);
+    if (kind == PENDING_MQTT_TARGETED) fix_targets(d, a->targets);
     ledger_accept(m, NULL, 1);
     pending_submit(m, d, effects);
 }
@@ -110,10 +110,10 @@ static void forward_as(struct queue_machine *m, const struct arrival *a, uint8_t
 static void forward_to_queues(struct queue_machine *m, const struct arrival *a, struct effects *effects)
 {
     CHECK(a->congestion != MQTT_VHOST_CONGESTED);
-    bool is_targeted = (a->mode & MQTT_CONFIRMS_EARLY) &&
-                       mqtt_backlog_of(m, a->vhost_id, a->details.publisher).all < MQTT_TARGETED_MAX;
+    bool is_targeted =
+        (a->mode & MQTT_KEEPS_TARGETS) && mqtt_backlog_of(m, a->vhost_id, a->details.publisher).all < MQTT_TARGETED_MAX;
     if (a->congestion) forward_as(m, a, PENDING_MQTT_REFUSED, effects);
-    else forward_as(m, a, is_targeted ? PENDING_MQTT_CONFIRMED : PENDING_MQTT_PUBLISHED, effects);
+    else forward_as(m, a, is_targeted ? PENDING_MQTT_TARGETED : PENDING_MQTT_PUBLISHED, effects);
 }
 
 static void forward_from_session(struct queue_machine *m, const struct arrival *a, struct effects *effects)

@@ -41,7 +41,7 @@ static inline void put_mqtt_publish(struct chunk_writer *w, struct test_message 
     struct buf details = {0}, stores = {0};
     struct content content = test_content(m, &details);
     enqueue_store_put(&stores, &(struct enqueue_store){m.once ? ENQUEUE_STORE_ONCE : ENQUEUE_STORE_RETAINED,
-                                                       m.once | (m.keeps_targets ? MQTT_CONFIRMS_EARLY : 0),
+                                                       m.once | (m.keeps_targets ? MQTT_KEEPS_TARGETS : 0),
                                                        slice_of(&m.target, m.target > 0),
                                                        m.vhost_id ? m.vhost_id : TEST_VHOST_ID});
     struct enqueue_marks marks = {.vhost = slice_str("/"), .store_count = 1, .stores = buf_slice(&stores)};

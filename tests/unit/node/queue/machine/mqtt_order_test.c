@@ -65,7 +65,7 @@ static void a_confirmed_message_remembers_its_queues(void **state)
     assert_true(is_taken(b, (struct test_message){"t", "m", .keeps_targets = true, .stamp = {1, 1}, .target = OTHER}));
     restart(b);
     const struct pending_message *d = forwarding_find_unrouted(b->queues, 0);
-    assert_int_equal(d->kind, PENDING_MQTT_CONFIRMED);
+    assert_int_equal(d->kind, PENDING_MQTT_TARGETED);
     assert_true(pending_is_arriving(b->queues, d, OTHER));
 }
 
