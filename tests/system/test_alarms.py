@@ -1,41 +1,39 @@
 """Alarms: a node short of disk stops publishers of the whole cluster before anything is lost; consumers go on."""
 
-import os
-import shutil
-import tempfile
-
-import pytest
+import contextlib
 
 import kit
+from test_disk import SMALL, small_disk
 
-START_ROOM = 1 << 30  # what a starting cluster may take
-BALLAST = 2 << 30
+BALLAST = 72 << 20
 
 
 def alarmed(node):
     return kit.metric(node, "rabbitmq_alarms_free_disk_space_watermark") > 0
 
 
-@pytest.mark.alone
 def test_low_disk_blocks_publishers():
     """Low disk: connection.blocked to who publishes, consumers drain, publishers go on when there is room again"""
-    room = shutil.disk_usage(tempfile.gettempdir()).free
-    if room < BALLAST + 2 * START_ROOM:
-        raise kit.Skip("the disk has too little room for a test that fills some")
-    with kit.cluster(settings={"disk_free_limit.absolute": room - START_ROOM}) as cluster, \
-            kit.connected(cluster.nodes[0]) as publisher, kit.connected(cluster.nodes[1]) as consumer:
+    # Each node has its own disk, because builds and other tests change the free space of the shared one.
+    with kit.cluster(settings={**SMALL, "disk_free_limit.absolute": "96MiB"}) as cluster, contextlib.ExitStack() as stack:
+        kit.terminate(*cluster.nodes)
+        for node in cluster.nodes:
+            stack.enter_context(small_disk(node, "160m"))
+        kit.start(cluster, *cluster.nodes)
+        publisher, consumer = (stack.enter_context(kit.connected(node)) for node in cluster.nodes[:2])
         kit.declare(publisher, "alarmed")
         kit.publish(publisher, "alarmed", kit.numbered(50))
-        ballast = cluster.dir / "ballast"
-        with open(ballast, "wb") as file:
-            os.posix_fallocate(file.fileno(), 0, BALLAST)
+        ballasts = [node.dir / "data" / "ballast" for node in cluster.nodes]
+        for ballast in ballasts:
+            ballast.write_bytes(bytes(BALLAST))
         kit.wait_for("every node sees low disk", lambda: all(alarmed(node) for node in cluster.nodes))
         books = kit.Publisher(publisher)
         books.send("alarmed", b"waits")
         kit.wait_for("connection.blocked", lambda: publisher.poll(0.05) or publisher.blocked)
         assert publisher.poll(1) is None, "a publish was answered during the alarm"
         assert kit.bodies_of(kit.consume(consumer, "alarmed", 50)) == kit.numbered(50), "consumed during the alarm"
-        ballast.unlink()
+        for ballast in ballasts:
+            ballast.unlink()
         kit.wait_for("connection.unblocked", lambda: books.take(0.05) or not publisher.blocked)
         books.settle()
         assert books.confirmed == [b"waits"], "confirmed after the alarm"

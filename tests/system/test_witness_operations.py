@@ -93,14 +93,15 @@ def test_healthy_pair():
 
 def test_witness_serves_nobody():
     """The witness refuses clients and messages, runs no shovel, and its alarms block no publisher"""
-    with witness_kit.cluster(settings={**SETTINGS, "agent.tcp": "{host}:{standby_port}"}) as cluster:
+    agents = free_base_port()
+    with witness_kit.cluster(settings={**SETTINGS, "agent.tcp": f"{{host}}:{agents // 10}{{node}}"}) as cluster:
         a, _, witness = cluster.nodes
         publish(a, b"one")
         for path in ("/health/ready", "/health/serving", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F"):
             status, body = witness.get(path)
             assert status == 503, path
             check_has(json.loads(body)["reason"], REFUSAL)
-        with socket.create_connection((witness.host, witness.standby_port), kit.PATIENCE) as agent:
+        with socket.create_connection((witness.host, agents + witness.number), kit.PATIENCE) as agent:
             check_has(agent.recv(200).decode(), f"down#{REFUSAL}")
         for path in ("exchanges/%2F/amq.default/publish", "queues/%2F/q/get", "backup/begin", "restore/start"):
             check_has(refusal(witness, "POST", f"/api/{path}", {}), REFUSAL)
