@@ -105,6 +105,14 @@ static bool may_discard(struct host *h, uint64_t number, uint64_t newest)
     return !r->awaits_ticket;
 }
 
+/* If commits stall, a half message can be stored after its vhost is deleted and the leader has looked for it. Nobody
+ * can receive its status checks, so it would never be abandoned. */
+static void look_for_late_half_messages(struct host *h)
+{
+    h->registry_seen = 0;
+    leaders_look_for_deleted(h->broker);
+}
+
 /* Returns false if the decision has to wait. `newest` is the last message that this turn looks at. */
 static bool decide(struct host *h, const struct effect *record, struct slice content, uint64_t newest)
 {
@@ -121,6 +129,7 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     c.destinations = buf_slice(&destinations);
     bool decided = way != FORWARD_WAY_NONE || may_discard(h, record->number, newest);
     if (decided) command_route_encode(host_system_writer(h), &c);
+    if (record->code == PENDING_STATUS_CHECK && reason == REMOVED_EXCHANGE_DELETED) look_for_late_half_messages(h);
     buf_close(&destinations);
     route_close(&route);
     forward_message_close(&message);

@@ -3,6 +3,7 @@
 #include "node/cluster/control/control_internal.h"
 #include "node/cluster/control/removal_check.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/port/port_internal.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, SLOW_WRITE_MS = 200, NODES = 5 };
@@ -68,6 +69,36 @@ static void late_queue(const struct script *script)
     command_configure_encode(host_system_writer(leader), &creation);
     AWAIT(script, queue_machine_stat(leader->queues, record.id, &stat));
     AWAIT(script, !queue_machine_stat(leader->queues, record.id, &stat));
+}
+
+/* A half message is stored only after the group's leader has looked for those of deleted vhosts. It must still go. */
+static void late_half_message(const struct script *script)
+{
+    enum { GROUP = 1, FORMER_VHOST_ID = 1, CHECK_AFTER_MS = 1000 };
+    struct swarm *s = script->s;
+    uint64_t settled_ms = swarm_now_ms(s) + SETTLE_MS;
+    AWAIT(script, swarm_now_ms(s) >= settled_ms && inspector_find_leader(s, GROUP));
+    struct host *leader = inspector_find_leader(s, GROUP)->hosts[GROUP];
+    AWAIT(script, !leader->reconcile_wanted && !queue_machine_halves(leader->queues));
+
+    struct buf stores = {0};
+    enqueue_store_put(&stores, &(struct enqueue_store){ENQUEUE_STORE_HALF, 0, slice_str(""), FORMER_VHOST_ID});
+    struct content content = {.exchange = slice_str("x"), .properties = slice_of("\0\0", 2), .body = slice_str("m")};
+    struct enqueue_marks marks = {.vhost = slice_str("deleted"),
+                                  .store_count = 1,
+                                  .stores = buf_slice(&stores),
+                                  .half = {.verb = HALF_KEEP,
+                                           .user = slice_str("shop"),
+                                           .id = slice_str("late"),
+                                           .check_queue = slice_str("checks"),
+                                           .check_after_ms = CHECK_AFTER_MS,
+                                           .checks = 1}};
+    struct port *port = port_open(leader->broker, GROUP, PORT_OF_CHANNEL);
+    command_enqueue_marked_encode(port_write(port), 0, 0, 0, UINT64_MAX, NULL, 0, &marks, &content);
+    port_close(port);
+    buf_close(&stores);
+    AWAIT(script, queue_machine_halves(leader->queues));
+    AWAIT(script, !queue_machine_halves(leader->queues));
 }
 
 /* A new witness is admitted and fails before its first handshake. The cluster must not remove it as a failed server. */
@@ -230,6 +261,7 @@ static void late_forget(const struct script *script)
 const struct scenario *scenario_find(const char *name)
 {
     static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
+                                                {"late-half-message", late_half_message, false, 0},
                                                 {"new-witness", new_witness, true, 0},
                                                 {"last-leaver", last_leaver, false, 0},
                                                 {"drained-pair", drained_pair, false, 0},
