@@ -1,5 +1,5 @@
 /* A core's life, the events that are not messages, and what can be asked. The package has no assertions: what it expects
- * is checked here. R1 .. R13 are the repairs that README.md lists; each can be switched off for the test that shows what
+ * is checked here. R1 .. R14 are the repairs that README.md lists; each can be switched off for the test that shows what
  * it is good for. */
 #include "base/check.h"
 #include "base/mem.h"

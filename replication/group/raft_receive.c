@@ -124,6 +124,15 @@ static bool stale_rejection(struct raft_core *c, const struct core_message *m)
     return raft_match_index(&c->raft, m->peer, &match) == 0 && m->rejected <= match;
 }
 
+/* R14: the library sends TimeoutNow only once, possibly before the successor has stored all entries. Clearing its flag
+ * makes it send the request again in response to the acknowledgement `m`. */
+static void repeat_timeout_now(struct raft_core *c, const struct core_message *m)
+{
+    if (!core_transferring(c) || raft_transferee(&c->raft) != m->peer || c->faults->repair_off[14]) return;
+    if (m->term == core_term(c) && !m->rejected && m->last_log_index == core_last_index(c))
+        c->raft.leader_state.transferring = false;
+}
+
 static void receive_other(struct raft_core *c, const struct core_message *m, uint64_t now_ms)
 {
     struct raft_message o = {.type = (enum raft_message_type)m->type, .server_id = m->peer};
@@ -133,6 +142,7 @@ static void receive_other(struct raft_core *c, const struct core_message *m, uin
             if (m->last_log_index < m->rejected) c->lost_data = m->peer;
             return;
         }
+        repeat_timeout_now(c, m);
         o.append_entries_result = (struct raft_append_entries_result){m->version,        m->term,     m->rejected,
                                                                       m->last_log_index, m->features, m->capacity};
         break;

@@ -301,11 +301,6 @@ def test_sigterm_stops_in_good_order():
             kit.start(cluster, other)
         kit.wait_for("the node leads something", lambda: kit.metric(node, "warren_groups_led") > 0, 60)
         client, publisher = kit.connect(node), kit.connect(cluster.nodes[1])
-        with kit.connected(node) as connection:  # A hand-over to a replica that is still catching up can stall (known issues).
-            for at in range(12):
-                kit.publish(connection, f"term.{at}", [b"x"])
-        kit.wait_for("the others have caught up",
-                     lambda: all(kit.has_all(other, f"term.{at}") for other in cluster.nodes[1:] for at in range(12)))
         books = kit.Publisher(publisher)
         child.terminate()
         longest, ended = 0.0, None

@@ -631,6 +631,33 @@ static void a_checkpoint_of_the_first_entry_is_offered(void **state)
     end(&without);
 }
 
+/* --- R14 --- */
+
+static bool hands_over_after_catching_up(struct bench *b)
+{
+    start(b, (struct history){.term = 3, .first_index = 1, .last_index = 5, .entry_term = 3});
+    lead(b);
+    assert_int_equal(core_transfer(b->core, PEER, b->now_ms), 0);
+    struct core_message ack = {.type = CORE_APPEND_ENTRIES_RESULT,
+                               .peer = PEER,
+                               .term = core_term(b->core),
+                               .last_log_index = core_last_index(b->core) - 1};
+    receive(b, ack);
+    ack.last_log_index++;
+    receive(b, ack);
+    return answer(b, CORE_TIMEOUT_NOW) != NULL;
+}
+
+static void a_successor_is_asked_to_take_over_once_it_has_all_entries(void **state)
+{
+    (void)state;
+    struct bench b = {0}, without = {.faults.repair_off[14] = true};
+    assert_true(hands_over_after_catching_up(&b));
+    assert_false(hands_over_after_catching_up(&without));
+    end(&b);
+    end(&without);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -652,6 +679,7 @@ int main(void)
         cmocka_unit_test(a_member_that_refuses_a_newer_checkpoint_is_asked_again),
         cmocka_unit_test(a_member_whose_word_of_its_checkpoint_was_lost_is_asked),
         cmocka_unit_test(a_checkpoint_of_the_first_entry_is_offered),
+        cmocka_unit_test(a_successor_is_asked_to_take_over_once_it_has_all_entries),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);
