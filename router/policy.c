@@ -7,8 +7,10 @@
 #include "router/members.h"
 #include "router/pattern.h"
 #include "router/queue_defaults.h"
-#include "router/setting_table.h"
+#include "router/setting_syntax.h"
 #include "router/topology_internal.h"
+
+enum { DEFAULT_FIRST_RETRY_MS = 1000 };
 
 enum target { CLASSIC_QUEUES = 1, QUORUM_QUEUES = 2, STREAMS = 4, EXCHANGES = 8 };
 
@@ -181,11 +183,20 @@ void policy_of_exchange(const struct topology *t, const struct exchange *exchang
     match(t, exchange->vhost, exchange->name, EXCHANGES, m);
 }
 
+static bool is_lower_rate(const char *key, const json_t *left, const json_t *right)
+{
+    const struct setting_row *row = setting_of_key(key);
+    struct parsed_setting a, b;
+    return row && row->type == VALUE_RATE && setting_parse_json(row, left, &a) && setting_parse_json(row, right, &b) &&
+           a.number < b.number;
+}
+
 const json_t *policy_key_value(const struct policy_match *m, const char *key)
 {
     const json_t *own = m->definition ? json_object_get(m->definition, key) : NULL;
     const json_t *operators = m->operator_definition ? json_object_get(m->operator_definition, key) : NULL;
     if (!own || !operators) return own ? own : operators;
+    if (is_lower_rate(key, own, operators)) return own;
     bool numbers = json_is_integer(own) && json_is_integer(operators);
     /* a delivery limit of -1 is none */
     return numbers && (uint64_t)json_integer_value(own) < (uint64_t)json_integer_value(operators) ? own : operators;
@@ -276,8 +287,14 @@ static void merge_value(const struct setting_row *row, enum setting_merge rule, 
 {
     if (!value) return;
     struct slice text = slice_of(json_string_value(value), json_string_length(value));
-    int64_t number = number_of(row, value, text);
     int64_t limit = rule == MERGE_LOWEST ? setting_get(row, settings) : QUEUE_NO_LIMIT;
+    if (setting_has_syntax(row)) {
+        struct parsed_setting parsed;
+        if (setting_parse_json(row, value, &parsed) && (limit < 0 || parsed.number < limit))
+            setting_set_parsed(row, settings, &parsed);
+        return;
+    }
+    int64_t number = number_of(row, value, text);
     if (number >= 0 && (limit < 0 || number < limit)) setting_set(row, settings, number, text);
 }
 
@@ -332,6 +349,15 @@ static void follow_rabbitmq_4(const struct policy_match *m, const struct queue_r
     queue_defaults_apply(settings, has_argument(queue, limit) || policy_key_value(m, limit->key));
 }
 
+/* A retry schedule applies to all requeued messages, unless a type is given. */
+static void complete_retry(const struct policy_match *m, const struct queue_record *queue,
+                           struct queue_settings *settings)
+{
+    const struct setting_row *type = setting_of_key("delayed-retry-type");
+    if (!has_argument(queue, type) && !policy_key_value(m, type->key)) settings->delayed_retry = DELAYED_RETRY_ALL;
+    if (settings->delayed_retry_min_ms < 0) settings->delayed_retry_min_ms = DEFAULT_FIRST_RETRY_MS;
+}
+
 bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out)
 {
     struct policy_match m;
@@ -342,6 +368,7 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     else if (m.definition || m.operator_definition) merge_into_queue(&m, queue, out);
     FOR_SETTINGS(row) /* An older node stores an argument that it does not know. */
         if (!setting_is_available(row, level)) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});
+    if (out->retry_delays.count || out->retry_multiplier > 0) complete_retry(&m, queue, out);
     if (out->defaults && !out->is_log) follow_rabbitmq_4(&m, queue, out);
     return true;
 }

@@ -3,7 +3,7 @@
 #include "router/members.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
-#include "router/setting_table.h"
+#include "router/setting_syntax.h"
 #include "router/topology_internal.h"
 
 static bool is_trimmed(struct slice text, int64_t size_max)
@@ -16,6 +16,8 @@ static bool fits(const struct setting_row *row, const json_t *value, bool of_ope
 {
     struct slice text = slice_of(json_string_value(value), json_string_length(value));
     int64_t age_ms, min = of_operator && row->policy_min < 0 ? 0 : row->policy_min; /* Operators cannot lift limits. */
+    struct parsed_setting parsed;
+    if (setting_has_syntax(row)) return setting_parse_json(row, value, &parsed);
     if (setting_is_number(row)) return json_is_integer(value) && json_integer_value(value) >= min;
     if (row->type == VALUE_ANY) return true;
     if (row->type == VALUE_BOOLEAN) return json_is_boolean(value);
@@ -29,6 +31,8 @@ static void describe_invalid(const struct setting_row *row, const json_t *value,
 {
     json_print_erlang(value, text);
     buf_printf(text, " is not a valid %s", row->noun);
+    struct parsed_setting parsed;
+    if (setting_has_syntax(row) && !setting_parse_json(row, value, &parsed)) buf_printf(text, ": %s", parsed.error);
 }
 
 static bool refused(struct topology_result *r, const struct buf *text)
@@ -53,6 +57,9 @@ bool policy_check_bounds(const json_t *definition, struct topology_result *r)
         if (!value || wrong.size) continue;
         if (setting_is_string(row) && (int64_t)json_string_length(value) > row->max) {
             buf_printf(&wrong, "%s must be at most %lld bytes long", row->key, (long long)row->max);
+        } else if (row->level >= LEVEL_OF_VERSION_1 && row->type == VALUE_INTEGER &&
+                   json_integer_value(value) > row->max) {
+            buf_printf(&wrong, "%s must be at most %lld", row->key, (long long)row->max);
         } else if (setting_is_for_streams_only(row) && !stream_accepts(row, value)) {
             describe_invalid(row, value, &wrong);
             if (row->min) buf_printf(&wrong, ". Valid range is %lld-%lld", (long long)row->min, (long long)row->max);

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/field_table.h"
-#include "router/setting_table.h"
+#include "router/setting_syntax.h"
 
 const char *const queue_pause_names[] = {"", "deliveries", "publishes", "both", NULL};
 
@@ -86,6 +86,11 @@ bool queue_arguments_decode(struct slice arguments, struct queue_settings *out, 
         struct table_value v = {0};
         int64_t number = 0;
         if (!find_argument(arguments, row, out->is_log, &v)) continue;
+        if (setting_has_syntax(row)) {
+            struct parsed_setting parsed;
+            if (setting_parse_argument(row, &v, &parsed)) setting_set_parsed(row, out, &parsed);
+            continue;
+        }
         const char *why = read_value(row, &v, &number);
         if (!why) setting_set(row, out, number, v.bytes.data ? v.bytes : slice_str(""));
         else if (row->recheck != RECHECK_NOTHING) return refuse(result, row->argument, why);

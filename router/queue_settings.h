@@ -27,6 +27,22 @@ enum queue_rule {
     QUEUE_RULES = 7,
 };
 
+enum {
+    RATE_PERIOD_MS = 24 * 3600 * 1000, /* A rate is stored as deliveries per day. */
+    DELIVERY_BURST_MAX = 1000000000,
+    FACTOR_ONE = 1000, /* A factor is stored in thousandths. */
+    FACTOR_MAX = 1000 * FACTOR_ONE,
+    RETRY_JITTER_MAX = 100,
+    RETRY_DELAYS_MAX = 20,
+};
+#define DELIVERY_RATE_MAX (INT64_C(1000) * RATE_PERIOD_MS) /* a million per second */
+#define RETRY_LISTED_MS_MAX (INT64_C(30) * RATE_PERIOD_MS)
+
+struct retry_delays {
+    uint32_t count; /* The last delay repeats. */
+    uint32_t ms[RETRY_DELAYS_MAX];
+};
+
 struct queue_settings {
     bool auto_delete;
     bool single_active_consumer;
@@ -71,6 +87,14 @@ struct queue_settings {
         struct slice vhost, queue;
         uint64_t vhost_id, age_ms, bytes;
     } trace;
+    /* Delivery control. Each of these numbers is set only if it is above 0. */
+    int64_t delivery_rate; /* per RATE_PERIOD_MS */
+    int64_t delivery_burst;
+    int64_t max_unacked;
+    int64_t retry_multiplier; /* FACTOR_ONE stands for 1. */
+    int64_t retry_jitter;     /* in percent */
+    struct retry_delays retry_delays;
+    struct slice fair_key; /* The name of a header. Its data is NULL if keys do not take turns. */
 };
 
 #endif

@@ -87,7 +87,7 @@ const struct setting_row setting_table[] = {
     {"x-delayed-retry-min", "delayed-retry-min", FOR_QUEUES | IN_OPERATOR_POLICY,
      MERGE_LOWEST, COMPARE_ALWAYS, RECHECK_TYPE, DURATION(1), FIELD(delayed_retry_min_ms),
      .noun = "delayed retry minimum",
-     .meaning = "The first retry delay, and the increase with each attempt. Without it, there is no delay."},
+     .meaning = "The first retry delay, and the increase with each attempt. A list of delays replaces it."},
     {"x-delayed-retry-max", "delayed-retry-max", FOR_QUEUES | IN_OPERATOR_POLICY,
      MERGE_LOWEST, COMPARE_ALWAYS, RECHECK_TYPE, DURATION(1), FIELD(delayed_retry_max_ms),
      .noun = "delayed retry maximum", .meaning = "The longest retry delay"},
@@ -112,6 +112,36 @@ const struct setting_row setting_table[] = {
     {"x-message-group", "message-group", FOR_QUEUES,
      MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, STRING(1, UINT8_MAX), FIELD(message_group), .level = 3, .noun = "header name",
      .meaning = "The name of the header that defines [message groups](../use/message-groups.md)"},
+
+    /* Delivery control */
+    {"x-delivery-rate", "delivery-rate", FOR_QUEUES | IN_OPERATOR_POLICY | IN_STOMP,
+     MERGE_LOWEST, COMPARE_ALWAYS, .type = VALUE_RATE, FIELD(delivery_rate),
+     .level = LEVEL_OF_VERSION_1, .noun = "delivery rate",
+     .meaning = "The highest [rate of deliveries](../use/delivery-control.md#limit-the-rate) to all consumers together"},
+    {"x-delivery-burst", "delivery-burst", FOR_QUEUES | IN_OPERATOR_POLICY | IN_STOMP,
+     MERGE_LOWEST, COMPARE_ALWAYS, INTEGER(1, DELIVERY_BURST_MAX), .policy_min = 1, FIELD(delivery_burst),
+     .level = LEVEL_OF_VERSION_1, .noun = "delivery burst",
+     .meaning = "How many messages a queue with a delivery rate can deliver at once"},
+    {"x-max-unacked", "max-unacked", FOR_QUEUES | IN_OPERATOR_POLICY | IN_STOMP,
+     MERGE_LOWEST, COMPARE_ALWAYS, AT_LEAST(1), FIELD(max_unacked),
+     .level = LEVEL_OF_VERSION_1, .noun = "maximum of unacknowledged messages",
+     .meaning = "The maximum number of [unacknowledged messages](../use/delivery-control.md#limit-concurrent-work)"},
+    {"x-fair-key", "fair-key", FOR_QUEUES | IN_STOMP,
+     MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, .type = VALUE_TRIMMED, .min = 1, .policy_min = 1, .max = UINT8_MAX,
+     FIELD(fair_key), .level = LEVEL_OF_VERSION_1, .noun = "header name",
+     .meaning = "The name of the header whose values [take turns](../use/delivery-control.md)"},
+    {"x-delayed-retry-multiplier", "delayed-retry-multiplier", FOR_QUEUES | IN_OPERATOR_POLICY,
+     MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, .type = VALUE_FACTOR, FIELD(retry_multiplier),
+     .level = LEVEL_OF_VERSION_1, .noun = "delayed retry multiplier",
+     .meaning = "Makes each [retry delay](../use/delivery-control.md#retry-schedules) this many times the previous one"},
+    {"x-delayed-retry-delays", "delayed-retry-delays", FOR_QUEUES | IN_OPERATOR_POLICY,
+     MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, .type = VALUE_DELAYS, FIELD(retry_delays),
+     .level = LEVEL_OF_VERSION_1, .noun = "list of retry delays",
+     .meaning = "The delay before each retry. The last one repeats."},
+    {"x-delayed-retry-jitter", "delayed-retry-jitter", FOR_QUEUES | IN_OPERATOR_POLICY,
+     MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, INTEGER(0, RETRY_JITTER_MAX), FIELD(retry_jitter),
+     .level = LEVEL_OF_VERSION_1, .noun = "delayed retry jitter in percent",
+     .meaning = "Shortens each retry delay by a random amount of up to this percentage"},
 
     /* Replay and tracing. A stream policy can have the trace keys, so that adding them does not lift its retention. */
     {NULL, "replay-age", FOR_QUEUES,
@@ -254,6 +284,7 @@ void setting_set(const struct setting_row *row, struct queue_settings *settings,
     if (!row->field) return;
     uint8_t *field = (uint8_t *)settings + row->field - 1;
     if (setting_is_string(row)) memcpy(field, &text, sizeof text);
+    else if (row->type == VALUE_DELAYS) memset(field, 0, sizeof(struct retry_delays));
     else if (has_byte_field(row)) *field = number < 0 ? 0 : (uint8_t)number;
     else memcpy(field, &number, sizeof number);
 }

@@ -18,6 +18,9 @@ enum setting_type {
     VALUE_BYTE,     /* A uint8_t. */
     VALUE_BOOLEAN,  /* A bool. */
     VALUE_CHOICE,   /* One byte, with an index into `choices`. The first choice is the default. */
+    VALUE_RATE,     /* An int64_t. This type and the next two are parsed by setting_syntax.h. */
+    VALUE_FACTOR,   /* An int64_t. */
+    VALUE_DELAYS,   /* A struct retry_delays, which setting_set() can only clear. */
     VALUE_STRING,   /* A slice. The range is that of its size. */
     VALUE_TRIMMED,  /* The same, without white space at either end. */
 };
@@ -68,7 +71,7 @@ struct setting_row {
     enum setting_type type;
     uint16_t level;             /* The feature level that introduced it, or 0. */
     uint16_t field;             /* Its offset in struct queue_settings plus one, or 0 if it has no field. */
-    int64_t min, max;           /* For policies, `max` binds only strings and the settings of streams. */
+    int64_t min, max;           /* For policies, `max` binds only strings, streams, and keys from level 13 on. */
     int64_t policy_min;         /* The meta group checks this when it applies a policy, so it must never change. */
     const char *const *choices; /* Ends with NULL. */
     const char *switch_name;    /* A boolean argument without which this one is ignored. */
@@ -107,6 +110,11 @@ static inline bool setting_is_number(const struct setting_row *row)
 static inline bool setting_is_string(const struct setting_row *row)
 {
     return row->type == VALUE_STRING || row->type == VALUE_TRIMMED;
+}
+
+static inline bool setting_has_syntax(const struct setting_row *row)
+{
+    return row->type == VALUE_RATE || row->type == VALUE_FACTOR || row->type == VALUE_DELAYS;
 }
 
 static inline bool setting_is_for_streams_only(const struct setting_row *row)

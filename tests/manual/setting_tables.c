@@ -34,8 +34,13 @@ static void print_choices(const struct setting_row *row)
 
 static void print_values(const struct setting_row *row)
 {
-    static const char *const names[VALUE_TRIMMED + 1] = {
-        [VALUE_ANY] = "Any type", [VALUE_DURATION] = "Duration", [VALUE_AGE] = "Age", [VALUE_BOOLEAN] = "Boolean"};
+    static const char *const names[VALUE_TRIMMED + 1] = {[VALUE_ANY] = "Any type",
+                                                         [VALUE_DURATION] = "Duration",
+                                                         [VALUE_AGE] = "Age",
+                                                         [VALUE_BOOLEAN] = "Boolean",
+                                                         [VALUE_RATE] = "Number per second, or a string such as `5/m`",
+                                                         [VALUE_FACTOR] = "Number, 1 to 1,000",
+                                                         [VALUE_DELAYS] = "Up to 20 delays of at most 30 days"};
     if (names[row->type]) printf("%s", names[row->type]);
     else if (row->type == VALUE_CHOICE) print_choices(row);
     else print_range(setting_is_number(row) ? "Integer" : "String", row);

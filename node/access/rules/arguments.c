@@ -11,7 +11,7 @@
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/replicas.h"
-#include "router/setting_table.h"
+#include "router/setting_syntax.h"
 
 _Static_assert(STREAM_SEGMENT_BYTES_MAX <= RUN_SIZE_MAX, "the store can hold the largest segment");
 
@@ -81,6 +81,16 @@ static const char *check_value(const struct setting_row *row, const struct amqp_
     return why;
 }
 
+static const char *check_syntax(const struct setting_row *row, struct slice arguments, char why[WHY_SIZE])
+{
+    struct table_value v = {0};
+    struct parsed_setting parsed;
+    table_find(arguments, slice_str(row->argument), &v);
+    if (setting_parse_argument(row, &v, &parsed)) return NULL;
+    snprintf(why, WHY_SIZE, "\"%s\"", parsed.error);
+    return why;
+}
+
 static bool is_switched_on(const struct setting_row *row, struct slice arguments)
 {
     bool is_on = !row->switch_name;
@@ -97,7 +107,7 @@ static enum rule_result check_argument(const struct principal *p, struct slice q
     if (!is_implemented)
         return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "argument '%s' of queue '%.*s' in vhost '%.*s'",
                            row->argument, SLICE_ARG(queue), SLICE_ARG(p->vhost));
-    const char *why = check_value(row, &v, text);
+    const char *why = setting_has_syntax(row) ? check_syntax(row, arguments, text) : check_value(row, &v, text);
     if (!why && !strcmp(row->argument, "x-dead-letter-routing-key") &&
         !amqp_table_find(arguments, "x-dead-letter-exchange", &v))
         why = "routing_key_but_no_dlx_defined";

@@ -10,6 +10,7 @@ enum {
     SETTING_DEDUPLICATES = 16,
     SETTING_DISCONNECTED = 32, /* the timeout follows at the end */
     SETTING_MORE = 64,         /* a byte of more flags follows behind it; from level 3 on */
+    SETTING_CONTROL = 128,     /* the settings of delivery control follow at the end; from level 13 on */
 };
 enum {
     MORE_DELIVERIES_PAUSED = 1,
@@ -33,6 +34,7 @@ struct queue_settings queue_settings_copy(const struct queue_settings *s)
     copy.dead_letter_exchange = copy_name(s->dead_letter_exchange);
     copy.dead_letter_routing_key = copy_name(s->dead_letter_routing_key);
     copy.message_group = copy_name(s->message_group);
+    copy.fair_key = copy_name(s->fair_key);
     copy.origin.vhost = copy_name(s->origin.vhost);
     copy.origin.queue = copy_name(s->origin.queue);
     copy.trace.key = copy_name(s->trace.key);
@@ -46,6 +48,7 @@ void queue_settings_free(struct queue_settings *s)
     mem_free((void *)s->dead_letter_exchange.data);
     mem_free((void *)s->dead_letter_routing_key.data);
     mem_free((void *)s->message_group.data);
+    mem_free((void *)s->fair_key.data);
     mem_free((void *)s->origin.vhost.data);
     mem_free((void *)s->origin.queue.data);
     mem_free((void *)s->trace.key.data);
@@ -82,13 +85,53 @@ static void decode_trace(struct reader *r, struct trace_settings *t)
     if (!t->key.size || !t->age_ms || t->age_ms > COMMAND_TIME_MS_MAX) reader_fail(r);
 }
 
+static bool has_control(const struct queue_settings *s)
+{
+    return s->delivery_rate > 0 || s->delivery_burst > 0 || s->max_unacked > 0 || s->retry_multiplier > 0 ||
+           s->retry_jitter > 0 || s->retry_delays.count || s->fair_key.size;
+}
+
+static void encode_control(struct buf *b, const struct queue_settings *s)
+{
+    const int64_t numbers[] = {s->delivery_rate, s->delivery_burst, s->max_unacked, s->retry_multiplier,
+                               s->retry_jitter};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        buf_put_varint(b, numbers[i] > 0 ? (uint64_t)numbers[i] : 0);
+    buf_put_varint(b, s->retry_delays.count);
+    for (uint32_t i = 0; i < s->retry_delays.count; i++) buf_put_varint(b, s->retry_delays.ms[i]);
+    buf_put_counted(b, s->fair_key);
+}
+
+static int64_t read_at_most(struct reader *r, int64_t most)
+{
+    uint64_t number = reader_varint(r);
+    if (number > (uint64_t)most) reader_fail(r);
+    return r->failed ? 0 : (int64_t)number;
+}
+
+static void decode_control(struct reader *r, struct queue_settings *s)
+{
+    s->delivery_rate = read_at_most(r, DELIVERY_RATE_MAX);
+    s->delivery_burst = read_at_most(r, DELIVERY_BURST_MAX);
+    s->max_unacked = read_at_most(r, INT64_MAX);
+    s->retry_multiplier = read_at_most(r, FACTOR_MAX);
+    s->retry_jitter = read_at_most(r, RETRY_JITTER_MAX);
+    s->retry_delays.count = (uint32_t)read_at_most(r, RETRY_DELAYS_MAX);
+    for (uint32_t i = 0; i < s->retry_delays.count; i++)
+        s->retry_delays.ms[i] = (uint32_t)read_at_most(r, RETRY_LISTED_MS_MAX);
+    s->fair_key = reader_counted(r);
+    if (!s->fair_key.size) s->fair_key = (struct slice){0};
+    if (!has_control(s)) reader_fail(r);
+}
+
 void queue_settings_encode(struct buf *b, const struct queue_settings *s)
 {
     uint8_t flags =
         (s->auto_delete ? SETTING_AUTO_DELETE : 0) | (s->single_active_consumer ? SETTING_SINGLE_ACTIVE : 0) |
         (s->has_dead_letter_exchange ? SETTING_DEAD_LETTER_EXCHANGE : 0) |
         (s->dead_letter_routing_key.data ? SETTING_DEAD_LETTER_KEY : 0) | (s->deduplicates ? SETTING_DEDUPLICATES : 0) |
-        (s->disconnected_timeout_ms >= 0 ? SETTING_DISCONNECTED : 0) | (more_of(s) ? SETTING_MORE : 0);
+        (s->disconnected_timeout_ms >= 0 ? SETTING_DISCONNECTED : 0) | (more_of(s) ? SETTING_MORE : 0) |
+        (has_control(s) ? SETTING_CONTROL : 0);
     buf_put_u8(b, flags);
     buf_put_u8(b, s->max_priority);
     buf_put_u8(b, s->overflow);
@@ -124,6 +167,7 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
     }
     if (s->trace.key.size) encode_trace(b, &s->trace);
     if (s->rules) buf_put_u8(b, s->rules);
+    if (has_control(s)) encode_control(b, s);
 }
 
 static void decode_origin(struct reader *r, struct queue_settings *s)
@@ -186,6 +230,7 @@ bool queue_settings_decode(struct reader *r, struct queue_settings *s)
     s->disconnected_timeout_ms = flags & SETTING_DISCONNECTED ? (int64_t)reader_le64(r) : -1;
     if (flags & SETTING_DISCONNECTED && s->disconnected_timeout_ms < 0) return false; /* there is one way to say none */
     if (flags & SETTING_MORE && !decode_more(r, s)) return false;
+    if (flags & SETTING_CONTROL) decode_control(r, s);
     return !r->failed && s->overflow <= OVERFLOW_REJECT_PUBLISH_DLX && s->delayed_retry <= DELAYED_RETRY_RETURNED &&
            s->delayed_retry_min_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
            s->delayed_retry_max_ms <= (int64_t)COMMAND_TIME_MS_MAX &&

@@ -81,6 +81,7 @@ static json_t *draw_setting(struct random *random, const struct setting_row *row
     if (row->type == VALUE_ANY || random_percent(random, 5)) return poison_fill(random, "'$any'", 0);
     if (setting_is_number(row))
         return random_percent(random, 40) ? json_integer(DRAW(random, row->min, row->max)) : draw_number(random);
+    if (setting_has_syntax(row)) return draw_number(random);
     if (setting_is_string(row)) return poison_fill(random, "'$string'", 0);
     if (row->type != VALUE_CHOICE) return poison_fill(random, row->type == VALUE_AGE ? "'$age'" : "'$boolean'", 0);
     do count++;
