@@ -179,6 +179,7 @@ static void encode_queue(struct queue_machine *m, struct checkpoint *checkpoint,
     buf_put_u8(b, (uint8_t)((q->had_consumers ? QUEUE_FLAG_HAD_CONSUMERS : 0) |
                             (q->unused_told ? QUEUE_FLAG_UNUSED_TOLD : 0) | (q->claimed ? QUEUE_FLAG_CLAIMED : 0)));
     priority_encode(q, b);
+    gate_encode(q, b);
     encode_levels(m, checkpoint, q);
     buf_put_u8(b, q->dedup != NULL);
     if (q->dedup) dedup_encode(q->dedup, b, f);

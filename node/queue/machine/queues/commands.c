@@ -33,7 +33,8 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     }
     queue_used(m, q);
     bool paused = q->settings.deliveries_paused && !(flags & GET_PAUSED);
-    if (paused || !next_for_get(m, q, port, &next, effects)) {
+    bool limited = q->gate && (gate_lacks_tokens(q) || gate_has_max_unacked(q));
+    if (paused || limited || !next_for_get(m, q, port, &next, effects)) {
         q->counts.get_empty++;
         reply(port, command, REPLY_EMPTY, 0, 0, effects);
         return;

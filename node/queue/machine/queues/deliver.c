@@ -33,7 +33,7 @@ bool consumer_can_take(const struct consumer *c)
 
 struct consumer *next_consumer(const struct queue *q)
 {
-    if (q->settings.deliveries_paused) return NULL;
+    if (q->is_gated && !gate_is_open(q)) return NULL;
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (consumer_can_take(c)) return c;
@@ -107,9 +107,10 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
     level_set_unacked(q->levels[level], number, slot);
     window_add(port, dseq, slot->content.size);
     port->unacked++;
-    if (q->has_groups_or_trace) {
+    if (q->has_extras) {
         struct trace_record record = {TRACE_DELIVERED, .position = trace_position(level, number)};
         if (consumer) record.text = consumer->tag;
+        if (q->gate) gate_note_delivery(m, q);
         if (q->groups) groups_delivered(q, port, consumer, level_key(q->levels[level], number));
         if (q->parts.trace) trace_by_client(m, q, port, record);
     }
@@ -140,7 +141,8 @@ static bool next_delivery(struct queue_machine *m, struct queue *q, struct group
     if (!q->ready) return false;
     next->consumer = next_consumer(q);
     if (!next->consumer) {
-        capacity_block(m, q, true);
+        if (q->gate) gate_wait(m, q);
+        else capacity_block(m, q, true);
         return false;
     }
     if (q->groups) return groups_next(m, q, NULL, next);

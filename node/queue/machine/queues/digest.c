@@ -64,6 +64,7 @@ static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
     buf_put_u8(b, q->unused_told);
     buf_put_u8(b, q->claimed);
     priority_encode(q, b);
+    gate_encode(q, b);
     for (unsigned i = 0; i < q->level_count; i++) {
         const struct level *l = q->levels[i];
         if (!l || !l->next) continue;

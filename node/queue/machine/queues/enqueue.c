@@ -139,7 +139,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     blob_ref(content->blob);
     level_memory_add(l, slot);
     level_set_expiry(l, number, slot, expiry(m, q, c->ttl_ms));
-    if (q->has_groups_or_trace) {
+    if (q->has_extras) {
         struct trace_record record = {TRACE_ENQUEUED, .position = trace_position(level_of(q, c), number)};
         if (q->groups) note_group(q, l, number, content);
         if (q->parts.trace) trace_arrival(m, q, content, record);

@@ -46,6 +46,7 @@ static uint64_t unused_until(const struct queue *q)
 uint64_t timer_next(const struct queue *q)
 {
     uint64_t at = least(retry_time(q), q->timeout_at_ms);
+    if (q->gate) at = least(at, gate_deadline_ms(q));
     if (q->suspended) return at;
     at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
     for (unsigned i = 0; q->expiring && i < q->level_count; i++)
@@ -158,6 +159,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
         retry_due(m, q);
+        if (q->gate) queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);

@@ -57,6 +57,7 @@ void queues_promote(struct queue_machine *m, const struct promotion *p)
     if (!p->is_fork) return;
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
+        gate_drain(m, q);
         q->fork_offset = q->parts.stream ? queue_stream_segments(q)->next : 0;
         for (unsigned level = 0; level < q->level_count; level++) {
             struct level *l = q->levels[level];

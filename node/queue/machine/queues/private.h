@@ -5,6 +5,7 @@
 #include "base/heap.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/link_port.h"
+#include "node/queue/machine/queues/gate.h"
 #include "node/queue/machine/queues/groups.h"
 #include "node/queue/machine/queues/page_span.h"
 #include "node/queue/machine/queues/queues.h"
@@ -66,23 +67,25 @@ struct queue {
     bool is_changed;     /* It is in the list `changed`. */
     bool active_changed; /* Consumers with credit may have to be told; not part of the state. */
     bool had_consumers, unused_told;
-    bool has_groups_or_trace; /* One test for both keeps the trace from costing other queues anything. */
-    bool claimed; /* declared since its last consumer came; without consumers: it waits for that client to consume */
+    bool has_extras; /* One test for all rare features keeps them from costing other queues anything. */
+    bool is_gated;   /* It is paused, or has a gate. */
+    bool claimed;    /* declared since its last consumer came; without consumers: it waits for that client to consume */
     uint64_t expiring;       /* messages with a TTL */
     struct delayed *delayed; /* heap, the next one that is due on top */
     size_t delayed_count, delayed_capacity;
     uint64_t delayed_bytes;
-    struct dedup *dedup;         /* NULL: nothing to remember */
+    struct dedup *dedup;              /* NULL: nothing to remember */
     struct delivery_reports *reports; /* NULL: none is requested */
-    struct groups *groups;       /* NULL: it has no message groups */
-    struct annotated *annotated; /* NULL unless consumers have annotated some of its messages */
-    uint64_t used_ms;            /* x-expires counts from here */
-    uint64_t timeout_at_ms;      /* no consumer has held a message for too long before; UINT64_MAX: none will */
-    uint64_t timer_ms;           /* earliest time in the heap for this queue; 0: none */
-    uint64_t topology_index;     /* that the settings come from */
-    uint64_t fork_offset;        /* the next offset of its stream at the last fork (promotion.h) */
-    bool upgraded;               /* It existed when the group reached feature level 6. */
-    bool suspended;              /* the settings may be outdated (topology_sync.h) */
+    struct groups *groups;            /* NULL: it has no message groups */
+    struct gate *gate;                /* NULL: it has neither a delivery rate nor max-unacked */
+    struct annotated *annotated;      /* NULL unless consumers have annotated some of its messages */
+    uint64_t used_ms;                 /* x-expires counts from here */
+    uint64_t timeout_at_ms;           /* no consumer has held a message for too long before; UINT64_MAX: none will */
+    uint64_t timer_ms;                /* earliest time in the heap for this queue; 0: none */
+    uint64_t topology_index;          /* that the settings come from */
+    uint64_t fork_offset;             /* the next offset of its stream at the last fork (promotion.h) */
+    bool upgraded;                    /* It existed when the group reached feature level 6. */
+    bool suspended;                   /* the settings may be outdated (topology_sync.h) */
 };
 
 /* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port
@@ -264,7 +267,7 @@ void retry_push(struct queue *q, struct delayed item);
 uint64_t retry_time(const struct queue *q); /* UINT64_MAX: nothing waits */
 /* How long a message that just came back waits; 0: it is ready at once. `failed`: the client could not cope with it or
  * went away; else it gave it back. */
-uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed);
+uint64_t retry_delay(const struct queue *q, uint64_t place, const struct slot *slot, bool failed);
 void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
                  uint64_t delay_ms);
 void retry_due(struct queue_machine *m, struct queue *q); /* marks the queue as changed */

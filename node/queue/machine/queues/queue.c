@@ -55,7 +55,8 @@ void queue_set(struct queue_machine *m, struct queue *q, const struct queue_sett
     queue_settings_free(&q->settings);
     q->settings = copy;
     if (!(copy.rules & RULE_TWO_PRIORITIES)) q->turns = (struct priority_turns){0};
-    q->has_groups_or_trace = copy.message_group.data || copy.trace.key.size;
+    gate_configure(m, q);
+    q->has_extras = q->gate || copy.message_group.data || copy.trace.key.size;
     if ((copy.is_log || copy.keeps) && !q->parts.stream) q->parts.stream = queue_stream_create(m);
 }
 
@@ -97,6 +98,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     mem_free(q->levels);
     groups_close(q);
     mem_free(q->delayed);
+    mem_free(q->gate);
     dedup_destroy(q->dedup);
     delivery_reports_expire(q, UINT64_MAX);
     annotations_close(q);

@@ -290,6 +290,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
     q->unused_told = flags & QUEUE_FLAG_UNUSED_TOLD;
     q->claimed = flags & QUEUE_FLAG_CLAIMED;
     priority_restore(q, r);
+    gate_restore(q, r);
     uint64_t levels = reader_varint(r);
     if (levels > UINT8_MAX + 1u) reader_fail(r); /* there may be more than priorities: these were reduced */
     for (uint64_t i = 0; i < levels && !r->failed; i++)

@@ -3,6 +3,9 @@
  * when each is due. */
 #include "node/queue/machine/queues/private.h"
 
+enum { FRACTION_BITS = 24 };
+_Static_assert(COMMAND_TIME_MS_MAX <= INT64_MAX >> FRACTION_BITS, "every delay fits with its binary places");
+
 static bool before(const void *left, const void *right)
 {
     const struct delayed *a = left, *b = right;
@@ -22,16 +25,54 @@ uint64_t retry_time(const struct queue *q)
     return q->delayed_count ? q->delayed[0].at_ms : UINT64_MAX;
 }
 
-uint64_t retry_delay(const struct queue *q, const struct slot *slot, bool failed)
+/* Multiplies two numbers that have FRACTION_BITS binary places. The largest result is above every delay. */
+static uint64_t multiply(uint64_t a, uint64_t b)
+{
+    __uint128_t product = (__uint128_t)a * b >> FRACTION_BITS;
+    return product < INT64_MAX ? (uint64_t)product : INT64_MAX;
+}
+
+static uint64_t exponential_delay(const struct queue_settings *s, uint64_t exponent)
+{
+    uint64_t delay = (uint64_t)s->delayed_retry_min_ms << FRACTION_BITS;
+    uint64_t factor = ((uint64_t)s->retry_multiplier << FRACTION_BITS) / FACTOR_ONE;
+    for (; exponent; exponent /= 2) {
+        if (exponent % 2) delay = multiply(delay, factor);
+        factor = multiply(factor, factor);
+    }
+    return (delay + (1U << (FRACTION_BITS - 1))) >> FRACTION_BITS;
+}
+
+static uint64_t scheduled_delay(const struct queue_settings *s, uint64_t attempts)
+{
+    const struct retry_delays *list = &s->retry_delays;
+    if (list->count) return list->ms[(attempts < list->count ? attempts : list->count) - 1];
+    if (s->delayed_retry_min_ms <= 0) return 0;
+    if (s->retry_multiplier > 0) return exponential_delay(s, attempts - 1);
+    uint64_t least = (uint64_t)s->delayed_retry_min_ms;
+    return attempts <= COMMAND_TIME_MS_MAX / least ? least * attempts : COMMAND_TIME_MS_MAX;
+}
+
+/* Replicas of all versions must draw the same jitter, so this function must never change. */
+static uint64_t scramble(uint64_t x)
+{
+    x = (x ^ x >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+    return x ^ x >> 29;
+}
+
+uint64_t retry_delay(const struct queue *q, uint64_t place, const struct slot *slot, bool failed)
 {
     const struct queue_settings *s = &q->settings;
     bool concerned = s->delayed_retry == DELAYED_RETRY_ALL ||
                      s->delayed_retry == (failed ? DELAYED_RETRY_FAILED : DELAYED_RETRY_RETURNED);
-    if (!concerned || s->delayed_retry_min_ms <= 0) return 0;
-    uint64_t least = (uint64_t)s->delayed_retry_min_ms;
+    if (!concerned) return 0;
     uint64_t most = s->delayed_retry_max_ms >= 0 ? (uint64_t)s->delayed_retry_max_ms : COMMAND_TIME_MS_MAX;
     uint64_t attempts = slot->delivery_count ? slot->delivery_count : 1; /* A release does not count as one. */
-    return attempts <= most / least ? least * attempts : most;
+    uint64_t delay = scheduled_delay(s, attempts);
+    if (delay > most) delay = most;
+    if (s->retry_jitter <= 0) return delay;
+    uint64_t spread = delay * (uint64_t)s->retry_jitter / RETRY_JITTER_MAX;
+    return delay - scramble(scramble(scramble(q->id) + place) + attempts) % (spread + 1);
 }
 
 /* It wakes no later than it expires. */

@@ -82,9 +82,10 @@ static void put_back(struct queue_machine *m, struct queue *q, const struct unac
 }
 
 /* The time that a consumer has asked for takes the place of the queue's delayed retry. */
-static uint64_t delay_of(const struct queue_machine *m, const struct queue *q, const struct slot *slot, bool failed)
+static uint64_t delay_of(const struct queue_machine *m, const struct queue *q, const struct unacked_item *item,
+                         const struct slot *slot, bool failed)
 {
-    if (!m->queueing->deliver_at_ms) return retry_delay(q, slot, failed);
+    if (!m->queueing->deliver_at_ms) return retry_delay(q, dedup_place(item->level, item->number), slot, failed);
     uint64_t wall_ms = machine_clock_wall_ms(&m->clock, m->now_ms);
     uint64_t delay_ms = m->queueing->deliver_at_ms > wall_ms ? m->queueing->deliver_at_ms - wall_ms : 0;
     return delay_ms < COMMAND_TIME_MS_MAX ? delay_ms : COMMAND_TIME_MS_MAX;
@@ -98,7 +99,7 @@ static void requeue(struct queue_machine *m, struct queue *q, const struct unack
     slot->delivery_count += only_failures ? outcome == SETTLE_FAIL : outcome != SETTLE_RELEASE;
     bool limited = q->settings.delivery_limit >= 0 && !q->suspended;
     bool too_often = limited && slot->delivery_count > (uint64_t)q->settings.delivery_limit;
-    uint64_t delay_ms = too_often ? 0 : delay_of(m, q, slot, outcome == SETTLE_FAIL);
+    uint64_t delay_ms = too_often ? 0 : delay_of(m, q, item, slot, outcome == SETTLE_FAIL);
     if (too_often) {
         dead_letter(m, q, item->level, item->number, slot, DEAD_DELIVERY_LIMIT, effects);
         queue_mark_changed(m, q);
@@ -140,8 +141,9 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     q->unacked--;
     q->unacked_bytes -= slot->content.body;
     uint64_t group = 0;
-    if (q->has_groups_or_trace) {
+    if (q->has_extras) {
         struct trace_record record = {TRACE_SETTLED, outcome, .position = trace_position(item->level, item->number)};
+        if (q->unacked + 1 == (uint64_t)q->settings.max_unacked) queue_mark_changed(m, q);
         if (q->groups) group = level_key(q->levels[item->level], item->number);
         if (outcome == SETTLE_RELEASE) record.detail = SETTLE_REQUEUE;
         if (q->parts.trace) trace_by_client(m, q, port, record);
