@@ -731,7 +731,7 @@ const struct key keys[] = {
      .example = "default_policies.operator.NAME.max_length = 100000"},
     {"default_limits.vhosts.", KEY_PAIRS, AT(default_limits), "", 0, 0,
      "Limits for each new virtual host that matches a pattern. After default_limits.vhosts.NAME comes one of "
-     "`pattern`, max_connections or max_queues. The first `NAME` whose pattern matches applies.",
+     "`pattern`, max_connections, max_queues or max_storage_bytes. The first `NAME` whose pattern matches applies.",
      .example = "default_limits.vhosts.NAME.max_queues = 1000"},
 
     {"cluster.listen", KEY_ADDRESS, AT(cluster_listen), "", 0, 0,

@@ -3,10 +3,12 @@
 
 #include "router/cluster_identity.h"
 #include "router/json.h"
+#include "router/members.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
+#include "router/vhost_quota.h"
 
 struct topology_command registry_set_command(enum registry_kind kind, struct slice vhost, struct slice name,
                                              struct slice detail, struct slice value)
@@ -55,6 +57,14 @@ static bool may_change(const struct topology *t, const struct registry_item *ite
     return false;
 }
 
+static bool limit_is_available(const struct topology *t, const struct registry_item *item, struct topology_result *r)
+{
+    if (!slice_is(item->name, VHOST_QUOTA_LIMIT) || topology_level(t) >= LEVEL_OF_VERSION_1) return true;
+    refuse(r, 400, VHOST_QUOTA_LIMIT " requires feature level %d; start and upgrade all nodes first",
+           LEVEL_OF_VERSION_1);
+    return false;
+}
+
 void registry_set(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct registry_item item;
@@ -63,6 +73,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (!registry_check_name_sizes(&item, r) || !registry_check_value(&item, r)) return;
     if (!shovel_progress_may_set(t, &item, r)) return;
     if (is_policy(item.kind) && !policy_check_level(t, &item, r)) return;
+    if (item.kind == REGISTRY_VHOST_LIMIT && !limit_is_available(t, &item, r)) return;
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);

@@ -8,6 +8,7 @@
 #include "router/pattern.h"
 #include "router/policy.h"
 #include "router/topology_internal.h"
+#include "router/vhost_quota.h"
 
 /* --- names --- */
 
@@ -72,7 +73,9 @@ bool registry_check_name_sizes(const struct registry_item *item, struct topology
     if (detail_missing) return no(r, "the %s requires a second name, such as a component or a limit name", word);
     if (!(shape & HAS_DETAIL) && item->detail.size) return no(r, "the %s does not accept a second name", word);
     bool known = true;
-    if (shape & NAME_IS_LIMIT) known = slice_is(item->name, "max-connections") || slice_is(item->name, "max-queues");
+    if (shape & NAME_IS_LIMIT)
+        known = slice_is(item->name, "max-connections") || slice_is(item->name, "max-queues") ||
+                slice_is(item->name, VHOST_QUOTA_LIMIT);
     if (shape & DETAIL_IS_LIMIT)
         known = slice_is(item->detail, "max-connections") || slice_is(item->detail, "max-channels");
     return known || no(r, "Unrecognised limit '%.*s'", SLICE_FORMAT(shape & NAME_IS_LIMIT ? item->name : item->detail));

@@ -24,7 +24,12 @@ SETTINGS = (
     ("x-single-active-consumer", None, "only one consumer is active at a time"),
     ("x-message-group", "message-group", "messages with the same value of header '{}' are delivered in order, to one consumer at a time"),
     ("x-max-priority", "max-priority", "the maximum priority is {}"),
+    ("x-delivery-rate", "delivery-rate", "the delivery rate is limited to {}"),
+    ("x-delivery-burst", "delivery-burst", "a delivery rate allows bursts of {} messages"),
+    ("x-max-unacked", "max-unacked", "consumers hold at most {} unacknowledged messages in total"),
+    ("x-delayed-retry-delays", "delayed-retry-delays", "the retry delays are {}"),
 )
+BOTH_APPLY = ("delivery-rate", "delivery-burst", "max-unacked")     # The lower of the argument and the policy limits the queue.
 
 
 def check_words(call):
@@ -105,9 +110,21 @@ def where_it_is(call, queue):
 
 PAUSED = {"deliveries": "Deliveries are paused: consumers and basic.get receive no messages until you run resume_queue.",
           "publishes": "Publishing is paused: new messages are rejected with a nack until you run resume_queue."}
+LIMITED = {"delivery-rate": "The ready messages wait because the queue has reached its delivery-rate. More consumers will not help.",
+           "max-unacked": "The ready messages wait because the queue has reached max-unacked. Each acknowledgement releases one message.",
+           "selectors": "The ready messages wait because they match the selector of no consumer that has room for them."}
+
+
+def quota_lines(quota: dict[str, int] | None) -> list[str]:
+    if not quota:
+        return []
+    usage = f"The vhost uses {quota['used_bytes']} bytes of its storage quota of {quota['limit_bytes']} bytes."
+    blocked = "Its publishers are blocked until messages are consumed or purged, or an administrator raises max-storage-bytes."
+    return [f"{usage} {blocked}" if quota["reached"] else usage]
 
 
 def what_waits(queue):
+    yield from quota_lines(queue.get("vhost_storage_quota"))
     yield from (sentence for part, sentence in PAUSED.items() if queue.get("paused") in (part, "both"))
     if queue.get("type") == "stream":
         yield f"Messages: {queue.get('messages', 0)}, which stay until retention deletes them. Consumers: {queue.get('consumers', 0)}."
@@ -119,7 +136,9 @@ def what_waits(queue):
         yield f"Messages waiting for a delayed retry: {queue['messages_delayed']}."
     if ready and queue.get("paused") in ("deliveries", "both"):
         return
-    if ready and not consumers:
+    if queue.get("limited_by") in LIMITED:
+        yield LIMITED[queue["limited_by"]]
+    elif ready and not consumers:
         yield "The queue has no consumers, so the ready messages are not being delivered."
     elif ready and unacked:
         yield (f"Consumers: {consumers} ({active} active). If the backlog does not shrink, the consumers are slow or have "
@@ -131,14 +150,18 @@ def what_waits(queue):
         yield "The queue has no consumers." if unacked else "The queue is idle: it has no messages and no consumers."
 
 
+def with_unit(key: str | None, value: object) -> object:
+    return f"{value}/s" if key == "delivery-rate" and "/" not in str(value) else value
+
+
 def limits_of(queue):
     arguments, policy = queue.get("arguments") or {}, queue.get("effective_policy_definition") or {}
     for argument, key, sentence in SETTINGS:
         if argument in arguments:
-            yield f"Set by the argument {argument}: {sentence.format(arguments[argument])}."
-        elif key in policy:
+            yield f"Set by the argument {argument}: {sentence.format(with_unit(key, arguments[argument]))}."
+        if key in policy and (argument not in arguments or key in BOTH_APPLY):
             names = [name for name in (queue.get("policy"), queue.get("operator_policy")) if name]
-            yield f"Set by the policy {' and '.join(map(format, names))}: {sentence.format(policy[key])}."
+            yield f"Set by the policy {' and '.join(map(format, names))}: {sentence.format(with_unit(key, policy[key]))}."
 
 
 def bound_to(call, queue):

@@ -104,9 +104,10 @@ def _take_parameters(document: Json, components: tuple[str, ...]) -> list[Json]:
 
 
 def _lift_queue_limits(document: Json) -> list[Json]:
-    """A vhost can have more queues than its limit allows. Returns the parameters that set the limits again."""
+    """A vhost can have more queues and bytes than its limits allow. Returns the parameters that set the limits again."""
     limits = _take_parameters(document, ("vhost-limits",))
-    document["parameters"] += [{**entry, "value": {"max-queues": -1}} for entry in limits if "max-queues" in entry["value"]]
+    document["parameters"] += [{**entry, "value": lifted} for entry in limits
+                               if (lifted := {name: -1 for name in ("max-queues", "max-storage-bytes") if name in entry["value"]})]
     return limits
 
 

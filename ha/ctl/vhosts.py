@@ -164,7 +164,7 @@ tracing("trace_off", "Stopping", "disabled", False)
 
 @command("set_vhost_limits", "[--vhost <vhost>] <definition>", "Sets virtual host limits", SECTION, words=(1, 1),
          banner=lambda call: f'Setting vhost limits to "{call.words[0]}" for vhost "{call.vhost}" ...',
-         details=[("<definition>", "a JSON object with max-connections, max-queues or both; -1 means no limit")],
+         details=[("<definition>", "a JSON object with any of max-connections, max-queues and max-storage-bytes; -1 means no limit")],
          examples=[("set_vhost_limits -p shop '{\"max-queues\": 1000}'", "allow at most 1000 queues in the virtual host shop")])
 def set_vhost_limits(call):
     limits = limits_of(call)

@@ -7,6 +7,7 @@
 #include "router/json.h"
 #include "router/pattern.h"
 #include "router/setting_table.h"
+#include "router/vhost_quota.h"
 
 /* One user, operator policy or set of limits, and the vhosts it is for. */
 struct item {
@@ -142,8 +143,9 @@ static int set_limit(struct line *l, struct err *err)
     char key[CONFIG_TEXT_MAX];
     int64_t number;
     policy_key(l->key, key, sizeof key);
-    if (strcmp(key, "max-connections") != 0 && strcmp(key, "max-queues") != 0)
-        return wrong(err, "unknown key for a default limit; expected pattern, max_connections or max_queues");
+    if (strcmp(key, "max-connections") != 0 && strcmp(key, "max-queues") != 0 && strcmp(key, VHOST_QUOTA_LIMIT) != 0)
+        return wrong(err, "unknown key for a default limit; expected pattern, max_connections, max_queues or "
+                          "max_storage_bytes");
     if (config_parse_integer(l->value, &number) || number < 1) return wrong(err, "expected an integer of 1 or more");
     return json_object_set_new(l->item->value, key, json_integer(number));
 }

@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "base/moments.h"
+#include "node/queue/port/quota.h"
 #include "router/members.h"
 
 enum {
@@ -97,6 +98,7 @@ void broker_node_up(struct broker *b, uint8_t node, uint32_t epoch)
     b->dead[node] = false;
     leaders_announce(b, node);
     census_node_up(b);
+    quota_node_up(b);
     if (b->params.shard == 0) b->topology_told = 0;
     look_at_nodes(b);
 }
@@ -177,6 +179,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     meta_silence_turn(b);
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
+    quota_turn(b, broker_queues);
     leaders_guard_leases(b);
     hosts_turn(b);
     if (now_ms >= b->births_at_ms) b->births_at_ms = 0;

@@ -1,5 +1,6 @@
 /* Mail that came by ring or link, to the room that it is for. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/queue/port/quota.h"
 #include "replication/group/generation.h"
 
 /* Mail for a group that came by ring or link: this is the group's shard. */
@@ -81,7 +82,8 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         topology_spread_mail(b, m);
         break;
     case MAIL_CENSUS:
-        census_heard(b, m, from_sibling);
+        if (m->group) quota_heard(b, m, from_sibling);
+        else census_heard(b, m, from_sibling);
         break;
     case MAIL_OWNER:
     case MAIL_OWNER_IS:

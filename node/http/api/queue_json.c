@@ -189,6 +189,8 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     json_put(o, "group", json_integer(q->group));
     json_put(o, "state", json_string(q->leader ? "running" : "minority"));
     json_put(o, "paused", json_string(queue_pause_names[q->paused]));
+    if (q->waiting_reason) json_put(o, "limited_by", json_string(q->waiting_reason));
+    if (q->quota.limit_bytes >= 0) json_put(o, "vhost_storage_quota", quota_json(&q->quota));
     json_put(o, "here", json_boolean(q->here));
     put_replicas(o, m, q);
     put_policies(o, q);

@@ -12,6 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/queue/leader/replay.h"
 #include "node/queue/machine/log_command.h"
+#include "node/queue/port/quota.h"
 #include "router/policy.h"
 
 enum { ID_MAX = UINT8_MAX - (sizeof NAMES_OF_REPLAYS - 1) };
@@ -52,7 +53,8 @@ static enum work_state step(struct shard *s, void *arg, bool stops)
 {
     struct work *w = arg;
     struct replayer *r = &w->replayer;
-    bool blocked = !r->counts && alarm_reason(s); /* Copies take disk space and memory, as publishes do. */
+    /* Copies take disk space and memory, as publishes do. */
+    bool blocked = !r->counts && (alarm_reason(s) || quota_blocks_vhost(shard_broker(s), w->vhost));
     r->stops = stops || blocked;
     enum replayer_state state = broker_replay(shard_broker(s), r);
     w->led |= state != REPLAYER_STRANGE;

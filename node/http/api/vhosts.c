@@ -49,6 +49,12 @@ static json_t *find_stream_reads(struct request *r, const struct queue_list *que
     return NULL;
 }
 
+static void put_quota(struct shard *s, void *vhost)
+{
+    struct quota_usage quota = quota_usage_of(shard_broker(s), slice_json(json_object_get(vhost, "name")));
+    if (quota.limit_bytes >= 0) json_put(vhost, "storage_quota", quota_json(&quota));
+}
+
 static void set_missing(json_t *o, const char *name, json_t *value)
 {
     if (json_object_get(o, name)) json_decref(value);
@@ -75,6 +81,7 @@ static json_t *show(struct request *r, json_t *o, const struct queue_list *queue
     members_close(&members);
     json_put(o, "cluster_state", state);
     put_counts(o, r, queues);
+    shard_call_any(node_shard(r->http->params.node, 0), put_quota, o);
     stream_reads_add_to_vhost(o, slice_json(json_object_get(o, "name")), stream_reads);
     return o;
 }

@@ -225,7 +225,7 @@ async function limits(context) {
             "Set / update a virtual host limit",
             [
                 {name: "of", label: "Virtual host", options: names},
-                {name: "limit", label: "Limit", options: ["max-connections", "max-queues"]},
+                {name: "limit", label: "Limit", options: ["max-connections", "max-queues", "max-storage-bytes"]},
                 {name: "value", label: "Value", type: "number", required: true},
             ],
             "Set limit",

@@ -29,6 +29,11 @@ import {browseSection} from "./search.js";
 import {defaultVhost} from "./vhost.js";
 
 const PAUSED = {deliveries: "deliveries paused", publishes: "publishes paused", both: "deliveries and publishes paused"};
+const LIMITED = {
+    "delivery-rate": "limited by delivery-rate",
+    "max-unacked": "limited by max-unacked",
+    selectors: "ready messages match no free consumer's selector",
+};
 
 function state(q) {
     const online = q.online?.length,
@@ -36,6 +41,8 @@ function state(q) {
     if (!q.leader && members) return h("span", {className: "bad"}, "no leader");
     if (members && online < members) return h("span", {className: "warn"}, `${online} of ${members} replicas online`);
     if (q.paused) return h("span", {className: "warn"}, PAUSED[q.paused]);
+    const limits = [LIMITED[q.limited_by], q.vhost_storage_quota?.reached && "publishers blocked by the storage quota"].filter(Boolean);
+    if (limits.length) return h("span", {className: "warn"}, limits.join("; "));
     return h("span", {className: "good"}, q.state ?? "running");
 }
 
@@ -306,6 +313,8 @@ export async function queue([vhost, name], context) {
                 typeof q.consumer_capacity === "number" ? `${Math.round(q.consumer_capacity * 100)} %` : undefined,
             "Size ready / unacked": !isLog(q) && `${bytes(q.message_bytes_ready)} / ${bytes(q.message_bytes_unacknowledged)}`,
             "Retained for replay": q.kept_messages && `${count(q.kept_messages)} messages, ${bytes(q.kept_message_bytes)}`,
+            "Storage quota of the virtual host":
+                q.vhost_storage_quota && `${bytes(q.vhost_storage_quota.used_bytes)} of ${bytes(q.vhost_storage_quota.limit_bytes)} used`,
             "Idle since": q.idle_since ? when(Date.parse(q.idle_since)) : undefined,
         }),
         removals(q.ledger),

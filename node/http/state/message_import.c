@@ -4,6 +4,7 @@
 #include "node/http/state/operations.h"
 #include "node/protocols/amqp/codec/link_extension.h"
 #include "node/queue/port/connections.h"
+#include "node/queue/port/quota.h"
 #include "router/members.h"
 
 static const char queue_refused[] =
@@ -74,6 +75,7 @@ static enum rule_result send_message(struct api_client *c, struct importing *i, 
 static enum rule_result check_start(struct api_client *c, struct refusal *refusal)
 {
     const char *alarm = alarm_reason(c->shard);
+    if (!alarm) alarm = quota_blocks_vhost(shard_broker(c->shard), buf_slice(&c->principal.vhost));
     if (alarm) return rule_refuse(refusal, REFUSED_PRECONDITION, "publishers are blocked (%s)", alarm);
     return RULE_DONE;
 }

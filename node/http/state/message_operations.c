@@ -5,6 +5,7 @@
 #include "node/access/rules/log_offset.h"
 #include "node/http/state/operations.h"
 #include "node/protocols/common/log_line.h"
+#include "node/queue/port/quota.h"
 
 enum {
     READER = 1,
@@ -40,6 +41,7 @@ static enum rule_result start_publish(struct api_client *c, void *arg, struct re
     struct confirm confirm;
     uint64_t now_ms = shard_now_ms(c->shard);
     const char *alarm = alarm_reason(c->shard);
+    if (!alarm) alarm = quota_blocks_vhost(shard_broker(c->shard), buf_slice(&c->principal.vhost));
     if (alarm) /* This code is answered with 503. */
         return rule_refuse(refusal, REFUSED_OUTCOME_UNKNOWN, "not published: publishers are blocked (%s)", alarm);
     if (amqp_properties_brief(message->properties, &brief))

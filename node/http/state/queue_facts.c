@@ -6,6 +6,7 @@
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/shards.h"
+#include "node/queue/machine/usage.h"
 #include "node/queue/message/properties.h"
 #include "router/creator.h"
 #include "router/policy.h"
@@ -59,6 +60,7 @@ static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
 {
     uint64_t ready[QUEUE_PRIORITIES_MAX];
     queue_machine_stat(m, q->id, &q->stat);
+    q->waiting_reason = queue_machine_waiting_reason(m, q->id);
     q->has_ledger = machine_is_accounting(m);
     if (q->is_log) queue_machine_log_ends(m, q->id, &q->ends);
     q->head_timestamp = queue_head_timestamp(m, q->id);
@@ -109,6 +111,7 @@ static void add(struct walk *w, struct shard *s, const struct queue_record *reco
     if (creator.size) q->creator = mem_strndup((const char *)creator.data, creator.size);
     learn_replicas(q, s);
     learn_policies(q, broker_topology(shard_broker(s)), record);
+    q->quota = quota_usage_of(shard_broker(s), record->vhost);
     q->here = m != NULL;
     if (m) learn_messages(q, m);
     if (m) learn_consumers(q, m);
@@ -140,6 +143,12 @@ static void slice(struct shard *s, void *arg)
             !topology_is_reply_queue(record->name))
             add(w, s, record);
     w->more = record != NULL;
+}
+
+json_t *quota_json(const struct quota_usage *quota)
+{
+    return json_pack("{s:I, s:I, s:b}", "limit_bytes", (json_int_t)quota->limit_bytes, "used_bytes",
+                     (json_int_t)quota->used_bytes, "reached", quota->is_reached);
 }
 
 void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name,

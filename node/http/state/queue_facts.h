@@ -5,6 +5,7 @@
 #define WARREN_NODE_HTTP_STATE_QUEUE_FACTS_H
 
 #include "node/http/request/listing.h"
+#include "node/queue/port/quota.h"
 
 struct queue_facts {
     uint64_t id;
@@ -16,9 +17,11 @@ struct queue_facts {
     struct queue_stat stat;
     bool has_ledger; /* `stat.ledger` is the same on all replicas: from feature level 5 on */
     bool is_log;
+    const char *waiting_reason; /* queue_machine_waiting_reason() */
+    struct quota_usage quota;   /* of its vhost */
     struct queue_log_ends ends; /* of a log, if it is here */
-    uint64_t head_timestamp; /* of the oldest message that is ready; 0: it has none, or is in segments only */
-    uint64_t *priorities;    /* ready messages of each, owned; NULL: it has no priorities */
+    uint64_t head_timestamp;    /* of the oldest message that is ready; 0: it has none, or is in segments only */
+    uint64_t *priorities;       /* ready messages of each, owned; NULL: it has no priorities */
     unsigned priority_count;
     uint64_t owner;                                     /* exclusive: whose connection */
     char *policy, *operator_policy;                     /* names, owned; NULL: none fits */
@@ -51,5 +54,8 @@ struct slice queue_arguments_of(const struct queue_list *l, const struct queue_f
 
 /* Of the oldest message that is ready; 0: it has none, or is in segments only. Thread: the shard's. */
 uint64_t queue_head_timestamp(const struct queue_machine *m, uint64_t queue);
+
+/* Returns a new object that describes the quota of a vhost. */
+json_t *quota_json(const struct quota_usage *quota);
 
 #endif

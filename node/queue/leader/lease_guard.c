@@ -6,6 +6,7 @@
  * The leader treats such a period as a freeze of its process: it marks the entry in which the time would run out. The
  * machine then restarts the x-expires periods and repeats the last status checks (node/queue/machine/topology_sync.h). */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/port/quota.h"
 #include "replication/store/damage.h"
 #include "router/members.h"
 
@@ -60,6 +61,8 @@ static uint64_t answerable_since(const void *arg, struct slice vhost, struct sli
     const struct broker *b = h->broker;
     const struct queue_record *q = check_queue.data ? topology_queue(b->params.topology, vhost, check_queue) : NULL;
     uint64_t since_ms = available_since(b, 0, b->publishes_blocked_ms); /* Routing needs the meta group. */
+    uint64_t over_quota_ms = quota_usage_of(b, vhost).reached_ms;
+    if (over_quota_ms > since_ms) since_ms = over_quota_ms;
     if (h->damaged_ms > since_ms) since_ms = h->damaged_ms;
     if (q && q->group < b->params.group_count) since_ms = available_since(b, q->group, since_ms);
     return in_machine_time(b, group_machine_ms_at(h->group, b->now_ms), since_ms);

@@ -1,5 +1,6 @@
 /* The broker's side of connections and channels: implements node/protocols/common/backend.h. */
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/quota.h"
 #include "node/queue/port/read_counts.h"
 #include "replication/group/generation.h"
 #include "replication/sys/bulk_memory.h"
@@ -138,6 +139,7 @@ static void backend_entered(void *self, struct slice user, struct slice vhost)
     census_add(c->broker, BACKEND_CONNECTIONS_OF_VHOST, vhost, 1);
     count_here(c, BACKEND_CONNECTIONS_OF_NODE, 1);
     events_connection(c, true);
+    quota_apply(c);
 }
 
 static void leave(struct broker_connection *c)

@@ -149,6 +149,8 @@ struct broker_connection {
     struct session *session;
     void (*touched)(void *arg);
     void *touched_arg;
+    void (*quota_changed)(void *arg); /* See quota_watch(). */
+    bool is_over_quota;
     struct list watcher_link; /* ports.deletion_watchers */
     uint64_t token;
     uint64_t unanswered_bytes;
@@ -376,6 +378,7 @@ struct ports {
     struct auth *auth;
     struct guesses *guesses;
     struct census census;
+    struct quotas *quotas; /* quota.c; may be NULL */
     struct port_events events;
     uint64_t logins[2]; /* refused, taken */
     uint64_t refusals[BACKEND_CODES];

@@ -1,5 +1,6 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/quota.h"
 #include "node/queue/port/read_counts.h"
 #include "router/members.h"
 #include "router/site.h"
@@ -47,6 +48,7 @@ void ports_close(struct broker *b)
     guess_destroy(ports->guesses);
     login_sources_clear(&ports->login_sources);
     census_close(&ports->census);
+    quota_close(b);
     pace_close(b);
     mem_free(ports->reach);
     mem_free(ports->of_group);

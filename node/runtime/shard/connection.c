@@ -10,6 +10,7 @@
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/events.h"
+#include "node/queue/port/quota.h"
 
 struct connection {
     struct shard *shard;
@@ -256,8 +257,17 @@ static void on_closed(void *self)
 /* An alarm may last: a publisher that leaves meanwhile is not kept until it is over, nor is what it had sent. */
 static void block(struct connection *c, const char *reason)
 {
+    if (!reason) reason = quota_blocks_connection(c->broker);
     session_block(c->session, reason);
     net_socket_mind_hangup(c->socket, reason != NULL);
+}
+
+static void follow_quota(void *arg)
+{
+    struct connection *c = arg;
+    if (c->closing) return;
+    block(c, c->shard->alarm_reason);
+    touch(c);
 }
 
 static struct session *create_session(const struct connection *c, const char *peer)
@@ -294,6 +304,7 @@ static void start_session(struct connection *c)
     c->session = create_session(c, peer);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
+    quota_watch(c->broker, follow_quota);
     if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
     if (s->alarm_reason) block(c, s->alarm_reason);
     if (!c->hidden) s->connection_count++, s->connections_opened++;

@@ -1,0 +1,20 @@
+/* How much a Raft group stores, for the quotas of vhosts, and why a queue's messages wait.
+ *
+ * Thread: the machine's. These functions change nothing and read no file. */
+#ifndef WARREN_NODE_QUEUE_USAGE_H
+#define WARREN_NODE_QUEUE_USAGE_H
+
+#include "node/queue/machine/queue_machine.h"
+
+/* Returns the bytes of a queue's messages and of its copies for replay, or the size of a stream. Bodies are counted
+ * exactly, and properties are estimated from a sample. Adds the number of sampled messages to `*work`. */
+uint64_t queue_machine_queue_usage(const struct queue_machine *m, uint64_t queue, uint64_t *work);
+
+/* Calls back each trace, and each message that is in no queue. If `vhost` is empty, it is the vhost of `queue`. */
+typedef void usage_cb(void *arg, struct slice vhost, uint64_t queue, uint64_t bytes);
+void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, void *arg);
+
+/* Returns "max-unacked", "delivery-rate" or "selectors" if that holds back the queue's ready messages, or NULL. */
+const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t queue);
+
+#endif

@@ -1,0 +1,260 @@
+#include "node/queue/port/quota.h"
+
+#include "node/queue/machine/usage.h"
+#include "node/queue/port/port_internal.h"
+#include "router/vhost_quota.h"
+
+enum {
+    MEASURE_MS = 100,
+    WORK_PER_MS = 200, /* So many visited queues and messages delay the next measurement by a millisecond. */
+    REPEAT_MS = 2000,
+    REPORT_VALID_MS = 300000, /* A report outlasts elections, but not a group that is no longer used. */
+};
+
+struct vhost_usage {
+    struct buf name;
+    struct quota_usage usage;
+    uint64_t *measured; /* by group; only during measure() */
+    struct list link;
+};
+
+struct group_report {
+    struct buf bytes; /* for each vhost that has messages there: its counted name, and its bytes as a varint */
+    uint64_t heard_ms;
+};
+
+/* A shard has this from the first vhost limit on. */
+struct quotas {
+    struct map_str by_name; /* struct vhost_usage */
+    struct list vhosts;
+    size_t limited_count;         /* those of them that have a quota now */
+    struct group_report *reports; /* by group */
+    uint64_t registry_version;
+    uint64_t measure_at_ms, repeat_at_ms;
+    uint64_t work;
+    bool has_news;
+};
+
+static struct quotas *open_quotas(struct broker *b)
+{
+    if (b->ports->quotas) return b->ports->quotas;
+    struct quotas *q = b->ports->quotas = mem_zalloc(sizeof *q);
+    list_init(&q->vhosts);
+    q->reports = mem_zalloc(b->params.group_count * sizeof *q->reports);
+    q->registry_version = UINT64_MAX;
+    return q;
+}
+
+static void remove_vhost(struct quotas *q, struct vhost_usage *v)
+{
+    map_str_remove(&q->by_name, buf_slice(&v->name));
+    list_remove(&v->link);
+    buf_close(&v->name);
+    mem_free(v->measured);
+    mem_free(v);
+}
+
+void quota_close(struct broker *b)
+{
+    struct quotas *q = b->ports->quotas;
+    if (!q) return;
+    LIST_FOR_SAFE(&q->vhosts, link) remove_vhost(q, LIST_ITEM(link, struct vhost_usage, link));
+    for (uint32_t group = 0; group < b->params.group_count; group++) buf_close(&q->reports[group].bytes);
+    map_str_close(&q->by_name);
+    mem_free(q->reports);
+    mem_free(q);
+    b->ports->quotas = NULL;
+}
+
+/* --- Blocking --- */
+
+static const char blocked_reason[] = "the vhost has reached its storage quota";
+
+struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost)
+{
+    const struct vhost_usage *v =
+        b->ports->quotas && vhost.size ? map_str_get(&b->ports->quotas->by_name, vhost) : NULL;
+    struct quota_usage usage = v ? v->usage : (struct quota_usage){.limit_bytes = -1};
+    if (usage.is_reached) usage.reached_ms = b->now_ms;
+    return usage;
+}
+
+const char *quota_blocks_vhost(const struct broker *b, struct slice vhost)
+{
+    return quota_usage_of(b, vhost).is_reached ? blocked_reason : NULL;
+}
+
+const char *quota_blocks_connection(const struct broker_connection *c)
+{
+    return c->is_over_quota ? blocked_reason : NULL;
+}
+
+void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
+{
+    c->quota_changed = changed;
+}
+
+void quota_apply(struct broker_connection *c)
+{
+    bool is_reached = quota_usage_of(c->broker, buf_slice(&c->vhost)).is_reached;
+    if (c->is_over_quota == is_reached) return;
+    c->is_over_quota = is_reached;
+    if (c->quota_changed && c->touched_arg) c->quota_changed(c->touched_arg);
+}
+
+static void add_report(struct quotas *q, const struct group_report *report)
+{
+    for (struct reader r = reader_of(buf_slice(&report->bytes)); reader_left(&r) && !r.failed;) {
+        struct slice name = reader_counted(&r);
+        uint64_t bytes = reader_varint(&r);
+        struct vhost_usage *v = r.failed ? NULL : map_str_get(&q->by_name, name);
+        if (v) v->usage.used_bytes += bytes;
+    }
+}
+
+static void compare_with_limits(struct broker *b, struct quotas *q)
+{
+    bool has_changed = false;
+    q->has_news = false;
+    LIST_FOR(&q->vhosts, link) LIST_ITEM(link, struct vhost_usage, link)->usage.used_bytes = 0;
+    for (uint32_t group = 1; group < b->params.group_count; group++)
+        if (b->now_ms - q->reports[group].heard_ms < REPORT_VALID_MS) add_report(q, &q->reports[group]);
+    LIST_FOR(&q->vhosts, link) {
+        struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
+        struct quota_usage *u = &v->usage;
+        bool is_reached = u->limit_bytes >= 0 && u->used_bytes >= (uint64_t)u->limit_bytes;
+        if (is_reached == u->is_reached) continue;
+        u->is_reached = is_reached;
+        u->reached_ms = b->now_ms;
+        has_changed = true;
+    }
+    if (!has_changed) return;
+    LIST_FOR(&b->ports->connections, link) quota_apply(LIST_ITEM(link, struct broker_connection, link));
+}
+
+/* A vhost whose quota is cleared keeps its `reached_ms`, which protects its half messages. */
+static void follow_limits(struct broker *b, struct quotas *q)
+{
+    const struct topology *t = b->params.topology;
+    const struct registry_item *item;
+    q->registry_version = registry_version(t);
+    q->has_news = true;
+    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_VHOST_LIMIT, &cursor));) {
+        if (!slice_is(item->name, VHOST_QUOTA_LIMIT) || map_str_get(&q->by_name, item->vhost)) continue;
+        struct vhost_usage *v = mem_zalloc(sizeof *v);
+        buf_set(&v->name, item->vhost);
+        v->measured = mem_zalloc(b->params.group_count * sizeof *v->measured);
+        map_str_set(&q->by_name, buf_slice(&v->name), v);
+        list_init(&v->link);
+        list_append(&q->vhosts, &v->link);
+    }
+    q->limited_count = 0;
+    LIST_FOR_SAFE(&q->vhosts, link) {
+        struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
+        struct slice name = buf_slice(&v->name), none = {0};
+        v->usage.limit_bytes = vhost_quota(t, name);
+        q->limited_count += v->usage.limit_bytes >= 0;
+        if (!registry_find(t, REGISTRY_VHOST, none, name, none)) remove_vhost(q, v);
+    }
+    for (uint32_t group = 1; !q->limited_count && group < b->params.group_count; group++)
+        buf_clear(&q->reports[group].bytes);
+}
+
+/* --- Reports --- */
+
+static struct mail *report_mail(uint32_t group, struct slice bytes)
+{
+    struct mail *m = mail_create(MAIL_CENSUS);
+    m->group = group;
+    if (bytes.size) m->part = (struct part){.blob = blob_copy(bytes.data, bytes.size), .size = (uint32_t)bytes.size};
+    return m;
+}
+
+static void keep_report(struct broker *b, uint32_t group, struct slice bytes, bool tells_siblings)
+{
+    struct quotas *q = open_quotas(b);
+    buf_set(&q->reports[group].bytes, bytes);
+    q->reports[group].heard_ms = b->now_ms;
+    q->has_news = true;
+    for (uint16_t shard = 0; tells_siblings && shard < b->params.shard_count; shard++)
+        if (shard != b->params.shard) b->io->post(b->io->self, shard, report_mail(group, bytes));
+}
+
+/* A late report of a former leader stands only until the present leader repeats its own. */
+void quota_heard(struct broker *b, const struct mail *m, bool from_sibling)
+{
+    if (m->group >= b->params.group_count) return;
+    keep_report(b, m->group, m->part.size ? part_slice(m->part) : slice_str(""), !from_sibling);
+}
+
+void quota_node_up(struct broker *b)
+{
+    if (b->ports->quotas) b->ports->quotas->repeat_at_ms = 0;
+}
+
+static void send_report(struct broker *b, struct quotas *q, uint32_t group)
+{
+    struct buf bytes = {0};
+    LIST_FOR(&q->vhosts, link) {
+        struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
+        if (!v->measured[group]) continue;
+        buf_put_counted(&bytes, buf_slice(&v->name));
+        buf_put_varint(&bytes, v->measured[group]);
+        v->measured[group] = 0;
+    }
+    if (b->now_ms >= q->repeat_at_ms || !slice_equal(buf_slice(&bytes), buf_slice(&q->reports[group].bytes))) {
+        keep_report(b, group, buf_slice(&bytes), true);
+        for (unsigned node = 1; node < BROKER_NODES_MAX; node++)
+            if (node != b->params.node && b->io->connected(b->io->self, (uint8_t)node))
+                broker_send_mail(b, (uint8_t)node, report_mail(group, buf_slice(&bytes)));
+    }
+    buf_close(&bytes);
+}
+
+/* --- Measuring --- */
+
+struct measured_group {
+    struct broker *broker;
+    uint32_t group;
+};
+
+static void count_other(void *arg, struct slice vhost, uint64_t queue, uint64_t bytes)
+{
+    const struct measured_group *g = arg;
+    struct quotas *q = g->broker->ports->quotas;
+    const struct queue_record *record =
+        queue && !vhost.size ? topology_queue_by_id(g->broker->params.topology, queue) : NULL;
+    if (record) vhost = record->vhost;
+    struct vhost_usage *v = vhost.size ? map_str_get(&q->by_name, vhost) : NULL;
+    if (v) v->measured[g->group] += bytes;
+    q->work++;
+}
+
+static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*machine_of)(struct broker *, uint32_t))
+{
+    const struct queue_record *record;
+    q->work = 0;
+    for (uint64_t cursor = 0; (record = topology_next_queue(b->params.topology, &cursor)); q->work++) {
+        const struct queue_machine *m = machine_of(b, record->group);
+        if (!m || b->leaders[record->group].node != b->params.node) continue;
+        struct vhost_usage *v = map_str_get(&q->by_name, record->vhost);
+        if (v) v->measured[record->group] += queue_machine_queue_usage(m, record->id, &q->work);
+    }
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        const struct queue_machine *m = machine_of(b, group);
+        if (!m || b->leaders[group].node != b->params.node) continue;
+        queue_machine_other_usage(m, count_other, &(struct measured_group){b, group});
+        send_report(b, q, group);
+    }
+    if (b->now_ms >= q->repeat_at_ms) q->repeat_at_ms = b->now_ms + REPEAT_MS;
+    q->measure_at_ms = b->now_ms + MEASURE_MS + q->work / WORK_PER_MS;
+}
+
+void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group))
+{
+    if (!b->ports->quotas && !registry_count(b->params.topology, REGISTRY_VHOST_LIMIT)) return;
+    struct quotas *q = open_quotas(b);
+    if (q->registry_version != registry_version(b->params.topology)) follow_limits(b, q);
+    if (q->limited_count && b->now_ms >= q->measure_at_ms) measure(b, q, machine_of);
+    if (q->has_news) compare_with_limits(b, q);
+}

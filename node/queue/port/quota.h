@@ -1,0 +1,43 @@
+/* Blocks the publishers of a vhost that has reached its storage quota.
+ *
+ * The leader of each queue group measures what the group stores for each such vhost, and reports that to all shards.
+ * Each shard adds up the latest reports. Nothing here is replicated, and nothing removes a message.
+ *
+ * Thread: the shard's. */
+#ifndef WARREN_NODE_PORT_QUOTA_H
+#define WARREN_NODE_PORT_QUOTA_H
+
+#include "base/slice.h"
+
+struct broker;
+struct broker_connection;
+struct mail;
+struct queue_machine;
+
+struct quota_usage {
+    int64_t limit_bytes; /* -1: the vhost has no quota, and is not measured */
+    uint64_t used_bytes;
+    bool is_reached;
+    uint64_t reached_ms; /* the last time at which it was, or 0 */
+};
+
+struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost);
+
+/* Return the reason to give to blocked publishers, or NULL if they may publish. */
+const char *quota_blocks_vhost(const struct broker *b, struct slice vhost);
+const char *quota_blocks_connection(const struct broker_connection *c);
+
+/* Has `changed` called, with the argument of broker_connection_attach(), when quota_blocks_connection() changes. */
+void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
+/* Applies the quota to a connection that has entered its vhost. */
+void quota_apply(struct broker_connection *c);
+
+/* Measures and reports when that is due. `machine_of` returns NULL for a group that is not on this shard. */
+void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group));
+/* Takes a report, which is a MAIL_CENSUS that names a group. Borrows `m`. */
+void quota_heard(struct broker *b, const struct mail *m, bool from_sibling);
+/* Repeats the reports soon, for a node that has just connected. */
+void quota_node_up(struct broker *b);
+void quota_close(struct broker *b);
+
+#endif
