@@ -28,6 +28,9 @@ bool model_check_order(const struct history *h, struct finding *finding);
 /* model_dispatch.c: consumers receive messages in order, and repetitions are flagged. */
 bool model_check_dispatch(const struct history *h, struct finding *finding);
 
+/* model_rate.c: no queue delivers more than its burst and its rate allow. */
+bool model_check_rates(const struct history *h, struct finding *finding);
+
 /* --- model.c: what the checks share --- */
 
 /* Fills `finding` and returns false. */

@@ -216,7 +216,9 @@ static struct settings draw_settings(const struct plan *plan, unsigned queue, bo
 
 struct settings plan_draw_policy(const struct plan *plan, unsigned queue, struct random *random)
 {
-    return draw_settings(plan, queue, true, random);
+    struct settings s = draw_settings(plan, queue, true, random);
+    plan_add_limits(plan, queue, &s, *random);
+    return s;
 }
 
 static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
@@ -424,6 +426,10 @@ void settings_print(const struct settings *s, FILE *out)
     print_number(out, "delivery-limit", s->delivery_limit);
     print_number(out, "consumer-timeout", s->consumer_timeout_ms);
     print_number(out, "delayed-retry", s->retry_ms);
+    print_number(out, "retry-schedule", s->retry_schedule);
+    print_number(out, "delivery-rate", s->rate);
+    print_number(out, "delivery-burst", s->burst);
+    print_number(out, "max-unacked", s->max_unacked);
     if (s->message_groups != NONE) fprintf(out, " message-groups");
     if (s->dead_letter_exchange != NONE)
         fprintf(out, " dead-letter-exchange='%s'", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));

@@ -97,6 +97,7 @@ enum fault {
 
 /* Every vhost has one exchange of each kind. The first three route by queue name, the others to a fixed set of queues. */
 enum exchange_kind { X_DEFAULT, X_DIRECT, X_DELAYED, X_FANOUT, X_DEDUP, X_HISTORY, EXCHANGE_KINDS };
+enum retry_schedule { RETRY_MULTIPLIED, RETRY_LISTED };
 enum overflow_mode { DROP_HEAD, REJECT_PUBLISH, REJECT_PUBLISH_DLX };
 
 /* What the arguments of a queue, or a policy, can set. All members are int64_t, and NONE unless they are set. */
@@ -110,6 +111,9 @@ struct settings {
     int64_t message_groups;       /* 1 */
     int64_t max_age_ms;           /* retention of a stream */
     int64_t replay_age_ms;        /* by policy only */
+    int64_t rate, burst;          /* deliveries per second, and at once */
+    int64_t max_unacked;
+    int64_t retry_schedule; /* enum retry_schedule */
 };
 
 struct queue_plan {
@@ -165,6 +169,7 @@ struct plan {
     bool exclusive_queues, non_durable_queues; /* temporary.h */
     uint8_t site;                              /* tells the nodes of several clusters apart */
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
+    bool limits_deliveries;                    /* limits.c */
     struct bounds_plan bounds;
 };
 
@@ -181,6 +186,9 @@ void plan_draw_administration(struct plan *plan);
 void plan_draw_discards(struct plan *plan);
 /* Adds transactions, and exclusive and non-durable queues, to some plans. Their checks assume a single cluster. */
 void plan_draw_clients(struct plan *plan);
+/* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
+void plan_draw_limits(struct plan *plan);
+void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
 unsigned plan_zone_of(const struct plan *plan, unsigned node);
 const char *plan_zone_name(unsigned zone);
 void plan_print(const struct plan *plan, FILE *out);

@@ -59,6 +59,12 @@ static void put_settings(struct writer *w, const struct settings *s)
         put_number(w, "x-delayed-retry-min", s->retry_ms);
         put_number(w, "x-delayed-retry-max", 3 * s->retry_ms);
     }
+    if (s->retry_schedule == RETRY_MULTIPLIED) put_text(w, "x-delayed-retry-multiplier", "1.5");
+    if (s->retry_schedule == RETRY_LISTED) put_text(w, "x-delayed-retry-delays", "10, 0, 1s");
+    if (s->retry_schedule != NONE) put_number(w, "x-delayed-retry-jitter", 50);
+    put_number(w, "x-delivery-rate", s->rate);
+    put_number(w, "x-delivery-burst", s->burst);
+    put_number(w, "x-max-unacked", s->max_unacked);
     if (s->message_groups != NONE) put_text(w, "x-message-group", "group");
     put_age(w, "x-max-age", s->max_age_ms);
     put_age(w, "x-replay-age", s->replay_age_ms);

@@ -1,0 +1,22 @@
+/* Draws delivery rates, max-unacked and retry schedules, without changing what else a seed draws. */
+#include "tests/sim/swarm/plan.h"
+
+enum { LIMITS_PERCENT = 25 /* of the seeds */ };
+
+void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random)
+{
+    if (!plan->limits_deliveries || plan->queues[queue].is_stream) return;
+    random.state = random_u64(&random);
+    if (random_percent(&random, 60)) s->rate = plan->burst >= PLAN_FLOOD ? 5000 : DRAW(&random, 20, 50, 200, 5000);
+    if (s->rate != NONE) s->burst = s->rate > 50 ? DRAW(&random, NONE, 100) : DRAW(&random, NONE, 1, 10);
+    if (random_percent(&random, 40)) s->max_unacked = plan->burst >= PLAN_FLOOD ? 200 : DRAW(&random, 1, 3, 20);
+    if (s->retry_ms != NONE) s->retry_schedule = DRAW(&random, NONE, RETRY_MULTIPLIED, RETRY_LISTED);
+}
+
+void plan_draw_limits(struct plan *plan)
+{
+    struct random random = {plan->seed * UINT64_C(0x6c696d697473)};
+    plan->limits_deliveries = !plan->levels_behind && random_percent(&random, LIMITS_PERCENT);
+    for (unsigned q = 0; q < plan->queue_count; q++)
+        plan_add_limits(plan, q, &plan->queues[q].arguments, (struct random){random_u64(&random)});
+}
