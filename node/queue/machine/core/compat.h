@@ -82,6 +82,8 @@ enum machine_change {
     SINCE_TIMELINES = MACHINE_VERSION_1_0,
     /* The reply to a delete says whether the queue has left no messages to forward. */
     SINCE_DELETE_REPORTS_PENDING = MACHINE_VERSION_1_0,
+    /* A page that has lost messages can be paged out, so the digest omits its slots. */
+    SINCE_PAGE_HOLES = MACHINE_VERSION_1_0,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

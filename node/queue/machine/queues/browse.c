@@ -11,7 +11,8 @@ static void list_page(struct queue_machine *m, struct level *l, uint64_t from, s
     CHECK(p->live);
     list->next = (from / PAGE_SLOTS + 1) * PAGE_SLOTS;
     if (p->paged_out && !page_read_locations(p, m->store, locations)) {
-        list->unreadable = list->next - from;
+        list->unreadable = 0;
+        for (uint64_t place = from; place < list->next; place++) list->unreadable += !page_is_hole(p, place);
         return;
     }
     if (p->paged_out) page_read_ahead(p, m->store);
@@ -19,6 +20,7 @@ static void list_page(struct queue_machine *m, struct level *l, uint64_t from, s
         uint64_t number = move_place_number(place);
         struct browsed_message message = {.position = place, .redelivered = number < l->redelivered_below};
         const struct slot *slot = p->paged_out ? NULL : level_slot(l, number, m->store);
+        if (page_is_hole(p, number)) continue;
         if (p->paged_out) browsed_list_add(list, message, &(struct stored){.where = locations[number % PAGE_SLOTS]});
         if (!slot) continue;
         message.state = states[slot->state];

@@ -3,7 +3,7 @@
 
 struct tally {
     uint64_t ready, unacked, delayed, ready_bytes, unacked_bytes, delayed_bytes, expiring;
-    uint64_t memory, memory_ready, memory_bytes, pages_out;
+    uint64_t memory, memory_ready, memory_bytes, slots_out;
 };
 
 static bool check_slots(const struct page *p, struct tally *t, uint64_t *ready, uint64_t *live, struct err *err)
@@ -44,10 +44,10 @@ static bool check_page(const struct page *p, struct tally *t, struct err *err)
     if (p->span && p->span->first_page == p->number && !page_span_is_current(p))
         return err_set(err, ERR_INVALID, "a page has changed, but its span has not"), false;
     if (p->paged_out) {
-        if (p->slots || p->ready != PAGE_SLOTS || p->live != PAGE_SLOTS || !p->index.segment)
+        if (p->slots || p->ready != p->live || !p->holes != (p->live == PAGE_SLOTS) || !p->index.segment)
             return err_set(err, ERR_INVALID, "a page's slots do not match its paged-out state"), false;
-        t->pages_out++;
-        t->ready += PAGE_SLOTS;
+        t->slots_out += p->live;
+        t->ready += p->ready;
         t->ready_bytes += p->bytes;
         t->expiring += p->expiring;
         return true;
@@ -69,10 +69,10 @@ static bool check_memory(const struct queue *q, const struct tally *t, struct er
         counted.memory += q->levels[i]->memory;
         counted.memory_ready += q->levels[i]->memory_ready;
         counted.memory_bytes += q->levels[i]->memory_bytes;
-        counted.pages_out += q->levels[i]->pages_out;
+        counted.slots_out += q->levels[i]->slots_out;
     }
     if (counted.memory == t->memory && counted.memory_ready == t->memory_ready &&
-        counted.memory_bytes == t->memory_bytes && counted.pages_out == t->pages_out)
+        counted.memory_bytes == t->memory_bytes && counted.slots_out == t->slots_out)
         return true;
     return err_set(err, ERR_INVALID,
                    "queue %llu counts %llu message contents (%llu bytes) in memory, but has %llu (%llu bytes)",
@@ -134,6 +134,7 @@ static bool check_queue(struct queue *q, struct err *err)
     if (q->settings.single_active_consumer && consumers && !q->active)
         return err_set(err, ERR_INVALID, "queue %llu has no active consumer", (unsigned long long)q->id), false;
     if (q->groups && q->groups->indexed && !check_groups(q, err)) return false;
+    if (q->fair && !fair_check(q, err)) return false;
     uint64_t next_ms = timer_next(q);
     if (next_ms != UINT64_MAX && (!q->timer_ms || q->timer_ms > next_ms))
         return err_set(err, ERR_INVALID, "queue %llu has a timer that is set too late", (unsigned long long)q->id),
@@ -158,12 +159,12 @@ static bool check_delayed(struct queue_machine *m, struct queue *q, struct err *
     return sound;
 }
 
-/* Of a page that is out all are there: it is not read for this. */
+/* A page that is out is not read for this. */
 static bool is_there(struct queue *q, unsigned level, uint64_t number)
 {
     struct level *l = level < q->level_count ? q->levels[level] : NULL;
     const struct page *p = l ? level_page(l, number) : NULL;
-    return p && (p->paged_out || level_slot(l, number, NULL));
+    return p && (p->paged_out ? !page_is_hole(p, number) : level_slot(l, number, NULL) != NULL);
 }
 
 /* Every key that is held is held by a message. */

@@ -46,6 +46,7 @@ static void place_page(struct queue_machine *m, struct checkpoint *c, struct que
     }
     q->counts.written += p->pending;
     fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + p->pending * COST_CONTENT);
+    if (may_go_out && machine_has(m, SINCE_PAGE_HOLES)) page_note_holes(p);
     if (!may_go_out || !page_may_go_out(p)) return;
     page_write_index(p, places, c, m->store);
     if (!p->index.segment) return;
@@ -57,15 +58,26 @@ static void place_page(struct queue_machine *m, struct checkpoint *c, struct que
 
 /* --- state --- */
 
+static enum page_kind kind_of(const struct page *p)
+{
+    if (!p->index.segment) return PAGE_SLOTTED;
+    if (p->tagged || p->holes) return PAGE_INDEXED_ANY;
+    return p->keyed ? PAGE_INDEXED_KEYED : PAGE_INDEXED;
+}
+
 static void encode_page(struct buf *b, const struct page *p, uint64_t number, const struct location *places)
 {
     CHECK(p->live);
     CHECK(p->number == number);
     buf_put_varint(b, number);
-    bool indexed = p->index.segment != 0;
-    buf_put_u8(b, !indexed ? PAGE_SLOTTED : p->keyed ? PAGE_INDEXED_KEYED : PAGE_INDEXED);
+    enum page_kind kind = kind_of(p);
+    buf_put_u8(b, (uint8_t)kind);
     buf_put_le64(b, p->earliest_ms);
-    if (indexed) {
+    if (kind == PAGE_INDEXED_ANY) {
+        buf_put_u8(b, page_columns(p));
+        page_encode_holes(p, b);
+    }
+    if (kind != PAGE_SLOTTED) {
         location_encode(b, p->index);
         buf_put_varint(b, p->expiring);
         buf_put_varint(b, p->bytes);
@@ -80,14 +92,16 @@ static void encode_page(struct buf *b, const struct page *p, uint64_t number, co
         const struct slot *s = &p->slots[i];
         if (s->state == SLOT_GONE) continue;
         uint64_t key = p->keys ? p->keys[p->base + i] : 0;
+        uint32_t tag = p->tags ? p->tags[p->base + i] : 0;
         buf_put_varint(b, (uint64_t)p->base + i);
         buf_put_u8(b, (uint8_t)((s->state == SLOT_UNACKED ? SLOT_FLAG_UNACKED : 0) |
                                 (s->state == SLOT_DELAYED ? SLOT_FLAG_DELAYED : 0) |
                                 (s->redelivered ? SLOT_FLAG_REDELIVERED : 0) | (s->expires_ms ? SLOT_FLAG_EXPIRES : 0) |
-                                (key ? SLOT_FLAG_KEYED : 0)));
+                                (key ? SLOT_FLAG_KEYED : 0) | (tag ? SLOT_FLAG_TAGGED : 0)));
         buf_put_varint(b, s->delivery_count);
         if (s->expires_ms) buf_put_varint(b, s->expires_ms);
         if (key) buf_put_le64(b, key);
+        if (tag) buf_put_le32(b, tag);
         buf_put_varint(b, s->content.body);
         location_encode(b, places[i]);
     }
@@ -181,6 +195,7 @@ static void encode_queue(struct queue_machine *m, struct checkpoint *checkpoint,
     priority_encode(q, b);
     gate_encode(q, b);
     encode_levels(m, checkpoint, q);
+    fair_encode(q, b, f);
     buf_put_u8(b, q->dedup != NULL);
     if (q->dedup) dedup_encode(q->dedup, b, f);
     buf_put_varint(b, q->delayed_count);

@@ -81,6 +81,7 @@ static void purge(struct queue_machine *m, struct machine_port *port, const stru
     for (unsigned i = 0; q && i < q->level_count; i++)
         if (q->levels[i]) count += purge_level(m, q, (uint8_t)i);
     CHECK(!q || !q->ready);
+    if (q && q->fair) fair_note_purge(q);
     reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, count, 0, effects);
 }
 
@@ -163,6 +164,7 @@ static void change_settings(struct queue_machine *m, struct queue *q, const stru
     if (q->settings.is_log) ledger_remove(m, NULL, REMOVED_SUPERSEDED, copies);
     else ledger_accept(m, NULL, queue_stream_counted_copies(m, q) - copies);
     if (regroup) groups_rescan(m, q);
+    fair_configure(m, q);
 }
 
 /* Settings from a topology older than one that the group has acted on change nothing, and create nothing: the queue

@@ -97,7 +97,7 @@ static void find_queued(struct queue_machine *m, struct content_item *item, stru
     uint64_t level = level_of(item->name.number), number = number_of(item->name.number);
     struct level *l = q && level < q->level_count ? q->levels[level] : NULL;
     const struct page *p = l ? level_page(l, number) : NULL;
-    if (!p) return;
+    if (!p || page_is_hole(p, number)) return;
     if (!p->paged_out) {
         const struct slot *slot = level_slot(l, number, m->store);
         if (slot) content_item_fill(item, &slot->content);

@@ -111,6 +111,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
         struct trace_record record = {TRACE_DELIVERED, .position = trace_position(level, number)};
         if (consumer) record.text = consumer->tag;
         if (q->gate) gate_note_delivery(m, q);
+        if (q->fair) fair_note(q, FAIR_DELIVERED, level, number, slot);
         if (q->groups) groups_delivered(q, port, consumer, level_key(q->levels[level], number));
         if (q->parts.trace) trace_by_client(m, q, port, record);
     }

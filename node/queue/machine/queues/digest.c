@@ -8,7 +8,7 @@ enum { COST_SLOT = 15, COST_ITEM = 50, COST_PAGE = 100, COST_QUEUE = 500 }; /* n
 
 /* Of a page: counts, and its slots; of a page whose every slot is ready only those that are more than a plain message,
  * because one that is out has only such. */
-static void digest_page(struct buf *b, const struct page *p, uint64_t number)
+static void digest_page(struct buf *b, const struct page *p, uint64_t number, bool may_have_holes)
 {
     if (!p || !p->live) return;
     CHECK(p->ready <= p->live);
@@ -17,10 +17,12 @@ static void digest_page(struct buf *b, const struct page *p, uint64_t number)
     buf_put_varint(b, p->ready);
     buf_put_varint(b, p->expiring);
     buf_put_le64(b, p->earliest_ms);
+    bool is_complete = (number + 1) * PAGE_SLOTS <= p->level->next;
+    bool may_be_out = p->live == PAGE_SLOTS || (may_have_holes && is_complete && p->ready == p->live);
     for (uint16_t i = 0; p->slots && i < p->count; i++) {
         const struct slot *s = &p->slots[i];
         bool plain = s->state == SLOT_READY && !s->redelivered && !s->delivery_count;
-        if (s->state == SLOT_GONE || (plain && p->live == PAGE_SLOTS)) continue;
+        if (s->state == SLOT_GONE || (plain && may_be_out)) continue;
         buf_put_varint(b, (uint64_t)p->base + i);
         buf_put_u8(b, s->state);
         buf_put_u8(b, s->redelivered);
@@ -28,6 +30,7 @@ static void digest_page(struct buf *b, const struct page *p, uint64_t number)
         buf_put_varint(b, s->expires_ms);
         buf_put_varint(b, s->content.size);
         if (p->keys && p->keys[p->base + i]) buf_put_le64(b, p->keys[p->base + i]);
+        if (p->tags && p->tags[p->base + i]) buf_put_le32(b, p->tags[p->base + i]);
     }
 }
 
@@ -43,7 +46,7 @@ static uint64_t digest_delayed(const struct queue *q, struct fiber *f)
     return sum + q->delayed_count;
 }
 
-static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
+static void digest_queue(const struct queue_machine *m, struct buf *b, const struct queue *q, struct fiber *f)
 {
     CHECK(!q->consumer_count == list_empty(&q->consumers));
     fiber_worked(f, COST_QUEUE + q->consumer_count * COST_ITEM);
@@ -64,6 +67,7 @@ static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
     buf_put_u8(b, q->unused_told);
     buf_put_u8(b, q->claimed);
     priority_encode(q, b);
+    fair_digest(q, b, f);
     gate_encode(q, b);
     for (unsigned i = 0; i < q->level_count; i++) {
         const struct level *l = q->levels[i];
@@ -73,7 +77,7 @@ static void digest_queue(struct buf *b, const struct queue *q, struct fiber *f)
         buf_put_varint(b, l->scanned);
         for (uint64_t n = l->first_page; n < l->first_page + l->page_count; n++) {
             const struct page *p = level_page(l, n * PAGE_SLOTS);
-            digest_page(b, p, n);
+            digest_page(b, p, n, machine_has(m, SINCE_PAGE_HOLES));
             fiber_worked(f, COST_PAGE + (p && p->slots ? p->count * COST_SLOT : 0));
         }
     }
@@ -117,5 +121,5 @@ void queues_digest(const struct queue_machine *m, struct buf *b, struct fiber *f
     CHECK(m->queue_count == m->queues.count);
     port_table_encode(&m->ports, b);
     LIST_FOR(&m->ports.order, link) digest_port(b, (struct machine_port *)LIST_ITEM(link, struct port_base, link), f);
-    for (size_t i = 0; i < m->queue_count; i++) digest_queue(b, m->order[i], f);
+    for (size_t i = 0; i < m->queue_count; i++) digest_queue(m, b, m->order[i], f);
 }

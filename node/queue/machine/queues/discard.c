@@ -23,6 +23,10 @@ static void withhold(struct queue_machine *m, struct queue *q, uint8_t level, ui
 {
     CHECK(q->ready);
     level_set_unacked(q->levels[level], number, slot);
+    if (q->fair) {
+        fair_note(q, FAIR_DELIVERED, level, number, slot);
+        fair_note(q, FAIR_SETTLED, level, number, slot);
+    }
     q->ready--;
     q->ready_bytes -= slot->content.body;
     retry_later(m, q, level, number, slot, for_ms);

@@ -43,9 +43,19 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
     for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
         struct page *p = level_page(q->levels[level], first);
         if (!queue_may_drop_page(q, p)) return;
-        if (!over_length(&q->settings, q->ready - PAGE_SLOTS, q->ready_bytes - page_body_bytes(p))) return;
+        if (!over_length(&q->settings, q->ready - p->ready, q->ready_bytes - page_body_bytes(p))) return;
+        if (effects) m->figures.dead[false][DEAD_MAXLEN] += p->ready;
         queue_drop_page(m, q, level, p, REMOVED_LENGTH_LIMIT);
-        if (effects) m->figures.dead[false][DEAD_MAXLEN] += PAGE_SLOTS;
+    }
+}
+
+/* One key's flood must not push out the messages of the others. */
+static void drop_from_largest_keys(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    while (over_length(&q->settings, q->ready, q->ready_bytes)) {
+        struct group_choice victim;
+        fair_find_victim(m, q, over_length(&q->settings, 0, q->ready_bytes), &victim);
+        dead_letter(m, q, victim.level, victim.number, victim.slot, DEAD_MAXLEN, effects);
     }
 }
 
@@ -53,6 +63,7 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD) return; /* what is there stays */
     if (q->suspended) return;                               /* The limit may have been lifted. */
+    if (q->fair) drop_from_largest_keys(m, q, effects);
     uint8_t level;
     uint64_t number;
     struct slot *slot;
@@ -142,6 +153,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     if (q->has_extras) {
         struct trace_record record = {TRACE_ENQUEUED, .position = trace_position(level_of(q, c), number)};
         if (q->groups) note_group(q, l, number, content);
+        if (q->fair) fair_note_arrival(q, level_of(q, c), number, slot);
         if (q->parts.trace) trace_arrival(m, q, content, record);
     }
     q->ready++;
@@ -157,7 +169,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
         queue_update_timer(m, q);
     }
     if (!q->blocked) queue_deliver(m, q, effects);
-    drop_heads(m, q, effects);
+    if (over_length(&q->settings, q->ready, q->ready_bytes)) drop_heads(m, q, effects);
 }
 
 static void trace_not_enqueued(struct queue_machine *m, struct queue *q, const struct stored *content,

@@ -492,6 +492,21 @@ static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, 
     return false;
 }
 
+static bool is_deliverable(const struct queue *q, struct group_choice *choice, void *search)
+{
+    return may_have(search, level_key(q->levels[choice->level], choice->number), &choice->consumer);
+}
+
+/* With fair keys, the lanes give the order, and nothing is remembered as passed over. */
+static bool look_in_lanes(struct queue_machine *m, struct queue *q, struct search *s)
+{
+    for (unsigned i = q->level_count; i-- > 0;) {
+        *s->choice = (struct group_choice){.level = (uint8_t)i};
+        if (q->levels[i] && q->levels[i]->ready && fair_next(m, q, is_deliverable, s, s->choice)) return true;
+    }
+    return false;
+}
+
 bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *port, struct group_choice *choice)
 {
     if (!q->ready) return false;
@@ -502,7 +517,7 @@ bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *
     consider_passed(m, q, &s);
     struct message_group *passed = s.group;
     uint64_t place = passed ? passed->places[0] : UINT64_MAX;
-    if (!look_on(m, q, &s, place)) {
+    if (!(q->fair ? look_in_lanes(m, q, &s) : look_on(m, q, &s, place))) {
         if (!passed) return false;
         pop_place(passed);
         file(q->groups, passed);

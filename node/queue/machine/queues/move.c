@@ -72,6 +72,7 @@ static uint64_t look_at_page(struct queue_machine *m, struct level *l, unsigned 
     if (p->paged_out && !page_read_locations(p, m->store, locations)) return number;
     for (; number < end && number < l->next && *count < count_max; number++) {
         struct waiting_message w = {.place = move_place(level, number)};
+        if (page_is_hole(p, number)) continue;
         if (p->paged_out) {
             w.location = locations[number % PAGE_SLOTS];
         } else {
@@ -128,7 +129,7 @@ bool queue_machine_is_waiting(const struct queue_machine *m, uint64_t queue, uin
     const struct queue *q = map_u64_get(&m->queues, queue);
     struct level *l = q ? level_at(q, place) : NULL;
     const struct page *p = l ? level_page(l, move_place_number(place)) : NULL;
-    if (!p || p->paged_out) return p != NULL;
+    if (!p || p->paged_out) return p && !page_is_hole(p, place);
     const struct slot *slot = level_slot(l, move_place_number(place), m->store);
     return slot && slot->state == SLOT_READY;
 }

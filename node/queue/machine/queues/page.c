@@ -17,6 +17,8 @@ void page_free_slots(struct page *p)
 {
     mem_free(p->slots);
     mem_free(p->keys);
+    if (p->tags) mem_free(p->tags);
+    p->tags = NULL;
     p->slots = NULL;
     p->keys = NULL;
     p->count = p->capacity = 0;
@@ -185,6 +187,20 @@ uint64_t level_key(const struct level *l, uint64_t number)
     return p && p->keys ? p->keys[number % PAGE_SLOTS] : 0;
 }
 
+void level_set_tag(struct level *l, uint64_t number, uint32_t tag)
+{
+    struct page *p = level_page(l, number);
+    if (!p->tags) p->tags = mem_zalloc(PAGE_SLOTS * sizeof *p->tags);
+    p->tags[number % PAGE_SLOTS] = tag;
+    p->tagged = true;
+}
+
+uint32_t level_tag(const struct level *l, uint64_t number)
+{
+    const struct page *p = level_page(l, number);
+    return p && p->tags ? p->tags[number % PAGE_SLOTS] : 0;
+}
+
 const struct slot *level_peek(const struct level *l)
 {
     uint64_t number = l->front < l->first_page * PAGE_SLOTS ? l->first_page * PAGE_SLOTS : l->front;
@@ -263,8 +279,8 @@ bool page_may_go_unread(const struct page *p)
 
 uint64_t page_body_bytes(const struct page *p)
 {
-    CHECK(p->ready == PAGE_SLOTS);
     if (p->paged_out) return p->bytes;
+    CHECK(p->ready == PAGE_SLOTS);
     uint64_t bytes = 0;
     for (uint16_t i = 0; i < p->count; i++) bytes += p->slots[i].content.body;
     return bytes;
@@ -273,13 +289,13 @@ uint64_t page_body_bytes(const struct page *p)
 void level_drop_page(struct level *l, struct page *p, struct store *store)
 {
     CHECK(p->level == l);
-    CHECK(l->pages_out);
+    CHECK(l->slots_out >= p->live);
     CHECK(page_may_go_unread(p));
     page_release_out(p, store);
     page_drop_index(p, store);
     level_expiry_move(l, p, UINT64_MAX);
-    l->ready -= PAGE_SLOTS;
-    l->pages_out--;
+    l->ready -= p->live;
+    l->slots_out -= p->live;
     *at(l, p->number - l->first_page) = NULL;
     free_page(p);
     level_trim(l);

@@ -1,6 +1,7 @@
 /* Pages: where messages are, by their number. A level of a queue is a run of pages of PAGE_SLOTS numbers each; a page
  * that is wholly ready, never delivered and stored in segments can be paged out to a few words, and is read back when
- * the head comes to it, or when a message of it expires.
+ * the head comes to it, or when a message of it expires. A page that has lost some messages can be paged out too, and
+ * then remembers its holes.
  *
  * A level knows its pages with messages that expire in the order in which the first of them does (page_expiry.c). A
  * page's time is a lower bound, and part of the machine's state: it decides when the page is looked at.
@@ -21,7 +22,9 @@ enum {
     PAGE_INDEX_ITEM = 16,       /* bytes per slot of a paged-out index */
     PAGE_INDEX_ITEM_TIMED = 24, /* of one in which something expires */
     PAGE_INDEX_KEY = 8,         /* more, of one whose messages belong to groups */
-    LEVEL_PAGES_MAX = 1 << 26,  /* between the oldest message and the newest; their places take 512 MiB */
+    PAGE_INDEX_TAG = 4,         /* more, of one whose messages have tags */
+    PAGE_INDEX_SIZE_MAX = PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY + PAGE_INDEX_TAG),
+    LEVEL_PAGES_MAX = 1 << 26, /* between the oldest message and the newest; their places take 512 MiB */
 };
 
 enum slot_state { SLOT_GONE, SLOT_READY, SLOT_UNACKED, SLOT_DELAYED /* came back and waits for its time */ };
@@ -41,6 +44,9 @@ struct page {
     uint16_t expiring;     /* live slots that expire */
     uint64_t *keys;        /* by offset: message groups; NULL: no message has one, or it is out */
     bool keyed;            /* it has or had them */
+    bool tagged;           /* The same for `tags`. */
+    uint32_t *tags;        /* by offset: lanes (fair.h); NULL: no message has one, or it is out */
+    uint8_t *holes;        /* a bit for each offset that its index lacks; NULL: it has no index, or a full one */
     struct slot *slots;    /* offsets base .. base + count - 1; NULL: nothing live, or paged out */
     uint16_t base, count, capacity;
     uint16_t ready, live;
@@ -74,8 +80,8 @@ struct level {
     uint64_t passed;            /* ... and of that so many are ready */
     struct page **expiry;       /* heap of the pages in which something ready expires */
     size_t expiry_count, expiry_capacity;
-    /* Messages whose content is in memory, those of them that are ready, their bytes; pages that are out. */
-    uint64_t memory, memory_ready, memory_bytes, pages_out;
+    /* Messages whose content is in memory, those of them that are ready, their bytes; messages that are out. */
+    uint64_t memory, memory_ready, memory_bytes, slots_out;
 };
 
 void level_init(struct level *l);
@@ -111,6 +117,23 @@ void level_trim(struct level *l);
 void level_set_key(struct level *l, uint64_t number, uint64_t key);
 uint64_t level_key(const struct level *l, uint64_t number);
 
+/* The same for its tag (fair.h). */
+void level_set_tag(struct level *l, uint64_t number, uint32_t tag);
+uint32_t level_tag(const struct level *l, uint64_t number);
+
+/* --- page_holes.c --- */
+/* Returns whether a page that is out lacks the message with this number or offset. */
+static inline bool page_is_hole(const struct page *p, uint64_t number)
+{
+    return p->holes && (p->holes[number % PAGE_SLOTS / 8] >> number % 8 & 1);
+}
+/* Lets a complete page go out although it has lost messages, if the others are ready and have never been delivered.
+ * Call page_write_index() next. */
+void page_note_holes(struct page *p);
+/* Write and read the holes, if any. Decoding returns the number of messages, and fails the reader if there are none. */
+void page_encode_holes(const struct page *p, struct buf *b);
+uint16_t page_decode_holes(struct page *p, struct reader *r);
+
 /* --- page_expiry.c --- */
 /* Of a slot that was just appended; 0: never. */
 void level_set_expiry(struct level *l, uint64_t number, struct slot *slot, uint64_t expires_ms);
@@ -133,6 +156,8 @@ bool page_try_in(struct page *p, struct store *store, struct err *err);
 /* Like page_try_in(), but only fills the slots, so `p` can be a copy. The level, the span and the store are unchanged. */
 bool page_read_slots(struct page *p, struct store *store, struct err *err);
 bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS]);
+/* Reads the index of a page that is out. Returns false only if it is certain that no message has the tag. */
+bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag);
 /* For who takes pages in order: another thread fetches the next indexes from the disk, so that page_in() need not wait. */
 void page_read_ahead(const struct page *p, struct store *store);
 void page_out(struct page *p);
@@ -141,6 +166,9 @@ bool page_may_go_out(const struct page *p);
  * each slot's content in that checkpoint. */
 void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store);
 uint32_t page_index_size(const struct page *p);
+/* Which optional columns its index has, as a number for manifests. An unknown number fails the reader. */
+uint8_t page_columns(const struct page *p);
+void page_set_columns(struct page *p, uint64_t columns, struct reader *r);
 void page_drop_index(struct page *p, struct store *store);
 void page_release_out(struct page *p, struct store *store); /* the contents of a page that is out */
 

@@ -6,19 +6,20 @@
 #include "replication/store/damage.h"
 
 enum { PAGES_AHEAD = 8 /* a few entries of a fast consumer */ };
+enum { COLUMN_KEY = 1, COLUMN_TAG = 2 };
 
 bool page_may_go_out(const struct page *p)
 {
-    return !p->touched && !p->paged_out && p->slots && p->base == 0 && p->count == PAGE_SLOTS &&
-           p->ready == PAGE_SLOTS && p->live == PAGE_SLOTS;
+    return !p->touched && !p->paged_out && p->slots && p->ready == p->live && (p->holes || p->live == PAGE_SLOTS);
 }
 
 static bool note_segments(struct page *p, const struct location *places)
 {
-    CHECK(p->count == PAGE_SLOTS);
+    CHECK(p->holes || p->count == PAGE_SLOTS);
     memset(p->segments, 0, sizeof p->segments);
     p->bytes = 0;
     for (uint16_t i = 0; i < p->count; i++) {
+        if (p->slots[i].state == SLOT_GONE) continue;
         struct location w = places[i];
         unsigned at_segment = 0;
         while (at_segment < PAGE_SEGMENTS_MAX && p->segments[at_segment].segment &&
@@ -34,16 +35,27 @@ static bool note_segments(struct page *p, const struct location *places)
 
 void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
 {
-    if (p->index.segment || !page_may_go_out(p) || !note_segments(p, places)) return;
+    if (p->index.segment || !page_may_go_out(p)) return;
+    if (!note_segments(p, places)) {
+        page_drop_index(p, store);
+        return;
+    }
     struct buf b = {0};
-    for (uint16_t i = 0; i < p->count; i++) {
+    for (unsigned offset = 0; offset < PAGE_SLOTS; offset++) {
+        static const uint8_t hole[PAGE_INDEX_SIZE_MAX / PAGE_SLOTS];
+        if (page_is_hole(p, offset)) {
+            buf_put(&b, hole, page_index_size(p) / PAGE_SLOTS);
+            continue;
+        }
+        unsigned i = offset - p->base;
         struct location w = places[i];
         buf_put_le32(&b, w.segment);
         buf_put_le32(&b, w.offset);
         buf_put_le32(&b, w.size);
         buf_put_le32(&b, p->slots[i].content.body);
         if (p->expiring) buf_put_le64(&b, p->slots[i].expires_ms);
-        if (p->keyed) buf_put_le64(&b, p->keys ? p->keys[i] : 0);
+        if (p->keyed) buf_put_le64(&b, p->keys ? p->keys[offset] : 0);
+        if (p->tagged) buf_put_le32(&b, p->tags ? p->tags[offset] : 0);
     }
     p->index = checkpoint_add_raw(c, buf_slice(&b));
     store_retain_bytes(store, p->index.segment, p->index.size);
@@ -52,6 +64,8 @@ void page_write_index(struct page *p, const struct location *places, struct chec
 
 void page_drop_index(struct page *p, struct store *store)
 {
+    mem_free(p->holes);
+    p->holes = NULL;
     if (!p->index.segment) return;
     page_span_dissolve(p);
     store_release_bytes(store, p->index.segment, p->index.size);
@@ -68,7 +82,7 @@ void page_out(struct page *p)
     }
     page_free_slots(p);
     p->paged_out = true;
-    p->level->pages_out++;
+    p->level->slots_out += p->live;
 }
 
 static void allocate_slots(struct page *p)
@@ -77,6 +91,7 @@ static void allocate_slots(struct page *p)
     CHECK(!p->slots);
     p->slots = mem_zalloc(PAGE_SLOTS * sizeof *p->slots);
     if (p->keyed) p->keys = mem_zalloc(PAGE_SLOTS * sizeof *p->keys);
+    if (p->tagged) p->tags = mem_zalloc(PAGE_SLOTS * sizeof *p->tags);
     p->base = 0;
     p->count = p->capacity = PAGE_SLOTS;
 }
@@ -84,15 +99,15 @@ static void allocate_slots(struct page *p)
 static void note_paged_in(struct page *p, struct store *store)
 {
     CHECK(p->slots);
-    CHECK(p->level->pages_out);
+    CHECK(p->level->slots_out >= p->live);
     p->paged_out = p->read_ahead = false;
-    p->level->pages_out--;
+    p->level->slots_out -= p->live;
     page_drop_index(p, store);
 }
 
 bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS])
 {
-    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
     struct err err;
     uint32_t item = p->index.size / PAGE_SLOTS;
     CHECK(p->paged_out);
@@ -106,6 +121,20 @@ bool page_read_locations(const struct page *p, struct store *store, struct locat
     return true;
 }
 
+bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag)
+{
+    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
+    uint32_t item = p->index.size / PAGE_SLOTS;
+    CHECK(p->paged_out);
+    if (!p->tagged) return false;
+    if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, &(struct err){0})) return true;
+    for (uint32_t end = item; end <= p->index.size; end += item) {
+        struct reader r = reader_of(slice_of(bytes + end - PAGE_INDEX_TAG, PAGE_INDEX_TAG));
+        if (reader_le32(&r) == tag) return true;
+    }
+    return false;
+}
+
 /* Returns whether the slots agree with what the page knows without its index. */
 static bool decode_slots(struct page *p, const struct store *store, const uint8_t *bytes)
 {
@@ -117,6 +146,10 @@ static bool decode_slots(struct page *p, const struct store *store, const uint8_
     bool stored = true;
     for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
         struct slot *s = &p->slots[i];
+        if (page_is_hole(p, i)) {
+            reader_bytes(&r, p->index.size / PAGE_SLOTS);
+            continue;
+        }
         s->state = SLOT_READY;
         s->content.where.segment = reader_le32(&r);
         s->content.where.offset = reader_le32(&r);
@@ -126,6 +159,7 @@ static bool decode_slots(struct page *p, const struct store *store, const uint8_
         bytes_left -= s->content.body;
         if (p->expiring) s->expires_ms = reader_le64(&r);
         if (p->keyed) p->keys[i] = reader_le64(&r);
+        if (p->tagged) p->tags[i] = reader_le32(&r);
         expiring_left -= s->expires_ms != 0;
     }
     return !bytes_left && !expiring_left && stored;
@@ -133,7 +167,7 @@ static bool decode_slots(struct page *p, const struct store *store, const uint8_
 
 bool page_read_slots(struct page *p, struct store *store, struct err *err)
 {
-    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
     CHECK(p->index.size <= sizeof bytes);
     if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, err)) return false;
     if (!decode_slots(p, store, bytes)) {
@@ -154,7 +188,7 @@ bool page_try_in(struct page *p, struct store *store, struct err *err)
 
 static bool salvage(struct page *p, struct store *store)
 {
-    uint8_t bytes[PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY)];
+    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
     CHECK(p->index.size <= sizeof bytes);
     enum salvage found = store_salvage_now(store, p->index, bytes);
     if (found == SALVAGE_UNREADABLE) return false;
@@ -175,10 +209,11 @@ void page_in(struct page *p, struct store *store)
     if (store_is_only_replica(store) && salvage(p, store)) return;
     store_lose_state(store, &err);
     allocate_slots(p);
-    for (uint16_t i = 0; i < PAGE_SLOTS; i++) {
+    for (uint16_t i = 0, made = 0; i < PAGE_SLOTS; i++) {
+        if (page_is_hole(p, i)) continue;
         p->slots[i].state = SLOT_READY;
-        p->slots[i].content.body = (uint32_t)(p->bytes / PAGE_SLOTS + (i < p->bytes % PAGE_SLOTS));
-        p->slots[i].expires_ms = i < p->expiring ? p->earliest_ms : 0;
+        p->slots[i].content.body = (uint32_t)(p->bytes / p->live + (made < p->bytes % p->live));
+        p->slots[i].expires_ms = made++ < p->expiring ? p->earliest_ms : 0;
     }
     note_paged_in(p, store);
     CHECK(!p->paged_out);
@@ -196,7 +231,20 @@ void page_read_ahead(const struct page *p, struct store *store)
 
 uint32_t page_index_size(const struct page *p)
 {
-    return PAGE_SLOTS * ((p->expiring ? PAGE_INDEX_ITEM_TIMED : PAGE_INDEX_ITEM) + (p->keyed ? PAGE_INDEX_KEY : 0));
+    return PAGE_SLOTS * ((p->expiring ? PAGE_INDEX_ITEM_TIMED : PAGE_INDEX_ITEM) + (p->keyed ? PAGE_INDEX_KEY : 0) +
+                         (p->tagged ? PAGE_INDEX_TAG : 0));
+}
+
+uint8_t page_columns(const struct page *p)
+{
+    return (p->keyed ? COLUMN_KEY : 0) | (p->tagged ? COLUMN_TAG : 0);
+}
+
+void page_set_columns(struct page *p, uint64_t columns, struct reader *r)
+{
+    if (columns > (COLUMN_KEY | COLUMN_TAG)) reader_fail(r);
+    p->keyed = columns & COLUMN_KEY;
+    p->tagged = columns & COLUMN_TAG;
 }
 
 void page_release_out(struct page *p, struct store *store)

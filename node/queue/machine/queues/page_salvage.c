@@ -76,19 +76,20 @@ static void recount_expiring(struct page *p)
 
 bool page_salvage_slots(struct page *p, struct store *store)
 {
-    struct rest rest = {.body_bytes = p->bytes, .slots = PAGE_SLOTS};
+    struct rest rest = {.body_bytes = p->bytes, .slots = p->live};
     struct buf bytes = {0};
     CHECK(p->count == PAGE_SLOTS);
     for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) rest.bytes[i] = p->segments[i].bytes;
     for (unsigned i = 0; i < PAGE_SLOTS; i++) {
-        if (identify(p, &p->slots[i], store, &rest, &bytes)) continue;
+        if (page_is_hole(p, i) || identify(p, &p->slots[i], store, &rest, &bytes)) continue;
         p->slots[i] = (struct slot){.state = SLOT_READY};
         if (p->keys) p->keys[i] = 0;
     }
     buf_close(&bytes);
     if (rest.has_read_error) return false;
     for (struct slot *slot = p->slots; slot < p->slots + PAGE_SLOTS; slot++)
-        if (!slot->content.where.segment && !give_share(p, slot, store, &rest)) return false;
+        if (slot->state == SLOT_READY && !slot->content.where.segment && !give_share(p, slot, store, &rest))
+            return false;
     for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
         if (rest.bytes[i]) return false;
     if (rest.body_bytes) return false;

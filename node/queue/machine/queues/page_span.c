@@ -4,7 +4,7 @@
 #include "base/mem.h"
 
 /* The fields that change most often come first, so that the mask of changed fields usually takes one byte. */
-enum field { BODY_BYTES, EARLIEST_MS, EXPIRING, INDEX_GAP, INDEX_SEGMENT, SEGMENT_PAIRS, KEYED = SPAN_FIELDS - 1 };
+enum field { BODY_BYTES, EARLIEST_MS, EXPIRING, INDEX_GAP, INDEX_SEGMENT, SEGMENT_PAIRS, COLUMNS = SPAN_FIELDS - 1 };
 
 /* --- the format --- */
 
@@ -18,7 +18,7 @@ static void encode_page(struct buf *b, struct span_cursor *cursor, const struct 
         /* An index follows its page's contents, so this gap is the same whatever the sizes of the messages are. */
         [INDEX_GAP] = (uint32_t)(p->index.offset - cursor->index_offset - p->segments[0].bytes),
         [INDEX_SEGMENT] = p->index.segment,
-        [KEYED] = p->keyed,
+        [COLUMNS] = page_columns(p),
     };
     CHECK(p->paged_out);
     CHECK(p->index.size == page_index_size(p));
@@ -56,7 +56,7 @@ uint64_t page_span_decode_next(struct reader *r, struct span_cursor *cursor, str
     }
     p->bytes = fields[BODY_BYTES];
     p->expiring = (uint16_t)at_most(r, fields[EXPIRING], PAGE_SLOTS);
-    p->keyed = at_most(r, fields[KEYED], 1);
+    page_set_columns(p, fields[COLUMNS], r);
     cursor->index_offset += at_most(r, fields[INDEX_GAP], UINT32_MAX) + p->segments[0].bytes;
     p->index =
         (struct location){at_most(r, fields[INDEX_SEGMENT], UINT32_MAX), cursor->index_offset, page_index_size(p)};
@@ -84,7 +84,7 @@ void page_span_try_create(struct page *first, uint32_t count)
     CHECK(count);
     for (uint32_t i = 0; i < count; i++) {
         const struct page *p = page_after(first, i);
-        if (!p || !p->paged_out || p->span) return;
+        if (!p || !p->paged_out || p->holes || p->span) return;
     }
     struct page_span *span = mem_alloc(sizeof *span);
     *span = (struct page_span){first->number, count};

@@ -26,7 +26,7 @@ struct span_cursor {
     uint32_t index_offset;
 };
 
-/* Makes a span of `count` pages from `first` on, if they are all paged out and in no span. */
+/* Makes a span of `count` pages from `first` on, if they are all paged out, without holes, and in no span. */
 void page_span_try_create(struct page *first, uint32_t count);
 /* Frees the span of `p`, if it has one. */
 void page_span_dissolve(struct page *p);

@@ -37,7 +37,7 @@ void priority_note_arrival(struct queue *q, uint8_t level)
     if (q->level_count > HIGH_LEVEL && q->levels[HIGH_LEVEL]) q->turns.older_high_end = q->levels[HIGH_LEVEL]->next;
 }
 
-bool priority_next(struct queue_machine *m, struct queue *q, struct group_choice *next)
+static inline bool find_oldest(struct queue_machine *m, struct queue *q, struct group_choice *next)
 {
     if (!queue_front(m, q, &next->level, &next->number, &next->slot)) return false;
     if (q->turns.position != NORMAL_TURN || next->level != HIGH_LEVEL) return true;
@@ -47,6 +47,11 @@ bool priority_next(struct queue_machine *m, struct queue *q, struct group_choice
     struct level *l = q->levels[NORMAL_LEVEL];
     if (l && level_front(l, m->store, &normal.number, &normal.slot)) *next = normal;
     return true;
+}
+
+bool priority_next(struct queue_machine *m, struct queue *q, struct group_choice *next)
+{
+    return find_oldest(m, q, next) && (!q->fair || fair_next(m, q, NULL, NULL, next));
 }
 
 void priority_note_delivery(struct queue *q, const struct slot *slot)

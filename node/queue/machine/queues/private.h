@@ -5,6 +5,7 @@
 #include "base/heap.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/link_port.h"
+#include "node/queue/machine/queues/fair.h"
 #include "node/queue/machine/queues/gate.h"
 #include "node/queue/machine/queues/groups.h"
 #include "node/queue/machine/queues/page_span.h"
@@ -77,6 +78,7 @@ struct queue {
     struct dedup *dedup;              /* NULL: nothing to remember */
     struct delivery_reports *reports; /* NULL: none is requested */
     struct groups *groups;            /* NULL: it has no message groups */
+    struct fair *fair;                /* NULL: it has no fair-key */
     struct gate *gate;                /* NULL: it has neither a delivery rate nor max-unacked */
     struct annotated *annotated;      /* NULL unless consumers have annotated some of its messages */
     uint64_t used_ms;                 /* x-expires counts from here */

@@ -56,7 +56,7 @@ void queue_set(struct queue_machine *m, struct queue *q, const struct queue_sett
     q->settings = copy;
     if (!(copy.rules & RULE_TWO_PRIORITIES)) q->turns = (struct priority_turns){0};
     gate_configure(m, q);
-    q->has_extras = q->gate || copy.message_group.data || copy.trace.key.size;
+    q->has_extras = q->gate || copy.fair_key.size || copy.message_group.data || copy.trace.key.size;
     if ((copy.is_log || copy.keeps) && !q->parts.stream) q->parts.stream = queue_stream_create(m);
 }
 
@@ -97,6 +97,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     }
     mem_free(q->levels);
     groups_close(q);
+    fair_close(q);
     mem_free(q->delayed);
     mem_free(q->gate);
     dedup_destroy(q->dedup);
@@ -169,8 +170,8 @@ void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, st
         drop_slots(m, q, level, p->number * PAGE_SLOTS, reason);
         return;
     }
-    ledger_remove(m, q, reason, PAGE_SLOTS);
-    q->ready -= PAGE_SLOTS;
+    ledger_remove(m, q, reason, p->ready);
+    q->ready -= p->ready;
     q->ready_bytes -= p->bytes;
     q->expiring -= p->expiring;
     for (unsigned i = 0; q->dedup && i < PAGE_SLOTS; i++) queue_forget(q, level, p->number * PAGE_SLOTS + i);

@@ -43,6 +43,7 @@ struct stored queue_take(struct queue *q, uint8_t level, uint64_t number, struct
         q->ready_bytes -= slot->content.body;
     }
     q->expiring -= slot->expires_ms != 0;
+    if (q->fair) fair_note(q, FAIR_REMOVED, level, number, slot);
     queue_forget(q, level, number);
     struct stored content = level_take(l, number, slot);
     level_trim(l);

@@ -139,6 +139,7 @@ static void restore_slots(struct queue_machine *m, struct reader *r, struct queu
         s->delivery_count = (uint32_t)reader_varint(r);
         if (flags & SLOT_FLAG_EXPIRES) s->expires_ms = reader_varint(r);
         if (flags & SLOT_FLAG_KEYED) level_set_key(l, p->number * PAGE_SLOTS + offset, reader_le64(r));
+        if (flags & SLOT_FLAG_TAGGED) level_set_tag(l, p->number * PAGE_SLOTS + offset, reader_le32(r));
         s->content.body = (uint32_t)reader_varint(r);
         s->content.where = restore_location(m, r);
         s->content.size = s->content.where.size;
@@ -162,19 +163,19 @@ static void decode_index(struct reader *r, struct page *p)
 }
 
 static void restore_paged_out(struct queue_machine *m, struct reader *r, struct queue *q, struct level *l,
-                              struct page *p)
+                              struct page *p, uint16_t messages)
 {
     CHECK(!p->slots);
-    if (!store_has(m->store, p->index)) reader_fail(r);
+    if (p->expiring > messages || !store_has(m->store, p->index)) reader_fail(r);
     if (!r->failed) store_retain(m->store, p->index);
     for (unsigned i = 0; i < PAGE_SEGMENTS_MAX && !r->failed; i++)
         if (p->segments[i].segment) store_retain_bytes(m->store, p->segments[i].segment, p->segments[i].bytes);
     q->expiring += p->expiring;
     p->paged_out = true;
-    l->pages_out++;
-    p->live = p->ready = PAGE_SLOTS;
-    l->ready += PAGE_SLOTS;
-    q->ready += PAGE_SLOTS;
+    l->slots_out += messages;
+    p->live = p->ready = messages;
+    l->ready += messages;
+    q->ready += messages;
     q->ready_bytes += p->bytes;
 }
 
@@ -187,9 +188,11 @@ static void restore_page(struct queue_machine *m, struct reader *r, struct queue
     p->keyed = kind == PAGE_INDEXED_KEYED;
     if (kind == PAGE_SLOTTED) {
         restore_slots(m, r, q, p->level, p, end);
-    } else if (kind <= PAGE_INDEXED_KEYED && end == PAGE_SLOTS) {
+    } else if (kind <= PAGE_INDEXED_ANY && end == PAGE_SLOTS) {
+        if (kind == PAGE_INDEXED_ANY) page_set_columns(p, reader_u8(r), r);
+        uint16_t messages = kind == PAGE_INDEXED_ANY ? page_decode_holes(p, r) : PAGE_SLOTS;
         decode_index(r, p);
-        restore_paged_out(m, r, q, p->level, p);
+        restore_paged_out(m, r, q, p->level, p, messages);
     } else {
         reader_fail(r);
     }
@@ -203,7 +206,7 @@ static void restore_span(struct queue_machine *m, struct reader *r, struct queue
     for (uint64_t i = 0; i < count && !r->failed; i++) {
         struct page *p = level_restore_page(l, first + i);
         level_expiry_move(l, p, page_span_decode_next(r, &cursor, p));
-        restore_paged_out(m, r, q, l, p);
+        restore_paged_out(m, r, q, l, p, PAGE_SLOTS);
     }
 }
 
@@ -295,6 +298,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
     if (levels > UINT8_MAX + 1u) reader_fail(r); /* there may be more than priorities: these were reduced */
     for (uint64_t i = 0; i < levels && !r->failed; i++)
         if (reader_u8(r)) restore_level(m, r, q, queue_level(q, (uint8_t)i));
+    fair_restore(q, r);
     if (reader_u8(r)) q->dedup = dedup_decode(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_delayed(r, q);
     restore_queue_consumers(m, r, q);

@@ -92,6 +92,7 @@ static void make_ready(struct queue_machine *m, struct queue *q, const struct de
     struct slot *slot = level_slot(q->levels[d->level], d->number, m->store);
     CHECK(slot && slot->state == SLOT_DELAYED);
     level_set_ready(q->levels[d->level], d->number, slot);
+    if (q->fair) fair_note(q, FAIR_RETURNED, d->level, d->number, slot);
     if (q->groups) groups_back(q, d->level, d->number, true);
     q->delayed_bytes -= slot->content.body;
     q->ready++;

@@ -74,6 +74,7 @@ void window_received(struct machine_port *port)
 static void put_back(struct queue_machine *m, struct queue *q, const struct unacked_item *item, struct slot *slot)
 {
     level_set_ready(q->levels[item->level], item->number, slot);
+    if (q->fair) fair_note(q, FAIR_RETURNED, item->level, item->number, slot);
     if (q->groups) groups_back(q, item->level, item->number, false);
     q->ready++;
     q->ready_bytes += slot->content.body;
@@ -144,6 +145,7 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     if (q->has_extras) {
         struct trace_record record = {TRACE_SETTLED, outcome, .position = trace_position(item->level, item->number)};
         if (q->unacked + 1 == (uint64_t)q->settings.max_unacked) queue_mark_changed(m, q);
+        if (q->fair) fair_note(q, FAIR_SETTLED, item->level, item->number, slot);
         if (q->groups) group = level_key(q->levels[item->level], item->number);
         if (outcome == SETTLE_RELEASE) record.detail = SETTLE_REQUEUE;
         if (q->parts.trace) trace_by_client(m, q, port, record);

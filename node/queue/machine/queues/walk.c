@@ -32,7 +32,7 @@ static int walk_slots(const struct queue_walk *w, const struct page *p, struct e
 /* A copy of the page is paged in, which checks the index as a delivery would. */
 static int walk_paged_out(const struct queue_walk *w, const struct page *p, struct err *err)
 {
-    CHECK(p->live == PAGE_SLOTS);
+    CHECK(p->live == p->ready);
     struct page copy = *p;
     if (!page_read_slots(&copy, w->store, w->damage)) return 0;
     copy.paged_out = false;

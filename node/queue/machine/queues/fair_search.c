@@ -1,0 +1,149 @@
+/* Finds the message that a queue with `fair-key` delivers or drops next (fair.h). */
+#include <wchar.h>
+
+#include "node/queue/machine/queues/fair_lanes.h"
+
+enum { PAGE_IN_WORK = 512 }; /* in deliveries; about 2,000 pages, or 100 MiB, then start a checkpoint */
+
+_Static_assert(sizeof(wchar_t) == sizeof(uint32_t), "wmemchr() searches tags with vector instructions");
+
+/* Moves `*offset` to the lane's first ready message below `end` in a page whose slots are in memory. */
+static struct slot *search_page(const struct page *p, uint32_t tag, size_t *offset, size_t end)
+{
+    const wchar_t *tags = (const wchar_t *)p->tags;
+    if (end > (size_t)p->base + p->count) end = (size_t)p->base + p->count;
+    for (size_t at = *offset < p->base ? p->base : *offset; at < end; at++) {
+        if (tag != TAG_EARLIER) {
+            const wchar_t *found = tags ? wmemchr(tags + at, (wchar_t)tag, end - at) : NULL;
+            if (!found) return NULL;
+            at = (size_t)(found - tags);
+        }
+        *offset = at;
+        if (p->slots[at - p->base].state == SLOT_READY) return &p->slots[at - p->base];
+    }
+    return NULL;
+}
+
+/* Returns false if the page can stay out, because it has nothing for the lane. */
+static bool page_in_for(struct queue_machine *m, const struct queue *q, struct page *p, uint32_t tag,
+                        struct fair_range range)
+{
+    if (range.end > (p->number + 2) * PAGE_SLOTS) page_read_ahead(p, m->store);
+    /* A lane that waits for a message group is searched repeatedly, so its pages are kept. */
+    bool is_inner = range.end > (p->number + 1) * PAGE_SLOTS;
+    if (is_inner && tag != TAG_EARLIER && !q->groups && !page_may_have_tag(p, m->store, tag)) return false;
+    page_in(p, m->store);
+    m->deliveries += PAGE_IN_WORK; /* Enough replay work starts a checkpoint, which pages it out again. */
+    return true;
+}
+
+/* Finds the lane's first ready message from `from` on. */
+static bool search_lane(struct queue_machine *m, const struct queue *q, const struct fair_lane *lane, uint64_t from,
+                        struct group_choice *choice)
+{
+    const struct level *l = q->levels[lane->level];
+    if (from < l->front) from = l->front;
+    for (size_t i = fair_ranges_find(&lane->ranges, from); i < lane->ranges.tail; i++) {
+        struct fair_range range = lane->ranges.items[i];
+        for (uint64_t at = from > range.first ? from : range.first; at < range.end; at += PAGE_SLOTS) {
+            size_t offset = at % PAGE_SLOTS;
+            at -= offset;
+            struct page *p = level_page(l, at);
+            if (!p || !p->ready || (p->paged_out && !page_in_for(m, q, p, lane->tag, range))) continue;
+            struct slot *slot = search_page(p, lane->tag, &offset, range.end - at);
+            if (!slot) continue;
+            choice->slot = slot;
+            choice->level = lane->level;
+            choice->number = at + offset;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Fails only if tags are damaged. */
+static bool find_oldest(struct queue_machine *m, struct queue *q, struct fair_lane *lane, struct group_choice *choice)
+{
+    CHECK(lane->ready);
+    bool is_found = search_lane(m, q, lane, 0, choice);
+    if (is_found) fair_ranges_trim(&lane->ranges, choice->number);
+    else q->fair->is_damaged = true;
+    return is_found;
+}
+
+struct turn_search {
+    struct queue_machine *machine;
+    struct queue *queue;
+    fair_filter *filter;
+    void *arg;
+    const struct fair_lane *best;
+    struct group_choice choice;
+};
+
+/* If a lane's messages all belong to one message group, its oldest message decides for all. */
+static unsigned lookahead_of(const struct queue *q, const struct fair_lane *lane)
+{
+    bool is_one_group = lane->tag >= TAG_FIRST_OWN && slice_equal(q->settings.fair_key, q->settings.message_group);
+    return is_one_group ? 1 : FAIR_LOOKAHEAD;
+}
+
+static bool try_lane(struct turn_search *s, struct fair_lane *lane)
+{
+    struct group_choice choice = s->choice;
+    if (!find_oldest(s->machine, s->queue, lane, &choice)) return false;
+    for (unsigned tried = 1; s->filter && !s->filter(s->queue, &choice, s->arg); tried++) {
+        if (tried == lane->ready || tried == lookahead_of(s->queue, lane)) return false;
+        if (!search_lane(s->machine, s->queue, lane, choice.number + 1, &choice)) return false;
+    }
+    s->best = lane;
+    s->choice = choice;
+    return true;
+}
+
+/* Descends only below lanes that have to wait. The result does not depend on how the heap is arranged. */
+static void try_heap(struct turn_search *s, const struct fair_heap *h, size_t at) /* NOLINT(misc-no-recursion) */
+{
+    if (at >= h->count || (s->best && fair_lane_precedes(s->best, h->items[at])) || try_lane(s, h->items[at])) return;
+    try_heap(s, h, 2 * at + 1);
+    try_heap(s, h, 2 * at + 2);
+}
+
+/* The keys of earlier messages are unknown. Where applications rely on the order, nothing may overtake them. */
+static struct fair_lane *find_barrier(const struct queue *q, uint8_t level)
+{
+    if (!q->groups && !q->settings.single_active_consumer) return NULL;
+    struct fair_lane *lane = fair_lane_find(q->fair, level, TAG_EARLIER);
+    return lane && lane->ready ? lane : NULL;
+}
+
+bool fair_next(struct queue_machine *m, struct queue *q, fair_filter *filter, void *arg, struct group_choice *choice)
+{
+    struct turn_search s;
+    do {
+        if (q->fair->is_damaged) fair_reset(q);
+        s = (struct turn_search){m, q, filter, arg, .choice = *choice};
+        struct fair_lane *barrier = find_barrier(q, choice->level);
+        if (barrier) try_lane(&s, barrier);
+        else try_heap(&s, &fair_level(q->fair, choice->level)->turns, 0);
+    } while (q->fair->is_damaged);
+    *choice = s.choice;
+    return s.best != NULL;
+}
+
+static struct fair_lane *find_largest(struct fair *f, bool by_bytes)
+{
+    if (!f->ranks_sizes) {
+        f->ranks_sizes = true;
+        LIST_FOR_SAFE(&f->lanes, link) fair_lane_update(f, LIST_ITEM(link, struct fair_lane, link));
+    }
+    const struct fair_heap *h = by_bytes ? &f->by_bytes : &f->by_messages;
+    CHECK(h->count);
+    return h->items[0];
+}
+
+void fair_find_victim(struct queue_machine *m, struct queue *q, bool by_bytes, struct group_choice *choice)
+{
+    CHECK(q->ready);
+    while (q->fair->is_damaged || !find_oldest(m, q, find_largest(q->fair, by_bytes), choice)) fair_reset(q);
+    CHECK(choice->slot->state == SLOT_READY);
+}

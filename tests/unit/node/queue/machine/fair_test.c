@@ -1,0 +1,298 @@
+/* fair-key: the values of a header take turns. FAIR_TEST_SCALE=100 runs the deep cases with ten million messages. */
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/fair_keys.h"
+#include "node/queue/machine/move.h"
+#include "tests/unit/node/queue/machine/bench.h"
+
+enum { QUEUE = 1, BATCH = 1000 };
+
+static unsigned scale(void)
+{
+    const char *text = getenv("FAIR_TEST_SCALE");
+    return text ? (unsigned)strtoul(text, NULL, 10) : 1;
+}
+
+static struct queue_settings fair(void)
+{
+    struct queue_settings s = plain_settings();
+    s.fair_key = slice_str("g");
+    return s;
+}
+
+static struct bench *start(struct bench *b, struct queue_settings settings)
+{
+    machine_upgrade(b->queues, MACHINE_VERSION_1_0);
+    configure(b, QUEUE, settings);
+    return b;
+}
+
+/* "a1" is the first message of the key a, and "-1" has no header. */
+static void publish_all(struct bench *b, const char *names)
+{
+    for (; *names; names += names[2] ? 3 : 2) {
+        char body[] = {names[0], names[1], 0}, key[] = {names[0], 0};
+        publish_message(b, 0, QUEUE, (struct message){.body = body, .group = *key == '-' ? NULL : key});
+    }
+}
+
+/* Gets and acks a message, and returns its body. */
+static const char *take_one(struct bench *b)
+{
+    get(b, 7, QUEUE);
+    const struct effect *e = b->effects.items;
+    assert_int_equal(e->type, EFFECT_DELIVER);
+    buf_clear(&b->line);
+    bench_put_body(b, e);
+    buf_put_u8(&b->line, 0);
+    ack(b, 7, e->dseq);
+    return (const char *)b->line.data + 1;
+}
+
+static void drains_as(struct bench *b, const char *expected)
+{
+    struct buf bodies = {0};
+    while (stat_of(b, QUEUE).ready) buf_printf(&bodies, "%s%s", bodies.size ? " " : "", take_one(b));
+    buf_put_u8(&bodies, 0);
+    assert_string_equal((const char *)bodies.data, expected);
+    buf_close(&bodies);
+}
+
+static struct fair_backlogs backlogs_of(struct bench *b)
+{
+    struct fair_backlogs backlogs;
+    assert_true(queue_machine_fair_backlogs(b->queues, QUEUE, &backlogs));
+    return backlogs;
+}
+
+/* Publishes the messages from `first` up to `end_at`, with their numbers as bodies. */
+static void publish_many(struct bench *b, unsigned first, unsigned end_at, unsigned (*key_of)(unsigned))
+{
+    b->unchecked = true;
+    for (unsigned i = first; i < end_at;) {
+        struct chunk_writer *w = begin(b, 0);
+        do {
+            char body[16], key[16];
+            snprintf(body, sizeof body, "%u", i);
+            snprintf(key, sizeof key, "%u", key_of(i));
+            put_message(w, &(uint64_t){QUEUE}, 1, (struct message){.body = body, .group = key});
+        } while (++i % BATCH && i < end_at);
+        end(b, 0);
+        if (i % (500 * BATCH) == 0) checkpoint(b);
+    }
+}
+
+static unsigned take_number(struct bench *b)
+{
+    return (unsigned)strtoul(take_one(b), NULL, 10);
+}
+
+static void keys_take_turns_after_priorities(void **state)
+{
+    struct queue_settings s = fair();
+    s.max_priority = 3;
+    struct bench *b = start(*state, s);
+    publish_all(b, "a1 a2 a3 a4 -1 -2 b1 b2 b3");
+    assert_string_equal(take_one(b), "a1");
+    publish_message(b, 0, QUEUE, (struct message){"a8", "a", 2});
+    publish_message(b, 0, QUEUE, (struct message){"a9", "a", 2});
+    restart(b);
+    drains_as(b, "a8 a9 -1 b1 a2 -2 b2 a3 b3 a4");
+    assert_int_equal(backlogs_of(b).lanes, 0);
+}
+
+static void a_key_with_slow_jobs_yields_but_does_not_starve(void **state)
+{
+    struct bench *b = start(*state, fair());
+    publish_all(b, "a1 a2");
+    attach(b, 1, QUEUE, 1, 1);
+    for (unsigned i = 0; i < 2 * FAIR_TURNS_PER_UNACKED; i++) publish_all(b, "b1");
+    for (unsigned i = 0; i < FAIR_TURNS_PER_UNACKED; i++) assert_string_equal(take_one(b), "b1");
+    assert_string_equal(take_one(b), "a2");
+}
+
+static void a_requeued_message_stays_first_of_its_key(void **state)
+{
+    struct bench *b = start(*state, fair());
+    publish_all(b, "a1 a2 b1 b2");
+    get(b, 1, QUEUE);
+    restart(b);
+    requeue(b, 1, 1);
+    drains_as(b, "b1 a1 b2 a2");
+}
+
+static void drop_head_takes_from_the_largest_backlog(void **state)
+{
+    struct queue_settings s = fair();
+    s.max_length = 4;
+    s.max_length_bytes = 20;
+    struct bench *b = start(*state, s);
+    publish_all(b, "q1 a1 a2 a3 a4 a5 r1 a6");
+    drains_as(b, "q1 a5 r1 a6");
+    publish_all(b, "q1 q2");
+    publish_message(b, 0, QUEUE, (struct message){"sixteen bytes ..", "a"});
+    publish_all(b, "q3");
+    drains_as(b, "q1 q2 q3");
+}
+
+static void a_policy_can_be_set_changed_and_removed(void **state)
+{
+    struct bench *b = start(*state, plain_settings());
+    struct queue_settings other = fair();
+    other.fair_key = slice_str("other");
+    publish_all(b, "a1 a2 b1");
+    configure(b, QUEUE, fair());
+    publish_all(b, "c1 c2");
+    assert_int_equal(backlogs_of(b).largest[0].kind, FAIR_KIND_EARLIER);
+    drains_as(b, "a1 c1 a2 c2 b1");
+    publish_all(b, "a1 a2 b1");
+    configure(b, QUEUE, other);
+    publish_all(b, "c1 c2 d1");
+    drains_as(b, "a1 c1 a2 c2 b1 d1");
+    configure(b, QUEUE, fair());
+    publish_all(b, "a1 a2 b1");
+    configure(b, QUEUE, plain_settings());
+    restart(b);
+    drains_as(b, "a1 a2 b1");
+}
+
+static void message_groups_keep_their_order_and_their_consumer(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.message_group = slice_str("g");
+    struct bench *b = start(*state, s);
+    publish_all(b, "a1 a2");
+    s.fair_key = slice_str("g");
+    configure(b, QUEUE, s);
+    publish_all(b, "a3 a4 b1");
+    drains_as(b, "a1 a2 a3 b1 a4");
+    s.fair_key = slice_str("routing_key"); /* All messages have the same. */
+    configure(b, QUEUE, s);
+    attach(b, 1, QUEUE, 1, 1);
+    publish_all(b, "a1 a2");
+    attach(b, 2, QUEUE, 1, 0);
+    publish_all(b, "b1");
+    hears(b, "2:deliver c1 #1 b1");
+}
+
+static unsigned mostly_zero(unsigned i)
+{
+    return i % 1500 == 1499;
+}
+
+static void a_flood_delays_nobody_and_stays_on_disk(void **state)
+{
+    struct bench *b = start(*state, fair());
+    unsigned count = 100000 * scale();
+    publish_many(b, 0, count, mostly_zero);
+    restart(b);
+    for (unsigned i = 0; i < count / 1500; i++) { /* This leaves holes in most pages. */
+        assert_int_equal(mostly_zero(take_number(b)), 0);
+        assert_int_equal(take_number(b), i * 1500 + 1499);
+    }
+    publish_all(b, "q1");
+    restart(b);
+    assert_in_range(stat_of(b, QUEUE).held_bytes, 0, 400000 + count / 5);
+    assert_int_equal(backlogs_of(b).largest[0].ready, count - count / 1500 * 2);
+    take_one(b);
+    assert_string_equal(take_one(b), "q1");
+
+    struct waiting_message waiting[2];
+    uint64_t hole = move_place(0, 29999), place = hole - 1;
+    assert_false(queue_machine_is_waiting(b->queues, QUEUE, hole));
+    assert_int_equal(queue_machine_waiting(b->queues, QUEUE, &place, waiting, 2), 2);
+    assert_int_equal(waiting[1].place, hole + 1);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    restart(b);
+    assert_int_equal(backlogs_of(b).lanes, 0);
+}
+
+static unsigned distinct_keys(void)
+{
+    return 10000 * (scale() + 1);
+}
+
+static unsigned cyclic(unsigned i)
+{
+    return i % distinct_keys();
+}
+
+static void keys_beyond_the_bound_share_lanes_and_keep_their_order(void **state)
+{
+    struct bench *b = start(*state, fair());
+    unsigned keys = distinct_keys();
+    uint8_t *taken = mem_zalloc(keys);
+    publish_many(b, 0, keys, cyclic);
+    restart(b);
+    assert_in_range(backlogs_of(b).lanes, FAIR_KEYS_MAX + 1, FAIR_KEYS_MAX + FAIR_SHARED_LANES);
+    for (unsigned i = 0; i < 2 * keys; i++) {
+        if (i == FAIR_KEYS_MAX) publish_many(b, keys, 2 * keys, cyclic);
+        unsigned number = take_number(b);
+        assert_int_equal(number / keys, taken[number % keys]++);
+    }
+    assert_int_equal(backlogs_of(b).lanes, 0);
+    mem_free(taken);
+}
+
+static unsigned skewed(unsigned i)
+{
+    return (unsigned)__builtin_ctzll(hash_u64(i));
+}
+
+static struct queue_settings draw_settings(uint64_t bits)
+{
+    struct queue_settings s = bits % 8 ? fair() : plain_settings();
+    if (bits >> 3 & 1) s.max_length = 12000;
+    if (bits >> 4 & 1) s.message_ttl_ms = 150;
+    if ((bits >> 5 & 3) == 0) s.message_group = slice_str("g");
+    if (bits >> 7 & 1) s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = 5;
+    return s;
+}
+
+static void random_step(struct bench *b, unsigned step)
+{
+    uint64_t bits = hash_u64(step), choice = bits % 200;
+    bits >>= 16;
+    b->now_ms++;
+    if (choice < 1) ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    else if (choice < 6) configure(b, QUEUE, draw_settings(bits));
+    else if (choice < 24) publish_many(b, step % 400 * BATCH, (step % 400 + 2) * BATCH, skewed);
+    else if (choice < 50) get(b, 1, QUEUE);
+    else settle(b, 1, bits % 4 ? SETTLE_ACK : SETTLE_REQUEUE, 1, UINT32_MAX);
+}
+
+static void paging_and_restarts_change_no_delivery(void **state)
+{
+    struct bench *b = start(*state, fair()), *twin = start(bench_create(), fair());
+    attach(b, 1, QUEUE, 1, 20);
+    attach(twin, 1, QUEUE, 1, 20);
+    for (unsigned step = 1; step < 1500; step++) {
+        if (step % 20 == 5) checkpoint_begin(b);
+        random_step(b, step);
+        random_step(twin, step);
+        hears(b, bench_line(twin));
+        if (step % 20 == 7) checkpoint_end(b);
+        if (step % 40 == 0) restart(b);
+        if (step % 10 == 0) assert_int_equal(digest(b), digest(twin));
+    }
+    bench_destroy(twin);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        BENCH_TEST(keys_take_turns_after_priorities),
+        BENCH_TEST(a_key_with_slow_jobs_yields_but_does_not_starve),
+        BENCH_TEST(a_requeued_message_stays_first_of_its_key),
+        BENCH_TEST(drop_head_takes_from_the_largest_backlog),
+        BENCH_TEST(a_policy_can_be_set_changed_and_removed),
+        BENCH_TEST(message_groups_keep_their_order_and_their_consumer),
+        BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
+        BENCH_TEST(keys_beyond_the_bound_share_lanes_and_keep_their_order),
+        BENCH_TEST(paging_and_restarts_change_no_delivery),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
