@@ -54,7 +54,10 @@ static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t f
     uint64_t for_replicas = keep_if_near(g, from, wanted_from(g, first_index));
     bool has_standby = g->cut.keep_index && g->cut.keep_index >= first_index;
     uint64_t for_standby = has_standby ? keep_if_near(g, from, g->cut.keep_index) : from;
-    return for_standby < for_replicas ? for_standby : for_replicas;
+    uint64_t archived = g->cut.archive_index > first_index ? g->cut.archive_index : first_index;
+    uint64_t for_archive = g->cut.archive_index ? keep_if_near(g, from, archived) : from;
+    uint64_t for_sites = for_standby < for_archive ? for_standby : for_archive;
+    return for_sites < for_replicas ? for_sites : for_replicas;
 }
 
 static uint64_t keep_from(const struct group *g, uint64_t index)

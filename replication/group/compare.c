@@ -137,15 +137,23 @@ static void work(struct group *g, uint64_t amount)
     c->fiber = NULL;
 }
 
+/* Returns whether `task` needs another turn. */
+static bool continue_task(struct group *g, void (*task)(struct fiber *f, void *arg), void *arg)
+{
+    uint64_t amount = g->params.work_left ? *g->params.work_left : GROUP_WORK_PER_TURN;
+    if (!g->compare.fiber) g->compare.fiber = fiber_create(task, arg);
+    if (amount) work(g, amount);
+    return g->compare.fiber != NULL;
+}
+
 bool compare_holds_machine(struct group *g)
 {
     struct group_compare *c = &g->compare;
+    if (c->reader && continue_task(g, c->reader, c->reader_arg)) return true;
+    c->reader = NULL;
     if (!c->fiber && (!c->wanted || g->applied < c->index)) return false;
     if (!c->fiber && g->applied > c->index) return c->wanted = false; /* This replica takes no part in the round. */
-    if (!c->fiber) c->fiber = fiber_create(compute, g);
-    uint64_t amount = g->params.work_left ? *g->params.work_left : GROUP_WORK_PER_TURN;
-    if (amount) work(g, amount);
-    if (c->fiber) return true;
+    if (continue_task(g, compute, g)) return true;
     if (!c->wanted || g->applied != c->index) return false; /* Another round has begun meanwhile. */
     c->wanted = false;
     c->digests[g->params.node] = c->computed;
@@ -160,6 +168,7 @@ void compare_release_machine(struct group *g)
 {
     if (g->compare.fiber) work(g, FIBER_ALL);
     g->compare.wanted = false;
+    g->compare.reader = NULL;
 }
 
 /* --- rounds --- */

@@ -78,6 +78,18 @@ void group_keep_log(struct group *g, uint64_t index)
     g->cut.keep_index = index;
 }
 
+void group_keep_log_for_archive(struct group *g, uint64_t index)
+{
+    g->cut.archive_index = index;
+}
+
+void group_read_at_entry(struct group *g, void (*reader)(struct fiber *f, void *arg), void *arg)
+{
+    CHECK(!g->compare.fiber);
+    g->compare.reader = reader;
+    g->compare.reader_arg = arg;
+}
+
 void group_stop(struct group *g)
 {
     if (core_state(g->core) == CORE_LEADER) flow_send_last_commit(g);

@@ -27,6 +27,12 @@ bool group_checkpoint_at_entry(struct group *g, void (*done)(void *arg, bool dur
 
 /* Checkpoints keep the log from the entry `index` on, within the bounds that apply to a lagging replica. 0: no need. */
 void group_keep_log(struct group *g, uint64_t index);
+/* The same for the archive. If the log no longer has that entry, all that it has is kept. */
+void group_keep_log_for_archive(struct group *g, uint64_t index);
+
+/* Call it from apply(). Runs `reader` on a fiber before the next entry is applied, under the rules of
+ * machine_ops.digest_slowly. It is not run if the state is replaced or the group closes first. */
+void group_read_at_entry(struct group *g, void (*reader)(struct fiber *f, void *arg), void *arg);
 
 /* Call it from apply(). The replica does nothing more, and its owner must close it. A leader first tells its followers
  * that the entry is committed, so that they stop at it too. */

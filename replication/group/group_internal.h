@@ -144,6 +144,8 @@ struct group_compare {
     bool wanted;                            /* This replica's digest at `index` is still to be sent. */
     struct fiber *fiber;                    /* computes it; nothing is applied meanwhile */
     uint64_t computed;
+    void (*reader)(struct fiber *f, void *arg); /* group_read_at_entry(); it uses `fiber` first */
+    void *reader_arg;
     uint64_t answered, known; /* who has sent a digest, and whose is comparable */
     uint64_t digests[64];
     uint64_t reported; /* whose digest was logged as different */
@@ -156,7 +158,7 @@ struct group_compare {
 /* cut.c */
 struct group_cut {
     uint64_t paused_until_ms, large_chunks_from_ms;
-    uint64_t keep_index;
+    uint64_t keep_index, archive_index;
     bool awaits_checkpoint; /* It must begin before the next entry is applied. */
     void (*checkpoint_done)(void *arg, bool durable);
     void *checkpoint_arg;
