@@ -117,6 +117,7 @@ struct config_mqtt {
 
 struct config_amqp10 {
     char anonymous_user[CONFIG_TEXT_MAX], anonymous_pass[CONFIG_TEXT_MAX];
+    char text_bodies[CONFIG_TEXT_MAX];
     int64_t session_max, link_max, link_credit, incoming_window;
 };
 
@@ -164,8 +165,8 @@ struct config_oauth2 {
     struct config_pair keys[CONFIG_PAIRS_MAX], page_keys[CONFIG_PAIRS_MAX]; /* auth_oauth2.* and management.oauth_* */
     char long_values[CONFIG_LONG_VALUES_MAX]; /* Certificates and scope lists from advanced.config. */
     uint32_t long_values_end;                 /* The offset of the last terminator. */
-    bool off, awaits_consent;  /* The chain leaves the backend out; the reason is an upgrade. */
-    char error[ERR_TEXT_SIZE]; /* The first invalid line, which matters only if the backend is used. */
+    bool off, awaits_consent;                 /* The chain leaves the backend out; the reason is an upgrade. */
+    char error[ERR_TEXT_SIZE];                /* The first invalid line, which matters only if the backend is used. */
 };
 
 /* In the data directory. It records that the LDAP settings take effect there; see ldap.c. */

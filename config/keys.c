@@ -532,9 +532,13 @@ const struct key keys[] = {
     TLS_SERVER_RULES("web_mqtt.ssl.", MQTT.web.rules),
     TLS_RULES("web_mqtt.ssl.", MQTT.web.rules, "a client's"),
 
-    {"session_max_per_connection", KEY_INTEGER, AT(amqp10.session_max), "64", 1, 65535,
+    {"session_max_per_connection", KEY_INTEGER, AT(amqp10.session_max), "2048", 1, 65535,
      "The maximum number of sessions of an AMQP 1.0 connection.",
      .section = "AMQP 1.0"},
+    {"amqp10.text_bodies", KEY_TEXT, AT(amqp10.text_bodies), "jms", 0, 0,
+     "Which AMQP 1.0 messages with a string as their body reach STOMP and MQTT consumers as plain text: those of JMS "
+     "clients, all, or none. The others keep their AMQP 1.0 encoding.",
+     .choices = "jms|all|none"},
     {"link_max_per_session", KEY_INTEGER, AT(amqp10.link_max), "256", 1, UINT32_MAX,
      "The maximum number of links of an AMQP 1.0 session."},
     {"max_link_credit", KEY_INTEGER, AT(amqp10.link_credit), "4096", 1, INT32_MAX,

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
+#include "router/jms.h"
 #include "router/json.h"
 #include "router/members.h"
 #include "router/pattern.h"
@@ -370,6 +371,7 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
         if (!setting_is_available(row, level)) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});
     if (out->retry_delays.count || out->retry_multiplier > 0) complete_retry(&m, queue, out);
     if (out->defaults && !out->is_log) follow_rabbitmq_4(&m, queue, out);
+    if (level >= LEVEL_OF_VERSION_1 && !out->is_log) jms_apply_defaults(queue, out);
     return true;
 }
 

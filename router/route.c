@@ -156,20 +156,27 @@ static bool is_lasting(const struct exchange_record *x)
     return x->base.durable && !x->base.auto_delete;
 }
 
-static uint64_t owner_of(const struct walk *w, const struct exchange_record *x, uint8_t kind)
+static struct route_store store_of(struct topology *t, const struct exchange_record *x, uint8_t kind)
 {
-    return is_lasting(x) || kind != ROUTE_STORE_DELAY ? x->id : topology_vhost_id(w->topology, x->vhost->name);
+    uint64_t owner = is_lasting(x) || kind != ROUTE_STORE_DELAY ? x->id : topology_vhost_id(t, x->vhost->name);
+    return (struct route_store){.group = topology_home_group(t, x->vhost->name, x->base.name),
+                                .kind = kind,
+                                .length = x->traits.history_length,
+                                .exchange = x->base.name,
+                                .owner = owner,
+                                .exchange_id = owner == x->id ? 0 : x->id};
+}
+
+struct route_store route_delay_store(struct topology *t, struct slice vhost, struct slice exchange)
+{
+    const struct exchange_record *x = map_str_get(&vhost_find(t, vhost)->exchanges, exchange);
+    CHECK(x);
+    return store_of(t, x, ROUTE_STORE_DELAY);
 }
 
 static void keep(struct walk *w, struct exchange_record *x, uint8_t kind)
 {
-    uint64_t owner = owner_of(w, x, kind);
-    add_store(w->route, (struct route_store){.group = topology_home_group(w->topology, x->vhost->name, x->base.name),
-                                             .kind = kind,
-                                             .length = x->traits.history_length,
-                                             .exchange = x->base.name,
-                                             .owner = owner,
-                                             .exchange_id = owner == x->id ? 0 : x->id});
+    add_store(w->route, store_of(w->topology, x, kind));
 }
 
 /* What the types of exchanges do that keep messages or remember them. False: it goes no further for now. */

@@ -88,6 +88,8 @@ struct route_query {
 
 /* Fills `route`. False: no such exchange. */
 bool route_find(struct topology *t, const struct route_query *query, struct route *route);
+/* Returns the store for the delayed messages of an exchange, which must exist. */
+struct route_store route_delay_store(struct topology *t, struct slice vhost, struct slice exchange);
 /* For messages of which no more is known: no other properties, random 0. */
 bool route_message(struct topology *t, struct slice vhost, struct slice exchange, struct slice routing_key,
                    struct slice headers, struct route *route);

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish_internal.h"
+#include "router/jms.h"
 #include "router/policy.h"
 
 struct cached_name {
@@ -170,6 +171,8 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
     };
     if (!route_find(topology, &query, &cache->route))
         return declare_refuse_missing(p, RESOURCE_EXCHANGE, request->exchange, refusal);
+    if (publisher->jms_client && request->exchange.size)
+        jms_leave_out_local(topology, publisher->jms_client, &cache->route);
     if (accept_route(p, &cache->route) != RULE_DONE) return RULE_WAIT;
     if (!has_copies && route_is_lasting(&cache->route)) {
         cache->topology_version = topology_version(topology);

@@ -27,6 +27,7 @@ struct publisher {
     struct confirms confirms;
     /* The next message is one that a link would send again and again. It is refused if it can never fit into a queue. */
     bool retries;
+    int64_t jms_client;          /* Its no-local subscriptions get none of its messages (router/jms.h); 0: none. */
     struct publish_cache *cache; /* The last permission and route. Allocated with the first message. */
 };
 
@@ -84,6 +85,11 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
 
 /* Sends the planned message to one store instead of its queues. The store's group routes it when it forwards it. */
 void publish_redirect(struct publish_plan *plan, struct route_store store);
+
+/* Makes the planned message wait at `exchange`, whatever its type, which routes it again after `delay_ms`. A message
+ * without a route stays unroutable. The caller closes the plan whatever the result. */
+enum rule_result publish_delay(struct publisher *publisher, struct slice exchange, uint64_t delay_ms,
+                               struct publish_plan *plan, struct refusal *refusal);
 
 /* Frees what the plan owns. */
 void publish_plan_close(struct publish_plan *plan);

@@ -16,7 +16,7 @@ enum {
 
 static void take_for_group(struct broker *b, struct mail *m)
 {
-    if (m->type == MAIL_READ || m->type == MAIL_RETAINED_READ) broker_take_read(b, m);
+    if (m->type == MAIL_READ || m->type == MAIL_RETAINED_READ || m->type == MAIL_BROWSE) broker_take_read(b, m);
     else host_mail(b->hosts[m->group], m);
 }
 

@@ -58,6 +58,7 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         return;
     case MAIL_READ:
     case MAIL_RETAINED_READ:
+    case MAIL_BROWSE:
         broker_take_read(b, m);
         return;
     case MAIL_PIECE:

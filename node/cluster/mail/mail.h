@@ -62,6 +62,8 @@ enum mail_type {
     /* between an MQTT connection and a replica (node/protocols/mqtt/codec/retained_page.h) */
     MAIL_RETAINED_READ = 56, /* port: the request's key, as a port's id; part: the request */
     MAIL_RETAINED_PAGE,      /* port: the same; part: the page */
+    /* from a queue browser to the leader, which replies with MAIL_RETAINED_PAGE (node/protocols/common/browse_page.h) */
+    MAIL_BROWSE, /* port: the request's key; a: the queue, b: the position */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

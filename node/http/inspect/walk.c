@@ -89,7 +89,8 @@ static const char *obstacle_of(struct request *r, const json_t *source)
 {
     if (number_at(source, "unrouted")) return "unrouted";
     /* The default exchange leads to every queue, and only the content of such a message tells which one. */
-    if (number_at(source, "kind") == MESSAGE_UNROUTED && !text_at(source, "name").size &&
+    uint64_t kind = number_at(source, "kind");
+    if ((kind == MESSAGE_UNROUTED || kind == MESSAGE_DELAYED) && !text_at(source, "name").size &&
         !caller_has(r, TAG_ADMINISTRATOR))
         return "not_permitted";
     if (!may_read(r, source, "name", is_exchange(source) ? RESOURCE_EXCHANGE : RESOURCE_QUEUE) ||

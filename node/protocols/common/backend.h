@@ -145,6 +145,9 @@ struct backend {
     /* Asks a replica for a page of retained messages (node/protocols/mqtt/codec/retained_page.h), until session_piece()
      * brings it. It cancels the channel's earlier request, and an empty `request` does only that. */
     void (*read_retained)(void *self, struct backend_channel *c, uint32_t group, struct slice request);
+    /* Asks the leader for the ready messages of a queue from the position `from` on, until session_piece() brings them for
+     * the reader `id` (browse_page.h). read_end() cancels the request. */
+    void (*browse)(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from);
 
     /* --- answered --- */
     void (*attach)(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach);

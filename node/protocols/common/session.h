@@ -43,6 +43,7 @@ struct session_settings {
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */
     const char *default_queue_type; /* of a queue that names none, in a vhost that names none; NULL or "": none */
     const char *queue_defaults;     /* of new quorum queues, until the cluster has a value; NULL: those of 3.13 */
+    const char *text_bodies;        /* amqp10.text_bodies; NULL: "jms" */
     const char *product;            /* "RabbitMQ" */
     const char *version;            /* 3.13 form */
     const char *cluster_name;

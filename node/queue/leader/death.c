@@ -6,6 +6,7 @@
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/message/properties.h"
 #include "node/queue/message/table.h"
+#include "router/jms.h"
 
 static const char *reason_name(uint8_t reason)
 {
@@ -114,7 +115,9 @@ bool death_route(struct topology *t, const struct death *d, struct route *route)
     struct amqp_value cc;
     if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;
     query.further[1] = d->content.bcc;
-    return route_find(t, &query, route);
+    if (!route_find(t, &query, route)) return false;
+    if (d->due) jms_leave_out_local(t, jms_find_client_number(d->headers), route);
+    return true;
 }
 
 bool death_is_cycle(struct topology *t, const struct death *d, uint64_t queue)

@@ -30,7 +30,7 @@ struct reads {
     size_t fetch_count;
     struct list queued; /* of them, those that wait for their turn on the disk */
     unsigned running;
-    struct list pages; /* retained_reads.c */
+    struct list pages; /* page_reply.h */
 };
 
 /* Queues that the topology has and the machine may lack (births.c): a ring, by numbers that only rise. */
@@ -57,28 +57,28 @@ struct host {
     struct store *store;
     struct queue_machine *queues; /* NULL for the meta group */
     struct meta_machine *meta;
-    struct list awake_link;  /* struct broker.awake */
-    struct effects *effects; /* filled by the machine's apply */
-    struct effects answers;  /* filled by a hello */
+    struct list awake_link;       /* struct broker.awake */
+    struct effects *effects;      /* filled by the machine's apply */
+    struct effects answers;       /* filled by a hello */
     const struct host_gate *gate; /* NULL: always open */
     bool is_elected;
     struct list gated_hellos; /* struct mail; they wait until the gate opens, because a port says hello once per term */
-    bool leads; /* It is elected and not passive. */
+    bool leads;               /* It is elected and not passive. */
     uint64_t term;
     bool lease_restart_due, unused_ignored; /* legacy_lease.c */
-    struct list waiting;         /* struct mail: chunks the group had no room for */
+    struct list waiting;                    /* struct mail: chunks the group had no room for */
     struct backpressure backpressure;
-    uint64_t large_port;         /* whose chunk goes in pieces ... */
-    bool large_makes_queues;     /* ... and all others wait for it */
-    struct map_u64 backlogs;     /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
-    struct list held_backlogs;   /* ... because the link to their node has enough to do */
+    uint64_t large_port;       /* whose chunk goes in pieces ... */
+    bool large_makes_queues;   /* ... and all others wait for it */
+    struct map_u64 backlogs;   /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
+    struct list held_backlogs; /* ... because the link to their node has enough to do */
     bool has_unreadable_deliveries;
     uint64_t unreadable_queue, unreadable_noted_ms; /* of the last log line about an unreadable message */
-    struct mail **outbox_nodes;  /* per node: effects of this carry, NULL if none */
-    uint64_t addressed;          /* bit per node: there may be such effects, here or in its bulk */
-    struct mail **outbox_shards; /* per sibling shard */
-    struct bulk *bulks;          /* per node; NULL until the first large delivery */
-    struct list held;            /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */
+    struct mail **outbox_nodes;                     /* per node: effects of this carry, NULL if none */
+    uint64_t addressed;                             /* bit per node: there may be such effects, here or in its bulk */
+    struct mail **outbox_shards;                    /* per sibling shard */
+    struct bulk *bulks;                             /* per node; NULL until the first large delivery */
+    struct list held; /* meta group: struct held, replies that wait for the nodes to apply (meta_wait.c) */
     uint64_t applied_by[BROKER_NODES_MAX]; /* meta group: topology index each node has applied */
     uint64_t lost_at[BROKER_NODES_MAX];    /* meta group: the last answered topology index when its connection broke */
     struct births births;
@@ -86,23 +86,23 @@ struct host {
     bool reconcile_wanted;
     bool has_reported_lost_queue;
     bool configure_wanted;
-    uint64_t settings_version; /* policy_version() that queues are looked at with; 0: not yet */
-    uint64_t settings_cursor;  /* of that walk; UINT64_MAX: done */
-    bool settings_unsent;       /* some of it is in `system` */
-    uint64_t settings_again_ms; /* when to walk once more; 0: it was done */
+    uint64_t settings_version;        /* policy_version() that queues are looked at with; 0: not yet */
+    uint64_t settings_cursor;         /* of that walk; UINT64_MAX: done */
+    bool settings_unsent;             /* some of it is in `system` */
+    uint64_t settings_again_ms;       /* when to walk once more; 0: it was done */
     struct map_u64 settings_proposed; /* queues whose settings were proposed since the last such walk */
     uint64_t damaged_ms;              /* when it last led with a damaged file; 0: never */
     bool sync_wanted, resume_wanted;  /* COMMAND_SYNC is to follow the walk */
-    uint64_t inherited_index;         /* the newest topology index that earlier leaders have used; 0 once it is reached */
-    uint64_t inherited_queue;         /* the highest ID of a queue that they have created; 0 once it is reached */
-    uint64_t resume_ticket;           /* broker_topology_ticket() from after the suspension; 0: none is taken */
-    uint64_t inherited_ticket;        /* broker_topology_ticket() for that; 0: none is taken */
-    struct list early;                /* struct mail: chunks from nodes that know a newer policy */
-    uint64_t registry_seen;           /* registry_version() that half messages were last checked with */
+    uint64_t inherited_index;  /* the newest topology index that earlier leaders have used; 0 once it is reached */
+    uint64_t inherited_queue;  /* the highest ID of a queue that they have created; 0 once it is reached */
+    uint64_t resume_ticket;    /* broker_topology_ticket() from after the suspension; 0: none is taken */
+    uint64_t inherited_ticket; /* broker_topology_ticket() for that; 0: none is taken */
+    struct list early;         /* struct mail: chunks from nodes that know a newer policy */
+    uint64_t registry_seen;    /* registry_version() that half messages were last checked with */
     uint64_t reconcile_at_ms;
-    uint64_t reconciled_queue; /* the topology's last queue ID when the leader last looked for deleted queues */
-    struct chunk_writer system; /* commands of the system (port 0) of this turn */
-    struct list doomed;         /* doomed.c */
+    uint64_t reconciled_queue;   /* the topology's last queue ID when the leader last looked for deleted queues */
+    struct chunk_writer system;  /* commands of the system (port 0) of this turn */
+    struct list doomed;          /* doomed.c */
     struct list committed;       /* committed.c: in the order of their letters ... */
     struct map_u64 committed_by; /* ... and the last of each port */
     struct forwarding forwarding;
@@ -112,7 +112,7 @@ struct host {
     bool dead_letter_wake;
     struct list dead_letters; /* struct dead_letter, rising numbers */
     size_t dead_letter_count;
-    uint64_t dead_letter_bytes; /* of their contents */
+    uint64_t dead_letter_bytes;      /* of their contents */
     struct port **dead_letter_ports; /* per target group */
     struct map_u64 missed_refusals;  /* ports of groups to which a refusal could not be sent */
     struct reads reads;
@@ -133,9 +133,10 @@ uint8_t carry_node(struct broker *b, uint64_t port); /* where it lives; 0: nobod
 
 /* bulk.c; `node` is never this one */
 bool bulk_is_large(const struct broker *b, uint64_t bytes);
-uint64_t bulk_queued(const struct host *h, uint8_t node);           /* bytes that wait on the link */
-bool bulk_has_port(struct host *h, uint8_t node, uint64_t port);    /* what it hears next must take that way */
-bool bulk_add_port(struct host *h, uint8_t node, uint64_t port);    /* with an empty outbox; false: it could lose its order */
+uint64_t bulk_queued(const struct host *h, uint8_t node);        /* bytes that wait on the link */
+bool bulk_has_port(struct host *h, uint8_t node, uint64_t port); /* what it hears next must take that way */
+bool bulk_add_port(struct host *h, uint8_t node,
+                   uint64_t port); /* with an empty outbox; false: it could lose its order */
 void bulk_forget_port(struct host *h, uint8_t node, uint64_t port); /* one that it has, and that is closed */
 void bulk_close(struct host *h);
 
@@ -155,7 +156,7 @@ void committed_abandon(struct host *h);
 
 /* host.c */
 void host_answer_hello(struct host *h, const struct mail *m); /* now, whatever is under way */
-void host_take_chunk(struct host *h, struct mail *m); /* proposes it, now or when there is room; moves */
+void host_take_chunk(struct host *h, struct mail *m);         /* proposes it, now or when there is room; moves */
 void host_wake(struct host *h); /* it has turns again; by who puts something where a turn looks for it */
 /* Returns true while a chunk that changes queue settings has not yet entered the group's log in full. */
 bool host_settings_are_queued(const struct host *h);
@@ -200,7 +201,6 @@ bool reads_have_room(struct host *h, uint64_t key); /* on the way to the reader'
 
 /* retained_reads.c */
 void retained_reads_serve(struct host *h, struct mail *m); /* MAIL_RETAINED_READ; moves */
-void retained_reads_close(struct host *h);
 
 /* meta_wait.c */
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node); /* true: kept; node 0: for a port of this node */
@@ -236,7 +236,7 @@ void forget_deleted_owners(struct host *h);
 void dead_letter_start(struct host *h);
 void dead_letter_stop(struct host *h);
 void dead_letter_turn(struct host *h);
-void dead_letter_tick(struct host *h); /* now and then: target groups that say nothing are asked */
+void dead_letter_tick(struct host *h);           /* now and then: target groups that say nothing are asked */
 bool dead_letter_has_work(const struct host *h); /* some to take up, or one that all its targets have */
 
 #endif

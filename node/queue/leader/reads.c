@@ -1,6 +1,7 @@
 /* Pieces of logs for readers, from any replica that has them. Readers of the same place share a piece, so what is new costs
  * one read however many wait for it. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/store/damage.h"
@@ -278,6 +279,10 @@ static void on_written(void *arg)
 
 void host_read(struct host *h, struct mail *m)
 {
+    if (m->type == MAIL_BROWSE) {
+        browse_reads_serve(h, m);
+        return;
+    }
     if (m->type == MAIL_RETAINED_READ) {
         retained_reads_serve(h, m);
         return;
@@ -359,5 +364,5 @@ void reads_close(struct host *h)
         f->host = NULL;
     }
     map_u64_close(&h->reads.by_key);
-    retained_reads_close(h);
+    page_replies_close(h);
 }

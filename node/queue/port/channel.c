@@ -178,7 +178,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     if (c->question) question_forget(c->question);
     LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
-    retained_requests_cancel(c);
+    retained_requests_close_channel(c);
     events_channel(c, false);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
@@ -622,6 +622,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .credit = backend_credit,
         .mqtt = backend_mqtt,
         .read_retained = backend_read_retained,
+        .browse = backend_browse,
         .limit = backend_limit,
         .link = backend_link,
         .attach = backend_attach,

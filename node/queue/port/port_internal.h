@@ -187,10 +187,10 @@ struct backend_channel {
     struct list ahead;   /* struct question: declares that the client does not wait for */
     uint64_t outside_id; /* of what was asked of an HTTP server last (outside.c) */
     struct list outside_link;
-    struct audit_event *opened_event;      /* kept to describe its end; NULL: none was reported */
-    struct map_u64 consumer_events;        /* the same for its consumers, by their number */
-    struct map_u64 readers;                /* of logs, by the session's number: struct log_reader */
-    struct retained_fetch *retained_fetch; /* NULL: it waits for no page of retained messages */
+    struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
+    struct map_u64 consumer_events;   /* the same for its consumers, by their number */
+    struct map_u64 readers;           /* of logs, by the session's number: struct log_reader */
+    struct map_u64 page_fetches;      /* by the ID of a queue browser, or 0 for retained messages */
     struct list link;
 };
 
@@ -322,7 +322,9 @@ struct retained_requests {
 };
 
 void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request);
-void retained_requests_cancel(struct backend_channel *c);
+void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from);
+void retained_requests_cancel(struct backend_channel *c, uint32_t id);
+void retained_requests_close_channel(struct backend_channel *c);
 bool retained_requests_have_work(const struct broker *b);
 void retained_requests_flush(struct broker *b);
 void retained_requests_mail(struct broker *b, struct mail *m); /* MAIL_RETAINED_PAGE; moves */

@@ -177,6 +177,7 @@ void backend_read_end(void *self, struct backend_channel *c, uint32_t id)
 {
     struct log_reader *r = find(c, id);
     if (r) end(((struct broker_connection *)self)->broker, r);
+    else retained_requests_cancel(c, id);
 }
 
 void readers_close_channel(struct backend_channel *c)

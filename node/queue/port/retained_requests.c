@@ -1,5 +1,6 @@
-/* Carries a channel's requests for retained MQTT messages to a replica, and the pages back. A shard has only a few
- * requests under way, so a crowd of new subscribers neither fills a peer connection nor makes a turn long. */
+/* Carries a channel's requests for pages of retained MQTT messages, or of a queue that it browses, to a replica, and the
+ * pages back. A shard has only a few requests under way, so a crowd of new subscribers neither fills a peer connection
+ * nor makes a turn long. */
 #include "node/queue/port/port_internal.h"
 
 enum { POSTED_MAX = 32, RETRY_MS = 1000, RETRY_MAX_MS = 8000, SLOW_MS = 250 };
@@ -7,8 +8,9 @@ enum { POSTED_MAX = 32, RETRY_MS = 1000, RETRY_MAX_MS = 8000, SLOW_MS = 250 };
 struct retained_fetch {
     uint64_t key; /* Like a port's ID, it leads back to this shard. */
     struct backend_channel *channel;
-    uint32_t group, retry_ms;
-    struct blob *request;
+    uint32_t id, group, retry_ms;
+    struct blob *request; /* NULL for a browser, ... */
+    uint64_t queue, from; /* ... which has these instead. */
     uint64_t posted_ms;
     bool is_counted;  /* In retained_requests.counted. */
     struct list link; /* retained_requests.queued or .posted */
@@ -20,34 +22,63 @@ static void uncount(struct retained_requests *all, struct retained_fetch *f)
     f->is_counted = false;
 }
 
-void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request)
+static struct retained_fetch *enqueue(struct backend_channel *c, uint32_t id, uint32_t group)
 {
-    struct broker *b = ((struct broker_connection *)self)->broker;
-    retained_requests_cancel(c);
-    if (!request.size) return;
-    struct retained_fetch *f = c->retained_fetch = mem_alloc(sizeof *f);
+    struct broker *b = c->connection->broker;
+    struct retained_fetch *f = mem_alloc(sizeof *f);
+    retained_requests_cancel(c, id);
     *f = (struct retained_fetch){
         .key = port_id(b->params.node, b->epoch, ++b->ports->retained.counter * BROKER_SHARDS_MAX + b->params.shard),
         .channel = c,
+        .id = id,
         .group = group,
-        .retry_ms = RETRY_MS,
-        .request = blob_copy(request.data, request.size)};
+        .retry_ms = RETRY_MS};
     list_append(&b->ports->retained.queued, &f->link);
     map_u64_set(&b->ports->retained.by_key, f->key, f);
+    map_u64_set(&c->page_fetches, id, f);
+    return f;
 }
 
-void retained_requests_cancel(struct backend_channel *c)
+void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request)
 {
-    struct retained_requests *all = &c->connection->broker->ports->retained;
-    struct retained_fetch *f = c->retained_fetch;
-    if (!f) return;
+    (void)self;
+    if (request.size) enqueue(c, 0, group)->request = blob_copy(request.data, request.size);
+    else retained_requests_cancel(c, 0);
+}
+
+void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from)
+{
+    struct retained_fetch *f = enqueue(c, id, group);
+    (void)self;
+    f->queue = queue;
+    f->from = from;
+}
+
+static void destroy(struct retained_fetch *f)
+{
+    struct retained_requests *all = &f->channel->connection->broker->ports->retained;
     uncount(all, f);
     list_remove(&f->link);
     map_u64_remove(&all->by_key, f->key);
     if (!all->by_key.count) map_u64_close(&all->by_key);
     blob_unref(f->request);
     mem_free(f);
-    c->retained_fetch = NULL;
+}
+
+void retained_requests_cancel(struct backend_channel *c, uint32_t id)
+{
+    struct retained_fetch *f = map_u64_get(&c->page_fetches, id);
+    if (!f) return;
+    map_u64_remove(&c->page_fetches, id);
+    if (!c->page_fetches.count) map_u64_close(&c->page_fetches);
+    destroy(f);
+}
+
+void retained_requests_close_channel(struct backend_channel *c)
+{
+    struct retained_fetch *f;
+    for (size_t at = 0; (f = map_u64_next(&c->page_fetches, &at, NULL));) destroy(f);
+    map_u64_close(&c->page_fetches);
 }
 
 bool retained_requests_have_work(const struct broker *b)
@@ -60,10 +91,12 @@ void retained_requests_flush(struct broker *b)
     struct retained_requests *all = &b->ports->retained;
     for (unsigned n = 0; n < POSTED_MAX && retained_requests_have_work(b); n++) {
         struct retained_fetch *f = LIST_ITEM(all->queued.next, struct retained_fetch, link);
-        struct mail *m = mail_create(MAIL_RETAINED_READ);
+        struct mail *m = mail_create(f->request ? MAIL_RETAINED_READ : MAIL_BROWSE);
         m->group = f->group;
         m->port = f->key;
-        m->part = (struct part){blob_ref(f->request), 0, (uint32_t)f->request->size};
+        m->a = f->queue;
+        m->b = f->from;
+        if (f->request) m->part = (struct part){blob_ref(f->request), 0, (uint32_t)f->request->size};
         f->posted_ms = b->now_ms;
         f->is_counted = true;
         all->counted++;
@@ -78,8 +111,9 @@ void retained_requests_mail(struct broker *b, struct mail *m)
     struct retained_fetch *f = map_u64_get(&b->ports->retained.by_key, m->port);
     if (f && m->part.blob) {
         struct backend_channel *c = f->channel;
-        retained_requests_cancel(c);
-        session_piece(c->connection->session, c->number, 0, m->part, 0);
+        uint32_t id = f->id;
+        retained_requests_cancel(c, id);
+        session_piece(c->connection->session, c->number, id, m->part, 0);
         channel_touched(c);
     }
     mail_destroy(m);

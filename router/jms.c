@@ -1,0 +1,38 @@
+#include "router/jms.h"
+
+#include "base/field_table.h"
+#include "base/hash.h"
+
+enum { JMS_PRIORITY_MAX = 9 };
+
+void jms_apply_defaults(const struct queue_record *queue, struct queue_settings *settings)
+{
+    struct table_value v;
+    if (!table_find(queue->arguments, slice_str(JMS_QUEUE_ARGUMENT), &v) || v.type != 't' || !v.integer) return;
+    if (!settings->message_group.data) settings->message_group = slice_str(JMS_GROUP_PROPERTY);
+    if (!settings->max_priority || (settings->rules & RULE_TWO_PRIORITIES)) settings->max_priority = JMS_PRIORITY_MAX;
+    settings->rules = (settings->rules & ~RULE_TWO_PRIORITIES) | RULE_ABSENT_PRIORITY_IS_NORMAL;
+}
+
+/* It has 53 bits, so that any JSON library keeps it intact in exported definitions. */
+int64_t jms_client_number(struct slice client_id)
+{
+    return (int64_t)(hash_slice(client_id) >> 11 | 1);
+}
+
+int64_t jms_find_client_number(struct slice table)
+{
+    struct table_value v;
+    return table_find(table, slice_str(JMS_NO_LOCAL_KEY), &v) && table_value_is_integer(&v) ? v.integer : 0;
+}
+
+void jms_leave_out_local(const struct topology *t, int64_t client, struct route *route)
+{
+    size_t kept = 0;
+    if (!client) return;
+    for (size_t i = 0; i < route->count; i++) {
+        const struct queue_record *queue = topology_queue_by_id(t, route->targets[i].queue);
+        if (!queue || jms_find_client_number(queue->arguments) != client) route->targets[kept++] = route->targets[i];
+    }
+    route->count = kept;
+}
