@@ -129,7 +129,7 @@ const struct setting_row setting_table[] = {
     {"x-fair-key", "fair-key", FOR_QUEUES | IN_STOMP,
      MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, .type = VALUE_TRIMMED, .min = 1, .policy_min = 1, .max = UINT8_MAX,
      FIELD(fair_key), .level = LEVEL_OF_VERSION_1, .noun = "header name",
-     .meaning = "The name of the header whose values [take turns](../use/delivery-control.md)"},
+     .meaning = "The name of the header whose values [take turns](../use/delivery-control.md#share-a-queue-fairly)"},
     {"x-delayed-retry-multiplier", "delayed-retry-multiplier", FOR_QUEUES | IN_OPERATOR_POLICY,
      MERGE_ARGUMENT_FIRST, COMPARE_ALWAYS, .type = VALUE_FACTOR, FIELD(retry_multiplier),
      .level = LEVEL_OF_VERSION_1, .noun = "delayed retry multiplier",

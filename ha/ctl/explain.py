@@ -23,6 +23,7 @@ SETTINGS = (
     ("x-delivery-limit", "delivery-limit", "a message is redelivered at most {} times"),
     ("x-single-active-consumer", None, "only one consumer is active at a time"),
     ("x-message-group", "message-group", "messages with the same value of header '{}' are delivered in order, to one consumer at a time"),
+    ("x-fair-key", "fair-key", "the values of header '{}' take turns"),
     ("x-max-priority", "max-priority", "the maximum priority is {}"),
     ("x-delivery-rate", "delivery-rate", "the delivery rate is limited to {}"),
     ("x-delivery-burst", "delivery-burst", "a delivery rate allows bursts of {} messages"),

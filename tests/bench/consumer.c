@@ -23,7 +23,8 @@ struct actor *consumer_create(struct worker *w, unsigned index)
     c->actor.kind = &kind;
     c->actor.index = index;
     c->cells_per_producer = o->producers ? bench_share(0, o->producers, o->queues) : 0;
-    uint64_t cells = (uint64_t)c->cells_per_producer * o->producers;
+    unsigned keys = o->keys ? o->keys : 1;
+    uint64_t cells = (uint64_t)c->cells_per_producer * o->producers * keys;
     if (cells && cells <= ORDER_CELLS_MAX) c->last = mem_zalloc(cells * sizeof *c->last);
     worker_add(w, &c->actor);
     return &c->actor;
@@ -69,7 +70,8 @@ static void check_order(struct consumer *c, const struct bench_stamp *s)
     const struct bench_options *o = c->actor.worker->run->options;
     if (!c->last) return;
     unsigned share = bench_share(s->producer, o->producers, o->queues);
-    uint64_t *last = &c->last[s->producer * c->cells_per_producer + s->sequence % share];
+    uint64_t cell = (uint64_t)s->producer * c->cells_per_producer + s->sequence % share;
+    uint64_t *last = &c->last[o->keys ? cell * o->keys + s->sequence % o->keys : cell];
     if (s->sequence < *last) STAT_ADD(c->actor.worker, reordered, 1);
     else *last = s->sequence + 1;
 }

@@ -27,6 +27,7 @@ static const char help[] =
     "  -f, --flag persistent|mandatory   repeatable\n"
     "      --queue-args K=V[,K=V]        arguments of the declaration; numbers and true/false are typed\n"
     "      --key-header NAME    a header with a unique text: 5 digits for the producer, 11 for the message, from 0\n"
+    "      --keys N             that header repeats after N messages, and order is checked within each value\n"
     "  -p, --predeclared        the queues are there         --delete               delete them at the end\n"
     "      --reconnect          survive broken connections, trying the other uris; republish what is unconfirmed\n"
     "      --connection-per-message      producers close and connect again after each confirm; needs --confirm 1\n"
@@ -139,6 +140,7 @@ enum {
     PATTERN = 256,
     QUEUE_ARGS,
     KEY_HEADER,
+    KEYS,
     DELETE,
     RECONNECT,
     THREADS,
@@ -171,6 +173,7 @@ static const struct option longs[] = {
     {"cmessages", 1, NULL, 'D'},
     {"flag", 1, NULL, 'f'},
     {"queue-args", 1, NULL, QUEUE_ARGS},
+    {"keys", 1, NULL, KEYS},
     {"key-header", 1, NULL, KEY_HEADER},
     {"predeclared", 0, NULL, 'p'},
     {"delete", 0, NULL, DELETE},
@@ -258,6 +261,9 @@ static void take_other(struct bench_options *o, int option, char *v)
         break;
     case QUEUE_ARGS:
         add_arguments(o, v);
+        break;
+    case KEYS:
+        o->keys = (unsigned)number("--keys", v, 1, 10000000);
         break;
     case KEY_HEADER:
         if (!*v || strlen(v) >= BENCH_TEXT_MAX) fail("--key-header is empty or too long", v);

@@ -154,8 +154,9 @@ static void publish(struct producer *p, struct outstanding m)
     struct bench_stamp stamp = {w->run->id, (uint16_t)p->actor.index, m.attempt, m.sequence, m.intended_ns};
     buf_put_slice(out, buf_slice(&t->bytes));
     memcpy(out->data + out->size - t->bytes.size + t->stamp_at, &stamp, sizeof stamp);
+    uint64_t key = w->run->options->keys ? m.sequence % w->run->options->keys : m.sequence;
     if (t->key_sequence_at)
-        write_digits(out->data + out->size - t->bytes.size + t->key_sequence_at, KEY_SEQUENCE_DIGITS, m.sequence);
+        write_digits(out->data + out->size - t->bytes.size + t->key_sequence_at, KEY_SEQUENCE_DIGITS, key);
     if (m.attempt) STAT_ADD(w, sent_again, 1);
     else STAT_ADD(w, sent, 1);
     if (!p->ring) return;

@@ -6,6 +6,7 @@
 #include "node/http/api/ledger_json.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
+#include "node/http/state/fair_keys.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
@@ -205,6 +206,7 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     put_stats(o, h, v, q);
     put_memory(o, &q->stat);
     put_consumption(o, q);
+    if (q->fair_keys) json_object_set(o, FAIR_KEYS_MEMBER, q->fair_keys);
     if (slice_is(type, "classic")) put_backing_queue(o, q);
     if (q->is_log) put_log(o, q);
     else if (q->stat.log_runs) put_kept(o, &q->stat);

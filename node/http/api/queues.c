@@ -10,6 +10,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
+#include "node/http/state/fair_keys.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/queue_facts.h"
@@ -126,6 +127,7 @@ static void answer_queues(struct request *r, struct listing *listing, struct que
         json_array_append_new(array, queue_json(r->http, &r->view, &members, list, &list->items[i]));
     members_close(&members);
     array = complete(r, array);
+    for (size_t i = 0; i < json_array_size(array); i++) json_object_del(json_array_get(array, i), FAIR_KEYS_MEMBER);
     owners_put(r, array);
     log_readers_put(r, array);
     if (sorted) listing_answer_cut(listing, array, count, list->total, a);
@@ -217,6 +219,9 @@ void api_queue_get(struct request *r, struct answer *a)
         json_decref(self);
         json_decref(flows);
     }
+    if (json_object_get(found, FAIR_KEYS_MEMBER) &&
+        !operation_check_permission(r, r->captures[0], AUTH_READ, RESOURCE_QUEUE, r->captures[1], &(struct refusal){0}))
+        json_object_del(found, FAIR_KEYS_MEMBER);
     if (request_flag(r, "holders")) holders_put(r, found);
     answer_json(a, columns_of(found, request_query(r, "columns")));
     json_decref(array);

@@ -17,6 +17,7 @@ import {
     withWarning,
 } from "./dom.js";
 import {bindingTable, features, publishForm, queueLink, vhostNames} from "./exchanges.js";
+import {fairKeys} from "./fair.js";
 import {timeChart} from "./chart.js";
 import {events, perSecond, rangePicker, withHistory} from "./history.js";
 import {discardedCard, removals} from "./ledger.js";
@@ -294,6 +295,7 @@ export async function queue([vhost, name], context) {
             discardedCard(q.ledger),
         ),
         charts(past, await events(past.span)),
+        fairKeys(q.fair_keys),
         offers.read && browseSection(q, place, context.may),
         h("h2", {}, "Details"),
         facts({

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
+#include "node/http/state/fair_keys.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/message/properties.h"
@@ -64,6 +65,7 @@ static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
     q->has_ledger = machine_is_accounting(m);
     if (q->is_log) queue_machine_log_ends(m, q->id, &q->ends);
     q->head_timestamp = queue_head_timestamp(m, q->id);
+    q->fair_keys = fair_keys_json(m, q->id);
     unsigned count = queue_machine_priorities(m, q->id, ready);
     if (count <= 1) return;
     q->priority_count = count;
@@ -206,6 +208,7 @@ void queue_list_close(struct queue_list *l)
         mem_free(l->items[i].creator);
         json_decref(l->items[i].exclusive_tag);
         json_decref(l->items[i].single_active_tag);
+        json_decref(l->items[i].fair_keys);
         json_decref(l->items[i].definition);
     }
     mem_free(l->items);

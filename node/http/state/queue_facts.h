@@ -28,6 +28,7 @@ struct queue_facts {
     char *creator;                                      /* the declaring user, owned; NULL: unknown */
     json_t *exclusive_tag, *single_active_tag;          /* of such a consumer, owned; NULL: there is none */
     int64_t delivery_limit;                             /* QUEUE_NO_LIMIT: none, or not known here */
+    json_t *fair_keys;                                  /* owned; NULL: it has no fair-key */
     json_t *definition;                                 /* effective, owned; NULL: empty */
     uint8_t replicas[GROUP_MEMBERS_MAX], replica_count; /* members of the group's configuration, where it is known */
     uint64_t synchronised; /* bits of nodes: the leader knows who has (nearly) everything, others only who is voting */

@@ -169,6 +169,7 @@ struct settings history_effective(const struct history *h, const struct event *p
         .burst = smaller(a->burst, p->burst),
         .max_unacked = smaller(a->max_unacked, p->max_unacked),
         .message_groups = first_set(a->message_groups, p->message_groups),
+        .fair_key = first_set(a->fair_key, p->fair_key),
         .max_age_ms = first_set(p->max_age_ms, a->max_age_ms),
         .replay_age_ms = p->replay_age_ms,
     };

@@ -78,7 +78,7 @@ struct message {
     uint32_t id;
     enum exchange_kind exchange;
     unsigned key; /* the routing key is the name of this queue */
-    unsigned priority, group, body_bytes;
+    unsigned priority, group, tenant, body_bytes;
     int64_t ttl_ms, delay_ms;
     uint32_t dedup_key; /* 0: none */
     int64_t producer;   /* with the ID as its sequence */

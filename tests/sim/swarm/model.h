@@ -31,6 +31,13 @@ bool model_check_dispatch(const struct history *h, struct finding *finding);
 /* model_rate.c: no queue delivers more than its burst and its rate allow. */
 bool model_check_rates(const struct history *h, struct finding *finding);
 
+/* model_fair.c: the key of a message that has entered its queue once got its turn in time. */
+bool model_check_waiting(const struct history *h, const struct delivery *d, struct finding *finding);
+/* Whether fair-key allows the later message `other` to overtake the message of `d`. */
+bool model_may_take_turns(const struct history *h, const struct delivery *d, const struct message *other);
+/* The subscription's previous delivery, or NULL. With fair-key, other keys are skipped. */
+const struct delivery *model_previous_of_key(const struct history *h, const struct delivery *d);
+
 /* --- model.c: what the checks share --- */
 
 /* Fills `finding` and returns false. */

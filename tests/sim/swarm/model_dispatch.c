@@ -54,13 +54,13 @@ static bool another_consumer_left(const struct history *h, const struct delivery
 
 static bool check_order(const struct history *h, const struct delivery *d, struct finding *finding)
 {
-    const struct delivery *before = d->previous;
+    const struct delivery *before = model_previous_of_key(h, d);
     if (!before || d->redelivered) return true;
     const struct message *m = d->message, *later = before->message;
     if (later->id <= m->id || later->connection != m->connection || later->priority != m->priority ||
         later->group != m->group)
         return true;
-    if (!entered_once(h, before) || another_consumer_left(h, d)) return true;
+    if (!entered_once(h, before) || another_consumer_left(h, d) || model_may_take_turns(h, d, later)) return true;
     finding->other = later;
     return model_report(finding, m, "message %u overtook message %u in %s", later->id, m->id,
                         plan_queue_name(d->queue));
@@ -70,8 +70,8 @@ bool model_check_dispatch(const struct history *h, struct finding *finding)
 {
     for (size_t i = 0; i < h->message_count; i++)
         for (const struct delivery *d = h->messages[i]->deliveries; d; d = d->next)
-            if (entered_once(h, d) &&
-                (!check_repetitions(h, d, finding) || !check_order(h, d, finding) || !check_annotation(h, d, finding)))
+            if (entered_once(h, d) && (!check_repetitions(h, d, finding) || !check_order(h, d, finding) ||
+                                       !check_annotation(h, d, finding) || !model_check_waiting(h, d, finding)))
                 return false;
     return true;
 }

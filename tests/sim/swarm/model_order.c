@@ -41,6 +41,7 @@ static bool are_comparable(const struct history *h, const struct delivery *a, co
     if (first->connection != second->connection || first->key != second->key) return false;
     /* If the source was deleted and declared again between the publishes, they were in different queues. */
     if (history_has(h, EVENT_QUEUE_MISSING, first->key, first->sent_ms, second->sent_ms)) return false;
+    if (model_may_take_turns(h, a, second)) return false;
     return first->priority == second->priority && first->group == second->group && first->id % 2 == second->id % 2;
 }
 

@@ -218,6 +218,7 @@ struct settings plan_draw_policy(const struct plan *plan, unsigned queue, struct
 {
     struct settings s = draw_settings(plan, queue, true, random);
     plan_add_limits(plan, queue, &s, *random);
+    plan_add_fair_key(plan, queue, &s, *random);
     return s;
 }
 
@@ -430,6 +431,7 @@ void settings_print(const struct settings *s, FILE *out)
     print_number(out, "delivery-rate", s->rate);
     print_number(out, "delivery-burst", s->burst);
     print_number(out, "max-unacked", s->max_unacked);
+    if (s->fair_key != NONE) fprintf(out, " fair-key=%s", s->fair_key == FAIR_BY_GROUP ? "group" : "tenant");
     if (s->message_groups != NONE) fprintf(out, " message-groups");
     if (s->dead_letter_exchange != NONE)
         fprintf(out, " dead-letter-exchange='%s'", plan_exchange_name((enum exchange_kind)s->dead_letter_exchange));

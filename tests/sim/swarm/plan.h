@@ -98,6 +98,8 @@ enum fault {
 /* Every vhost has one exchange of each kind. The first three route by queue name, the others to a fixed set of queues. */
 enum exchange_kind { X_DEFAULT, X_DIRECT, X_DELAYED, X_FANOUT, X_DEDUP, X_HISTORY, EXCHANGE_KINDS };
 enum retry_schedule { RETRY_MULTIPLIED, RETRY_LISTED };
+enum fair_header { FAIR_BY_TENANT, FAIR_BY_GROUP };
+enum { PLAN_FAIR_KEYS = 5 /* values of either header, including its absence */ };
 enum overflow_mode { DROP_HEAD, REJECT_PUBLISH, REJECT_PUBLISH_DLX };
 
 /* What the arguments of a queue, or a policy, can set. All members are int64_t, and NONE unless they are set. */
@@ -109,6 +111,7 @@ struct settings {
     int64_t at_least_once;        /* 1 */
     int64_t retry_ms;             /* delayed retry */
     int64_t message_groups;       /* 1 */
+    int64_t fair_key;             /* enum fair_header */
     int64_t max_age_ms;           /* retention of a stream */
     int64_t replay_age_ms;        /* by policy only */
     int64_t rate, burst;          /* deliveries per second, and at once */
@@ -170,6 +173,7 @@ struct plan {
     uint8_t site;                              /* tells the nodes of several clusters apart */
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
     bool limits_deliveries;                    /* limits.c */
+    bool has_fair_keys;                        /* fair.c */
     struct bounds_plan bounds;
 };
 
@@ -189,6 +193,10 @@ void plan_draw_clients(struct plan *plan);
 /* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
 void plan_draw_limits(struct plan *plan);
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
+/* The same for fair-key. In such a plan, most messages belong to tenant 1; those of tenant 0 lack the header. */
+void plan_draw_fair_keys(struct plan *plan);
+void plan_add_fair_key(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
+unsigned plan_tenant_of(const struct plan *plan, uint32_t message_id);
 unsigned plan_zone_of(const struct plan *plan, unsigned node);
 const char *plan_zone_name(unsigned zone);
 void plan_print(const struct plan *plan, FILE *out);

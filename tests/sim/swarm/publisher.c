@@ -150,6 +150,7 @@ static struct message *new_message(struct publisher *p, unsigned queue)
     if (sometimes(p, USE_KEYS, 70)) m->dedup_key = draw_dedup_key(p);
     if (sometimes(p, USE_PRIORITIES, 50)) m->priority = (unsigned)random_below(random, PLAN_PRIORITIES);
     if (sometimes(p, USE_MESSAGE_GROUPS, 80)) m->group = 1 + (unsigned)random_below(random, 4);
+    m->tenant = plan_tenant_of(&p->s->plan, m->id);
     if (sometimes(p, USE_MESSAGE_TTL, 30)) m->ttl_ms = DRAW(random, 0, 100, 1500, PLAN_LONG_MS, PLAN_LONG_MS);
     return m;
 }

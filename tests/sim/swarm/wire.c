@@ -65,6 +65,7 @@ static void put_settings(struct writer *w, const struct settings *s)
     put_number(w, "x-delivery-rate", s->rate);
     put_number(w, "x-delivery-burst", s->burst);
     put_number(w, "x-max-unacked", s->max_unacked);
+    if (s->fair_key != NONE) put_text(w, "x-fair-key", s->fair_key == FAIR_BY_GROUP ? "group" : "tenant");
     if (s->message_groups != NONE) put_text(w, "x-message-group", "group");
     put_age(w, "x-max-age", s->max_age_ms);
     put_age(w, "x-replay-age", s->replay_age_ms);
@@ -173,6 +174,7 @@ static void put_headers(struct buf *table, const struct message *m)
 {
     struct writer w = {.arguments = table};
     if (m->group) put_number(&w, "group", m->group);
+    if (m->tenant) put_number(&w, "tenant", m->tenant);
     if (m->dedup_key) put_number(&w, "x-deduplication-header", m->dedup_key);
     put_number(&w, "x-delay", m->delay_ms);
     put_number(&w, "x-producer-id", m->producer);
