@@ -151,6 +151,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario) plan_draw_clients(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
+    if (!options->wipes && !options->scenario) plan_draw_limits(plan);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 

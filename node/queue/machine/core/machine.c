@@ -44,6 +44,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (wall.after_outage) streams_note_restart(m, wall.ms);
     if (wall.after_freeze) sync_suspend(m);
     if (downtime_ms) leases_restart(m);
+    if (downtime_ms) queues_skip_downtime(m, downtime_ms);
     if (was_after_outage && !m->clock.after_outage) streams_correct_ages(m);
 }
 

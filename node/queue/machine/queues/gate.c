@@ -118,6 +118,17 @@ void gate_drain(struct queue_machine *m, struct queue *q)
     gate_wait(m, q);
 }
 
+/* Downtime is added seconds after the queue has begun to deliver again, so tokens for it would be an extra burst. */
+void queues_skip_downtime(struct queue_machine *m, uint64_t downtime_ms)
+{
+    for (size_t i = 0; i < m->queue_count; i++) {
+        struct gate *g = m->order[i]->gate;
+        if (!g || !g->rate) continue;
+        g->credited_ms += downtime_ms;
+        plan_opening(g);
+    }
+}
+
 void gate_encode(const struct queue *q, struct buf *b)
 {
     if (q->settings.delivery_rate <= 0) return;

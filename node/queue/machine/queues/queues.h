@@ -123,4 +123,7 @@ void queues_revive_expired(struct queue_machine *m);
 /* Notes which messages exist now, because they keep the deduplication keys with which links may have sent them. */
 void queues_mark_upgrade(struct queue_machine *m);
 
+/* Keeps downtime that has just been added to the elapsed time from counting for delivery rates. */
+void queues_skip_downtime(struct queue_machine *m, uint64_t downtime_ms);
+
 #endif

@@ -1,0 +1,133 @@
+"""The storage quota of a vhost."""
+
+import concurrent.futures
+import time
+import typing
+
+import kit
+import mqtt_client
+from http_api import Api
+from protocol_clients import PROTOCOLS
+from test_ctl import Tools
+from test_protocols import serving
+
+LIMIT = "/vhost-limits/%2F/max-storage-bytes"
+BODY = bytes(50_000)
+
+
+def quota(node: typing.Any) -> typing.Any:
+    return Api(node).get("/vhosts/%2F").get("storage_quota", {})
+
+
+def set_quota(node: typing.Any, size: int) -> None:
+    Api(node).put(LIMIT, {"value": size}, expect=204)
+
+
+def wait_until_reached(*nodes: typing.Any) -> None:
+    kit.wait_for("the quota is reached", lambda: all(quota(node).get("reached") for node in nodes))
+
+
+def test_blocks_one_vhost() -> None:
+    """A full vhost's publishers wait on every node, also after a failover, while its consumers and other vhosts continue"""
+    with kit.cluster(settings={"shards": 2}) as cluster:
+        first, second, third = cluster.nodes
+        api = Api(first)
+        api.put("/vhosts/other")
+        with kit.connected(first) as connection:
+            queues = [kit.queue_led_by(cluster, connection, name, [node])[0] for name, node in (("a", first), ("b", third))]
+            for queue in queues:
+                kit.publish(connection, queue, [BODY] * 2)
+        set_quota(first, 3 * len(BODY))
+        wait_until_reached(*cluster.nodes)
+        assert "Its publishers are blocked" in Tools(cluster).run("warrenctl", "explain", "queue", queues[0])
+        with kit.connected(second) as publisher, kit.connected(second, vhost="other") as other, kit.connected(first) as consumer:
+            books = kit.Publisher(publisher)
+            books.send(queues[0], b"waits")
+            kit.wait_for("connection.blocked", lambda: publisher.poll(0.05) or publisher.blocked)
+            kit.kill(third)
+            kit.declare(other, "free")
+            kit.publish(other, "free", [BODY] * 5)
+            assert publisher.poll(1) is None and publisher.blocked
+            assert kit.bodies_of(kit.consume(consumer, queues[1], 2)) == [BODY] * 2
+            books.settle()
+            assert books.confirmed == [b"waits"]
+
+
+def test_every_protocol_waits() -> None:
+    """A publish over any protocol waits until the quota is cleared"""
+    for protocol in PROTOCOLS:
+        with concurrent.futures.ThreadPoolExecutor() as pool, serving(protocol) as (_, node):
+            client = protocol(node)
+            client.publish(BODY)
+            set_quota(node, len(BODY))
+            wait_until_reached(node)
+            Api(node).get("/connections")   # The shard has now written what it tells blocked clients.
+            waiting = pool.submit(client.publish, b"waits")
+            assert not concurrent.futures.wait([waiting], 0.3).done, protocol.__name__
+            Api(node).delete(LIMIT)
+            waiting.result(kit.PATIENCE)
+
+
+def test_every_kind_of_message_counts() -> None:
+    """Headers, replay copies, and delayed, half, recent and retained messages count, also after a restart"""
+    with serving(PROTOCOLS[0]) as (cluster, node):
+        set_quota(node, 10**9)
+        Api(node).put("/policies/%2F/replay", {"pattern": "^kept$", "definition": {"replay-age": "1h", "max-length": 0}})
+        with kit.connected(node) as connection:
+            kit.declare(connection, "kept")
+            connection.call(1, "exchange.declare", exchange="later", type="x-delayed-message", durable=True,
+                            arguments={"x-delayed-type": "direct"})
+            connection.call(1, "exchange.declare", exchange="recent", type="x-recent-history", durable=True)
+            connection.call(1, "queue.bind", queue="kept", exchange="recent")
+            kit.publish(connection, "target", [b""], headers={"large": "x" * len(BODY)})
+            kit.publish(connection, "target", [BODY], exchange="later", headers={"x-delay": 3_600_000})
+            kit.publish(connection, "target", [BODY], exchange="recent")
+            kit.publish(connection, "target", [BODY], headers={"x-half-message": "order"})
+        device = mqtt_client.Connection(*node.mqtt)
+        device.log_in()
+        device.publish("state", BODY, retain=True)
+        device.close()
+        kit.wait_for("all six are counted", lambda: quota(node).get("used_bytes", 0) // len(BODY) == 6)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        kit.wait_for("all six are counted again", lambda: quota(node).get("used_bytes", 0) // len(BODY) == 6)
+
+
+def test_a_tenant_cannot_lift_it(node: typing.Any) -> None:
+    """A policymaker can neither change the quota nor publish over HTTP, and dead letters still move"""
+    api, tenant = Api(node), Api(node, "tenant", "secret")
+    api.put("/users/tenant", {"password": "secret", "tags": "policymaker"})
+    api.put("/permissions/%2F/tenant", {"configure": ".*", "write": ".*", "read": ".*"})
+    with kit.connected(node) as connection:
+        kit.declare(connection, "dead")
+        kit.declare(connection, "work", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+        kit.publish(connection, "work", [BODY])
+        set_quota(node, 1)
+        wait_until_reached(node)
+        parameter = {"component": "vhost-limits", "name": "limits", "vhost": "/", "value": {"max-storage-bytes": -1}}
+        tenant("PUT", LIMIT, {"value": -1})
+        tenant("DELETE", LIMIT)
+        tenant("PUT", "/parameters/vhost-limits/%2F/limits", parameter)
+        tenant("POST", "/definitions/%2F", {"parameters": [parameter]})
+        assert api.get("/vhost-limits")[0]["value"] == {"max-storage-bytes": 1}
+        reply = tenant("POST", "/exchanges/%2F/amq.default/publish",
+                       {"routing_key": "work", "payload": "", "payload_encoding": "string", "properties": {}})
+        assert reply.status == 503 and "storage quota" in reply.json["reason"]
+        job, = kit.consume(connection, "work", 1, ack=False)
+        connection.send(1, "basic.reject", delivery_tag=job.fields["delivery_tag"], requeue=False)
+        assert kit.bodies_of(kit.consume(connection, "dead", 1)) == [BODY]
+
+
+def test_half_message_outlasts_it(node: typing.Any) -> None:
+    """A half message is not abandoned while the quota blocks its commit"""
+    with kit.connected(node) as connection:
+        kit.declare(connection, "orders")
+        kit.declare(connection, "checks")
+        set_quota(node, 1)
+        headers = {"x-half-message": "order", "x-half-check-queue": "checks", "x-half-check-after": 2000, "x-half-checks": 1}
+        kit.publish(connection, "orders", [BODY], headers=headers)
+        wait_until_reached(node)
+        time.sleep(5)   # Without the quota, the message would be abandoned after 4 s.
+        Api(node).delete(LIMIT)
+        kit.publish(connection, "", [b""], headers={"x-half-commit": "order"})
+        assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [BODY]
