@@ -286,10 +286,27 @@ static void an_expired_message_of_a_suspended_queue_holds_no_key(void **state)
     assert_true(stores_key(b, "key", 1000));
 }
 
+static void downtime_grants_no_burst(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.delivery_rate = RATE_PERIOD_MS / MINUTE_MS;
+    s.delivery_burst = 3;
+    configure(b, QUEUE, s);
+    for (int i = 0; i < 9; i++) publish(b, QUEUE, "m");
+    attach(b, 1, QUEUE, 1, 0);
+    outage(b, HOUR_MS);
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    counts(b, QUEUE, 7, 3);
+    run_for(b, MINUTE_MS - CLOCK_CONFIRM_LONG_MS);
+    counts(b, QUEUE, 6, 4);
+}
+
 int main(void)
 {
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, bench_tear_down)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(downtime_grants_no_burst, set_up, bench_tear_down),
         cmocka_unit_test_setup_teardown(a_message_that_expired_in_an_outage_holds_no_key, set_up, bench_tear_down),
         cmocka_unit_test_setup_teardown(only_a_later_outage_frees_a_key, set_up, bench_tear_down),
         cmocka_unit_test_setup_teardown(an_expired_message_of_a_suspended_queue_holds_no_key, set_up, bench_tear_down),
