@@ -1,6 +1,8 @@
 /* Reads many contents in one job, past the cache. Neighbouring records share one read and one blob. */
 #include "replication/store/store_internal.h"
 
+enum { GAP_BYTES_MAX = 1024 }; /* Reading so much in vain is cheaper than another system call. */
+
 struct range {
     struct segment *segment; /* NULL if it cannot be opened */
     struct store_read *first, *last;
@@ -70,7 +72,8 @@ static void on_read(struct job *job)
 
 static bool follows(struct location before, struct location where)
 {
-    return where.segment == before.segment && where.offset == before.offset + before.size + RECORD_HEADER_SIZE;
+    uint32_t next = before.offset + before.size + RECORD_HEADER_SIZE;
+    return where.segment == before.segment && where.offset >= next && where.offset - next <= GAP_BYTES_MAX;
 }
 
 void store_read_uncached(struct store *store, struct store_read *reads, size_t count, void (*done)(void *arg),

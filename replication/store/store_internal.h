@@ -93,6 +93,9 @@ struct store {
     struct checkpoint *running;
     struct list blocks;
     size_t block_count;
+    /* read_scattered.c: the requests that wait for one of its jobs to end, or NULL, and the number of those jobs */
+    struct scattered_batch *scattered;
+    size_t scattered_jobs;
     size_t reads;                 /* jobs under way */
     struct store_figures figures; /* what is counted; the rest is looked up */
     struct runs runs;

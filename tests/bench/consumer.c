@@ -1,4 +1,5 @@
 /* A consumer: takes what comes, checks it against the ledger and for its order, acknowledges. */
+#include "base/hash.h"
 #include "base/mem.h"
 #include "tests/bench/worker.h"
 
@@ -71,7 +72,7 @@ static void check_order(struct consumer *c, const struct bench_stamp *s)
     if (!c->last) return;
     unsigned share = bench_share(s->producer, o->producers, o->queues);
     uint64_t cell = (uint64_t)s->producer * c->cells_per_producer + s->sequence % share;
-    uint64_t *last = &c->last[o->keys ? cell * o->keys + s->sequence % o->keys : cell];
+    uint64_t *last = &c->last[o->keys ? cell * o->keys + hash_u64(s->sequence) % o->keys : cell];
     if (s->sequence < *last) STAT_ADD(c->actor.worker, reordered, 1);
     else *last = s->sequence + 1;
 }

@@ -27,7 +27,7 @@ static const char help[] =
     "  -f, --flag persistent|mandatory   repeatable\n"
     "      --queue-args K=V[,K=V]        arguments of the declaration; numbers and true/false are typed\n"
     "      --key-header NAME    a header with a unique text: 5 digits for the producer, 11 for the message, from 0\n"
-    "      --keys N             that header repeats after N messages, and order is checked within each value\n"
+    "      --keys N             that header has N values in random order; order is checked within each value\n"
     "  -p, --predeclared        the queues are there         --delete               delete them at the end\n"
     "      --reconnect          survive broken connections, trying the other uris; republish what is unconfirmed\n"
     "      --connection-per-message      producers close and connect again after each confirm; needs --confirm 1\n"

@@ -41,7 +41,7 @@ struct bench_options {
     bool persistent, mandatory, predeclared, auto_ack, reconnect, delete_queues, quiet;
     bool connection_per_message;
     const char *ca_file;    /* NULL for the system's certificates */
-    unsigned keys;          /* If it is not 0, `key_header` repeats after so many messages. */
+    unsigned keys;          /* If it is not 0, `key_header` has so many values. */
     const char *key_header; /* the name of a header that is unique to each message, or NULL */
     const char *json;
     const char *id;

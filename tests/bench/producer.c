@@ -1,4 +1,5 @@
 /* A producer: publishes within its window, at its rate, with a stamp in each body; remembers what is not confirmed. */
+#include "base/hash.h"
 #include "base/mem.h"
 #include "node/queue/message/properties.h"
 #include "node/queue/message/table.h"
@@ -154,7 +155,7 @@ static void publish(struct producer *p, struct outstanding m)
     struct bench_stamp stamp = {w->run->id, (uint16_t)p->actor.index, m.attempt, m.sequence, m.intended_ns};
     buf_put_slice(out, buf_slice(&t->bytes));
     memcpy(out->data + out->size - t->bytes.size + t->stamp_at, &stamp, sizeof stamp);
-    uint64_t key = w->run->options->keys ? m.sequence % w->run->options->keys : m.sequence;
+    uint64_t key = w->run->options->keys ? hash_u64(m.sequence) % w->run->options->keys : m.sequence;
     if (t->key_sequence_at)
         write_digits(out->data + out->size - t->bytes.size + t->key_sequence_at, KEY_SEQUENCE_DIGITS, key);
     if (m.attempt) STAT_ADD(w, sent_again, 1);

@@ -6,6 +6,7 @@
 #include "node/queue/leader/leader_internal.h"
 
 #include "base/check.h"
+#include "replication/store/read_scattered.h"
 
 enum {
     LOAD_AHEAD_MAX = 4 << 20,   /* waiting for a link, or being read for it; more deliveries only follow as it drains */
@@ -31,7 +32,7 @@ enum deferred_state {
 struct deferred {
     struct list link;
     struct backlog *backlog;
-    struct effect effect; /* holds a reference to its content's blob, if there is one */
+    struct effect effect;   /* holds a reference to its content's blob, if there is one */
     struct buf annotations; /* Holds the `text` of a delivery. */
     enum deferred_state state;
 };
@@ -48,7 +49,8 @@ static bool has_room(struct host *h, uint8_t node, const struct effect *e)
     const struct broker *b = h->broker;
     if (!node || node == b->params.node) return true;
     uint64_t ahead = b->io->queued(b->io->self, node, h->id) + b->reading[node].small;
-    if (bulk_is_large(b, size_of(e)) || bulk_has_port(h, node, e->port)) ahead += bulk_queued(h, node) + b->reading[node].large;
+    if (bulk_is_large(b, size_of(e)) || bulk_has_port(h, node, e->port))
+        ahead += bulk_queued(h, node) + b->reading[node].large;
     return ahead < LOAD_AHEAD_MAX;
 }
 
@@ -129,7 +131,9 @@ static void begin(struct deferred *d)
     if (d->state == DEFERRED_READY) return;
     d->backlog->reads++;
     *reading(h->broker, d) += d->effect.location.size;
-    store_fetch(h->store, d->effect.location, loaded, d);
+    const struct queue_settings *settings = queue_machine_settings(h->queues, d->effect.queue);
+    if (settings && settings->fair_key.size) store_fetch_scattered(h->store, d->effect.location, loaded, d);
+    else store_fetch(h->store, d->effect.location, loaded, d);
 }
 
 static struct backlog *backlog_of(struct host *h, uint64_t port, uint8_t node)

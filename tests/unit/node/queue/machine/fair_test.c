@@ -5,6 +5,7 @@
 #include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/fair_keys.h"
 #include "node/queue/machine/move.h"
+#include "replication/store/read_scattered.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 enum { QUEUE = 1, BATCH = 1000 };
@@ -42,12 +43,16 @@ static void publish_all(struct bench *b, const char *names)
 static const char *take_one(struct bench *b)
 {
     get(b, 7, QUEUE);
-    const struct effect *e = b->effects.items;
-    assert_int_equal(e->type, EFFECT_DELIVER);
+    struct effect e = b->effects.items[0];
+    assert_int_equal(e.type, EFFECT_DELIVER);
+    if (e.content.blob) blob_ref(e.content.blob);
+    else store_fetch_scattered(b->store, e.location, bench_on_content, &e.content);
+    bench_run_reads(b);
     buf_clear(&b->line);
-    bench_put_body(b, e);
+    bench_put_body(b, &e);
+    blob_unref(e.content.blob);
     buf_put_u8(&b->line, 0);
-    ack(b, 7, e->dseq);
+    ack(b, 7, e.dseq);
     return (const char *)b->line.data + 1;
 }
 
@@ -209,6 +214,30 @@ static void a_flood_delays_nobody_and_stays_on_disk(void **state)
     assert_int_equal(backlogs_of(b).lanes, 0);
 }
 
+static void scattered_reads_share_a_job_and_outlast_their_messages(void **state)
+{
+    enum { COUNT = 200, WANTED = 40, STRIDE = 37 };
+    struct bench *b = start(*state, fair());
+    struct waiting_message waiting[COUNT];
+    struct part contents[WANTED];
+    publish_many(b, 0, COUNT, mostly_zero);
+    restart(b);
+    queue_machine_waiting(b->queues, QUEUE, &(uint64_t){0}, waiting, COUNT);
+    for (unsigned i = 0; i < WANTED; i++)
+        store_fetch_scattered(b->store, waiting[i * STRIDE % COUNT].location, bench_on_content, &contents[i]);
+    assert_int_equal(jobs_pending(b->reads), 1);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    checkpoint(b);
+    bench_run_reads(b);
+    for (unsigned i = 0; i < WANTED; i++) {
+        struct content content;
+        char body[16];
+        snprintf(body, sizeof body, "%u", i * STRIDE % COUNT);
+        assert_true(content_decode(part_slice(contents[i]), &content) && slice_is(content.body, body));
+        blob_unref(contents[i].blob);
+    }
+}
+
 static unsigned distinct_keys(void)
 {
     return 10000 * (scale() + 1);
@@ -291,6 +320,7 @@ int main(void)
         BENCH_TEST(a_policy_can_be_set_changed_and_removed),
         BENCH_TEST(message_groups_keep_their_order_and_their_consumer),
         BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
+        BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
         BENCH_TEST(keys_beyond_the_bound_share_lanes_and_keep_their_order),
         BENCH_TEST(paging_and_restarts_change_no_delivery),
     };
