@@ -80,6 +80,8 @@ enum machine_change {
     SINCE_LINKS_SEE_HELD = MACHINE_VERSION_1_0,
     /* A forced recovery is a fork, and streams remember where they continued after an outage. */
     SINCE_TIMELINES = MACHINE_VERSION_1_0,
+    /* The group-id of AMQP 1.0 can name a message group. */
+    SINCE_JMS_GROUPS = MACHINE_VERSION_1_0,
     /* The reply to a delete says whether the queue has left no messages to forward. */
     SINCE_DELETE_REPORTS_PENDING = MACHINE_VERSION_1_0,
     /* A page that has lost messages can be paged out, so the digest omits its slots. */

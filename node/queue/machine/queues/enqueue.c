@@ -131,11 +131,11 @@ static bool is_duplicate(const struct queue_machine *m, struct queue *q, const s
                        machine_has(m, SINCE_PENDING_DOWNTIME) ? m->clock.pending_ms : 0);
 }
 
-static void note_group(const struct queue *q, struct level *l, uint64_t number, const struct stored *content)
+static void note_group(const struct queue_machine *m, const struct queue *q, struct level *l, uint64_t number, const struct stored *content)
 {
     struct content parsed;
     CHECK(content_decode(part_slice(stored_part(content)), &parsed));
-    uint64_t key = group_key(q->settings.message_group, parsed.properties);
+    uint64_t key = group_key_in(m, q, &parsed);
     if (key) level_set_key(l, number, key);
 }
 
@@ -152,7 +152,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     level_set_expiry(l, number, slot, expiry(m, q, c->ttl_ms));
     if (q->has_extras) {
         struct trace_record record = {TRACE_ENQUEUED, .position = trace_position(level_of(q, c), number)};
-        if (q->groups) note_group(q, l, number, content);
+        if (q->groups) note_group(m, q, l, number, content);
         if (q->fair) fair_note_arrival(q, level_of(q, c), number, slot);
         if (q->parts.trace) trace_arrival(m, q, content, record);
     }
@@ -302,7 +302,7 @@ static bool would_drop_head(struct queue_machine *m, struct queue *q, const stru
     if (q->ready) return true;
     queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q)) return true;
-    return q->groups && !groups_may_deliver(q, group_key(q->settings.message_group, message->properties));
+    return q->groups && !groups_may_deliver(q, group_key_in(m, q, message));
 }
 
 /* A link sends a refused message again, so a queue that took it now, or dead-lettered it, would get it twice. */

@@ -1,6 +1,8 @@
 #include "base/field_table.h"
 #include "base/hash.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/message/properties.h"
+#include "router/jms.h"
 
 struct message_group {
     uint64_t key;
@@ -44,6 +46,19 @@ uint64_t group_key(struct slice header, struct slice properties)
     struct slice headers = reader_bytes(&r, reader_be32(&r));
     if (r.failed || !table_find(headers, header, &v) || v.type == 'V') return 0;
     uint64_t key = hash_of(&v);
+    return key ? key : 1;
+}
+
+/* A message from AMQP 1.0 has an envelope, and its group-id is stored as app_id. */
+uint64_t group_key_in(const struct queue_machine *m, const struct queue *q, const struct content *message)
+{
+    struct slice header = q->settings.message_group;
+    struct amqp_properties p;
+    uint64_t key = group_key(header, message->properties);
+    if (key || !message->envelope.size || !machine_has(m, SINCE_JMS_GROUPS)) return key;
+    if (!slice_is(header, JMS_GROUP_PROPERTY) && !slice_is(header, "group-id")) return 0;
+    if (amqp_properties_decode(message->properties, &p) || !p.app_id.size) return 0;
+    key = hash_slice(p.app_id);
     return key ? key : 1;
 }
 

@@ -24,6 +24,7 @@ enum {
     GROUPS_SPARE_MAX = 1024,     /* structs kept for the next group */
 };
 
+struct content;
 struct message_group;
 struct queue;
 struct queue_machine;
@@ -55,6 +56,8 @@ struct groups {
 
 /* The value of the header as a number; 0: the message has none. */
 uint64_t group_key(struct slice header, struct slice properties);
+/* The same for the header of `q`. The group-id of AMQP 1.0 stands in for the header JMSXGroupID or group-id. */
+uint64_t group_key_in(const struct queue_machine *m, const struct queue *q, const struct content *message);
 
 void groups_open(struct queue *q);
 void groups_close(struct queue *q);
