@@ -72,8 +72,8 @@ static const char blocked_reason[] = "the vhost has reached its storage quota";
 
 struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost)
 {
-    const struct vhost_usage *v =
-        b->ports->quotas && vhost.size ? map_str_get(&b->ports->quotas->by_name, vhost) : NULL;
+    const struct quotas *q = b->ports ? b->ports->quotas : NULL;
+    const struct vhost_usage *v = q && vhost.size ? map_str_get(&q->by_name, vhost) : NULL;
     struct quota_usage usage = v ? v->usage : (struct quota_usage){.limit_bytes = -1};
     if (usage.is_reached) usage.reached_ms = b->now_ms;
     return usage;
