@@ -20,7 +20,7 @@ target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
 add_executable(warren-pair-sim ${pair_sim_sources})
-target_link_libraries(warren-pair-sim sim_swarm sim_cluster)
+target_link_libraries(warren-pair-sim sim_swarm sim_cluster node_sites_replay)
 
 # The shipped links, without the node/runtime/shard that their library depends on: links/host.c takes its place.
 file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/sites/links/runner/*.c)

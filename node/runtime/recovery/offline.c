@@ -121,12 +121,11 @@ static void on_checkpoint(void *result, const struct err *err)
     *(struct err *)result = err ? *err : (struct err){0};
 }
 
-static int write_checkpoint(struct machine machine, struct store *store, const struct store_manifest *m,
-                            struct err *err)
+int offline_write_checkpoint(struct machine machine, struct store *store, const struct store_manifest *m,
+                             struct err *err)
 {
     runs_turn(store, 0);
-    struct checkpoint *c =
-        store_checkpoint_begin(store, m->index + 1, m->term, m->configuration_index, m->configuration);
+    struct checkpoint *c = store_checkpoint_begin(store, m->index, m->term, m->configuration_index, m->configuration);
     machine.ops->checkpoint(machine.self, c);
     store_checkpoint_run(store, c, on_checkpoint, err);
     CHECK(!store_checkpoint_running(store));
@@ -144,7 +143,8 @@ int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log
     int code = restore(machine, store, &manifest, err);
     if (!code) code = store_remove_orphans(store, err);
     if (!code && log) code = group_replay(machine, log, group, &manifest, err);
-    if (!code) code = write_checkpoint(machine, store, &manifest, err);
+    manifest.index++;
+    if (!code) code = offline_write_checkpoint(machine, store, &manifest, err);
     site_machine_close(&site);
     return code;
 }

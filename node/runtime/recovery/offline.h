@@ -21,4 +21,8 @@ struct topology *offline_load_topology(uint32_t group_count, uint32_t spare_coun
 int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
                         struct err *err);
 
+/* Writes a checkpoint with the index, term and configuration of `m`. The store must run its jobs inline. */
+int offline_write_checkpoint(struct machine machine, struct store *store, const struct store_manifest *m,
+                             struct err *err);
+
 #endif

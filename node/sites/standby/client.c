@@ -76,6 +76,16 @@ bool client_turn(struct standby *s)
     return !list_empty(&s->calls);
 }
 
+void client_cancel(struct standby *s, const void *arg)
+{
+    LIST_FOR_SAFE(&s->calls, link) {
+        struct call *c = LIST_ITEM(link, struct call, link);
+        if (c->arg != arg) continue;
+        list_remove(&c->link);
+        call_free(c);
+    }
+}
+
 void client_fail_all(struct standby *s)
 {
     struct err err;

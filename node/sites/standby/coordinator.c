@@ -22,6 +22,7 @@ void coordinator_close(struct standby *s)
 {
     struct coordinator *c = s->coordinator;
     if (!c) return;
+    archive_writer_close(s);
     for (uint32_t group = 0; group < s->group_count; group++) buf_close(&c->groups[group].ranges);
     mem_free(c->groups);
     mem_free(c);

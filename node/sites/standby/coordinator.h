@@ -16,8 +16,8 @@ struct group_view {
     uint64_t term, heard_ms;
     uint8_t flags, fetch_status;
     uint64_t base_step, promoted_step, voters, last_cut;
-    struct buf ranges; /* of its staged markers: le64 first cut, le64 last cut */
-    uint64_t recovery_id; /* the last one that it has reported */
+    struct buf ranges;                                /* of its staged markers: le64 first cut, le64 last cut */
+    uint64_t recovery_id;                             /* the last one that it has reported */
     bool is_recovery_recorded, is_recovery_confirmed; /* The site's state has had that ID; the group has been told. */
     /* about the base copy that is on offer */
     uint64_t holders; /* bit per node */
@@ -88,7 +88,7 @@ struct coordinator {
     struct group_view *groups;
 
     struct standby_peer peer;
-    uint64_t peer_heard_ms; /* 0: never */
+    uint64_t peer_heard_ms;   /* 0: never */
     uint64_t peer_replied_ms; /* when the partner last answered at the addresses in site.peers */
     /* The timeline from which the peer's failover continued; 0 if there was none, or the peer does not say. */
     uint32_t peer_forked_timeline;
@@ -118,7 +118,7 @@ struct coordinator {
 };
 
 /* coordinator.c */
-bool coordinator_hears_peer(const struct coordinator *c); /* its partner, a moment ago */
+bool coordinator_hears_peer(const struct coordinator *c);    /* its partner, a moment ago */
 bool coordinator_hears_standby(const struct coordinator *c); /* That partner follows this site, and no other. */
 /* Returns the problem that keeps a standby from following `peer`, or STANDBY_FINE. */
 uint8_t coordinator_check_primary(const struct coordinator *c, const struct standby_peer *peer);
@@ -167,12 +167,13 @@ void base_adopt_turn(struct coordinator *c);
 
 /* cut.c */
 void cut_turn(struct coordinator *c, bool may_begin);
+uint64_t cut_term(uint64_t cut); /* of the coordinator that took it */
 void cut_receive(struct coordinator *c, const struct message *m);
 bool cut_may_continue(const struct coordinator *c); /* The paused meta group has applied its last entry. */
 uint64_t cut_deadline_ms(const struct coordinator *c);
 
 /* base_take.c */
-bool base_take_is_wanted(const struct coordinator *c); /* at the next cut */
+bool base_take_is_wanted(const struct coordinator *c);             /* at the next cut */
 bool base_take_skips(const struct coordinator *c, uint32_t group); /* The next cut is to leave out this lost group. */
 void base_take_begin(struct coordinator *c, const struct marker *marker);
 void base_take_receive(struct coordinator *c, const struct message *m);

@@ -20,7 +20,7 @@ enum {
 static bool follows_regularly(const struct coordinator *c)
 {
     const struct site *site = site_of(c->standby);
-    return site->role == SITE_PRIMARY && site->has_standby && !site->is_opening;
+    return ((site->role == SITE_PRIMARY && site->has_standby) || c->standby->archive.is_active) && !site->is_opening;
 }
 
 static bool is_wanted(const struct coordinator *c)
@@ -64,6 +64,11 @@ static uint64_t next_id(struct coordinator *c)
     if (!c->cut.last_id)
         c->cut.last_id = c->term << CUT_COUNTER_BITS | standby_random(c->standby) >> (64 - CUT_RANDOM_BITS);
     return ++c->cut.last_id;
+}
+
+uint64_t cut_term(uint64_t cut)
+{
+    return cut >> CUT_COUNTER_BITS;
 }
 
 /* The timeout follows the rounds' durations quickly upwards, and slowly downwards. */

@@ -248,6 +248,20 @@ static uint64_t digest_slowly(void *self, struct fiber *f)
     return value;
 }
 
+/* An encoded topology begins with its version, the site and its index. Each change of the site raises that index. */
+uint64_t site_machine_digest_data(struct site_machine *m, struct fiber *f)
+{
+    if (m->queues) return m->inner.ops->digest_slowly(m->inner.self, f);
+    struct buf b = {0};
+    if (topology_site(m->topology)->step) site_encode(topology_site(m->topology), &b);
+    size_t skipped = sizeof(uint8_t) + b.size + sizeof(uint64_t);
+    buf_clear(&b);
+    topology_encode_slowly(m->topology, &b, f);
+    uint64_t value = hash_slice(slice_of(b.data + skipped, b.size - skipped));
+    buf_close(&b);
+    return value;
+}
+
 static uint64_t digest(void *self)
 {
     return digest_slowly(self, NULL);

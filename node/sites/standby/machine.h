@@ -43,11 +43,11 @@ struct site_machine {
     struct site_machine_events events;
 
     struct host_gate gate;
-    uint64_t base_step;    /* as in struct site; it follows a primary if this is above gate.promoted_step */
-    uint64_t adopted_step; /* the last base_step at which its files were replaced */
-    uint32_t timeline;     /* that it follows */
-    uint64_t start_index;  /* of the entry that promoted it; 0 if none did */
-    uint64_t end_index;    /* of the entry that froze it after that; 0 if none did */
+    uint64_t base_step;      /* as in struct site; it follows a primary if this is above gate.promoted_step */
+    uint64_t adopted_step;   /* the last base_step at which its files were replaced */
+    uint32_t timeline;       /* that it follows */
+    uint64_t start_index;    /* of the entry that promoted it; 0 if none did */
+    uint64_t end_index;      /* of the entry that froze it after that; 0 if none did */
     struct base_id last_cut; /* the last recorded one that a queue group has passed */
     uint64_t recovery_id;    /* of a forced recovery that the site has not recorded yet; or 0 */
     struct stage stage;
@@ -77,12 +77,18 @@ struct slice site_machine_inner_state(struct slice state);
 
 /* Appends the state of the meta machine that has the cluster's definitions. */
 void site_machine_encode_definitions(struct site_machine *m, struct buf *out);
+/* Returns the manifest of a base copy with that state. It borrows from `state`, which must be empty. */
+struct manifest site_machine_manifest_of_definitions(struct site_machine *m, uint64_t index, uint64_t term,
+                                                     struct buf *state);
 /* Returns the history in that machine. */
 struct cut_history *site_machine_cuts(const struct site_machine *m);
 /* Checks that the copy can be restored from the state in a base copy's manifest. */
 int site_machine_check_definitions(const struct site_machine *m, struct slice state, struct err *err);
 /* Returns whether the whole manifest of the base copy `id` has arrived in the meta group. */
 bool site_machine_has_base(const struct site_machine *m, struct base_id id);
+
+/* Returns a digest of the queues or the definitions, without the state of the site. `f` may be NULL. */
+uint64_t site_machine_digest_data(struct site_machine *m, struct fiber *f);
 
 /* --- for machine.c --- */
 

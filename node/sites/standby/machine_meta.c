@@ -53,6 +53,17 @@ void site_machine_encode_definitions(struct site_machine *m, struct buf *out)
     meta_machine_encode_without_secret(m->copy.machine ? m->copy.machine : m->meta, out);
 }
 
+struct manifest site_machine_manifest_of_definitions(struct site_machine *m, uint64_t index, uint64_t term,
+                                                     struct buf *state)
+{
+    site_machine_encode_definitions(m, state);
+    return (struct manifest){.version = MANIFEST_VERSION_IDENTITIES,
+                             .index = index,
+                             .term = term,
+                             .next_segment = 1,
+                             .machine = buf_slice(state)};
+}
+
 struct cut_history *site_machine_cuts(const struct site_machine *m)
 {
     return meta_machine_cuts(m->copy.machine ? m->copy.machine : m->meta);

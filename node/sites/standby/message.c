@@ -53,7 +53,8 @@ struct draft message_begin_reply(const struct message *request)
 /* Bulk replies have a way of their own on peer connections, so that confirms and cuts do not wait behind them. */
 static uint64_t way_of(const struct head *head)
 {
-    bool is_bulk = head->type == MESSAGE_FETCH_REPLY || head->type == MESSAGE_READ_REPLY;
+    bool is_bulk = head->type == MESSAGE_FETCH_REPLY || head->type == MESSAGE_READ_REPLY ||
+                   head->type == MESSAGE_ARCHIVE_FETCH_REPLY;
     return (is_bulk ? UINT64_C(3) : UINT64_C(2)) << 32 | head->group;
 }
 
@@ -72,7 +73,7 @@ static void post(struct standby *s, struct part bytes, struct address via, uint6
     }
     uint8_t leader = broker_leader(b, head.flags & FLAG_TO_FIRST_SHARD ? 0 : head.group);
     /* During a change of leader, this node replies FETCH_LATER. A dropped fetch would delay all cuts until its timeout. */
-    if (!leader && head.type == MESSAGE_FETCH) leader = b->params.node;
+    if (!leader && (head.type == MESSAGE_FETCH || head.type == MESSAGE_ARCHIVE_FETCH)) leader = b->params.node;
     m->group = head.group;
     m->term = via.gateway ? via.gateway : head.to_node ? head.to_node : leader;
     m->a = via.gateway ? via.connection : 0;

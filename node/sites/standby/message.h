@@ -33,6 +33,10 @@ enum message_type {
     MESSAGE_REQUEST_REPLY,
     MESSAGE_RECOVERY,
     MESSAGE_RECOVERY_REPLY,
+    MESSAGE_ARCHIVE_FETCH,
+    MESSAGE_ARCHIVE_FETCH_REPLY,
+    MESSAGE_ARCHIVE_VIEW,
+    MESSAGE_ARCHIVE_VIEW_REPLY,
 };
 
 enum { CONNECTION_RESTORE = 2 /* stands for the program that reads a backup: standby_restore_watch() */ };
@@ -110,6 +114,7 @@ struct fetch_request {
     bool from_own_state;  /* If `index` is 0, it has the state with which the timeline began. Otherwise it is empty. */
     bool is_probe;        /* It only asks whether the log reaches back so far. */
     uint64_t fingerprint; /* of the entry `index`; 0: unknown */
+    bool is_for_archive;  /* not encoded */
 };
 void fetch_request_send(struct standby *s, uint32_t group, uint64_t token, const struct fetch_request *request);
 bool fetch_request_decode(struct fetch_request *request, struct part body);

@@ -43,6 +43,7 @@ static bool propose_marker(struct standby_group *g, struct marker *marker)
     struct buf entry = {0};
     if (!group_entries_are_paused(g->group, now_of(g->standby))) return false;
     marker->keep_index = g->keep_index;
+    marker->archived_index = g->archive.stored_index;
     site_entry_begin(&entry, SITE_ENTRY_MARKER);
     marker_encode(marker, &entry);
     return standby_submit(g, &entry);
@@ -75,7 +76,11 @@ void pause_marked(struct standby_group *g, const struct entry *e, const struct m
     if (keep_index > g->keep_index) g->keep_index = keep_index;
     g->pause.marker_cut = marker->cut;
     g->pause.marker_index = e->index;
-    if (marker->cut != g->pause.wanted_pin.cut) return;
+    if (marker->archived_index > g->archive.stored_index) g->archive.stored_index = marker->archived_index;
+    if (marker->cut != g->pause.wanted_pin.cut) {
+        archive_digest_at(g, e);
+        return;
+    }
     pin_begin(g, e, g->pause.wanted_pin);
     g->pause.wanted_pin = (struct base_id){0};
 }

@@ -78,13 +78,7 @@ static bool pin_definitions(struct standby_group *g, const struct entry *marker,
     struct pin *pin = free_pin(g);
     struct buf state = {0};
     if (!pin) return false;
-    site_machine_encode_definitions(&g->machine, &state);
-    struct manifest manifest = {.version = MANIFEST_VERSION_IDENTITIES,
-                                .index = marker->index,
-                                .term = marker->term,
-                                .next_segment = 1,
-                                .machine = buf_slice(&state)};
-    fill(g, pin, id, manifest);
+    fill(g, pin, id, site_machine_manifest_of_definitions(&g->machine, marker->index, marker->term, &state));
     buf_close(&state);
     return true;
 }

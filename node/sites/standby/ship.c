@@ -1,5 +1,5 @@
 /* The primary's side of following: a group's leader answers the standby's fetches from its log, and every replica keeps
- * the log that the standby still needs. The primary never waits for the standby. */
+ * the log that the standby still needs. The archive is a second reader. The primary never waits for either. */
 #include "base/hash.h"
 #include "node/sites/standby/standby_internal.h"
 
@@ -14,10 +14,11 @@ static bool is_source(const struct standby_group *g, const struct fetch_request 
 {
     const struct site *site = site_of(g->standby);
     const struct site_machine *m = &g->machine;
-    if (site->role != SITE_PRIMARY && site->role != SITE_DEMOTED) return false;
-    if (m->recovery_id || site->recovery.needs_timeline) return false;
-    if (request->site_id != site->partner || request->timeline != site->timeline || site_machine_follows(m))
-        return false;
+    bool serves_standby = (site->role == SITE_PRIMARY || site->role == SITE_DEMOTED) &&
+                          !site->recovery.needs_timeline && request->site_id == site->partner &&
+                          request->timeline == site->timeline;
+    if (request->is_for_archive ? !g->standby->archive.is_active : !serves_standby) return false;
+    if (m->recovery_id || site_machine_follows(m)) return false;
     if (m->gate.frozen && site->role != SITE_DEMOTED) return false;
     return !g->id || m->gate.is_untouched || m->gate.promoted_step == site->promoted_step;
 }
@@ -145,9 +146,15 @@ static bool add_entries(struct standby_group *g, uint64_t first, uint64_t end, s
     return true;
 }
 
-static void reply_batch(struct standby_group *g, const struct group_status *status)
+static void put_digest(const struct standby_group *g, uint64_t after, uint64_t last, struct buf *out)
 {
-    const struct fetch_request *request = &g->fetch.request;
+    bool is_within = after < g->archive.digest.index && g->archive.digest.index <= last;
+    archived_digest_encode(is_within ? g->archive.digest : (struct archived_digest){0}, out);
+}
+
+static void reply_batch(struct standby_group *g, const struct waiting_fetch *fetch, const struct group_status *status)
+{
+    const struct fetch_request *request = &fetch->request;
     const struct site_machine *m = &g->machine;
     struct buf records = {0}, begin = {0};
     uint64_t last = request->index, end = m->gate.frozen ? m->end_index : status->applied_index;
@@ -158,50 +165,68 @@ static void reply_batch(struct standby_group *g, const struct group_status *stat
     if (add_entries(g, first_wanted(g, request), end, &records, &last)) {
         uint64_t term = last == request->index ? request->term : log_entry_term(g->standby->params.log, g->id, last);
         if (m->gate.frozen && last >= end) add_final_marker(g, &records, last, term);
-        struct draft reply = message_begin_reply(&g->fetch.message);
+        struct draft reply = message_begin_reply(&fetch->message);
         buf_put_u8(&reply.bytes, FETCH_DONE);
+        if (request->is_for_archive) put_digest(g, request->index, last, &reply.bytes);
         buf_put_varint(&reply.bytes, request->index);
         buf_put_varint(&reply.bytes, last);
         buf_put_varint(&reply.bytes, term);
         buf_put_varint(&reply.bytes, last == request->index ? request->fingerprint : fingerprint_at(g, last));
         buf_put_slice(&reply.bytes, buf_slice(&records));
-        message_send(g->standby, g->fetch.message.from, &reply);
+        message_send(g->standby, fetch->message.from, &reply);
     } else {
-        reply_status(g, &g->fetch.message, FETCH_NEEDS_BASE);
+        reply_status(g, &fetch->message, FETCH_NEEDS_BASE);
     }
     buf_close(&records);
 }
 
 /* --- requests --- */
 
-void ship_request(struct standby_group *g, const struct message *m)
+/* Returns false if the request has been answered already. */
+static bool accept_fetch(struct standby_group *g, const struct message *m, struct fetch_request request,
+                         struct waiting_fetch *fetch)
 {
-    struct fetch_request request;
     struct group_status status;
-    if (!fetch_request_decode(&request, m->body)) return;
     bool leads = standby_leads(g, &status);
     enum fetch_status result = leads ? judge(g, &status, &request) : FETCH_LATER;
     if (result == FETCH_DONE ? has_other_entry(g, &request) : leads && has_lost_a_term(g, &status, &request))
         result = FETCH_DIVERGED;
     if (result != FETCH_DONE || request.is_probe) {
         reply_status(g, m, result);
-        return;
+        return false;
     }
+    *fetch = (struct waiting_fetch){true, *m, request, now_of(g->standby) + SHIP_WAIT_MS};
+    fetch->message.body = (struct part){0};
+    return true;
+}
+
+void ship_request(struct standby_group *g, const struct message *m)
+{
+    struct fetch_request request = {0};
+    if (!fetch_request_decode(&request, m->body) || !accept_fetch(g, m, request, &g->fetch)) return;
     if (request.index > g->keep_index) g->keep_index = request.index;
-    g->fetch = (struct waiting_fetch){true, *m, request, now_of(g->standby) + SHIP_WAIT_MS};
-    g->fetch.message.body = (struct part){0};
+}
+
+void ship_archive_request(struct standby_group *g, const struct message *m)
+{
+    struct reader r = reader_of(part_slice(m->body));
+    struct fetch_request request = {.index = reader_varint(&r), .is_for_archive = true};
+    request.term = reader_varint(&r);
+    request.fingerprint = reader_varint(&r);
+    uint64_t stored_index = reader_varint(&r);
+    if (r.failed || !accept_fetch(g, m, request, &g->archive.fetch)) return;
+    if (stored_index > g->archive.stored_index) g->archive.stored_index = stored_index;
 }
 
 /* The standby can use entries only up to a marker, so a fetch waits for one. That also makes the batches large. */
-static void answer_fetch(struct standby_group *g)
+static void answer_fetch(struct standby_group *g, struct waiting_fetch *fetch)
 {
-    struct waiting_fetch *fetch = &g->fetch;
     struct group_status status;
     enum fetch_status result = standby_leads(g, &status) ? judge(g, &status, &fetch->request) : FETCH_LATER;
     bool has_marker = g->machine.gate.frozen || g->pause.marker_index > fetch->request.index;
     if (result == FETCH_DONE && !has_marker && now_of(g->standby) < fetch->until_ms) return;
     fetch->is_open = false;
-    if (result == FETCH_DONE) reply_batch(g, &status);
+    if (result == FETCH_DONE) reply_batch(g, fetch, &status);
     else reply_status(g, &fetch->message, result);
 }
 
@@ -217,8 +242,21 @@ static void keep_log(struct standby_group *g)
     group_keep_log(g->group, is_wanted && site->has_standby && is_affordable ? index : 0);
 }
 
+/* The archive gives up first, so that an absent store does not cost the standby its log. */
+static void keep_log_for_archive(struct standby_group *g)
+{
+    const struct standby *s = g->standby;
+    uint64_t bytes_max = site_of(s)->has_standby ? s->params.wal_bytes / 2 : s->params.wal_bytes;
+    uint64_t index = g->archive.stored_index ? g->archive.stored_index : 1;
+    bool keeps = s->archive.is_active && !*s->params.saves_space && log_group_reach(s->params.log, g->id) <= bytes_max;
+    group_keep_log_for_archive(g->group, keeps ? index : 0);
+}
+
 void ship_turn(struct standby_group *g)
 {
     keep_log(g);
-    if (g->fetch.is_open) answer_fetch(g);
+    keep_log_for_archive(g);
+    if (g->fetch.is_open) answer_fetch(g, &g->fetch);
+    bool awaits_digest = archive_digest_turn(g) && now_of(g->standby) < g->archive.fetch.until_ms;
+    if (g->archive.fetch.is_open && !awaits_digest) answer_fetch(g, &g->archive.fetch);
 }

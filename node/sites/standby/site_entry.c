@@ -37,6 +37,7 @@ void marker_encode(const struct marker *marker, struct buf *out)
     buf_put_varint(out, marker->keep_index);
     buf_put_u8(out, marker->starts_standby);
     if (marker->is_recorded) buf_put_le32(out, marker->timeline);
+    if (marker->is_recorded && marker->archived_index) buf_put_varint(out, marker->archived_index);
 }
 
 void marker_decode(struct marker *marker, struct reader *r)
@@ -56,6 +57,7 @@ bool marker_of_entry(const struct entry *e, struct marker *marker)
     marker_decode(marker, &r);
     marker->is_recorded = reader_left(&r) != 0;
     if (marker->is_recorded) marker->timeline = reader_le32(&r);
+    if (reader_left(&r)) marker->archived_index = reader_varint(&r);
     return !r.failed && marker->cut;
 }
 

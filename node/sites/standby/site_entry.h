@@ -41,6 +41,7 @@ struct marker {
     bool starts_standby; /* A standby gets a base copy at this cut, and needs the log from here on. */
     bool is_recorded;    /* The group remembers the cut and its `timeline`. In entries only, from LEVEL_OF_VERSION_1. */
     uint32_t timeline;
+    uint64_t archived_index; /* With `is_recorded`: the archive has the log up to here; 0 if that is not known. */
 };
 void marker_encode(const struct marker *marker, struct buf *out);
 void marker_decode(struct marker *marker, struct reader *r);

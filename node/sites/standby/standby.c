@@ -56,6 +56,7 @@ void standby_leave_broker(struct standby *s)
     s->is_stopping = true;
     client_fail_all(s);
     coordinator_close(s);
+    archive_close(s);
     s->broker->take_for_standby = NULL;
     s->broker = NULL;
 }
@@ -137,6 +138,7 @@ void standby_detach(struct standby *s, uint32_t group)
     g->keep_index = g->adoption.index = 0;
     g->pause = (struct pause){0};
     g->fetch.is_open = false;
+    g->archive = (struct archive_source){0};
     if (!group) coordinator_close(s);
 }
 
@@ -257,7 +259,8 @@ static void deliver(struct standby *s, const struct message *m)
                      m->type == MESSAGE_FETCH_REPLY || m->type == MESSAGE_FETCH_ON || m->type == MESSAGE_READ ||
                      m->type == MESSAGE_READ_REPLY || m->type == MESSAGE_RECOVERY_REPLY;
     if (client_receive(s, m)) return;
-    if (for_group && s->groups[m->group]) deliver_to_group(s->groups[m->group], m);
+    if (m->type >= MESSAGE_ARCHIVE_FETCH) archive_receive(s, m);
+    else if (for_group && s->groups[m->group]) deliver_to_group(s->groups[m->group], m);
     else if (m->type == MESSAGE_VIEW_REPLY) view_receive(s, m);
     else if (!for_group) coordinator_receive(s, m);
 }
@@ -318,11 +321,12 @@ static void groups_turn(struct standby *s)
 static bool needs_timer(const struct standby *s)
 {
     const struct site *site = site_of(s);
-    return s->is_used || site->role != SITE_ALONE || site->pair || site->is_opening;
+    return s->is_used || s->archive.is_active || site->role != SITE_ALONE || site->pair || site->is_opening;
 }
 
 void standby_turn(struct standby *s)
 {
+    archive_watch(s);
     if (!standby_has_work(s) && now_of(s) < standby_deadline_ms(s)) return;
     s->has_news = s->is_used = false;
     s->seen_step = site_of(s)->step;
@@ -341,6 +345,7 @@ void standby_turn(struct standby *s)
     groups_turn(s);
     if (s->broker->params.shard == 0) {
         coordinator_turn(s);
+        archive_turn(s);
         s->is_used |= client_turn(s);
     }
     /* A group of a cluster that has been promoted may get its leader only later. */

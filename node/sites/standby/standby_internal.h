@@ -4,6 +4,8 @@
 
 #include "base/mem.h"
 #include "node/runtime/logger/logger.h"
+#include "node/sites/archive/series.h"
+#include "node/sites/standby/archive.h"
 #include "node/sites/standby/clock_readings.h"
 #include "node/sites/standby/machine.h"
 #include "node/sites/standby/message.h"
@@ -40,12 +42,20 @@ struct pause {
     struct base_id pinning;            /* whose checkpoint is being written */
 };
 
-/* A request of the standby that waits for the next marker (ship.c). */
+/* A request of the standby or the archive that waits for the next marker (ship.c). */
 struct waiting_fetch {
     bool is_open;
     struct message message; /* without its body */
     struct fetch_request request;
     uint64_t until_ms;
+};
+
+/* A replica's part in the archive (ship.c, archive_digest.c). */
+struct archive_source {
+    uint64_t stored_index; /* The store has the log up to here; 0: unknown. */
+    struct waiting_fetch fetch;
+    struct archived_digest digest; /* the last one */
+    uint64_t digesting_index, digest_began_ms, digest_at_ms;
 };
 
 /* A leader's work towards the state that the site has decided on (follow.c). */
@@ -110,6 +120,7 @@ struct standby_group {
     struct pause pause;
     struct pin pins[PINS_MAX];
     struct waiting_fetch fetch;
+    struct archive_source archive;
     struct { /* this leader's term and last index when the standby first named a higher term */
         uint64_t term, index;
     } outrun;
@@ -133,6 +144,20 @@ struct view {
     uint64_t copied_bytes, copy_bytes;
 };
 
+/* What a shard knows about the archive (archive.c). */
+struct archive_state {
+    uint64_t topology_index, config_hash; /* from which the next three follow */
+    json_t *config;
+    bool is_active, needs_heir;
+    /* shard 0 */
+    struct archive_io io;
+    struct archive_writer *writer; /* NULL unless this node is the coordinator */
+    json_t *status;                /* the writer's last answer */
+    uint64_t ask_at_ms, heard_ms;
+    bool is_fresh_known;
+    int64_t fresh_ms; /* The archive has the cluster's state of that time. If unknown: when it became active. */
+};
+
 struct coordinator;
 
 struct standby {
@@ -153,15 +178,16 @@ struct standby {
         uint64_t at_ms;                     /* when this shard saw it change */
         bool precedes_start, had_caught_up; /* It came from the stored log; that log was applied at the last turn. */
     } seen_release;
-    struct clock_readings readings; /* Those of the cut are from before this node's start. */
+    struct clock_readings readings;   /* Those of the cut are from before this node's start. */
     uint64_t start_wall_ms, start_ms; /* both clocks at the first turn */
+    struct archive_state archive;
     /* shard 0 */
     struct coordinator *coordinator; /* NULL unless this node leads the meta group */
     uint8_t noted_role;
     struct view view;
     uint64_t view_since_ms; /* when view_key() last changed */
     uint64_t view_ask_at_ms;
-    struct list calls;      /* client.c */
+    struct list calls; /* client.c */
     void (*wanted)(void *arg, const struct standby_wanted *w);
     void *wanted_arg;
 };
@@ -226,7 +252,20 @@ void pins_close(struct standby_group *g);
 
 /* ship.c */
 void ship_request(struct standby_group *g, const struct message *m);
+void ship_archive_request(struct standby_group *g, const struct message *m);
 void ship_turn(struct standby_group *g);
+
+/* archive.c and archive_writer.c */
+void archive_watch(struct standby *s); /* notices changes of the configuration, on every shard */
+void archive_turn(struct standby *s);
+void archive_receive(struct standby *s, const struct message *m);
+void archive_note_fresh(struct standby *s, int64_t time_ms);
+void archive_close(struct standby *s);
+void archive_writer_close(struct standby *s);
+
+/* archive_digest.c */
+void archive_digest_at(struct standby_group *g, const struct entry *marker); /* from within apply() */
+bool archive_digest_turn(struct standby_group *g); /* Returns whether a digest is being computed. */
 
 /* follow.c */
 bool follow_is_settled(const struct standby_group *g); /* The group has done all that the site's state asks of it. */
@@ -277,6 +316,7 @@ void view_receive(struct standby *s, const struct message *m);
 bool client_turn(struct standby *s);                             /* Returns whether calls are open. */
 bool client_receive(struct standby *s, const struct message *m); /* false: it answers no call */
 void client_want(struct standby *s, const struct message *m);
+void client_cancel(struct standby *s, const void *arg); /* The calls with this argument end without a callback. */
 void client_fail_all(struct standby *s);
 void request_encode(const struct standby_request *request, struct buf *out);
 bool request_decode(struct standby_request *request, struct part body);

@@ -184,6 +184,7 @@ void checks_applied(struct sim_node *n, uint32_t group, const struct entry *e)
     struct marker marker;
     if (!group) note_state(c, s, topology_site(node_topology(n)));
     if (!group) compare_definitions(c, n, &machine->copy);
+    if (s->run->archives) archives_applied(s->run->archives, n, group, e);
     if (record->applied_ms) return;
     record->applied_ms = s->run->now_ms;
     record->is_command = entry_version(e) != ENTRY_VERSION_SITE && machine->command_index == e->index;

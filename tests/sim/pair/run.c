@@ -12,6 +12,7 @@ enum {
     QUIET_CHECKS = 5,  /* a phase is over when it has looked finished so many times in a row */
     STALL_MS = 150000, /* longer than any retry of the broker */
     PHASE_MAX_MS = 1500000,
+    ARCHIVE_EVERY_SEEDS = 3,
 };
 
 void run_fail(struct run *r, const char *format, ...)
@@ -104,6 +105,7 @@ static struct run *create(const struct sim_options *options)
     r->wan = wan_create(r);
     r->checks = checks_create(r);
     r->backups = backups_create(r);
+    if (options->seed % ARCHIVE_EVERY_SEEDS == 0) r->archives = archives_create(r);
     r->pair_operator = pair_operator_create(r);
     return r;
 }
@@ -117,6 +119,7 @@ static void destroy(struct run *r)
     history_close(&r->clients.history);
     pair_operator_destroy(r->pair_operator);
     backups_destroy(r->backups);
+    if (r->archives) archives_destroy(r->archives);
     checks_destroy(r->checks);
     wan_destroy(r->wan);
     FOR_OPEN_SITES(s, r) cluster_close(&s->cluster);
@@ -141,6 +144,7 @@ static void tick(struct run *r)
     if (r->clients.phase != PHASE_SETUP || cluster_level(&r->clients) == LEVEL_NOW) clients_tick(&r->clients);
     pair_operator_tick(r->pair_operator);
     backups_tick(r->backups);
+    if (r->archives) archives_tick(r->archives);
     checks_tick(r->checks);
 }
 
@@ -159,6 +163,8 @@ static const char *unfinished(struct run *r, const struct sim_site **site)
     }
     if (!r->clients.history.healthy) return "a node of the serving site refuses clients";
     if (checks_standby_lags(r->checks)) return "the standby does not catch up";
+    reason = r->archives ? archives_unfinished(r->archives) : NULL;
+    if (reason) return reason;
     return r->clients.phase == PHASE_IDLE ? NULL : clients_unfinished(&r->clients);
 }
 
@@ -260,15 +266,16 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     checks_mark_primary(r->checks);
     finish_phase(r, PHASE_DRAIN);
     finish_phase(r, PHASE_READ);
+    if (!r->failed && r->archives) archives_check(r->archives, true);
     if (!r->failed) judge(r, &tally, &finding);
 
     bool passed = !r->failed;
     if (passed)
         snprintf(text, text_size,
                  "%u switchovers, %u failovers, %u base copies, %u backups, %u restores, %u forced recoveries, "
-                 "%u messages confirmed, %u excused",
+                 "%u restores from %u archived periods, %u messages confirmed, %u excused",
                  r->switchovers, r->failovers, r->base_copies, r->backup_count, r->restores, r->recoveries,
-                 tally.confirmed, tally.excused);
+                 r->archive_restores, r->archive_periods, tally.confirmed, tally.excused);
     else snprintf(text, text_size, "%s", r->finding);
     if (passed) fleet_summarize(r->clients.fleet, text, text_size);
     if (!passed) print_finding(r, &finding);

@@ -37,6 +37,8 @@ struct run {
     struct pair_operator *pair_operator;
     struct backups *backups;
     struct checks *checks;
+    struct archives *archives; /* NULL in the seeds without one */
+    unsigned archive_periods, archive_restores;
     unsigned switchovers, failovers, base_copies, backup_count, restores, recoveries;
     bool failed;
     char finding[512];
@@ -120,6 +122,15 @@ void backups_note_fork(struct backups *b, struct cut_time cut);
 /* Chooses the newest backup for a restore, and keeps no further ones. Returns NULL if there is none. */
 const struct site_base *backups_choose(struct backups *b, struct cut_time *cut);
 void backups_serve(struct backups *b, struct sim_node *gateway); /* answers the requests that arrive at that node */
+
+/* --- archives.c --- */
+struct archives *archives_create(struct run *r);
+void archives_destroy(struct archives *a); /* after the nodes */
+void archives_tick(struct archives *a);
+void archives_applied(struct archives *a, struct sim_node *n, uint32_t group, const struct entry *e);
+const char *archives_unfinished(struct archives *a); /* NULL if the archive is up to date */
+/* Restores the end of every period. The final check also restores random cuts, and verifies the periods. */
+void archives_check(struct archives *a, bool is_final);
 
 /* --- checks.c --- */
 struct checks *checks_create(struct run *r);

@@ -1,0 +1,111 @@
+/* Deletes whole series. A mark in trash/ first takes a series out of the catalogue, and stays until its last object is
+ * gone, so an interrupted deletion neither leaves a period with holes nor forgets an object. */
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "node/sites/archive/catalogue.h"
+
+/* Marks all that the moments of `s` from `keep_from_ms` on are replayed from. */
+static void keep(struct series *s, uint64_t keep_from_ms)
+{
+    for (; s && !s->is_needed; s = s->parent) {
+        s->is_needed = true;
+        if (s->base.id && s->base.wall_ms <= keep_from_ms) return;
+    }
+}
+
+/* The state at `keep_from_ms` comes from the newest base copy before that time, however old that is. */
+static void mark_needed(struct catalogue *c, const char *writing, uint64_t keep_from_ms)
+{
+    uint64_t base_ms = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct archived_cut *base = &c->series[i]->base;
+        if (base->id && base->wall_ms <= keep_from_ms && base->wall_ms > base_ms) base_ms = base->wall_ms;
+    }
+    keep(catalogue_find(c, writing), keep_from_ms);
+    for (size_t i = 0; i < c->count; i++) {
+        struct series *s = c->series[i];
+        bool is_recent = s->began_ms >= keep_from_ms || s->last.wall_ms >= keep_from_ms;
+        if (is_recent || (s->origin && s->last.wall_ms >= base_ms)) keep(s, keep_from_ms);
+    }
+}
+
+static struct archive_name name_in(const char *folder, const char *id, const char *end)
+{
+    struct archive_name name;
+    snprintf(name.text, sizeof name.text, "%s/%.*s%s", folder, SERIES_ID_DIGITS, id, end);
+    return name;
+}
+
+static int remove_all(struct archive_store *store, const char *prefix, struct err *err)
+{
+    struct name_list names = {0};
+    int code = archive_list_names(store, prefix, &names, err);
+    for (size_t i = 0; !code && i < names.count; i++) code = store->remove(store, names.items[i].text, err);
+    mem_free(names.items);
+    return code;
+}
+
+static int empty_trash(struct archive_store *store, struct err *err)
+{
+    struct name_list trash = {0};
+    int code = archive_list_names(store, "trash/", &trash, err);
+    for (size_t i = 0; !code && i < trash.count; i++) {
+        const char *id = trash.items[i].text + strlen("trash/");
+        if (strlen(id) != SERIES_ID_DIGITS) continue;
+        code = remove_all(store, name_in("index", id, "-").text, err);
+        if (!code) code = remove_all(store, name_in("data", id, "/").text, err);
+        if (!code) code = store->remove(store, trash.items[i].text, err);
+    }
+    mem_free(trash.items);
+    return code;
+}
+
+static int remove_outdated_indexes(struct archive_store *store, struct err *err)
+{
+    struct name_list names = {0};
+    int code = archive_list_names(store, "index/", &names, err);
+    for (size_t i = 0; !code && i + 1 < names.count; i++)
+        if (!strncmp(names.items[i].text, names.items[i + 1].text, strlen("index/") + SERIES_ID_DIGITS))
+            code = store->remove(store, names.items[i].text, err);
+    mem_free(names.items);
+    return code;
+}
+
+/* This spares every later reader the last batches of a writer that has gone. */
+static int complete_index(struct archive_store *store, const struct series *s, struct err *err)
+{
+    struct buf index = {0};
+    series_encode(s, &index);
+    int code = store->put(store, series_index_name(s).text, buf_slice(&index), err);
+    buf_close(&index);
+    return code;
+}
+
+static void forget_unneeded(struct catalogue *c)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < c->count; i++) {
+        if (c->series[i]->is_needed) c->series[kept++] = c->series[i];
+        else series_destroy(c->series[i]);
+    }
+    c->count = kept;
+    catalogue_link(c);
+}
+
+/* The outdated indexes go first, so that nothing is hidden in a bucket that forbids deletion. */
+int archive_sweep(struct archive_store *store, const char *writing, uint64_t keep_from_ms, struct catalogue *c,
+                  struct err *err)
+{
+    int code = catalogue_load(c, store, err);
+    if (!code) code = remove_outdated_indexes(store, err);
+    if (code) return code;
+    mark_needed(c, writing, keep_from_ms);
+    for (size_t i = c->count; !code && i-- > 0;) {
+        const struct series *s = c->series[i];
+        if (!s->is_needed) code = store->put(store, name_in("trash", s->id, "").text, slice_str("{}"), err);
+        else if (s->batches > s->indexed_batches && strcmp(s->id, writing) != 0) code = complete_index(store, s, err);
+    }
+    forget_unneeded(c);
+    return code ? code : empty_trash(store, err);
+}

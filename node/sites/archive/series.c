@@ -1,0 +1,255 @@
+#include "node/sites/archive/series.h"
+
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "base/utf8.h"
+#include "router/site.h"
+
+enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12 };
+
+/* --- JSON --- */
+
+uint64_t archive_number(const json_t *object, const char *key)
+{
+    return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+void archive_set_number(json_t *object, const char *key, uint64_t value)
+{
+    json_object_set_new(object, key, json_integer((json_int_t)value));
+}
+
+json_t *archive_string(struct slice text)
+{
+    struct buf clean = {0};
+    if (!text.size) return json_string("");
+    bool is_valid = utf8_is_valid(text) && !memchr(text.data, 0, text.size);
+    for (size_t i = 0; i < text.size; i++)
+        buf_put_u8(&clean, is_valid || (text.data[i] >= ' ' && text.data[i] <= '~') ? text.data[i] : '?');
+    json_t *string = json_stringn((const char *)clean.data, clean.size);
+    buf_close(&clean);
+    return string;
+}
+
+static int put_text(const char *text, size_t size, void *out)
+{
+    buf_put(out, text, size);
+    return 0;
+}
+
+void archive_put_json(struct buf *out, const json_t *json)
+{
+    int result = json_dump_callback(json, put_text, out, JSON_COMPACT);
+    CHECK(!result);
+}
+
+static uint64_t number_at(const json_t *array, size_t at)
+{
+    return (uint64_t)json_integer_value(json_array_get(array, at));
+}
+
+json_t *archived_cut_json(struct archived_cut cut)
+{
+    return json_pack("[IIII]", (json_int_t)cut.id, (json_int_t)cut.wall_ms, (json_int_t)cut.spares,
+                     (json_int_t)cut.timeline);
+}
+
+struct archived_cut archived_cut_of(const json_t *json)
+{
+    return (struct archived_cut){number_at(json, 0), number_at(json, 1), number_at(json, 2), number_at(json, 3)};
+}
+
+void archive_position_set(json_t *positions, uint32_t group, struct archive_position position)
+{
+    char key[GROUP_KEY_SIZE];
+    snprintf(key, sizeof key, "%u", group);
+    json_object_set_new(positions, key,
+                        json_pack("[IIIII]", (json_int_t)position.index, (json_int_t)position.term,
+                                  (json_int_t)position.fingerprint, (json_int_t)position.cut,
+                                  (json_int_t)position.cut_ms));
+}
+
+struct archive_position archive_position_of(const json_t *positions, uint32_t group)
+{
+    char key[GROUP_KEY_SIZE];
+    snprintf(key, sizeof key, "%u", group);
+    const json_t *p = json_object_get(positions, key);
+    return (struct archive_position){number_at(p, 0), number_at(p, 1), number_at(p, 2), number_at(p, 3),
+                                     number_at(p, 4)};
+}
+
+/* --- a series and its index --- */
+
+struct series *series_create(uint64_t wall_ms, uint64_t random)
+{
+    struct series *s = mem_zalloc(sizeof *s);
+    snprintf(s->id, sizeof s->id, "%012" PRIx64 "%016" PRIx64, wall_ms & UINT64_C(0xffffffffffff), random);
+    s->began_ms = wall_ms;
+    s->positions = json_object();
+    s->moments = json_array();
+    return s;
+}
+
+void series_continue(struct series *s, const struct series *parent)
+{
+    CHECK(!s->batches);
+    memcpy(s->parent_id, parent->id, sizeof s->parent_id);
+    s->parent_batches = parent->batches;
+    s->depth = parent->depth + 1;
+    s->last = parent->last;
+    s->copied_ms = parent->copied_ms;
+    s->copied_bytes = parent->copied_bytes;
+    s->logged_bytes = parent->logged_bytes;
+    json_object_update(s->positions, parent->positions);
+}
+
+void series_destroy(struct series *s)
+{
+    json_decref(s->positions);
+    json_decref(s->moments);
+    mem_free(s);
+}
+
+#define NUMBER(name) #name, offsetof(struct series, name)
+static const struct {
+    const char *key;
+    size_t offset;
+} numbers[] = {
+    {NUMBER(parent_batches)}, {NUMBER(depth)},        {NUMBER(began_ms)},     {NUMBER(home)},
+    {NUMBER(promoted_step)},  {NUMBER(recovery)},     {NUMBER(group_count)},  {NUMBER(spare_count)},
+    {NUMBER(inherited_cut)},  {NUMBER(batches)},      {NUMBER(is_closed)},    {NUMBER(base_pieces)},
+    {NUMBER(copied_ms)},      {NUMBER(copied_bytes)}, {NUMBER(logged_bytes)},
+};
+
+void series_encode(const struct series *s, struct buf *out)
+{
+    json_t *json = json_pack("{si ss ss so so so sO sO}", "format", ARCHIVE_FORMAT, "id", s->id, "parent", s->parent_id,
+                             "reason", archive_string(slice_str(s->reason)), "last", archived_cut_json(s->last), "base",
+                             archived_cut_json(s->base), "positions", s->positions, "moments", s->moments);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        uint64_t value;
+        memcpy(&value, (const char *)s + numbers[i].offset, sizeof value);
+        archive_set_number(json, numbers[i].key, value);
+    }
+    archive_put_json(out, json);
+    json_decref(json);
+}
+
+static bool read_text(const json_t *json, const char *key, char *out, size_t size)
+{
+    const char *text = json_string_value(json_object_get(json, key));
+    return text && (size_t)snprintf(out, size, "%s", text) < size;
+}
+
+static bool read_index(const json_t *json, struct series *s)
+{
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        uint64_t value = archive_number(json, numbers[i].key);
+        memcpy((char *)s + numbers[i].offset, &value, sizeof value);
+    }
+    s->indexed_batches = s->batches;
+    s->last = archived_cut_of(json_object_get(json, "last"));
+    s->base = archived_cut_of(json_object_get(json, "base"));
+    return read_text(json, "id", s->id, sizeof s->id) && strspn(s->id, "0123456789abcdef") == SERIES_ID_DIGITS &&
+           read_text(json, "parent", s->parent_id, sizeof s->parent_id) &&
+           read_text(json, "reason", s->reason, sizeof s->reason) &&
+           !json_object_update(s->positions, json_object_get(json, "positions")) &&
+           !json_array_extend(s->moments, json_object_get(json, "moments")) && s->group_count <= SITE_GROUPS_MAX &&
+           s->spare_count <= SPARES_MAX && s->group_count >= s->spare_count + 2;
+}
+
+int series_decode(struct slice bytes, struct series **s, struct err *err)
+{
+    json_t *json = json_of(bytes, NULL);
+    struct series *decoded = series_create(0, 0);
+    int code = 0;
+    if (archive_number(json, "format") > ARCHIVE_FORMAT)
+        code = (int)err_set(err, ERR_VERSION, "it was written by a newer version of Warren; install that version");
+    else if (!read_index(json, decoded)) code = (int)err_set(err, ERR_FORMAT, "it is not the index of an archive");
+    json_decref(json);
+    if (code) series_destroy(decoded);
+    else *s = decoded;
+    return code;
+}
+
+struct archive_name series_index_name(const struct series *s)
+{
+    struct archive_name name;
+    snprintf(name.text, sizeof name.text, "index/%s-%d-%010" PRIu64 "-%d", s->id, s->base.id != 0, s->batches,
+             s->is_closed != 0);
+    return name;
+}
+
+static struct archive_name data_name(const struct series *s, const char *kind, uint64_t number)
+{
+    struct archive_name name;
+    snprintf(name.text, sizeof name.text, "data/%s/%s-%010" PRIu64, s->id, kind, number);
+    return name;
+}
+
+struct archive_name series_batch_name(const struct series *s, uint64_t number)
+{
+    return data_name(s, "log", number);
+}
+
+struct archive_name series_piece_name(const struct series *s, uint64_t number)
+{
+    return data_name(s, "base", number);
+}
+
+/* --- batches --- */
+
+json_t *batch_head_create(void)
+{
+    return json_pack("{s[] s{} s[]}", "cuts", "positions", "moments");
+}
+
+/* The head comes last, so that the sections need not be moved. */
+void batch_finish(struct buf *batch, const json_t *head)
+{
+    size_t sections_size = batch->size;
+    archive_put_json(batch, head);
+    buf_put_le64(batch, sections_size);
+}
+
+json_t *batch_decode(struct slice batch, struct slice *sections)
+{
+    uint64_t size;
+    if (batch.size < sizeof size) return NULL;
+    batch.size -= sizeof size;
+    memcpy(&size, batch.data + batch.size, sizeof size);
+    if (size > batch.size) return NULL;
+    *sections = slice_of(batch.data, size);
+    return json_of(slice_of(batch.data + size, batch.size - size), NULL);
+}
+
+void series_add_batch(struct series *s, const json_t *head, uint64_t size)
+{
+    const json_t *cuts = json_object_get(head, "cuts");
+    s->batches++;
+    s->logged_bytes += size;
+    if (json_array_size(cuts)) s->last = archived_cut_of(json_array_get(cuts, json_array_size(cuts) - 1));
+    json_object_update(s->positions, json_object_get(head, "positions"));
+    json_array_extend(s->moments, json_object_get(head, "moments"));
+    while (json_array_size(s->moments) > SERIES_MOMENTS_MAX) json_array_remove(s->moments, 0);
+}
+
+void archived_digest_encode(struct archived_digest digest, struct buf *out)
+{
+    buf_put_varint(out, digest.index);
+    if (!digest.index) return;
+    buf_put_le64(out, digest.value);
+    buf_put_le64(out, digest.build);
+}
+
+struct archived_digest archived_digest_decode(struct reader *r)
+{
+    struct archived_digest digest = {.index = reader_varint(r)};
+    if (!digest.index) return digest;
+    digest.value = reader_le64(r);
+    digest.build = reader_le64(r);
+    return digest;
+}

@@ -1,0 +1,102 @@
+/* The objects of an archive (docs/internals/formats/archive.md).
+ *
+ * A series is a numbered sequence of batches of entries, and at most one base copy. Only the writer that drew its ID adds
+ * to it. It may continue another series, its parent.
+ *
+ * Pure; any thread. */
+#ifndef WARREN_NODE_ARCHIVE_SERIES_H
+#define WARREN_NODE_ARCHIVE_SERIES_H
+
+#include "base/reader.h"
+#include "router/json.h"
+
+enum {
+    ARCHIVE_FORMAT = 1,
+    SERIES_ID_DIGITS = 28,
+    SERIES_MOMENTS_MAX = 1000, /* The oldest ones are forgotten. */
+    ARCHIVE_NAME_SIZE = 80,
+};
+
+struct archive_name {
+    char text[ARCHIVE_NAME_SIZE];
+};
+
+/* A cut whose marker every group has. */
+struct archived_cut {
+    uint64_t id, wall_ms, spares, timeline;
+};
+
+/* How far a group's log is archived. */
+struct archive_position {
+    uint64_t index, term, fingerprint;
+    uint64_t cut, cut_ms; /* of its last marker */
+};
+
+struct series {
+    char id[SERIES_ID_DIGITS + 1];
+    char parent_id[SERIES_ID_DIGITS + 1]; /* empty: it begins with its base copy, for `reason` */
+    char reason[ERR_TEXT_SIZE];
+    uint64_t parent_batches, depth; /* It follows so many batches of the parent, and has so many ancestors. */
+    uint64_t began_ms;
+    uint64_t home, promoted_step, recovery; /* of the site, whose logs continue while these stay the same */
+    uint64_t group_count, spare_count;
+    uint64_t inherited_cut; /* the cluster's newest one when the series began */
+    uint64_t batches, is_closed;
+    struct archived_cut last, base; /* base.id is 0 unless the base copy is complete */
+    uint64_t base_pieces;
+    uint64_t copied_ms, copied_bytes, logged_bytes; /* the newest base copy of it or an ancestor, and batches since */
+    json_t *positions, *moments;
+
+    /* Set by the catalogue. */
+    struct series *parent, *first_child, *next_sibling;
+    struct series *origin; /* the oldest of it and its ancestors with a base copy; NULL: it cannot be restored */
+    uint64_t indexed_batches;
+    bool is_needed;
+};
+
+struct series *series_create(uint64_t wall_ms, uint64_t random);
+/* Makes a new series the continuation of `parent`. */
+void series_continue(struct series *s, const struct series *parent);
+void series_destroy(struct series *s);
+
+/* The index of a series. Decoding returns ERR_FORMAT or ERR_VERSION, or sets `s` to a new series. */
+void series_encode(const struct series *s, struct buf *out);
+int series_decode(struct slice bytes, struct series **s, struct err *err);
+
+/* Of two indexes of a series, the one with the higher name is newer. */
+struct archive_name series_index_name(const struct series *s);
+struct archive_name series_batch_name(const struct series *s, uint64_t number);
+struct archive_name series_piece_name(const struct series *s, uint64_t number);
+
+/* --- batches --- */
+
+/* Returns a new head with empty "cuts", "positions" and "moments". */
+json_t *batch_head_create(void);
+/* Completes a batch that has its sections. */
+void batch_finish(struct buf *batch, const json_t *head);
+/* Returns a new reference to the head and sets `sections`, or returns NULL if the batch is malformed. */
+json_t *batch_decode(struct slice batch, struct slice *sections);
+/* Records that the next batch is stored. */
+void series_add_batch(struct series *s, const json_t *head, uint64_t size);
+
+/* What precedes a group's entries in a section. */
+struct archived_digest {
+    uint64_t index; /* of the marker at which the group had this digest; 0: there is none */
+    uint64_t value, build;
+};
+void archived_digest_encode(struct archived_digest digest, struct buf *out);
+struct archived_digest archived_digest_decode(struct reader *r);
+
+/* --- JSON; what is absent reads as 0 --- */
+
+uint64_t archive_number(const json_t *object, const char *key);
+void archive_set_number(json_t *object, const char *key, uint64_t value);
+/* Returns a new string. If `text` is not UTF-8, or has a zero byte, only its printable ASCII characters are kept. */
+json_t *archive_string(struct slice text);
+void archive_put_json(struct buf *out, const json_t *json);
+json_t *archived_cut_json(struct archived_cut cut);
+struct archived_cut archived_cut_of(const json_t *json);
+void archive_position_set(json_t *positions, uint32_t group, struct archive_position position);
+struct archive_position archive_position_of(const json_t *positions, uint32_t group);
+
+#endif

@@ -1,0 +1,130 @@
+/* What the files that write the archive share (docs/internals/archive.md). The writer belongs to the coordinator. All that
+ * a successor needs is in the store. */
+#ifndef WARREN_NODE_STANDBY_ARCHIVE_WRITER_H
+#define WARREN_NODE_STANDBY_ARCHIVE_WRITER_H
+
+#include "base/map.h"
+#include "node/sites/archive/catalogue.h"
+#include "node/sites/standby/coordinator.h"
+
+enum { UPLOAD_READS = 8, OPEN_CUTS_MAX = 4096 };
+
+enum lane_task { LANE_IDLE, LANE_OPENS, LANE_PUTS, LANE_SWEEPS };
+
+/* One task at a time for the store. While it runs, the job owns all fields after `job`. */
+struct lane {
+    struct standby *standby; /* NULL: the lane frees itself when its job ends */
+    enum archive_lane kind;
+    bool is_running, has_ended;
+    uint64_t retry_at_ms;
+    unsigned failures;  /* in a row */
+    struct err failure; /* the last of them */
+
+    struct job job;
+    struct archive_io io;
+    json_t *config;
+    struct archive_store *store;
+    enum lane_task task;
+    struct archive_name name; /* of the object to put; in a sweep, the ID of the writer's series */
+    struct buf content;
+    uint64_t keep_from_ms;
+    struct catalogue catalogue;
+    struct err err;
+};
+
+struct tailed_group {
+    struct archive_position position; /* of what has been received */
+    uint64_t token, again_ms;
+};
+
+/* The entries on their way into the next batch. */
+struct tail {
+    struct tailed_group *groups; /* NULL until the positions are known */
+    struct buf sections;
+    json_t *head;
+    uint64_t last_cut; /* the newest complete one */
+    struct open_cut {
+        uint64_t id;
+        uint32_t markers;
+    } open_cuts[OPEN_CUTS_MAX];
+    size_t open_count;
+};
+
+/* A deleted queue has left the topology before its last entries are fetched. */
+struct queue_names {
+    struct map_u64 current, previous; /* by ID: a JSON object with "vhost" and "name" */
+    uint64_t last_id;
+    size_t count;
+};
+
+enum upload_stage { UPLOAD_NONE, UPLOAD_WANTED, UPLOAD_ASKED, UPLOAD_MANIFESTS, UPLOAD_FILES, UPLOAD_STORED };
+
+/* The base copy of the current series. */
+struct upload {
+    enum upload_stage stage;
+    struct site_base base;
+    struct buf manifest;         /* that is being read */
+    struct standby_range *files; /* `size` is that of the whole file, and `offset` what has been asked for */
+    size_t file_count, file_capacity, next_file;
+    uint32_t next_group;
+    struct upload_read {
+        struct archive_writer *writer; /* NULL: the slot is free */
+        struct standby_range range;
+    } reads[UPLOAD_READS];
+    unsigned open_reads;
+    struct buf piece;
+    uint64_t pieces, copied_bytes, copy_bytes, keep_at_ms;
+    struct err err;
+};
+
+struct archive_writer {
+    struct standby *standby;
+    uint64_t promoted_step, recovery; /* It is replaced when one of these changes. */
+    struct lane *lanes[ARCHIVE_LANES];
+    struct catalogue catalogue;
+    struct series *series; /* in the catalogue; NULL until that has been read */
+    bool needs_index, has_index;
+    json_t *stored_head; /* of the batch that is being stored */
+    uint64_t unindexed_bytes, batch_at_ms, index_at_ms, sweep_at_ms, base_at_ms;
+    uint64_t measured_cut; /* the last one from whose wall time the age was taken */
+    unsigned base_failures;
+    struct err base_failure;
+    struct err outage; /* the store's last failure since the archive was up to date */
+    struct err gap;    /* why the series cannot go on */
+    struct tail tail;
+    struct queue_names names;
+    struct upload upload;
+};
+
+/* archive_lane.c */
+struct lane *lane_create(struct standby *s, enum archive_lane kind);
+void lane_abandon(struct lane *lane);
+void lane_start(struct lane *lane, enum lane_task task);
+void lane_put(struct lane *lane, struct archive_name name, struct buf *content); /* takes over the bytes */
+/* Repeats a task that has failed. Returns a task once, when it has succeeded, and otherwise LANE_IDLE. */
+enum lane_task lane_turn(struct lane *lane);
+/* Returns a delay that doubles with each failure. */
+uint64_t archive_back_off_ms(unsigned failures, uint64_t max_ms);
+
+/* archive_tail.c */
+void tail_open(struct archive_writer *w); /* at the positions of the series */
+void tail_close(struct tail *tail);
+void tail_turn(struct archive_writer *w);
+void tail_receive(struct archive_writer *w, const struct message *m);
+bool tail_is_full(const struct tail *tail);
+
+/* archive_moments.c */
+void queue_names_update(struct queue_names *names, const struct topology *t);
+void queue_names_close(struct queue_names *names);
+/* Adds the purges and deletions in an ordinary entry to the next batch. */
+void moments_collect(struct archive_writer *w, uint32_t group, const struct entry *e);
+
+/* archive_upload.c */
+void upload_turn(struct archive_writer *w);
+void upload_close(struct archive_writer *w);
+
+/* archive_writer.c */
+void archive_writer_turn(struct standby *s); /* also starts and ends it */
+json_t *archive_writer_status(const struct archive_writer *w);
+
+#endif

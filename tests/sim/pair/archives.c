@@ -1,0 +1,267 @@
+/* Has the pair write an archive to a faulty store, and checks that a restore of a random cut has the digests that the
+ * live cluster had there. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "node/sites/replay/player.h"
+#include "node/sites/standby/archive.h"
+#include "replication/cluster/inline_executor.h"
+#include "tests/sim/pair/bucket.h"
+#include "tests/sim/pair/run.h"
+
+enum {
+    JOBS_MAX = 256,
+    CAUGHT_UP_MS = 3000,
+    OUTAGE_GAP_MS = 15000,
+    LATE_PUT_GAP_MS = 1500,
+    RESTORE_GAP_MS = 5000,
+    FINAL_RESTORES = 3,
+};
+
+struct live_cut {
+    uint64_t digests[SIM_GROUPS]; /* 0: the group has not applied the marker */
+};
+
+struct archives {
+    struct run *run;
+    struct random random;
+    struct bucket bucket;
+    struct delayed_job {
+        struct job *job;
+        uint64_t at_ms;
+        bool has_run;
+    } jobs[JOBS_MAX];
+    size_t job_count;
+    unsigned failure_percent;
+    uint64_t delay_ms, outage_ms, retention_ms, base_interval_ms;
+    uint64_t down_until_ms;
+    struct map_u64 cuts; /* struct live_cut, by ID */
+};
+
+struct archives *archives_create(struct run *r)
+{
+    struct archives *a = mem_zalloc(sizeof *a);
+    a->run = r;
+    a->random.state = r->options.seed;
+    bucket_init(&a->bucket, random_u64(&a->random));
+    a->bucket.forbids_deletion = random_percent(&a->random, 15);
+    a->failure_percent = (unsigned)DRAW(&a->random, 0, 2, 10);
+    a->delay_ms = (uint64_t)DRAW(&a->random, 2, 30, 400);
+    a->outage_ms = (uint64_t)DRAW(&a->random, 0, 2000, 10000);
+    a->retention_ms = (uint64_t)DRAW(&a->random, 10000, 864000000, 864000000);
+    a->base_interval_ms = (uint64_t)DRAW(&a->random, 0, 0, 6000);
+    return a;
+}
+
+void archives_destroy(struct archives *a)
+{
+    struct live_cut *cut;
+    uint64_t id;
+    for (size_t i = 0; i < a->job_count; i++) a->jobs[i].job->done(a->jobs[i].job);
+    for (size_t at = 0; (cut = map_u64_next(&a->cuts, &at, &id));) mem_free(cut);
+    map_u64_close(&a->cuts);
+    bucket_close(&a->bucket);
+    mem_free(a);
+}
+
+/* --- the store --- */
+
+static uint64_t draw_time_ms(struct archives *a)
+{
+    return a->run->now_ms + random_below(&a->random, a->delay_ms);
+}
+
+/* A job outlives its node, as a request that is on its way does. */
+static void submit(void *self, enum archive_lane lane, struct job *job)
+{
+    struct archives *a = self;
+    (void)lane;
+    CHECK(a->job_count < JOBS_MAX);
+    a->jobs[a->job_count++] = (struct delayed_job){job, draw_time_ms(a)};
+}
+
+static int open_store(void *self, const json_t *destination, struct archive_store **store, struct err *err)
+{
+    (void)destination, (void)err;
+    *store = &((struct archives *)self)->bucket.store;
+    return 0;
+}
+
+static void run_jobs(struct archives *a)
+{
+    const struct run *r = a->run;
+    if (!random_below(&a->random, OUTAGE_GAP_MS)) a->down_until_ms = r->now_ms + a->outage_ms;
+    if (!random_below(&a->random, LATE_PUT_GAP_MS)) bucket_finish_late_put(&a->bucket);
+    if (r->clients.phase == PHASE_LOAD)
+        a->bucket.failure_percent = r->now_ms < a->down_until_ms ? 100 : a->failure_percent;
+    for (size_t i = a->job_count; i-- > 0;) {
+        struct delayed_job due = a->jobs[i];
+        if (r->now_ms < due.at_ms) continue;
+        a->jobs[i] = due.has_run ? a->jobs[--a->job_count] : (struct delayed_job){due.job, draw_time_ms(a), true};
+        (due.has_run ? due.job->done : due.job->run)(due.job);
+    }
+    a->bucket.failure_percent = 0;
+}
+
+/* --- the live cluster --- */
+
+void archives_applied(struct archives *a, struct sim_node *n, uint32_t group, const struct entry *e)
+{
+    struct marker marker;
+    if (!marker_of_entry(e, &marker) || node_has_lost_state(n, group)) return;
+    struct live_cut *cut = map_u64_get(&a->cuts, marker.cut);
+    if (!cut) map_u64_set(&a->cuts, marker.cut, cut = mem_zalloc(sizeof *cut));
+    if (!cut->digests[group]) cut->digests[group] = site_machine_digest_data(n->groups[group].inner.self, NULL);
+}
+
+static void configure(struct archives *a, struct sim_node *n)
+{
+    const struct topology *t = node_topology(n);
+    struct broker *b = node_broker(n);
+    struct buf bytes = {0};
+    if (internal_state_find(t, ARCHIVE_CONFIG_ITEM) || topology_level(t) < LEVEL_NOW || broker_leader(b, 0) != n->id)
+        return;
+    json_t *destination = json_object();
+    char *text = archive_config_text(t, destination, a->retention_ms, a->base_interval_ms);
+    struct topology_command command = internal_state_command(ARCHIVE_CONFIG_ITEM, text);
+    topology_command_encode(&bytes, &command);
+    command_topology_encode(host_system_writer(b->hosts[0]), buf_slice(&bytes));
+    buf_close(&bytes);
+    free(text);
+    json_decref(destination);
+}
+
+const char *archives_unfinished(struct archives *a)
+{
+    const struct sim_site *s = a->run->serving;
+    for (uint8_t node = 1; node <= s->cluster.w->node_count; node++) {
+        const struct sim_node *n = s->cluster.w->nodes[node];
+        if (!node_alive(n)) continue;
+        json_t *status = standby_archive_status(node_standby(n));
+        bool is_settled = slice_is(json_text(status, "state"), s->id == RESTORED_SITE ? "inherited" : "running") &&
+                          archive_number(status, "age_ms") < CAUGHT_UP_MS;
+        json_decref(status);
+        if (!is_settled) return "the archive does not catch up";
+    }
+    return NULL;
+}
+
+/* --- restores --- */
+
+static void ignore_change(void *arg, uint64_t index, struct slice command)
+{
+    (void)arg, (void)index, (void)command;
+}
+
+/* Opens a group of the backup folder anew. Returns 0 if that fails. */
+static uint64_t digest_folder(const struct replay_options *o, const struct series *shape, uint32_t group)
+{
+    struct executor executor = inline_executor();
+    struct replay_path path = folder_path(&(struct player){.options = o}, group, NULL);
+    struct store_params params = {
+        .fs = o->fs, .executor = &executor, .read_executor = &executor, .directory = path.text};
+    struct store_manifest manifest;
+    struct store *store;
+    struct site_machine m = {0};
+    if (store_open(&store, &params, &(struct err){0})) return 0;
+    store_close_counts(store);
+    store_manifest(store, &manifest);
+    m.topology = topology_create_with_spare((uint32_t)(shape->group_count - 1 - shape->spare_count),
+                                            (uint32_t)shape->spare_count);
+    m.meta = meta_machine_create(m.topology, ignore_change, NULL);
+    m.queues = group ? queue_machine_create(group, store) : NULL;
+    if (group) queue_machine_set_bounds(m.queues, o->bounds);
+    m.inner = group ? queue_machine_as_machine(m.queues) : meta_machine_as_machine(m.meta);
+    bool is_restored = !m.inner.ops->restore(m.inner.self, manifest.machine, &(struct err){0});
+    uint64_t digest = is_restored ? site_machine_digest_data(&m, NULL) : 0;
+    if (group) queue_machine_destroy(m.queues);
+    meta_machine_destroy(m.meta);
+    topology_destroy(m.topology);
+    store_close(store);
+    return digest;
+}
+
+static void compare(struct archives *a, const struct replay_options *o, const struct series *end, const json_t *result)
+{
+    uint64_t id = strtoull(json_string_value(json_object_get(result, "cut")), NULL, 10);
+    const struct live_cut *live = map_u64_get(&a->cuts, id);
+    if (!live || id > o->cut || (o->cut == end->last.id && id != o->cut))
+        run_fail(a->run, "a restore of cut %" PRIu64 " from the archive ends at cut %" PRIu64, o->cut, id);
+    for (uint32_t group = 0; live && group < end->group_count; group++)
+        if (live->digests[group] && live->digests[group] != digest_folder(o, end, group))
+            run_fail(a->run, "at cut %" PRIu64 ", the archive has another state of group %u than the cluster had", id,
+                     group);
+    a->run->archive_restores++;
+}
+
+static uint64_t draw_cut(struct archives *a, const struct series *end)
+{
+    uint64_t drawn = 0;
+    uint64_t id;
+    for (size_t at = 0, count = 0; map_u64_next(&a->cuts, &at, &id);)
+        if (id >= end->origin->base.id && id <= end->last.id && !random_below(&a->random, ++count)) drawn = id;
+    return drawn;
+}
+
+/* The cluster does not verify the files that it reads for a base copy. */
+static bool is_excused(struct run *r, const struct err *err)
+{
+    FOR_OPEN_SITES(s, r)
+    if (s->cluster.plan.faults[FAULT_BIT_FLIP] && strstr(err->text, "the base copy") == err->text)
+        return err->code == ERR_CORRUPT;
+    return false;
+}
+
+/* Without a cut, it verifies the period. */
+static void replay(struct archives *a, const struct series *end, uint64_t cut)
+{
+    struct disk *disk = disk_create();
+    struct replay_options o = {&a->bucket.store,
+                               disk_fs(disk),
+                               "/restored",
+                               random_u64(&a->random),
+                               end->id,
+                               .cut = cut,
+                               .bounds = &a->run->sites[0].cluster.queue_bounds};
+    json_t *result = NULL;
+    struct err err;
+    int code = (cut ? archive_restore : archive_verify)(&o, &result, &err);
+    if (code && !is_excused(a->run, &err)) run_fail(a->run, "the archive cannot be replayed: %s", err.text);
+    if (!code && cut) compare(a, &o, end, result);
+    json_decref(result);
+    disk_destroy(disk);
+}
+
+void archives_check(struct archives *a, bool is_final)
+{
+    struct catalogue c = {0};
+    int code = catalogue_load(&c, &a->bucket.store, &(struct err){0});
+    CHECK(!code);
+    if (*a->bucket.overwritten.text) run_fail(a->run, "the object %s was overwritten", a->bucket.overwritten.text);
+    for (size_t i = 0; i < c.count; i++) {
+        const struct series *end = c.series[i];
+        if (!series_ends_period(end)) continue;
+        replay(a, end, end->last.id);
+        if (!is_final) continue;
+        for (unsigned n = 0; n < FINAL_RESTORES; n++) replay(a, end, draw_cut(a, end));
+        replay(a, end, 0);
+        a->run->archive_periods++;
+    }
+    if (is_final && !a->run->archive_periods) run_fail(a->run, "the archive has no period");
+    catalogue_close(&c);
+}
+
+void archives_tick(struct archives *a)
+{
+    struct run *r = a->run;
+    run_jobs(a);
+    if (r->clients.phase == PHASE_LOAD && !random_below(&a->random, RESTORE_GAP_MS)) archives_check(a, false);
+    if (r->now_ms % CHECK_MS) return;
+    FOR_OPEN_SITES(s, r)
+    for (uint8_t node = 1; node <= s->cluster.w->node_count; node++) {
+        struct sim_node *n = s->cluster.w->nodes[node];
+        if (!node_alive(n)) continue;
+        standby_archive_connect(node_standby(n), (struct archive_io){a, submit, open_store});
+        if (s == r->serving && r->clients.phase == PHASE_SETUP) configure(a, n);
+    }
+}
