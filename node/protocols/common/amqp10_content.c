@@ -1,8 +1,10 @@
 #include "node/protocols/common/amqp10_content.h"
 
 #include "node/protocols/amqp10/codec/annotate.h"
+#include "node/protocols/amqp10/codec/content_internal.h"
 #include "node/protocols/amqp10/codec/envelope.h"
 #include "node/protocols/amqp10/codec/received.h"
+#include "node/queue/message/table.h"
 
 /* Converts the annotations to the items of an AMQP 1.0 map. */
 static void put_items(struct buf *items, struct slice annotations)
@@ -37,6 +39,38 @@ void content_keep_bare_message(struct content *content, const struct log_message
     buf_clear(envelope);
     amqp10_envelope_put(envelope, &m);
     content->envelope = buf_slice(envelope);
+}
+
+/* The body of a JMS text message can also be null. */
+static bool read_text(struct slice body, struct slice headers, const char *which, struct slice *text)
+{
+    enum { JMS_TEXT_MESSAGE = 5 };
+    struct reader r = reader_of(body);
+    struct amqp10_value v;
+    int64_t type;
+    bool is_jms = amqp_table_find_integer(headers, "x-opt-jms-msg-type", &type) && type == JMS_TEXT_MESSAGE;
+    if (strcmp(which, "all") != 0 && (!is_jms || strcmp(which, "jms") != 0)) return false;
+    if (!amqp10_next(&r, &v) || reader_left(&r) || amqp10_section_of(&v) != AMQP10_ONE_VALUE) return false;
+    *text = v.type == AMQP10_STRING ? v.bytes : slice_str("");
+    return v.type == AMQP10_STRING || (is_jms && v.type == AMQP10_NULL);
+}
+
+bool content_unwrap_text(struct content *content, const char *which, struct buf *properties)
+{
+    struct amqp_properties p;
+    struct slice text;
+    struct reader flags = reader_of(content->properties);
+    if (!(reader_be16(&flags) & AMQP_HAS_TYPE) || amqp_properties_decode(content->properties, &p)) return false;
+    if (!slice_is(p.type, ENCODED_BODY_TYPE) || !read_text(content->body, p.headers, which ? which : "jms", &text))
+        return false;
+    if (!p.content_type.size) p.content_type = slice_str("text/plain;charset=utf-8");
+    p.flags = (p.flags & ~AMQP_HAS_TYPE) | AMQP_HAS_CONTENT_TYPE;
+    buf_clear(properties);
+    amqp_properties_encode(properties, &p);
+    content->properties = buf_slice(properties);
+    content->body = text;
+    content->envelope = (struct slice){0};
+    return true;
 }
 
 static bool has_same_user(const struct amqp_properties_brief *a, const struct amqp_properties_brief *b)

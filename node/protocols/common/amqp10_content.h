@@ -17,6 +17,10 @@ bool content_annotate(struct content *content, struct slice annotations, struct 
 /* Gives `content`, which log_message_read() has made of `message`, an envelope if it would lose anything without one. */
 void content_keep_bare_message(struct content *content, const struct log_message *message, struct buf *envelope);
 
+/* Unwraps a body that is one AMQP 1.0 string, for a consumer without AMQP's types. `which` is session_settings.text_bodies.
+ * The content loses its envelope, and has a content type afterwards. Returns false if it has changed nothing. */
+bool content_unwrap_text(struct content *content, const char *which, struct buf *properties);
+
 /* Checks an envelope that comes from outside. With the body it must make a valid message, whose user-id is the one in
  * the properties. */
 bool content_envelope_is_valid(const struct content *content);

@@ -32,7 +32,8 @@ void stream_reader_begin(struct stream_reader *r, const struct backend_reply *re
 void stream_reader_receive(struct stream_reader *r, struct part range)
 {
     struct run_piece opened;
-    if (r->range.lines) return;
+    if (r->browser) queue_browser_receive(r->browser, range);
+    if (r->browser || r->range.lines) return;
     r->has_requested = false;
     if (!run_piece_open(range, &opened)) return;
     r->range = opened;
@@ -51,6 +52,8 @@ static void free_range(struct stream_reader *r)
 void stream_reader_close(struct stream_reader *r)
 {
     free_range(r);
+    queue_browser_destroy(r->browser);
+    r->browser = NULL;
     r->has_begun = r->has_requested = r->is_in_batch = r->has_stopped = false;
 }
 

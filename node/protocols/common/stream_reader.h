@@ -8,9 +8,11 @@
 #include "node/access/rules/publish.h"
 #include "node/protocols/common/log_filter.h"
 #include "node/protocols/common/log_line.h"
+#include "node/protocols/common/queue_browser.h"
 
 struct stream_reader {
     const struct publisher *publisher; /* It has the channel. */
+    struct queue_browser *browser; /* Set by an owner that reads a queue through it, in place of a stream. */
     struct log_filter filter;          /* Set by the owner, which keeps the bytes that it borrows. */
     struct run_piece range;            /* It holds a reference. Without lines, there is none. */
     struct log_line_reader batch;

@@ -32,7 +32,7 @@ static void settle(struct stomp_session *s, struct unacked_entry *e, uint8_t out
 {
     struct stomp_subscription *sub = e->owner;
     sub->unacked_count--;
-    if (!e->group && outcome == SETTLE_ACK)
+    if (!e->group && outcome == SETTLE_ACK && !sub->reader->browser)
         s->backend->count_reads(s->backend->self, sub->queue, &(struct backend_reads){.ack = 1});
     deliveries_finish(&s->deliveries, e, outcome);
 }

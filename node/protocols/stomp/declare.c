@@ -51,6 +51,8 @@ enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_fr
     struct queue_request request = {.name = name};
     buf_clear(&s->table);
     put_arguments(&s->table, f);
+    if (kind != STOMP_TO_QUEUE)
+        client_selector_put(&s->table, SUBSCRIPTION_SELECTOR_ARGUMENT, client_selector_of(stomp_header(f, "selector")));
     read_flags(f, kind, &request);
     bool described = s->table.size || stomp_header(f, "durable").data || stomp_header(f, "auto-delete").data ||
                      stomp_header(f, "exclusive").data;

@@ -1,4 +1,5 @@
 /* The MESSAGE frame. */
+#include "node/protocols/common/amqp10_content.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session_internal.h"
 
@@ -27,7 +28,10 @@ static void put_message_id(struct stomp_session *s, const char *prefix, const st
 void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
 {
     struct buf *out = &s->conn.output;
-    struct slice id = stomp_subscription_id(sub), properties = d->content.properties;
+    struct slice id = stomp_subscription_id(sub);
+    struct content content = d->content;
+    struct buf unwrapped = {0};
+    content_unwrap_text(&content, s->principal.settings->text_bodies, &unwrapped);
     size_t start = out->size;
     s->acks.last_number++;
     stomp_put(out, "MESSAGE\n");
@@ -36,11 +40,27 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     put_message_id(s, "message-id:", sub);
     stomp_put(out, d->redelivered ? "redelivered:true\n" : "redelivered:false\n");
     if (s->version == STOMP_1_2 && sub->ack_mode != STOMP_ACK_AUTO) put_message_id(s, "ack:", sub);
-    if (sub->reader) stomp_headers_put(out, properties, "x-stream-offset", d->place);
-    else stomp_headers_put(out, properties, d->redelivered ? "x-delivery-count" : NULL, d->delivery_count);
-    stomp_put_body(out, d->content.body);
+    if (sub->reader && !sub->reader->browser) stomp_headers_put(out, content.properties, "x-stream-offset", d->place);
+    else stomp_headers_put(out, content.properties, d->redelivered ? "x-delivery-count" : NULL, d->delivery_count);
+    stomp_put_body(out, content.body);
+    if (unwrapped.data) buf_close(&unwrapped);
     conn_emit(&s->conn, start);
     conn_delivered(&s->conn);
     deliveries_count(&s->deliveries, d, sub->queue, sub->counts, sub->ack_mode == STOMP_ACK_AUTO);
     stomp_acks_track(s, sub, d);
+}
+
+void stomp_send_browser_end(struct stomp_session *s, const struct stomp_subscription *sub)
+{
+    struct buf *out = &s->conn.output;
+    struct slice id = stomp_subscription_id(sub);
+    size_t start = out->size;
+    s->acks.forgotten = ++s->acks.last_number; /* The client may acknowledge it or not. */
+    stomp_put(out, "MESSAGE\nbrowser:end\n");
+    if (id.data) stomp_put_header(out, slice_str("subscription"), id);
+    stomp_destination_put(out, s->settings->topic_exchange, slice_str(""), buf_slice(&sub->queue_name));
+    put_message_id(s, "message-id:", sub);
+    if (s->version == STOMP_1_2 && sub->ack_mode != STOMP_ACK_AUTO) put_message_id(s, "ack:", sub);
+    stomp_put_body(out, slice_str(""));
+    conn_emit(&s->conn, start);
 }

@@ -1,4 +1,4 @@
-/* Subscriptions to streams. */
+/* Subscriptions to streams, and queue browsers. */
 #include "node/access/rules/log_offset.h"
 #include "node/protocols/stomp/session_internal.h"
 
@@ -11,6 +11,8 @@ enum rule_result stomp_reader_check(struct stomp_session *s, const struct stomp_
     const char *key;
     char reason[LOG_FILTER_WHY_MAX];
     bool no_ack = consumer->ack_mode == STOMP_ACK_AUTO;
+    if (amqp_table_find(consumer->arguments, SELECTOR_ARGUMENT, &offset))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "a stream does not support the header 'selector'");
     if (stream_reader_check_prefetch(&s->principal, name, consumer->prefetch, no_ack, refusal) != RULE_DONE)
         return RULE_REFUSED;
     if (!log_filter_read(consumer->arguments, &filter, &key, reason))
@@ -37,6 +39,15 @@ void stomp_reader_open(struct stomp_session *s, struct stomp_subscription *sub, 
     stream_reader_open(sub->reader, &s->publisher, *position);
 }
 
+void stomp_browser_open(struct stomp_session *s, struct stomp_subscription *sub, struct queue_browser *browser)
+{
+    sub->reader = mem_zalloc(sizeof *sub->reader);
+    sub->reader->browser = browser;
+    list_append(&s->readers, &sub->reading);
+    deliveries_flush(&s->deliveries);
+    queue_browser_start(browser, sub->id);
+}
+
 void stomp_reader_close(struct stomp_subscription *sub)
 {
     if (!sub->reader) return;
@@ -58,7 +69,6 @@ static void deliver(struct stomp_session *s, struct stomp_subscription *sub)
     struct session_delivery d = {.consumer = sub->id};
     struct backend_reads reads = {0};
     struct log_message m;
-    if (!s->channel || s->cancelled || sub->state != STOMP_ATTACHED) return;
     while (sub->unacked_count < sub->prefetch && conn_wants_deliveries(&s->conn.session) &&
            stream_reader_next(sub->reader, buf_slice(&sub->queue_name), &m, &d.content)) {
         d.place = m.offset;
@@ -68,7 +78,21 @@ static void deliver(struct stomp_session *s, struct stomp_subscription *sub)
     if (reads.deliver) s->backend->count_reads(s->backend->self, sub->queue, &reads);
 }
 
+static void browse(struct stomp_session *s, struct stomp_subscription *sub)
+{
+    struct session_delivery d;
+    size_t limit = sub->prefetch ? sub->prefetch : DELIVERIES_UNBOUNDED_MAX;
+    while (sub->unacked_count < limit && conn_wants_deliveries(&s->conn.session) && queue_browser_next(sub->reader->browser, &d))
+        stomp_send_message(s, sub, &d);
+    if (sub->has_browsed_all || !queue_browser_has_ended(sub->reader->browser)) return;
+    sub->has_browsed_all = true;
+    stomp_send_browser_end(s, sub);
+}
+
 void stomp_readers_deliver(struct stomp_session *s)
 {
-    LIST_FOR(&s->readers, link) deliver(s, LIST_ITEM(link, struct stomp_subscription, reading));
+    LIST_FOR(&s->readers, link) {
+        struct stomp_subscription *sub = LIST_ITEM(link, struct stomp_subscription, reading);
+        if (s->channel && !s->cancelled && sub->state == STOMP_ATTACHED) (sub->reader->browser ? browse : deliver)(s, sub);
+    }
 }

@@ -11,6 +11,7 @@
 #include "base/split.h"
 #include "node/access/rules/declare.h"
 #include "node/access/rules/publish.h"
+#include "node/protocols/common/client_selector.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/stream_reader.h"
@@ -64,7 +65,8 @@ struct stomp_subscription {
     uint16_t prefetch, counts;
     uint64_t settled_up_to; /* It has no unacknowledged delivery up to this number. */
     size_t unacked_count;
-    struct stream_reader *reader; /* NULL unless the queue is a stream. */
+    struct stream_reader *reader; /* NULL unless the queue is a stream, or is being browsed. */
+    bool has_browsed_all; /* The client has been told so. */
     struct list reading;          /* With a reader, in the session's `readers`. */
 };
 
@@ -226,6 +228,8 @@ struct stomp_tag {
 
 /* What a client asks of a subscription. `arguments` is a field table. */
 struct stomp_consumer {
+    struct slice selector;
+    bool browses;
     struct stomp_tag tag;
     struct slice arguments;
     struct slice exchange, binding_key; /* Empty unless the destination is a topic or an exchange. */
@@ -289,6 +293,10 @@ void stomp_reader_open(struct stomp_session *s, struct stomp_subscription *sub, 
 void stomp_reader_close(struct stomp_subscription *sub);
 /* Delivers from all streams as far as prefetch and output allow. */
 void stomp_readers_deliver(struct stomp_session *s);
+/* Makes the subscription read through `browser`, which it takes over. The backend replies. */
+void stomp_browser_open(struct stomp_session *s, struct stomp_subscription *sub, struct queue_browser *browser);
+/* Sends the empty MESSAGE that ends a browse, as ActiveMQ does. */
+void stomp_send_browser_end(struct stomp_session *s, const struct stomp_subscription *sub);
 void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next);
 
 /* --- transaction.c --- */

@@ -38,15 +38,15 @@ static bool read_ack_mode(struct stomp_session *s, const struct stomp_frame *f, 
     return false;
 }
 
-/* With these headers, a client expects fewer messages, or expects them to stay in their queue. */
+/* With these headers, a client expects fewer messages. */
 static bool check_unsupported(struct stomp_session *s, const struct stomp_frame *f)
 {
     static const struct {
         const char *name;
         bool is_flag;
     } headers[] = {
-        {"selector", false},           {"x-filter", false}, {"x-message-group", false}, {"x-replay-from", false},
-        {"x-stream-reference", false}, {"no-local", true},  {"activemq.noLocal", true}, {"browser", true}};
+        {"x-filter", false}, {"x-message-group", false}, {"x-replay-from", false},
+        {"x-stream-reference", false}, {"no-local", true},  {"activemq.noLocal", true}};
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
         const char *name = headers[i].name;
         if (headers[i].is_flag ? !stomp_header_bool(f, name, false) : !stomp_header(f, name).size) continue;
@@ -77,17 +77,37 @@ static void put_stream_arguments(struct buf *table, const struct stomp_frame *f)
     amqp_table_put_bool(table, "x-stream-match-unfiltered", stomp_header_bool(f, "x-stream-match-unfiltered", false));
 }
 
+/* Returns true for the destinations whose subscriptions have a queue of their own. */
+static bool is_bound(uint8_t kind)
+{
+    return kind == STOMP_TO_TOPIC || kind == STOMP_TO_EXCHANGE;
+}
+
+static bool read_selection(struct stomp_session *s, const struct stomp_frame *f, struct stomp_consumer *consumer)
+{
+    struct refusal refusal;
+    consumer->selector = client_selector_of(stomp_header(f, "selector"));
+    consumer->browses = stomp_header_bool(f, "browser", false);
+    if (consumer->browses && is_bound(consumer->kind))
+        stomp_reject(s, "Invalid header", NULL, "'browser' needs a queue as its destination.\n");
+    else if (!s->request.step && client_selector_parse(&s->principal, consumer->selector, NULL, &refusal) != RULE_DONE)
+        stomp_reject(s, "Invalid header", NULL, "%s\n", refusal_reason(&refusal));
+    else return true;
+    return false;
+}
+
 /* The consumer's arguments borrow from `s->table`. */
 static bool read_consumer(struct stomp_session *s, const struct stomp_frame *f, struct stomp_consumer *consumer)
 {
     int64_t prefetch, priority;
-    if (!read_tag(s, f, &consumer->tag) || !check_unsupported(s, f) || !read_ack_mode(s, f, &consumer->ack_mode) ||
+    if (!read_tag(s, f, &consumer->tag) || !check_unsupported(s, f) || !read_selection(s, f, consumer) || !read_ack_mode(s, f, &consumer->ack_mode) ||
         !read_number(s, f, "prefetch-count", 0, UINT16_MAX, &prefetch) ||
         !read_number(s, f, "x-priority", INT32_MIN, INT32_MAX, &priority))
         return false;
     buf_clear(&s->table);
     if (priority) amqp_table_put_integer(&s->table, "x-priority", priority);
     put_stream_arguments(&s->table, f);
+    if (!is_bound(consumer->kind)) client_selector_put(&s->table, SELECTOR_ARGUMENT, consumer->selector);
     consumer->prefetch = (uint16_t)prefetch;
     consumer->arguments = buf_slice(&s->table);
     return true;
@@ -95,13 +115,7 @@ static bool read_consumer(struct stomp_session *s, const struct stomp_frame *f, 
 
 /* --- SUBSCRIBE --- */
 
-enum { NAME_QUEUE, CHECK_BINDING, DECLARE_QUEUE, BIND_QUEUE, ATTACH, SUBSCRIBED };
-
-/* Returns true for the destinations whose subscriptions have a queue of their own. */
-static bool is_bound(uint8_t kind)
-{
-    return kind == STOMP_TO_TOPIC || kind == STOMP_TO_EXCHANGE;
-}
+enum { NAME_QUEUE, CHECK_BINDING, REPLACE_QUEUE, DECLARE_QUEUE, BIND_QUEUE, ATTACH, SUBSCRIBED };
 
 static enum stomp_progress name_queue(struct stomp_session *s, const struct stomp_frame *f,
                                       const struct stomp_destination *d)
@@ -133,10 +147,29 @@ static enum stomp_progress check_binding(struct stomp_session *s, const struct b
     return stomp_follow(s, result, &refusal);
 }
 
-static enum stomp_progress bind_queue(struct stomp_session *s, const struct binding *binding)
+/* Another selector replaces a durable subscription that has no consumer. A queue that the client has named may have other
+ * uses, so it is never deleted. */
+static enum stomp_progress replace_queue(struct stomp_session *s, const struct stomp_frame *f, struct slice selector)
+{
+    struct principal *p = &s->principal;
+    struct declare_plan plan;
+    struct refusal refusal;
+    if (access_when_current(p, RULE_DONE) == RULE_WAIT) return stomp_follow(s, RULE_WAIT, NULL);
+    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), buf_slice(&s->request.queue_name));
+    if (!queue || slice_equal(client_selector_of_subscription(queue->arguments), selector)) return stomp_next_step(s);
+    if (stomp_header(f, "x-queue-name").size)
+        return stomp_reject(s, "Invalid header", NULL, "Queue '%.*s' has another selector; use that, or delete the queue.\n", SLICE_ARG(queue->name));
+    enum rule_result result = declare_delete_queue(p, queue->name, DELETE_IF_UNUSED, &plan, &refusal);
+    return stomp_submit(s, result, &plan, STOMP_AWAITS_DELETE, &refusal);
+}
+
+static enum stomp_progress bind_queue(struct stomp_session *s, struct binding *binding, struct slice selector)
 {
     struct declare_plan plan;
     struct refusal refusal;
+    buf_clear(&s->table);
+    client_selector_put(&s->table, SELECTOR_ARGUMENT, selector);
+    binding->arguments = buf_slice(&s->table);
     enum rule_result result = declare_binding(&s->principal, binding, false, &plan, &refusal);
     return stomp_submit(s, result, &plan, STOMP_AWAITS_BIND, &refusal);
 }
@@ -144,16 +177,15 @@ static enum stomp_progress bind_queue(struct stomp_session *s, const struct bind
 enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct stomp_frame *f)
 {
     struct stomp_destination d;
-    struct stomp_consumer consumer = {0};
-    if (s->request.step == SUBSCRIBED || !stomp_read_destination(s, f, &d) || !read_consumer(s, f, &consumer))
-        return STOMP_DONE;
+    if (s->request.step == SUBSCRIBED || !stomp_read_destination(s, f, &d)) return STOMP_DONE;
+    struct stomp_consumer consumer = {.kind = d.kind};
+    if (!read_consumer(s, f, &consumer)) return STOMP_DONE;
     if (stomp_subscription_find(s, &consumer.tag))
         return stomp_fail(s, "Duplicated subscription identifier",
                           "A subscription identified by '%.*s' already exists.", (int)consumer.tag.size,
                           (const char *)consumer.tag.bytes);
     struct slice queue = buf_slice(&s->request.queue_name);
     struct binding binding = {.source = d.exchange, .destination = queue, .routing_key = d.key};
-    consumer.kind = d.kind;
     if (is_bound(d.kind)) {
         consumer.exchange = d.exchange;
         consumer.binding_key = d.key;
@@ -163,10 +195,12 @@ enum stomp_progress stomp_on_subscribe(struct stomp_session *s, const struct sto
         return name_queue(s, f, &d);
     case CHECK_BINDING:
         return is_bound(d.kind) ? check_binding(s, &binding) : stomp_next_step(s);
+    case REPLACE_QUEUE:
+        return is_bound(d.kind) ? replace_queue(s, f, consumer.selector) : stomp_next_step(s);
     case DECLARE_QUEUE:
         return is_bound(d.kind) || d.kind == STOMP_TO_QUEUE ? stomp_declare(s, f, d.kind, queue) : stomp_next_step(s);
     case BIND_QUEUE:
-        return is_bound(d.kind) ? bind_queue(s, &binding) : stomp_next_step(s);
+        return is_bound(d.kind) ? bind_queue(s, &binding, consumer.selector) : stomp_next_step(s);
     default:
         return stomp_attach(s, &consumer);
     }

@@ -80,6 +80,15 @@ static enum rule_result attach_stream(struct stomp_session *s, const struct stom
     return RULE_DONE;
 }
 
+static enum rule_result attach_browser(struct stomp_session *s, const struct stomp_consumer *consumer,
+                                       const struct queue_record *queue, struct refusal *refusal)
+{
+    struct queue_browser *browser = queue_browser_create(&s->publisher, queue, consumer->selector, refusal);
+    if (!browser) return RULE_REFUSED;
+    stomp_browser_open(s, create(s, consumer, queue), browser);
+    return RULE_DONE;
+}
+
 enum stomp_progress stomp_attach(struct stomp_session *s, const struct stomp_consumer *consumer)
 {
     const struct queue_record *queue;
@@ -91,7 +100,8 @@ enum stomp_progress stomp_attach(struct stomp_session *s, const struct stomp_con
     }
     enum rule_result result =
         declare_find_queue(&s->principal, buf_slice(&s->request.queue_name), QUEUE_USE_CONSUME, &queue, &refusal);
-    if (result == RULE_DONE) result = (queue->is_log ? attach_stream : attach_queue)(s, consumer, queue, &refusal);
+    if (result == RULE_DONE && consumer->browses) result = attach_browser(s, consumer, queue, &refusal);
+    else if (result == RULE_DONE) result = (queue->is_log ? attach_stream : attach_queue)(s, consumer, queue, &refusal);
     return stomp_follow(s, result, &refusal);
 }
 

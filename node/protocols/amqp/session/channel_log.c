@@ -1,8 +1,9 @@
 /* Consumers of log queues, and those that read again what an ordinary queue has kept (x-replay-from). A consumer has a piece
  * of the log in hand and delivers from it, one message for each that its prefetch has room for; acks are nothing but that
- * room. Source: RabbitMQ's streams over AMQP 0-9-1. */
+ * room. Source: RabbitMQ's streams over AMQP 0-9-1. Queue browsers (x-browse) work in the same way. */
 #include "base/field_table.h"
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/common/client_selector.h"
 #include "node/protocols/common/stream_reader.h"
 #include "router/policy.h"
 
@@ -124,16 +125,10 @@ static struct log_consumer *log_consumer_create(const struct consumer *c)
     return l;
 }
 
-void channel_log_consume(struct channel *ch, const struct amqp_method *m, const struct queue_record *q,
-                         struct slice name)
+static struct consumer *create_consumer(struct channel *ch, const struct amqp_basic_consume *consume,
+                                        const struct queue_record *q)
 {
-    const struct amqp_basic_consume *consume = &m->basic_consume;
-    struct backend_reader reader = {.group = q->group, .queue = q->id};
     uint8_t space[TOPOLOGY_NAME_MAX];
-    if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
-    if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
-        !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))
-        return;
     channel_acks_forget_abandoned(ch);
     struct slice tag = consume->consumer_tag;
     if (!tag.size) tag = declare_generate_name(&ch->session->principal, "amq.ctag-", space);
@@ -142,23 +137,79 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
     c->counts = counts_number(&ch->counts, q->id);
     c->group = q->group;
     c->exclusive = consume->exclusive;
-    /* A replay's offsets could equal the places of the queue's own messages. */
-    if (q->is_log) amqp_table_find_bool(consume->arguments, "x-message-identity", &c->identify);
     c->prefetch = ch->prefetch;
     if (consume->arguments.size)
         c->arguments = slice_of(mem_strndup((const char *)consume->arguments.data, consume->arguments.size),
                                 consume->arguments.size);
     c->log = log_consumer_create(c);
+    c->announced = consume->no_wait;
+    ch->log_consumers++;
+    return c;
+}
+
+/* A value of the wrong type is refused later. It must not make a consumer that removes the messages. */
+static bool wants_browser(struct slice arguments)
+{
+    struct amqp_value v;
+    return amqp_table_find(arguments, "x-browse", &v) && (v.type != 't' || v.boolean);
+}
+
+static bool read_browser_arguments(struct channel *ch, struct slice arguments, struct slice name,
+                                   struct slice *selector)
+{
+    struct slice key;
+    struct amqp_value v;
+    for (struct reader r = reader_of(arguments); amqp_table_next(&r, &key, &v);) {
+        if (slice_is(key, SELECTOR_ARGUMENT) && v.type == 'S') *selector = client_selector_of(v.bytes);
+        else if (!slice_is(key, "x-browse") || v.type != 't')
+            return refuse_argument(ch, name, "x-browse", ": expected true, and no other argument than x-selector");
+    }
+    return true;
+}
+
+static void open_browser(struct channel *ch, const struct amqp_basic_consume *consume, const struct queue_record *q,
+                         struct slice name)
+{
+    struct slice selector = {0};
+    struct refusal refusal;
+    if (!read_browser_arguments(ch, consume->arguments, name, &selector)) return;
+    struct queue_browser *browser = queue_browser_create(&ch->publisher, q, selector, &refusal);
+    if (!browser) {
+        channel_refuse(ch, &refusal);
+        return;
+    }
+    struct consumer *c = create_consumer(ch, consume, q);
+    c->no_ack = consume->no_ack;
+    c->log->reader.browser = browser;
+    channel_question_open(ch, QUESTION_ATTACH, name, consume->no_wait);
+    ch->question.consumer = c->id;
+    queue_browser_start(browser, c->id);
+}
+
+void channel_log_consume(struct channel *ch, const struct amqp_method *m, const struct queue_record *q,
+                         struct slice name)
+{
+    const struct amqp_basic_consume *consume = &m->basic_consume;
+    struct backend_reader reader = {.group = q->group, .queue = q->id};
+    if (wants_browser(consume->arguments)) {
+        open_browser(ch, consume, q, name);
+        return;
+    }
+    if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
+    if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
+        !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))
+        return;
+    struct consumer *c = create_consumer(ch, consume, q);
+    /* A replay's offsets could equal the places of the queue's own messages. */
+    if (q->is_log) amqp_table_find_bool(consume->arguments, "x-message-identity", &c->identify);
     c->log->replays = !q->is_log;
     bool skips = !ch->session->link_id;
     if (!skips) amqp_table_find_bool(consume->arguments, AMQP_LINK_SKIP_COMPRESSED, &skips);
     c->log->reader.stops_at_compressed = !skips;
     if (reader.name.size) c->log->kept = log_place_open(ch, c, reader.name, reader.from);
-    ch->log_consumers++;
     uint32_t bytes = ch->prefetch * (uint32_t)LOG_MESSAGE_BYTES;
     reader.id = c->id;
     reader.bytes = bytes < LOG_PIECE_MIN ? LOG_PIECE_MIN : bytes < LOG_PIECE_MAX ? bytes : LOG_PIECE_MAX;
-    c->announced = consume->no_wait;
     channel_question_open(ch, QUESTION_ATTACH, name, consume->no_wait);
     ch->question.consumer = c->id;
     stream_reader_open(&c->log->reader, &ch->publisher, reader);
@@ -167,7 +218,7 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
 bool channel_log_is_asked_for(struct slice arguments)
 {
     struct amqp_value v;
-    return amqp_table_find(arguments, "x-replay-from", &v);
+    return amqp_table_find(arguments, "x-replay-from", &v) || wants_browser(arguments);
 }
 
 /* The queue's group has not heard of the policy yet, or the queue is gone. */
@@ -255,7 +306,7 @@ static void deliver(struct channel *ch, struct consumer *c, uint64_t offset, con
 static void count_reads(struct channel *ch, const struct consumer *c, struct backend_reads reads)
 {
     const struct backend *backend = ch->session->backend;
-    if (!c->log->replays) backend->count_reads(backend->self, c->queue, &reads);
+    if (!c->log->replays && !c->log->reader.browser) backend->count_reads(backend->self, c->queue, &reads);
 }
 
 static void show(struct channel *ch, struct consumer *c)
@@ -274,6 +325,21 @@ static void show(struct channel *ch, struct consumer *c)
     if (l->unacked > before) count_reads(ch, c, (struct backend_reads){.deliver = l->unacked - before});
 }
 
+/* Returns true when the browser has passed the whole queue. */
+static bool browse(struct channel *ch, struct consumer *c)
+{
+    struct log_consumer *l = c->log;
+    struct session_delivery d;
+    uint32_t limit = c->prefetch ? c->prefetch : DELIVERIES_UNBOUNDED_MAX;
+    while (l->reader.has_begun && l->unacked < limit && amqp_session_wants_deliveries(ch->session) &&
+           queue_browser_next(l->reader.browser, &d)) {
+        d.dseq = c->id;
+        l->unacked += !c->no_ack;
+        channel_deliver(ch, c, &d);
+    }
+    return queue_browser_has_ended(l->reader.browser);
+}
+
 void channel_log_show(struct channel *ch)
 {
     size_t at = 0;
@@ -281,6 +347,12 @@ void channel_log_show(struct channel *ch)
     struct consumer *c;
     while ((c = map_u64_next(&ch->consumers, &at, &id))) {
         if (!c->log) continue;
+        if (c->log->reader.browser) {
+            if (!browse(ch, c)) continue;
+            amqp_session_consumer_cancelled(ch->session, ch->number, c->group, c->id, 0);
+            at = 0; /* That has changed the map. */
+            continue;
+        }
         show(ch, c);
         /* The link would copy its unacknowledged messages again at every attempt. */
         if (!c->log->reader.has_stopped || c->log->unacked) continue;

@@ -2,6 +2,9 @@
 #include "node/protocols/amqp10/session/attach.h"
 
 #include "node/protocols/amqp10/session/subscription.h"
+#include "node/protocols/common/client_selector.h"
+#include "router/jms.h"
+#include "router/members.h"
 
 /* --- The answer --- */
 
@@ -16,7 +19,7 @@ static void send_attach(const struct attaching *a, struct slice node, struct sli
                    .handle = link->handle,
                    .is_receiver = incoming,
                    .snd_settle_mode = link->settle_mode,
-                   .rcv_settle_mode = incoming ? AMQP10_RECEIVE_FIRST : a->frame->rcv_settle_mode,
+                   .rcv_settle_mode = a->frame->rcv_settle_mode,
                    .source = incoming ? a->frame->source : node,
                    .target = incoming ? node : a->frame->target,
                    .initial_delivery_count = {!incoming, 0},
@@ -46,6 +49,28 @@ enum amqp10_progress amqp10_attach_accept(const struct attaching *a, struct slic
     return AMQP10_DONE;
 }
 
+/* --- The arguments of its queue --- */
+
+static bool all_nodes_know_jms(const struct amqp10_connection *c)
+{
+    return topology_level(access_topology(&c->principal)) >= LEVEL_OF_VERSION_1;
+}
+
+void amqp10_put_jms_argument(const struct amqp10_connection *c, struct buf *arguments)
+{
+    if (all_nodes_know_jms(c)) amqp_table_put_bool(arguments, JMS_QUEUE_ARGUMENT, true);
+}
+
+void amqp10_attach_put_arguments(const struct attaching *a, struct buf *arguments)
+{
+    if (a->link->node.is_jms_topic || amqp10_symbols_have(a->node.capabilities, "queue") ||
+        amqp10_symbols_have(a->node.capabilities, "temporary-queue"))
+        amqp10_put_jms_argument(a->c, arguments);
+    if (a->link->node.kind != AMQP10_ADDRESS_EXCHANGE) return;
+    if (a->jms.no_local) amqp_table_put_integer(arguments, JMS_NO_LOCAL_KEY, a->link->session->publisher.jms_client);
+    client_selector_put(arguments, SUBSCRIPTION_SELECTOR_ARGUMENT, a->jms.selector);
+}
+
 /* --- Creating the link --- */
 
 static uint8_t kind_of(const struct attaching *a)
@@ -64,7 +89,9 @@ static struct amqp10_link *create(struct amqp10_session *s, const struct attachi
                                  .handle = frame->handle,
                                  .kind = kind_of(a),
                                  .settle_mode = frame->snd_settle_mode,
-                                 .closed = true,
+                                 .settles_second = frame->rcv_settle_mode == AMQP10_RECEIVE_SECOND,
+.has_jms_filters = a->jms.are_given,
+.closed = true,
                                  .delivery_count = frame->is_receiver ? 0 : frame->initial_delivery_count.value,
                                  .message_size_max = frame->max_message_size};
     if (link->kind == AMQP10_RESPONSES) link->settle_mode = AMQP10_SEND_SETTLED;
@@ -128,6 +155,11 @@ static enum amqp10_progress read_address(const struct attaching *a)
     /* JMS clients do not check the answer, and would consume the messages that they meant to leave to others. */
     const char *reason = amqp10_check_filters(a->node.filter, true);
     if (reason) return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "%s", reason));
+    struct refusal refusal;
+    if (client_selector_parse(&a->c->principal, a->jms.selector, NULL, &refusal) != RULE_DONE)
+        return amqp10_attach_refuse(a, FAULT(CONDITION_INVALID_FIELD, "%s", refusal_reason(&refusal)));
+    if (a->jms.no_local && !all_nodes_know_jms(a->c))
+        return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "no-local requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1));
     if (a->node.dynamic) return read_dynamic(a);
     if (is_source && !a->node.code) return read_subscription(a);
     const char *error = amqp10_address_parse(a->node.address, is_topic, &link->node);
@@ -174,5 +206,6 @@ enum amqp10_progress amqp10_on_attach(struct amqp10_session *s, const struct amq
     if (!is_valid || (a.node.code && attach->is_receiver != (a.node.code == AMQP10_SOURCE)))
         return amqp10_session_end(
             s, FAULT(CONDITION_DECODE_ERROR, "invalid %s", attach->is_receiver ? "source" : "target"));
+    a.jms = amqp10_read_jms_filters(a.node.filter);
     return a.c->request.step ? amqp10_attach_continue(&a) : begin(s, &a);
 }

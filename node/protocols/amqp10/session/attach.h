@@ -15,6 +15,7 @@ struct attaching {
     struct amqp10_link *link;
     const struct amqp10_attach *frame;
     struct amqp10_terminus node;
+    struct amqp10_jms_filters jms;
 };
 
 /* Answers the frame and opens the link. `properties` are encoded, or absent. Returns AMQP10_DONE. */
@@ -22,6 +23,9 @@ enum amqp10_progress amqp10_attach_accept(const struct attaching *a, struct slic
 
 /* Answers the frame without a terminus, and detaches the link with `fault`. Returns AMQP10_DONE. */
 enum amqp10_progress amqp10_attach_refuse(const struct attaching *a, struct amqp10_fault fault);
+
+/* Appends the arguments of a queue that is declared for the link. */
+void amqp10_attach_put_arguments(const struct attaching *a, struct buf *arguments);
 
 /* Takes the request's current step, which is not CREATE. */
 enum amqp10_progress amqp10_attach_continue(const struct attaching *a);

@@ -3,6 +3,7 @@
 
 #include "node/protocols/amqp10/session/attach.h"
 #include "node/protocols/amqp10/session/subscription.h"
+#include "node/protocols/common/client_selector.h"
 
 enum {
     SUBSCRIBE_ATTEMPTS_MAX = 100,
@@ -21,6 +22,8 @@ static enum amqp10_progress hold_up(const struct attaching *a, enum rule_result 
 static bool refuses_filters(const struct attaching *a, bool is_stream)
 {
     const char *reason = amqp10_check_filters(a->node.filter, is_stream || amqp10_shovel_id(a->c));
+    if (is_stream && a->jms.selector.size) reason = "a stream takes an SQL filter instead of a JMS selector";
+    if (a->jms.no_local && a->link->node.kind != AMQP10_ADDRESS_EXCHANGE) reason = "only topics support no-local";
     if (reason) amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "%s", reason));
     return reason != NULL;
 }
@@ -60,11 +63,11 @@ static void put_dynamic_prefix(struct buf *out, struct slice container)
     buf_put(out, "-", sizeof "-");
 }
 
-static enum rule_result plan_queue(const struct attaching *a, struct declare_plan *plan, struct refusal *refusal)
+static enum rule_result plan_queue(const struct attaching *a, struct slice arguments, struct declare_plan *plan, struct refusal *refusal)
 {
     struct principal *p = &a->c->principal;
     bool is_source = a->link->kind == AMQP10_CONSUMER;
-    struct queue_request request = {.name = amqp10_name_slice(&a->link->queue_name), .keep_line_breaks = true};
+    struct queue_request request = {.name = amqp10_name_slice(&a->link->queue_name), .arguments = arguments, .keep_line_breaks = true};
     if (request.name.size) {
         /* The terminus of a JMS queue is never durable, but its persistent messages must survive a restart. */
         request.durable = a->node.durable || amqp10_symbols_have(a->node.capabilities, "queue");
@@ -93,7 +96,10 @@ static enum amqp10_progress declare(const struct attaching *a)
     struct refusal refusal;
     if (name.size && topology_queue(access_topology(p), access_vhost(p), name)) return amqp10_go_to(a->c, FIND);
     if (name.size && access_when_current(p, RULE_DONE) == RULE_WAIT) return amqp10_wait(a->c);
-    enum rule_result result = amqp10_submit(a->link->session, plan_queue(a, &plan, &refusal), &plan);
+    struct buf arguments = {0};
+    amqp10_attach_put_arguments(a, &arguments);
+    enum rule_result result = amqp10_submit(a->link->session, plan_queue(a, buf_slice(&arguments), &plan, &refusal), &plan);
+    buf_close(&arguments);
     return result == RULE_DONE ? amqp10_go_to(a->c, DECLARED) : hold_up(a, result, &refusal);
 }
 
@@ -118,11 +124,22 @@ static enum amqp10_progress subscribe(const struct attaching *a)
     struct declare_plan plan;
     struct refusal refusal;
     if (refuses_filters(a, false)) return AMQP10_DONE; /* It must not create or replace the subscription. */
+    amqp10_attach_put_arguments(a, &arguments);
     enum rule_result result = amqp10_subscription_plan(a->link, &arguments, &plan, &refusal);
     uint8_t next = plan.action == DECLARE_NOTHING ? BIND : plan.delete_flags ? REPLACED : DECLARED;
     amqp10_submit(a->link->session, result, &plan);
     buf_close(&arguments);
     return result == RULE_DONE ? amqp10_go_to(a->c, next) : hold_up(a, result, &refusal);
+}
+
+/* Two clients may declare one subscription at the same time, and a second binding would widen its selector. */
+static bool has_same_filters(const struct attaching *a, const struct queue_record *queue)
+{
+    struct buf arguments = {0};
+    amqp10_attach_put_arguments(a, &arguments);
+    bool is_same = amqp10_subscription_has_filters(queue, buf_slice(&arguments));
+    buf_close(&arguments);
+    return is_same;
 }
 
 static enum amqp10_progress bind_queue(const struct attaching *a)
@@ -136,8 +153,13 @@ static enum amqp10_progress bind_queue(const struct attaching *a)
     const struct queue_record *queue =
         topology_queue(access_topology(&a->c->principal), access_vhost(&a->c->principal), binding.destination);
     link->queue = queue ? queue->id : 0;
+    if (queue && amqp10_link_is_subscription(link) && !has_same_filters(a, queue)) return subscribe_again(a);
+    struct buf arguments = {0};
+    client_selector_put(&arguments, SELECTOR_ARGUMENT, a->jms.selector);
+    binding.arguments = buf_slice(&arguments);
     enum rule_result result = declare_binding(&a->c->principal, &binding, false, &plan, &refusal);
     amqp10_submit(link->session, result, &plan);
+    buf_close(&arguments);
     return result == RULE_DONE ? amqp10_go_to(a->c, BOUND) : hold_up_for_queue(a, result, &refusal);
 }
 
@@ -157,6 +179,16 @@ static enum amqp10_progress find_target(const struct attaching *a)
     if (result != RULE_DONE) return hold_up(a, result, &refusal);
     if (queue) link->queue = queue->id;
     return amqp10_attach_accept(a, NO_PROPERTIES);
+}
+
+/* A subscription has its selector on its binding, and JMS clients ask for `copy` there without meaning to browse. */
+static enum rule_result open_queue(const struct attaching *a, const struct queue_record *queue, struct refusal *refusal)
+{
+    if (a->link->node.kind == AMQP10_ADDRESS_QUEUE) {
+        client_selector_put(&a->link->arguments, SELECTOR_ARGUMENT, a->jms.selector);
+        if (slice_is(a->node.distribution_mode, "copy")) return amqp10_browser_open(a->link, queue, a->jms.selector, refusal);
+    }
+    return amqp10_consumer_open(a->link, queue, a->frame->properties, refusal);
 }
 
 static enum amqp10_progress find_source(const struct attaching *a)
@@ -184,13 +216,10 @@ static enum amqp10_progress find_source(const struct attaching *a)
     } else if (amqp10_link_is_subscription(link) && queue->id != link->queue) {
         return subscribe_again(a); /* This is not the queue that was bound. */
     }
-    if (!queue->is_log && link->node.kind == AMQP10_ADDRESS_QUEUE && slice_is(a->node.distribution_mode, "copy"))
-        return amqp10_attach_refuse(
-            a, FAULT(CONDITION_NOT_IMPLEMENTED, "only streams can be read without removing their messages"));
     if (refuses_filters(a, queue->is_log)) return AMQP10_DONE;
     link->queue = queue->id;
     link->group = queue->group;
-    if (!queue->is_log) result = amqp10_consumer_open(link, queue, a->frame->properties, &refusal);
+    if (!queue->is_log) result = open_queue(a, queue, &refusal);
     else if (!amqp10_reader_open(link, a->node.filter, &err))
         return amqp10_attach_refuse(a, FAULT(CONDITION_INVALID_FIELD, "%s", err.text));
     return result == RULE_DONE ? amqp10_go_to(a->c, CONSUMING) : hold_up(a, result, &refusal);
@@ -207,7 +236,7 @@ static enum amqp10_progress consuming(const struct attaching *a)
     if (!link->queue) return subscribe_again(a); /* See amqp10_link_lose_queue(). */
     link->owns_queue = false;                    /* From here on it goes with its last consumer. */
     if (link->reader) stream_reader_begin(&link->reader->stream, &a->c->request.reply);
-    if (!link->reader || !amqp10_shovel_id(a->c)) return amqp10_attach_accept(a, NO_PROPERTIES);
+    if (!amqp10_link_reads_stream(link) || !amqp10_shovel_id(a->c)) return amqp10_attach_accept(a, NO_PROPERTIES);
     amqp10_expect_reply(link->session, amqp10_name_slice(&link->queue_name));
     a->c->backend->stream_end(a->c->backend->self, link->session->channel, link->group, link->queue, false);
     return amqp10_go_to(a->c, IDENTIFIED);

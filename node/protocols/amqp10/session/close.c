@@ -4,15 +4,16 @@
 void amqp10_release(struct conn *conn)
 {
     struct amqp10_connection *c = amqp10_connection_of(&conn->session);
+    amqp10_client_id_close_channel(c);
     LIST_FOR(&c->turns, turn) amqp10_session_close_channel(amqp10_session_at(turn));
 }
 
-static void leave(struct amqp10_connection *c, struct amqp10_fault fault, uint32_t delay_ms)
+static void leave(struct amqp10_connection *c, struct amqp10_fault fault, struct slice info, uint32_t delay_ms)
 {
     if (c->handshake == AMQP10_AWAITS_OPEN) {
-        if (c->conn.phase == CONN_LOGIN) amqp10_send_open(c);
+        if (c->conn.phase == CONN_LOGIN) amqp10_send_open(c, true);
         struct buf error = {0};
-        amqp10_fault_put(c, &error, fault, (struct slice){0});
+        amqp10_fault_put(c, &error, fault, info);
         amqp10_frame_put(&c->conn.last_frame, 0,
                          &(struct amqp10_performative){.code = AMQP10_CLOSE, .close.error = buf_slice(&error)});
         buf_close(&error);
@@ -34,7 +35,7 @@ enum amqp10_progress amqp10_on_close(struct amqp10_connection *c, const struct a
     amqp10_note_close(c, close);
     LIST_FOR(&c->turns, turn)
         if (confirms_outstanding(&amqp10_session_at(turn)->publisher.confirms)) return AMQP10_BLOCKED;
-    leave(c, NO_FAULT, 0);
+    leave(c, NO_FAULT, (struct slice){0}, 0);
     return AMQP10_DONE;
 }
 
@@ -44,13 +45,20 @@ enum amqp10_progress amqp10_fail_after(struct amqp10_connection *c, struct amqp1
 {
     if (c->conn.phase > CONN_RUNNING) return AMQP10_DONE;
     conn_note_end(&c->conn, fault.text);
-    leave(c, fault, delay_ms);
+    leave(c, fault, (struct slice){0}, delay_ms);
     return AMQP10_DONE;
 }
 
 enum amqp10_progress amqp10_fail(struct amqp10_connection *c, struct amqp10_fault fault)
 {
     return amqp10_fail_after(c, fault, 0);
+}
+
+void amqp10_fail_with_info(struct amqp10_connection *c, struct amqp10_fault fault, struct slice info)
+{
+    if (c->conn.phase > CONN_RUNNING) return;
+    conn_note_end(&c->conn, fault.text);
+    leave(c, fault, info, 0);
 }
 
 bool amqp10_fail_if_fatal(struct amqp10_connection *c, const struct refusal *refusal)

@@ -9,7 +9,15 @@ struct amqp10_unconfirmed {
     struct amqp10_transaction *transaction;
     uint64_t queue; /* The message's only queue, or 0. */
     uint32_t delivery_id;
+    uint8_t role; /* enum amqp10_role */
     bool settled, unroutable;
+};
+
+/* An item of the session's `settling`. */
+struct settling {
+    uint64_t tag_end; /* It waits for the publisher's tags below this one. */
+    uint64_t code;
+    uint32_t first, last;
 };
 
 static struct amqp10_unconfirmed *entry_of(const struct amqp10_session *s, uint64_t tag)
@@ -17,27 +25,54 @@ static struct amqp10_unconfirmed *entry_of(const struct amqp10_session *s, uint6
     return &s->unconfirmed[tag & (s->unconfirmed_capacity - 1)];
 }
 
-void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, struct amqp10_link *link,
-                    struct amqp10_transaction *transaction)
+static inline void prepare_next_tag(struct amqp10_session *s)
 {
     struct amqp10_connection *c = s->connection;
     const struct confirms *confirms = &s->publisher.confirms;
     if (confirms_outstanding(confirms) == s->unconfirmed_capacity)
         s->unconfirmed = circular_grow(s->unconfirmed, sizeof *s->unconfirmed, &s->unconfirmed_capacity, RING_MIN,
                                        confirms->first, confirms->next);
+    if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
+}
+
+void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, struct amqp10_link *link,
+                    struct amqp10_transaction *transaction)
+{
+    struct amqp10_connection *c = s->connection;
+    const struct confirms *confirms = &s->publisher.confirms;
+    prepare_next_tag(s);
     *entry_of(s, confirms->next) =
         (struct amqp10_unconfirmed){.link = link,
                                     .transaction = transaction,
                                     .queue = message->route->count == 1 ? message->route->targets[0].queue : 0,
                                     .delivery_id = link ? link->arrival.id : 0,
-                                    .settled = link && link->arrival.settled,
+                                    .role = link ? amqp10_role_for(&link->arrival) : AMQP10_AS_RECEIVER,
+.settled = link && link->arrival.settled,
                                     .unroutable = publish_is_returned(message)};
     if (link) link->unconfirmed++;
     s->settled_published += link && link->arrival.settled;
-    if (!c->check_at_ms) c->check_at_ms = c->conn.now_ms + c->principal.settings->publish_timeout_ms;
     if (message->publish.marks)
         deliveries_flush(&s->deliveries); /* An earlier outcome may have freed the deduplication key. */
     publish_send(&s->publisher, message, c->conn.now_ms);
+}
+
+void amqp10_settle_when_committed(struct amqp10_session *s, uint32_t first, uint32_t last, uint64_t code)
+{
+    deliveries_flush(&s->deliveries);
+    prepare_next_tag(s);
+    publish_await_settlements(&s->publisher, s->connection->conn.now_ms);
+    struct settling item = {s->publisher.confirms.next, code, first, last};
+    buf_put(&s->settling.bytes, &item, sizeof item);
+}
+
+static void send_committed(struct amqp10_session *s)
+{
+    for (struct settling item; fifo_rest(&s->settling).size; s->settling.taken += sizeof item) {
+        memcpy(&item, fifo_rest(&s->settling).data, sizeof item);
+        if (item.tag_end > s->publisher.confirms.first) break;
+        amqp10_send_disposition(s, AMQP10_AS_SENDER, item.first, item.last, &(struct amqp10_state){.code = item.code});
+    }
+    fifo_compact(&s->settling);
 }
 
 static void send_rejected(struct amqp10_session *s, const struct amqp10_unconfirmed *u)
@@ -56,7 +91,7 @@ static void send_rejected(struct amqp10_session *s, const struct amqp10_unconfir
         amqp10_close(&info, map, 4);
     }
     amqp10_fault_put(s->connection, &error, fault, buf_slice(&info));
-    amqp10_send_disposition(s, true, u->delivery_id, u->delivery_id,
+    amqp10_send_disposition(s, u->role, u->delivery_id, u->delivery_id,
                             &(struct amqp10_state){.code = AMQP10_REJECTED, .error = buf_slice(&error)});
     buf_close(&info);
     buf_close(&error);
@@ -65,12 +100,13 @@ static void send_rejected(struct amqp10_session *s, const struct amqp10_unconfir
 /* Consecutive deliveries that share one disposition. */
 struct accepted {
     uint32_t first, count;
+    uint8_t role;
 };
 
 static void send_accepted(struct amqp10_session *s, struct accepted *range)
 {
     if (range->count)
-        amqp10_send_disposition(s, true, range->first, range->first + range->count - 1,
+        amqp10_send_disposition(s, range->role, range->first, range->first + range->count - 1,
                                 &(struct amqp10_state){.code = AMQP10_ACCEPTED});
     range->count = 0;
 }
@@ -80,10 +116,12 @@ static void report(struct amqp10_session *s, const struct amqp10_unconfirmed *u,
     bool is_accepted = stored && !u->unroutable;
     /* Some clients cannot handle a range across the wrap of delivery IDs. */
     if (!is_accepted || u->delivery_id != range->first + range->count || !u->delivery_id) send_accepted(s, range);
+    if (u->role != range->role) send_accepted(s, range);
+    range->role = u->role;
     if (is_accepted && !range->count++) range->first = u->delivery_id;
     if (!stored) send_rejected(s, u);
     if (u->unroutable)
-        amqp10_send_disposition(s, true, u->delivery_id, u->delivery_id,
+        amqp10_send_disposition(s, u->role, u->delivery_id, u->delivery_id,
                                 &(struct amqp10_state){.code = AMQP10_RELEASED});
 }
 
@@ -107,6 +145,7 @@ void amqp10_flush_confirms(struct amqp10_session *s)
         }
     }
     send_accepted(s, &range);
+    if (s->settling.bytes.size && s->channel) send_committed(s);
 }
 
 void amqp10_check_publishes(struct amqp10_connection *c)

@@ -89,7 +89,7 @@ static enum amqp10_progress find_end_of_stream(struct amqp10_link *link)
 enum amqp10_progress amqp10_consumer_on_flow(struct amqp10_link *link, const struct amqp10_flow *flow)
 {
     struct amqp10_request *request = &link->session->connection->request;
-    if (link->reader && (flow->drain || flow->echo || request->step)) {
+    if (amqp10_link_reads_stream(link) && (flow->drain || flow->echo || request->step)) {
         enum amqp10_progress progress = find_end_of_stream(link);
         if (progress != AMQP10_DONE) return progress;
     }

@@ -122,8 +122,9 @@ void amqp10_reply(struct session *session, uint16_t channel, const struct backen
 {
     struct amqp10_connection *c = amqp10_connection_of(session);
     struct amqp10_request *r = &c->request;
-    if (!channel) access_resume(&c->principal);
-    if (!amqp10_session_of(session, channel) || !r->awaits_reply) return;
+    bool is_claim = !channel && c->claim;
+    if (!channel && !is_claim) access_resume(&c->principal);
+    if ((!is_claim && !amqp10_session_of(session, channel)) || !r->awaits_reply) return;
     r->awaits_reply = false;
     buf_clear(&r->reply_text);
     buf_put_slice(&r->reply_text, reply->text);

@@ -53,6 +53,11 @@ static inline bool amqp10_link_is_incoming(const struct amqp10_link *link)
     return link->kind < AMQP10_CONSUMER;
 }
 
+static inline bool amqp10_link_reads_stream(const struct amqp10_link *link)
+{
+    return link->reader && !link->reader->stream.browser;
+}
+
 static inline bool amqp10_link_is_subscription(const struct amqp10_link *link)
 {
     return link->subscription.is_durable || link->subscription.is_shared;
@@ -97,8 +102,14 @@ bool amqp10_wants_deliveries(const struct session *session);
 void amqp10_send(struct amqp10_connection *c, uint16_t channel, const struct amqp10_performative *performative);
 /* Sends the session's flow state, and that of `link` unless it is NULL. */
 void amqp10_send_flow(struct amqp10_session *s, const struct amqp10_link *link);
-/* Settles the deliveries from `first` to `last`, which the client has sent if `as_receiver` is true. */
-void amqp10_send_disposition(struct amqp10_session *s, bool as_receiver, uint32_t first, uint32_t last,
+/* Our part in a delivery. A second receiver leaves the settling to the client. */
+enum amqp10_role { AMQP10_AS_SENDER, AMQP10_AS_RECEIVER, AMQP10_AS_SECOND_RECEIVER };
+static inline enum amqp10_role amqp10_role_for(const struct amqp10_arrival *arrival)
+{
+    return arrival->settles_second ? AMQP10_AS_SECOND_RECEIVER : AMQP10_AS_RECEIVER;
+}
+/* Sends the state of the deliveries from `first` to `last`. */
+void amqp10_send_disposition(struct amqp10_session *s, enum amqp10_role role, uint32_t first, uint32_t last,
                              const struct amqp10_state *state);
 struct amqp10_fault amqp10_fault_format(char space[TOPOLOGY_TEXT_MAX], const char *condition, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -115,7 +126,19 @@ void amqp10_text_put(struct buf *out, struct slice text);
 void amqp10_on_header(struct amqp10_connection *c, struct slice header);
 enum amqp10_progress amqp10_on_sasl(struct amqp10_connection *c, const struct amqp10_performative *performative);
 enum amqp10_progress amqp10_on_open(struct amqp10_connection *c, const struct amqp10_open *open);
-void amqp10_send_open(struct amqp10_connection *c);
+/* `fails` tells the client that a close follows. */
+void amqp10_send_open(struct amqp10_connection *c, bool fails);
+
+/* --- client_id.c --- */
+
+#define CAPABILITY_SOLE_CONNECTION "sole-connection-for-container"
+
+/* Claims the container ID in the whole cluster if `open` asks for that. The request continues after the reply. */
+void amqp10_client_id_claim(struct amqp10_connection *c, const struct amqp10_open *open);
+/* Reads that reply. Returns false if it has closed the connection. */
+bool amqp10_client_id_is_granted(struct amqp10_connection *c);
+/* Closes the channel of the claim, if it is open. The claim itself lasts as long as the connection. */
+void amqp10_client_id_close_channel(struct amqp10_connection *c);
 
 /* --- close.c --- */
 
@@ -126,6 +149,8 @@ void amqp10_note_close(struct amqp10_connection *c, const struct amqp10_performa
 enum amqp10_progress amqp10_on_close(struct amqp10_connection *c, const struct amqp10_performative *close);
 /* Closes the connection with an error. Returns AMQP10_DONE. */
 enum amqp10_progress amqp10_fail(struct amqp10_connection *c, struct amqp10_fault fault);
+/* The same with the encoded map `info` in the error. */
+void amqp10_fail_with_info(struct amqp10_connection *c, struct amqp10_fault fault, struct slice info);
 /* The same, but the client is not told before `delay_ms` have passed. */
 enum amqp10_progress amqp10_fail_after(struct amqp10_connection *c, struct amqp10_fault fault, uint32_t delay_ms);
 /* Closes the connection and returns true if the refusal cannot be reported as the failure of one request. */
@@ -166,6 +191,9 @@ enum amqp10_progress amqp10_on_attach(struct amqp10_session *s, const struct amq
 /* Reports that the client has used `address`, which has the format of RabbitMQ 3, unless it has reported one before. */
 void amqp10_report_old_address(struct amqp10_connection *c, struct slice address);
 
+/* Appends the argument of a queue that is declared for a JMS client, if all nodes know it. */
+void amqp10_put_jms_argument(const struct amqp10_connection *c, struct buf *arguments);
+
 /* --- terminus.c --- */
 
 /* Appends the terminus that `link` really has, where the client has asked for `wanted`. */
@@ -197,6 +225,8 @@ struct amqp10_transaction;
 /* Publishes a prepared message for the arrival on `link`, or for `transaction`. The other one is NULL. */
 void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, struct amqp10_link *link,
                     struct amqp10_transaction *transaction);
+/* Settles deliveries to the client with the outcome `code`, once their queues have committed all outcomes so far. */
+void amqp10_settle_when_committed(struct amqp10_session *s, uint32_t first, uint32_t last, uint64_t code);
 /* Sends the outcomes of the publishes that are complete. */
 void amqp10_flush_confirms(struct amqp10_session *s);
 /* Applies the publish timeout. Call it at `check_at_ms`. */
@@ -265,8 +295,13 @@ void amqp10_settle(struct amqp10_session *s, uint32_t group, uint64_t dseq, uint
 /* Creates `link->reader` from the source's `filters`, and asks the backend for the position. Returns false and fills
  * `err` if a filter is invalid. */
 bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct err *err);
-/* Returns NULL if a source of this kind applies all of `filters`, or else a constant text that says why not. */
+/* Returns NULL if a source of this kind applies all of `filters` other than those of JMS, or else a constant text that says why not. */
 const char *amqp10_check_filters(struct slice filters, bool is_stream);
+/* Returns the selector and no-local among `filters`. */
+struct amqp10_jms_filters amqp10_read_jms_filters(struct slice filters);
+/* Creates `link->reader` as a browser of `queue`, and asks the backend for the queue. Never waits. */
+enum rule_result amqp10_browser_open(struct amqp10_link *link, const struct queue_record *queue, struct slice selector,
+                                     struct refusal *refusal);
 /* Appends the link properties that tell a shovel which stream it reads, from the backend's `reply` to stream_end. */
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply);
 /* Frees `link->reader`, if there is one. */

@@ -100,7 +100,7 @@ enum amqp10_progress amqp10_link_continue_detaching(struct amqp10_link *link)
 {
     struct amqp10_connection *c = link->session->connection;
     struct refusal refusal;
-    if (link->unconfirmed) return AMQP10_BLOCKED;
+    if (link->unconfirmed || (link->settles_second && link->session->settling.bytes.size)) return AMQP10_BLOCKED;
     if (c->request.step == STOP_CONSUMER) return stop_consumer(link);
     if (c->request.step == DELETE_QUEUE) return delete_queue(link);
     if (amqp10_read_reply(c, true, &refusal) != RULE_DONE) {

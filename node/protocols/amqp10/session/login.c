@@ -101,12 +101,14 @@ enum amqp10_progress amqp10_on_sasl(struct amqp10_connection *c, const struct am
 
 /* --- Open --- */
 
+enum { ENTER_VHOST = 1, FINISH_OPENING };
+
 static uint32_t own_frame_max(const struct amqp10_connection *c)
 {
     return c->principal.settings->frame_max ? c->principal.settings->frame_max : DEFAULT_FRAME_MAX;
 }
 
-static void put_properties(struct buf *out, const struct session_settings *settings)
+static void put_properties(struct buf *out, const struct session_settings *settings, bool fails)
 {
     const char *const pairs[][2] = {{"node", settings->node_name},
                                     {"cluster_name", settings->cluster_name},
@@ -118,16 +120,20 @@ static void put_properties(struct buf *out, const struct session_settings *setti
         amqp10_put_symbol(out, slice_str(pairs[i][0]));
         amqp10_text_put(out, slice_str(pairs[i][1]));
     }
-    amqp10_close(out, map, (uint32_t)(2 * count));
+    if (fails) {
+        amqp10_put_symbol(out, slice_str("amqp:connection-establishment-failed"));
+        amqp10_put_boolean(out, true);
+    }
+    amqp10_close(out, map, (uint32_t)(2 * (count + fails)));
 }
 
-void amqp10_send_open(struct amqp10_connection *c)
+void amqp10_send_open(struct amqp10_connection *c, bool fails)
 {
-    static const char *const offered[] = {"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "SHARED-SUBS", NULL};
+    static const char *const offered[] = {"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "SHARED-SUBS", "DELAYED_DELIVERY", CAPABILITY_SOLE_CONNECTION, NULL};
     const struct session_settings *settings = c->principal.settings;
     struct buf capabilities = {0}, properties = {0};
     amqp10_symbols_put(&capabilities, offered);
-    put_properties(&properties, settings);
+    put_properties(&properties, settings, fails);
     struct amqp10_performative p = {
         .code = AMQP10_OPEN,
         .open = {.container_id = slice_str(settings->node_name),
@@ -141,8 +147,9 @@ void amqp10_send_open(struct amqp10_connection *c)
     buf_close(&properties);
 }
 
-static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slice hostname)
+static enum amqp10_progress enter_vhost(struct amqp10_connection *c, const struct amqp10_open *open)
 {
+    struct slice hostname = open->hostname;
     struct principal *p = &c->principal;
     struct slice vhost = split_prefix(&hostname, "vhost:") ? hostname : slice_str(c->settings->default_vhost);
     struct refusal refusal;
@@ -158,7 +165,19 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slic
     if (result == RULE_WAIT) return amqp10_wait(c);
     if (result == RULE_REFUSED && amqp10_fail_if_fatal(c, &refusal)) return AMQP10_DONE;
     if (result == RULE_REFUSED) return amqp10_fail(c, FAULT(CONDITION_LIMIT_EXCEEDED, "%s", refusal_reason(&refusal)));
-    amqp10_send_open(c);
+    amqp10_client_id_claim(c, open);
+    return amqp10_go_to(c, FINISH_OPENING);
+}
+
+static enum amqp10_progress finish_opening(struct amqp10_connection *c)
+{
+    struct principal *p = &c->principal;
+    struct refusal refusal;
+    bool has_waited = c->claim; /* Its user or vhost may have been deleted meanwhile. */
+    if (!amqp10_client_id_is_granted(c)) return AMQP10_DONE;
+    if (has_waited && access_check_connection(p, c->conn.now_ms, &refusal) != RULE_DONE)
+        return amqp10_fail(c, amqp10_fault_of(&refusal));
+    amqp10_send_open(c, false);
     c->conn.beat_ms = c->client_idle_ms / 3;
     if (p->settings->heartbeat_s) c->conn.silence_ms = (p->settings->heartbeat_s + UINT64_C(1)) * SECOND_MS;
     c->conn.output_allowance = p->settings->output_high_water + c->client_frame_max; /* Deliveries stop there. */
@@ -170,7 +189,7 @@ static enum amqp10_progress enter_vhost(struct amqp10_connection *c, struct slic
 enum amqp10_progress amqp10_on_open(struct amqp10_connection *c, const struct amqp10_open *open)
 {
     uint32_t idle_ms = open->idle_time_out.value, last_channel = c->settings->session_max - 1;
-    if (c->request.step) return enter_vhost(c, open->hostname);
+    if (c->request.step) return c->request.step == ENTER_VHOST ? enter_vhost(c, open) : finish_opening(c);
     if (open->max_frame_size < AMQP10_FRAME_MAX_MIN)
         return amqp10_fail(
             c, FAULT("amqp:frame-size-too-small", "max-frame-size must be at least %d bytes", AMQP10_FRAME_MAX_MIN));
@@ -185,5 +204,5 @@ enum amqp10_progress amqp10_on_open(struct amqp10_connection *c, const struct am
     struct reader r = reader_of(open->properties);
     if (amqp10_next(&r, &properties) && !amqp10_table_from_map(&c->client_properties, properties.bytes))
         buf_close(&c->client_properties);
-    return amqp10_go_to(c, 1);
+    return amqp10_go_to(c, ENTER_VHOST);
 }

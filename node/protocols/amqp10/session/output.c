@@ -54,17 +54,17 @@ void amqp10_send_flow(struct amqp10_session *s, const struct amqp10_link *link)
     buf_close(&properties);
 }
 
-void amqp10_send_disposition(struct amqp10_session *s, bool as_receiver, uint32_t first, uint32_t last,
+void amqp10_send_disposition(struct amqp10_session *s, enum amqp10_role role, uint32_t first, uint32_t last,
                              const struct amqp10_state *state)
 {
     struct buf *encoded = &s->connection->scratch;
     buf_clear(encoded);
     amqp10_state_put(encoded, state);
     struct amqp10_performative p = {.code = AMQP10_DISPOSITION,
-                                    .disposition = {.is_receiver = as_receiver,
+                                    .disposition = {.is_receiver = role != AMQP10_AS_SENDER,
                                                     .first = first,
                                                     .last = {first != last, last},
-                                                    .settled = true,
+                                                    .settled = role != AMQP10_AS_SECOND_RECEIVER,
                                                     .state = buf_slice(encoded)}};
     amqp10_send(s->connection, s->number, &p);
 }

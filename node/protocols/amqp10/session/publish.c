@@ -6,6 +6,34 @@
 enum { DECLARE_QUEUE = 1, QUEUE_DECLARED, PUBLISH };
 enum { NOT_JMS = -1, JMS_QUEUE, JMS_TOPIC, JMS_TEMPORARY_QUEUE, JMS_TEMPORARY_TOPIC };
 
+/* Returns false if the annotation is there, but is no number of milliseconds. */
+static bool read_ms(const struct amqp10_received *m, const char *annotation, uint64_t *ms)
+{
+    struct operand value;
+    operand_find(m->message.message_annotations, slice_str(annotation), &value);
+    *ms = value.kind == OPERAND_INTEGER && value.integer > 0 ? (uint64_t)value.integer : 0;
+    return value.kind == OPERAND_INTEGER || value.kind == OPERAND_NULL;
+}
+
+/* A time goes before a delay. A shovel's messages have had their delay at its source. */
+static enum rule_result apply_delay(struct amqp10_session *s, struct slice exchange, struct publish_plan *plan,
+                                    struct refusal *refusal)
+{
+    const struct amqp10_connection *c = s->connection;
+    uint64_t time_ms = 0, delay_ms = 0;
+    bool is_valid = read_ms(&c->received, "x-opt-delivery-time", &time_ms) &&
+                    read_ms(&c->received, "x-opt-delivery-delay", &delay_ms);
+    if ((is_valid && !time_ms && !delay_ms) || amqp10_shovel_id(c)) return RULE_DONE;
+    if (!is_valid)
+        return rule_refuse(refusal, REFUSED_INVALID,
+                           "x-opt-delivery-time and x-opt-delivery-delay must be whole numbers of milliseconds");
+    if (time_ms) {
+        uint64_t now_ms = c->settings->wall_clock_ms ? c->settings->wall_clock_ms() : 0;
+        delay_ms = time_ms > now_ms ? time_ms - now_ms : 0;
+    }
+    return delay_ms ? publish_delay(&s->publisher, exchange, delay_ms, plan, refusal) : RULE_DONE;
+}
+
 enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange, struct slice key, bool transactional,
                                 struct publish_plan *plan, struct refusal *refusal)
 {
@@ -17,7 +45,11 @@ enum rule_result amqp10_prepare(struct amqp10_session *s, struct slice exchange,
                                       .envelope = m->envelope,
                                       .brief = &m->brief,
                                       .transactional = transactional};
-    return publish_prepare(&s->publisher, &request, s->connection->conn.now_ms, plan, refusal);
+    enum rule_result result = publish_prepare(&s->publisher, &request, s->connection->conn.now_ms, plan, refusal);
+    if (result != RULE_DONE || !m->message.message_annotations.size) return result;
+    result = apply_delay(s, exchange, plan, refusal);
+    if (result != RULE_DONE) publish_plan_close(plan);
+    return result;
 }
 
 /* The next message on an anonymous link may have another address, so only a link with an address is detached. */
@@ -86,8 +118,12 @@ static enum amqp10_progress declare_jms_queue(struct amqp10_link *link, const st
     struct declare_plan plan;
     struct refusal refusal;
     if (access_when_current(&c->principal, RULE_DONE) == RULE_WAIT) return amqp10_wait(c);
+    struct buf arguments = {0};
+    amqp10_put_jms_argument(c, &arguments);
+    request.arguments = buf_slice(&arguments);
     enum rule_result result =
         amqp10_submit(link->session, declare_queue(&c->principal, &request, &plan, &refusal), &plan);
+    buf_close(&arguments);
     if (result == RULE_DONE) return amqp10_go_to(c, QUEUE_DECLARED);
     return result == RULE_WAIT ? amqp10_wait(c) : refuse_by_rule(link, &refusal);
 }

@@ -1,12 +1,16 @@
-/* Links that read streams, and the filters of sources. */
+/* Links that read streams or browse queues, and the filters of sources. */
 #include "node/access/rules/log_offset.h"
 #include "node/protocols/amqp/codec/link_extension.h"
 #include "node/protocols/amqp10/codec/filter.h"
 #include "node/protocols/amqp10/codec/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
+#include "node/protocols/common/client_selector.h"
 
-enum filter_kind { FILTER_OFFSET, FILTER_VALUES, FILTER_UNFILTERED, FILTER_EXPRESSION, FILTER_UNKNOWN };
+enum filter_kind { FILTER_OFFSET, FILTER_VALUES, FILTER_UNFILTERED, FILTER_EXPRESSION, FILTER_SELECTOR, FILTER_NO_LOCAL, FILTER_UNKNOWN };
+
+#define NO_LOCAL_DESCRIPTOR UINT64_C(0x468C00000003)
+#define SELECTOR_DESCRIPTOR UINT64_C(0x468C00000004)
 
 /* --- Filters --- */
 
@@ -22,6 +26,11 @@ static struct reader entries_of(struct slice filters)
     return reader_of(amqp10_next(&r, &map) ? map.bytes : (struct slice){0});
 }
 
+static bool is_described_as(const struct amqp10_value *v, uint64_t number, const char *symbol)
+{
+    return v->described && (v->symbol.size ? slice_is(v->symbol, symbol) : v->descriptor == number);
+}
+
 /* Clients name RabbitMQ's filters in the key, in the descriptor, or in both. */
 static bool next_filter(struct reader *entries, struct filter_entry *e)
 {
@@ -30,6 +39,8 @@ static bool next_filter(struct reader *entries, struct filter_entry *e)
     struct amqp10_value key;
     if (!amqp10_next(entries, &key) || !amqp10_next(entries, &e->value)) return false;
     e->kind = amqp10_filter_is_expression(&e->value) ? FILTER_EXPRESSION : FILTER_UNKNOWN;
+    if (is_described_as(&e->value, NO_LOCAL_DESCRIPTOR, "apache.org:no-local-filter:list")) e->kind = FILTER_NO_LOCAL;
+    if (is_described_as(&e->value, SELECTOR_DESCRIPTOR, "apache.org:selector-filter:string")) e->kind = FILTER_SELECTOR;
     bool has_name = key.type == AMQP10_SYMBOL || key.type == AMQP10_STRING;
     for (unsigned i = 0; e->kind == FILTER_UNKNOWN && i < sizeof names / sizeof *names; i++)
         if (slice_is(e->value.symbol, names[i]) || (has_name && slice_is(key.bytes, names[i]))) e->kind = (uint8_t)i;
@@ -44,12 +55,25 @@ const char *amqp10_check_filters(struct slice filters, bool is_stream)
         bool is_empty =
             e.value.type == AMQP10_NULL ? !e.value.described : e.value.type == AMQP10_STRING && !e.value.bytes.size;
         if (e.kind == FILTER_UNFILTERED || (e.kind == FILTER_UNKNOWN && is_empty)) continue; /* They exclude nothing. */
-        if (e.kind == FILTER_UNKNOWN) return "JMS selectors, no-local and filters of unknown types are not supported";
-        if (!is_stream) return "only streams support filters, and this source is not a stream";
-        if (seen[e.kind] && e.kind != FILTER_EXPRESSION) return "the source has the same stream filter twice";
+        if (e.kind == FILTER_UNKNOWN) return "filters of unknown types are not supported";
+        if (e.kind == FILTER_SELECTOR && e.value.type != AMQP10_STRING) return "a selector must be a string";
+        if (!is_stream && e.kind < FILTER_SELECTOR) return "only streams support this filter, and this source is not a stream";
+        if (seen[e.kind] && e.kind != FILTER_EXPRESSION) return "the source has the same filter twice";
         seen[e.kind] = true;
     }
     return NULL;
+}
+
+struct amqp10_jms_filters amqp10_read_jms_filters(struct slice filters)
+{
+    struct amqp10_jms_filters jms = {0};
+    struct filter_entry e;
+    for (struct reader entries = entries_of(filters); next_filter(&entries, &e);) {
+        if (e.kind == FILTER_SELECTOR && e.value.type == AMQP10_STRING) jms.selector = client_selector_of(e.value.bytes);
+        jms.no_local |= e.kind == FILTER_NO_LOCAL;
+        jms.are_given |= e.kind == FILTER_SELECTOR || e.kind == FILTER_NO_LOCAL;
+    }
+    return jms;
 }
 
 static bool read_offset(const struct amqp10_value *v, struct backend_reader *position)
@@ -95,13 +119,31 @@ static bool read_filters(struct amqp10_reader *r, struct slice filters, struct b
 
 /* --- Lifecycle --- */
 
+static struct amqp10_reader *create(struct amqp10_link *link)
+{
+    struct amqp10_reader *r = link->reader = mem_zalloc(sizeof *r);
+    r->link = link;
+    list_append(&link->session->readers, &r->order);
+    return r;
+}
+
+enum rule_result amqp10_browser_open(struct amqp10_link *link, const struct queue_record *queue, struct slice selector,
+                                     struct refusal *refusal)
+{
+    struct queue_browser *browser = queue_browser_create(&link->session->publisher, queue, selector, refusal);
+    if (!browser) return RULE_REFUSED;
+    create(link)->stream.browser = browser;
+    amqp10_consumer_register(link);
+    amqp10_expect_reply(link->session, queue->name);
+    queue_browser_start(browser, link->consumer);
+    return RULE_DONE;
+}
+
 bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct err *err)
 {
     struct amqp10_session *s = link->session;
     struct backend_reader position = {.group = link->group, .queue = link->queue, .from = LOG_NEXT};
-    struct amqp10_reader *r = link->reader = mem_zalloc(sizeof *r);
-    r->link = link;
-    list_append(&s->readers, &r->order);
+    struct amqp10_reader *r = create(link);
     if (!read_filters(r, filters, &position, err)) {
         amqp10_reader_close(link);
         return false;
@@ -196,13 +238,26 @@ static void deliver(struct amqp10_reader *r)
     if (reads.deliver || reads.deliver_no_ack) c->backend->count_reads(c->backend->self, link->queue, &reads);
 }
 
+static void browse(struct amqp10_reader *r)
+{
+    struct amqp10_link *link = r->link;
+    struct buf *message = &link->session->connection->message;
+    struct session_delivery d;
+    while (link->credit && amqp10_session_can_send(link->session) && queue_browser_next(r->stream.browser, &d)) {
+        buf_clear(message);
+        amqp10_delivery_put(message, &d);
+        if (!amqp10_link_send(link, buf_slice(message), &d)) break;
+    }
+}
+
 static void serve(struct amqp10_reader *r)
 {
     struct amqp10_link *link = r->link;
-    if (amqp10_link_is_open(link)) deliver(r);
+    if (amqp10_link_is_open(link)) (r->stream.browser ? browse : deliver)(r);
     uint64_t left = (r->end > r->stream.offset ? r->end - r->stream.offset : 0) + (r->next_part != 0);
     link->available = left < UINT32_MAX ? (uint32_t)left : UINT32_MAX;
-    link->queue_credit.answered = !link->drain || !link->credit || !left;
+    bool is_at_end = r->stream.browser ? queue_browser_has_ended(r->stream.browser) : !left;
+    link->queue_credit.answered = !link->drain || !link->credit || is_at_end;
     amqp10_consumer_flush_flow(link);
 }
 

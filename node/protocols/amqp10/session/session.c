@@ -2,6 +2,7 @@
 #include "node/protocols/amqp/codec/link_extension.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/queue/message/table.h"
+#include "router/jms.h"
 
 enum { END_TIMEOUT_MS = 5000 /* How long an end waits until the queues have taken back the unsettled messages. */ };
 
@@ -56,6 +57,7 @@ enum amqp10_progress amqp10_on_begin(struct amqp10_connection *c, const struct a
     announce_link(s);
     s->stats.channels_opened++;
     publisher_init(&s->publisher, &c->principal, s->channel, channel, &s->stats, &s->counts);
+    s->publisher.jms_client = jms_client_number(buf_slice(&c->container));
     confirms_enable(&s->publisher.confirms);
     struct amqp10_performative answer = {.code = AMQP10_BEGIN,
                                          .begin = {.remote_channel = amqp10_some(s->number),
@@ -222,6 +224,7 @@ void amqp10_session_destroy(struct amqp10_session *s)
     list_remove(&s->turn);
     list_remove(&s->ending);
     buf_close(&s->error);
+    buf_close(&s->settling.bytes);
     mem_free(s->unconfirmed);
     mem_free(s);
 }

@@ -81,7 +81,7 @@ static void apply(struct amqp10_session *s, struct unacked_entry *u, const struc
     unacked_take(&s->deliveries.unacked, u);
     if (o->settlement != SETTLE_ACK) return;
     deliveries_count_ack(&s->deliveries, u);
-    if (link && !u->group) backend->count_reads(backend->self, link->queue, &(struct backend_reads){.ack = 1});
+    if (link && !u->group && amqp10_link_reads_stream(link)) backend->count_reads(backend->self, link->queue, &(struct backend_reads){.ack = 1});
 }
 
 /* After a rollback, a delivery that the client has not settled stays with it, as part 4.4.4 of the standard says. */
@@ -96,7 +96,7 @@ void amqp10_unsettled_discharge(struct amqp10_session *s, struct amqp10_unsettle
     list_remove(&u->held);
     if (commit) CHECK(!read_outcome(buf_slice(&u->outcome), &o));
     if (commit && client_has_it)
-        amqp10_send_disposition(s, false, id, id, &(struct amqp10_state){.code = o.state.code});
+        amqp10_send_disposition(s, AMQP10_AS_SENDER, id, id, &(struct amqp10_state){.code = o.state.code});
     if (commit || !client_has_it) apply(s, e, &o);
     buf_close(&o.annotations);
     buf_close(&u->outcome);
@@ -122,7 +122,7 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
             continue;
         }
         if (link->timed_out && s->channel)
-            amqp10_send_disposition(s, false, id, id, &(struct amqp10_state){.code = AMQP10_RELEASED});
+            amqp10_send_disposition(s, AMQP10_AS_SENDER, id, id, &(struct amqp10_state){.code = AMQP10_RELEASED});
         if (e->group && !may_be_taken_back(s, id)) {
             s->has_taken_back = true;
             s->last_taken_back = id;
@@ -137,12 +137,13 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
 struct disposing {
     struct amqp10_session *s;
     bool settled, is_terminal, is_transactional;
+    bool settles_second; /* One of the deliveries is on a link with that mode. */
     struct amqp10_transaction *transaction; /* NULL: none, or one that is not open. */
     struct slice encoded;
     struct outcome outcome;
 };
 
-static void dispose(const struct disposing *d, struct unacked_entry *e)
+static void dispose(struct disposing *d, struct unacked_entry *e)
 {
     bool removes = d->outcome.settlement == SETTLE_ACK || d->outcome.settlement == SETTLE_REJECT;
     if (e->kind == OWNER_TRANSACTION) {
@@ -154,6 +155,7 @@ static void dispose(const struct disposing *d, struct unacked_entry *e)
         e->owner = u;
         amqp10_transaction_hold_outcome(d->transaction, u, d->encoded, removes);
     } else if (!d->is_transactional && (d->is_terminal || d->settled)) {
+        d->settles_second |= ((const struct amqp10_link *)e->owner)->settles_second;
         apply(d->s, e, &d->outcome);
     } else if (d->settled) {
         apply(d->s, e, &(struct outcome){.settlement = SETTLE_RELEASE});
@@ -161,7 +163,7 @@ static void dispose(const struct disposing *d, struct unacked_entry *e)
 }
 
 /* Returns false if a delivery in the range is not unsettled. */
-static bool dispose_range(const struct disposing *d, uint32_t first, uint32_t span)
+static bool dispose_range(struct disposing *d, uint32_t first, uint32_t span)
 {
     uint64_t found = 0, tag = tag_of(d->s, first);
     UNACKED_FOR(&d->s->deliveries.unacked, e, tag, tag + span) {
@@ -177,6 +179,7 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
     uint32_t first = disposition->first, last = disposition->last.present ? disposition->last.value : first;
     struct amqp10_state state;
     if (!disposition->is_receiver) return AMQP10_DONE; /* The client has settled what it sent. */
+    if (!d.settled && confirms_full(&s->publisher.confirms)) return AMQP10_BLOCKED;
     if (last - first > INT32_MAX) return amqp10_session_end(s, FAULT(CONDITION_INVALID_FIELD, "last is before first"));
     if (amqp10_state_read(d.encoded, &state) && state.code == AMQP10_TRANSACTIONAL_STATE) {
         d.is_transactional = true;
@@ -195,8 +198,9 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
         if (!dispose_range(&d, first, last - first) && d.transaction && d.is_terminal && may_be_taken_back(s, first))
             amqp10_transaction_doom(s, amqp10_transaction_number(state.txn_id),
                                     "a delivery had returned to its queue, for example after the consumer timeout");
-        if (!d.settled && d.is_terminal && !d.is_transactional)
-            amqp10_send_disposition(s, false, first, last, &(struct amqp10_state){.code = d.outcome.state.code});
+        if (!d.settled && d.settles_second) amqp10_settle_when_committed(s, first, last, d.outcome.state.code);
+        else if (!d.settled && d.is_terminal && !d.is_transactional)
+            amqp10_send_disposition(s, AMQP10_AS_SENDER, first, last, &(struct amqp10_state){.code = d.outcome.state.code});
     }
     buf_close(&d.outcome.annotations);
     return AMQP10_DONE;

@@ -49,6 +49,7 @@ enum amqp10_link_state {
 /* The message that is arriving on a link. */
 struct amqp10_arrival {
     bool begun, settled, transactional;
+    bool settles_second; /* The client settles it, after it has seen the outcome. */
     uint32_t id;
     uint64_t transaction;
     struct buf payload; /* Empty if the message is in a single frame. */
@@ -72,6 +73,12 @@ struct amqp10_subscription {
     uint8_t attempts;  /* How often attaching has started again. */
 };
 
+/* The filters of JMS in a source. */
+struct amqp10_jms_filters {
+    bool are_given, no_local;
+    struct slice selector; /* It borrows from the attach frame. Empty: there is none. */
+};
+
 struct amqp10_reader {
     struct list order; /* In the session's `readers`. */
     struct amqp10_link *link;
@@ -90,6 +97,8 @@ struct amqp10_link {
     uint8_t kind;    /* enum amqp10_link_kind */
     uint8_t state;   /* enum amqp10_link_state */
     uint8_t settle_mode;
+    bool settles_second; /* Its rcv-settle-mode is `second`. */
+    bool has_jms_filters;
     bool client_detached, closed;
     struct buf name, address, error;
     uint32_t delivery_count, credit;
@@ -112,7 +121,7 @@ struct amqp10_link {
     uint64_t message_size_max;   /* 0: no limit. */
     struct amqp10_queue_credit queue_credit;
     struct amqp10_subscription subscription;
-    struct amqp10_reader *reader; /* NULL unless the queue is a stream. */
+    struct amqp10_reader *reader; /* NULL unless the queue is a stream, or the link browses it. */
     struct buf arguments;         /* A field table. */
     struct buf responses;         /* Management responses that wait for credit, each with its size in front. */
 };
@@ -144,6 +153,7 @@ struct amqp10_session {
     bool has_taken_back;
     uint32_t last_taken_back;
     struct map_u64 transactions;
+    struct fifo settling; /* Outcomes that are settled once their queues have committed them (confirm.c). */
 
     struct session_stats stats;
     uint64_t settled_published, settled_stored; /* The messages in `stats` that the client wanted no outcome for. */
@@ -175,6 +185,7 @@ struct amqp10_connection {
     struct buf mechanism, container, client_properties;
     uint32_t frame_max, client_frame_max, client_idle_ms;
     uint16_t channel_max;
+    struct backend_channel *claim; /* Channel 0 of the backend, while the client ID is being claimed. */
 
     struct amqp10_request request;
     struct amqp10_received received;

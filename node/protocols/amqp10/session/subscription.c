@@ -1,7 +1,9 @@
 #include "node/protocols/amqp10/session/subscription.h"
 
 #include "base/split.h"
+#include "node/protocols/common/client_selector.h"
 #include "node/queue/message/table.h"
+#include "router/jms.h"
 
 #define TOPIC_ARGUMENT "x-subscription-topic"
 
@@ -35,6 +37,12 @@ struct slice amqp10_subscription_topic(const struct queue_record *queue)
 {
     struct slice topic;
     return amqp_table_find_string(queue->arguments, TOPIC_ARGUMENT, &topic) ? topic : (struct slice){0};
+}
+
+bool amqp10_subscription_has_filters(const struct queue_record *queue, struct slice arguments)
+{
+    return slice_equal(client_selector_of_subscription(queue->arguments), client_selector_of_subscription(arguments)) &&
+           jms_find_client_number(queue->arguments) == jms_find_client_number(arguments);
 }
 
 static void put_arguments(struct buf *arguments, const struct amqp10_link *link)
@@ -79,8 +87,8 @@ enum rule_result amqp10_subscription_plan(const struct amqp10_link *link, struct
     if (!topic.data)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "queue '%.*s' in vhost '%.*s' is not a subscription",
                            SLICE_ARG(name), SLICE_ARG(p->vhost));
-    /* JMS 2.0, section 8.3.3: another topic replaces a subscription that has no consumer. */
-    if (!slice_equal(topic, wanted)) return declare_delete_queue(p, name, DELETE_IF_UNUSED, plan, refusal);
+    /* JMS 2.0, section 8.3.3: another topic, selector or no-local replaces a subscription that has no consumer. */
+    if (!slice_equal(topic, wanted) || (queue && !amqp10_subscription_has_filters(queue, buf_slice(arguments)))) return declare_delete_queue(p, name, DELETE_IF_UNUSED, plan, refusal);
     if (queue && is_durable) return RULE_DONE;
     struct queue_request request = {
         .name = name, .arguments = buf_slice(arguments), .durable = is_durable, .auto_delete = !is_durable};

@@ -49,7 +49,7 @@ static void put_source(struct buf *out, const struct amqp10_link *link, struct a
     if (link->reader) source.distribution_mode = slice_str("copy");
     amqp10_state_put(&released, &(struct amqp10_state){.code = AMQP10_RELEASED});
     amqp10_symbols_put(&outcomes, names);
-    if (!link->reader) source.filter = (struct slice){0};
+    if (!amqp10_link_reads_stream(link) && !link->has_jms_filters) source.filter = (struct slice){0};
     source.default_outcome = buf_slice(&released);
     source.outcomes = buf_slice(&outcomes);
     amqp10_terminus_put(out, &source);

@@ -22,7 +22,7 @@ void amqp10_arrival_settle(struct amqp10_link *link, const struct amqp10_state *
     const struct amqp10_arrival *arrival = &link->arrival;
     if (arrival->settled) return;
     if (!arrival->transactional) {
-        amqp10_send_disposition(link->session, true, arrival->id, arrival->id, outcome);
+        amqp10_send_disposition(link->session, amqp10_role_for(arrival), arrival->id, arrival->id, outcome);
         return;
     }
     struct buf id = {0}, encoded = {0};
@@ -30,7 +30,7 @@ void amqp10_arrival_settle(struct amqp10_link *link, const struct amqp10_state *
     amqp10_state_put(&encoded, outcome);
     struct amqp10_state state = {
         .code = AMQP10_TRANSACTIONAL_STATE, .txn_id = buf_slice(&id), .outcome = buf_slice(&encoded)};
-    amqp10_send_disposition(link->session, true, arrival->id, arrival->id, &state);
+    amqp10_send_disposition(link->session, amqp10_role_for(arrival), arrival->id, arrival->id, &state);
     buf_close(&id);
     buf_close(&encoded);
 }
@@ -63,6 +63,7 @@ static bool take_fields(struct amqp10_link *link, const struct amqp10_transfer *
         amqp10_link_detach(link, FAULT("amqp:link:transfer-limit-exceeded", "the link has no credit"));
     } else {
         arrival->begun = true;
+        arrival->settles_second = link->settles_second && (!t->rcv_settle_mode.present || t->rcv_settle_mode.value == AMQP10_RECEIVE_SECOND);
         arrival->id = t->delivery_id.value;
         link->credit--;
         link->delivery_count++;

@@ -1,4 +1,5 @@
 /* From a delivery to its PUBLISH. Bindings carry no options, so each message is matched against the subscriptions here. */
+#include "node/protocols/common/amqp10_content.h"
 #include "node/protocols/mqtt/codec/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
 #include "node/queue/message/table.h"
@@ -150,6 +151,21 @@ static bool complete(struct mqtt_session *s, const struct session_delivery *deli
     return mqtt_publish_size(s->version, m) <= s->sending.packet_size_max;
 }
 
+/* The same for a message from another protocol, whose body may be an AMQP 1.0 string. */
+static bool complete_foreign(struct mqtt_session *s, const struct session_delivery *delivery, struct delivered *d,
+                             struct mqtt_message *m)
+{
+    struct content content = delivery->content;
+    struct buf properties = {0};
+    if (content_unwrap_text(&content, s->principal.settings->text_bodies, &properties)) {
+        CHECK(!amqp_properties_decode(content.properties, &d->stored));
+        m->payload = content.body;
+    }
+    bool fits = complete(s, delivery, d, m);
+    buf_close(&properties);
+    return fits;
+}
+
 enum rule_result mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer *c,
                               const struct session_delivery *delivery, uint8_t recorded_qos, struct mqtt_name *space,
                               struct mqtt_message *m)
@@ -171,7 +187,8 @@ enum rule_result mqtt_compose(struct mqtt_session *s, const struct mqtt_consumer
     if (recorded_qos) m->qos = recorded_qos;
     /* At QoS 2 the record knows whether it was sent. A shared message may have been another member's. */
     m->dup = recorded_qos ? delivery->redelivered : m->qos == 1 && delivery->redelivered && !c->share.size;
-    return complete(s, delivery, &d, m) ? RULE_DONE : RULE_REFUSED;
+    bool fits = d.is_foreign ? complete_foreign(s, delivery, &d, m) : complete(s, delivery, &d, m);
+    return fits ? RULE_DONE : RULE_REFUSED;
 }
 
 bool mqtt_compose_copy(struct mqtt_session *s, const struct mqtt_subscription *sub,

@@ -1,0 +1,77 @@
+#include "node/protocols/common/queue_browser.h"
+
+#include "base/mem.h"
+#include "node/protocols/common/browse_page.h"
+#include "node/protocols/common/client_selector.h"
+#include "router/members.h"
+
+struct queue_browser {
+    const struct publisher *publisher;
+    struct selector *selector; /* NULL: every message matches. */
+    uint64_t queue, next;
+    uint32_t id, group;
+    struct blob *page;
+    struct reader rest; /* of the page */
+    bool has_requested;
+};
+
+struct queue_browser *queue_browser_create(const struct publisher *publisher, const struct queue_record *queue,
+                                           struct slice selector, struct refusal *refusal)
+{
+    struct queue_browser b = {.publisher = publisher, .queue = queue->id, .group = queue->group};
+    if (queue->is_log)
+        rule_refuse(refusal, REFUSED_PRECONDITION, "a stream cannot be browsed; consume it from its first offset");
+    else if (topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
+        rule_refuse(refusal, REFUSED_PRECONDITION, "a queue browser requires feature level %d; upgrade all nodes first",
+                    LEVEL_OF_VERSION_1);
+    else if (client_selector_parse(publisher->principal, selector, &b.selector, refusal) == RULE_DONE)
+        return memcpy(mem_alloc(sizeof b), &b, sizeof b);
+    return NULL;
+}
+
+void queue_browser_destroy(struct queue_browser *b)
+{
+    if (!b) return;
+    selector_destroy(b->selector);
+    blob_unref(b->page);
+    mem_free(b);
+}
+
+void queue_browser_start(struct queue_browser *b, uint32_t id)
+{
+    const struct backend *backend = b->publisher->principal->backend;
+    b->id = id;
+    backend->stat(backend->self, b->publisher->channel, b->group, b->queue, NULL);
+}
+
+void queue_browser_receive(struct queue_browser *b, struct part page)
+{
+    if (!b->has_requested) return;
+    b->has_requested = false;
+    if (page.size < sizeof b->next) return;
+    b->page = blob_ref(page.blob);
+    b->rest = reader_of(part_slice(page));
+    b->next = reader_le64(&b->rest);
+}
+
+bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
+{
+    const struct backend *backend = b->publisher->principal->backend;
+    while (b->page && reader_left(&b->rest) && !b->rest.failed) {
+        *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_u8(&b->rest)};
+        d->delivery_count = reader_varint(&b->rest);
+        if (!content_decode(reader_counted(&b->rest), &d->content)) continue;
+        if (!b->selector || MATCHES) return true;
+    }
+    blob_unref(b->page);
+    b->page = NULL;
+    if (b->has_requested || b->next == BROWSE_END) return false;
+    b->has_requested = true;
+    backend->browse(backend->self, b->publisher->channel, b->id, b->group, b->queue, b->next);
+    return false;
+}
+
+bool queue_browser_has_ended(const struct queue_browser *b)
+{
+    return b->next == BROWSE_END && (!b->page || !reader_left(&b->rest));
+}
