@@ -48,7 +48,7 @@ def acknowledgements(node):
     client, subscription = logged_in(node), {"id": 1, "destination": "/queue/prefetched", "ack": "client"}
     for body in kit.numbered(2):
         client.call("SEND", {"destination": "/queue/prefetched"}, body)
-    for header in "selector", "no-local", "browser", "x-filter":
+    for header in "no-local", "x-filter":
         client.send("SUBSCRIBE", {**subscription, header: "true"})
         assert client.next().headers["message"] == "Invalid header", header
     client.call("SUBSCRIBE", subscription)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from proton import UNDESCRIBED, Array, Data, Delivery, Described, Endpoint, Message, Terminus, byte, symbol, timestamp, ulong
 from proton.handlers import TransactionHandler
-from proton.reactor import AtMostOnce, Container, Copy, DurableSubscription, Filter, LinkOption, Selector
+from proton.reactor import AtMostOnce, Container, Copy, DurableSubscription, Filter, LinkOption
 from proton.utils import BlockingConnection, ConnectionClosed, LinkDetached
 
 
@@ -349,8 +349,7 @@ def case_jms_destinations(c, m):
     send(c, None, message, message)
     equal([m.call("GET", "/queues/jms-anonymous")[key] for key in ("durable", "message_count")], [True, 2])
     no_local = Filter({symbol("no-local"): Described(ulong(0x468C00000003), "NoLocalFilter{}")})
-    for option in Selector("colour = 'red'"), no_local, Copy():
-        refused("amqp:not-implemented", lambda: receiver_of(c, "jms-queue", option))
+    refused("amqp:not-implemented", lambda: receiver_of(c, "jms-queue", no_local))
     equal(m.count("/queues/jms-queue"), 1)
 
     creator = c.create_sender(None, name="creator", options=capabilities("temporary-topic", dynamic=True))
