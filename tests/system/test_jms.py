@@ -71,7 +71,15 @@ def test_other_protocols() -> None:
         send_colours(client, "/queue/colours")
         assert browse(client, "colours", **{"ack": "client", "prefetch-count": 1}) == [b"red", b"blue"]
         assert browse(client, "colours", selector="colour <> 'red'") == [b"blue"]
-        BROWSE091
+        connection.call(1, "basic.qos", prefetch_count=1)
+        for selector, no_ack, expected in ("", False, [b"red", b"blue"]), ("colour like 'b%'", True, [b"blue"]):
+            connection.call(1, "basic.consume", queue="colours", no_ack=no_ack, arguments={"x-browse": True, "x-selector": selector})
+            for body in expected:
+                event = connection.poll(kit.PATIENCE)
+                assert event.body == body
+                if not no_ack:
+                    connection.ack(1, event.fields["delivery_tag"])
+            assert connection.poll(kit.PATIENCE).name == "basic.cancel"
         assert browse(client, "colours") == [b"red", b"blue"]
 
         subscription = {"id": 1, "destination": "/topic/colours", "durable": "true", "auto-delete": "false"}

@@ -32,7 +32,6 @@ struct queue_browser *queue_browser_create(const struct publisher *publisher, co
 void queue_browser_destroy(struct queue_browser *b)
 {
     if (!b) return;
-    selector_destroy(b->selector);
     blob_unref(b->page);
     mem_free(b);
 }
@@ -61,7 +60,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
         *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_u8(&b->rest)};
         d->delivery_count = reader_varint(&b->rest);
         if (!content_decode(reader_counted(&b->rest), &d->content)) continue;
-        if (!b->selector || MATCHES) return true;
+        if (!b->selector) return true;
     }
     blob_unref(b->page);
     b->page = NULL;

@@ -162,7 +162,7 @@ static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum 
     unsigned targets = plan_route(s->h->plan, exchange, place.key);
     bool one_target = !(targets & (targets - 1));
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
-    bool delayed = exchange == X_DELAYED && s->message->delay_ms != NONE;
+    bool delayed = (exchange == X_DELAYED || how == RELEASED) && s->message->delay_ms != NONE;
     if (delayed && any_group_may_be_lost(s, place.at_ms)) return true;
     if (delayed) until_ms = NEVER;
     if (delayed || (exchange == X_HISTORY && how != AT_LEAST_ONCE)) needs_route = false;

@@ -155,6 +155,16 @@ static struct message *new_message(struct publisher *p, unsigned queue)
     return m;
 }
 
+/* Over AMQP 1.0, a message can wait at any exchange. */
+static void add_delivery_delay(const struct publisher *p, struct message *m)
+{
+    static const int64_t delays_ms[] = {NONE, 30, NONE, 400, NONE, 1500, NONE};
+    const struct plan *plan = &p->s->plan;
+    if (!p->connection.speaks_amqp10 || !plan->uses[USE_DELAYS] || plan->levels_behind) return;
+    if (m->exchange != X_DELAYED && m->half.intent == NOT_HALF)
+        m->delay_ms = delays_ms[m->id % (sizeof delays_ms / sizeof *delays_ms)];
+}
+
 static void publish_any(struct publisher *p)
 {
     struct message *m = new_message(p, draw_queue(p));
@@ -164,6 +174,7 @@ static void publish_any(struct publisher *p)
         m->mandatory = false; /* the exchange cannot know yet whether there will be a route */
     }
     if (sometimes(p, USE_HALF_MESSAGES, 25)) draw_half(p, m);
+    add_delivery_delay(p, m);
     connection_publish(&p->connection, m);
 }
 

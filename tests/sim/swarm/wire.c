@@ -176,7 +176,7 @@ static void put_headers(struct buf *table, const struct message *m)
     if (m->group) put_number(&w, "group", m->group);
     if (m->tenant) put_number(&w, "tenant", m->tenant);
     if (m->dedup_key) put_number(&w, "x-deduplication-header", m->dedup_key);
-    put_number(&w, "x-delay", m->delay_ms);
+    put_number(&w, m->exchange == X_DELAYED ? "x-delay" : "x-opt-delivery-delay", m->delay_ms);
     put_number(&w, "x-producer-id", m->producer);
     if (m->producer != NONE) put_number(&w, "x-producer-sequence", m->id);
     if (m->half.intent == NOT_HALF) return;
