@@ -12,7 +12,7 @@
 
 struct stream_reader {
     const struct publisher *publisher; /* It has the channel. */
-    struct queue_browser *browser; /* Set by an owner that reads a queue through it, in place of a stream. */
+    struct queue_browser *browser;     /* Set by an owner that reads a queue through it, in place of a stream. */
     struct log_filter filter;          /* Set by the owner, which keeps the bytes that it borrows. */
     struct run_piece range;            /* It holds a reference. Without lines, there is none. */
     struct log_line_reader batch;

@@ -82,7 +82,8 @@ static void browse(struct stomp_session *s, struct stomp_subscription *sub)
 {
     struct session_delivery d;
     size_t limit = sub->prefetch ? sub->prefetch : DELIVERIES_UNBOUNDED_MAX;
-    while (sub->unacked_count < limit && conn_wants_deliveries(&s->conn.session) && queue_browser_next(sub->reader->browser, &d))
+    while (sub->unacked_count < limit && conn_wants_deliveries(&s->conn.session) &&
+           queue_browser_next(sub->reader->browser, &d))
         stomp_send_message(s, sub, &d);
     if (sub->has_browsed_all || !queue_browser_has_ended(sub->reader->browser)) return;
     sub->has_browsed_all = true;
@@ -93,6 +94,7 @@ void stomp_readers_deliver(struct stomp_session *s)
 {
     LIST_FOR(&s->readers, link) {
         struct stomp_subscription *sub = LIST_ITEM(link, struct stomp_subscription, reading);
-        if (s->channel && !s->cancelled && sub->state == STOMP_ATTACHED) (sub->reader->browser ? browse : deliver)(s, sub);
+        if (s->channel && !s->cancelled && sub->state == STOMP_ATTACHED)
+            (sub->reader->browser ? browse : deliver)(s, sub);
     }
 }

@@ -66,7 +66,7 @@ struct stomp_subscription {
     uint64_t settled_up_to; /* It has no unacknowledged delivery up to this number. */
     size_t unacked_count;
     struct stream_reader *reader; /* NULL unless the queue is a stream, or is being browsed. */
-    bool has_browsed_all; /* The client has been told so. */
+    bool has_browsed_all;         /* The client has been told so. */
     struct list reading;          /* With a reader, in the session's `readers`. */
 };
 

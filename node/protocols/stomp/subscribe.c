@@ -44,9 +44,8 @@ static bool check_unsupported(struct stomp_session *s, const struct stomp_frame 
     static const struct {
         const char *name;
         bool is_flag;
-    } headers[] = {
-        {"x-filter", false}, {"x-message-group", false}, {"x-replay-from", false},
-        {"x-stream-reference", false}, {"no-local", true},  {"activemq.noLocal", true}};
+    } headers[] = {{"x-filter", false},           {"x-message-group", false}, {"x-replay-from", false},
+                   {"x-stream-reference", false}, {"no-local", true},         {"activemq.noLocal", true}};
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++) {
         const char *name = headers[i].name;
         if (headers[i].is_flag ? !stomp_header_bool(f, name, false) : !stomp_header(f, name).size) continue;
@@ -100,8 +99,8 @@ static bool read_selection(struct stomp_session *s, const struct stomp_frame *f,
 static bool read_consumer(struct stomp_session *s, const struct stomp_frame *f, struct stomp_consumer *consumer)
 {
     int64_t prefetch, priority;
-    if (!read_tag(s, f, &consumer->tag) || !check_unsupported(s, f) || !read_selection(s, f, consumer) || !read_ack_mode(s, f, &consumer->ack_mode) ||
-        !read_number(s, f, "prefetch-count", 0, UINT16_MAX, &prefetch) ||
+    if (!read_tag(s, f, &consumer->tag) || !check_unsupported(s, f) || !read_selection(s, f, consumer) ||
+        !read_ack_mode(s, f, &consumer->ack_mode) || !read_number(s, f, "prefetch-count", 0, UINT16_MAX, &prefetch) ||
         !read_number(s, f, "x-priority", INT32_MIN, INT32_MAX, &priority))
         return false;
     buf_clear(&s->table);
@@ -155,10 +154,13 @@ static enum stomp_progress replace_queue(struct stomp_session *s, const struct s
     struct declare_plan plan;
     struct refusal refusal;
     if (access_when_current(p, RULE_DONE) == RULE_WAIT) return stomp_follow(s, RULE_WAIT, NULL);
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), buf_slice(&s->request.queue_name));
+    const struct queue_record *queue =
+        topology_queue(access_topology(p), access_vhost(p), buf_slice(&s->request.queue_name));
     if (!queue || slice_equal(client_selector_of_subscription(queue->arguments), selector)) return stomp_next_step(s);
     if (stomp_header(f, "x-queue-name").size)
-        return stomp_reject(s, "Invalid header", NULL, "Queue '%.*s' has another selector; use that, or delete the queue.\n", SLICE_ARG(queue->name));
+        return stomp_reject(s, "Invalid header", NULL,
+                            "Queue '%.*s' has another selector; use that, or delete the queue.\n",
+                            SLICE_ARG(queue->name));
     enum rule_result result = declare_delete_queue(p, queue->name, DELETE_IF_UNUSED, &plan, &refusal);
     return stomp_submit(s, result, &plan, STOMP_AWAITS_DELETE, &refusal);
 }

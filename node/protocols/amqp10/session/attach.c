@@ -90,8 +90,8 @@ static struct amqp10_link *create(struct amqp10_session *s, const struct attachi
                                  .kind = kind_of(a),
                                  .settle_mode = frame->snd_settle_mode,
                                  .settles_second = frame->rcv_settle_mode == AMQP10_RECEIVE_SECOND,
-.has_jms_filters = a->jms.are_given,
-.closed = true,
+                                 .has_jms_filters = a->jms.are_given,
+                                 .closed = true,
                                  .delivery_count = frame->is_receiver ? 0 : frame->initial_delivery_count.value,
                                  .message_size_max = frame->max_message_size};
     if (link->kind == AMQP10_RESPONSES) link->settle_mode = AMQP10_SEND_SETTLED;
@@ -159,7 +159,9 @@ static enum amqp10_progress read_address(const struct attaching *a)
     if (client_selector_parse(&a->c->principal, a->jms.selector, NULL, &refusal) != RULE_DONE)
         return amqp10_attach_refuse(a, FAULT(CONDITION_INVALID_FIELD, "%s", refusal_reason(&refusal)));
     if (a->jms.no_local && !all_nodes_know_jms(a->c))
-        return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "no-local requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1));
+        return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED,
+                                             "no-local requires feature level %d; upgrade all nodes first",
+                                             LEVEL_OF_VERSION_1));
     if (a->node.dynamic) return read_dynamic(a);
     if (is_source && !a->node.code) return read_subscription(a);
     const char *error = amqp10_address_parse(a->node.address, is_topic, &link->node);

@@ -63,11 +63,13 @@ static void put_dynamic_prefix(struct buf *out, struct slice container)
     buf_put(out, "-", sizeof "-");
 }
 
-static enum rule_result plan_queue(const struct attaching *a, struct slice arguments, struct declare_plan *plan, struct refusal *refusal)
+static enum rule_result plan_queue(const struct attaching *a, struct slice arguments, struct declare_plan *plan,
+                                   struct refusal *refusal)
 {
     struct principal *p = &a->c->principal;
     bool is_source = a->link->kind == AMQP10_CONSUMER;
-    struct queue_request request = {.name = amqp10_name_slice(&a->link->queue_name), .arguments = arguments, .keep_line_breaks = true};
+    struct queue_request request = {
+        .name = amqp10_name_slice(&a->link->queue_name), .arguments = arguments, .keep_line_breaks = true};
     if (request.name.size) {
         /* The terminus of a JMS queue is never durable, but its persistent messages must survive a restart. */
         request.durable = a->node.durable || amqp10_symbols_have(a->node.capabilities, "queue");
@@ -98,7 +100,8 @@ static enum amqp10_progress declare(const struct attaching *a)
     if (name.size && access_when_current(p, RULE_DONE) == RULE_WAIT) return amqp10_wait(a->c);
     struct buf arguments = {0};
     amqp10_attach_put_arguments(a, &arguments);
-    enum rule_result result = amqp10_submit(a->link->session, plan_queue(a, buf_slice(&arguments), &plan, &refusal), &plan);
+    enum rule_result result =
+        amqp10_submit(a->link->session, plan_queue(a, buf_slice(&arguments), &plan, &refusal), &plan);
     buf_close(&arguments);
     return result == RULE_DONE ? amqp10_go_to(a->c, DECLARED) : hold_up(a, result, &refusal);
 }
@@ -186,7 +189,8 @@ static enum rule_result open_queue(const struct attaching *a, const struct queue
 {
     if (a->link->node.kind == AMQP10_ADDRESS_QUEUE) {
         client_selector_put(&a->link->arguments, SELECTOR_ARGUMENT, a->jms.selector);
-        if (slice_is(a->node.distribution_mode, "copy")) return amqp10_browser_open(a->link, queue, a->jms.selector, refusal);
+        if (slice_is(a->node.distribution_mode, "copy"))
+            return amqp10_browser_open(a->link, queue, a->jms.selector, refusal);
     }
     return amqp10_consumer_open(a->link, queue, a->frame->properties, refusal);
 }

@@ -47,7 +47,7 @@ void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, st
                                     .queue = message->route->count == 1 ? message->route->targets[0].queue : 0,
                                     .delivery_id = link ? link->arrival.id : 0,
                                     .role = link ? amqp10_role_for(&link->arrival) : AMQP10_AS_RECEIVER,
-.settled = link && link->arrival.settled,
+                                    .settled = link && link->arrival.settled,
                                     .unroutable = publish_is_returned(message)};
     if (link) link->unconfirmed++;
     s->settled_published += link && link->arrival.settled;

@@ -129,7 +129,8 @@ static void put_properties(struct buf *out, const struct session_settings *setti
 
 void amqp10_send_open(struct amqp10_connection *c, bool fails)
 {
-    static const char *const offered[] = {"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "SHARED-SUBS", "DELAYED_DELIVERY", CAPABILITY_SOLE_CONNECTION, NULL};
+    static const char *const offered[] = {"LINK_PAIR_V1_0",   "ANONYMOUS-RELAY",          "SHARED-SUBS",
+                                          "DELAYED_DELIVERY", CAPABILITY_SOLE_CONNECTION, NULL};
     const struct session_settings *settings = c->principal.settings;
     struct buf capabilities = {0}, properties = {0};
     amqp10_symbols_put(&capabilities, offered);

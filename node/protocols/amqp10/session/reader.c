@@ -7,7 +7,15 @@
 #include "node/protocols/common/amqp10_delivery.h"
 #include "node/protocols/common/client_selector.h"
 
-enum filter_kind { FILTER_OFFSET, FILTER_VALUES, FILTER_UNFILTERED, FILTER_EXPRESSION, FILTER_SELECTOR, FILTER_NO_LOCAL, FILTER_UNKNOWN };
+enum filter_kind {
+    FILTER_OFFSET,
+    FILTER_VALUES,
+    FILTER_UNFILTERED,
+    FILTER_EXPRESSION,
+    FILTER_SELECTOR,
+    FILTER_NO_LOCAL,
+    FILTER_UNKNOWN
+};
 
 #define NO_LOCAL_DESCRIPTOR UINT64_C(0x468C00000003)
 #define SELECTOR_DESCRIPTOR UINT64_C(0x468C00000004)
@@ -57,7 +65,8 @@ const char *amqp10_check_filters(struct slice filters, bool is_stream)
         if (e.kind == FILTER_UNFILTERED || (e.kind == FILTER_UNKNOWN && is_empty)) continue; /* They exclude nothing. */
         if (e.kind == FILTER_UNKNOWN) return "filters of unknown types are not supported";
         if (e.kind == FILTER_SELECTOR && e.value.type != AMQP10_STRING) return "a selector must be a string";
-        if (!is_stream && e.kind < FILTER_SELECTOR) return "only streams support this filter, and this source is not a stream";
+        if (!is_stream && e.kind < FILTER_SELECTOR)
+            return "only streams support this filter, and this source is not a stream";
         if (seen[e.kind] && e.kind != FILTER_EXPRESSION) return "the source has the same filter twice";
         seen[e.kind] = true;
     }
@@ -69,7 +78,8 @@ struct amqp10_jms_filters amqp10_read_jms_filters(struct slice filters)
     struct amqp10_jms_filters jms = {0};
     struct filter_entry e;
     for (struct reader entries = entries_of(filters); next_filter(&entries, &e);) {
-        if (e.kind == FILTER_SELECTOR && e.value.type == AMQP10_STRING) jms.selector = client_selector_of(e.value.bytes);
+        if (e.kind == FILTER_SELECTOR && e.value.type == AMQP10_STRING)
+            jms.selector = client_selector_of(e.value.bytes);
         jms.no_local |= e.kind == FILTER_NO_LOCAL;
         jms.are_given |= e.kind == FILTER_SELECTOR || e.kind == FILTER_NO_LOCAL;
     }

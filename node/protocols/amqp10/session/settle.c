@@ -81,7 +81,8 @@ static void apply(struct amqp10_session *s, struct unacked_entry *u, const struc
     unacked_take(&s->deliveries.unacked, u);
     if (o->settlement != SETTLE_ACK) return;
     deliveries_count_ack(&s->deliveries, u);
-    if (link && !u->group && amqp10_link_reads_stream(link)) backend->count_reads(backend->self, link->queue, &(struct backend_reads){.ack = 1});
+    if (link && !u->group && amqp10_link_reads_stream(link))
+        backend->count_reads(backend->self, link->queue, &(struct backend_reads){.ack = 1});
 }
 
 /* After a rollback, a delivery that the client has not settled stays with it, as part 4.4.4 of the standard says. */
@@ -137,7 +138,7 @@ void amqp10_link_release_unsettled(struct amqp10_link *link)
 struct disposing {
     struct amqp10_session *s;
     bool settled, is_terminal, is_transactional;
-    bool settles_second; /* One of the deliveries is on a link with that mode. */
+    bool settles_second;                    /* One of the deliveries is on a link with that mode. */
     struct amqp10_transaction *transaction; /* NULL: none, or one that is not open. */
     struct slice encoded;
     struct outcome outcome;
@@ -200,7 +201,8 @@ enum amqp10_progress amqp10_on_disposition(struct amqp10_session *s, const struc
                                     "a delivery had returned to its queue, for example after the consumer timeout");
         if (!d.settled && d.settles_second) amqp10_settle_when_committed(s, first, last, d.outcome.state.code);
         else if (!d.settled && d.is_terminal && !d.is_transactional)
-            amqp10_send_disposition(s, AMQP10_AS_SENDER, first, last, &(struct amqp10_state){.code = d.outcome.state.code});
+            amqp10_send_disposition(s, AMQP10_AS_SENDER, first, last,
+                                    &(struct amqp10_state){.code = d.outcome.state.code});
     }
     buf_close(&d.outcome.annotations);
     return AMQP10_DONE;

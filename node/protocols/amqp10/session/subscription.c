@@ -88,7 +88,8 @@ enum rule_result amqp10_subscription_plan(const struct amqp10_link *link, struct
         return rule_refuse(refusal, REFUSED_PRECONDITION, "queue '%.*s' in vhost '%.*s' is not a subscription",
                            SLICE_ARG(name), SLICE_ARG(p->vhost));
     /* JMS 2.0, section 8.3.3: another topic, selector or no-local replaces a subscription that has no consumer. */
-    if (!slice_equal(topic, wanted) || (queue && !amqp10_subscription_has_filters(queue, buf_slice(arguments)))) return declare_delete_queue(p, name, DELETE_IF_UNUSED, plan, refusal);
+    if (!slice_equal(topic, wanted) || (queue && !amqp10_subscription_has_filters(queue, buf_slice(arguments))))
+        return declare_delete_queue(p, name, DELETE_IF_UNUSED, plan, refusal);
     if (queue && is_durable) return RULE_DONE;
     struct queue_request request = {
         .name = name, .arguments = buf_slice(arguments), .durable = is_durable, .auto_delete = !is_durable};

@@ -63,7 +63,8 @@ static bool take_fields(struct amqp10_link *link, const struct amqp10_transfer *
         amqp10_link_detach(link, FAULT("amqp:link:transfer-limit-exceeded", "the link has no credit"));
     } else {
         arrival->begun = true;
-        arrival->settles_second = link->settles_second && (!t->rcv_settle_mode.present || t->rcv_settle_mode.value == AMQP10_RECEIVE_SECOND);
+        arrival->settles_second =
+            link->settles_second && (!t->rcv_settle_mode.present || t->rcv_settle_mode.value == AMQP10_RECEIVE_SECOND);
         arrival->id = t->delivery_id.value;
         link->credit--;
         link->delivery_count++;
