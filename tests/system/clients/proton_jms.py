@@ -5,7 +5,7 @@ import time
 import uuid
 from typing import Any
 
-from proton import Delivery, Described, Endpoint, Link, Message, byte, symbol, timestamp, ulong
+from proton import UNDESCRIBED, Array, Data, Delivery, Described, Endpoint, Link, Message, byte, symbol, timestamp, ulong
 from proton.reactor import AtMostOnce, Container, Copy, DurableSubscription, Filter, Selector
 from proton.utils import BlockingConnection, ConnectionClosed
 from proton_cases import Apply, Management, bodies, capabilities, connect, drain, equal, jms_client, receiver_of, refused
@@ -136,10 +136,12 @@ def case_priorities_and_groups(c: Any) -> None:
 
 def case_client_ids(c: Any) -> None:
     def sole(port: str, client_id: str) -> Any:
+        wanted = symbol("sole-connection-for-container")
+        desired = Array(UNDESCRIBED, Data.SYMBOL, wanted) if port == sys.argv[1] else [wanted]
         container = Container()
         container.container_id = client_id
         client = BlockingConnection(f"127.0.0.1:{port}", timeout=60, container=container, user="guest", password="guest",
-                                    allowed_mechs="PLAIN", desired_capabilities=[symbol("sole-connection-for-container")])
+                                    allowed_mechs="PLAIN", desired_capabilities=desired)
         client.create_sender(None)
         return client
 

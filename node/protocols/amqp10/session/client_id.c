@@ -18,12 +18,24 @@ static bool is_generated(struct slice id)
     return id.size >= sizeof form;
 }
 
+/* Proton for Python sends a list where the standard has an array. */
+static bool wants_sole_connection(struct slice capabilities)
+{
+    struct reader r = reader_of(capabilities);
+    struct amqp10_value v;
+    if (!amqp10_next(&r, &v) || v.type != AMQP10_LIST)
+        return amqp10_symbols_have(capabilities, CAPABILITY_SOLE_CONNECTION);
+    for (r = reader_of(v.bytes); amqp10_next(&r, &v);)
+        if (v.type == AMQP10_SYMBOL && slice_is(v.bytes, CAPABILITY_SOLE_CONNECTION)) return true;
+    return false;
+}
+
 void amqp10_client_id_claim(struct amqp10_connection *c, const struct amqp10_open *open)
 {
     struct slice id = open->container_id;
     struct declare_plan plan;
     struct buf name = {0};
-    if (!amqp10_symbols_have(open->desired_capabilities, CAPABILITY_SOLE_CONNECTION) || is_generated(id)) return;
+    if (!wants_sole_connection(open->desired_capabilities) || is_generated(id)) return;
     buf_printf(&name, PUBLISH_DIRECT_REPLY_TO ".client-id.%016" PRIx64 "%016" PRIx64, hash_bytes(id.data, id.size, 1),
                hash_bytes(id.data, id.size, 2));
     declare_reply_queue(&c->principal, &plan);
