@@ -21,7 +21,7 @@ struct queue_browser *queue_browser_create(const struct publisher *publisher, co
     struct queue_browser b = {.publisher = publisher, .queue = queue->id, .group = queue->group};
     if (queue->is_log)
         rule_refuse(refusal, REFUSED_PRECONDITION, "a stream cannot be browsed; consume it from its first offset");
-    else if (topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
+    else if (!publisher->principal->backend->browse || topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
         rule_refuse(refusal, REFUSED_PRECONDITION, "a queue browser requires feature level %d; upgrade all nodes first",
                     LEVEL_OF_VERSION_1);
     else if (client_selector_parse(publisher->principal, selector, &b.selector, refusal) == RULE_DONE)
