@@ -120,7 +120,7 @@ def test_failures() -> None:
         run_proton(cluster.nodes, "send_delayed")
         ctl(first, "export_messages", cluster.dir / "export")
         ctl(first, "import_messages", cluster.dir / "export")
-        assert Api(first).get("/queues/%2F/held")["messages"] == 0
+        kit.wait_for("both copies", lambda: Api(first).get("/exchanges/%2F/amq.default").get("messages_delayed") == 2)
         with kit.connected(first) as connection:
             kit.declare(connection, "long")
             kit.publish(connection, "long", bodies)

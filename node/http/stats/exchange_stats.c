@@ -1,5 +1,5 @@
 /* publish_in and publish_out of exchanges: counted by connections, added up over shards and nodes. And how many messages
- * exchanges of type x-delayed-message keep back, which the leader of the exchange's group says. */
+ * exchanges keep back for a delay, which the leader of the exchange's group says. */
 #include <stdio.h>
 
 #include "node/http/request/json_amqp.h"
@@ -77,11 +77,11 @@ static void delayed_ones(struct shard *s, void *arg)
     const struct topology *t = broker_topology(b);
     const struct exchange *x = NULL;
     for (unsigned i = 0; i < HTTP_SLICE && (x = topology_next_exchange(t, &g->cursor)); i++) {
-        if (!slice_is(x->type, "x-delayed-message")) continue;
         uint32_t group = topology_home_group(t, x->vhost, x->name);
         const struct queue_machine *queues = broker_queues(b, group);
         if (!queues || broker_leader(b, group) != shard_settings(s)->node) continue;
         uint64_t messages = queue_machine_postponed_by(queues, x->vhost, x->name);
+        if (!messages && !slice_is(x->type, "x-delayed-message")) continue;
         json_put(member(member(g->sums, x->vhost), x->name), delayed_key, json_integer((json_int_t)messages));
     }
     g->more = x != NULL;

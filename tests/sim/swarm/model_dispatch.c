@@ -7,7 +7,7 @@
 static bool entered_once(const struct history *h, const struct delivery *d)
 {
     const struct message *m = d->message;
-    if (m->exchange > X_DIRECT || m->half.intent != NOT_HALF || m->attempts > 1) return false;
+    if (m->exchange > X_DIRECT || m->delay_ms != NONE || m->half.intent != NOT_HALF || m->attempts > 1) return false;
     if (d->queue != m->key || d->has_died || d->outcome >= READ) return false;
     for (unsigned queue = 0; queue < h->plan->queue_count; queue++)
         if (history_has(h, EVENT_MOVE, queue, m->sent_ms, d->at_ms) ||

@@ -428,7 +428,7 @@ static bool explain_publish(struct search *s)
 static bool certainly_entered(const struct search *s)
 {
     const struct message *m = s->message;
-    return m->exchange <= X_DIRECT && m->half.intent == NOT_HALF &&
+    return m->exchange <= X_DIRECT && m->delay_ms == NONE && m->half.intent == NOT_HALF &&
            !may_be_duplicate(s, m->exchange, m->key, m->confirmed_ms) &&
            (m->mandatory || !may_lack_route(s, m->exchange, m->key, m->sent_ms, m->confirmed_ms));
 }

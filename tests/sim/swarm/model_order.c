@@ -10,7 +10,7 @@ static bool came_by_move(const struct history *h, const struct delivery *d)
 {
     const struct message *m = d->message;
     unsigned moves = 0;
-    if (m->exchange > X_DIRECT || m->half.intent != NOT_HALF || m->attempts > 1) return false;
+    if (m->exchange > X_DIRECT || m->delay_ms != NONE || m->half.intent != NOT_HALF || m->attempts > 1) return false;
     /* Messages return to their source if the target is deleted. */
     if (history_has(h, EVENT_QUEUE_MISSING, d->queue, m->sent_ms, d->at_ms)) return false;
     if (d->queue == m->key || d->has_died || d->redelivered || d->in_doubt) return false;

@@ -184,8 +184,9 @@ static const char *find_missing(const struct comparison *c, const struct message
         if (count_traced(c, (struct traced_event){d->queue, d->connection, TRACE_DELIVERED}) <
             count_seen(m, d->queue, d->connection, (1U << READ) - 1))
             return "lacks a delivery that a client has received";
-    bool is_stored = m->confirmed_ms != NEVER && m->exchange < X_DIRECT && m->half.intent == NOT_HALF && !m->returned &&
-                     !plan->queues[m->key].is_stream && !history_has(h, EVENT_QUEUE_MISSING, m->key, m->sent_ms, NEVER);
+    bool is_stored = m->confirmed_ms != NEVER && m->exchange < X_DIRECT && m->delay_ms == NONE &&
+                     m->half.intent == NOT_HALF && !m->returned && !plan->queues[m->key].is_stream &&
+                     !history_has(h, EVENT_QUEUE_MISSING, m->key, m->sent_ms, NEVER);
     return is_stored && !c->count ? "lacks a confirmed publish" : NULL;
 }
 
