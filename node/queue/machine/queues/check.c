@@ -92,7 +92,8 @@ static bool check_groups(const struct queue *q, struct err *err)
         for (uint64_t n = l ? l->first_page * PAGE_SLOTS : 0; l && n < l->scanned; n++) {
             const struct page *p = level_page(l, n);
             bool there = p && p->slots && n % PAGE_SLOTS >= p->base && n % PAGE_SLOTS < (uint32_t)p->base + p->count;
-            passed += p && (p->paged_out || (there && p->slots[n % PAGE_SLOTS - p->base].state == SLOT_READY));
+            if (p && p->paged_out) passed += !page_is_hole(p, n);
+            else passed += there && p->slots[n % PAGE_SLOTS - p->base].state == SLOT_READY;
         }
         if (l && passed != l->passed)
             return err_set(err, ERR_INVALID, "queue %llu has skipped %llu messages, but counts %llu",

@@ -239,7 +239,7 @@ void fair_note_arrival(struct queue *q, uint8_t level, uint64_t number, const st
     struct fair_lane *lane = lane_for_key(q->fair, level, key);
     level_set_tag(q->levels[level], number, lane->tag);
     add_ready(q->fair, lane, number, slot);
-    fair_lane_update(q->fair, lane);
+    if (lane->ready == 1 || q->fair->ranks_sizes) fair_lane_update(q->fair, lane);
 }
 
 void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t number, const struct slot *slot)
@@ -264,7 +264,7 @@ void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t n
         l->deliveries++;
         start_waiting(f, lane);
     }
-    fair_lane_update(f, lane);
+    if (was_ready || event != FAIR_REMOVED || !lane->ready) fair_lane_update(f, lane);
 }
 
 void fair_note_purge(struct queue *q)

@@ -29,7 +29,7 @@ size_t fair_ranges_find(const struct fair_ranges *s, uint64_t number)
 {
     size_t low = s->head, high = s->tail;
     if (low == high || s->items[low].end > number) return low;
-    if (s->items[high - 1].end <= number) return high;
+    if (++low == high || s->items[low].end > number) return low; /* A delivery has used up the first range. */
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         if (s->items[middle].end <= number) low = middle + 1;
@@ -69,7 +69,8 @@ static void insert(struct fair_ranges *s, size_t at, struct fair_range range)
 
 void fair_ranges_add(struct fair_ranges *s, uint64_t number, size_t count_max)
 {
-    size_t at = fair_ranges_find(s, number);
+    bool is_newest = s->head == s->tail || s->items[s->tail - 1].end <= number;
+    size_t at = is_newest ? s->tail : fair_ranges_find(s, number);
     if (at < s->tail && s->items[at].first <= number) return;
     if (at > s->head && number - s->items[at - 1].end < GAP_MIN) s->items[at - 1].end = number + 1;
     else if (at < s->tail && s->items[at].first - number < GAP_MIN) s->items[at].first = number;
