@@ -85,7 +85,7 @@ void fair_restore(struct queue *q, struct reader *r)
 {
     if (!q->settings.fair_key.size) return;
     fair_open(q);
-    q->fair->is_damaged = reader_u8(r);
+    q->fair->is_damaged = reader_varint(r);
     if (q->fair->is_damaged) return;
     q->fair->tickets = reader_varint(r);
     for (unsigned i = 0; i < q->level_count; i++) {

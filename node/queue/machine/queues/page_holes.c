@@ -20,9 +20,9 @@ void page_note_holes(struct page *p)
     if (first + PAGE_SLOTS > p->level->next || first < p->level->scanned) return;
     for (const struct slot *s = p->slots; s < p->slots + p->count; s++)
         if (s->state != SLOT_GONE && (s->redelivered || s->delivery_count)) return;
-    for (uint16_t offset = 0; offset < PAGE_SLOTS; offset++)
+    for (int offset = 0; offset < PAGE_SLOTS; offset++)
         if (offset < p->base || offset >= p->base + p->count || p->slots[offset - p->base].state == SLOT_GONE)
-            add_hole(p, offset);
+            add_hole(p, (uint64_t)offset);
     p->touched = false;
 }
 

@@ -5,6 +5,7 @@
 #include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/fair_keys.h"
 #include "node/queue/machine/move.h"
+#include "replication/store/damage.h"
 #include "replication/store/read_scattered.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
@@ -238,6 +239,39 @@ static void scattered_reads_share_a_job_and_outlast_their_messages(void **state)
     }
 }
 
+static bool is_only_replica(void *arg)
+{
+    (void)arg;
+    return true;
+}
+
+static void ignore_damage(void *arg, const struct store_damage *damage)
+{
+    (void)arg;
+    assert_false(damage->loses_state);
+}
+
+static void damaged_tags_lose_no_message(void **state)
+{
+    enum { COUNT = 8000, LAST_OF_PAGE = 6 * 1024 - 1, RECORD_HEADER = 12, ITEM = 20 };
+    struct bench *b = start(*state, fair());
+    struct waiting_message last;
+    publish_many(b, 0, COUNT, mostly_zero);
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < 10; i++) sum += take_number(b); /* The page gets a hole. */
+    restart(b);
+    store_watch_damage(b->store, ignore_damage, NULL);
+    store_watch_replicas(b->store, is_only_replica);
+    queue_machine_waiting(b->queues, QUEUE, &(uint64_t){move_place(0, LAST_OF_PAGE)}, &last, 1);
+    uint64_t index = last.location.offset + last.location.size + RECORD_HEADER;
+    for (uint64_t i = 1; i < 4; i++)
+        assert_true(disk_flip(b->disk, disk_name(b->disk, "/group-1/seg", 0), index + i * ITEM - 1));
+    while (stat_of(b, QUEUE).ready > 1) sum += take_number(b);
+    assert_int_equal(backlogs_of(b).largest[0].kind, FAIR_KIND_EARLIER);
+    assert_int_equal(sum + take_number(b), COUNT * (COUNT - 1) / 2);
+    bench_check(b);
+}
+
 static unsigned distinct_keys(void)
 {
     return 10000 * (scale() + 1);
@@ -321,6 +355,7 @@ int main(void)
         BENCH_TEST(message_groups_keep_their_order_and_their_consumer),
         BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
         BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
+        BENCH_TEST(damaged_tags_lose_no_message),
         BENCH_TEST(keys_beyond_the_bound_share_lanes_and_keep_their_order),
         BENCH_TEST(paging_and_restarts_change_no_delivery),
     };
