@@ -40,6 +40,10 @@ foreach(source ${unit_tests})
     if(room MATCHES "^node/(sites/links/|protocols/(stomp|amqp10/session))") # They use the AMQP 0-9-1 session or its harness.
         target_link_libraries(${target} node_protocols_amqp_session)
     endif()
+    if(room STREQUAL node/sites/replay)
+        target_sources(${target} PRIVATE sim/pair/bucket.c)
+        target_link_libraries(${target} sim_disk)
+    endif()
     if(short STREQUAL machine_property) # Its arguments are the first seed and the number of seeds.
         if(CMAKE_CROSSCOMPILING_EMULATOR) # Under QEMU, all seeds would take longer than the other tests together.
             warren_test(unit/${room}/${short} ${target} 1 2)

@@ -182,6 +182,7 @@ static int read_series(struct catalogue *c, struct archive_store *store, const c
     int code = archive_get(store, name, &content, err);
     if (!code && series_decode(buf_slice(&content), &s, err)) code = (int)err_wrap(err, "%s", name);
     if (s && !s->is_closed) code = read_tail(store, s, &content, err);
+    if (!s) s = series_create_unreadable(name + strlen("index/"));
     if (s) catalogue_add(c, s);
     buf_close(&content);
     return tolerate_damage(c, code, err);

@@ -55,7 +55,8 @@ void catalogue_describe(const struct catalogue *c, size_t count_max, json_t *out
     json_object_set_new(out, "gaps", gaps);
 }
 
-/* Appends the moments of a period, newest first. Two series can have the same one, so `seen` has their positions. */
+/* Appends the moments of a period, newest first. A port may send a command twice, and only the first copy takes
+ * effect, so that one overwrites the later one, which `seen` has under its ID. */
 static void add_moments(const struct series *end, json_t *seen, json_t *moments)
 {
     for (const struct series *s = end; s && s->origin; s = s->parent) {
@@ -63,11 +64,15 @@ static void add_moments(const struct series *end, json_t *seen, json_t *moments)
             json_t *stored = json_array_get(s->moments, i);
             const char *id = json_string_value(json_object_get(stored, "id"));
             uint64_t cut = archive_number(stored, "cut");
-            if (!id || json_object_get(seen, id) || cut < end->origin->base.id) continue;
-            json_object_set_new(seen, id, json_true());
+            if (!id || cut < end->origin->base.id) continue;
             json_t *moment = json_copy(stored);
             json_object_del(moment, "id");
             json_object_set_new(moment, "cut", json_sprintf("%" PRIu64, cut));
+            if (!json_object_update(json_object_get(seen, id), moment)) {
+                json_decref(moment);
+                continue;
+            }
+            json_object_set(seen, id, moment);
             json_object_set_new(moment, "period", json_string(end->id));
             json_array_append_new(moments, moment);
         }

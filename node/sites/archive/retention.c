@@ -18,15 +18,19 @@ static void keep(struct series *s, uint64_t keep_from_ms)
 static void mark_needed(struct catalogue *c, const char *writing, uint64_t keep_from_ms)
 {
     uint64_t base_ms = 0;
+    uint64_t base_began_ms = 0;
     for (size_t i = 0; i < c->count; i++) {
         const struct archived_cut *base = &c->series[i]->base;
-        if (base->id && base->wall_ms <= keep_from_ms && base->wall_ms > base_ms) base_ms = base->wall_ms;
+        if (!base->id || base->wall_ms > keep_from_ms || base->wall_ms <= base_ms) continue;
+        base_ms = base->wall_ms;
+        base_began_ms = c->series[i]->began_ms;
     }
     keep(catalogue_find(c, writing), keep_from_ms);
     for (size_t i = 0; i < c->count; i++) {
         struct series *s = c->series[i];
         bool is_recent = s->began_ms >= keep_from_ms || s->last.wall_ms >= keep_from_ms;
-        if (is_recent || (s->origin && s->last.wall_ms >= base_ms)) keep(s, keep_from_ms);
+        bool may_be_repaired = json_array_size(c->problems) && s->began_ms >= base_began_ms;
+        if (is_recent || may_be_repaired || (s->origin && s->last.wall_ms >= base_ms)) keep(s, keep_from_ms);
     }
 }
 
@@ -93,12 +97,13 @@ static void forget_unneeded(struct catalogue *c)
     catalogue_link(c);
 }
 
-/* The outdated indexes go first, so that nothing is hidden in a bucket that forbids deletion. */
+/* The outdated indexes go first, so that nothing is hidden in a bucket that forbids deletion. They stay while one
+ * of them might replace a damaged index. */
 int archive_sweep(struct archive_store *store, const char *writing, uint64_t keep_from_ms, struct catalogue *c,
                   struct err *err)
 {
     int code = catalogue_load(c, store, err);
-    if (!code) code = remove_outdated_indexes(store, err);
+    if (!code && !json_array_size(c->problems)) code = remove_outdated_indexes(store, err);
     if (code) return code;
     mark_needed(c, writing, keep_from_ms);
     for (size_t i = c->count; !code && i-- > 0;) {

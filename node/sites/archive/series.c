@@ -3,12 +3,13 @@
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "router/site.h"
 
-enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12 };
+enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12, TIME_DIGITS = 12 };
 
 /* --- JSON --- */
 
@@ -91,6 +92,14 @@ struct series *series_create(uint64_t wall_ms, uint64_t random)
     s->positions = json_object();
     s->moments = json_array();
     return s;
+}
+
+struct series *series_create_unreadable(const char *text)
+{
+    char time[TIME_DIGITS + 1] = "";
+    if (strspn(text, "0123456789abcdef") != SERIES_ID_DIGITS) return NULL;
+    memcpy(time, text, TIME_DIGITS);
+    return series_create(strtoull(time, NULL, 16), strtoull(text + TIME_DIGITS, NULL, 16));
 }
 
 void series_continue(struct series *s, const struct series *parent)

@@ -55,6 +55,8 @@ struct series {
 };
 
 struct series *series_create(uint64_t wall_ms, uint64_t random);
+/* Returns a new series without contents for an ID that `text` begins with, or NULL if it begins with none. */
+struct series *series_create_unreadable(const char *text);
 /* Makes a new series the continuation of `parent`. */
 void series_continue(struct series *s, const struct series *parent);
 void series_destroy(struct series *s);

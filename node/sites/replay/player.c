@@ -249,3 +249,11 @@ int player_advance(struct player *p, struct archived_cut cut, struct err *err)
     }
     return p->unsaved_bytes < UNSAVED_BYTES_MAX ? 0 : save_queues(p, err);
 }
+
+int player_advance_group(struct player *p, uint32_t group, uint64_t index, struct err *err)
+{
+    if (group >= p->group_count || p->groups[group].stage.index < index || p->groups[group].index >= index)
+        return (int)err_set(err, ERR_INVALID, "the period has no such position after that cut");
+    stage_release_before(&p->groups[group].stage, index, apply, &p->groups[group]);
+    return take_failure(p, err);
+}

@@ -50,6 +50,8 @@ bool player_has_group(const struct player *p, uint32_t group); /* at its cut */
 int player_stage(struct player *p, struct slice sections, struct err *err);
 /* Applies the staged entries up to a later cut. */
 int player_advance(struct player *p, struct archived_cut cut, struct err *err);
+/* Applies one group's staged entries before `index`, which takes that group beyond the cut. */
+int player_advance_group(struct player *p, uint32_t group, uint64_t index, struct err *err);
 /* Checks the invariants of all groups, and writes their checkpoints and the backup's index. */
 int player_finish(struct player *p, struct err *err);
 

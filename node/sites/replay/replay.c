@@ -1,5 +1,6 @@
 /* Chooses a period and a base copy, and feeds a player with the batches that follow it. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "node/sites/replay/player.h"
@@ -10,6 +11,8 @@ struct replay {
     const struct series **path; /* of the period, oldest first */
     size_t length;
     struct replay_counts counts;
+    uint32_t group; /* with `index`, which is 0 for none: options->position */
+    uint64_t index;
 };
 
 static int load(struct catalogue *c, struct archive_store *store, struct err *err)
@@ -36,6 +39,14 @@ static void note_file(void *has_files, const char *name)
     *(bool *)has_files |= strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
 }
 
+static bool read_position(struct replay *r, const char *text)
+{
+    char *end;
+    r->group = (uint32_t)strtoul(text, &end, 10);
+    if (*end == '-') r->index = strtoull(end + 1, &end, 10);
+    return r->index && !*end;
+}
+
 static int replay_open(struct replay *r, const struct replay_options *o, struct err *err)
 {
     bool has_files = false;
@@ -43,6 +54,8 @@ static int replay_open(struct replay *r, const struct replay_options *o, struct 
     if (strlen(o->folder) > REPLAY_FOLDER_MAX)
         return (int)err_set(err, ERR_INVALID, "the path of the folder is too long");
     if (o->cut && !o->period) return (int)err_set(err, ERR_INVALID, "a cut must be given with its period");
+    if (o->position && (!o->cut || !read_position(r, o->position)))
+        return (int)err_set(err, ERR_INVALID, "a position has the form GROUP-INDEX, and must be given with its cut");
     int code = fs_make_folders(o->fs, o->folder, err);
     if (!code) code = o->fs->list(o->fs, o->folder, note_file, &has_files, err);
     if (!code && has_files) return (int)err_set(err, ERR_EXISTS, "the folder %s is not empty", o->folder);
@@ -174,15 +187,21 @@ static int play_batch(struct player *p, const char *name, struct archived_cut li
     return code;
 }
 
+static bool awaits_position(const struct replay *r, const struct player *p)
+{
+    return r->group < p->group_count && p->groups[r->group].stage.index < r->index;
+}
+
 static int play(const struct replay *r, struct player *p, size_t from, struct archived_cut limit, struct err *err)
 {
     bool is_done = p->cut.id == limit.id;
     int code = 0;
     for (size_t at = from; at < r->length; at++) {
         uint64_t batches = at + 1 < r->length ? r->path[at + 1]->parent_batches : r->path[at]->batches;
-        for (uint64_t number = 0; !code && !is_done && number < batches; number++)
+        for (uint64_t number = 0; !code && (!is_done || awaits_position(r, p)) && number < batches; number++)
             code = play_batch(p, series_batch_name(r->path[at], number).text, limit, &is_done, err);
     }
+    if (!code && r->index) code = player_advance_group(p, r->group, r->index, err);
     return code ? code : player_finish(p, err);
 }
 

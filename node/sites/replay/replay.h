@@ -14,12 +14,15 @@ struct queue_bounds;
 struct replay_options {
     struct archive_store *store;
     struct fs *fs;
-    const char *folder; /* It must be empty or absent. */
-    uint64_t random;    /* another one for each call */
-    const char *period; /* the ID of a period; NULL: any */
-    uint64_t at_ms;     /* The newest cut at or before this wall time is restored; 0: no limit. */
-    uint64_t cut;       /* The same for the ID of a cut, which needs `period`; 0: no limit. */
+    const char *folder;                /* It must be empty or absent. */
+    uint64_t random;                   /* another one for each call */
+    const char *period;                /* the ID of a period; NULL: any */
+    uint64_t at_ms;                    /* The newest cut at or before this wall time is restored; 0: no limit. */
+    uint64_t cut;                      /* The same for the ID of a cut, which needs `period`; 0: no limit. */
     const struct queue_bounds *bounds; /* NULL, except in the simulator */
+    /* The "position" of the moment that has `cut`, or NULL. Its group is replayed beyond the cut, up to the purge or the
+     * deletion. The groups then do not fit together, so the result is only good for restoring one queue. */
+    const char *position;
 };
 
 /* All three set `result` to a new object on success. */

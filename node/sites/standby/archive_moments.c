@@ -85,7 +85,7 @@ static json_t *of_command(const struct archive_writer *w, const struct command *
     return with_event(name_json(change.name, change.name), "vhost.deleted");
 }
 
-static void collect_from_chunk(struct archive_writer *w, uint32_t group, const struct chunk *chunk)
+static void collect_from_chunk(struct archive_writer *w, uint32_t group, uint64_t index, const struct chunk *chunk)
 {
     const struct archive_position *before = &w->tail.groups[group].position;
     json_t *moments = json_object_get(w->tail.head, "moments");
@@ -98,6 +98,7 @@ static void collect_from_chunk(struct archive_writer *w, uint32_t group, const s
         json_object_set_new(
             moment, "id",
             json_sprintf("%" PRIx64 "-%u-%" PRIx64 "-%" PRIx64, w->series->home, group, chunk->port, command.number));
+        json_object_set_new(moment, "position", json_sprintf("%u-%" PRIu64, group, index));
         archive_set_number(moment, "cut", before->cut);
         archive_set_number(moment, "cut_ms", before->cut_ms);
         archive_set_number(moment, "at_ms", clocks_site_wall_ms(w->standby->coordinator));
@@ -115,5 +116,5 @@ void moments_collect(struct archive_writer *w, uint32_t group, const struct entr
     if (site_entry_read(e, &bytes) || entry_piece_read(e, &piece) || entry_cursor_init(&cursor, e)) return;
     while (entry_cursor_next(&cursor, &bytes))
         if (chunk_decode(part_slice(bytes), &chunk) && port_id_node(chunk.port) != PORT_NODE_SYSTEM)
-            collect_from_chunk(w, group, &chunk);
+            collect_from_chunk(w, group, e->index, &chunk);
 }

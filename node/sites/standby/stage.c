@@ -112,12 +112,9 @@ bool stage_next_marker(const struct stage *s, size_t *cursor, struct marker *mar
     return false;
 }
 
-void stage_release(struct stage *s, uint64_t cut, void (*apply)(void *arg, const struct entry *e), void *arg)
+static void release_first(struct stage *s, size_t count, void (*apply)(void *arg, const struct entry *e), void *arg)
 {
     struct entry_list *entries = &s->entries;
-    struct marker marker;
-    size_t count = 0;
-    for (size_t cursor = 0; stage_next_marker(s, &cursor, &marker) && marker.cut <= cut;) count = cursor;
     if (!count) return;
     for (size_t i = 0; i < count; i++) {
         struct entry *e = entries->items[i], *visible = visible_entry(s, e);
@@ -130,6 +127,21 @@ void stage_release(struct stage *s, uint64_t cut, void (*apply)(void *arg, const
     entries->count -= count;
     memmove(entries->items, entries->items + count, entries->count * sizeof(struct entry *));
     CHECK(entries->count || (!entries->bytes && !s->checksum));
+}
+
+void stage_release(struct stage *s, uint64_t cut, void (*apply)(void *arg, const struct entry *e), void *arg)
+{
+    struct marker marker;
+    size_t count = 0;
+    for (size_t cursor = 0; stage_next_marker(s, &cursor, &marker) && marker.cut <= cut;) count = cursor;
+    release_first(s, count, apply, arg);
+}
+
+void stage_release_before(struct stage *s, uint64_t index, void (*apply)(void *arg, const struct entry *e), void *arg)
+{
+    size_t count = 0;
+    while (count < s->entries.count && s->entries.items[count]->index < index) count++;
+    release_first(s, count, apply, arg);
 }
 
 /* --- manifests and digests --- */

@@ -32,6 +32,9 @@ bool stage_add(struct stage *s, struct part batch);
  * are joined first. */
 void stage_release(struct stage *s, uint64_t cut, void (*apply)(void *arg, const struct entry *e), void *arg);
 
+/* The same for the entries before the one with this index. */
+void stage_release_before(struct stage *s, uint64_t index, void (*apply)(void *arg, const struct entry *e), void *arg);
+
 /* Walks the staged markers, oldest first. Start with *cursor = 0. Returns false at the end. */
 bool stage_next_marker(const struct stage *s, size_t *cursor, struct marker *marker);
 

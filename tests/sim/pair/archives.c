@@ -148,6 +148,11 @@ const char *archives_unfinished(struct archives *a)
 
 /* --- restores --- */
 
+static const char *text_of(const json_t *object, const char *key)
+{
+    return json_string_value(json_object_get(object, key));
+}
+
 static void ignore_change(void *arg, uint64_t index, struct slice command)
 {
     (void)arg, (void)index, (void)command;
@@ -181,13 +186,24 @@ static uint64_t digest_folder(const struct replay_options *o, const struct serie
     return digest;
 }
 
+static void compare_position(struct archives *a, const struct replay_options *o, const struct series *end)
+{
+    char *dash;
+    uint32_t group = (uint32_t)strtoul(o->position, &dash, 10);
+    uint64_t digest = group ? digest_folder(o, end, group) : 0;
+    run_trace(a->run, "archive: position %s has the digest %" PRIx64, o->position, digest);
+    if (digest && !checks_had_digest(a->run->checks, group, strtoull(dash + 1, NULL, 10), digest))
+        run_fail(a->run, "before position %s, the archive has another state than the cluster had", o->position);
+}
+
 static void compare(struct archives *a, const struct replay_options *o, const struct series *end, const json_t *result)
 {
-    uint64_t id = strtoull(json_string_value(json_object_get(result, "cut")), NULL, 10);
+    uint64_t id = strtoull(text_of(result, "cut"), NULL, 10);
     const struct live_cut *live = map_u64_get(&a->cuts, id);
     if (!live || id > o->cut || (o->cut == end->last.id && id != o->cut))
         run_fail(a->run, "a restore of cut %" PRIu64 " from the archive ends at cut %" PRIu64, o->cut, id);
-    for (uint32_t group = 0; live && group < end->group_count; group++)
+    if (o->position) compare_position(a, o, end);
+    for (uint32_t group = 0; live && !o->position && group < end->group_count; group++)
         if (live->digests[group] && live->digests[group] != digest_folder(o, end, group))
             run_fail(a->run, "at cut %" PRIu64 ", the archive has another state of group %u than the cluster had", id,
                      group);
@@ -213,16 +229,12 @@ static bool is_excused(struct run *r, const struct err *err)
 }
 
 /* Without a cut, it verifies the period. */
-static void replay(struct archives *a, const struct series *end, uint64_t cut)
+static void replay(struct archives *a, const struct series *end, uint64_t cut, const char *position)
 {
     struct disk *disk = disk_create();
-    struct replay_options o = {&a->bucket.store,
-                               disk_fs(disk),
-                               "/restored",
-                               random_u64(&a->random),
-                               end->id,
-                               .cut = cut,
-                               .bounds = &a->run->sites[0].cluster.queue_bounds};
+    struct replay_options o = {
+        &a->bucket.store, disk_fs(disk), "/restored",          random_u64(&a->random),
+        end->id,          .cut = cut,    .position = position, .bounds = &a->run->sites[0].cluster.queue_bounds};
     json_t *result = NULL;
     struct err err;
     int code = (cut ? archive_restore : archive_verify)(&o, &result, &err);
@@ -230,6 +242,17 @@ static void replay(struct archives *a, const struct series *end, uint64_t cut)
     if (!code && cut) compare(a, &o, end, result);
     json_decref(result);
     disk_destroy(disk);
+}
+
+static void restore_moments(struct archives *a, const struct catalogue *c)
+{
+    json_t *moments = catalogue_moments(c);
+    for (size_t i = 0; i < FINAL_RESTORES && i < json_array_size(moments); i++) {
+        const json_t *moment = json_array_get(moments, random_below(&a->random, json_array_size(moments)));
+        replay(a, catalogue_find(c, text_of(moment, "period")), strtoull(text_of(moment, "cut"), NULL, 10),
+               text_of(moment, "position"));
+    }
+    json_decref(moments);
 }
 
 void archives_check(struct archives *a, bool is_final)
@@ -241,12 +264,13 @@ void archives_check(struct archives *a, bool is_final)
     for (size_t i = 0; i < c.count; i++) {
         const struct series *end = c.series[i];
         if (!series_ends_period(end)) continue;
-        replay(a, end, end->last.id);
+        replay(a, end, end->last.id, NULL);
         if (!is_final) continue;
-        for (unsigned n = 0; n < FINAL_RESTORES; n++) replay(a, end, draw_cut(a, end));
-        replay(a, end, 0);
+        for (unsigned n = 0; n < FINAL_RESTORES; n++) replay(a, end, draw_cut(a, end), NULL);
+        replay(a, end, 0, NULL);
         a->run->archive_periods++;
     }
+    if (is_final) restore_moments(a, &c);
     if (is_final && !a->run->archive_periods) run_fail(a->run, "the archive has no period");
     catalogue_close(&c);
 }

@@ -209,6 +209,16 @@ void checks_applied_source(struct sim_node *n, uint32_t group, uint32_t timeline
     compare_digest(n, record_at(log, e->index), group, e->index);
 }
 
+bool checks_had_digest(const struct checks *c, uint32_t group, uint64_t index, uint64_t digest)
+{
+    for (unsigned site = 0; site < PAIRED_SITES; site++) {
+        const struct group_log *log = &c->logs[site][group];
+        if (index >= log->count || !log->records[index].is_command) continue;
+        if (!log->records[index - 1].has_digest || log->records[index - 1].digest == digest) return true;
+    }
+    return false;
+}
+
 /* --- cuts --- */
 
 /* A wrong wall clock is off by a known amount, which is longer than the load of a run. */

@@ -137,6 +137,8 @@ struct checks *checks_create(struct run *r);
 void checks_destroy(struct checks *c);
 void checks_applied(struct sim_node *n, uint32_t group, const struct entry *e);
 void checks_applied_source(struct sim_node *n, uint32_t group, uint32_t timeline, const struct entry *e);
+/* Returns whether a queue group of the pair had this digest just before the entry `index`, or if that is unknown. */
+bool checks_had_digest(const struct checks *c, uint32_t group, uint64_t index, uint64_t digest);
 void checks_tick(struct checks *c);
 /* Returns the true time of a cut that `source` has taken at this wall time. */
 struct cut_time checks_time_of_cut(struct checks *c, const struct sim_site *source, uint64_t cut, uint64_t wall_ms);
