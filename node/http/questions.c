@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/http/api/archive.h"
 #include "node/http/api/families.h"
 #include "node/http/api/group_recreation.h"
 #include "node/http/api/holders.h"
@@ -69,6 +70,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "integrity")) return integrity_of_question(h, rest, false);
     if (slice_is(word, "start scrub")) return integrity_of_question(h, rest, true);
     if (slice_is(word, "configuration")) return configuration_of_question(h, rest);
+    if (slice_is(word, "archive files")) return archive_files_here(h, rest);
     if (slice_is(word, "standby")) return standby_here(h);
     if (slice_is(word, "held messages")) return json_number(site_held_messages(h));
     if (slice_is(word, "moves")) return moves_here(h);

@@ -1,6 +1,7 @@
 /* Which path goes to whom, and what its caller must be. The first pattern that fits counts. */
 #include "node/http/route_table.h"
 
+#include "node/http/api/archive.h"
 #include "node/http/api/group_recreation.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/oauth2.h"
@@ -296,6 +297,10 @@ const struct route_entry route_table[] = {
     {"/api/backup/read", TAG_ADMINISTRATOR, POST = api_backup_read},
     {"/api/backup/keep", TAG_ADMINISTRATOR, POST = api_backup_keep},
     {"/api/backup/end", TAG_ADMINISTRATOR, POST = api_backup_end, AUDITED(POST, "backup.ended", NULL)},
+    {"/api/archive", TAG_MONITORING, .changed_by = TAG_ADMINISTRATOR, GET = api_archive_get,
+     PUT = api_archive_put, DELETE = api_archive_delete,
+     .audit = {.events = {[HTTP_PUT] = "archive.started", [HTTP_DELETE] = "archive.stopped"},
+               .fields = {"url", "endpoint", "retention_ms"}}},
     {"/api/restore", TAG_ADMINISTRATOR, GET = api_restore_get},
     {"/api/restore/start", TAG_ADMINISTRATOR, .servers_only = true, POST = api_restore_start,
      AUDITED(POST, "restore.started", "cluster_id", "cut", "taken_at_ms")},

@@ -240,7 +240,7 @@ TABLE = [
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members
         /api/cluster/events /api/cluster/event-exchange /api/cluster/groups /api/this-node/log/levels /api/this-node/limits
         /api/this-node/plugins /api/auth/attempts/none /api/auth/attempts/none/source /api/nodes/none/scrub
-        /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby /api/cluster/zones
+        /api/health/checks/data-integrity /api/cluster/damaged-messages /api/standby /api/archive /api/cluster/zones
         /api/cluster/recovery /api/health/checks/degraded /api/health/checks/zone-loss /api/health/checks/zone-loss/none"""),
     *routes(ADMINISTRATORS, """
         GET /api/nodes/none/log /api/definitions /api/vhosts/{v}/permissions /api/vhosts/{v}/topic-permissions /api/users
@@ -261,6 +261,8 @@ TABLE = [
         /api/cluster/members/none /api/reset /api/reset/none /api/auth/attempts/none /api/auth/attempts/none/source
         /api/global-parameters/drill-report%20none /api/cluster/damaged-messages/none"""),
     *routes(ADMINISTRATORS, """
+        PUT /api/archive
+        DELETE /api/archive
         GET /api/restore
         POST /api/backup/begin /api/backup/read /api/backup/keep /api/backup/end
         /api/cluster/recovery /api/restore/start /api/restore/exchange /api/restore/resume /api/restore/cancel"""),

@@ -1,6 +1,7 @@
-/* The cluster's role in disaster recovery, and how far its standby is behind. Every node of a site reports them. */
+/* The cluster's role in disaster recovery, and how far its standby and archive are behind. Every node reports them. */
 #include <inttypes.h>
 
+#include "node/http/api/archive.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
 #include "node/sites/standby/standby.h"
@@ -44,6 +45,15 @@ static void put_age(struct exposition *e, const char *name, uint64_t age_ms)
     if (age_ms != UINT64_MAX) expose_value(e, name, slice_str(""), (double)age_ms / 1000);
 }
 
+static void put_archive(struct http *h, struct exposition *e)
+{
+    json_t *status = archive_status_here(h), *age_ms = json_object_get(status, "age_ms");
+    expose_head(e, "archive_age_seconds", "gauge",
+                "Age of the newest state that the archive can restore. Absent if this site writes no archive");
+    if (age_ms) put_age(e, "archive_age_seconds", (uint64_t)json_integer_value(age_ms));
+    json_decref(status);
+}
+
 bool scrape_standby(struct scrape *s, struct exposition *outer)
 {
     struct exposition own = {outer->out, "warren_"};
@@ -69,5 +79,6 @@ bool scrape_standby(struct scrape *s, struct exposition *outer)
            sample.status.copy_bytes);
     expose(&own, "standby_problem", "gauge", "1 while the standby cannot follow the primary without an operator's help",
            sample.status.problem != STANDBY_FINE);
+    put_archive(s->http, &own);
     return false;
 }

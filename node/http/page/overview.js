@@ -1,6 +1,7 @@
 // The cluster at a glance: what waits and flows, what happened, who is to blame, how the nodes are. Definitions at the end, as
 // RabbitMQ's users expect.
 import {call, get, tryGet} from "./api.js";
+import {archivePanel, archiveStatus} from "./archive.js";
 import {connectionsToBlame, queuesToBlame} from "./blame.js";
 import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, form, h, rate, table} from "./dom.js";
@@ -165,12 +166,13 @@ async function load(values) {
 
 export async function overview(parts, context) {
     const past = history(CLUSTER_COLUMNS, context);
-    const [{span, nodes: samples}, nodes, queues, connections, site] = await Promise.all([
+    const [{span, nodes: samples}, nodes, queues, connections, site, archive] = await Promise.all([
         past,
         tryGet("nodes", []),
         queuesToBlame(),
         connectionsToBlame(),
         siteStatus(),
+        archiveStatus(),
     ]);
     const [marks, picture] = await Promise.all([events(span), clusterPicture(context.overview.cluster_name, addLag(nodes), site)]);
     return [
@@ -178,6 +180,7 @@ export async function overview(parts, context) {
         totals(context.overview),
         picture,
         sitePanel(site),
+        archivePanel(archive),
         h("div", {className: "charts"}, clusterCharts({span, nodes: samples}, marks)),
         h(
             "div",

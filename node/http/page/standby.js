@@ -7,7 +7,7 @@ const RPO_TO_WORRY_MS = 30000; // as in the alert rule WarrenStandbyBehind
 const STALE = "This node has lost contact with its cluster or is catching up, so the site's role and recovery point may be out of date.";
 
 export const isPaired = site => ["primary", "standby", "demoted", "fenced"].includes(site.role);
-const age = ms => (ms < 10000 ? `${(ms / 1000).toFixed(1)} s` : duration(ms));
+export const age = ms => (ms < 10000 ? `${(ms / 1000).toFixed(1)} s` : duration(ms));
 const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 /** The age of the standby's state, as text. */

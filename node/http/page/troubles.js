@@ -1,5 +1,6 @@
 // What an operator looks for at 3 a.m., worst first: nodes that are down, alarms, queues without a leader, links that do not run.
 import {tryGet} from "./api.js";
+import {archiveStatus, archiveTroubles} from "./archive.js";
 import {bytes, count} from "./dom.js";
 import {integrityTroubles} from "./integrity.js";
 import {siteStatus, siteTroubles} from "./standby.js";
@@ -66,16 +67,17 @@ function ofUpstreams(links) {
 
 /** `complete` is false if this user may not list the nodes, so that finding nothing does not mean that all is well. */
 export async function troubles() {
-    const [nodes, health, shovels, federation, downstreams, site, cluster] = await Promise.all([
+    const [nodes, health, shovels, federation, downstreams, site, archive, cluster] = await Promise.all([
         tryGet("nodes", []),
         leaderless(),
         tryGet("shovels", []),
         tryGet("federation-links", []),
         tryGet("federation-downstreams", []),
         siteStatus(),
+        archiveStatus(),
         tryGet("cluster/members", {}),
     ]);
-    const found = [...ofAvailability(nodes, cluster, health), ...siteTroubles(site), ...nodes.flatMap(ofNode)];
+    const found = [...ofAvailability(nodes, cluster, health), ...siteTroubles(site), ...archiveTroubles(archive), ...nodes.flatMap(ofNode)];
     for (const shovel of shovels)
         if (shovel.state === "terminated" || shovel.reason)
             found.push({

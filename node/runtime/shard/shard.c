@@ -90,6 +90,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     });
     int code = engine_open(s->engine, err);
     s->membership.floors = NULL;
+    if (!code && s->id == 0) archive_lanes_open(&s->archive_lanes, &s->loop, shard_standby(s));
     if (!code) shard_audit_start(s);
     return code;
 }
@@ -140,6 +141,7 @@ static void close_handles(struct shard *s)
     executor_uv_close(s->store_executor);
     executor_uv_close(s->read_executor);
     executor_uv_close(s->run_executor);
+    archive_lanes_close(&s->archive_lanes);
     shard_scrub_close(s);
     outside_answers_end(s->outside_answers);
     wake_end(&s->wake, NULL);

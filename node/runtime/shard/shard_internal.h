@@ -11,6 +11,7 @@
 #include "node/runtime/engine/engine.h"
 #include "node/runtime/net/linger.h"
 #include "node/runtime/net/net.h"
+#include "node/runtime/shard/archive_lanes.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/shard.h"
@@ -83,6 +84,7 @@ struct shard {
     struct fs throttled_fs;
     struct fs_counted fs; /* of log and stores, in front of it */
     struct executor *log_executor, *store_executor, *read_executor, *run_executor;
+    struct archive_lanes archive_lanes;
     struct executor *scrub_executor;
     char *formation;                        /* scrub.c, shard 0: the text of that file; NULL: there is none */
     struct links *links; /* the line of this shard's number, with every node */

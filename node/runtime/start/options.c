@@ -6,6 +6,7 @@
 
 #include "base/version.h"
 #include "node/runtime/start/export_replica.h"
+#include "node/runtime/start/object_tool.h"
 #include "node/runtime/start/openssl_check.h"
 #include "node/sites/backup/tool.h"
 #include "router/members.h"
@@ -56,6 +57,7 @@ static const char help[] =
     "  --index FILE        read the backup's index from FILE instead of FOLDER/backup.json\n"
     "\n"
     "Other options:\n"
+    "  --object-store      read and write backups and archives on behalf of warrenctl\n"
     "  --version           print the version, commit and feature level, and exit\n"
     "  --help              print this help and exit\n"
     "\n"
@@ -153,6 +155,7 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"after-fork", required_argument, NULL, 'A'},
                                           {"skip-damaged", no_argument, NULL, 'K'},
                                           {"definitions", no_argument, NULL, 'D'},
+                                          {"object-store", no_argument, NULL, 'O'},
                                           {"help", no_argument, NULL, 'h'},
                                           {0}};
     struct backup_options backup = {0};
@@ -224,6 +227,8 @@ int options_read(int argc, char **argv, struct options *o)
         case 'D':
             backup.with_definitions = true;
             break;
+        case 'O':
+            return object_tool_run();
         case 'v':
             printf("warrend %s (commit %s, level %d)\n", warren_version, warren_commit, LEVEL_NOW);
             return 0;

@@ -1,0 +1,18 @@
+/* /api/archive: starts, stops and shows the continuous archive (docs/operate/archive.md).
+ *
+ * Thread: any that is no shard's. */
+#ifndef WARREN_NODE_HTTP_API_ARCHIVE_H
+#define WARREN_NODE_HTTP_API_ARCHIVE_H
+
+#include "node/http/request/request.h"
+
+request_handler api_archive_get, api_archive_put, api_archive_delete;
+
+/* Returns a new object with the status and the configuration, without credentials. */
+json_t *archive_status_here(struct http *h);
+
+/* Checks this node's copies of the files that a destination, given as JSON text, names. Returns a new object with the
+ * "node", and a "problem" or the "key_id". */
+json_t *archive_files_here(struct http *h, struct slice destination);
+
+#endif

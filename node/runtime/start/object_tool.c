@@ -1,0 +1,105 @@
+#include "node/runtime/start/object_tool.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sysexits.h>
+
+#include "node/http/request/json_amqp.h"
+#include "node/sites/objects/objects.h"
+#include "node/sites/objects/seal.h"
+#include "node/sites/replay/replay.h"
+
+enum { RETRIES = 5 };
+
+struct tool_call {
+    json_t *request, *result;
+    struct buf input, output;
+    struct err err;
+};
+
+static const char *text_of(const struct tool_call *c, const char *name, const char *otherwise)
+{
+    const char *text = json_string_value(json_object_get(c->request, name));
+    return text ? text : otherwise;
+}
+
+static void add_name(void *names, const char *name)
+{
+    json_array_append_new(names, json_string(name));
+}
+
+static int replay(struct archive_store *store, struct tool_call *c, bool verifies)
+{
+    struct replay_options options = {.store = store,
+                                     .fs = fs_posix(),
+                                     .folder = text_of(c, "folder", NULL),
+                                     .period = text_of(c, "period", NULL),
+                                     .at_ms = (uint64_t)json_integer_value(json_object_get(c->request, "at_ms")),
+                                     .cut = strtoull(text_of(c, "cut", "0"), NULL, 10)};
+    if (!options.folder) return err_set(&c->err, ERR_INVALID, "a replay needs a folder");
+    CHECK(getrandom(&options.random, sizeof options.random, 0) == sizeof options.random);
+    return (verifies ? archive_verify : archive_restore)(&options, &c->result, &c->err);
+}
+
+static int carry_out(struct archive_store **opened, struct tool_call *c)
+{
+    struct archive_store *store = *opened;
+    const char *action = text_of(c, "action", ""), *name = text_of(c, "name", "");
+    if (!store) return objects_open(c->request, (struct objects_options){.retries = RETRIES}, opened, &c->err);
+    if (!strcmp(action, "put")) return store->put(store, name, buf_slice(&c->input), &c->err);
+    if (!strcmp(action, "get")) return store->get(store, name, &c->output, &c->err);
+    if (!strcmp(action, "remove")) return store->remove(store, name, &c->err);
+    if (!strcmp(action, "list")) return store->list(store, name, add_name, c->result = json_array(), &c->err);
+    if (!strcmp(action, "periods")) return archive_list(store, &c->result, &c->err);
+    if (!strcmp(action, "restore") || !strcmp(action, "verify")) return replay(store, c, !strcmp(action, "verify"));
+    return err_set(&c->err, ERR_INVALID, "unknown action; install the same version of warrend and warrenctl");
+}
+
+static const char *kind_of(int code)
+{
+    if (code == ERR_NOT_FOUND || code == ERR_CORRUPT) return "damage";
+    if (code == ERR_IO || code == ERR_NO_SPACE) return "temporary";
+    return code == ERR_REFUSED ? "refused" : "invalid";
+}
+
+static bool answer(struct archive_store **store, struct tool_call *c)
+{
+    size_t size = (size_t)json_integer_value(json_object_get(c->request, "size"));
+    if (!c->request || size > SEAL_CONTENT_MAX || fread(buf_reserve(&c->input, size + 1), 1, size, stdin) != size)
+        return false;
+    c->input.size = size;
+    int code = carry_out(store, c);
+    json_t *reply = code ? json_pack("{s:o,s:s}", "error", json_slice(slice_str(c->err.text)), "kind", kind_of(code))
+                         : json_pack("{s:O?,s:I}", "result", c->result, "size", (json_int_t)c->output.size);
+    json_dumpf(reply, stdout, JSON_COMPACT);
+    json_decref(reply);
+    putchar('\n');
+    if (!code && c->output.size) fwrite(c->output.data, 1, c->output.size, stdout);
+    return !fflush(stdout) && !ferror(stdout);
+}
+
+int object_tool_run(void)
+{
+    struct archive_store *store = NULL;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_answered = true;
+    signal(SIGPIPE, SIG_IGN);
+    umask(S_IRWXG | S_IRWXO);
+    while (is_answered && getline(&line, &capacity, stdin) > 0) {
+        struct tool_call call = {.request = json_loads(line, 0, NULL)};
+        is_answered = answer(&store, &call);
+        json_decref(call.request);
+        json_decref(call.result);
+        buf_close(&call.input);
+        buf_close(&call.output);
+    }
+    free(line);
+    if (store) store->close(store);
+    if (!is_answered)
+        fputs("warrend: --object-store: a request is malformed, or its reply cannot be written\n", stderr);
+    return is_answered ? EX_OK : EX_PROTOCOL;
+}

@@ -1,0 +1,34 @@
+/* Opens the place where a backup or an archive keeps its objects.
+ *
+ * A destination is a JSON object of strings. It has either "folder", or "url", "endpoint" and the other members that
+ * PUT /api/archive takes (docs/reference/http-api.md). Its key file and credentials file are read for each request, so
+ * they can be replaced at any time.
+ *
+ * Thread: any but a shard's. Requests block, and fail with ERR_NOT_FOUND (a missing object), ERR_CORRUPT (a damaged
+ * one), ERR_REFUSED (a wrong key, wrong credentials, no permission), ERR_INVALID (an unusable file) or ERR_IO (a failure
+ * that may pass). */
+#ifndef WARREN_NODE_OBJECTS_OBJECTS_H
+#define WARREN_NODE_OBJECTS_OBJECTS_H
+
+#include <jansson.h>
+#include <stdatomic.h>
+
+#include "node/sites/archive/store.h"
+
+struct objects_options {
+    const atomic_bool *is_cancelled; /* Optional. Ends requests within about a second, and must outlive them. */
+    unsigned retries;                /* of an S3 request that has failed with ERR_IO */
+    unsigned timeout_s;              /* of an S3 request; 0: none, as long as bytes move */
+};
+
+/* Opens a store that seals its objects. Copies `destination`, and checks it and its files without sending a request.
+ * Fails with ERR_INVALID. */
+int objects_open(const json_t *destination, struct objects_options options, struct archive_store **store,
+                 struct err *err);
+
+/* The stores beneath it, which keep bytes as they are. */
+int objects_open_s3(const json_t *destination, struct objects_options options, struct archive_store **store,
+                    struct err *err);
+struct archive_store *objects_open_folder(const char *path);
+
+#endif
