@@ -195,6 +195,14 @@ static bool is_in_trash(const struct name_list *trash, const char *id)
     return trash->count && bsearch(&name, trash->items, trash->count, sizeof name, compare_names);
 }
 
+static void add_trashed(struct catalogue *c, const char *id)
+{
+    struct series *s = series_create_unreadable(id);
+    if (!s) return;
+    s->is_in_trash = true;
+    catalogue_add(c, s);
+}
+
 static int load_once(struct catalogue *c, struct archive_store *store, struct err *err)
 {
     const size_t id_at = strlen("index/");
@@ -207,7 +215,9 @@ static int load_once(struct catalogue *c, struct archive_store *store, struct er
     for (size_t i = 0; !code && i < indexes.count; i++) {
         const char *name = indexes.items[i].text;
         bool is_outdated = i + 1 < indexes.count && !strncmp(name, indexes.items[i + 1].text, id_at + SERIES_ID_DIGITS);
-        if (!is_outdated && !is_in_trash(&trash, name + id_at)) code = read_series(c, store, name, err);
+        if (is_outdated) continue;
+        if (is_in_trash(&trash, name + id_at)) add_trashed(c, name + id_at);
+        else code = read_series(c, store, name, err);
     }
     mem_free(indexes.items);
     mem_free(trash.items);

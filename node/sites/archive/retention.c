@@ -1,5 +1,5 @@
-/* Deletes whole series. A mark in trash/ first takes a series out of the catalogue, and stays until its last object is
- * gone, so an interrupted deletion neither leaves a period with holes nor forgets an object. */
+/* Deletes whole series. A mark in trash/ first hides a series for ever, even if a writer that was cut off adds to it. Its
+ * indexes go last, so an interrupted deletion neither leaves a period with holes nor forgets an object. */
 #include <stdio.h>
 
 #include "base/mem.h"
@@ -8,14 +8,14 @@
 /* Marks all that the moments of `s` from `keep_from_ms` on are replayed from. */
 static void keep(struct series *s, uint64_t keep_from_ms)
 {
-    for (; s && !s->is_needed; s = s->parent) {
+    for (; s && !s->is_needed && !s->is_in_trash; s = s->parent) {
         s->is_needed = true;
         if (s->base.id && s->base.wall_ms <= keep_from_ms) return;
     }
 }
 
 /* The state at `keep_from_ms` comes from the newest base copy before that time, however old that is. */
-static void mark_needed(struct catalogue *c, const char *writing, uint64_t keep_from_ms)
+static void mark_needed(struct catalogue *c, struct series *own, uint64_t keep_from_ms)
 {
     uint64_t base_ms = 0;
     uint64_t base_began_ms = 0;
@@ -25,7 +25,7 @@ static void mark_needed(struct catalogue *c, const char *writing, uint64_t keep_
         base_ms = base->wall_ms;
         base_began_ms = c->series[i]->began_ms;
     }
-    keep(catalogue_find(c, writing), keep_from_ms);
+    keep(own, keep_from_ms);
     for (size_t i = 0; i < c->count; i++) {
         struct series *s = c->series[i];
         bool is_recent = s->began_ms >= keep_from_ms || s->last.wall_ms >= keep_from_ms;
@@ -50,19 +50,10 @@ static int remove_all(struct archive_store *store, const char *prefix, struct er
     return code;
 }
 
-static int empty_trash(struct archive_store *store, struct err *err)
+static int remove_series(struct archive_store *store, const struct series *s, struct err *err)
 {
-    struct name_list trash = {0};
-    int code = archive_list_names(store, "trash/", &trash, err);
-    for (size_t i = 0; !code && i < trash.count; i++) {
-        const char *id = trash.items[i].text + strlen("trash/");
-        if (strlen(id) != SERIES_ID_DIGITS) continue;
-        code = remove_all(store, name_in("index", id, "-").text, err);
-        if (!code) code = remove_all(store, name_in("data", id, "/").text, err);
-        if (!code) code = store->remove(store, trash.items[i].text, err);
-    }
-    mem_free(trash.items);
-    return code;
+    int code = remove_all(store, name_in("data", s->id, "/").text, err);
+    return code ? code : remove_all(store, name_in("index", s->id, "-").text, err);
 }
 
 static int remove_outdated_indexes(struct archive_store *store, struct err *err)
@@ -97,6 +88,14 @@ static void forget_unneeded(struct catalogue *c)
     catalogue_link(c);
 }
 
+/* A primary that has missed a failover must not judge its successor's series by its own clock. */
+static bool is_replaced(const struct catalogue *c, const struct series *own)
+{
+    for (size_t i = 0; i < c->count; i++)
+        if (c->series[i]->home != own->home && c->series[i]->last.timeline > own->last.timeline) return true;
+    return false;
+}
+
 /* The outdated indexes go first, so that nothing is hidden in a bucket that forbids deletion. They stay while one
  * of them might replace a damaged index. */
 int archive_sweep(struct archive_store *store, const char *writing, uint64_t keep_from_ms, struct catalogue *c,
@@ -104,13 +103,17 @@ int archive_sweep(struct archive_store *store, const char *writing, uint64_t kee
 {
     int code = catalogue_load(c, store, err);
     if (!code && !json_array_size(c->problems)) code = remove_outdated_indexes(store, err);
-    if (code) return code;
-    mark_needed(c, writing, keep_from_ms);
+    struct series *own = catalogue_find(c, writing);
+    if (code || !own || !own->origin || is_replaced(c, own)) return code;
+    mark_needed(c, own, keep_from_ms);
     for (size_t i = c->count; !code && i-- > 0;) {
         const struct series *s = c->series[i];
+        if (s->is_in_trash) continue;
         if (!s->is_needed) code = store->put(store, name_in("trash", s->id, "").text, slice_str("{}"), err);
         else if (s->batches > s->indexed_batches && strcmp(s->id, writing) != 0) code = complete_index(store, s, err);
     }
+    for (size_t i = 0; !code && i < c->count; i++)
+        if (!c->series[i]->is_needed) code = remove_series(store, c->series[i], err);
     forget_unneeded(c);
-    return code ? code : empty_trash(store, err);
+    return code;
 }

@@ -51,7 +51,7 @@ struct series {
     struct series *parent, *first_child, *next_sibling;
     struct series *origin; /* the oldest of it and its ancestors with a base copy; NULL: it cannot be restored */
     uint64_t indexed_batches;
-    bool is_needed;
+    bool is_in_trash, is_needed;
 };
 
 struct series *series_create(uint64_t wall_ms, uint64_t random);

@@ -45,6 +45,7 @@ static void begin_series(struct archive_writer *w, const struct series *parent)
     series->group_count = s->group_count;
     series->spare_count = s->params.spare_count;
     series->inherited_cut = cut_history_last(history_of(w)).last;
+    series->last.timeline = site_of(s)->timeline;
     if (parent) series_continue(series, parent);
     catalogue_add(&w->catalogue, series);
     catalogue_link(&w->catalogue);
@@ -67,6 +68,7 @@ static void begin_period(struct archive_writer *w, const char *reason)
 /* Returns why this cluster's logs do not continue `series`, or NULL if they may. Each fetch checks that again. */
 static const char *obstacle_to(const struct archive_writer *w, const struct series *series)
 {
+    if (!series->group_count) return "objects are missing from the store";
     if (series->home != cluster_home_id(w->standby->broker->params.topology) ||
         series->promoted_step != w->promoted_step)
         return site_of(w->standby)->continues_timeline ? "a switchover moved the cluster to the other site"

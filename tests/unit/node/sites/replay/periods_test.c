@@ -45,6 +45,13 @@ static void put(struct fixture *f, struct archive_name name, struct buf *bytes)
     buf_close(bytes);
 }
 
+static void put_index(struct fixture *f, const struct series *s)
+{
+    struct buf bytes = {0};
+    series_encode(s, &bytes);
+    put(f, series_index_name(s), &bytes);
+}
+
 static void add_batch(struct fixture *f, struct series *s, uint64_t cut)
 {
     struct buf bytes = {0};
@@ -60,15 +67,13 @@ static struct series *add_series(struct fixture *f, const struct series *parent,
                                  uint64_t to)
 {
     struct series *s = series_create(from, to);
-    struct buf bytes = {0};
     s->group_count = 2;
     s->inherited_cut = from;
     s->base_pieces = has_base;
     if (parent) series_continue(s, parent);
     else memcpy(s->reason, "an outage", sizeof "an outage");
     if (has_base) s->base = s->last = (struct archived_cut){from, from};
-    series_encode(s, &bytes);
-    put(f, series_index_name(s), &bytes);
+    put_index(f, s);
     add_batch(f, s, to);
     catalogue_add(&f->written, s);
     return s;
@@ -167,8 +172,26 @@ static void retention_keeps_what_the_oldest_moment_needs(void **state)
     sweep(f, s, 51, "51-70");
     sweep(f, s, 1000, "51-70");
     assert_int_equal(archive_list_names(f->store, "", &names, &f->err), 0);
-    assert_int_equal(names.count, 4);
+    assert_int_equal(names.count, (2 * 2) + 3); /* two series, and three marks */
     mem_free(names.items);
+}
+
+static void a_late_index_does_not_revive_a_series(void **state)
+{
+    struct fixture *f = *state;
+    struct series *cut_off = add_series(f, NULL, true, 10, 20);
+    sweep(f, add_series(f, NULL, true, 30, 40), 35, "30-40");
+    put_index(f, cut_off);
+    expect_listed(f, "periods", "30-40");
+}
+
+static void a_replaced_primary_deletes_nothing(void **state)
+{
+    struct fixture *f = *state;
+    struct series *successor = add_series(f, NULL, true, 10, 20);
+    successor->home = successor->last.timeline = 2;
+    put_index(f, successor);
+    sweep(f, add_series(f, NULL, true, 30, 40), 35, "10-20 30-40");
 }
 
 static void a_damaged_index_expires_too(void **state)
@@ -192,6 +215,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_prefix_has_one_owner, set_up, tear_down),
         cmocka_unit_test_setup_teardown(retention_keeps_what_the_oldest_moment_needs, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_damaged_index_expires_too, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_late_index_does_not_revive_a_series, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_replaced_primary_deletes_nothing, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
