@@ -1,10 +1,10 @@
-"""`warrenctl backup`: copies a running cluster into a folder (docs/operate/backup.md)."""
+"""`warrenctl backup`: copies a running cluster into a folder or an object store (docs/operate/backup.md)."""
 
 import errno
 import pathlib
 import time
 
-from . import backup_check, backup_folder, backup_gaps, backup_verify
+from . import backup_check, backup_folder, backup_gaps, backup_objects, backup_store, backup_verify
 from .backup_copy import Copier
 from .backup_folder import Folder, Index
 from .backup_source import BaseCopy, Incomplete
@@ -109,7 +109,7 @@ def previous(folder: Folder) -> str:
     return f"The folder still has the backup from {backup_folder.time_of(folder.index)}."
 
 
-def report(path: pathlib.Path, backup: Backup, index: Index, check: backup_check.Result) -> Report:
+def report(path: pathlib.Path | str, backup: Backup, index: Index, check: backup_check.Result) -> Report:
     """Raises a Failure with the exit code PARTIAL if the backup lacks anything."""
     summary = backup_folder.summary(index)
     if gaps := {**backup_gaps.of(index, check.lost), **{key: index[key] for key in ("damaged_files",) if key in index}}:
@@ -140,23 +140,45 @@ def take(call: Call, path: pathlib.Path) -> Report:
                       f"{previous(folder) if folder else ''}".rstrip()) from None
 
 
+def take_as_objects(call: Call, location: str) -> Report:
+    """The copy is verified in a temporary folder before it replaces the stored one."""
+    with backup_store.workspace(call, location) as (store, path), backup_objects.locked(location, writes=True):
+        stored = backup_objects.StoredBackup(store)
+        backup = Backup(call, Folder(path, stored.listing["index"] if stored.listing else None))
+        index, check = backup.run()
+        warning = stored.replace(path)
+    backup.copied_bytes = stored.uploaded_bytes
+    result = report(location, backup, index, check)
+    is_encrypted = bool(call.option("key-file"))
+    lines = [result.text, "The backup is encrypted." if is_encrypted else "The backup is not encrypted; --key-file does that.", warning]
+    return Report("\n".join(filter(None, lines)), {**result.data, "encrypted": is_encrypted, "warning": warning or None})
+
+
+def verify_objects(call: Call, location: str) -> Report:
+    with backup_store.workspace(call, location) as (store, path), backup_objects.locked(location, writes=False):
+        backup_objects.StoredBackup(store).download(path)
+        return backup_verify.report(path, location)
+
+
 def verify(path: pathlib.Path) -> Report:
     with backup_folder.reading(path):
         return backup_verify.report(path)
 
 
 def check_arguments(call: Call) -> None:
+    backup_store.check_arguments(call, call.words[-1])
     if call.words[0] == "verify" and len(call.words) == 1:
         raise BadUsage("'backup verify' needs the backup's folder.")
     if call.words[0] != "verify" and len(call.words) == 2:
         raise BadUsage("too many arguments.")
 
 
-@command("backup", "<folder> [--skip-lost-groups] [--skip-damaged] | verify <folder>",
-         "Copies the running cluster, with its messages, into a folder at one consistent point", "Operations", OWN, words=(1, 2),
+@command("backup", "<folder|s3-url> [--key-file <file>] [--skip-lost-groups] [--skip-damaged] | verify <folder|s3-url>",
+         "Copies the running cluster, with its messages, into a folder or S3 at one consistent point", "Operations", OWN, words=(1, 2),
          banner=lambda call: f"{'Verifying the backup in' if len(call.words) == 2 else 'Backing up the cluster to'} {call.words[-1]} ...",
-         check=check_arguments, switches={"skip-lost-groups": bool, "skip-damaged": bool},
+         check=check_arguments, switches={"skip-lost-groups": bool, "skip-damaged": bool, **backup_store.SWITCHES},
          details=[("<folder>", "a new or empty folder, or one with an earlier backup of this cluster, which is then updated"),
+                  *backup_store.DETAILS,
                   ("--skip-lost-groups", "leave out the queues of Raft groups that have no leader. A partial backup exits with code 3"),
                   ("--skip-damaged", "accept files that the cluster cannot repair. This needs a new folder"),
                   ("verify", "check that a backup is complete and undamaged. This needs warrend, but no cluster"),
@@ -164,6 +186,8 @@ def check_arguments(call: Call) -> None:
          examples=[("backup /backup/warren", "take a backup, or copy what is new since the last one"),
                    ("backup verify /backup/warren", "check it later")])
 def backup(call: Call) -> Report:
+    if backup_objects.is_wanted(call, call.words[-1]):
+        return (verify_objects if call.words[0] == "verify" else take_as_objects)(call, call.words[-1])
     if call.words[0] == "verify":
         return verify(pathlib.Path(call.words[1]))
     return take(call, pathlib.Path(call.words[0]))

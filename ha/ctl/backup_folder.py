@@ -141,12 +141,16 @@ def _walk(folder: pathlib.Path, below: str = "") -> typing.Iterator[tuple[str, b
                 yield path, entry.is_file(follow_symlinks=False)
 
 
-def prepare(folder: pathlib.Path) -> None:
-    """Creates the folder if it is missing. Raises a Failure if it has anything that a backup does not write."""
+def create(folder: pathlib.Path) -> None:
     missing = [path for path in (folder.absolute(), *folder.absolute().parents) if not path.exists()]
     for path in reversed(missing):
         path.mkdir(FOLDER_MODE, exist_ok=True)
         sync_folder(path.parent)
+
+
+def prepare(folder: pathlib.Path) -> None:
+    """Creates the folder if it is missing. Raises a Failure if it has anything that a backup does not write."""
+    create(folder)
     for name, is_file in _walk(folder):
         if not is_file or not (name in (INDEX, NEW_INDEX, JOURNAL, LOCK) or STORED_PATH.fullmatch(name)):
             raise Failure(f"{folder} contains '{name}', which is not part of a backup; use an empty folder, or one with "
@@ -156,10 +160,12 @@ def prepare(folder: pathlib.Path) -> None:
 class Folder:
     """A prepared folder whose lock the caller holds. Threads may call create() and record() at the same time."""
 
-    def __init__(self, path: pathlib.Path) -> None:
+    def __init__(self, path: pathlib.Path, replaces: Index | None = None) -> None:
+        """`replaces` is the previous backup if that is kept elsewhere, and this folder is empty."""
         self.path = path
         self.index = read_index(path)
         self.indexed = {file.path: file for file in files_of(self.index).values()} if self.index else {}
+        self.index = self.index or replaces
         self.cluster_id: str | None = self.index["cluster_id"] if self.index else None
         self.complete = dict(self.indexed)      # by path: the files that this run can use again
         for damaged in self.index.get("damaged_files", []) if self.index else []:

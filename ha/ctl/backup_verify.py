@@ -16,11 +16,12 @@ Summary = dict[str, typing.Any]
 LINK_OWNER_KEY = "x-owner"      # as in router/link_owner.h
 
 
-def start_warrend(arguments: list[str], output: int | typing.BinaryIO = subprocess.PIPE) -> "subprocess.Popen[bytes]":
+def start_warrend(arguments: list[str], output: int | typing.BinaryIO = subprocess.PIPE,
+                  source: int = subprocess.DEVNULL) -> "subprocess.Popen[bytes]":
     """Starts warrend as a tool. Its standard error is a pipe, to which it writes at most a few lines."""
     program = server.program()
     try:
-        return subprocess.Popen([program, *arguments], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.PIPE)
+        return subprocess.Popen([program, *arguments], stdin=source, stdout=output, stderr=subprocess.PIPE)
     except OSError as error:
         raise Failure(f"cannot run {program}: {error.strerror}; set WARREN_BINARY to the path of warrend", CONFIGURATION) from None
 
@@ -93,13 +94,13 @@ def verify(folder: Path, index: Path | None = None) -> Summary:
     raise Failure(f"the backup in {os.fspath(folder)} {verdict}:{problems}{lost}", DATA, data=report)
 
 
-def report(folder: Path) -> Report:
-    """The result of `warrenctl backup verify FOLDER`."""
+def report(folder: Path, location: str = "") -> Report:
+    """The result of `warrenctl backup verify FOLDER`. `location` is where the folder was downloaded from."""
     summary = verify(folder)
     messages = summary["messages"]
     kinds = ", ".join(f"{count} {kind}" for kind, count in messages.items() if count and kind != "total")
     copies = [f"Replay:   {summary['replay_copies']} copies"] if "replay_copies" in summary else []
-    return Report("\n".join([f"The backup in {os.fspath(folder)} is complete and undamaged.",
+    return Report("\n".join([f"The backup in {location or os.fspath(folder)} is complete and undamaged.",
                              f"Cluster:  {escape.line(str(summary['cluster_name']))}",
                              f"Taken at: {backup_folder.time_of(summary)}",
                              f"Size:     {size(summary['bytes'])} in {summary['files']} files",

@@ -58,6 +58,7 @@ FAMILIES = {
     "runtime": (
         "close_all_connections close_all_user_connections close_connection force_gc list_node_auth_attempt_stats "
         "reset_node_auth_attempt_metrics reset_stats_db"),
+    "archive": "archive",
     "backup": "backup",
     "restore": "restore",
     "definitions": "export_definitions import_definitions",

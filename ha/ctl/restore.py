@@ -1,4 +1,4 @@
-"""`warrenctl restore`: fills a new cluster from a backup folder (docs/operate/backup.md)."""
+"""`warrenctl restore`: fills a new cluster from a backup or an archive (docs/operate/backup.md)."""
 
 import base64
 import collections
@@ -9,7 +9,7 @@ import struct
 import time
 import typing
 
-from . import backup_check, backup_folder, backup_gaps, restore_partial, restore_queue
+from . import archive_restore, backup_check, backup_folder, backup_gaps, backup_objects, backup_store, restore_partial, restore_queue
 from .api import Api
 from .backup_folder import Index
 from .call import Call
@@ -160,6 +160,43 @@ def restore_cluster(call: Call, folder: pathlib.Path) -> Report:
     return Report("\n".join(lines), {"result": "ok", "role": "restored", **summary})
 
 
+def restore_folder(call: Call, folder: pathlib.Path) -> Report:
+    with backup_folder.reading(folder):
+        return restore_queue.restore(call, folder) if call.option("queue") else restore_cluster(call, folder)
+
+
+def check_cluster(call: Call, folder: pathlib.Path) -> None:
+    """Reports mistakes before a long download."""
+    if call.option("queue"):
+        restore_queue.QueueRestore(call, folder).check_target()
+    else:
+        request(call, "GET", "/api/restore")
+    call.api.connection.close()     # The node may close it meanwhile.
+
+
+def restore_objects(call: Call, location: str) -> Report:
+    with backup_store.workspace(call, location) as (store, folder), backup_objects.locked(location, writes=False):
+        stored = backup_objects.StoredBackup(store)
+        if stored.listing is None and store.names("index/"):
+            raise archive_restore.offer(f"{location} has an archive; choose a moment with --at TIME, --at latest or --before.",
+                                        archive_restore.contents(call, store))
+        check_cluster(call, folder)
+        stored.download(folder, bool(call.option("skip-damaged")))
+        return restore_folder(call, folder)
+
+
+def restore_archive(call: Call, location: str) -> Report:
+    with backup_store.workspace(call, location) as (store, folder):
+        check_cluster(call, folder)
+        moment, replay = archive_restore.replay(call, store, folder)
+        try:
+            result = restore_folder(call, folder)
+        except Failure as failure:
+            failure.text += f"\n{moment}"
+            raise
+    return Report(f"{moment}\n{result.text}", {**result.data, "archive": replay})
+
+
 def resume(call: Call) -> Report:
     counts = bool(call.option("count-downtime"))
     state = request(call, "POST", "/api/restore/resume", {"count_downtime": counts})
@@ -172,6 +209,14 @@ def cancel(call: Call) -> Report:
 
 
 def check_arguments(call: Call) -> None:
+    backup_store.check_arguments(call, call.words[0])
+    times = [archive_restore.time_ms(call.option(name)) for name in ("at", "before") if call.option(name) is not None]
+    if len(times) > 1:
+        raise BadUsage("--at and --before cannot be combined.")
+    if times and (call.words[0] in ("resume", "cancel") or not call.option("key-file")):
+        raise BadUsage("--at and --before require the location of an archive and its --key-file.")
+    if call.option("period") is not None and not times:
+        raise BadUsage("--period requires --at or --before.")
     if call.option("count-downtime") and call.words[0] != "resume":
         raise BadUsage("--count-downtime belongs to 'restore resume'.")
     if call.option("queue") is None and any(call.option(name) is not None for name in ("to", "append", "vhost")):
@@ -184,15 +229,21 @@ def check_arguments(call: Call) -> None:
 
 def banner(call: Call) -> str:
     return {"resume": "Resuming the restored cluster ...", "cancel": "Cancelling the restore ..."}.get(
-        call.words[0], f"Restoring the backup in {call.words[0]} ...")
+        call.words[0], f"Restoring the {'archive' if call.option('at') or call.option('before') else 'backup'} in {call.words[0]} ...")
 
 
 @command("restore",
-         "<folder> [--skip-damaged] [--queue <queue> [-p <vhost>] [--to <queue>] [--append]] | resume [--count-downtime] | cancel",
-         "Fills a new cluster from a backup, or restores one queue into a running cluster", "Operations", OWN, words=(1, 1),
-         switches={"count-downtime": bool, "queue": str, "to": str, "append": bool, "skip-damaged": bool},
+         "<folder|s3-url> [--key-file <file>] [--at <time> | --before <time>] [--skip-damaged] "
+         "[--queue <queue> [-p <vhost>] [--to <queue>] [--append]] | resume [--count-downtime] | cancel",
+         "Fills a new cluster from a backup or an archive, or restores one queue into a running cluster", "Operations", OWN, words=(1, 1),
+         switches={"count-downtime": bool, "queue": str, "to": str, "append": bool, "skip-damaged": bool,
+                   "at": str, "before": str, "period": str, **backup_store.SWITCHES},
          banner=banner, check=check_arguments,
          details=[("<folder>", "a backup that 'warrenctl backup' has written. Repeat the command to continue after an interruption"),
+                  *backup_store.DETAILS,
+                  ("--at <time>", "restore an archive as of this ISO 8601 time (UTC unless it has an offset), or 'latest'"),
+                  ("--before <time>", "restore an archive to just before the purge or deletion listed with this time, or the 'latest' one"),
+                  ("--period <id>", "the history to use if several periods of the archive have that time"),
                   ("--skip-damaged", "restore what is intact in a damaged or partial backup, name the rest, and exit with code 3"),
                   ("--queue <queue>", "publish only this queue's messages into a running cluster. A missing queue is declared"),
                   ("--to <queue>", "publish them into a queue of another name"),
@@ -208,6 +259,8 @@ def restore(call: Call) -> Report:
         call.api.deadline = time.monotonic() + call.timeout
     if call.words[0] in ("resume", "cancel"):
         return resume(call) if call.words[0] == "resume" else cancel(call)
-    folder = pathlib.Path(call.words[0])
-    with backup_folder.reading(folder):
-        return restore_queue.restore(call, folder) if call.option("queue") else restore_cluster(call, folder)
+    if call.option("at") or call.option("before"):
+        return restore_archive(call, call.words[0])
+    if backup_objects.is_wanted(call, call.words[0]):
+        return restore_objects(call, call.words[0])
+    return restore_folder(call, pathlib.Path(call.words[0]))

@@ -39,6 +39,7 @@ static int replay(struct archive_store *store, struct tool_call *c, bool verifie
                                      .period = text_of(c, "period", NULL),
                                      .at_ms = (uint64_t)json_integer_value(json_object_get(c->request, "at_ms")),
                                      .cut = strtoull(text_of(c, "cut", "0"), NULL, 10)};
+    options.position = text_of(c, "position", NULL);
     if (!options.folder) return err_set(&c->err, ERR_INVALID, "a replay needs a folder");
     CHECK(getrandom(&options.random, sizeof options.random, 0) == sizeof options.random);
     return (verifies ? archive_verify : archive_restore)(&options, &c->result, &c->err);

@@ -1,0 +1,114 @@
+"""Encrypted backups, and backups in an object store."""
+
+import json
+import pathlib
+import random
+import shutil
+
+import pytest
+
+import backup_kit
+import certificates
+import kit
+import object_stores
+from backup_kit import ctl, refused
+from object_stores import URL
+from test_backup import SMALL, check_queue, fill
+
+PARTIAL, USAGE, DATA, TEMPORARY, CONFIGURATION = 3, 64, 65, 75, 78
+
+
+def test_encrypted_folder() -> None:
+    """An encrypted folder hides its messages, needs its key, survives a change of keys, and is repaired by an update"""
+    with backup_kit.cluster(1, SMALL) as source:
+        node, folder, key, work = source.nodes[0], source.dir / "my backup", source.dir / "key", source.dir / "work"
+        bodies, options = [random.Random(1).randbytes(50_000)], ["--key-file", key, "--work-dir", work]
+        work.mkdir()
+        fill(node, "orders", bodies)
+        key.write_text("\ufeff# today\r\n" + "1a" * 32 + " \r\n")
+        ctl(node, "backup", folder, *options)
+        objects = sorted((folder / "backup").iterdir(), key=lambda path: path.stat().st_size)
+        assert not any(bodies[0][:32] in path.read_bytes() for path in objects)
+        refused(node, DATA, "is encrypted", "backup", folder)
+        refused(node, USAGE, "cannot be empty", "backup", folder, "--key-file", "")
+        key.write_text("2b" * 32)
+        refused(node, CONFIGURATION, "wrong key", "backup", folder, *options)
+        key.write_text("2b" * 32 + "\n" + "1a" * 32)
+        objects[-1].write_bytes(objects[-1].read_bytes()[:-1])
+        refused(node, DATA, f"{objects[-1].name} is damaged", "backup", "verify", folder, *options)
+        ctl(node, "restore", folder, "--queue", "orders", "--to", "rest", "--skip-damaged", *options, code=PARTIAL)
+        ctl(node, "backup", folder, *options)
+        ctl(node, "restore", folder, "--queue", "orders", "--to", "again", *options)
+        check_queue(node, "again", bodies)
+        assert not objects[-1].exists() and not list(work.iterdir())
+
+
+def check_round_trip(program: str) -> None:
+    with object_stores.running(program) as store, backup_kit.cluster(1, SMALL) as source, backup_kit.cluster(1, SMALL) as target:
+        node, bodies = source.nodes[0], [random.Random(1).randbytes(9 << 20)]
+        fill(node, "orders", bodies)
+        assert store.json(node, "backup", URL)["copied_bytes"] > 9 << 20
+        assert store.json(node, "backup", URL)["copied_bytes"] < 2 << 20
+        assert len(store.names("index")) == 1
+        assert f"{URL} is complete" in store.ctl(node, "backup", "verify", URL)
+        assert "wrong credentials" in store.ctl(node, "backup", URL, code=CONFIGURATION, AWS_SECRET_ACCESS_KEY="mistyped")
+        assert f"{URL} has a backup of another cluster" in store.ctl(target.nodes[0], "backup", URL, code=DATA)
+        store.ctl(target.nodes[0], "restore", URL)
+        backup_kit.resume(target.nodes[0])
+        check_queue(target.nodes[0], "orders", bodies)
+        store.object("DELETE", name := store.names()[0])
+        assert f"{name} is missing" in store.ctl(node, "backup", "verify", URL, code=DATA)
+
+
+def test_minio() -> None:
+    """A backup in MinIO is updated, verified and restored, and is safe from other clusters"""
+    check_round_trip("minio")
+
+
+@pytest.mark.long
+def test_seaweedfs() -> None:
+    """The same in SeaweedFS"""
+    check_round_trip("weed")
+
+
+@pytest.mark.long
+def test_long_listing() -> None:
+    """An unencrypted backup is found on the second page of a listing, in both stores"""
+    for program in ("minio", "weed"):
+        with object_stores.running(program) as store, backup_kit.cluster(1, SMALL) as source:
+            store.object("PUT", "backup/0-[1-1010]", b"curl expands the range")
+            assert len(store.names()) > 990
+            assert "not encrypted" in ctl(source.nodes[0], "backup", URL, **store.environment)
+            assert json.loads(ctl(source.nodes[0], "backup", "verify", URL, "--formatter", "json", **store.environment))["ok"]
+
+
+@pytest.mark.long
+def test_simultaneous_backups() -> None:
+    """Backups that race for one prefix leave a complete backup"""
+    with object_stores.running() as store, backup_kit.cluster(1, SMALL) as source:
+        node = source.nodes[0]
+        store.ctl(node, "backup", URL)
+        for _ in range(3):
+            fill(node, "orders", kit.numbered(100))
+            runs = [backup_kit.start(node.http_port, "backup", URL, "--key-file", store.key_file, **store.environment) for _ in range(3)]
+            for run in runs:
+                assert "Traceback" not in run.communicate()[1]
+            store.ctl(node, "backup", "verify", URL)
+
+
+@pytest.mark.long
+def test_private_ca(tmp_path: pathlib.Path) -> None:
+    """A store's certificate is verified, with AWS_CA_BUNDLE for a private CA"""
+    with object_stores.running() as store, backup_kit.cluster(1, SMALL) as source:
+        authority, node = certificates.Authority(tmp_path), source.nodes[0]
+        store.kill()
+        for path, name in zip(authority.issue("store"), ("public.crt", "private.key")):
+            shutil.copy(path, store.dir / "certs" / name)
+        store.endpoint = store.endpoint.replace("http:", "https:")
+        store.environment.update(AWS_ENDPOINT_URL=store.endpoint, AWS_CA_BUNDLE=str(authority.file))
+        store.start()
+        store.wait_ready()
+        assert "certificate" in store.ctl(node, "backup", URL, code=TEMPORARY, AWS_CA_BUNDLE="")
+        store.ctl(node, "backup", URL)
+        store.ctl(node, "archive", "start", URL)
+        object_stores.wait_archived(node)
