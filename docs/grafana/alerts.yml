@@ -180,6 +180,13 @@ groups:
         annotations:
           summary: 'Downstream cluster {{ $labels.downstream }} is disconnected and has a backlog from exchange {{ $labels.exchange }}'
           description: 'Check the federation link in the downstream cluster. Run warrenctl federation_status --downstreams in this cluster to see the backlog. See docs/operate/links.md'
+      - alert: WarrenArchiveBehind
+        expr: warren_archive_age_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The archive of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind'
+          description: 'Later changes cannot be restored yet. Run warrenctl archive status, and check the object store and that every Raft group has a leader. See docs/operate/archive.md#monitor-and-verify'
       - alert: WarrenStandbyBehind
         expr: warren_standby_rpo_seconds > 30
         for: 1m

@@ -44,24 +44,25 @@ def check_arguments(call: Call, location: str) -> None:
 
 
 def _variable(*names: str) -> str:
-    return next(filter(None, (os.environ.get(f"AWS_{name}", "").strip() for name in names)), "")
+    return next(filter(None, (os.environ.get(name, "").strip() for name in names)), "")
 
 
 def _credentials(call: Call) -> Json:
-    if not call.option("credentials-file") and _variable("ACCESS_KEY_ID"):
-        return {name: _variable(name.upper()) for name in ("access_key_id", "secret_access_key", "session_token")}
-    return {"credentials_file": call.option("credentials-file") or _variable("SHARED_CREDENTIALS_FILE"), "profile": _variable("PROFILE")}
+    if not call.option("credentials-file") and _variable("AWS_ACCESS_KEY_ID"):
+        return {name: _variable(f"AWS_{name.upper()}") for name in ("access_key_id", "secret_access_key", "session_token")}
+    return {"credentials_file": call.option("credentials-file") or _variable("AWS_SHARED_CREDENTIALS_FILE"),
+            "profile": _variable("AWS_PROFILE")}
 
 
 def destination(call: Call, location: str) -> Json:
     """Returns the settings from the command line and the environment, in the form of PUT /api/archive."""
     settings = {"folder": os.path.abspath(location)}
     if is_url(location):
-        endpoint, region = _variable("ENDPOINT_URL_S3", "ENDPOINT_URL"), _variable("REGION", "DEFAULT_REGION")
+        endpoint, region = _variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"), _variable("AWS_REGION", "AWS_DEFAULT_REGION")
         if not endpoint and not region:
             raise Failure("set AWS_ENDPOINT_URL to the address of the store, or AWS_REGION for Amazon S3", CONFIGURATION)
         settings = {"url": location, "endpoint": endpoint or f"https://s3.{region}.amazonaws.com", "region": region,
-                    "ca_file": _variable("CA_BUNDLE"), **_credentials(call)}
+                    "ca_file": _variable("AWS_CA_BUNDLE"), **_credentials(call)}
     settings["key_file"] = call.option("key-file")
     return {name: os.path.abspath(value) if name.endswith("_file") else value for name, value in settings.items() if value}
 

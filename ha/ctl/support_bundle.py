@@ -21,7 +21,7 @@ CLUSTER_FILES = {"overview": "/api/overview", "nodes": "/api/nodes", "members": 
                  "replicas": "/api/cluster/recovery", "zones": "/api/cluster/zones", "events": "/api/cluster/events",
                  "damage": "/api/cluster/damaged-messages", "standby": "/api/standby", "feature-flags": "/api/feature-flags",
                  "queues": "/api/queues", "policies": "/api/policies", "operator-policies": "/api/operator-policies",
-                 "shovels": "/api/shovels", "federation-links": "/api/federation-links"}
+                 "shovels": "/api/shovels", "federation-links": "/api/federation-links", "archive": "/api/archive"}
 
 
 class Bundle:

@@ -209,6 +209,15 @@ tests:
       - eval_time: 26m
         alertname: WarrenStandbyMissing
         exp_alerts: [{exp_labels: {instance: c, role: primary, pair: p, side: "1", severity: warning}, exp_annotations: {summary: 'c knows of no standby that can be promoted', description: 'Run warrenctl standby status at both sites. The standby has not been set up, cannot be reached, or is still taking its first base copy. See docs/operate/disaster-recovery.md#monitor-the-pair'}}]
+  - name: an archive whose store is away
+    interval: 1m
+    input_series:
+      - {series: 'warren_archive_age_seconds{instance="a"}', values: '1x9 60+60x9'}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: WarrenArchiveBehind}
+      - eval_time: 14m
+        alertname: WarrenArchiveBehind
+        exp_alerts: [{exp_labels: {instance: a, severity: warning}, exp_annotations: {summary: 'The archive of a is 5m 0s behind', description: 'Later changes cannot be restored yet. Run warrenctl archive status, and check the object store and that every Raft group has a leader. See docs/operate/archive.md#monitor-and-verify'}}]
   - name: a site that needs its operator
     interval: 1m
     input_series:
