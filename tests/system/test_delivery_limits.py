@@ -13,6 +13,7 @@ import kit
 import amqp
 from http_api import Api
 from test_ctl import Tools
+from test_page_views import browse
 
 
 def set_policy(node: typing.Any, definition: dict[str, object], queue: str = "work") -> typing.Any:
@@ -84,3 +85,17 @@ def test_retry_list_and_invalid_settings(node: typing.Any) -> None:
             connection.send(1, "basic.reject", delivery_tag=connection.poll(kit.PATIENCE).fields["delivery_tag"], requeue=True)
         assert connection.poll(0.5) is None
         kit.wait_for("the second delay", lambda: Api(node).get("/queues/%2F/work")["messages_delayed"] == 1)
+
+
+@pytest.mark.long
+@pytest.mark.limit(180)
+def test_page_names_the_limit(cluster: typing.Any) -> None:
+    """The page says whether a rate, max-unacked or the quota is why messages wait"""
+    node = cluster.nodes[0]
+    with kit.connected(node, heartbeat=0) as publisher, kit.connected(node, heartbeat=0) as consumer:
+        for queue, of_queue, of_consumer in (("rate", {"x-delivery-rate": "1/h"}, {}), ("held", {"x-max-unacked": 1}, {})):
+            kit.declare(publisher, queue, arguments=of_queue)
+            kit.publish(publisher, queue, kit.numbered(3))
+            consumer.call(1, "basic.consume", queue=queue, arguments=of_consumer)
+        Api(node).put("/vhost-limits/%2F/max-storage-bytes", {"value": 1}, expect=204)
+        browse(node, "limits", "page_limits.py")
