@@ -88,9 +88,9 @@ static void note_failure(struct lane *lane)
 {
     struct standby *s = lane->standby;
     bool sweeps = lane->task == LANE_SWEEPS;
-    if (!lane->failures++)
-        broker_note(s->broker, LOG_WARN, "archive %s error=\"%s\"", sweeps ? "retention_failed" : "store_failed",
-                    lane->err.text);
+    bool is_first = !lane->failures++;
+    if (is_first && sweeps) broker_note(s->broker, LOG_WARN, "archive retention_failed error=\"%s\"", lane->err.text);
+    else if (is_first) broker_note(s->broker, LOG_WARN, "archive store_failed error=\"%s\"", lane->err.text);
     lane->failure = lane->err;
     lane->retry_at_ms = now_of(s) + archive_back_off_ms(lane->failures, sweeps ? SWEEP_RETRY_MAX_MS : RETRY_MAX_MS);
 }
