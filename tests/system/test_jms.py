@@ -11,7 +11,7 @@ from backup_kit import ctl
 from http_api import Api
 from stomp_kit import logged_in, stomp_cluster
 from test_amqp10 import require_proton
-from test_stomp_clients import CLIENTS
+from test_stomp_clients import CLIENTS, running, wait_for_output
 
 SMALL = {"cluster.groups": 2}
 
@@ -113,7 +113,7 @@ def test_text(setting: str) -> None:
 
 @pytest.mark.long
 def test_failures() -> None:
-    """A browser reads from the disk and outlives its queue's leader, and a delayed message survives an export and a restart"""
+    """A node's death frees its client IDs and stops no browser, and a delayed message survives an export and a restart"""
     with stomp_cluster(nodes=3, settings=SMALL) as cluster:
         first, bodies = cluster.nodes[0], [body * 100 for body in kit.numbered(5000)]
         kit.wait_for_saved_members(cluster)
@@ -130,7 +130,10 @@ def test_failures() -> None:
         survivor = kit.others(cluster, leader)[0]
         client = logged_in(survivor)
         client.call("SUBSCRIBE", {"id": 1, "destination": "/amq/queue/long", "browser": "true", "ack": "client", "prefetch-count": 300})
-        kit.kill(leader)
+        with running("/usr/bin/python3", CLIENTS / "proton_jms.py", leader.amqp_port, 0, "hold_client_id") as holder:
+            wait_for_output([holder], b"holding")
+            kit.kill(leader)
+        run_proton([survivor], "take_client_id")
         assert rest_of_browse(client) == bodies
         with kit.connected(survivor) as connection:
             assert len(kit.consume(connection, "held", 2, timeout=60)) == 2

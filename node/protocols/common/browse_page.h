@@ -1,6 +1,6 @@
 /* The page with which a queue's leader answers a browser (docs/internals/formats/mail.md). Pure; any thread.
  *
- *     le64 next position | (u8 redelivered | varint delivery count | counted content) ... */
+ *     le64 next position | (varint redelivered | varint delivery count | counted content) ... */
 #ifndef WARREN_NODE_PROTOCOL_BROWSE_PAGE_H
 #define WARREN_NODE_PROTOCOL_BROWSE_PAGE_H
 

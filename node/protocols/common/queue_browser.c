@@ -57,7 +57,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
 {
     const struct backend *backend = b->publisher->principal->backend;
     while (b->page && reader_left(&b->rest) && !b->rest.failed) {
-        *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_u8(&b->rest)};
+        *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_varint(&b->rest)};
         d->delivery_count = reader_varint(&b->rest);
         if (!content_decode(reader_counted(&b->rest), &d->content)) continue;
         if (!b->selector) return true;

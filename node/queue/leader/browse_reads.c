@@ -24,7 +24,7 @@ static void shorten(struct browsed_list *list)
 
 static void add_message(struct page_reply *p, const struct browsed_message *message)
 {
-    buf_put_u8(&p->bytes, message->redelivered);
+    buf_put_varint(&p->bytes, message->redelivered);
     buf_put_varint(&p->bytes, message->delivery_count);
     buf_put_varint(&p->bytes, size_of(message));
     if (message->content.blob) {

@@ -38,6 +38,8 @@ def case_browsers(c: Any) -> None:
 
     equal(drain(c, browser()), [])
     send_numbers(c, "browsed", QUEUE, 600)
+    producer(c, "browsed").send(Message(body="expired", ttl=0.001))
+    time.sleep(0.05)
     equal(bodies(drain(c, receiver_of(c, "browsed"), 1)), [0])
     whole = browser()
     equal(bodies(drain(c, whole, 2)), [1, 2])
@@ -72,7 +74,8 @@ def case_topic_selectors(c: Any) -> None:
         return received
 
     def shared(number: int, text: str) -> Any:
-        return c.create_receiver("prices", name=f"team|volatile{number}", credit=0, options=[capabilities("topic", "shared"), selector(text)])
+        options = [capabilities("topic", "shared"), selector(text)]
+        return c.create_receiver("prices", name=f"team|volatile{number}", credit=0, options=options)
 
     plain, members = receiver_of(c, "prices", [TOPIC, selector("n = 0")]), [shared(n, "n > 1") for n in (1, 2)]
     refused("amqp:precondition-failed", lambda: shared(3, "n > 0"))
@@ -134,17 +137,18 @@ def case_priorities_and_groups(c: Any) -> None:
     equal([bodies(drain(c, first, 1)), bodies(drain(c, second)), bodies(drain(c, first))], [["a"], ["b"], ["a"]])
 
 
-def case_client_ids(c: Any) -> None:
-    def sole(port: str, client_id: str) -> Any:
-        wanted = symbol("sole-connection-for-container")
-        desired = Array(UNDESCRIBED, Data.SYMBOL, wanted) if port == sys.argv[1] else [wanted]
-        container = Container()
-        container.container_id = client_id
-        client = BlockingConnection(f"127.0.0.1:{port}", timeout=60, container=container, user="guest", password="guest",
-                                    allowed_mechs="PLAIN", desired_capabilities=desired)
-        client.create_sender(None)
-        return client
+def sole(port: str, client_id: str) -> Any:
+    wanted = symbol("sole-connection-for-container")
+    desired = Array(UNDESCRIBED, Data.SYMBOL, wanted) if port == sys.argv[1] else [wanted]
+    container = Container()
+    container.container_id = client_id
+    client = BlockingConnection(f"127.0.0.1:{port}", timeout=60, container=container, user="guest", password="guest",
+                                allowed_mechs="PLAIN", desired_capabilities=desired)
+    client.create_sender(None)
+    return client
 
+
+def case_client_ids(c: Any) -> None:
     assert "sole-connection-for-container" in c.conn.remote_offered_capabilities
     first = sole(sys.argv[1], "billing")
     for port in sys.argv[1:3]:
@@ -157,6 +161,22 @@ def case_client_ids(c: Any) -> None:
     sole(sys.argv[2], "shipping").close()
     first.close()
     sole(sys.argv[2], "billing").close()
+
+
+def case_hold_client_id(c: Any) -> None:
+    client = sole(sys.argv[1], "holder")
+    print("holding", flush=True)
+    client.wait(lambda: False)
+
+
+def case_take_client_id(c: Any) -> None:
+    end = time.monotonic() + 60
+    while True:
+        try:
+            sole(sys.argv[1], "holder").close()
+            return
+        except ConnectionClosed:
+            assert time.monotonic() < end, "the client ID is still in use"
 
 
 def case_settle_second(c: Any) -> None:
