@@ -2,6 +2,8 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
+#include "router/members.h"
+#include "router/selector.h"
 #include "router/topology_internal.h"
 
 struct argument {
@@ -103,6 +105,9 @@ struct binding_record *binding_create(struct topology *t, struct exchange_record
     b->arguments = slice_keep(arguments);
     b->identity = identity_of(source->base.name, to_queue ? to_queue->base.name : to_exchange->base.name,
                               to_exchange != NULL, key, arguments);
+    struct table_value text;
+    if (table_find(arguments, slice_str(SELECTOR_ARGUMENT), &text) && text.type == 'S')
+        b->selector = selector_create(text.bytes, &(struct err){0});
     b->serial = ++t->serial;
     list_append(&source->from, &b->source_link);
     list_append(to_queue ? &to_queue->to : &to_exchange->to, &b->destination_link);
@@ -129,6 +134,7 @@ void binding_remove(struct topology *t, struct binding_record *b)
     slice_drop(b->identity);
     slice_drop(b->routing_key);
     slice_drop(b->arguments);
+    selector_destroy(b->selector);
     mem_free(b);
     source->binding_count--;
     t->version++;
@@ -167,6 +173,20 @@ static bool find_ends(struct topology *t, const struct topology_command *c, stru
     return r->reply_code == 0;
 }
 
+/* An older node accepts any argument, so below level 13 only the check before the proposal may refuse one. */
+static bool check_selector(const struct topology *t, const struct exchange_record *source, struct slice arguments,
+                           bool change, struct topology_result *r)
+{
+    struct slice text;
+    struct err err;
+    if (change && topology_level(t) < LEVEL_OF_VERSION_1) return true;
+    if (!selector_read_argument(arguments, topology_level(t), &text, &err))
+        refuse(r, 406, "PRECONDITION_FAILED - invalid selector: %s", err.text);
+    else if (text.size && (source->choices || source->traits.history_length))
+        refuse(r, 406, "PRECONDITION_FAILED - the bindings of this type of exchange cannot have a selector");
+    return !r->reply_code;
+}
+
 void binding_declare(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
     struct ends e;
@@ -174,6 +194,7 @@ void binding_declare(struct topology *t, const struct topology_command *c, bool 
     if (!binding_find(e.vhost, c->source, c->name, c->to_exchange, c->routing_key, c->arguments)) {
         if (e.source->kind == EXCHANGE_HEADERS && !headers_check(c->arguments, r)) return;
         if (!choice_check_binding(e.source->kind, c->to_exchange, c->routing_key, r)) return;
+        if (!check_selector(t, e.source, c->arguments, change, r)) return;
         r->created = true;
         if (change) binding_create(t, e.source, e.to_exchange, e.to_queue, c->routing_key, c->arguments);
     }

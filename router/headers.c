@@ -2,6 +2,7 @@
  * header is there. Without the -with-x forms, arguments that start with "x-" are not compared. */
 #include "base/table_index.h"
 #include "router/route.h"
+#include "router/selector.h"
 #include "router/topology_internal.h"
 
 static bool is_text(const struct table_value *v)
@@ -55,7 +56,7 @@ bool headers_match(struct slice arguments, struct table_index *headers)
     struct slice key;
     while (table_next(&r, &key, &wanted)) {
         bool internal = key.size >= 2 && !memcmp(key.data, "x-", 2);
-        if (slice_is(key, "x-match") || (internal && !with_x)) continue;
+        if (slice_is(key, "x-match") || (internal && (!with_x || slice_is(key, SELECTOR_ARGUMENT)))) continue;
         bool matches = one_matches(key, wanted, headers);
         if (any && matches) return true;
         if (!any && !matches) return false;

@@ -6,6 +6,7 @@
 #include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
+#include "router/selector.h"
 #include "router/topology_internal.h"
 
 struct walk {
@@ -95,8 +96,18 @@ static void visit_later(struct walk *w, struct exchange_record *x)
     t->pending[t->pending_count++] = x;
 }
 
+static bool is_selected(struct walk *w, const struct selector *selector)
+{
+    struct selector_message message;
+    w->route->depends_on_headers = w->route->depends_on_properties = true;
+    selector_message_init(&message, w->query->properties, w->query->envelope);
+    if (w->query->headers.size) message.properties[SELECTOR_HEADERS] = w->query->headers;
+    return selector_matches(selector, &message);
+}
+
 static void take(struct walk *w, struct binding_record *b)
 {
+    if (b->selector && !is_selected(w, b->selector)) return;
     w->found++;
     if (b->to_queue) append(w->route, &b->to_queue->base, w->windowed);
     else visit_later(w, b->to_exchange);

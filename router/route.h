@@ -77,6 +77,7 @@ struct route_query {
     struct slice properties;             /* flags and values as in a header frame; empty if none */
     struct slice further[ROUTE_FURTHER]; /* arrays as in field tables (CC, BCC): strings in them are routing keys, too.
                                             Exchanges that hash look at routing_key alone, as RabbitMQ's do */
+    struct slice envelope;               /* Of a message from AMQP 1.0, for selectors. */
     struct slice mqtt_topic; /* The topic that routing_key was made from; may be empty unless it has a dot. */
     uint64_t random; /* what is left to chance is a function of this and of the exchange's name: another number for each
                         message */

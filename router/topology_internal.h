@@ -83,7 +83,8 @@ struct binding_record {
     struct exchange_record *to_exchange; /* one of these two */
     struct queue_entry *to_queue;
     struct slice routing_key, arguments;
-    struct slice identity; /* key in vhost.bindings */
+    struct selector *selector; /* NULL: it has none, or an invalid one from before feature level 13 */
+    struct slice identity;     /* key in vhost.bindings */
     uint64_t serial;
     uint64_t visited; /* The last walk that took the `same_key` chain that begins here. */
     struct list source_link, destination_link;

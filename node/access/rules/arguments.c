@@ -11,6 +11,7 @@
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/replicas.h"
+#include "router/selector.h"
 #include "router/setting_syntax.h"
 
 _Static_assert(STREAM_SEGMENT_BYTES_MAX <= RUN_SIZE_MAX, "the store can hold the largest segment");
@@ -294,6 +295,9 @@ enum rule_result arguments_read_consumer(const struct principal *p, struct slice
         const struct setting_row *row = &consumer_rows[i];
         if (check_argument(p, queue, arguments, row, row->type != VALUE_ANY, refusal) != RULE_DONE) return RULE_REFUSED;
     }
+    struct err err;
+    if (!selector_read_argument(arguments, topology_level(access_topology(p)), &consumer->selector, &err))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);
     consumer->has_timeout = amqp_table_find_integer(arguments, "x-consumer-timeout", &n);
     if (consumer->has_timeout) consumer->timeout_ms = (uint64_t)n;
     amqp_table_find_bool(arguments, "x-message-identity", &consumer->identify);

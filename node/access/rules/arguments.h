@@ -6,7 +6,6 @@
 
 #include "node/access/rules/access.h"
 
-
 /* Checks the types and ranges of a new queue's arguments, and that the queue's type supports them. */
 enum rule_result arguments_check_queue(struct principal *p, struct slice queue, struct slice arguments,
                                        struct refusal *refusal);
@@ -31,7 +30,8 @@ struct consumer_arguments {
     int32_t priority;
     bool has_timeout;
     uint64_t timeout_ms;
-    bool identify; /* x-message-identity */
+    bool identify;         /* x-message-identity */
+    struct slice selector; /* It borrows from the arguments. Empty: none. */
 };
 
 /* Checks and reads the arguments of a consumer on a queue that is not a stream. Never waits. */

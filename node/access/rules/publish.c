@@ -161,6 +161,7 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         .routing_key = request->routing_key,
         .headers = request->brief->headers,
         .properties = request->properties,
+        .envelope = request->envelope,
         .further = {cc, bcc},
         .mqtt_topic = request->mqtt_topic,
         .random = next_random(publisher),

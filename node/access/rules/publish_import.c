@@ -155,6 +155,7 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
                                 .routing_key = m->content.routing_key,
                                 .headers = i->brief.headers,
                                 .properties = m->content.properties,
+                                .envelope = m->content.envelope,
                                 .further = {publish_copy_keys(i->brief.headers, "CC"), m->content.bcc},
                                 .mqtt_topic = mqtt_details_topic(m->content.mqtt),
                                 .delayed = i->plan.marks.delay_ms > 0,

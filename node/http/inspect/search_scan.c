@@ -68,7 +68,8 @@ static bool is_bound_for_queue(struct search *s, const struct content *content)
     struct amqp_properties_brief brief = {0};
     amqp_properties_brief(content->properties, &brief);
     struct routing r = {{s->scan.request.source.vhost, s->scan.name, content->routing_key, brief.headers,
-                         content->properties, .further = {publish_copy_keys(brief.headers, "CC"), content->bcc}},
+                         content->properties, .further = {publish_copy_keys(brief.headers, "CC"), content->bcc},
+                         .envelope = content->envelope},
                         s->routed_to};
     bool has_one_key = !r.query.further[0].size && !content->bcc.size;
     uint64_t key = hash_slice(content->routing_key);

@@ -26,6 +26,10 @@ enum rule_result client_selector_parse(const struct principal *p, struct slice t
     if (topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
         return rule_refuse(refusal, REFUSED_PRECONDITION,
                            "a selector requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1);
-    (void)parsed;
-    return rule_refuse(refusal, REFUSED_PRECONDITION, "selectors are not supported");
+    struct err err;
+    struct selector *selector = selector_create(text, &err);
+    if (!selector) return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);
+    if (parsed) *parsed = selector;
+    else selector_destroy(selector);
+    return RULE_DONE;
 }

@@ -3,9 +3,7 @@
 #define WARREN_NODE_PROTOCOL_CLIENT_SELECTOR_H
 
 #include "node/access/rules/access.h"
-
-#define SELECTOR_ARGUMENT "x-selector"
-struct selector;
+#include "router/selector.h"
 
 /* The queue of a topic subscription records the selector of its binding in this argument. */
 #define SUBSCRIPTION_SELECTOR_ARGUMENT "x-subscription-selector"

@@ -42,6 +42,7 @@ void deliveries_attach(struct deliveries *d, uint32_t group, struct command_atta
     if (command.flags & ATTACH_NO_ACK) command.prefetch = 0;
     command.timeout_ms = arguments->has_timeout ? arguments->timeout_ms : p->settings->consumer_timeout_ms;
     command.priority = arguments->priority;
+    command.selector = arguments->selector;
     d->strictest_prefetch = stricter(d->strictest_prefetch, command.prefetch);
     deliveries_flush(d);
     p->backend->attach(p->backend->self, d->publisher->channel, group, &command);

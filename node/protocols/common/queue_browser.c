@@ -21,7 +21,8 @@ struct queue_browser *queue_browser_create(const struct publisher *publisher, co
     struct queue_browser b = {.publisher = publisher, .queue = queue->id, .group = queue->group};
     if (queue->is_log)
         rule_refuse(refusal, REFUSED_PRECONDITION, "a stream cannot be browsed; consume it from its first offset");
-    else if (!publisher->principal->backend->browse || topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
+    else if (!publisher->principal->backend->browse ||
+             topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
         rule_refuse(refusal, REFUSED_PRECONDITION, "a queue browser requires feature level %d; upgrade all nodes first",
                     LEVEL_OF_VERSION_1);
     else if (client_selector_parse(publisher->principal, selector, &b.selector, refusal) == RULE_DONE)
@@ -33,6 +34,7 @@ void queue_browser_destroy(struct queue_browser *b)
 {
     if (!b) return;
     blob_unref(b->page);
+    selector_destroy(b->selector);
     mem_free(b);
 }
 
@@ -61,6 +63,9 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
         d->delivery_count = reader_varint(&b->rest);
         if (!content_decode(reader_counted(&b->rest), &d->content)) continue;
         if (!b->selector) return true;
+        struct selector_message message;
+        selector_message_init(&message, d->content.properties, d->content.envelope);
+        if (selector_matches(b->selector, &message)) return true;
     }
     blob_unref(b->page);
     b->page = NULL;

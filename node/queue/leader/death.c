@@ -110,6 +110,7 @@ bool death_route(struct topology *t, const struct death *d, struct route *route)
                                 .routing_key = d->content.routing_key,
                                 .headers = d->headers,
                                 .properties = d->content.properties,
+                                .envelope = d->content.envelope,
                                 .mqtt_topic = mqtt_details_topic(d->content.mqtt),
                                 .random = d->random};
     struct amqp_value cc;

@@ -52,6 +52,7 @@ static void stop_leading(struct host *h)
     meta_wait_abandon(h);
     settings_stop(h);
     forward_stop(h);
+    selector_reads_stop(h);
     dead_letter_stop(h);
     doomed_abandon(h);
     committed_abandon(h);
@@ -293,7 +294,7 @@ static bool rests(const struct host *h)
     bool empty = list_empty(&h->waiting) && list_empty(&h->doomed) && list_empty(&h->held_backlogs) &&
                  list_empty(&h->dead_letters) && chunk_writer_empty(&h->system) && !births_wait(h);
     return empty && !h->dead_letter_wake && list_empty(&h->committed) && forward_rests(h) &&
-           (!h->queues || settings_rest(h));
+           (!h->queues || settings_rest(h)) && selector_reads_deadline_ms(h) == UINT64_MAX;
 }
 
 static void host_turn(struct host *h)
@@ -301,6 +302,7 @@ static void host_turn(struct host *h)
     if (!h->leads) return;
     if (h->queues) settings_turn(h);
     if (h->queues) forward_turn(h);
+    if (h->queues) selector_reads_turn(h);
     if (!chunk_writer_empty(&h->system) || births_are_due(h)) host_system_flush(h);
     if (h->queues) settings_release(h);
     offer_again(h);
@@ -328,6 +330,7 @@ void hosts_turn(struct broker *b)
 static bool has_work(const struct host *h)
 {
     if (!h->leads) return false;
+    if (selector_reads_deadline_ms(h) <= h->broker->now_ms) return true;
     return !chunk_writer_empty(&h->system) || doomed_has_work(h) || backpressure_has_work(h) ||
            h->forwarding.urgent || (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
 }
@@ -347,6 +350,7 @@ uint64_t hosts_deadline_ms(const struct broker *b)
         const struct host *h = LIST_ITEM(link, struct host, awake_link);
         if (h->backpressure.holding) return b->now_ms + 1;
         if (forward_send_deadline_ms(h) < at) at = forward_send_deadline_ms(h);
+        if (h->selector_reads && selector_reads_deadline_ms(h) < at) at = selector_reads_deadline_ms(h);
     }
     return at;
 }
@@ -354,6 +358,7 @@ uint64_t hosts_deadline_ms(const struct broker *b)
 void host_applied(struct host *h)
 {
     if (h->leads) {
+        if (selector_reads_deadline_ms(h) != UINT64_MAX) host_wake(h);
         backpressure_look(h);
         carry_effects(h, h->effects);
     }

@@ -116,7 +116,13 @@ struct host {
     struct port **dead_letter_ports; /* per target group */
     struct map_u64 missed_refusals;  /* ports of groups to which a refusal could not be sent */
     struct reads reads;
+    struct selector_reads *selector_reads; /* NULL: no scan is under way */
 };
+
+/* selector_reads.c: searches queues for the messages that consumers' selectors match. */
+void selector_reads_turn(struct host *h);
+uint64_t selector_reads_deadline_ms(const struct host *h); /* of the next turn; UINT64_MAX: none is needed */
+void selector_reads_stop(struct host *h);
 
 /* host.c: logs that a message of this queue could not be read, but not for each retry. */
 void host_note_unreadable(struct host *h, uint64_t queue, const struct err *err);

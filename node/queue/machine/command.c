@@ -75,6 +75,7 @@ bool command_settle_decode(struct slice payload, struct command_settle *c)
 void command_attach_encode(struct chunk_writer *w, const struct command_attach *c)
 {
     size_t size = 8 + 4 + 1 + 4 + 4 + buf_varint_size(c->timeout_ms) + buf_varint_size(c->tag.size) + c->tag.size;
+    if (c->selector.size) size += buf_varint_size(c->selector.size) + c->selector.size;
     chunk_writer_begin_command(w, 0, COMMAND_ATTACH, size);
     buf_put_le64(&w->bytes, c->queue);
     buf_put_le32(&w->bytes, c->consumer);
@@ -83,6 +84,7 @@ void command_attach_encode(struct chunk_writer *w, const struct command_attach *
     buf_put_le32(&w->bytes, (uint32_t)c->priority);
     buf_put_varint(&w->bytes, c->timeout_ms);
     buf_put_counted(&w->bytes, c->tag);
+    if (c->selector.size) buf_put_counted(&w->bytes, c->selector);
 }
 
 bool command_attach_decode(struct slice payload, struct command_attach *c)
@@ -95,6 +97,11 @@ bool command_attach_decode(struct slice payload, struct command_attach *c)
     c->priority = (int32_t)reader_le32(&r);
     c->timeout_ms = reader_varint(&r);
     c->tag = reader_counted(&r);
+    c->selector = (struct slice){0};
+    if (reader_left(&r)) {
+        c->selector = reader_counted(&r);
+        if (!c->selector.size) return false;
+    }
     return !r.failed && !reader_left(&r) && c->consumer > 0 && c->timeout_ms <= COMMAND_TIME_MS_MAX;
 }
 

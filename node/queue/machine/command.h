@@ -73,6 +73,7 @@ enum command_type {
     COMMAND_MQTT = 39, /* mqtt_command.h */
     /* from the system, from level 13 on */
     COMMAND_DELIVERED = 40, /* forward_command.h */
+    COMMAND_SELECT = 41,    /* selector_scan.h */
     /* meta group (node/cluster/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
@@ -86,9 +87,9 @@ enum { QUEUE_CLAIM_MS = 10000 };
  *     [varint len, blind copies, if CONTENT_HAS_BCC is set in the length before] |
  *     [varint len, envelope, if CONTENT_HAS_ENVELOPE is set there] |
  *     [varint len, MQTT details, if CONTENT_HAS_MQTT is set there] | body */
-#define CONTENT_HAS_BCC      (UINT64_C(1) << 32)
+#define CONTENT_HAS_BCC (UINT64_C(1) << 32)
 #define CONTENT_HAS_ENVELOPE (UINT64_C(1) << 33)
-#define CONTENT_HAS_MQTT     (UINT64_C(1) << 34)
+#define CONTENT_HAS_MQTT (UINT64_C(1) << 34)
 struct content {
     struct slice exchange;
     struct slice routing_key;
@@ -219,6 +220,7 @@ struct command_attach {
     int32_t priority;
     uint64_t timeout_ms; /* of an ack: the consumer's own, or the node's default; 0: none */
     struct slice tag;
+    struct slice selector; /* Empty: none. From level 13 on. */
 };
 struct command_detach {
     uint32_t consumer;

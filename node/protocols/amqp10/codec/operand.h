@@ -5,35 +5,10 @@
 #ifndef WARREN_NODE_AMQP10_OPERAND_H
 #define WARREN_NODE_AMQP10_OPERAND_H
 
+#include "base/operand.h"
 #include "node/protocols/amqp10/codec/message.h"
 
-__extension__ typedef __int128 operand_integer; /* It holds both long and ulong. */
-
-enum operand_kind { OPERAND_NULL, OPERAND_BOOLEAN, OPERAND_INTEGER, OPERAND_REAL, OPERAND_BYTES, OPERAND_OTHER };
-
-struct operand {
-    uint8_t kind; /* enum operand_kind */
-    union {
-        bool boolean;
-        operand_integer integer;
-        double real;
-        struct slice bytes;
-    };
-};
-
-enum operand_order {
-    OPERAND_LESS,
-    OPERAND_EQUAL,
-    OPERAND_GREATER,
-    OPERAND_SAME,     /* Equal, but of a type without an order. */
-    OPERAND_DIFFERENT /* Unequal, and neither is the greater one. */
-};
-
 struct operand operand_of(const struct amqp10_value *value);
-bool operand_is_number(struct operand operand);
-double operand_real(struct operand number);
-enum operand_order operand_compare(struct operand a, struct operand b);
-bool operand_equal(struct operand a, struct operand b);
 
 /* Returns the property with `name`, whose words are joined by `separator`, or AMQP10_PROPERTY_COUNT if there is none. */
 enum amqp10_property operand_property_named(struct slice name, char separator);

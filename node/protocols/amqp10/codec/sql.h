@@ -4,20 +4,11 @@
 #ifndef WARREN_NODE_AMQP10_SQL_H
 #define WARREN_NODE_AMQP10_SQL_H
 
-#include "base/err.h"
+#include "base/sql.h"
 #include "node/protocols/amqp10/codec/message.h"
-
-enum {
-    SQL_SIZE_MAX = 16384, /* bytes */
-    SQL_TOKENS_MAX = 1000,
-    SQL_DEPTH_MAX = 100, /* of parentheses and NOT */
-};
-
-struct sql;
 
 /* Copies `text`. Returns NULL, with ERR_INVALID and the position of the mistake in `err`, if it is no valid condition. */
 struct sql *sql_create(struct slice text, struct err *err);
-void sql_destroy(struct sql *sql);
 
 /* Returns true if the condition is true, and false if it is false or unknown. `wall_ms` is the value of UTC(). */
 bool sql_matches(const struct sql *sql, const struct amqp10_message *message, int64_t wall_ms);

@@ -82,6 +82,8 @@ enum machine_change {
     SINCE_TIMELINES = MACHINE_VERSION_1_0,
     /* The group-id of AMQP 1.0 can name a message group. */
     SINCE_JMS_GROUPS = MACHINE_VERSION_1_0,
+    /* A consumer can have a selector. */
+    SINCE_SELECTORS = MACHINE_VERSION_1_0,
     /* The reply to a delete says whether the queue has left no messages to forward. */
     SINCE_DELETE_REPORTS_PENDING = MACHINE_VERSION_1_0,
     /* A page that has lost messages can be paged out, so the digest omits its slots. */

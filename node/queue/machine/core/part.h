@@ -40,6 +40,7 @@ enum block_id {
     BLOCK_RETAINED_MARK,
     BLOCK_RESTART_POINTS,
     BLOCK_MQTT_FENCES,
+    BLOCK_SELECTORS,
     BLOCK_COUNT
 };
 
@@ -59,6 +60,7 @@ enum section {
     SECTION_RESTART_POINTS = 20,
     SECTION_FORWARD_TAG = 21,
     SECTION_MQTT_FENCES = 30,
+    SECTION_SELECTORS = 31,
 };
 
 struct state_block {

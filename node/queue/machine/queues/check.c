@@ -1,5 +1,6 @@
 /* The invariants of ports and queues. Tests and the simulator ask after each entry, a restore once. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 
 struct tally {
     uint64_t ready, unacked, delayed, ready_bytes, unacked_bytes, delayed_bytes, expiring;
@@ -136,6 +137,7 @@ static bool check_queue(struct queue *q, struct err *err)
         return err_set(err, ERR_INVALID, "queue %llu has no active consumer", (unsigned long long)q->id), false;
     if (q->groups && q->groups->indexed && !check_groups(q, err)) return false;
     if (q->fair && !fair_check(q, err)) return false;
+    if (!selections_check(q, err)) return false;
     uint64_t next_ms = timer_next(q);
     if (next_ms != UINT64_MAX && (!q->timer_ms || q->timer_ms > next_ms))
         return err_set(err, ERR_INVALID, "queue %llu has a timer that is set too late", (unsigned long long)q->id),
@@ -244,12 +246,18 @@ static bool check_port(struct queue_machine *m, struct machine_port *p, uint64_t
     return check_consumers(p, err);
 }
 
+static bool has_missed_delivery(struct queue_machine *m, struct queue *q)
+{
+    if (q->selections) return !q->groups && selections_missed_delivery(q);
+    return !q->groups || groups_forgot(m, q);
+}
+
 bool queues_check_progress(struct queue_machine *m, struct err *err)
 {
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         if (!gate_check(q, err)) return false;
-        if (q->ready && next_consumer(q) && (!q->groups || groups_forgot(m, q)))
+        if (q->ready && next_consumer(q) && has_missed_delivery(m, q))
             return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
                            (unsigned long long)q->id),
                    false;

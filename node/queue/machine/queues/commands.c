@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
 
@@ -257,6 +258,9 @@ static bool apply_of_system(struct queue_machine *m, const struct command *comma
         return true;
     case COMMAND_NODE_SILENT:
         if (command_node_silent_decode(command->payload, &silent)) node_silent(m, &silent, effects);
+        return true;
+    case COMMAND_SELECT:
+        selections_apply(m, command, effects);
         return true;
     case COMMAND_TAKE:
         take_apply(m, command, effects);

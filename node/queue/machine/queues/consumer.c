@@ -1,6 +1,7 @@
 /* Consumers come and go. */
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 
 struct consumer *consumer_find(struct machine_port *port, uint32_t id)
 {
@@ -56,6 +57,11 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
         q = NULL; /* Its deletion is under way and cannot be called off. */
     uint8_t code = !sound ? REPLY_INVALID : !q ? REPLY_NOT_FOUND : refusal(q, &a);
     if (!code && (a.flags & ATTACH_MQTT_SESSION) && !mqtt_queue_adopt(m, port, q, effects)) code = REPLY_EXCLUSIVE;
+    struct selection *selection = NULL;
+    if (!code && a.selector.size) {
+        if (machine_has(m, SINCE_SELECTORS)) selection = selection_open(q, a.selector);
+        if (!selection) code = REPLY_INVALID;
+    }
     port_table_reply(&port->base, command->number, code, 0, 0, (struct slice){0}, effects);
     if (code) return;
     struct consumer *c = mem_zalloc(sizeof *c);
@@ -69,6 +75,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     c->timeout_ms = a.timeout_ms;
     c->oldest_ms = m->now_ms;
     c->tag = slice_of(mem_strndup((const char *)a.tag.data, a.tag.size), a.tag.size);
+    if (selection) selection_start(m, selection, c);
     list_append(&port->consumers, &c->port_link);
     consumer_insert(q, c);
     capacity_block(m, q, false);
@@ -131,6 +138,7 @@ void consumer_free(struct consumer *c)
 {
     list_remove(&c->queue_link);
     list_remove(&c->port_link);
+    if (c->selection) selection_leave(c);
     group_owner_leave(&c->groups);
     mem_free((void *)c->tag.data);
     mem_free(c);

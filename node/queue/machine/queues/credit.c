@@ -1,5 +1,6 @@
 #include "node/queue/machine/credit.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 
 enum { CREDIT_DRAIN = 1, CREDIT_PAYLOAD_SIZE = 17 };
 
@@ -59,7 +60,8 @@ void credit_continue_drain(struct consumer *c, struct effects *effects)
     struct credit *credit = &c->credit;
     CHECK(credit->draining);
     CHECK(credit->delivered <= credit->limit);
-    if (credit->delivered < credit->limit && c->queue->ready && !port_has_room(c->port)) return;
+    if (credit->delivered < credit->limit && c->queue->ready && (!port_has_room(c->port) || selection_is_searching(c)))
+        return;
     credit->limit = credit->delivered;
     credit->answered = credit->draining;
     credit->draining = 0;

@@ -1,5 +1,6 @@
 /* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/traces/traces.h"
 
 bool port_has_room(const struct machine_port *p)
@@ -146,7 +147,10 @@ static bool next_delivery(struct queue_machine *m, struct queue *q, struct group
         else capacity_block(m, q, true);
         return false;
     }
-    if (q->groups) return groups_next(m, q, NULL, next);
+    if (q->has_extras) {
+        if (q->selections) return selections_next(m, q, next);
+        if (q->groups) return groups_next(m, q, NULL, next);
+    }
     return priority_next(m, q, next);
 }
 

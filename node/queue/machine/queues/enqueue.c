@@ -4,6 +4,7 @@
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
 #include "node/queue/machine/transaction_command.h"
@@ -153,6 +154,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     if (q->has_extras) {
         struct trace_record record = {TRACE_ENQUEUED, .position = trace_position(level_of(q, c), number)};
         if (q->groups) note_group(m, q, l, number, content);
+        if (q->selections) selections_note_arrival(m, q, level_of(q, c), number, slot);
         if (q->fair) fair_note_arrival(q, level_of(q, c), number, slot);
         if (q->parts.trace) trace_arrival(m, q, content, record);
     }

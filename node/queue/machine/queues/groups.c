@@ -1,6 +1,7 @@
 #include "base/field_table.h"
 #include "base/hash.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/message/properties.h"
 #include "router/jms.h"
 
@@ -420,6 +421,18 @@ static struct message_group *first_of(struct queue_machine *m, struct queue *q, 
     return NULL;
 }
 
+/* Consumers with selectors find their own messages (selection.h). */
+static bool takes_any(const struct consumer *c)
+{
+    return !c->selection && consumer_can_take(c);
+}
+
+bool groups_allow(const struct consumer *c, uint64_t key)
+{
+    const struct message_group *g = key ? map_u64_get(&c->queue->groups->by_key, key) : NULL;
+    return !g || is_free(g) || (!g->delayed && g->owner == &c->groups);
+}
+
 /* Whose group this should be: as long as consumers stay and have room a value goes to the same one. */
 static struct consumer *preferred(const struct queue *q, uint64_t key)
 {
@@ -427,9 +440,13 @@ static struct consumer *preferred(const struct queue *q, uint64_t key)
     uint64_t most = 0;
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (best && best->selection) {
+            if (!takes_any(c)) continue;
+            best = c;
+        }
         if (!key || !best || c->priority < best->priority) break;
         uint64_t score = hash_u64(key ^ hash_u64(c->port->base.id + c->id));
-        if (score < most || !consumer_can_take(c)) continue;
+        if (score < most || !takes_any(c)) continue;
         best = c;
         most = score;
     }
@@ -460,7 +477,7 @@ static void consider_passed(struct queue_machine *m, struct queue *q, struct sea
     if (s->getter) consider(m, q, s, &s->getter->waiting, NULL);
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
-        if (!s->gets && c->groups.waiting.count && consumer_can_take(c)) consider(m, q, s, &c->groups.waiting, c);
+        if (!s->gets && c->groups.waiting.count && takes_any(c)) consider(m, q, s, &c->groups.waiting, c);
     }
 }
 
@@ -473,7 +490,7 @@ static bool may_have(const struct search *s, uint64_t key, struct consumer **con
     if (g->delayed || !g->owner) return false;
     if (s->gets) return g->owner == s->getter;
     *consumer = g->owner->consumer;
-    return *consumer && consumer_can_take(*consumer);
+    return *consumer && takes_any(*consumer);
 }
 
 bool groups_may_deliver(const struct queue *q, uint64_t key)

@@ -1,5 +1,6 @@
 /* The queues part, as the core sees it. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/trace_block.h"
 
 enum { COST_QUEUE = 200 }; /* ns, for the fiber */
@@ -10,6 +11,7 @@ static void open_state(struct queue_machine *m)
 {
     CHECK(!m->queueing);
     m->queueing = mem_zalloc(sizeof *m->queueing);
+    list_init(&m->queueing->scans);
     port_table_init(&m->ports, &machine_port_ops, m);
     m->ports.group_refusals = m->bounds.group_refusals;
 }
@@ -55,7 +57,7 @@ static void restored(struct queue_machine *m)
     /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        if (q->ready && !q->groups && next_consumer(q)) capacity_block(m, q, true);
+        if (q->ready && !q->groups && !q->selections && next_consumer(q)) capacity_block(m, q, true);
     }
 }
 
@@ -116,6 +118,7 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
     .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
     .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},
+    .blocks[BLOCK_SELECTORS] = {SECTION_SELECTORS, selections_exist, NULL, selections_restore, selections_encode},
     .blocks[BLOCK_ANNOTATIONS] = {SECTION_ANNOTATIONS, annotations_exist, NULL, annotations_restore,
                                   annotations_encode},
 };

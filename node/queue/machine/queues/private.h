@@ -33,8 +33,9 @@ struct consumer {
     struct slice tag;    /* owned */
     struct credit credit;
     struct group_owner groups;
-    struct list queue_link; /* queue.consumers: by priority, then round robin */
-    struct list port_link;  /* machine_port.consumers */
+    struct selection *selection; /* NULL: it has no selector */
+    struct list queue_link;      /* queue.consumers: by priority, then round robin */
+    struct list port_link;       /* machine_port.consumers */
 };
 
 /* A message that waits in its slot for its next try. */
@@ -79,6 +80,7 @@ struct queue {
     struct delivery_reports *reports; /* NULL: none is requested */
     struct groups *groups;            /* NULL: it has no message groups */
     struct fair *fair;                /* NULL: it has no fair-key */
+    struct selections *selections;    /* NULL: no consumer has a selector */
     struct gate *gate;                /* NULL: it has neither a delivery rate nor max-unacked */
     struct annotated *annotated;      /* NULL unless consumers have annotated some of its messages */
     uint64_t used_ms;                 /* x-expires counts from here */
@@ -160,6 +162,8 @@ struct queues_state {
     size_t indexed_count, indexed_capacity;
     struct take_outcome take_outcomes[TAKE_OUTCOMES_KEPT];
     size_t take_count;
+    struct list scans; /* struct selection: those that wait for the leader */
+    uint64_t scans_applied;
 };
 
 /* A port's window has about the same weight whether small or large messages fill it. */

@@ -2,6 +2,7 @@
  * came back (x-delayed-retry-type, -min, -max). It waits in its slot, in no count but `delayed`; a heap per queue knows
  * when each is due. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 
 enum { FRACTION_BITS = 24 };
 _Static_assert(COMMAND_TIME_MS_MAX <= INT64_MAX >> FRACTION_BITS, "every delay fits with its binary places");
@@ -92,6 +93,7 @@ static void make_ready(struct queue_machine *m, struct queue *q, const struct de
     struct slot *slot = level_slot(q->levels[d->level], d->number, m->store);
     CHECK(slot && slot->state == SLOT_DELAYED);
     level_set_ready(q->levels[d->level], d->number, slot);
+    if (q->selections) selections_note_return(q, d->level, d->number);
     if (q->fair) fair_note(q, FAIR_RETURNED, d->level, d->number, slot);
     if (q->groups) groups_back(q, d->level, d->number, true);
     q->delayed_bytes -= slot->content.body;

@@ -2,6 +2,7 @@
 #include "base/circular.h"
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/traces/traces.h"
 #include "node/queue/machine/transaction_command.h"
 
@@ -74,6 +75,7 @@ void window_received(struct machine_port *port)
 static void put_back(struct queue_machine *m, struct queue *q, const struct unacked_item *item, struct slot *slot)
 {
     level_set_ready(q->levels[item->level], item->number, slot);
+    if (q->selections) selections_note_return(q, item->level, item->number);
     if (q->fair) fair_note(q, FAIR_RETURNED, item->level, item->number, slot);
     if (q->groups) groups_back(q, item->level, item->number, false);
     q->ready++;

@@ -91,6 +91,6 @@ const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t
     if (!q || !q->ready || q->settings.deliveries_paused) return NULL;
     if (gate_has_max_unacked(q)) return "max-unacked";
     if (gate_lacks_tokens(q) && q->consumer_count) return "delivery-rate";
-    /* Without message groups, nothing else keeps a message from a consumer that has room. */
-    return !q->groups && next_consumer(q) ? "selectors" : NULL;
+    const struct consumer *idle = next_consumer(q);
+    return idle && idle->selection ? "selectors" : NULL;
 }

@@ -4,10 +4,10 @@
 
 #include <cmocka.h>
 
+#include "base/like.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "node/protocols/amqp10/codec/filter.h"
-#include "node/protocols/amqp10/codec/like.h"
 #include "node/protocols/amqp10/codec/sql.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)

@@ -2,8 +2,8 @@
  *
  * A match never backtracks. It keeps one bit for each byte of the pattern and reads the text once, so it takes
  * (text size) * (pattern size / 64) steps at most. Pure; any thread. */
-#ifndef WARREN_NODE_AMQP10_LIKE_H
-#define WARREN_NODE_AMQP10_LIKE_H
+#ifndef WARREN_BASE_LIKE_H
+#define WARREN_BASE_LIKE_H
 
 #include "base/slice.h"
 

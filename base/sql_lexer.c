@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "node/protocols/amqp10/codec/sql_internal.h"
+#include "base/sql_internal.h"
 
 struct spelling {
     const char *text;
@@ -31,6 +31,7 @@ static const struct spelling operators[] = {
 /* The text ends with a zero byte, so one byte of lookahead is always safe. */
 struct lexer {
     char *at, *end;
+    struct sql_dialect dialect;
     struct sql_token token;
 };
 
@@ -100,10 +101,15 @@ static const char *read_field(struct lexer *l, struct slice section)
     }
     if (!slice_is(section, "p") && !slice_is(section, "properties"))
         return "unsupported section; use header, properties or application_properties, or put the name in [brackets]";
-    enum amqp10_property property = operand_property_named(name, '_');
+    int property = l->dialect.find_property(name);
     l->token.kind = SQL_PROPERTY;
     l->token.value = (struct operand){.kind = OPERAND_INTEGER, .integer = property};
-    return property < AMQP10_PROPERTY_COUNT ? NULL : "the properties section has no such field";
+    return property >= 0 ? NULL : "the properties section has no such field";
+}
+
+static bool spells(struct slice word, const char *keyword)
+{
+    return word.size == strlen(keyword) && strncasecmp((const char *)word.data, keyword, word.size) == 0;
 }
 
 static const char *read_word(struct lexer *l)
@@ -115,7 +121,7 @@ static const char *read_word(struct lexer *l)
     }
     for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
         const char *keyword = keywords[i].text;
-        if (word.size != strlen(keyword) || strncasecmp((const char *)word.data, keyword, word.size) != 0) continue;
+        if (!spells(word, keyword)) continue;
         l->token.kind = keywords[i].kind;
         l->token.value = (struct operand){.kind = OPERAND_BOOLEAN, .boolean = slice_is(word, "TRUE")};
         if (l->token.kind == SQL_END) return "unsupported reserved word; if it is a name, put it in [brackets]";
@@ -146,13 +152,75 @@ static const char *read_token(struct lexer *l)
     return "unexpected character";
 }
 
+static bool is_in_java_name(char c)
+{
+    return isalnum((uint8_t)c) || c == '_' || c == '$' || (uint8_t)c >= 0x80;
+}
+
+/* Java's literals include 0x1F, 017, 57L, .5 and 7f. */
+static const char *read_java_number(struct lexer *l)
+{
+    char after = l->at[strspn(l->at, "0123456789")];
+    bool fits;
+    if (after && strchr(".eEfFdD", after)) {
+        double value = strtod(l->at, &l->at);
+        int suffix = tolower((uint8_t)*l->at);
+        l->token.value = (struct operand){.kind = OPERAND_REAL, .real = suffix == 'f' ? (float)value : value};
+        l->at += suffix == 'f' || suffix == 'd';
+        fits = isfinite(l->token.value.real);
+    } else {
+        int base = *l->at == '0' ? 8 : 10; /* With base 0, only some C libraries would accept 0b1. */
+        if (tolower((uint8_t)after) == 'x' && l->at[1] == after) base = 16;
+        errno = 0;
+        l->token.value = (struct operand){.kind = OPERAND_INTEGER, .integer = strtoull(l->at, &l->at, base)};
+        fits = !errno;
+        l->at += tolower((uint8_t)*l->at) == 'l';
+    }
+    if (is_in_java_name(*l->at)) return "a number is malformed";
+    return fits ? NULL : "a number is too large";
+}
+
+static void read_jms_word(struct lexer *l)
+{
+    const char *start = l->at;
+    while (is_in_java_name(*l->at) || *l->at == '.') l->at++;
+    set_bytes(l, start, l->at);
+    struct slice word = l->token.value.bytes;
+    l->token.kind = spells(word, "BETWEEN") ? SQL_BETWEEN : SQL_APPLICATION_PROPERTY;
+    for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+        if (keywords[i].kind == SQL_END || keywords[i].kind == SQL_UTC || !spells(word, keywords[i].text)) continue;
+        l->token.kind = keywords[i].kind;
+        l->token.value = (struct operand){.kind = OPERAND_BOOLEAN, .boolean = spells(word, "TRUE")};
+    }
+    int property = l->dialect.find_property(word);
+    if (property < 0) return;
+    l->token.kind = SQL_PROPERTY;
+    l->token.value = (struct operand){.kind = OPERAND_INTEGER, .integer = property};
+}
+
+static const char *read_jms_token(struct lexer *l)
+{
+    char first = *l->at;
+    l->token.kind = first == '"' ? SQL_APPLICATION_PROPERTY : SQL_CONSTANT;
+    if (first == '"') return read_delimited(l, first);
+    if (isdigit((uint8_t)l->at[first == '.'])) return read_java_number(l);
+    if (!is_in_java_name(first)) return read_token(l);
+    read_jms_word(l);
+    if (l->token.kind != SQL_APPLICATION_PROPERTY) return NULL;
+    static const char *const unsupported[] = {"JMSDestination", "JMSReplyTo",      "JMSExpiration",
+                                              "JMSRedelivered", "JMSDeliveryTime", "JMSXDeliveryCount"};
+    for (size_t i = 0; i < sizeof unsupported / sizeof *unsupported; i++)
+        if (slice_is(l->token.value.bytes, unsupported[i])) return "a selector cannot use this JMS field";
+    return NULL;
+}
+
 int sql_tokenize(struct sql *sql, size_t size, struct err *err)
 {
-    struct lexer l = {.at = sql->text, .end = sql->text + size};
+    struct lexer l = {.at = sql->text, .end = sql->text + size, .dialect = sql->dialect};
     do {
         l.at += strspn(l.at, " \t\f\r\n");
         l.token = (struct sql_token){.kind = SQL_END, .offset = (uint32_t)(l.at - sql->text)};
-        const char *mistake = l.at < l.end ? read_token(&l) : NULL;
+        const char *mistake = l.at < l.end ? (l.dialect.is_jms ? read_jms_token : read_token)(&l) : NULL;
         if (mistake) return (int)err_set(err, ERR_INVALID, "at byte %u: %s", l.token.offset + 1, mistake);
         if (sql->token_count > SQL_TOKENS_MAX)
             return (int)err_set(err, ERR_INVALID, "it has more than %d tokens", SQL_TOKENS_MAX);

@@ -1,16 +1,16 @@
 /* Shared by the lexer, the parser and the evaluator of SQL conditions. */
-#ifndef WARREN_NODE_AMQP10_SQL_INTERNAL_H
-#define WARREN_NODE_AMQP10_SQL_INTERNAL_H
+#ifndef WARREN_BASE_SQL_INTERNAL_H
+#define WARREN_BASE_SQL_INTERNAL_H
 
-#include "node/protocols/amqp10/codec/like.h"
-#include "node/protocols/amqp10/codec/operand.h"
-#include "node/protocols/amqp10/codec/sql.h"
+#include "base/like.h"
+#include "base/operand.h"
+#include "base/sql.h"
 
 enum sql_kind {
     SQL_END,
     /* Leaves. */
     SQL_CONSTANT,
-    SQL_PRIORITY,
+    SQL_PRIORITY,             /* These four are in the order of enum sql_field. */
     SQL_PROPERTY,             /* `value` is its index. */
     SQL_APPLICATION_PROPERTY, /* `value` is its key. */
     SQL_UTC,
@@ -32,6 +32,7 @@ enum sql_kind {
     SQL_LIKE,
     SQL_IN, /* `right` is the first item of the list. */
     SQL_IS,
+    SQL_BETWEEN, /* `right` is the AND, whose operands are the bounds. */
     /* Syntax only. */
     SQL_NULL,
     SQL_ESCAPE,
@@ -52,6 +53,7 @@ struct sql_token {
 };
 
 struct sql {
+    struct sql_dialect dialect;
     char *text; /* The lexer decodes constants and names in place, and the tokens point to them. */
     struct sql_token *tokens;
     size_t token_count, token_capacity;

@@ -1,4 +1,4 @@
-#include "node/protocols/amqp10/codec/like.h"
+#include "base/like.h"
 
 #include "base/mem.h"
 

@@ -1,11 +1,10 @@
 /* Evaluates a SQL condition. A null operand is SQL's "unknown". The number of tokens bounds the recursion. */
-#include "node/protocols/amqp10/codec/sql_internal.h"
-
-enum { PRIORITY_INDEX = 1 /* in the header */, PRIORITY_DEFAULT = 4 };
+#include "base/sql_internal.h"
 
 struct context {
-    const struct amqp10_message *message;
-    int64_t wall_ms;
+    sql_lookup *lookup;
+    const void *message;
+    bool is_jms;
 };
 
 static const struct operand unknown = {.kind = OPERAND_NULL};
@@ -41,9 +40,10 @@ static struct operand combine(const struct sql_token *tree, bool decisive, const
     return is(right, decisive) || (is(left, !decisive) && is(right, !decisive)) ? right : unknown;
 }
 
-static struct operand compare(enum sql_kind how, struct operand a, struct operand b)
+static struct operand compare(enum sql_kind how, struct operand a, struct operand b, bool is_jms)
 {
     if (a.kind == OPERAND_NULL || b.kind == OPERAND_NULL) return unknown;
+    if (is_jms && a.kind != b.kind && !(operand_is_number(a) && operand_is_number(b))) return boolean(false);
     if (how == SQL_EQUAL || how == SQL_UNEQUAL) return boolean(operand_equal(a, b) == (how == SQL_EQUAL));
     enum operand_order order = operand_compare(a, b);
     if (order == OPERAND_EQUAL) return boolean(how == SQL_AT_MOST || how == SQL_AT_LEAST);
@@ -51,12 +51,13 @@ static struct operand compare(enum sql_kind how, struct operand a, struct operan
 }
 
 /* Integers with a magnitude of up to 2^64 stay exact. Beyond that, the result is a floating-point number. */
-static struct operand calculate(enum sql_kind how, struct operand a, struct operand b)
+static struct operand calculate(enum sql_kind how, struct operand a, struct operand b, bool is_jms)
 {
     static const double exact_max = 0x1p64;
     if (!operand_is_number(a) || !operand_is_number(b)) return unknown;
     bool integers = a.kind == OPERAND_INTEGER && b.kind == OPERAND_INTEGER;
     double x = operand_real(a), y = operand_real(b);
+    if (how == SQL_DIVIDED && is_jms && integers) return b.integer ? integer(a.integer / b.integer) : unknown;
     if (how == SQL_DIVIDED) return y != 0 ? real(x / y) : unknown;
     if (how == SQL_REMAINDER) return integers && b.integer ? integer(a.integer % b.integer) : unknown;
     if (how == SQL_MINUS) y = -y;
@@ -64,6 +65,14 @@ static struct operand calculate(enum sql_kind how, struct operand a, struct oper
     if (!integers || estimate > exact_max || estimate < -exact_max) return real(estimate);
     if (how == SQL_TIMES) return integer(a.integer * b.integer);
     return integer(how == SQL_MINUS ? a.integer - b.integer : a.integer + b.integer);
+}
+
+static struct operand is_between(struct operand subject, const struct sql_token *bounds, const struct context *c)
+{
+    if (!operand_is_number(subject)) return unknown; /* NOT BETWEEN does not match it either. */
+    struct operand low = compare(SQL_AT_LEAST, subject, evaluate(bounds->left, c), c->is_jms);
+    struct operand high = compare(SQL_AT_MOST, subject, evaluate(bounds->right, c), c->is_jms);
+    return is(low, true) || is(high, false) ? high : low;
 }
 
 static struct operand is_in(struct operand subject, const struct sql_token *item, const struct context *c)
@@ -82,15 +91,12 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
     case SQL_CONSTANT:
         return tree->value;
     case SQL_PRIORITY:
-        found = operand_at(c->message->header, PRIORITY_INDEX);
-        return found.kind == OPERAND_NULL ? integer(PRIORITY_DEFAULT) : found;
     case SQL_PROPERTY:
-        return operand_at(c->message->properties, (unsigned)tree->value.integer);
     case SQL_APPLICATION_PROPERTY:
-        operand_find(c->message->application_properties, tree->value.bytes, &found);
-        return found;
     case SQL_UTC:
-        return integer(c->wall_ms);
+        return c->lookup(c->message, (enum sql_field)(kind - SQL_PRIORITY), &tree->value);
+    case SQL_BETWEEN:
+        return is_between(evaluate(tree->left, c), tree->right, c);
     case SQL_OR:
     case SQL_AND:
         return combine(tree, kind == SQL_OR, c);
@@ -106,11 +112,19 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
         return boolean(evaluate(tree->left, c).kind == OPERAND_NULL);
     default:
         found = tree->left ? evaluate(tree->left, c) : integer(0);
-        return (kind <= SQL_AT_LEAST ? compare : calculate)(kind, found, evaluate(tree->right, c));
+        return (kind <= SQL_AT_LEAST ? compare : calculate)(kind, found, evaluate(tree->right, c), c->is_jms);
     }
 }
 
-bool sql_matches(const struct sql *sql, const struct amqp10_message *message, int64_t wall_ms)
+bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message)
 {
-    return is(evaluate(sql->root, &(struct context){message, wall_ms}), true);
+    return is(evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms}), true);
+}
+
+bool sql_is_equality(const struct sql *sql, int property, struct slice *text)
+{
+    const struct sql_token *root = sql->root;
+    if (root->kind != SQL_EQUAL || root->left->kind != SQL_PROPERTY || !root->right->is_string) return false;
+    *text = root->right->value.bytes;
+    return root->left->value.integer == property;
 }

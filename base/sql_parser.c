@@ -4,14 +4,15 @@
  *     conjunction = negation {AND negation}
  *     negation    = NOT negation | predicate
  *     predicate   = sum [comparison sum | [NOT] LIKE string [ESCAPE string] | [NOT] IN (sum {, sum}) | IS [NOT] NULL]
+ *                 | sum [NOT] BETWEEN sum AND sum (only in JMS)
  *     sum         = product {(+ | -) product}
  *     product     = factor {(* | / | %) factor}
  *     factor      = [+ | -] (constant | field | UTC() | (condition))
  *
  * After a mistake, the parser sees only SQL_END, so every function returns soon. */
 #include "base/mem.h"
+#include "base/sql_internal.h"
 #include "base/utf8.h"
-#include "node/protocols/amqp10/codec/sql_internal.h"
 
 struct parser {
     struct sql_token *at, *end;
@@ -133,6 +134,25 @@ static const struct sql_token *parse_list(struct parser *p)
     return first;
 }
 
+static const struct sql_token *parse_bound(struct parser *p)
+{
+    if (p->at->is_string) fail(p, "BETWEEN needs numbers");
+    return parse_sum(p);
+}
+
+static const struct sql_token *parse_bounds(struct parser *p)
+{
+    const struct sql_token *low = parse_bound(p);
+    struct sql_token *bounds = take(p, SQL_AND);
+    if (!bounds) {
+        fail(p, "expected AND after BETWEEN");
+        return NULL;
+    }
+    bounds->left = low;
+    bounds->right = parse_bound(p);
+    return bounds;
+}
+
 static const struct sql_token *parse_predicate(struct parser *p)
 {
     const struct sql_token *subject = parse_sum(p);
@@ -141,6 +161,8 @@ static const struct sql_token *parse_predicate(struct parser *p)
         parse_pattern(p, test);
     } else if ((test = take(p, SQL_IN))) {
         test->right = parse_list(p);
+    } else if ((test = take(p, SQL_BETWEEN))) {
+        test->right = parse_bounds(p);
     } else if (!negation && (test = take(p, SQL_IS))) {
         negation = take(p, SQL_NOT);
         expect(p, SQL_NULL, "expected NULL after IS");
@@ -174,21 +196,38 @@ static const struct sql_token *parse_condition(struct parser *p)
     return parse_chain(p, SQL_OR, SQL_OR, parse_conjunction);
 }
 
+/* Refuses an operand that can never be true or false, as in `color = 'red' OR 'blue'`. */
+static void expect_boolean(struct parser *p, const struct sql_token *tree)
+{
+    if (p->mistake || !tree) return;
+    bool is_arithmetic = tree->kind >= SQL_PLUS && tree->kind <= SQL_REMAINDER;
+    bool is_value = tree->kind == SQL_PROPERTY || (tree->kind == SQL_CONSTANT && tree->value.kind != OPERAND_BOOLEAN);
+    if (is_arithmetic || is_value) {
+        p->mistake = "expected a condition, but found a value";
+        p->mistake_offset = tree->offset;
+    } else if (tree->kind >= SQL_OR && tree->kind <= SQL_NOT) {
+        expect_boolean(p, tree->left);
+        expect_boolean(p, tree->right);
+    }
+}
+
 static int parse(struct sql *sql, struct err *err)
 {
     struct parser p = {.at = sql->tokens, .end = &sql->tokens[sql->token_count - 1]};
     sql->root = parse_condition(&p);
     if (p.at != p.end) fail(&p, "expected an operator or the end of the condition");
+    if (sql->dialect.is_jms) expect_boolean(&p, sql->root);
     return p.mistake ? (int)err_set(err, ERR_INVALID, "at byte %u: %s", p.mistake_offset + 1, p.mistake) : 0;
 }
 
-struct sql *sql_create(struct slice text, struct err *err)
+struct sql *sql_parse(struct slice text, struct sql_dialect dialect, struct err *err)
 {
     if (text.size > SQL_SIZE_MAX || !utf8_is_valid(text)) {
         err_set(err, ERR_INVALID, "it must be UTF-8 of at most %d bytes", SQL_SIZE_MAX);
         return NULL;
     }
     struct sql *sql = mem_zalloc(sizeof *sql);
+    sql->dialect = dialect;
     sql->text = mem_zalloc(text.size + 1);
     if (text.size) memcpy(sql->text, text.data, text.size);
     if (!sql_tokenize(sql, text.size, err) && !parse(sql, err)) return sql;

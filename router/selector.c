@@ -1,0 +1,198 @@
+#include "router/selector.h"
+
+#include "base/field_table.h"
+#include "base/mem.h"
+#include "base/sql.h"
+#include "router/members.h"
+
+/* Indexes of selector_message.properties. Only an envelope has the last one. */
+enum {
+    HEADERS = SELECTOR_HEADERS,
+    MODE,
+    PRIORITY,
+    CORRELATION_ID,
+    MESSAGE_ID = 8,
+    TIMESTAMP,
+    TYPE,
+    USER_ID,
+    APP_ID,
+    GROUP_SEQUENCE
+};
+/* The properties section of AMQP 1.0, and the fields that the stored properties lack. */
+enum { SECTION_PROPERTIES = 0x73, FIELD_SUBJECT = 3, FIELD_CREATION_TIME = 9, FIELD_GROUP_SEQUENCE = 11 };
+enum { CODE_DESCRIBED = 0x00, CODE_NULL = 0x40, CODE_LIST8 = 0xc0 };
+enum { MODE_PERSISTENT = 2, PRIORITY_DEFAULT = 4, SECOND_MS = 1000 };
+
+static const char *const names[] = {
+    [MODE] = "JMSDeliveryMode",    [PRIORITY] = "JMSPriority",   [CORRELATION_ID] = "JMSCorrelationID",
+    [MESSAGE_ID] = "JMSMessageID", [TIMESTAMP] = "JMSTimestamp", [TYPE] = "JMSType",
+    [USER_ID] = "JMSXUserID",      [APP_ID] = "JMSXGroupID",     [GROUP_SEQUENCE] = "JMSXGroupSeq",
+};
+
+struct selector {
+    struct sql *condition;
+    bool awaits_reply; /* It only compares `correlation_id`. Thousands of these may see each message. */
+    struct slice correlation_id;
+};
+
+static int find_property(struct slice name)
+{
+    for (int i = 0; i <= GROUP_SEQUENCE; i++)
+        if (names[i] && slice_is(name, names[i])) return i;
+    return -1;
+}
+
+static bool is_blank(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (!text.data[i] || !strchr(" \t\f\r\n", text.data[i])) return false;
+    return true;
+}
+
+struct selector *selector_create(struct slice text, struct err *err)
+{
+    struct sql *condition =
+        sql_parse(is_blank(text) ? slice_str("TRUE") : text, (struct sql_dialect){true, find_property}, err);
+    if (!condition) return NULL;
+    struct selector *selector = mem_zalloc(sizeof *selector);
+    selector->condition = condition;
+    selector->awaits_reply = sql_is_equality(condition, CORRELATION_ID, &selector->correlation_id);
+    return selector;
+}
+
+void selector_destroy(struct selector *selector)
+{
+    if (selector) sql_destroy(selector->condition);
+    mem_free(selector);
+}
+
+bool selector_read_argument(struct slice arguments, unsigned level, struct slice *text, struct err *err)
+{
+    struct table_value v;
+    struct selector *selector = NULL;
+    *text = (struct slice){0};
+    if (!table_find(arguments, slice_str(SELECTOR_ARGUMENT), &v) || (v.type == 'S' && is_blank(v.bytes))) return true;
+    if (v.type != 'S') err_set(err, ERR_INVALID, "it must be a string");
+    else if (level < LEVEL_OF_VERSION_1)
+        err_set(err, ERR_INVALID, "it requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1);
+    else selector = selector_create(v.bytes, err);
+    if (!selector) return false;
+    selector_destroy(selector);
+    *text = v.bytes;
+    return true;
+}
+
+void selector_message_init(struct selector_message *message, struct slice properties, struct slice envelope)
+{
+    static const uint8_t fixed_sizes[SELECTOR_PROPERTIES] = {[MODE] = 1, [PRIORITY] = 1, [TIMESTAMP] = 8};
+    *message = (struct selector_message){.envelope = envelope};
+    if (!properties.size) return;
+    struct reader r = reader_of(properties);
+    uint16_t flags = reader_be16(&r);
+    for (unsigned i = 0; i < SELECTOR_PROPERTIES; i++) {
+        if (!(flags & 0x8000U >> i)) continue;
+        size_t size = fixed_sizes[i];
+        if (!size) size = i == HEADERS ? reader_be32(&r) : reader_u8(&r);
+        struct slice value = reader_bytes(&r, size);
+        if (!r.failed) message->properties[i] = value;
+    }
+}
+
+/* Returns the bytes of an AMQP 1.0 value. The upper half of its constructor gives their number. */
+static struct slice read_value(struct reader *r, uint8_t *code)
+{
+    *code = reader_u8(r);
+    unsigned width = *code >> 4;
+    if (width >= 0xa) return reader_bytes(r, width % 2 ? reader_be32(r) : reader_u8(r));
+    if (width >= 4) return reader_bytes(r, (1U << (width - 4)) / 2);
+    reader_fail(r);
+    return (struct slice){0};
+}
+
+static uint64_t number_of(struct slice big_endian)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < big_endian.size; i++) number = number << 8 | big_endian.data[i];
+    return number;
+}
+
+/* The properties section, if there is one, begins the envelope's first piece (node/protocols/amqp10/codec/envelope.h). */
+static bool find_in_envelope(struct slice envelope, unsigned field, struct slice *value)
+{
+    uint8_t code;
+    if (!envelope.size) return false;
+    struct reader r = reader_of(envelope);
+    reader_u8(&r);
+    reader_counted(&r);
+    struct slice piece = reader_counted(&r);
+    if (!piece.size) return false;
+    r = reader_of(piece);
+    if (reader_u8(&r) != CODE_DESCRIBED) return false;
+    struct slice descriptor = read_value(&r, &code), list = read_value(&r, &code);
+    if (!list.size || (number_of(descriptor) != SECTION_PROPERTIES && !slice_is(descriptor, "amqp:properties:list")))
+        return false;
+    r = reader_of(list);
+    reader_bytes(&r, code == CODE_LIST8 ? 1 : 4);
+    for (unsigned i = 0; i <= field; i++) *value = read_value(&r, &code);
+    return !r.failed && code != CODE_NULL;
+}
+
+static struct operand integer(operand_integer value)
+{
+    return (struct operand){OPERAND_INTEGER, .integer = value};
+}
+
+static struct operand string(struct slice value)
+{
+    return (struct operand){OPERAND_BYTES, .bytes = value};
+}
+
+static struct operand header_of(const struct selector_message *m, struct slice name)
+{
+    struct table_value v;
+    if (!table_find(m->properties[HEADERS], name, &v) || v.type == 'V') return (struct operand){OPERAND_NULL};
+    if (v.type == 'S' || v.type == 'x') return string(v.bytes);
+    if (v.type == 't') return (struct operand){OPERAND_BOOLEAN, .boolean = v.integer != 0};
+    if (v.type == 'T') return integer((int64_t)((uint64_t)v.integer * SECOND_MS));
+    if (v.type == 'f' || v.type == 'd') return (struct operand){OPERAND_REAL, .real = v.real};
+    return table_value_is_integer(&v) ? integer(v.integer) : (struct operand){OPERAND_OTHER};
+}
+
+static struct operand property_of(const struct selector_message *m, unsigned property)
+{
+    struct slice exact, stored = property < SELECTOR_PROPERTIES ? m->properties[property] : (struct slice){0};
+    switch (property) {
+    case MODE:
+        return string(slice_str(number_of(stored) == MODE_PERSISTENT ? "PERSISTENT" : "NON_PERSISTENT"));
+    case PRIORITY:
+        return integer(stored.data ? number_of(stored) : PRIORITY_DEFAULT);
+    case TIMESTAMP:
+        if (find_in_envelope(m->envelope, FIELD_CREATION_TIME, &exact)) return integer((int64_t)number_of(exact));
+        return integer((int64_t)(number_of(stored) * SECOND_MS));
+    case TYPE:
+        if (find_in_envelope(m->envelope, FIELD_SUBJECT, &exact)) return string(exact);
+        break;
+    case GROUP_SEQUENCE:
+        if (find_in_envelope(m->envelope, FIELD_GROUP_SEQUENCE, &exact)) return integer((int32_t)number_of(exact));
+        break;
+    case APP_ID: /* It is the group-id only in a message from AMQP 1.0. */
+        if (!m->envelope.size) stored.data = NULL;
+        break;
+    default: /* An ID that is too long for its property is stored in a header. */
+        if (!stored.data && property == CORRELATION_ID) return header_of(m, slice_str("x-correlation-id"));
+        if (!stored.data && property == MESSAGE_ID) return header_of(m, slice_str("x-message-id"));
+    }
+    return stored.data ? string(stored) : header_of(m, slice_str(names[property]));
+}
+
+static struct operand look_up(const void *message, enum sql_field field, const struct operand *key)
+{
+    return field == SQL_FIELD_PROPERTY ? property_of(message, (unsigned)key->integer) : header_of(message, key->bytes);
+}
+
+bool selector_matches(const struct selector *selector, const struct selector_message *message)
+{
+    struct slice id = message->properties[CORRELATION_ID];
+    if (selector->awaits_reply && id.data) return slice_equal(id, selector->correlation_id);
+    return sql_evaluate(selector->condition, look_up, message);
+}
