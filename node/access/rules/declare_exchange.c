@@ -4,6 +4,8 @@
 #include "node/access/rules/declare_internal.h"
 #include "node/access/rules/forwarding.h"
 #include "node/queue/message/table.h"
+#include "router/members.h"
+#include "router/selector.h"
 
 static bool exists(const struct principal *p, struct slice name)
 {
@@ -122,6 +124,15 @@ static enum rule_result check_destination_topics(struct principal *p, const stru
     return access_when_current(p, examined.reply_code || examined.created ? RULE_REFUSED : RULE_DONE);
 }
 
+/* Below level 13 the meta group accepts any argument, and older nodes would ignore this one. */
+static enum rule_result check_selector(const struct principal *p, struct slice arguments, struct refusal *refusal)
+{
+    struct err err;
+    if (selector_read_argument(arguments, topology_level(access_topology(p)), &(struct slice){0}, &err))
+        return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);
+}
+
 enum rule_result declare_binding(struct principal *p, const struct binding *request, bool unbind,
                                  struct declare_plan *plan, struct refusal *refusal)
 {
@@ -137,6 +148,7 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     c->routing_key = request->routing_key;
     c->arguments = request->arguments;
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
+    if (result == RULE_DONE && !unbind) result = check_selector(p, c->arguments, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;
 }

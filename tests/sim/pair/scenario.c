@@ -35,6 +35,7 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     for (unsigned site = 0; site < SITES; site++) draw_site(s, site, &random);
     plan_draw_limits(load);
     plan_draw_fair_keys(load);
+    plan_draw_selectors(load);
     load->relays = random_percent(&random, 50);
     if (!load->burst && random_percent(&random, 25)) {
         load->body_bytes = LARGE_BODY_BYTES;

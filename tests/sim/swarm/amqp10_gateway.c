@@ -159,16 +159,18 @@ static void send_transfers(struct amqp10_gateway *g)
 static void subscribe(struct amqp10_gateway *g, const struct amqp_basic_consume *consume)
 {
     struct buf address = {0}, filter = {0};
-    struct amqp_value offset;
+    struct amqp_value value;
+    bool has_selector = amqp_table_find(consume->arguments, "x-selector", &value);
     buf_printf(&address, "/queues/%.*s", SLICE_ARG(consume->queue));
-    if (amqp_table_find(consume->arguments, "x-stream-offset", &offset)) {
-        struct slice name = slice_str("rabbitmq:stream-offset-spec");
+    if (has_selector || amqp_table_find(consume->arguments, "x-stream-offset", &value)) {
+        struct slice name =
+            slice_str(has_selector ? "apache.org:selector-filter:string" : "rabbitmq:stream-offset-spec");
         size_t at = amqp10_open_map(&filter);
         amqp10_put_symbol(&filter, name);
         buf_put_u8(&filter, 0); /* A descriptor follows. */
         amqp10_put_symbol(&filter, name);
-        if (offset.type == 'S') amqp10_put_string(&filter, offset.bytes);
-        else amqp10_put_ulong(&filter, (uint64_t)offset.integer);
+        if (value.type == 'S') amqp10_put_string(&filter, value.bytes);
+        else amqp10_put_ulong(&filter, (uint64_t)value.integer);
         amqp10_close(&filter, at, 2);
     }
     g->is_settled = consume->no_ack;

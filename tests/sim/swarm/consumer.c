@@ -4,6 +4,7 @@
  * transactional consumer does both in one transaction, which it sometimes rolls back first. */
 #include "node/queue/message/table.h"
 #include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/selectors.h"
 
 enum {
     DRAIN_PREFETCH = 500,
@@ -246,6 +247,10 @@ static void subscribe(struct consumer *c)
     if (c->mode >= READ_SOME) put_read_position(c, &arguments);
     else if (c->phase == PHASE_LOAD && random_percent(c->s->random, 15))
         amqp_table_put_integer(&arguments, "x-priority", 5);
+    if (c->phase == PHASE_LOAD && c->mode < READ_SOME && !c->connection.speaks_stomp)
+        c->subscription->selector = selectors_draw(&c->s->plan, c->connection.number);
+    if (c->subscription->selector)
+        amqp_table_put_string(&arguments, "x-selector", slice_str(selectors_text(c->subscription->selector)));
     consume.basic_consume = (struct amqp_basic_consume){.queue = slice_str(plan_queue_name(c->queue)),
                                                         .consumer_tag = slice_str("swarm"),
                                                         .no_ack = c->mode == CONSUME_WITHOUT_ACKS,

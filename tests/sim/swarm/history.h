@@ -43,6 +43,7 @@ struct event {
     bool completed;      /* a move or replay ran to its end */
     bool odd_only;       /* a move or replay takes only messages with odd IDs */
     uint32_t only_id;    /* a move or purge takes only this message; 0: any */
+    unsigned selector;   /* of a subscription (selectors.h) */
     struct settings policy;
     struct event *next;
 };

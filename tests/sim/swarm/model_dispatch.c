@@ -3,6 +3,7 @@
  *
  * Only messages that have entered their queue exactly once are judged. */
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/selectors.h"
 
 static bool entered_once(const struct history *h, const struct delivery *d)
 {
@@ -66,8 +67,40 @@ static bool check_order(const struct history *h, const struct delivery *d, struc
                         plan_queue_name(d->queue));
 }
 
+/* Whether `d` shows that its message was waiting while `later` went to the queue's only consumer. */
+static bool was_waiting(const struct history *h, const struct delivery *d, const struct delivery *later)
+{
+    if (d->redelivered || d->in_doubt || later->in_doubt || d->subscription->from_ms <= later->at_ms) return false;
+    FOR_EVENTS(e, h, EVENT_SUBSCRIPTION, d->queue, d->message->sent_ms, later->at_ms)
+        if (e != later->subscription) return false;
+    return d->queue == later->queue && entered_once(h, d) && entered_once(h, later);
+}
+
+/* A selector gets nothing that it excludes, and skips nothing that it accepts. */
+static bool check_selector(const struct history *h, const struct delivery *d, struct finding *finding)
+{
+    enum { RECENT = 64 };
+    const struct message *m = d->message;
+    unsigned selector = d->subscription ? d->subscription->selector : 0;
+    if (!selectors_accept(selector, m))
+        return model_report(finding, m, "message %u does not match the selector %s", m->id, selectors_text(selector));
+    for (uint32_t back = 1; selector && back < m->id && back <= RECENT; back++) {
+        const struct message *earlier = history_message(h, m->id - back);
+        const struct delivery *only = earlier->deliveries;
+        if (earlier->connection != m->connection || earlier->priority != m->priority || earlier->group != m->group)
+            continue;
+        if (only && !only->next && selectors_accept(selector, earlier) && was_waiting(h, only, d))
+            return model_report(finding, earlier, "the selector %s skipped message %u", selectors_text(selector),
+                                earlier->id);
+    }
+    return true;
+}
+
 bool model_check_dispatch(const struct history *h, struct finding *finding)
 {
+    for (size_t i = 0; i < h->message_count; i++)
+        for (const struct delivery *d = h->messages[i]->deliveries; d; d = d->next)
+            if (!check_selector(h, d, finding)) return false;
     for (size_t i = 0; i < h->message_count; i++)
         for (const struct delivery *d = h->messages[i]->deliveries; d; d = d->next)
             if (entered_once(h, d) && (!check_repetitions(h, d, finding) || !check_order(h, d, finding) ||

@@ -57,7 +57,7 @@ bool model_check_waiting(const struct history *h, const struct delivery *d, stru
 {
     const struct message *m = d->message;
     const struct queue_plan *queue = &h->plan->queues[d->queue];
-    int64_t setting = setting_until(h, m->sent_ms, d);
+    int64_t setting = d->subscription->selector ? NONE : setting_until(h, m->sent_ms, d);
     if (setting == NONE || setting == CHANGING || d->redelivered || d->in_doubt || h->plan->discards) return true;
 
     unsigned waited = 0, allowed = PLAN_FAIR_KEYS; /* all other keys, and the messages from before the setting */

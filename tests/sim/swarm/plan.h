@@ -174,6 +174,7 @@ struct plan {
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
     bool limits_deliveries;                    /* limits.c */
     bool has_fair_keys;                        /* fair.c */
+    bool has_selectors;                        /* selectors.h */
     struct bounds_plan bounds;
 };
 
@@ -193,6 +194,8 @@ void plan_draw_clients(struct plan *plan);
 /* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
 void plan_draw_limits(struct plan *plan);
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
+/* The same for the selectors of consumers. */
+void plan_draw_selectors(struct plan *plan);
 /* The same for fair-key. In such a plan, most messages belong to tenant 1; those of tenant 0 lack the header. */
 void plan_draw_fair_keys(struct plan *plan);
 void plan_add_fair_key(const struct plan *plan, unsigned queue, struct settings *s, struct random random);

@@ -150,6 +150,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario) plan_draw_administration(plan);
     if (!options->wipes && !options->scenario) plan_draw_clients(plan);
     if (!options->wipes && !options->scenario) plan_draw_fair_keys(plan);
+    if (!options->wipes && !options->scenario) plan_draw_selectors(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);

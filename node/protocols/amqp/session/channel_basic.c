@@ -107,8 +107,11 @@ static void consume_reply_to(struct channel *ch, const struct amqp_method *m)
         return;
     }
     struct refusal refusal;
-    enum rule_result result = arguments_read_consumer(&s->principal, consume->queue, consume->arguments,
-                                                      &(struct consumer_arguments){0}, &refusal);
+    struct consumer_arguments arguments;
+    enum rule_result result =
+        arguments_read_consumer(&s->principal, consume->queue, consume->arguments, &arguments, &refusal);
+    if (result == RULE_DONE && arguments.selector.size)
+        result = rule_refuse(&refusal, REFUSED_PRECONDITION, "reply consumer cannot have a selector");
     if (!channel_proceeds(ch, m, result, &refusal)) return;
     if (!tag.size) tag = declare_generate_name(&s->principal, "amq.ctag-", tag_space);
     struct consumer *c = channel_consumer_create(ch, tag);

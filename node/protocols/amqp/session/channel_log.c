@@ -195,6 +195,10 @@ void channel_log_consume(struct channel *ch, const struct amqp_method *m, const 
         open_browser(ch, consume, q, name);
         return;
     }
+    if (amqp_table_find(consume->arguments, SELECTOR_ARGUMENT, &(struct amqp_value){0})) {
+        refuse_argument(ch, name, SELECTOR_ARGUMENT, ": streams and replays do not support selectors");
+        return;
+    }
     if (q->is_log ? !check_unknown(ch, consume->arguments, name) : !check_replay(ch, consume, q, name)) return;
     if (!find_offset(ch, consume->arguments, name, &reader) || !check_filter(ch, consume->arguments, name) ||
         !find_reference(ch, consume->arguments, name, &reader.name) || (q->is_log && !check_method(ch, consume, name)))

@@ -1,0 +1,13 @@
+/* The selectors that consumers draw, and what the model expects of them. Selector 0 stands for none. */
+#ifndef WARREN_TESTS_SIM_SWARM_SELECTORS_H
+#define WARREN_TESTS_SIM_SWARM_SELECTORS_H
+
+#include "tests/sim/swarm/history.h"
+
+/* Draws the selector of a connection, without changing what else the seed draws. */
+unsigned selectors_draw(const struct plan *plan, unsigned connection);
+const char *selectors_text(unsigned selector);
+/* Decides without the broker's evaluator. */
+bool selectors_accept(unsigned selector, const struct message *m);
+
+#endif

@@ -1,0 +1,91 @@
+"""JMS selectors on the consumers and bindings of AMQP 0-9-1. test_jms.py has the other protocols."""
+
+from typing import Any
+
+import pytest
+
+import kit
+from http_api import Api
+
+SMALL = {"cluster.groups": 2}
+
+
+def select(connection: Any, queue: str, selector: object, **fields: object) -> None:
+    connection.call(1, "basic.consume", queue=queue, arguments={"x-selector": selector}, **fields)
+
+
+def receive(connection: Any, count: int) -> list[Any]:
+    events = []
+    for _ in range(count):
+        event = connection.poll(kit.PATIENCE)
+        assert event and event.name == "basic.deliver"
+        events.append(event)
+    return events
+
+
+def test_backlog_on_disk() -> None:
+    """Selectors find their messages behind others after a restart, in order, and again after a requeue"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "jobs", arguments={"x-max-priority": 5})
+            kit.publish(connection, "jobs", [b"nobody"] * 5000)
+            kit.publish(connection, "jobs", kit.numbered(6000), headers={"size": 1})
+            kit.publish(connection, "jobs", [b"large"], headers={"size": 9})
+            kit.publish(connection, "jobs", [b"urgent"], headers={"size": 9}, priority=3)
+        cluster.stop()
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            select(connection, "jobs", "size > 5")
+            events = receive(connection, 2)
+            assert kit.bodies_of(events) == [b"urgent", b"large"]
+            connection.send(1, "basic.reject", delivery_tag=events[1].fields["delivery_tag"], requeue=True)
+            assert kit.bodies_of(receive(connection, 1)) == [b"large"]
+            kit.wait_for("the reason", lambda: kit.queue_facts(node, "jobs").get("limited_by") == "selectors")
+            kit.wait_for("the selector", lambda: [c["arguments"] for c in Api(node).get("/consumers")] == [{"x-selector": "size > 5"}])
+            select(connection, "jobs", "size between 0 and 5", no_ack=True)
+            assert kit.bodies_of(receive(connection, 6000)) == kit.numbered(6000)
+            assert kit.get(connection, "jobs").body == b"nobody"
+
+
+def test_thousand_requesters_through_a_failover() -> None:
+    """Each of a thousand consumers of one queue gets its own reply, also from a new leader"""
+    with kit.cluster(nodes=3, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as requesters:
+        queue, leader = kit.queue_led_by(cluster, requesters, "replies", cluster.nodes[1:])
+        kit.publish(requesters, queue, [b"stale"], correlation_id="gone")
+        ids = [f"ID:{number}" for number in range(1000)]
+        for name in ids:
+            requesters.send(1, "basic.consume", queue=queue, consumer_tag=name, arguments={"x-selector": f"JMSCorrelationID = '{name}'"})
+        for _ in ids:
+            assert requesters.poll(kit.PATIENCE).name == "basic.consume-ok"
+        kit.kill(leader)
+        with kit.connected(cluster.nodes[0]) as server:
+            publisher = kit.Publisher(server, 1)
+            for name in reversed(ids):
+                publisher.send(queue, name.encode(), correlation_id=name)
+            publisher.settle(0, kit.PATIENCE)
+        assert {e.fields["consumer_tag"]: e.body.decode() for e in receive(requesters, len(ids))} == dict(zip(ids, ids))
+
+
+def test_bindings_and_refusals() -> None:
+    """A binding passes only matches, and a selector that cannot be applied is refused"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            for queue in "red", "rest":
+                kit.declare(connection, queue)
+            kit.declare(connection, "log", arguments={"x-queue-type": "stream"})
+            connection.call(1, "exchange.declare", exchange="colors", type="topic", arguments={"alternate-exchange": "amq.fanout"})
+            connection.call(1, "queue.bind", queue="rest", exchange="amq.fanout")
+            connection.call(1, "queue.bind", queue="red", exchange="colors", routing_key="#", arguments={"x-selector": "color = 'red'"})
+            publisher = kit.Publisher(connection, 1)
+            for color in "red", "blue", "red":
+                publisher.send("key", color.encode(), "colors", headers={"color": color})
+            publisher.settle(0, kit.PATIENCE)
+            assert [kit.get(connection, queue).body for queue in ("red", "red", "rest")] == [b"red", b"red", b"blue"]
+            with pytest.raises(kit.amqp.ChannelClosed, match="invalid selector: at byte 8"):
+                connection.call(1, "queue.bind", queue="red", exchange="colors", arguments={"x-selector": "color ="})
+        for queue, selector, text in (("red", "a = = 1", "at byte 5"), ("red", 1, "must be a string"), ("log", "a", "x-selector"),
+                                      ("amq.rabbitmq.reply-to", "a", "cannot have a selector")):
+            with kit.connected(node) as connection, pytest.raises(kit.amqp.ChannelClosed, match=text):
+                select(connection, queue, selector, no_ack=True)

@@ -1,0 +1,82 @@
+/* The language of JMS selectors. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/sql.h"
+#include "router/members.h"
+#include "router/selector.h"
+
+#define BYTES(literal) slice_of(literal, sizeof(literal) - 1)
+
+/* The message has the headers n = 7 and s = 'x', a correlation ID, and an envelope with a subject and a creation time. */
+static void expect(const char *text, bool expected)
+{
+    struct selector_message message;
+    struct err err;
+    selector_message_init(&message, BYTES("\x24\0\0\0\0\x0f\1nI\0\0\0\7\1sS\0\0\0\1x\2id"),
+                          BYTES("\1\0\x1a\0\x53\x73\xc0\x15\x0a@@@\xa1\1t@@@@@\x83\0\0\0\0\0\0\x04\xd2\0"));
+    struct selector *selector = selector_create(slice_str(text), &err);
+    if (!selector) fail_msg("%s: %s", text, err.text);
+    if (selector_matches(selector, &message) != expected) fail_msg("%s", text);
+    selector_destroy(selector);
+}
+
+static void conditions_follow_jms(void **state)
+{
+    (void)state;
+    expect(" \r\n", true);
+    expect("n / 2 = 3 and n / 2.0 = 3.5 And -n / 2 = -3", true);
+    expect("n between 7 and 8 AND n NOT BETWEEN 1 AND 6 and n not between 8 and missing", true);
+    expect("0x1F = 31L and 017 = 15 and .5 = 5e-1 and 7f = n and 7. = 7D", true);
+    expect("\"s\" in ('y', 'x') and s like '_' and date is null and $a.b is null and N is null", true);
+    expect("JMSPriority = 4 and JMSDeliveryMode = 'NON_PERSISTENT' and JMSMessageID is null", true);
+    expect("JMSType = 't' and JMSTimestamp = 1234 and JMSXGroupSeq is null", true);
+    expect("JMSCorrelationID = 'id'", true);
+    expect("JMSCorrelationID = 'i'", false);
+    expect("JMSMessageID = 'id'", false);
+    expect("n = '7' or n <> '7' or s not between 1 and 2", false);
+    expect("not (missing = 1) or missing not in ('x') or n / 0 = 1", false);
+}
+
+static void expect_mistake(const char *text, const char *mistake)
+{
+    struct err err;
+    assert_null(selector_create(slice_str(text), &err));
+    if (!strstr(err.text, mistake)) fail_msg("expected %s, but got %s", mistake, err.text);
+}
+
+static void mistakes_have_positions(void **state)
+{
+    (void)state;
+    char large[SQL_SIZE_MAX + 2] = {0};
+    expect_mistake("s = 'x", "at byte 5:");
+    expect_mistake("n between 1 or 2", "at byte 13:");
+    expect_mistake("s = 'x' or 'y'", "at byte 12:");
+    expect_mistake("n = 09", "at byte 5:");
+    expect_mistake("n < UTC()", "at byte 8:");
+    expect_mistake("JMSRedelivered", "at byte 1:");
+    expect_mistake(memset(large, '(', SQL_DEPTH_MAX + 1), "nested too deeply");
+    expect_mistake(memset(large, 'n', SQL_SIZE_MAX + 1), "at most");
+}
+
+static void an_older_cluster_refuses_selectors(void **state)
+{
+    (void)state;
+    struct slice arguments = BYTES("\x0ax-selectorS\0\0\0\3n=1"), text;
+    struct err err;
+    assert_false(selector_read_argument(arguments, LEVEL_OF_VERSION_1 - 1, &text, &err));
+    assert_true(selector_read_argument(arguments, LEVEL_OF_VERSION_1, &text, &err));
+    assert_true(slice_is(text, "n=1"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(conditions_follow_jms),
+                                       cmocka_unit_test(mistakes_have_positions),
+                                       cmocka_unit_test(an_older_cluster_refuses_selectors)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
