@@ -15,8 +15,9 @@ START_WAIT = 10.0       # seconds for which `start` waits for the first base cop
 POLL_INTERVAL = 0.2     # seconds
 SWITCHES = {**backup_store.SWITCHES, "retention": str, "period": str, "queue": str}
 # The options of each action, without and with a location.
-FORMS = {("start", True): {"key-file", "credentials-file", "retention"}, ("stop", False): set(), ("status", False): set(),
-         ("status", True): {"key-file", "credentials-file", "queue"}, ("verify", True): {*backup_store.SWITCHES, "period"}}
+FORMS: dict[tuple[str, bool], set[str]] = {
+    ("start", True): {"key-file", "credentials-file", "retention"}, ("stop", False): set(), ("status", False): set(),
+    ("status", True): {"key-file", "credentials-file", "queue"}, ("verify", True): {*backup_store.SWITCHES, "period"}}
 
 
 def retention_ms(text: str) -> int:

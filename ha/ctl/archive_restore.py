@@ -53,7 +53,8 @@ def replay(call: Call, store: Store, folder: pathlib.Path) -> tuple[str, Json]:
         moment = _moment(call, store)
         result = store.read_archive("restore", folder=str(folder), period=moment["period"], cut=moment["cut"],
                                     position=moment.get("position") if call.option("queue") else None)
-        detail = f", before {archive_text.event(moment)} at {utc_time(moment['at_ms'])}."
+        link = ", with all later changes until" if call.option("queue") and moment.get("position") else ", before"
+        detail = f"{link} {archive_text.event(moment)} at {utc_time(moment['at_ms'])}."
     else:
         at_ms = time_ms(call.option("at"))
         result = store.read_archive("restore", folder=str(folder), period=call.option("period"), at_ms=at_ms)

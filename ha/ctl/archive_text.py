@@ -38,7 +38,7 @@ def contents_lines(contents: Json) -> list[str]:
 
 
 def status_lines(status: Json) -> list[str]:
-    facts = {"Archive": STATES.get(status["state"], status["state"])}
+    facts: Json = {"Archive": STATES.get(status["state"], status["state"])}
     if "url" in status:
         kept = status["retention_ms"]
         facts["Location"] = f"{status['url']} at {status['endpoint']}"

@@ -60,10 +60,14 @@ class Store:
             assert self.process.poll() is None, (self.dir / "log").read_text()[-2000:]
             return self.request("PUT", "")[0] in (200, 409) and self.request("PUT", "/ready", b"yes")[0] == 200
         kit.wait_for(f"{self.program} stores objects", is_ready, timeout=60, interval=0.25)
+        self.request("PUT", "/steady", b"yes")      # SeaweedFS delays its second upload until 15 s after its start.
 
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+        for port in range(self.port, self.port + 8) if self.program == "weed" else []:
+            for path in pathlib.Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock"):
+                path.unlink()
 
     def request(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
         """Uses curl, so that the tests do not depend on the client that they test."""

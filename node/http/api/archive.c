@@ -16,7 +16,7 @@
 #include "node/sites/objects/secrets.h"
 #include "node/sites/standby/archive.h"
 
-enum { PROBE_TIMEOUT_S = 10, RETENTION_MIN_MS = 1000, RETENTION_DEFAULT_MS = 7 * 24 * 3600 * 1000 };
+enum { PROBE_TIMEOUT_S = 20, RETENTION_MIN_MS = 1000, RETENTION_DEFAULT_MS = 7 * 24 * 3600 * 1000 };
 #define RETENTION_MAX_MS (UINT64_C(36500) * 24 * 3600 * 1000)
 
 static const struct {

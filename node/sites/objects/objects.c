@@ -20,7 +20,7 @@ static int load_keys(struct sealed_store *s, struct err *err)
 /* Names also come from stored indexes, and must not lead out of the prefix. */
 static int check_name(const char *name, struct err *err)
 {
-    return s3_name_is_valid(slice_str(name)) ? ERR_OK : err_set(err, ERR_INVALID, "the name of an object is invalid");
+    return s3_name_is_valid(slice_str(name)) ? 0 : (int)err_set(err, ERR_INVALID, "the name of an object is invalid");
 }
 
 static int sealed_put(struct archive_store *store, const char *name, struct slice content, struct err *err)

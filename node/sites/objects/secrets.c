@@ -43,7 +43,7 @@ int secrets_parse_keys(struct slice text, struct seal_keys *keys, struct err *er
             return err_set(err, ERR_INVALID,
                            "line %u is not 64 hexadecimal digits; create a key with 'openssl rand -hex 32'", number);
     }
-    return keys->count ? ERR_OK : err_set(err, ERR_INVALID, "it has no key; create one with 'openssl rand -hex 32'");
+    return keys->count ? 0 : (int)err_set(err, ERR_INVALID, "it has no key; create one with 'openssl rand -hex 32'");
 }
 
 bool secrets_set_credential(char *member, struct slice value)
