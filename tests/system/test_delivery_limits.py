@@ -90,12 +90,14 @@ def test_retry_list_and_invalid_settings(node: typing.Any) -> None:
 @pytest.mark.long
 @pytest.mark.limit(180)
 def test_page_names_the_limit(cluster: typing.Any) -> None:
-    """The page says whether a rate, max-unacked or the quota is why messages wait"""
+    """The page says whether a rate, max-unacked, a selector or the quota is why messages wait"""
     node = cluster.nodes[0]
     with kit.connected(node, heartbeat=0) as publisher, kit.connected(node, heartbeat=0) as consumer:
-        for queue, of_queue, of_consumer in (("rate", {"x-delivery-rate": "1/h"}, {}), ("held", {"x-max-unacked": 1}, {})):
+        for queue, of_queue, of_consumer in (("rate", {"x-delivery-rate": "1/h"}, {}), ("held", {"x-max-unacked": 1}, {}),
+                                             ("picky", {}, {"x-selector": "colour = 'red'"})):
             kit.declare(publisher, queue, arguments=of_queue)
             kit.publish(publisher, queue, kit.numbered(3))
             consumer.call(1, "basic.consume", queue=queue, arguments=of_consumer)
+        assert "the selector of no consumer" in Tools(cluster).run("warrenctl", "explain", "queue", "picky")
         Api(node).put("/vhost-limits/%2F/max-storage-bytes", {"value": 1}, expect=204)
         browse(node, "limits", "page_limits.py")

@@ -7,7 +7,7 @@ from page_views import run
 
 def limits(tour: Tour) -> None:
     tour.browser.get(tour.base + "/#/queues")
-    tour.shows("limited by delivery-rate", "limited by max-unacked")
+    tour.shows("limited by delivery-rate", "limited by max-unacked", "match no free consumer's selector")
     tour.browser.get(tour.base + "/#/queue/%2F/rate")
     tour.shows("Storage quota of the virtual host", "limited by delivery-rate; publishers blocked by the storage quota")
 
