@@ -1,6 +1,7 @@
 /* A consumer: takes what comes, checks it against the ledger and for its order, acknowledges. */
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/queue/message/table.h"
 #include "tests/bench/worker.h"
 
 enum { ORDER_CELLS_MAX = 1 << 24 /* of one consumer; beyond, order is not checked */ };
@@ -46,6 +47,7 @@ static bool setup(void *owner, unsigned step)
     step -= declares;
     struct amqp_method m = amqp_method_of(AMQP_BASIC_QOS);
     char name[BENCH_TEXT_MAX];
+    struct buf selector = {0}, arguments = {0};
     if (o->prefetch && step == 0) {
         m.basic_qos.prefetch_count = o->prefetch;
     } else {
@@ -55,8 +57,15 @@ static bool setup(void *owner, unsigned step)
         options_queue_name(o, bench_queue(a->index, o->consumers, o->queues, step), name);
         m.basic_consume.queue = slice_str(name);
         m.basic_consume.no_ack = o->auto_ack;
+        if (o->selectors) {
+            buf_printf(&selector, "\"%s\" = '%016u'", o->key_header, a->index % o->keys);
+            amqp_table_put_string(&arguments, "x-selector", buf_slice(&selector));
+            m.basic_consume.arguments = buf_slice(&arguments);
+        }
     }
     amqp_method_put(&a->connection.out, CONNECTION_CHANNEL, &m);
+    buf_close(&selector);
+    buf_close(&arguments);
     return true;
 }
 

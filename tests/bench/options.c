@@ -28,6 +28,7 @@ static const char help[] =
     "      --queue-args K=V[,K=V]        arguments of the declaration; numbers and true/false are typed\n"
     "      --key-header NAME    a header with a unique text: 5 digits for the producer, 11 for the message, from 0\n"
     "      --keys N             that header has N values in random order; order is checked within each value\n"
+    "      --selectors          each consumer selects one of these values of the first producer\n"
     "  -p, --predeclared        the queues are there         --delete               delete them at the end\n"
     "      --reconnect          survive broken connections, trying the other uris; republish what is unconfirmed\n"
     "      --connection-per-message      producers close and connect again after each confirm; needs --confirm 1\n"
@@ -141,6 +142,7 @@ enum {
     QUEUE_ARGS,
     KEY_HEADER,
     KEYS,
+    SELECTORS,
     DELETE,
     RECONNECT,
     THREADS,
@@ -173,6 +175,7 @@ static const struct option longs[] = {
     {"cmessages", 1, NULL, 'D'},
     {"flag", 1, NULL, 'f'},
     {"queue-args", 1, NULL, QUEUE_ARGS},
+    {"selectors", 0, NULL, SELECTORS},
     {"keys", 1, NULL, KEYS},
     {"key-header", 1, NULL, KEY_HEADER},
     {"predeclared", 0, NULL, 'p'},
@@ -261,6 +264,10 @@ static void take_other(struct bench_options *o, int option, char *v)
         break;
     case QUEUE_ARGS:
         add_arguments(o, v);
+        break;
+    case SELECTORS:
+        if (!o->keys || !o->key_header) fail("--keys and --key-header must come first", "--selectors");
+        o->selectors = true;
         break;
     case KEYS:
         o->keys = (unsigned)number("--keys", v, 1, 10000000);

@@ -42,6 +42,7 @@ struct bench_options {
     bool connection_per_message;
     const char *ca_file;    /* NULL for the system's certificates */
     unsigned keys;          /* If it is not 0, `key_header` has so many values. */
+    bool selectors;         /* Each consumer selects one of these values. */
     const char *key_header; /* the name of a header that is unique to each message, or NULL */
     const char *json;
     const char *id;

@@ -48,6 +48,7 @@ def test_backlog_on_disk() -> None:
             assert kit.get(connection, "jobs").body == b"nobody"
 
 
+@pytest.mark.long
 def test_thousand_requesters_through_a_failover() -> None:
     """Each of a thousand consumers of one queue gets its own reply, also from a new leader"""
     with kit.cluster(nodes=3, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as requesters:

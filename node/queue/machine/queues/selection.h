@@ -43,7 +43,8 @@ struct selections {
     struct list all; /* oldest first */
     struct map_str by_text;
     uint32_t consumers;
-    bool is_idle; /* It is certain that `first` equals `count` everywhere. This only saves time. */
+    unsigned scans; /* that this node has begun; not replicated */
+    bool is_idle;   /* It is certain that `first` equals `count` everywhere. This only saves time. */
 };
 
 /* Finds or creates a selection in any queue, which a consumer must then join. Returns NULL if the text is invalid. */

@@ -1,4 +1,5 @@
 /* Closes the gaps of selections (selector_scan.h). */
+#include "base/hash.h"
 #include "node/queue/machine/queues/selection.h"
 
 enum {
@@ -16,13 +17,28 @@ uint64_t queue_machine_scans_applied(const struct queue_machine *m)
     return m->queueing->scans_applied;
 }
 
+/* Selectors at the same position share their reads, so most scans let one that is slightly behind catch up. The others
+ * go strictly in turn, so that new selectors cannot starve old ones. */
+static const struct matches *choose_start(const struct selection *s, uint8_t level)
+{
+    enum { STRICT_EVERY = 4, CATCH_UP_MESSAGES = 64 * SELECTOR_SCAN_MESSAGES };
+    const struct matches *own = &s->levels[level], *last = own;
+    if (hash_u64(s->queue->selections->scans++) % STRICT_EVERY == 0) return own;
+    LIST_FOR(&s->queue->selections->all, link) {
+        const struct selection *other = LIST_ITEM(link, struct selection, link);
+        const struct matches *its = level < other->level_count ? &other->levels[level] : own;
+        if (its->wants_scan && its->gap < last->gap && own->gap - its->gap <= CATCH_UP_MESSAGES) last = its;
+    }
+    return last;
+}
+
 void queue_machine_begin_scan(struct queue_machine *m, struct selector_scan *scan)
 {
     CHECK(queue_machine_wants_scan(m));
     const struct selection *s = LIST_ITEM(m->queueing->scans.next, struct selection, scan_link);
     uint8_t level = (uint8_t)(s->level_count - 1);
     while (level && !s->levels[level].wants_scan) level--;
-    const struct matches *matches = &s->levels[level];
+    const struct matches *matches = choose_start(s, level);
     const struct level *l = s->queue->levels[level];
     CHECK(matches->wants_scan);
     *scan = (struct selector_scan){s->queue->id, matches->gap, matches->gap, level};
