@@ -86,7 +86,7 @@ void selector_message_init(struct selector_message *message, struct slice proper
 {
     static const uint8_t fixed_sizes[SELECTOR_PROPERTIES] = {[MODE] = 1, [PRIORITY] = 1, [TIMESTAMP] = 8};
     *message = (struct selector_message){.envelope = envelope};
-    if (!properties.size) return;
+    if (!properties.data) return;
     struct reader r = reader_of(properties);
     uint16_t flags = reader_be16(&r);
     for (unsigned i = 0; i < SELECTOR_PROPERTIES; i++) {
@@ -120,16 +120,16 @@ static uint64_t number_of(struct slice big_endian)
 static bool find_in_envelope(struct slice envelope, unsigned field, struct slice *value)
 {
     uint8_t code;
-    if (!envelope.size) return false;
+    if (!envelope.data) return false;
     struct reader r = reader_of(envelope);
     reader_u8(&r);
     reader_counted(&r);
     struct slice piece = reader_counted(&r);
-    if (!piece.size) return false;
+    if (!piece.data) return false;
     r = reader_of(piece);
     if (reader_u8(&r) != CODE_DESCRIBED) return false;
     struct slice descriptor = read_value(&r, &code), list = read_value(&r, &code);
-    if (!list.size || (number_of(descriptor) != SECTION_PROPERTIES && !slice_is(descriptor, "amqp:properties:list")))
+    if (!list.data || (number_of(descriptor) != SECTION_PROPERTIES && !slice_is(descriptor, "amqp:properties:list")))
         return false;
     r = reader_of(list);
     reader_bytes(&r, code == CODE_LIST8 ? 1 : 4);
