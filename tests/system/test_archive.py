@@ -1,7 +1,9 @@
 """The continuous archive in real object stores, and restoring to a chosen moment."""
 
 import datetime
+import gzip
 import json
+import os
 import pathlib
 import random
 import signal
@@ -69,6 +71,8 @@ def check_purge_is_undone(program: str) -> None:
         shown = ctl(node, "archive", "status")
         assert "Retention: 36h" in shown and "  period " in shown
         exposed = json.dumps([Api(node).get(path) for path in ("/archive", "/definitions", "/global-parameters")])
+        ctl(node, "support_bundle", made.dir / "bundle.tar.gz")
+        exposed += gzip.decompress((made.dir / "bundle.tar.gz").read_bytes()).decode(errors="replace")
         ctl(node, "archive", "stop")
         assert status(node) == {"state": "off"}
         kit.wait_for("the audit entries", lambda: all(event in kit.read_log(node) for event in ("archive.started", "archive.stopped")))
@@ -158,6 +162,24 @@ def test_mistakes_and_new_secrets() -> None:
         check_restores(store, node, kit.numbered(5))
         ctl(node, "archive", "stop")
         assert "Retention: 30d" in store.ctl(node, "archive", "start", URL)
+
+
+@pytest.mark.long
+def test_every_node_needs_the_key() -> None:
+    """A start is refused while another node lacks the key file, or has another key"""
+    with object_stores.running() as store, backup_kit.cluster(2, SMALL) as made:
+        kit.terminate(*made.nodes)
+        for node in made.nodes:
+            os.chdir(node.dir)      # One path then names another file on each node.
+            node.start()
+        made.wait_ready(kit.READY_TIMEOUT)
+        first, second = made.nodes
+        words = ["archive", "start", URL, "--key-file", "/proc/self/cwd/key"]
+        (first.dir / "key").write_text("1a" * 32)
+        assert f"on node {second.name}: key file" in store.ctl(first, *words, code=UNAVAILABLE)
+        (second.dir / "key").write_text("2b" * 32)
+        assert "different keys" in store.ctl(first, *words, code=UNAVAILABLE)
+        assert not store.names()
 
 
 @pytest.mark.long
