@@ -297,7 +297,7 @@ const struct route_entry route_table[] = {
     {"/api/backup/read", TAG_ADMINISTRATOR, POST = api_backup_read},
     {"/api/backup/keep", TAG_ADMINISTRATOR, POST = api_backup_keep},
     {"/api/backup/end", TAG_ADMINISTRATOR, POST = api_backup_end, AUDITED(POST, "backup.ended", NULL)},
-    {"/api/archive", TAG_MONITORING, .changed_by = TAG_ADMINISTRATOR, GET = api_archive_get,
+    {"/api/archive", TAG_MONITORING, CHANGED_BY = TAG_ADMINISTRATOR, GET = api_archive_get,
      PUT = api_archive_put, DELETE = api_archive_delete,
      .audit = {.events = {[HTTP_PUT] = "archive.started", [HTTP_DELETE] = "archive.stopped"},
                .fields = {"url", "endpoint", "retention_ms"}}},

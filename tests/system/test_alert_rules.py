@@ -60,7 +60,8 @@ def test_their_figures_exist():
 
         def missing():
             served = {name for node in made.nodes for name in re.findall(r"^([a-z_]+)", node.get("/metrics")[1].decode(), re.MULTILINE)}
-            return wanted - served - OF_A_PAIR - {"warren_witness_up"}    # test_witness_operations.py reads that one.
+            # test_witness_operations.py and test_archive.py read the last two.
+            return wanted - served - OF_A_PAIR - {"warren_witness_up", "warren_archive_age_seconds"}
         kit.wait_for("all figures of the rules", lambda: not missing() or print(missing()), 60, 0.5)
         assert [kit.metric(made.nodes[0], "warren_members"), kit.metric(made.nodes[0], "warren_members_up")] == [3, 3], "members"
         kit.kill(made.nodes[2])
