@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/field_table.h"
+#include "router/custody.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
@@ -209,6 +210,17 @@ static bool is_not_avoided(void *arg, uint32_t group)
     return !(avoided->bits >> (group - avoided->first_group) & 1);
 }
 
+/* A node can be forgotten although an empty group needs it for its majority. That group never has a leader again, which
+ * the node that takes a declare may not know. */
+static bool may_be_abandoned(const struct topology *t, uint32_t group)
+{
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || !is_empty(t, group)) return false;
+    uint64_t nodes = custody_nodes(t, group);
+    for (uint8_t node = 1; node < MEMBERS_MAX; node++)
+        if (nodes >> node & 1 && topology_member(t, node)->state == MEMBER_GONE) return true;
+    return false;
+}
+
 uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given,
                             uint64_t avoided_spares, bool *founds)
 {
@@ -216,6 +228,9 @@ uint32_t topology_group_for(const struct topology *t, const struct replica_wish 
     uint32_t count;
     *founds = false;
     if (is_usual(t, wish)) return given && given <= t->group_count ? given : topology_emptiest_group(t, NULL, NULL);
+    for (uint32_t i = 0; i < t->spare_count; i++)
+        if (may_be_abandoned(t, avoided.first_group + i)) avoided.bits |= UINT64_C(1) << i;
+    if (may_be_abandoned(t, given)) given = 0;
     if (given && (given <= t->group_count || is_of_class(t, given, wish))) return given;
     *founds = is_empty(t, given);
     if (*founds) return given;
