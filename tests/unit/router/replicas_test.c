@@ -180,6 +180,35 @@ static uint32_t group_given(struct topology *t, struct slice arguments, uint32_t
                               topology_avoided_spares(t, is_led, &leaderless), &founds);
 }
 
+static void upgrade_five_nodes(struct topology *t)
+{
+    for (uint8_t node = 1; node <= 5; node++) {
+        char name[16];
+        snprintf(name, sizeof name, "w@%u", node);
+        struct topology_command c = member_tell_command(node, slice_str(name), S(""), S(""), S(""));
+        c.group = LEVEL_OF_VERSION_1;
+        accepted(t, c);
+    }
+    accepted(t, members_level_command(LEVEL_OF_VERSION_1));
+}
+
+static void a_new_queue_avoids_the_empty_group_of_a_forgotten_node(void **state)
+{
+    (void)state;
+    struct topology *t = cluster_of(5);
+    struct buf b = {0};
+    struct slice one = number(&b, "x-quorum-initial-group-size", 1);
+    upgrade_five_nodes(t);
+    uint32_t group = declare(t, "first", one);
+    accepted(t, members_place_command(group, &(struct placed){.count = 1, .nodes = {2}}));
+    accepted(t, (struct topology_command){.type = TOPOLOGY_QUEUE_DELETE, .vhost = S("/"), .name = S("first")});
+    assert_int_equal(group_given(t, one, 0), group);
+    accepted(t, member_state_command(2, MEMBER_GONE));
+    assert_int_not_equal(declare(t, "second", one), group);
+    buf_close(&b);
+    topology_destroy(t);
+}
+
 static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
 {
     (void)state;
@@ -353,14 +382,7 @@ static void orders_hold_while_replicas_move(void **state)
     struct topology *t = cluster_of(5);
     accepted(t, members_place_command(1, &(struct placed){.count = 3, .nodes = {1, 2, 3}}));
     refused(t, members_remove_replica_command(1, 5), 404, "NOT_FOUND - node 5 holds no replica of the Raft group");
-    for (uint8_t node = 1; node <= 5; node++) {
-        char name[16];
-        snprintf(name, sizeof name, "w@%u", node);
-        struct topology_command c = member_tell_command(node, slice_str(name), S(""), S(""), S(""));
-        c.group = LEVEL_OF_VERSION_1;
-        accepted(t, c);
-    }
-    accepted(t, members_level_command(LEVEL_OF_VERSION_1));
+    upgrade_five_nodes(t);
     accepted(t, members_remove_replica_command(1, 5));
     assert_int_equal(topology_order(t, 1)->without, 1 << 5);
     assert_int_equal(topology_order(t, 1)->count, 0);
@@ -392,6 +414,7 @@ int main(void)
         cmocka_unit_test(tags_are_found_by_name),
         cmocka_unit_test(equal_wishes_share_groups_of_their_own),
         cmocka_unit_test(one_wish_for_many_queues_gets_more_groups),
+        cmocka_unit_test(a_new_queue_avoids_the_empty_group_of_a_forgotten_node),
         cmocka_unit_test(a_new_queue_avoids_groups_that_nobody_leads),
         cmocka_unit_test(a_spare_group_that_is_lost_bars_no_new_queue),
         cmocka_unit_test(only_queues_of_the_usual_number_may_choose_among_usual_groups),

@@ -91,6 +91,15 @@ static size_t count_below(const struct matches *matches, uint64_t number)
     return low;
 }
 
+bool selection_covers(const struct selection *s, uint8_t level, uint64_t number)
+{
+    if (level >= s->level_count) return false;
+    const struct matches *matches = &s->levels[level];
+    size_t at = count_below(matches, number);
+    return (at < matches->count && matches->numbers[at] == number) ||
+           (number >= matches->gap && number < matches->gap_end);
+}
+
 static bool has_gap(const struct matches *matches)
 {
     return matches->gap < matches->gap_end;

@@ -59,6 +59,8 @@ bool selection_is_searching(const struct consumer *c);
 
 /* Returns the matches of a priority. The pointer is valid until the next call. */
 struct matches *selection_level(struct selection *s, uint8_t level);
+/* Returns true if the message is a known match, or lies in the gap. */
+bool selection_covers(const struct selection *s, uint8_t level, uint64_t number);
 /* Asks for a scan if the priority has a gap and room for more matches. */
 void selection_request_scan(struct queue_machine *m, struct selection *s, struct matches *matches);
 /* Records `count` rising numbers. No known match may lie between them. */

@@ -117,9 +117,36 @@ static const char *find_fault(const struct matches *matches, const struct level 
     return NULL;
 }
 
+/* Tests the messages whose contents are in memory once more. */
+static bool has_missed_match(const struct queue *q, uint8_t level, const struct page *p)
+{
+    struct content content;
+    struct selector_message message;
+    for (unsigned i = 0; p && i < p->count; i++) {
+        const struct stored *stored = &p->slots[i].content;
+        if (!stored->blob || !content_decode(part_slice(stored_part(stored)), &content)) continue;
+        selector_message_init(&message, content.properties, content.envelope);
+        LIST_FOR(&q->selections->all, link) {
+            const struct selection *s = LIST_ITEM(link, struct selection, link);
+            if (!selection_covers(s, level, p->number * PAGE_SLOTS + p->base + i) &&
+                selector_matches(s->selector, &message))
+                return true;
+        }
+    }
+    return false;
+}
+
 bool selections_check(const struct queue *q, struct err *err)
 {
     if (!q->selections) return true;
+    for (unsigned i = 0; i < q->level_count; i++) {
+        const struct level *l = q->levels[i];
+        for (size_t n = 0; l && n < l->page_count; n++) {
+            if (!has_missed_match(q, (uint8_t)i, level_page(l, (l->first_page + n) * PAGE_SLOTS))) continue;
+            err_set(err, ERR_INVALID, "a selector of queue %llu has missed a message", (unsigned long long)q->id);
+            return false;
+        }
+    }
     LIST_FOR(&q->selections->all, link) {
         const struct selection *s = LIST_ITEM(link, struct selection, link);
         for (unsigned i = 0; i < s->level_count; i++) {
