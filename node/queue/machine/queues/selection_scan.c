@@ -151,8 +151,9 @@ static bool narrow_gap(struct queue_machine *m, struct selection *s, uint8_t lev
 void selections_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
 {
     struct reader r = reader_of(command->payload);
-    struct queue *q = queue_find(m, reader_le64(&r));
-    struct slice text = reader_counted(&r);
+    uint64_t id = reader_le64(&r);
+    struct queue *q = id ? queue_find(m, id) : NULL;
+    struct slice text = q ? reader_counted(&r) : (struct slice){0};
     uint8_t level = reader_u8(&r);
     struct selection *s = !r.failed && q && q->selections ? map_str_get(&q->selections->by_text, text) : NULL;
     m->queueing->scans_applied++;
