@@ -24,6 +24,8 @@ from cluster_node import Node
 from http_api import Api
 from object_stores import ACCESS_KEY, SECRET_KEY, URL, Store, status, wait_archived
 from test_backup import CHAIN, RELEASES, SMALL, ChainLoad, check_queue, drain_chain, fill
+from test_damaged_files import STREAM, damage, messages
+from test_disk import flip_bit
 from test_standby import pair, two_sites
 
 sys.path.insert(0, str(RELEASES))
@@ -73,6 +75,8 @@ def check_purge_is_undone(program: str) -> None:
         exposed = json.dumps([Api(node).get(path) for path in ("/archive", "/definitions", "/global-parameters")])
         ctl(node, "support_bundle", made.dir / "bundle.tar.gz")
         exposed += gzip.decompress((made.dir / "bundle.tar.gz").read_bytes()).decode(errors="replace")
+        backup_kit.back_up(node, made.dir / "backup")
+        exposed += "".join(path.read_text("latin-1") for path in (made.dir / "backup").rglob("*") if path.is_file())
         ctl(node, "archive", "stop")
         assert status(node) == {"state": "off"}
         kit.wait_for("the audit entries", lambda: all(event in kit.read_log(node) for event in ("archive.started", "archive.stopped")))
@@ -201,6 +205,28 @@ def test_damaged_objects() -> None:
                     assert f"{name} is {'damaged' if bad else 'missing'}" in store.ctl(node, *words, code=DATA)
             store.object("PUT", name, good)
         check_restores(store, node, kit.numbered(3))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("suffix", ["seg", "data", "index"])
+def test_damaged_source(suffix: str) -> None:
+    """A base copy of a damaged file begins no period"""
+    with object_stores.running() as store, backup_kit.cluster(1, SMALL) as made:
+        node = made.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "orders", arguments={} if suffix == "seg" else STREAM)
+            kit.publish(connection, "orders", [bytes(700_000)] * 5 + messages(20))
+        store.ctl(node, "archive", "start", URL + "-intact")
+        wait_archived(node)
+        if suffix == "index":
+            flip_bit(next(node.dir.rglob("run-*.index")), 70)
+        else:
+            damage(node, f"groups/*/*.{suffix}", b"message 00007")
+        Api(node).put("/archive", {"url": URL, "endpoint": store.endpoint, "key_file": str(store.key_file),
+                                   "access_key_id": ACCESS_KEY, "secret_access_key": SECRET_KEY}, expect=200)
+        kit.wait_for("the base copy ends", lambda: status(node)["state"] in ("running", "failing"))
+        assert not status(node)["periods"]
+        kit.wait_for("the reason", lambda: "has a damaged file of Raft group" in kit.read_log(node))
 
 
 @pytest.mark.long

@@ -218,10 +218,15 @@ static void configure(struct request *r, struct proposal p, struct answer *a)
                               : site_refusal(h);
     struct err err;
     if (node_settings(h->params.node)->witness) refusal = "a witness writes no archive; use another node";
+    if (!refusal && p.destination &&
+        (check_nodes(h, p.destination, &err) || objects_seal_credentials(p.destination, &err))) {
+        answer_bad(a, "%s", err.text);
+        return;
+    }
     if (!refusal) shard_call_any(node_shard(h->params.node, 0), compose, &p);
     if (!p.text) {
         answer_error(a, 409, "conflict", refusal ? refusal : "the node is stopping");
-    } else if (p.destination && (check_nodes(h, p.destination, &err) || claim_store(p.text, &err))) {
+    } else if (p.destination && claim_store(p.text, &err)) {
         answer_bad(a, "%s", err.text);
     } else {
         struct topology_command command = internal_state_command(ARCHIVE_CONFIG_ITEM, p.text);

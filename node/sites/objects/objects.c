@@ -1,10 +1,13 @@
 #include "node/sites/objects/objects.h"
 
 #include <openssl/crypto.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "node/sites/objects/s3_reply.h"
 #include "node/sites/objects/secrets.h"
+
+#define SEALED_CREDENTIALS "sealed_credentials"
 
 struct sealed_store {
     struct archive_store base, *inner;
@@ -69,6 +72,52 @@ static void sealed_close(struct archive_store *store)
     mem_free(s);
 }
 
+static void move_member(json_t *from, json_t *to, const char *name)
+{
+    json_object_set(to, name, json_object_get(from, name));
+    json_object_del(from, name);
+}
+
+int objects_seal_credentials(json_t *destination, struct err *err)
+{
+    struct seal_keys keys;
+    struct buf sealed = {0}, digits = {0};
+    if (!json_object_get(destination, "secret_access_key")) return 0;
+    json_t *credentials = json_object();
+    move_member(destination, credentials, "access_key_id");
+    move_member(destination, credentials, "secret_access_key");
+    char *text = json_dumps(credentials, JSON_COMPACT);
+    CHECK(text);
+    int code = secrets_read_keys(json_string_value(json_object_get(destination, "key_file")), &keys, err);
+    if (!code) code = seal_encode(&keys, SEALED_CREDENTIALS, slice_str(text), &sealed, err);
+    for (size_t i = 0; i < sealed.size; i++) buf_printf(&digits, "%02x", sealed.data[i]);
+    if (!code)
+        json_object_set_new(destination, SEALED_CREDENTIALS, json_stringn((const char *)digits.data, digits.size));
+    OPENSSL_cleanse(&keys, sizeof keys);
+    buf_close(&sealed);
+    buf_close(&digits);
+    json_decref(credentials);
+    free(text);
+    return code;
+}
+
+static int unseal_credentials(const struct seal_keys *keys, json_t *destination, struct err *err)
+{
+    const char *digits = json_string_value(json_object_get(destination, SEALED_CREDENTIALS));
+    struct buf text = {0};
+    long size = 0;
+    if (!digits) return 0;
+    uint8_t *sealed = OPENSSL_hexstr2buf(digits, &size);
+    bool is_read = sealed && !seal_decode(keys, SEALED_CREDENTIALS, slice_of(sealed, (size_t)size), &text, err);
+    if (is_read) json_object_update_new(destination, json_loadb((const char *)text.data, text.size, 0, NULL));
+    OPENSSL_free(sealed);
+    buf_close(&text);
+    if (is_read) return 0;
+    return err_set(err, ERR_INVALID,
+                   "wrong key: the key file lacks the key that encrypted the store's credentials; "
+                   "add that key, or repeat 'warrenctl archive start'");
+}
+
 int objects_open(const json_t *destination, struct objects_options options, struct archive_store **store,
                  struct err *err)
 {
@@ -78,8 +127,11 @@ int objects_open(const json_t *destination, struct objects_options options, stru
     s->base = (struct archive_store){sealed_put, sealed_get, sealed_list, sealed_remove, sealed_close};
     s->key_file = key_file ? mem_strdup(key_file) : NULL;
     if (folder) s->inner = objects_open_folder(folder);
-    int code = folder ? 0 : objects_open_s3(destination, options, &s->inner, err);
-    if (!code) code = load_keys(s, err);
+    json_t *unsealed = json_deep_copy(destination);
+    int code = load_keys(s, err);
+    if (!code) code = unseal_credentials(&s->keys, unsealed, err);
+    if (!code && !folder) code = objects_open_s3(unsealed, options, &s->inner, err);
+    json_decref(unsealed);
     if (code) sealed_close(&s->base);
     else *store = &s->base;
     return code;

@@ -31,4 +31,8 @@ int objects_open_s3(const json_t *destination, struct objects_options options, s
                     struct err *err);
 struct archive_store *objects_open_folder(const char *path);
 
+/* Encrypts the credentials in a destination with its key file, which it must have, so that it can be stored in the
+ * cluster's data. objects_open() accepts both forms. */
+int objects_seal_credentials(json_t *destination, struct err *err);
+
 #endif

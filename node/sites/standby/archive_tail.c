@@ -88,7 +88,8 @@ static void count_marker(struct archive_writer *w, const struct marker *marker)
 
 /* --- replies --- */
 
-/* A moment gets the time of the next marker, because the writer may be far behind. */
+/* A moment gets the time of the next marker, because the writer may be far behind. A batch has no more moments
+ * than its series would keep, since each takes far more memory than its command. */
 static void scan_entries(struct archive_writer *w, uint32_t group, const struct entry_list *entries)
 {
     struct archive_position *position = &w->tail.groups[group].position;
@@ -98,6 +99,7 @@ static void scan_entries(struct archive_writer *w, uint32_t group, const struct 
         struct marker marker;
         if (!marker_of_entry(entries->items[i], &marker)) {
             moments_collect(w, group, entries->items[i]);
+            for (; json_array_size(moments) > SERIES_MOMENTS_MAX; timed -= timed > 0) json_array_remove(moments, 0);
             continue;
         }
         position->cut = marker.cut;

@@ -29,15 +29,46 @@ static void take_manifest(struct archive_writer *w, uint32_t group)
     struct manifest manifest;
     if (manifest_decode(buf_slice(&u->manifest), &manifest, &u->err)) return;
     for (uint32_t place = 0; place < base_file_count(&manifest); place++) {
-        struct base_file file = base_file_at(&manifest, place);
+        struct copied_file copied = copied_file_at(&manifest, place);
         u->files = mem_grow(u->files, &u->file_capacity, u->file_count + 1, sizeof *u->files);
-        u->files[u->file_count++] = (struct standby_range){group, file.number, 0, file.size};
-        u->copy_bytes += file.size;
+        u->files[u->file_count++] = (struct upload_file){copied, group, 0};
+        u->copy_bytes += copied.file.size;
     }
     struct archive_position position = {manifest.index, manifest.term, u->base.cut, u->base.cut, u->base.wall_ms};
     if (!w->tail.groups) archive_position_set(w->series->positions, group, position);
     buf_close(&u->manifest);
     u->next_group++;
+}
+
+/* Retention trusts a complete base copy, so damage must fail it. The replica is told, so that it repairs its file. */
+static void refuse_damage(struct archive_writer *w, struct standby_range range)
+{
+    struct upload *u = &w->upload;
+    uint8_t node = u->base.nodes[range.group];
+    struct read_request request = {
+        .operation = READ_SUSPECT, .id = {u->base.timeline, u->base.cut}, .file = range.file};
+    struct draft draft = message_begin(MESSAGE_READ, range.group, 0, true);
+    read_request_encode(&request, &draft.bytes);
+    message_send(w->standby, (struct address){.node = node}, &draft);
+    err_set(&u->err, ERR_CORRUPT, "node %u has a damaged file of Raft group %u; run 'warrenctl scrub --all-nodes'",
+            node, range.group);
+}
+
+static void take_first_read(struct archive_writer *w)
+{
+    struct upload *u = &w->upload;
+    struct upload_read *read = &u->reads[u->first_read];
+    struct slice bytes = buf_slice(&read->bytes);
+    if (read->range.file && !copy_check_add(&u->check, &u->files[read->file].copied, bytes))
+        refuse_damage(w, read->range);
+    buf_put_varint(&u->piece, read->range.group);
+    buf_put_varint(&u->piece, read->range.file);
+    buf_put_varint(&u->piece, read->range.offset);
+    buf_put_counted(&u->piece, bytes);
+    u->copied_bytes += bytes.size;
+    buf_close(&read->bytes);
+    u->first_read = (u->first_read + 1) % UPLOAD_READS;
+    u->open_reads--;
 }
 
 static void on_read(void *arg, struct part bytes, uint64_t file_size, const struct err *failure)
@@ -46,16 +77,12 @@ static void on_read(void *arg, struct part bytes, uint64_t file_size, const stru
     struct archive_writer *w = read->writer;
     struct upload *u = &w->upload;
     read->writer = NULL;
-    u->open_reads--;
     if (failure) u->err = *failure;
     else if (read->range.file && bytes.size != read->range.size)
         err_set(&u->err, ERR_CORRUPT, "a file of Raft group %u is shorter than its manifest says", read->range.group);
     if (u->err.code) return;
-    buf_put_varint(&u->piece, read->range.group);
-    buf_put_varint(&u->piece, read->range.file);
-    buf_put_varint(&u->piece, read->range.offset);
-    buf_put_counted(&u->piece, part_slice(bytes));
-    u->copied_bytes += bytes.size;
+    buf_put_slice(&read->bytes, part_slice(bytes));
+    while (!u->err.code && u->open_reads && !u->reads[u->first_read].writer) take_first_read(w);
     if (read->range.file) return;
     u->copy_bytes += bytes.size;
     buf_put_slice(&u->manifest, part_slice(bytes));
@@ -65,10 +92,9 @@ static void on_read(void *arg, struct part bytes, uint64_t file_size, const stru
 static void ask(struct archive_writer *w, struct standby_range range)
 {
     struct upload *u = &w->upload;
-    struct upload_read *read = u->reads;
+    struct upload_read *read = &u->reads[(u->first_read + u->open_reads) % UPLOAD_READS];
     CHECK(u->open_reads < UPLOAD_READS);
-    while (read->writer) read++;
-    *read = (struct upload_read){w, range};
+    *read = (struct upload_read){w, range, u->next_file};
     u->open_reads++;
     standby_backup_read(w->standby, &u->base, range, on_read, read);
 }
@@ -102,11 +128,11 @@ static void read_files(struct archive_writer *w)
 {
     struct upload *u = &w->upload;
     while (u->next_file < u->file_count && u->open_reads < UPLOAD_READS && u->piece.size < PIECE_BYTES) {
-        struct standby_range *file = &u->files[u->next_file];
-        uint32_t left = file->size - (uint32_t)file->offset;
+        struct upload_file *file = &u->files[u->next_file];
+        uint32_t left = file->copied.file.size - file->asked_bytes;
         uint32_t size = left < STANDBY_READ_MAX ? left : STANDBY_READ_MAX;
-        ask(w, (struct standby_range){file->group, file->file, file->offset, size});
-        file->offset += size;
+        ask(w, (struct standby_range){file->group, file->copied.file.number, file->asked_bytes, size});
+        file->asked_bytes += size;
         u->next_file += size == left;
     }
 }
@@ -174,7 +200,11 @@ void upload_close(struct archive_writer *w)
     struct upload *u = &w->upload;
     if (holds_checkpoints(u) && !s->is_stopping) standby_backup_end(s, &u->base);
     client_cancel(s, u);
-    for (unsigned i = 0; i < UPLOAD_READS; i++) client_cancel(s, &u->reads[i]);
+    for (unsigned i = 0; i < UPLOAD_READS; i++) {
+        client_cancel(s, &u->reads[i]);
+        buf_close(&u->reads[i].bytes);
+    }
+    copy_check_close(&u->check);
     if (w->lanes[ARCHIVE_LANE_BASE]) lane_abandon(w->lanes[ARCHIVE_LANE_BASE]);
     w->lanes[ARCHIVE_LANE_BASE] = NULL;
     buf_close(&u->manifest);

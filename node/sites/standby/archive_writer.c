@@ -13,6 +13,7 @@ enum {
     RESTORE_GRACE_MAX_MS = 6 * 3600000, /* for a running restore of a moment that has just expired */
     BASE_EVERY_MAX_MS = 24 * 3600000,
     BASE_RETRY_MAX_MS = 300000,
+    DAMAGE_RETRY_FACTOR = 12, /* A repair takes time, and each attempt leaves its pieces in the store. */
     LOG_PER_BASE_FACTOR = 4,
     STATUS_PERIODS_MAX = 100,
 };
@@ -122,7 +123,9 @@ static void give_up_base(struct archive_writer *w)
     w->base_failure = w->upload.err;
     err_wrap(&w->base_failure, "the base copy failed");
     broker_note(w->standby->broker, LOG_WARN, "archive base_copy_failed error=\"%s\"", w->upload.err.text);
-    w->base_at_ms = now_of(w->standby) + archive_back_off_ms(++w->base_failures, BASE_RETRY_MAX_MS);
+    uint64_t delay_ms = archive_back_off_ms(++w->base_failures, BASE_RETRY_MAX_MS);
+    if (w->upload.err.code == ERR_CORRUPT) delay_ms *= DAMAGE_RETRY_FACTOR;
+    w->base_at_ms = now_of(w->standby) + delay_ms;
     if (!*w->series->parent_id) err_set(&w->gap, ERR_IO, "%s", w->series->reason);
     upload_close(w);
 }

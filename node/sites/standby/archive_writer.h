@@ -6,6 +6,7 @@
 #include "base/map.h"
 #include "node/sites/archive/catalogue.h"
 #include "node/sites/standby/coordinator.h"
+#include "replication/store/copy_check.h"
 
 enum { UPLOAD_READS = 8, OPEN_CUTS_MAX = 4096 };
 
@@ -63,15 +64,21 @@ enum upload_stage { UPLOAD_NONE, UPLOAD_WANTED, UPLOAD_ASKED, UPLOAD_MANIFESTS, 
 struct upload {
     enum upload_stage stage;
     struct site_base base;
-    struct buf manifest;         /* that is being read */
-    struct standby_range *files; /* `size` is that of the whole file, and `offset` what has been asked for */
+    struct buf manifest; /* that is being read */
+    struct upload_file {
+        struct copied_file copied;
+        uint32_t group, asked_bytes;
+    } * files;
     size_t file_count, file_capacity, next_file;
     uint32_t next_group;
     struct upload_read {
-        struct archive_writer *writer; /* NULL: the slot is free */
+        struct archive_writer *writer; /* NULL: no reply is awaited */
         struct standby_range range;
-    } reads[UPLOAD_READS];
-    unsigned open_reads;
+        size_t file; /* in `files` */
+        struct buf bytes;
+    } reads[UPLOAD_READS]; /* a ring, because the replies are checked in the order of the requests */
+    unsigned first_read, open_reads;
+    struct copy_check check;
     struct buf piece;
     uint64_t pieces, copied_bytes, copy_bytes, keep_at_ms;
     struct err err;
