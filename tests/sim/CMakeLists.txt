@@ -15,7 +15,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session)
 
-add_executable(warren-sim main.c bug_search.c swarm/run.c swarm/scenarios.c)
+add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)

@@ -131,3 +131,28 @@ def test_half_message_outlasts_it(node: typing.Any) -> None:
         Api(node).delete(LIMIT)
         kit.publish(connection, "", [b""], headers={"x-half-commit": "order"})
         assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [BODY]
+
+
+def test_shovels(node: typing.Any) -> None:
+    """A shovel into a full vhost waits until another shovel has emptied it"""
+    def shovel(queue: str, source: str, target: str) -> None:
+        api.put(f"/parameters/shovel/other/{queue}",
+                {"value": {"src-uri": f"amqp:///{source}", "src-queue": queue, "dest-uri": f"amqp:///{target}", "dest-queue": queue}})
+
+    api = Api(node)
+    api.put("/vhosts/other")
+    with kit.connected(node) as full, kit.connected(node, vhost="other") as other:
+        for connection in full, other:
+            kit.declare(connection, "in")
+            kit.declare(connection, "out")
+        kit.publish(full, "out", [BODY])
+        kit.publish(other, "in", [b"waits"])
+        set_quota(node, len(BODY))
+        wait_until_reached(node)
+        full.call(1, "basic.consume", queue="in", no_ack=True)
+        shovel("in", "other", "%2F")
+        kit.wait_for("the shovel has the message", lambda: api.get("/queues/other/in").get("messages_ready") == 0)
+        assert full.poll(0.3) is None
+        shovel("out", "%2F", "other")
+        assert kit.bodies_of(kit.consume(other, "out", 1)) == [BODY]
+        assert full.poll(kit.PATIENCE).body == b"waits"

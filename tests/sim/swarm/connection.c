@@ -2,6 +2,7 @@
 
 #include "node/protocols/amqp/codec/frame.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/queue/port/quota.h"
 #include "router/members.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -306,9 +307,9 @@ static void read_output(struct connection *c)
     if (!open || session_state(c->session) == SESSION_CLOSED) connection_drop(c);
 }
 
-static void follow_disk_alarm(struct connection *c)
+static void follow_alarms(struct connection *c)
 {
-    if (c->blocked == filling_blocks(c->s->w)) return;
+    if (c->blocked == (filling_blocks(c->s->w) || quota_blocks_connection(c->broker))) return;
     c->blocked = !c->blocked;
     session_block(c->session, c->blocked ? "low on disk" : NULL);
 }
@@ -318,7 +319,7 @@ void connection_tick(struct connection *c)
     uint64_t now_ms = swarm_now_ms(c->s);
     if (!c->node && now_ms >= c->retry_ms) dial(c);
     if (!c->node || !node_alive(c->s->w->nodes[c->node])) return;
-    follow_disk_alarm(c);
+    follow_alarms(c);
     if (c->speaks_amqp10) amqp10_gateway_input(&c->amqp10, &c->input, now_ms);
     else if (c->speaks_stomp) stomp_gateway_input(&c->gateway, &c->input, now_ms);
     else buf_consume(&c->input, session_input(c->session, c->input.data, c->input.size, now_ms));

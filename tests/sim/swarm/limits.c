@@ -1,7 +1,7 @@
-/* Draws delivery rates, max-unacked and retry schedules, without changing what else a seed draws. */
+/* Draws delivery rates, max-unacked, retry schedules and quotas, without changing what else a seed draws. */
 #include "tests/sim/swarm/plan.h"
 
-enum { LIMITS_PERCENT = 25 /* of the seeds */ };
+enum { LIMITS_PERCENT = 25, QUOTA_PERCENT = 15 /* of the seeds */ };
 
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random)
 {
@@ -19,4 +19,11 @@ void plan_draw_limits(struct plan *plan)
     plan->limits_deliveries = !plan->levels_behind && random_percent(&random, LIMITS_PERCENT);
     for (unsigned q = 0; q < plan->queue_count; q++)
         plan_add_limits(plan, q, &plan->queues[q].arguments, (struct random){random_u64(&random)});
+}
+
+void plan_draw_quota(struct plan *plan)
+{
+    struct random random = {plan->seed * UINT64_C(0x71756f7461)};
+    if (!plan->levels_behind && random_percent(&random, QUOTA_PERCENT))
+        plan->quota_bytes = (unsigned)DRAW(&random, 2000, 20000, 200000);
 }

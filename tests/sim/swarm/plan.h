@@ -173,6 +173,7 @@ struct plan {
     uint8_t site;                              /* tells the nodes of several clusters apart */
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
     bool limits_deliveries;                    /* limits.c */
+    unsigned quota_bytes;                      /* of the first vhost; 0: it has no quota */
     bool has_fair_keys;                        /* fair.c */
     bool has_selectors;                        /* selectors.h */
     struct bounds_plan bounds;
@@ -193,6 +194,7 @@ void plan_draw_discards(struct plan *plan);
 void plan_draw_clients(struct plan *plan);
 /* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
 void plan_draw_limits(struct plan *plan);
+void plan_draw_quota(struct plan *plan);
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
 /* The same for the selectors of consumers. */
 void plan_draw_selectors(struct plan *plan);

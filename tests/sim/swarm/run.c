@@ -5,6 +5,7 @@
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/scenarios.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -72,6 +73,7 @@ static void tick(struct swarm *s)
     faults_tick(s->faults);
     if (w->failed) return;
     net_tick(w);
+    swarm_quota_tick(s);
     if (s->phase != PHASE_SETUP || cluster_level(s) + s->plan.levels_behind == LEVEL_NOW) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
@@ -154,6 +156,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);
+    if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 
