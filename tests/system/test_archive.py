@@ -95,6 +95,19 @@ def test_seaweedfs() -> None:
     check_purge_is_undone("weed")
 
 
+@pytest.mark.long
+def test_young_queue() -> None:
+    """A queue comes back even if no cut lies between its declaration and its deletion"""
+    with object_stores.running() as store, backup_kit.cluster(1, SMALL) as made:
+        node = made.nodes[0]
+        start(store, node)
+        for count in (1, 2, 3):
+            fill(node, "orders", kit.numbered(count))
+            Api(node).delete("/queues/%2F/orders")
+            wait_archived(node)
+            check_restores(store, node, kit.numbered(count), "--before", "latest")
+
+
 def test_kept_archives() -> None:
     """The archive of every release can be verified and restored"""
     paths = sorted(RELEASES.glob("archive-*.tar.xz"))

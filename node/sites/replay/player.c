@@ -257,3 +257,13 @@ int player_advance_group(struct player *p, uint32_t group, uint64_t index, struc
     stage_release_before(&p->groups[group].stage, index, apply, &p->groups[group]);
     return take_failure(p, err);
 }
+
+bool player_advance_to_queue(struct player *p, uint64_t queue)
+{
+    struct played_group *meta = p->groups;
+    while (topology_last_queue_id(meta->machine.topology) < queue) {
+        if (!meta->stage.entries.count) return false;
+        stage_release_before(&meta->stage, meta->stage.entries.items[0]->index + 1, apply, meta);
+    }
+    return true;
+}

@@ -52,6 +52,8 @@ int player_stage(struct player *p, struct slice sections, struct err *err);
 int player_advance(struct player *p, struct archived_cut cut, struct err *err);
 /* Applies one group's staged entries before `index`, which takes that group beyond the cut. */
 int player_advance_group(struct player *p, uint32_t group, uint64_t index, struct err *err);
+/* Applies entries of the meta group until it has given out this queue ID. Returns false if it needs more of them. */
+bool player_advance_to_queue(struct player *p, uint64_t queue);
 /* Checks the invariants of all groups, and writes their checkpoints and the backup's index. */
 int player_finish(struct player *p, struct err *err);
 

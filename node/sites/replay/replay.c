@@ -12,7 +12,7 @@ struct replay {
     size_t length;
     struct replay_counts counts;
     uint32_t group; /* with `index`, which is 0 for none: options->position */
-    uint64_t index;
+    uint64_t index, queue;
 };
 
 static int load(struct catalogue *c, struct archive_store *store, struct err *err)
@@ -44,6 +44,7 @@ static bool read_position(struct replay *r, const char *text)
     char *end;
     r->group = (uint32_t)strtoul(text, &end, 10);
     if (*end == '-') r->index = strtoull(end + 1, &end, 10);
+    if (*end == '-') r->queue = strtoull(end + 1, &end, 10);
     return r->index && !*end;
 }
 
@@ -187,9 +188,12 @@ static int play_batch(struct player *p, const char *name, struct archived_cut li
     return code;
 }
 
-static bool awaits_position(const struct replay *r, const struct player *p)
+/* A queue that was declared after the cut also needs the definitions up to its declaration. */
+static bool reach_position(const struct replay *r, struct player *p)
 {
-    return r->group < p->group_count && p->groups[r->group].stage.index < r->index;
+    if (r->group >= p->group_count) return true;
+    if (player_has_group(p, r->group) && !player_advance_to_queue(p, r->queue)) return false;
+    return p->groups[r->group].stage.index >= r->index;
 }
 
 static int play(const struct replay *r, struct player *p, size_t from, struct archived_cut limit, struct err *err)
@@ -198,7 +202,7 @@ static int play(const struct replay *r, struct player *p, size_t from, struct ar
     int code = 0;
     for (size_t at = from; at < r->length; at++) {
         uint64_t batches = at + 1 < r->length ? r->path[at + 1]->parent_batches : r->path[at]->batches;
-        for (uint64_t number = 0; !code && (!is_done || awaits_position(r, p)) && number < batches; number++)
+        for (uint64_t number = 0; !code && !(is_done && reach_position(r, p)) && number < batches; number++)
             code = play_batch(p, series_batch_name(r->path[at], number).text, limit, &is_done, err);
     }
     if (!code && r->index) code = player_advance_group(p, r->group, r->index, err);

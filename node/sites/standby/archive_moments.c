@@ -63,7 +63,10 @@ static json_t *of_queue(const struct queue_names *names, uint64_t id, const char
 {
     json_t *name = map_u64_get(&names->current, id);
     if (!name) name = map_u64_get(&names->previous, id);
-    return name ? with_event(json_copy(name), event) : NULL;
+    if (!name) return NULL;
+    json_t *moment = with_event(json_copy(name), event);
+    archive_set_number(moment, "queue", id);
+    return moment;
 }
 
 static json_t *of_command(const struct archive_writer *w, const struct command *command)
@@ -98,7 +101,9 @@ static void collect_from_chunk(struct archive_writer *w, uint32_t group, uint64_
         json_object_set_new(
             moment, "id",
             json_sprintf("%" PRIx64 "-%u-%" PRIx64 "-%" PRIx64, w->series->home, group, chunk->port, command.number));
-        json_object_set_new(moment, "position", json_sprintf("%u-%" PRIu64, group, index));
+        json_object_set_new(moment, "position",
+                            json_sprintf("%u-%" PRIu64 "-%" PRIu64, group, index, archive_number(moment, "queue")));
+        json_object_del(moment, "queue");
         archive_set_number(moment, "cut", before->cut);
         archive_set_number(moment, "cut_ms", before->cut_ms);
         archive_set_number(moment, "at_ms", clocks_site_wall_ms(w->standby->coordinator));

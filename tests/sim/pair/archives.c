@@ -219,15 +219,6 @@ static uint64_t draw_cut(struct archives *a, const struct series *end)
     return drawn;
 }
 
-/* The cluster does not verify the files that it reads for a base copy. */
-static bool is_excused(struct run *r, const struct err *err)
-{
-    FOR_OPEN_SITES(s, r)
-    if (s->cluster.plan.faults[FAULT_BIT_FLIP] && strstr(err->text, "the base copy") == err->text)
-        return err->code == ERR_CORRUPT;
-    return false;
-}
-
 /* Without a cut, it verifies the period. */
 static void replay(struct archives *a, const struct series *end, uint64_t cut, const char *position)
 {
@@ -238,7 +229,7 @@ static void replay(struct archives *a, const struct series *end, uint64_t cut, c
     json_t *result = NULL;
     struct err err;
     int code = (cut ? archive_restore : archive_verify)(&o, &result, &err);
-    if (code && !is_excused(a->run, &err)) run_fail(a->run, "the archive cannot be replayed: %s", err.text);
+    if (code) run_fail(a->run, "the archive cannot be replayed: %s", err.text);
     if (!code && cut) compare(a, &o, end, result);
     json_decref(result);
     disk_destroy(disk);
