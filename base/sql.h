@@ -36,6 +36,9 @@ void sql_destroy(struct sql *sql);
 /* Returns true if the condition is true, and false if it is false or unknown. */
 bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message);
 
+/* Estimates how often an evaluation reads through a message's fields, at most. */
+unsigned sql_count_passes(const struct sql *sql);
+
 /* Returns true if the whole condition is `property = 'text'`. The text borrows from `sql`. */
 bool sql_is_equality(const struct sql *sql, int property, struct slice *text);
 

@@ -121,6 +121,17 @@ bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message
     return is(evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms}), true);
 }
 
+unsigned sql_count_passes(const struct sql *sql)
+{
+    enum { PATTERN_BYTES_PER_PASS = 64 };
+    unsigned passes = 0;
+    for (const struct sql_token *t = sql->tokens; t->kind != SQL_END; t++) {
+        passes += t->kind == SQL_PROPERTY || t->kind == SQL_APPLICATION_PROPERTY;
+        if (t->kind == SQL_LIKE) passes += 1 + (unsigned)(t[1].value.bytes.size / PATTERN_BYTES_PER_PASS);
+    }
+    return passes;
+}
+
 bool sql_is_equality(const struct sql *sql, int property, struct slice *text)
 {
     const struct sql_token *root = sql->root;

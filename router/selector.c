@@ -31,6 +31,7 @@ static const char *const names[] = {
 
 struct selector {
     struct sql *condition;
+    uint64_t text_size, passes;
     bool awaits_reply; /* It only compares `correlation_id`. Thousands of these may see each message. */
     struct slice correlation_id;
 };
@@ -56,6 +57,8 @@ struct selector *selector_create(struct slice text, struct err *err)
     if (!condition) return NULL;
     struct selector *selector = mem_zalloc(sizeof *selector);
     selector->condition = condition;
+    selector->text_size = text.size;
+    selector->passes = sql_count_passes(condition);
     selector->awaits_reply = sql_is_equality(condition, CORRELATION_ID, &selector->correlation_id);
     return selector;
 }
@@ -85,7 +88,7 @@ bool selector_read_argument(struct slice arguments, unsigned level, struct slice
 void selector_message_init(struct selector_message *message, struct slice properties, struct slice envelope)
 {
     static const uint8_t fixed_sizes[SELECTOR_PROPERTIES] = {[MODE] = 1, [PRIORITY] = 1, [TIMESTAMP] = 8};
-    *message = (struct selector_message){.envelope = envelope};
+    *message = (struct selector_message){.envelope = envelope, .size = properties.size + envelope.size};
     if (!properties.data) return;
     struct reader r = reader_of(properties);
     uint16_t flags = reader_be16(&r);
@@ -188,6 +191,13 @@ static struct operand property_of(const struct selector_message *m, unsigned pro
 static struct operand look_up(const void *message, enum sql_field field, const struct operand *key)
 {
     return field == SQL_FIELD_PROPERTY ? property_of(message, (unsigned)key->integer) : header_of(message, key->bytes);
+}
+
+uint64_t selector_work(const struct selector *selector, const struct selector_message *message)
+{
+    enum { BYTES_PER_UNIT = 4 };
+    if (selector->awaits_reply && message->properties[CORRELATION_ID].data) return 1;
+    return 1 + (selector->text_size + selector->passes * message->size) / BYTES_PER_UNIT + selector->passes;
 }
 
 bool selector_matches(const struct selector *selector, const struct selector_message *message)

@@ -19,6 +19,7 @@ struct selector;
 struct selector_message {
     struct slice properties[SELECTOR_PROPERTIES]; /* in the order of AMQP 0-9-1; the data of an absent one is NULL */
     struct slice envelope;
+    size_t size; /* of the properties and the envelope */
 };
 
 /* Copies `text`. A blank one matches everything. Returns NULL, with the position of the mistake in `err`, if it is invalid. */
@@ -34,5 +35,7 @@ bool selector_read_argument(struct slice arguments, unsigned level, struct slice
 void selector_message_init(struct selector_message *message, struct slice properties, struct slice envelope);
 /* Returns true if the condition is true, and false if it is false or unknown. */
 bool selector_matches(const struct selector *selector, const struct selector_message *message);
+/* Estimates the worst case of selector_matches(), in units of about 10 ns. Replicas must agree on the result. */
+uint64_t selector_work(const struct selector *selector, const struct selector_message *message);
 
 #endif

@@ -48,6 +48,19 @@ def test_backlog_on_disk() -> None:
             assert kit.get(connection, "jobs").body == b"nobody"
 
 
+def test_costly_selectors_delay_no_other_queue() -> None:
+    """Publishes are confirmed, and other queues are searched, while selectors have minutes of work left"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        for queue in "costly", "other":
+            kit.declare(connection, queue)
+        kit.publish(connection, "other", [b"found"], headers={"size": 1})
+        for number in range(400):
+            select(connection, "costly", "+".join("z" * 490) + f" = {number}")
+        kit.publish(connection, "costly", [b""] * 1000, headers={f"h{number}": True for number in range(38)})
+        select(connection, "other", "size = 1")
+        assert kit.bodies_of(receive(connection, 1)) == [b"found"]
+
+
 @pytest.mark.long
 def test_thousand_requesters_through_a_failover() -> None:
     """Each of a thousand consumers of one queue gets its own reply, also from a new leader"""

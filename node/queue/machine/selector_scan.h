@@ -10,7 +10,7 @@
 
 enum {
     SELECTOR_SCAN_MESSAGES = 2048, /* A scan ends with the index page that reaches this number. */
-    SELECTOR_SCAN_WORK = 1 << 22,  /* in the units of selector_scan_weight() times the bytes of selectors */
+    SELECTOR_SCAN_WORK = 1 << 21,  /* in the units of selector_work() */
 };
 
 /* All messages of one priority, in any state, with numbers from `first` up to but not including `end`. */
@@ -19,12 +19,6 @@ struct selector_scan {
     uint8_t level;
     struct browsed_list list; /* The caller frees its items. */
 };
-
-/* Estimates the work that each byte of a selector causes for a message. */
-static inline uint64_t selector_scan_weight(const struct content *content)
-{
-    return 1 + content->properties.size / 256;
-}
 
 /* Returns whether a selector waits for a scan. */
 bool queue_machine_wants_scan(const struct queue_machine *m);

@@ -54,6 +54,7 @@ struct queue_machine {
 
     /* The rest is local to this replica, and never influences the result of a later entry. */
     uint64_t entry_index;                   /* of the entry that is being applied */
+    uint64_t entry_selector_work;           /* what that entry has used of SELECTION_ENTRY_WORK */
     struct pile pinned;                     /* the kept messages that the running checkpoint stores */
     uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */
     uint64_t deliveries, small_bytes, consumed_bytes; /* See struct machine_ops. */

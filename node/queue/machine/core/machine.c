@@ -55,6 +55,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     struct part chunk;
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     m->entry_index = entry->index;
+    m->entry_selector_work = 0;
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
     sync_note_term(m, entry->term);

@@ -159,7 +159,8 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
         retry_due(m, q);
-        if (q->gate) queue_mark_changed(m, q);
+        /* Keys and selectors look only so far past busy message groups, so an expiry can uncover a message. */
+        if (q->gate || (q->groups && (q->fair || q->selections))) queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);

@@ -30,8 +30,8 @@ void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t n
 /* Call it after all ready messages have been removed. Whole pages may have been dropped without FAIR_REMOVED. */
 void fair_note_purge(struct queue *q);
 
-/* Says whether a ready message may be delivered now. It may set `choice->consumer`. */
-typedef bool fair_filter(const struct queue *q, struct group_choice *choice, void *arg);
+/* Says whether a message of this message group may be delivered now. It may set `*consumer`. */
+typedef bool fair_filter(uint64_t group, struct consumer **consumer, void *arg);
 
 /* Finds the message whose turn it is at `choice->level`, among those that `filter` accepts (NULL: all). Returns false if
  * there is none. The turn ends only with FAIR_DELIVERED. */

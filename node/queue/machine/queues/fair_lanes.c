@@ -98,6 +98,7 @@ struct fair_lane *fair_lane_create(struct fair *f, uint8_t level, uint32_t tag)
 static void destroy_lane(struct fair_lane *lane)
 {
     fair_ranges_close(&lane->ranges);
+    mem_free(lane->busy_groups);
     mem_free(lane);
 }
 
@@ -216,6 +217,7 @@ static struct fair_lane *lane_for_key(struct fair *f, uint8_t level, struct slic
 static void add_ready(struct fair *f, struct fair_lane *lane, uint64_t number, const struct slot *slot)
 {
     size_t share = LANE_RANGES_MIN + RANGES_BUDGET / f->by_tag.count;
+    lane->busy_lookahead = 0;
     if (!lane->ready++) start_waiting(f, lane);
     lane->ready_bytes += slot->content.body;
     fair_ranges_add(&lane->ranges, number, share < LANE_RANGES_MAX ? share : LANE_RANGES_MAX);
@@ -224,6 +226,7 @@ static void add_ready(struct fair *f, struct fair_lane *lane, uint64_t number, c
 static void remove_ready(struct fair_lane *lane, uint64_t number, const struct slot *slot)
 {
     struct fair_ranges *s = &lane->ranges;
+    lane->busy_lookahead = 0;
     lane->ready--;
     lane->ready_bytes -= slot->content.body;
     if (s->head < s->tail && s->items[s->head].first == number) fair_ranges_trim(s, number + 1);

@@ -22,6 +22,9 @@ struct fair_lane {
     struct fair_ranges ranges; /* They contain all its ready messages. Replicas need not have the same. */
     struct list link;
     uint64_t hash; /* of the whole key */
+    /* The message groups of its oldest `busy_lookahead` ready messages, which a search found busy. This only saves time. */
+    uint64_t *busy_groups;
+    unsigned busy_count, busy_lookahead; /* The latter is 0 if its ready messages have changed since. */
     uint32_t tag;
     uint8_t level, name_size;
     uint8_t name[FAIR_NAME_MAX];

@@ -87,14 +87,43 @@ static unsigned lookahead_of(const struct queue *q, const struct fair_lane *lane
     return is_one_group ? 1 : FAIR_LOOKAHEAD;
 }
 
+/* Each search passes all waiting lanes, so it must not look for their messages again. */
+static bool is_still_busy(const struct turn_search *s, const struct fair_lane *lane)
+{
+    struct consumer *consumer;
+    if (lane->busy_lookahead != lookahead_of(s->queue, lane)) return false;
+    for (unsigned i = 0; i < lane->busy_count; i++)
+        if (s->filter(lane->busy_groups[i], &consumer, s->arg)) return false;
+    return true;
+}
+
+/* Moves `choice` from the lane's oldest message to the first one that the filter accepts. */
+static bool skip_busy_groups(const struct turn_search *s, struct fair_lane *lane, struct group_choice *choice)
+{
+    uint64_t groups[FAIR_LOOKAHEAD];
+    unsigned count = 0, lookahead = lookahead_of(s->queue, lane);
+    for (unsigned tried = 1;; tried++) {
+        uint64_t group = level_key(s->queue->levels[lane->level], choice->number);
+        if (s->filter(group, &choice->consumer, s->arg)) return true;
+        unsigned at = 0;
+        while (at < count && groups[at] != group) at++;
+        if (at == count) groups[count++] = group;
+        if (tried == lane->ready || tried == lookahead) break;
+        if (!search_lane(s->machine, s->queue, lane, choice->number + 1, choice)) return false;
+    }
+    lane->busy_groups = mem_realloc(lane->busy_groups, count * sizeof *groups);
+    memcpy(lane->busy_groups, groups, count * sizeof *groups);
+    lane->busy_count = count;
+    lane->busy_lookahead = lookahead;
+    return false;
+}
+
 static bool try_lane(struct turn_search *s, struct fair_lane *lane)
 {
     struct group_choice choice = s->choice;
+    if (s->filter && is_still_busy(s, lane)) return false;
     if (!find_oldest(s->machine, s->queue, lane, &choice)) return false;
-    for (unsigned tried = 1; s->filter && !s->filter(s->queue, &choice, s->arg); tried++) {
-        if (tried == lane->ready || tried == lookahead_of(s->queue, lane)) return false;
-        if (!search_lane(s->machine, s->queue, lane, choice.number + 1, &choice)) return false;
-    }
+    if (s->filter && !skip_busy_groups(s, lane, &choice)) return false;
     s->best = lane;
     s->choice = choice;
     return true;

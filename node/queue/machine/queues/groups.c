@@ -524,9 +524,9 @@ static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, 
     return false;
 }
 
-static bool is_deliverable(const struct queue *q, struct group_choice *choice, void *search)
+static bool is_deliverable(uint64_t group, struct consumer **consumer, void *search)
 {
-    return may_have(search, level_key(q->levels[choice->level], choice->number), &choice->consumer);
+    return may_have(search, group, consumer);
 }
 
 /* With fair keys, the lanes give the order, and nothing is remembered as passed over. */

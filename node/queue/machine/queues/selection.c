@@ -166,18 +166,25 @@ static void extend_gap(struct matches *matches, uint64_t number)
     matches->gap_end = number + 1;
 }
 
+static bool try_spend(struct queue_machine *m, uint64_t *allowance, uint64_t work)
+{
+    if (work <= *allowance) *allowance -= work;
+    else if (m->entry_selector_work + work <= SELECTION_ENTRY_WORK) m->entry_selector_work += work;
+    else return false;
+    return true;
+}
+
 void selections_note_arrival(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number,
                              const struct slot *slot)
 {
     struct content content;
     struct selector_message message;
-    uint64_t work = 0;
     CHECK(content_decode(part_slice(stored_part(&slot->content)), &content));
     selector_message_init(&message, content.properties, content.envelope);
+    uint64_t allowance = SELECTION_MESSAGE_WORK + SELECTION_BYTE_WORK * message.size;
     LIST_FOR(&q->selections->all, link) {
         struct selection *s = LIST_ITEM(link, struct selection, link);
-        work += s->text.size * selector_scan_weight(&content);
-        bool is_tested = work <= SELECTION_ARRIVAL_WORK;
+        bool is_tested = try_spend(m, &allowance, selector_work(s->selector, &message));
         if (is_tested && !selector_matches(s->selector, &message)) continue;
         struct matches *matches = selection_level(s, level);
         if (is_tested && matches->count - matches->first < window_of(m)) selection_add(m, s, level, &number, 1);

@@ -13,10 +13,13 @@
 #include "node/queue/machine/selector_scan.h"
 
 enum {
-    SELECTION_MATCHES_MAX = 4096,     /* waiting matches of one priority; a scan can exceed it by its own size */
-    SELECTION_ARRIVAL_WORK = 1 << 20, /* for one message, like SELECTOR_SCAN_WORK; scans do the rest */
-    SELECTION_LOOKAHEAD = 256,        /* matches that are passed over because others hold their message groups */
+    SELECTION_MATCHES_MAX = 4096, /* waiting matches of one priority; a scan can exceed it by its own size */
+    SELECTION_LOOKAHEAD = 256,    /* matches that are passed over because others hold their message groups */
 };
+
+/* Limits on selector_work() for arrivals. Each message has an allowance, and the messages of an entry share a reserve.
+ * Scans do the rest, between which the shard serves others. */
+enum { SELECTION_MESSAGE_WORK = 1024, SELECTION_BYTE_WORK = 4, SELECTION_ENTRY_WORK = 1 << 21 };
 
 /* The matches of one priority. All but `capacity` is replicated state. */
 struct matches {

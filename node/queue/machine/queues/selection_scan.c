@@ -59,7 +59,7 @@ void queue_machine_begin_scan(struct queue_machine *m, struct selector_scan *sca
 }
 
 struct candidate {
-    uint64_t number, weight;
+    uint64_t number;
     struct selector_message message;
 };
 
@@ -79,7 +79,6 @@ static struct search prepare(const struct selector_scan *scan)
         struct content content;
         c->number = move_place_number(listed->position);
         if (!listed->bytes.size || !content_decode(listed->bytes, &content)) break;
-        c->weight = selector_scan_weight(&content);
         selector_message_init(&c->message, content.properties, content.envelope);
     }
     return search;
@@ -96,7 +95,7 @@ static void write_command(struct search *search, const struct selection *s, uint
     const struct candidate *c = search->candidates;
     for (; c < search->candidates + search->count && search->work < SELECTOR_SCAN_WORK; c++) {
         if (c->number < next) continue;
-        search->work += c->weight * s->text.size;
+        search->work += selector_work(s->selector, &c->message);
         if (!selector_matches(s->selector, &c->message)) continue;
         buf_put_varint(&b, c->number - next);
         next = c->number + 1;
@@ -107,6 +106,19 @@ static void write_command(struct search *search, const struct selection *s, uint
     chunk_writer_begin_command(w, 0, COMMAND_SELECT, b.size);
     buf_put_slice(&w->bytes, buf_slice(&b));
     buf_close(&b);
+}
+
+/* Queues take turns, however many selectors each has. */
+static void yield_to_other_queues(struct list *scans, uint64_t queue)
+{
+    const struct list *last = scans->previous;
+    LIST_FOR_SAFE(scans, link) {
+        if (LIST_ITEM(link, struct selection, scan_link)->queue->id == queue) {
+            list_remove(link);
+            list_append(scans, link);
+        }
+        if (link == last) break;
+    }
 }
 
 bool queue_machine_finish_scan(struct queue_machine *m, const struct selector_scan *scan, struct chunk_writer *w)
@@ -125,6 +137,7 @@ bool queue_machine_finish_scan(struct queue_machine *m, const struct selector_sc
     mem_free(search.candidates);
     list_remove(first); /* An unreadable message must not hold up the other selectors. */
     list_append(scans, first);
+    yield_to_other_queues(scans, scan->queue);
     return search.work > 0;
 }
 

@@ -183,6 +183,47 @@ static void message_groups_keep_their_order_and_their_consumer(void **state)
     hears(b, "2:deliver c1 #1 b1");
 }
 
+static unsigned key_for_each_page(unsigned i)
+{
+    return i / 1024;
+}
+
+static void keys_with_busy_groups_are_not_searched_again(void **state)
+{
+    enum { KEYS = 40 };
+    struct queue_settings s = fair();
+    s.message_group = slice_str("g");
+    struct bench *b = start(*state, s);
+    for (unsigned key = 0; key < KEYS; key++) publish_many(b, key * 1024, key * 1024 + 1, key_for_each_page);
+    attach(b, 1, QUEUE, 1, KEYS);
+    publish_many(b, 0, KEYS * 1024, key_for_each_page);
+    attach(b, 2, QUEUE, 1, 1);
+    checkpoint(b);
+    uint64_t held_bytes = stat_of(b, QUEUE).held_bytes;
+    publish_all(b, "a1");
+    hears(b, "2:deliver c1 #1 a1");
+    ack(b, 2, 1);
+    assert_in_range(stat_of(b, QUEUE).held_bytes, 0, held_bytes + 10000);
+    ack(b, 1, KEYS);
+    assert_true(stat_of(b, QUEUE).unacked >= KEYS);
+}
+
+static void a_waiting_key_notices_that_its_messages_have_expired(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.fair_key = slice_str("routing_key");
+    s.message_group = slice_str("g");
+    struct bench *b = start(*state, s);
+    attach(b, 1, QUEUE, 1, 1);
+    for (unsigned i = 0; i <= FAIR_LOOKAHEAD; i++)
+        publish_message(b, 0, QUEUE, (struct message){"a", "a", .ttl_ms = 5000});
+    attach(b, 2, QUEUE, 1, 1);
+    publish_all(b, "b1");
+    counts(b, QUEUE, FAIR_LOOKAHEAD + 1, 1);
+    pass(b, 10000);
+    hears(b, "2:deliver c1 #1 b1");
+}
+
 static unsigned mostly_zero(unsigned i)
 {
     return i % 1500 == 1499;
@@ -353,6 +394,8 @@ int main(void)
         BENCH_TEST(drop_head_takes_from_the_largest_backlog),
         BENCH_TEST(a_policy_can_be_set_changed_and_removed),
         BENCH_TEST(message_groups_keep_their_order_and_their_consumer),
+        BENCH_TEST(keys_with_busy_groups_are_not_searched_again),
+        BENCH_TEST(a_waiting_key_notices_that_its_messages_have_expired),
         BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
         BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
         BENCH_TEST(damaged_tags_lose_no_message),
