@@ -2,6 +2,7 @@
 
 import datetime
 import pathlib
+import re
 
 from . import archive_text
 from .backup_store import Json, Store
@@ -10,15 +11,20 @@ from .outcome import DATA, BadUsage, Failure
 from .values import utc_time
 
 LATEST = "latest"
+NOTABLE_DISTANCE_MS = 2000      # between the requested time and the moment used
+# fromisoformat() alone reads "14.05" as 50 ms after 14:00, and "14-05" as 14:00 in another zone.
+TIME_FORM = re.compile(r"\d{4}-?\d\d-?\d\d([T ]\d\d:?\d\d(:?\d\d([.,]\d+)?)?([+-]\d\d(:?\d\d)?)?)?")
 
 
 def time_ms(text: str) -> int:
     """Returns 0 for the word `latest`. A time without a zone is in UTC, as all times that the commands print."""
     if text == LATEST:
         return 0
+    normal = re.sub(r" (?=[+-])", "", text.strip().upper().removesuffix(" UTC").replace("Z", "+00:00"))
     try:
-        parsed = datetime.datetime.fromisoformat(text.strip().removesuffix(" UTC").replace("Z", "+00:00"))
-        if (result := round(parsed.replace(tzinfo=parsed.tzinfo or datetime.timezone.utc).timestamp() * 1000)) > 0:
+        parsed = datetime.datetime.fromisoformat(normal)
+        result = round(parsed.replace(tzinfo=parsed.tzinfo or datetime.timezone.utc).timestamp() * 1000)
+        if result > 0 and TIME_FORM.fullmatch(normal):
             return result
     except ValueError:
         pass
@@ -59,6 +65,6 @@ def replay(call: Call, store: Store, folder: pathlib.Path) -> tuple[str, Json]:
         at_ms = time_ms(call.option("at"))
         result = store.read_archive("restore", folder=str(folder), period=call.option("period"), at_ms=at_ms)
         detail = "."
-        if at_ms and result["is_after_period"]:
+        if at_ms and (result["is_after_period"] or at_ms - result["taken_at_ms"] > NOTABLE_DISTANCE_MS):
             detail += f" The archive has nothing between then and {utc_time(at_ms)}: the cluster was idle, or was not archived."
     return f"The moment used is {utc_time(result['taken_at_ms'])}{detail}", result

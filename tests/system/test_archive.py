@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import time
 
 import pytest
 
@@ -32,7 +33,7 @@ sys.path.insert(0, str(RELEASES))
 import backup_contents  # noqa: E402
 import last_release  # noqa: E402
 
-DATA, UNAVAILABLE, CONFIGURATION = 65, 69, 78
+USAGE, DATA, UNAVAILABLE, CONFIGURATION = 64, 65, 69, 78
 
 
 def start(store: Store, node: Node, *words: object) -> None:
@@ -106,6 +107,26 @@ def test_young_queue() -> None:
             Api(node).delete("/queues/%2F/orders")
             wait_archived(node)
             check_restores(store, node, kit.numbered(count), "--before", "latest")
+
+
+@pytest.mark.long
+def test_doubtful_times() -> None:
+    """An ambiguous time is refused, and a restore to a time at which the archive was stopped says so"""
+    with object_stores.running() as store, backup_kit.cluster(1, SMALL) as made:
+        node = made.nodes[0]
+        for text in ("2027-03-01 14.05", "2027-03-01-14-05", "2027-03-01+02:00"):
+            assert "is not a time" in store.ctl(node, "restore", URL, "--at", text, code=USAGE)
+        fill(node, "orders", [b"archived"])
+        start(store, node, "--retention", "30m")
+        start(store, node, "--retention", "14d")
+        assert "--retention 360s" in store.ctl(node, "archive", "start", URL, "--retention", "6m", code=USAGE)
+        ctl(node, "archive", "stop")
+        time.sleep(4)       # A short distance from the moment used is not mentioned.
+        stopped = now().replace("+", " +").lower()
+        start(store, node)
+        fill(node, "orders", [b"later"])
+        wait_archived(node)
+        assert "was not archived" in check_restores(store, node, [b"archived"], "--at", stopped)
 
 
 def test_kept_archives() -> None:
