@@ -6,7 +6,7 @@
 #include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
-#include "router/selector.h"
+#include "router/selector_indexed.h"
 #include "router/topology_internal.h"
 
 struct walk {
@@ -101,8 +101,7 @@ static bool is_selected(struct walk *w, const struct selector *selector)
     struct selector_message message;
     w->route->depends_on_headers = w->route->depends_on_properties = true;
     selector_message_init(&message, w->query->properties, w->query->envelope);
-    if (w->query->headers.size) message.properties[SELECTOR_HEADERS] = w->query->headers;
-    return selector_matches(selector, &message);
+    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL);
 }
 
 static void take(struct walk *w, struct binding_record *b)

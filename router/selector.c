@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/sql.h"
 #include "router/members.h"
+#include "router/selector_indexed.h"
 
 /* Indexes of selector_message.properties. Only an envelope has the last one. */
 enum {
@@ -34,6 +35,11 @@ struct selector {
     uint64_t text_size, passes;
     bool awaits_reply; /* It only compares `correlation_id`. Thousands of these may see each message. */
     struct slice correlation_id;
+};
+
+struct lookup {
+    const struct selector_message *message;
+    struct table_index *headers; /* It may be NULL. */
 };
 
 static int find_property(struct slice name)
@@ -150,10 +156,12 @@ static struct operand string(struct slice value)
     return (struct operand){OPERAND_BYTES, .bytes = value};
 }
 
-static struct operand header_of(const struct selector_message *m, struct slice name)
+static struct operand header_of(const struct lookup *in, struct slice name)
 {
     struct table_value v;
-    if (!table_find(m->properties[HEADERS], name, &v) || v.type == 'V') return (struct operand){OPERAND_NULL};
+    bool is_found =
+        in->headers ? table_index_find(in->headers, name, &v) : table_find(in->message->properties[HEADERS], name, &v);
+    if (!is_found || v.type == 'V') return (struct operand){OPERAND_NULL};
     if (v.type == 'S' || v.type == 'x') return string(v.bytes);
     if (v.type == 't') return (struct operand){OPERAND_BOOLEAN, .boolean = v.integer != 0};
     if (v.type == 'T') return integer((int64_t)((uint64_t)v.integer * SECOND_MS));
@@ -161,8 +169,9 @@ static struct operand header_of(const struct selector_message *m, struct slice n
     return table_value_is_integer(&v) ? integer(v.integer) : (struct operand){OPERAND_OTHER};
 }
 
-static struct operand property_of(const struct selector_message *m, unsigned property)
+static struct operand property_of(const struct lookup *in, unsigned property)
 {
+    const struct selector_message *m = in->message;
     struct slice exact, stored = property < SELECTOR_PROPERTIES ? m->properties[property] : (struct slice){0};
     switch (property) {
     case MODE:
@@ -182,15 +191,15 @@ static struct operand property_of(const struct selector_message *m, unsigned pro
         if (!m->envelope.size) stored.data = NULL;
         break;
     default: /* An ID that is too long for its property is stored in a header. */
-        if (!stored.data && property == CORRELATION_ID) return header_of(m, slice_str("x-correlation-id"));
-        if (!stored.data && property == MESSAGE_ID) return header_of(m, slice_str("x-message-id"));
+        if (!stored.data && property == CORRELATION_ID) return header_of(in, slice_str("x-correlation-id"));
+        if (!stored.data && property == MESSAGE_ID) return header_of(in, slice_str("x-message-id"));
     }
-    return stored.data ? string(stored) : header_of(m, slice_str(names[property]));
+    return stored.data ? string(stored) : header_of(in, slice_str(names[property]));
 }
 
-static struct operand look_up(const void *message, enum sql_field field, const struct operand *key)
+static struct operand look_up(const void *in, enum sql_field field, const struct operand *key)
 {
-    return field == SQL_FIELD_PROPERTY ? property_of(message, (unsigned)key->integer) : header_of(message, key->bytes);
+    return field == SQL_FIELD_PROPERTY ? property_of(in, (unsigned)key->integer) : header_of(in, key->bytes);
 }
 
 uint64_t selector_work(const struct selector *selector, const struct selector_message *message)
@@ -200,9 +209,15 @@ uint64_t selector_work(const struct selector *selector, const struct selector_me
     return 1 + (selector->text_size + selector->passes * message->size) / BYTES_PER_UNIT + selector->passes;
 }
 
-bool selector_matches(const struct selector *selector, const struct selector_message *message)
+bool selector_matches_indexed(const struct selector *selector, const struct selector_message *message,
+                              struct table_index *headers)
 {
     struct slice id = message->properties[CORRELATION_ID];
     if (selector->awaits_reply && id.data) return slice_equal(id, selector->correlation_id);
-    return sql_evaluate(selector->condition, look_up, message);
+    return sql_evaluate(selector->condition, look_up, &(struct lookup){message, headers});
+}
+
+bool selector_matches(const struct selector *selector, const struct selector_message *message)
+{
+    return selector_matches_indexed(selector, message, NULL);
 }

@@ -8,7 +8,7 @@
 
 #include "base/sql.h"
 #include "router/members.h"
-#include "router/selector.h"
+#include "router/selector_indexed.h"
 
 #define BYTES(literal) slice_of(literal, sizeof(literal) - 1)
 
@@ -40,6 +40,23 @@ static void conditions_follow_jms(void **state)
     expect("JMSMessageID = 'id'", false);
     expect("n = '7' or n <> '7' or s not between 1 and 2", false);
     expect("not (missing = 1) or missing not in ('x') or n / 0 = 1", false);
+}
+
+static void many_lookups_share_an_index(void **state)
+{
+    (void)state;
+    struct buf table = {0};
+    struct table_index headers;
+    struct err err;
+    for (unsigned i = 0; i < 1000; i++) buf_printf(&table, "\4h%03ub%c", i, (int)(1 + i % 100));
+    table_index_open(&headers, buf_slice(&table));
+    struct selector *selector = selector_create(slice_str("h000 = 1 and h999 = 100 and z is null"), &err);
+    for (unsigned i = 0; i < TABLE_INDEX_PATIENCE; i++)
+        assert_true(selector_matches_indexed(selector, &(struct selector_message){0}, &headers));
+    assert_int_equal(headers.count, 1000);
+    selector_destroy(selector);
+    table_index_close(&headers);
+    buf_close(&table);
 }
 
 static void expect_mistake(const char *text, const char *mistake)
@@ -75,8 +92,8 @@ static void an_older_cluster_refuses_selectors(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(conditions_follow_jms),
-                                       cmocka_unit_test(mistakes_have_positions),
-                                       cmocka_unit_test(an_older_cluster_refuses_selectors)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(conditions_follow_jms), cmocka_unit_test(many_lookups_share_an_index),
+        cmocka_unit_test(mistakes_have_positions), cmocka_unit_test(an_older_cluster_refuses_selectors)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
