@@ -1,4 +1,5 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
@@ -47,6 +48,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     q->counts.got_no_ack += flags & GET_NO_ACK;
     if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);
     reply(port, command, REPLY_OK, q->ready, 0, effects);
+    if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }
 
 static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first)
@@ -199,6 +201,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     capacity_block(m, q, false); /* single active consumer may have gone */
     queue_deliver(m, q, effects);
     if (!outdated) drop_heads(m, q, effects);
+    if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
     reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
     if (port) tell_doomed(q, effects);
 }

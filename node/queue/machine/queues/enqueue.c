@@ -3,6 +3,7 @@
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
@@ -171,7 +172,9 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
         queue_update_timer(m, q);
     }
     if (!q->blocked) queue_deliver(m, q, effects);
-    if (over_length(&q->settings, q->ready, q->ready_bytes)) drop_heads(m, q, effects);
+    if (!over_length(&q->settings, q->ready, q->ready_bytes)) return;
+    drop_heads(m, q, effects);
+    if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }
 
 static void trace_not_enqueued(struct queue_machine *m, struct queue *q, const struct stored *content,

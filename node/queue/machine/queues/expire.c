@@ -5,6 +5,7 @@
 
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -159,8 +160,7 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
         retry_due(m, q);
-        /* Keys and selectors look only so far past busy message groups, so an expiry can uncover a message. */
-        if (q->gate || (q->groups && (q->fair || q->selections))) queue_mark_changed(m, q);
+        if (q->gate || lookahead_is_limited(q)) queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);

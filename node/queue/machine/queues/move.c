@@ -1,3 +1,4 @@
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/traces/traces.h"
 
@@ -55,6 +56,7 @@ void move_messages(struct queue_machine *m, const struct command *command, struc
         struct slot *slot = l ? level_slot(l, move_place_number(c.places[i]), m->store) : NULL;
         if (slot && slot->state == SLOT_READY) move_message(m, q, c.places[i], slot, c.target, effects);
     }
+    if (q && lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }
 
 /* --- looked at --- */

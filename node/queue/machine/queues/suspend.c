@@ -1,4 +1,5 @@
 /* How the queues follow the topology (topology_sync.h). */
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -19,6 +20,7 @@ static void resume(struct queue_machine *m, struct queue *q, struct effects *eff
     q->suspended = false;
     lease_start(q, m->now_ms);
     drop_heads(m, q, effects);
+    if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
     queue_stream_apply_retention(m, q);
     queue_update_timer(m, q);
 }

@@ -208,18 +208,51 @@ static void keys_with_busy_groups_are_not_searched_again(void **state)
     assert_true(stat_of(b, QUEUE).unacked >= KEYS);
 }
 
-static void a_waiting_key_notices_that_its_messages_have_expired(void **state)
+/* Publishes b1 just beyond the lookahead, behind a group that port 1 holds. Port 2 waits for it. */
+static struct bench *hide_behind_busy_group(void **state, int64_t max_length)
 {
     struct queue_settings s = plain_settings();
+    s.max_length = max_length;
     s.fair_key = slice_str("routing_key");
     s.message_group = slice_str("g");
     struct bench *b = start(*state, s);
-    attach(b, 1, QUEUE, 1, 1);
     for (unsigned i = 0; i <= FAIR_LOOKAHEAD; i++)
         publish_message(b, 0, QUEUE, (struct message){"a", "a", .ttl_ms = 5000});
+    get(b, 1, QUEUE);
     attach(b, 2, QUEUE, 1, 1);
     publish_all(b, "b1");
     counts(b, QUEUE, FAIR_LOOKAHEAD + 1, 1);
+    return b;
+}
+
+static void drop_head_uncovers_a_message(void **state)
+{
+    struct bench *b = hide_behind_busy_group(state, FAIR_LOOKAHEAD + 1);
+    publish_all(b, "a2");
+    hears(b, "2:deliver c1 #1 b1");
+}
+
+static void a_move_uncovers_a_message(void **state)
+{
+    struct bench *b = hide_behind_busy_group(state, QUEUE_NO_LIMIT);
+    struct command_move c = {.queue = QUEUE, .target = 2, .count = 1, .places = {move_place(0, 1)}};
+    chunk_writer_begin(&b->writer, 0, 0, 0);
+    command_move_encode(&b->writer, &c);
+    bench_apply(b, chunk_writer_finish(&b->writer, 0));
+    counts(b, QUEUE, FAIR_LOOKAHEAD - 1, 2);
+}
+
+static void a_get_uncovers_a_message(void **state)
+{
+    struct bench *b = hide_behind_busy_group(state, QUEUE_NO_LIMIT);
+    restart(b);
+    get(b, 1, QUEUE);
+    counts(b, QUEUE, FAIR_LOOKAHEAD - 1, 3);
+}
+
+static void a_waiting_key_notices_that_its_messages_have_expired(void **state)
+{
+    struct bench *b = hide_behind_busy_group(state, QUEUE_NO_LIMIT);
     pass(b, 10000);
     hears(b, "2:deliver c1 #1 b1");
 }
@@ -395,6 +428,9 @@ int main(void)
         BENCH_TEST(a_policy_can_be_set_changed_and_removed),
         BENCH_TEST(message_groups_keep_their_order_and_their_consumer),
         BENCH_TEST(keys_with_busy_groups_are_not_searched_again),
+        BENCH_TEST(drop_head_uncovers_a_message),
+        BENCH_TEST(a_move_uncovers_a_message),
+        BENCH_TEST(a_get_uncovers_a_message),
         BENCH_TEST(a_waiting_key_notices_that_its_messages_have_expired),
         BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
         BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
