@@ -34,6 +34,7 @@ struct consumer {
     unsigned prefetch;
     bool is_prefetch_global;
     struct delivery *last_delivery; /* of this subscription */
+    bool has_seen_status_check;     /* in this subscription */
     unsigned hold_ms, reject_percent, requeue_percent;
     int64_t relay_target; /* a queue, or NONE */
     uint64_t poll_ms, heard_ms;
@@ -99,6 +100,7 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     d->connection = c->connection.number;
     d->subscription = c->subscription;
     d->previous = c->last_delivery;
+    d->follows_status_check = c->has_seen_status_check;
     if (c->last_delivery && c->mode == CONSUME && c->prefetch == 1 && !c->is_prefetch_global)
         c->last_delivery->is_ack_proven = c->last_delivery->outcome == ACKED;
     c->last_delivery = d;
@@ -113,6 +115,7 @@ static void on_message(void *owner, const struct received *r)
 {
     struct consumer *c = owner;
     struct delivery *d = r->is_status_check ? NULL : record_delivery(c, r);
+    c->has_seen_status_check |= r->is_status_check;
     c->heard_ms = swarm_now_ms(c->s);
     c->polling = false;
     if (c->mode == CONSUME_WITHOUT_ACKS) return;
@@ -232,6 +235,7 @@ static void subscribe(struct consumer *c)
     c->subscription = history_begin(&c->s->history, EVENT_SUBSCRIPTION, c->queue);
     c->subscription->leaving_ms = NEVER;
     c->last_delivery = NULL;
+    c->has_seen_status_check = false;
     if (c->mode == CONSUME_WITHOUT_ACKS) c->subscription->object = c->connection.number;
     c->subscription->cancelled = c->mode >= READ_SOME; /* a reader takes nothing from the queue */
     world_say(c->s->w, "connection %u subscribes to %s, mode %d", c->connection.number, plan_queue_name(c->queue),

@@ -59,6 +59,8 @@ bool model_check_waiting(const struct history *h, const struct delivery *d, stru
     const struct queue_plan *queue = &h->plan->queues[d->queue];
     int64_t setting = d->subscription->selector ? NONE : setting_until(h, m->sent_ms, d);
     if (setting == NONE || setting == CHANGING || d->redelivered || d->in_doubt || h->plan->discards) return true;
+    /* Status checks of half messages take the turns of the messages without a key. */
+    if (d->follows_status_check && have_same_key(setting, m, &(struct message){0})) return true;
 
     unsigned waited = 0, allowed = PLAN_FAIR_KEYS; /* all other keys, and the messages from before the setting */
     uint64_t from_ms = d->at_ms;
