@@ -21,26 +21,17 @@ FORMS: dict[tuple[str, bool], set[str]] = {
 
 
 def retention_ms(text: str) -> int:
-    match = re.fullmatch(r"([1-9][0-9]{0,8}) ?([dhms])", text)
+    """There is no unit for minutes, because someone who takes 6m for six months would lose the archive."""
+    match = re.fullmatch(r"([1-9][0-9]{0,8}) ?([dhs])", text)
     if not match:
-        raise BadUsage("--retention needs a number and one of the units d, h, m and s, such as 14d.")
+        raise BadUsage("--retention needs a number and one of the units d, h and s, such as 14d.")
     return int(match[1]) * archive_text.UNITS_MS[match[2]]
-
-
-def check_minutes(kept_ms: int, state: backup_store.Json) -> None:
-    """Someone who takes 6m for six months must not lose the archive."""
-    day_ms = archive_text.UNITS_MS["d"]
-    if kept_ms < day_ms <= state.get("retention_ms", 0):
-        raise BadUsage("the unit m means minutes, so this would delete almost all of the archive. "
-                       f"Give months in days, such as 180d. If you do mean minutes, use --retention {kept_ms // 1000}s.")
 
 
 def start(call: Call) -> Report:
     settings = backup_store.destination(call, call.words[1])
     if call.option("retention"):
         settings["retention_ms"] = retention_ms(call.option("retention"))
-        if call.option("retention").endswith("m"):
-            check_minutes(settings["retention_ms"], call.api.get(ROUTE))
     state = call.api.call("PUT", ROUTE, settings)
     limit = time.monotonic() + min(START_WAIT, call.timeout / 2 if call.option("timeout") else START_WAIT)
     while state["state"] != "running" and time.monotonic() < limit:

@@ -117,13 +117,13 @@ def test_doubtful_times() -> None:
         for text in ("2027-03-01 14.05", "2027-03-01-14-05", "2027-03-01+02:00"):
             assert "is not a time" in store.ctl(node, "restore", URL, "--at", text, code=USAGE)
         fill(node, "orders", [b"archived"])
-        start(store, node, "--retention", "30m")
         start(store, node, "--retention", "14d")
-        assert "--retention 360s" in store.ctl(node, "archive", "start", URL, "--retention", "6m", code=USAGE)
+        assert "d, h and s" in store.ctl(node, "archive", "start", URL, "--retention", "6m", code=USAGE)
         ctl(node, "archive", "stop")
         time.sleep(4)       # A short distance from the moment used is not mentioned.
         stopped = now().replace("+", " +").lower()
         start(store, node)
+        assert node.get_json("/api/archive")["retention_ms"] == 14 * 86_400_000
         fill(node, "orders", [b"later"])
         wait_archived(node)
         assert "was not archived" in check_restores(store, node, [b"archived"], "--at", stopped)
