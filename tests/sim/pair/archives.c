@@ -158,7 +158,7 @@ static void ignore_change(void *arg, uint64_t index, struct slice command)
     (void)arg, (void)index, (void)command;
 }
 
-/* Opens a group of the backup folder anew. Returns 0 if that fails. */
+/* Opens a group of the backup folder again. Returns 0 if that fails. */
 static uint64_t digest_folder(const struct replay_options *o, const struct series *shape, uint32_t group)
 {
     struct executor executor = inline_executor();
