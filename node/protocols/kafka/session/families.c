@@ -1,0 +1,6 @@
+/* The families of handlers. ApiVersions advertises the requests that they serve. */
+#include "node/protocols/kafka/session/session_internal.h"
+
+const struct kafka_family *const kafka_families[KAFKA_FAMILIES] = {
+    [KAFKA_FAMILY_ADMIN] = &kafka_admin_family,
+};
