@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/kafka/codec/codec.h"
 #include "node/protocols/kafka/session/session.h"
 
 enum {
@@ -24,9 +25,10 @@ struct kafka_session;
 struct kafka_request {
     int16_t key, version; /* The version is one that the codec supports. */
     int32_t correlation_id;
-    /* What follows the header. It does not move until the request ends, so it can be decoded once. The exception is
-     * Produce, whose body is not copied: it is valid during one call of the handler, and may be elsewhere in the next. */
-    struct slice body;
+    /* The decoded request, which is valid until the request ends. The exception is Produce, whose frame is not copied:
+     * its names and records are valid only during a call of the handler, and its arrays may move between calls. */
+    union kafka_request_body body;
+    struct kafka_arena arena; /* Also for the handler's state and response. It is freed with the request. */
     uint64_t began_ms;
 
     /* For the handler. They begin as zero. */
@@ -111,6 +113,9 @@ static inline bool kafka_is_open(const struct kafka_session *s)
 }
 
 /* --- Requests and responses (request.c) --- */
+
+/* Encodes the response struct `body`. Returns KAFKA_DONE. */
+enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body);
 
 /* Writes the response's header, and returns the buffer to which its body has to be appended. That is the connection's
  * output if no earlier response is outstanding. Call kafka_response_end() before any other function of the session. */
