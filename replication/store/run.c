@@ -93,7 +93,8 @@ void runs_next_entry(struct store *store)
 static bool may_join(const struct run *r, const struct run_line *last, const struct run_line *more)
 {
     return r->entry == r->store->runs.entry && last->ms == more->ms && !last->extra && !more->extra &&
-           !((last->flags | more->flags) & RUN_PACKED) && last->size + (uint64_t)more->size <= RUN_LINE_BYTES &&
+           !((last->flags | more->flags) & (RUN_PACKED | RUN_KAFKA)) &&
+           last->size + (uint64_t)more->size <= RUN_LINE_BYTES &&
            last->entries + more->entries <= RUN_ENTRIES_MAX;
 }
 
@@ -151,14 +152,20 @@ void run_append(struct run *r, const struct run_line *line, struct part data)
     add_part(&r->filling, (struct part){blob_ref(data.blob), data.offset, data.size});
 }
 
-void run_append_message(struct run *r, const struct run_line *line, struct part message)
+void run_append_with_head(struct run *r, const struct run_line *line, struct slice head, struct part rest)
 {
     struct run_buffer *b = &r->filling;
-    CHECK(line->size == (uint64_t)message.size + RUN_ENTRY_HEAD && !line->extra);
+    CHECK(line->size == head.size + rest.size && !line->extra);
     add(r, line);
-    add_part(b, (struct part){NULL, (uint32_t)b->heads.size, RUN_ENTRY_HEAD});
-    buf_put_be32(&b->heads, message.size);
-    add_part(b, (struct part){blob_ref(message.blob), message.offset, message.size});
+    add_part(b, (struct part){NULL, (uint32_t)b->heads.size, (uint32_t)head.size});
+    buf_put_slice(&b->heads, head);
+    add_part(b, (struct part){blob_ref(rest.blob), rest.offset, rest.size});
+}
+
+void run_append_message(struct run *r, const struct run_line *line, struct part message)
+{
+    uint32_t size = __builtin_bswap32(message.size);
+    run_append_with_head(r, line, slice_of(&size, RUN_ENTRY_HEAD), message);
 }
 
 /* --- the end --- */

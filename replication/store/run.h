@@ -34,7 +34,10 @@ enum run_flag {
     RUN_UNVALUED = 4, /* with FILTERED: some messages have no filter value */
     RUN_CONTENTS =
         8, /* the messages are contents of AMQP 0-9-1 (node/queue/machine/command.h): an ordinary queue took them */
-    RUN_DISCARDED = 16 /* a gap in place of a damaged batch; no piece contains it */
+    RUN_DISCARDED = 16, /* a gap in place of a damaged batch; no piece contains it */
+    /* The data is one Kafka record batch instead of entries. filter[0] is its highest timestamp, and filter[1] is the
+     * highest run_line_record_ms() in the run so far. */
+    RUN_KAFKA = 32
 };
 
 /* A line, as it is in the file, little endian. */
@@ -53,6 +56,12 @@ struct run_line {
     uint64_t filter[2];
 };
 _Static_assert(sizeof(struct run_line) == RUN_LINE_SIZE, "a line is copied into the file as it is");
+
+/* Returns the highest timestamp that a Kafka consumer sees in the batch. */
+static inline uint64_t run_line_record_ms(const struct run_line *line)
+{
+    return line->flags & RUN_KAFKA ? line->filter[0] : line->ms;
+}
 
 /* --- entries (run_entry.c; pure) --- */
 
@@ -91,6 +100,8 @@ void run_append(struct run *r, const struct run_line *line, struct part data);
 /* One message that lies alone: `line` counts its size in an entry, which is RUN_ENTRY_HEAD bytes more. */
 enum { RUN_ENTRY_HEAD = 4 };
 void run_append_message(struct run *r, const struct run_line *line, struct part message);
+/* Like run_append(), for data that consists of `head`, which is copied, and `rest`. */
+void run_append_with_head(struct run *r, const struct run_line *line, struct slice head, struct part rest);
 void run_drop(struct run *r);           /* its bytes are freed at once, also while the manifest still names it */
 uint32_t run_size(const struct run *r); /* bytes of data */
 uint32_t run_lines(const struct run *r);
@@ -113,6 +124,7 @@ struct run_want {
     uint64_t ms;     /* ... and is no older than this */
     uint32_t bytes;  /* about so many: at least one line, and no more than fit */
     bool skips_lost; /* A batch that is set aside (store_set_aside_batches()) counts as a gap while it is unreadable. */
+    bool by_record_time; /* `ms` is compared with run_line_record_ms(), which can fall from line to line. */
 };
 /* `ready` runs later, once: with a reference to a piece; with .blob NULL and no err if the run has nothing there (any
  * more); or with why not. */

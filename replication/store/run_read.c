@@ -47,7 +47,8 @@ static uint32_t read_lines(struct run_reading *r, uint32_t at, struct run_line *
 
 static bool is_before(const struct run_line *line, const struct run_want *want)
 {
-    return line->first + line->messages <= want->offset || line->ms < want->ms;
+    return line->first + line->messages <= want->offset ||
+           (want->by_record_time ? run_line_record_ms(line) : line->ms) < want->ms;
 }
 
 /* The first line from `low` on and before `high` that is wanted; `high`: none. Neither offsets nor times ever fall. */
@@ -88,6 +89,27 @@ static uint32_t find_line(struct run_reading *r)
         uint32_t middle = low + (high - low) / 2;
         if (line_is_before(r, middle)) low = middle + 1;
         else high = middle;
+    }
+    return low;
+}
+
+/* Producers' timestamps can fall, so the bisection uses the running maximum that Kafka batches have. It ends early among
+ * other protocols' batches, or if that maximum belongs to a batch before the wanted offset. A scan does the rest. */
+static uint32_t find_line_by_record_time(struct run_reading *r)
+{
+    struct run_line lines[LINES_AT_ONCE];
+    uint32_t low = 0, high = r->lines;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        bool all_before = read_lines(r, middle, lines, 1) && (lines->first + lines->messages <= r->want.offset ||
+                                                              (lines->flags & RUN_KAFKA && lines->filter[1] < r->want.ms));
+        if (all_before) low = middle + 1;
+        else high = middle;
+    }
+    for (uint32_t count = 1; count && low < r->lines;) {
+        count = read_lines(r, low, lines, r->lines - low < LINES_AT_ONCE ? r->lines - low : LINES_AT_ONCE);
+        for (uint32_t i = 0; i < count; i++, low++)
+            if (!is_before(&lines[i], &r->want)) return low;
     }
     return low;
 }
@@ -164,8 +186,10 @@ static void run_reading(struct job *job)
     int code = fs->open(fs, r->data_path, FS_READ_ONLY, &r->data, &r->damage);
     if (!code) code = fs->open(fs, r->index_path, FS_READ_ONLY, &r->index, &r->damage);
     if (code && (code != ERR_NOT_FOUND || !r->set_aside)) r->err = r->damage;
-    else
-        for (uint32_t at = find_line(r); at < r->lines && !read_piece(r, at);) at++;
+    else {
+        uint32_t at = r->want.by_record_time ? find_line_by_record_time(r) : find_line(r);
+        while (at < r->lines && !read_piece(r, at)) at++;
+    }
     if (r->data) fs->close(r->data);
     if (r->index) fs->close(r->index);
 }

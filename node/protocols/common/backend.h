@@ -21,6 +21,7 @@
 
 /* The broker's side of a channel: holds its ports. */
 struct backend_channel;
+struct command_partition;
 
 enum {
     BACKEND_OUTCOME_ACK = SETTLE_ACK,
@@ -186,6 +187,10 @@ struct backend {
     /* A batch of entries; its slices are copied. One session_confirm() comes for `tag`; 0: none. */
     void (*append)(void *self, struct backend_channel *c, uint32_t group, const struct command_append *batch,
                    uint64_t tag);
+    /* Copies the command. session_appended() brings its result for `tag`, possibly more than once, and then one
+     * session_confirm() follows. Neither is called from inside this call. */
+    void (*partition)(void *self, struct backend_channel *c, uint32_t group, const struct command_partition *command,
+                      uint64_t tag);
     /* Answered: a = the offset where it begins, b = ms before which nothing is wanted, or 0. Then pieces come for read_more(). */
     void (*read)(void *self, struct backend_channel *c, const struct backend_reader *reader);
     /* One more piece: session_piece(), once there is one. The first may begin before the wanted offset. */

@@ -30,6 +30,7 @@ struct session_protocol {
     bool (*is_holding)(const struct session *s, uint16_t channel);
     void (*piece)(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
     void (*activate)(struct session *s, uint16_t channel, uint32_t reader, bool active);
+    void (*appended)(struct session *s, uint64_t tag, const struct partition_result *result);
     bool (*wants_deliveries)(const struct session *s); /* NULL: always. */
     void (*consumer_cancelled)(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
                                uint64_t timeout_ms);

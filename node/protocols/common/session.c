@@ -41,6 +41,11 @@ void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool
     if (s->protocol->activate) s->protocol->activate(s, channel, reader, active);
 }
 
+void session_appended(struct session *s, uint64_t tag, const struct partition_result *result)
+{
+    if (s->protocol->appended) s->protocol->appended(s, tag, result);
+}
+
 bool session_reads_large(const struct session *s)
 {
     return s->protocol->reads_large && s->protocol->reads_large(s);

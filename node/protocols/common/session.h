@@ -145,6 +145,9 @@ void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct 
 /* A reader that joined a team (backend.h) is the active one from here on, or is to stop: backend.part() says when it has.
  * Told again after a change of leader, whether it is news or not. */
 void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool active);
+/* Brings the result of backend.partition(). */
+struct partition_result;
+void session_appended(struct session *s, uint64_t tag, const struct partition_result *result);
 /* Deliveries wait for acks of others, by basic.qos with global: no receipts are told until they are gone. */
 bool session_is_holding(const struct session *s, uint16_t channel);
 /* `timeout_ms`: it held a message for so long; 0: its queue is gone. */

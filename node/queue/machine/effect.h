@@ -31,6 +31,9 @@ enum effect_type {
     /* From level 11 on. To a port: the state of a consumer with credit (credit.h) after the port's delivery `dseq`.
      * `number`: its last complete request, `a`: ready messages, `b`: its deliveries, `code`: CREDIT_ flags. */
     EFFECT_CREDIT,
+    /* From level 13 on. To a port, before its EFFECT_APPLIED: the result of the COMMAND_PARTITION `number`. `code`, `a` and
+     * `b` are the fields of struct partition_result. */
+    EFFECT_APPENDED,
 };
 
 /* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */

@@ -5,12 +5,14 @@ void command_append_encode(struct chunk_writer *w, const struct command_append *
     size_t size = 8 + 1 + buf_varint_size(c->originals.size) + c->entries.size + c->originals.size;
     if (c->flags & APPEND_VALUED) size += sizeof c->filter;
     if (c->flags & APPEND_STAMPED) size += sizeof c->stamp_ms;
+    if (c->flags & APPEND_KAFKA) size += sizeof c->record_ms;
     if (c->flags & APPEND_PRODUCER) size += 1 + c->producer.size + buf_varint_size(c->ids.size) + c->ids.size;
     chunk_writer_begin_command(w, 0, COMMAND_APPEND, size);
     buf_put_le64(&w->bytes, c->queue);
     buf_put_u8(&w->bytes, c->flags);
     if (c->flags & APPEND_VALUED) buf_put(&w->bytes, c->filter, sizeof c->filter);
     if (c->flags & APPEND_STAMPED) buf_put_le64(&w->bytes, c->stamp_ms);
+    if (c->flags & APPEND_KAFKA) buf_put_le64(&w->bytes, c->record_ms);
     if (c->flags & APPEND_PRODUCER) {
         buf_put_short(&w->bytes, c->producer);
         buf_put_counted(&w->bytes, c->ids);
@@ -32,6 +34,7 @@ bool command_append_decode(struct slice payload, struct command_append *c)
         c->filter[1] = reader_le64(&r);
     }
     if (c->flags & APPEND_STAMPED) c->stamp_ms = reader_le64(&r);
+    if (c->flags & APPEND_KAFKA) c->record_ms = reader_le64(&r);
     if (c->flags & APPEND_PRODUCER) {
         c->producer = reader_bytes(&r, reader_u8(&r));
         c->ids = reader_counted(&r);

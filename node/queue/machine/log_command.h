@@ -9,7 +9,8 @@ enum {
     APPEND_UNVALUED = LOG_UNVALUED,
     APPEND_PRODUCER = 4, /* a producer and the id of each entry follow: what is not above its last one is dropped */
     APPEND_STAMPED = 8,  /* From level 13 on: the entries were copied from another stream, and keep their timestamp. */
-    APPEND_FLAGS = 15
+    APPEND_KAFKA = 16,   /* From level 13 on: `entries` is one validated Kafka record batch. Its producer is ignored. */
+    APPEND_FLAGS = 31
 };
 
 /* A batch for one log: entries as readers get them (replication/store/run.h). */
@@ -18,6 +19,7 @@ struct command_append {
     uint8_t flags;
     uint64_t filter[2];    /* with VALUED */
     uint64_t stamp_ms;     /* with STAMPED: ms since 1970 */
+    uint64_t record_ms;    /* with KAFKA: the highest timestamp of the records */
     struct slice producer; /* at most 255 bytes */
     struct slice ids;      /* le64 for each entry */
     struct slice entries;

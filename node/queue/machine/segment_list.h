@@ -13,6 +13,7 @@ enum { LOG_RUN_SHARE = 8 };
 
 struct log_run {
     struct run *run;
+    uint64_t record_end_ms; /* 1 above its highest run_line_record_ms(); 0 if it has no Kafka batch */
     uint64_t number;
     uint64_t first;                         /* offset */
     uint64_t first_ms, last_ms;             /* elapsed time of its first and last batch, for retention */
@@ -25,6 +26,7 @@ struct segment_list {
     uint64_t next;   /* the offset of the next message; it stays when all segments are deleted */
     uint64_t newest; /* the offset of the first message of the last batch */
     uint64_t bytes;
+    uint64_t start; /* Messages before this offset are deleted, even if their segment is still there. */
 };
 
 struct queue_machine;

@@ -640,6 +640,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .leads = backend_leads,
         .led = backend_led,
         .append = backend_append,
+        .partition = backend_partition,
         .read = backend_read,
         .read_more = backend_read_more,
         .read_end = backend_read_end,

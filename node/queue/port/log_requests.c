@@ -1,5 +1,6 @@
 /* What a log keeps by name, and who reads it together, for sessions. */
 #include "node/queue/machine/log_command.h"
+#include "node/queue/machine/partition_command.h"
 #include "node/queue/port/port_internal.h"
 
 void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
@@ -46,4 +47,30 @@ void backend_part(void *self, struct backend_channel *c, uint32_t group, uint32_
     struct port *p = channel_port(c, group);
     command_leave_encode(port_write(p), &(struct command_leave){reader, stays});
     port_written(p);
+}
+
+void backend_partition(void *self, struct backend_channel *c, uint32_t group, const struct command_partition *command,
+                       uint64_t tag)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    struct command_partition sent = *command;
+    sent.acknowledged = p->applied;
+    command_partition_encode(port_write(p), &sent);
+    port_tag(p, tag);
+    port_written(p);
+}
+
+void port_appended(struct port *p, const struct effect *e)
+{
+    for (size_t low = 0, high = p->channel ? p->tag_count : 0; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        const struct port_tag *t = &p->tags[(p->tag_head + middle) & (p->tag_capacity - 1)];
+        if (t->number == e->number) {
+            session_appended(p->channel->connection->session, t->tag, &(struct partition_result){e->code, e->a, e->b});
+            return;
+        }
+        if (t->number < e->number) low = middle + 1;
+        else high = middle;
+    }
 }

@@ -474,6 +474,9 @@ void port_effect(struct port *p, const struct effect *e)
     case EFFECT_CREDIT:
         port_credit(p, e);
         return;
+    case EFFECT_APPENDED:
+        port_appended(p, e);
+        return;
     case EFFECT_SETTLED:
         port_settled(p, e);
         return;

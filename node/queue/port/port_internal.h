@@ -296,6 +296,9 @@ void backend_read_more(void *self, struct backend_channel *c, uint32_t id);
 void backend_read_end(void *self, struct backend_channel *c, uint32_t id);
 
 /* --- log_requests.c --- */
+void backend_partition(void *self, struct backend_channel *c, uint32_t group, const struct command_partition *command,
+                       uint64_t tag);
+void port_appended(struct port *p, const struct effect *e);
 void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                     struct slice name);
 void backend_stream_end(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, bool last_batch);

@@ -41,6 +41,7 @@ enum block_id {
     BLOCK_RESTART_POINTS,
     BLOCK_MQTT_FENCES,
     BLOCK_SELECTORS,
+    BLOCK_PARTITIONS,
     BLOCK_COUNT
 };
 
@@ -61,6 +62,7 @@ enum section {
     SECTION_FORWARD_TAG = 21,
     SECTION_MQTT_FENCES = 30,
     SECTION_SELECTORS = 31,
+    SECTION_PARTITIONS = 45,
 };
 
 struct state_block {

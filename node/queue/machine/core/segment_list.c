@@ -5,7 +5,8 @@
 uint64_t segment_list_first(const struct segment_list *l)
 {
     CHECK(l->count || !l->bytes);
-    return l->count ? l->runs[0].first : l->next;
+    if (!l->count) return l->next;
+    return l->runs[0].first > l->start ? l->runs[0].first : l->start;
 }
 
 const struct log_run *segment_list_find(const struct segment_list *l, uint64_t offset)
@@ -80,5 +81,6 @@ bool segment_list_is_valid(const struct segment_list *l)
         if (r->first_stamp_ms > r->last_stamp_ms) return false;
         bytes += run_size(r->run);
     }
-    return bytes == l->bytes && l->newest <= l->next;
+    return bytes == l->bytes && l->newest <= l->next && l->start <= l->next &&
+           (!l->count || l->start < run_next(l->runs[0].run));
 }

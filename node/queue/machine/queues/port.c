@@ -42,6 +42,7 @@ static void port_destroy(void *machine, struct port_base *base, struct effects *
     settle_range(m, p, 1, UINT64_MAX - 1, SETTLE_FAIL, effects);
     queues_deliver_changed(m, effects);
     CHECK(list_empty(&p->parts.members));
+    partition_results_forget(m, base->id);
     map_u64_close(&p->chunks);
     mem_free(p->window_sizes);
     mem_free(p->cancelled);
@@ -201,6 +202,7 @@ void queue_machine_hello(struct queue_machine *m, uint64_t id, bool known, uint6
     tell_settled(port, in_hand, effects);
     while (in_hand < port->next_dseq && (item = unacked_next(port, &in_hand)))
         emit_delivery(m, port, in_hand, item, effects);
+    partition_results_tell(m, id, effects);
     port_table_hello(&m->ports, id, known, effects);
     tell_cancelled(port, effects);
     consumer_groups_tell(port, effects);

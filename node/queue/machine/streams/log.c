@@ -23,6 +23,7 @@ void queue_stream_destroy(struct queue_machine *m, struct queue_stream *l)
     for (size_t i = 0; i < l->segments.count; i++) run_drop(l->segments.runs[i].run);
     recall_close(&l->offsets);
     teams_drop(&l->teams);
+    idempotence_forget_stream(m, l);
     mem_free(l->segments.runs);
     mem_free(l);
 }
@@ -133,6 +134,19 @@ void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
     if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
 }
 
+void log_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
+{
+    struct segment_list *segments = &stream_of(q)->segments;
+    CHECK(offset <= segments->next);
+    if (offset <= segment_list_first(segments)) return;
+    while (segments->count && run_next(segments->runs[0].run) <= offset) drop_oldest(m, q, REMOVED_PURGED);
+    uint64_t rest = offset - segment_list_first(segments);
+    segments->start = offset;
+    ledger_remove(m, q, REMOVED_PURGED, rest);
+    queue_update_timer(m, q);
+    CHECK(segment_list_first(segments) == offset);
+}
+
 uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
 {
     struct queue *q = queue_find(m, c->range.owner);
@@ -188,6 +202,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     struct queue_stream *l = stream_of(q);
     uint64_t size = s->bytes.size + originals;
     struct log_run *r = run_for(m, q, size, stamp_of(m, q, c));
+    if (r->record_end_ms) r->record_end_ms = later(r->record_end_ms, r->last_stamp_ms + 1);
     uint16_t flags = (uint16_t)((c->flags & (APPEND_VALUED | APPEND_UNVALUED) ? RUN_FILTERED : 0) |
                                 (c->flags & APPEND_UNVALUED ? RUN_UNVALUED : 0) | (s->packed ? RUN_PACKED : 0));
     struct run_line line = {.first = l->segments.next,
@@ -204,6 +219,40 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     queue_count_enqueued(q, s->messages);
     ledger_accept(m, q, s->messages);
     *s = (struct stretch){0};
+}
+
+void log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk)
+{
+    struct queue_stream *l = stream_of(q);
+    struct batch_header header;
+    CHECK(batch_header_read(c->entries, &header));
+    uint32_t size = (uint32_t)c->entries.size;
+    uint64_t record_ms = c->record_ms <= INT64_MAX ? c->record_ms : 0;
+    uint64_t previous_ms = l->segments.count ? l->segments.runs[l->segments.count - 1].last_stamp_ms : 0;
+    struct log_run *r = run_for(m, q, size, stamp_of(m, q, c));
+    if (!r->record_end_ms && run_lines(r->run)) r->record_end_ms = previous_ms + 1;
+    r->record_end_ms = later(r->record_end_ms, record_ms + 1);
+    struct run_line line = {.first = l->segments.next,
+                            .ms = r->last_stamp_ms,
+                            .size = size,
+                            .messages = header.records,
+                            .entries = 1,
+                            .flags = RUN_KAFKA,
+                            .filter = {record_ms, r->record_end_ms - 1}};
+    /* The batch's checksum covers neither its base offset nor its leader epoch. */
+    struct {
+        uint64_t offset;
+        uint32_t length, leader_epoch;
+    } head;
+    memcpy(&head, c->entries.data, sizeof head);
+    head.offset = __builtin_bswap64(line.first);
+    head.leader_epoch = UINT32_MAX;
+    uint32_t rest = (uint32_t)(c->entries.data + sizeof head - chunk.blob->data);
+    run_append_with_head(r->run, &line, slice_of(&head, sizeof head),
+                         (struct part){chunk.blob, rest, size - (uint32_t)sizeof head});
+    count(l, header.records, size);
+    queue_count_enqueued(q, header.records);
+    ledger_accept(m, q, header.records);
 }
 
 static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, const struct run_entry *e)
@@ -254,6 +303,9 @@ static bool is_sound(const struct command_append *c)
     struct run_entry e;
     uint64_t entries = 0;
     bool packed = false;
+    if (c->flags & APPEND_KAFKA)
+        return !(c->flags & APPEND_PRODUCER) && !c->originals.size &&
+               batch_header_read(c->entries, &(struct batch_header){0});
     while (run_entry_next(&r, &e)) {
         entries++;
         packed |= e.packed;
@@ -275,7 +327,8 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
         machine_port_refuse(port, command, effects);
         return;
     }
-    put_entries(m, q, &c, chunk);
+    if (c.flags & APPEND_KAFKA) log_put_kafka(m, q, &c, chunk);
+    else put_entries(m, q, &c, chunk);
     queue_stream_apply_retention(m, q);
 }
 
@@ -320,7 +373,7 @@ static uint64_t place_at(const struct queue_stream *l, uint64_t *ms)
 {
     size_t i = 0;
     while (i < l->segments.count && l->segments.runs[i].last_stamp_ms < *ms) i++;
-    if (i < l->segments.count) return l->segments.runs[i].first;
+    if (i < l->segments.count) return later(l->segments.runs[i].first, l->segments.start);
     *ms = 0; /* all that comes is wanted */
     return l->segments.next;
 }

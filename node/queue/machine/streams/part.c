@@ -6,12 +6,16 @@ static void open_state(struct queue_machine *m)
 {
     CHECK(!m->streams);
     m->streams = mem_zalloc(sizeof *m->streams);
+    list_init(&m->streams->producers);
 }
 
 /* The streams have been deleted with their queues. */
 static void close_state(struct queue_machine *m)
 {
     CHECK(!m->streams->count);
+    CHECK(!m->streams->producer_count);
+    CHECK(!m->streams->results.count);
+    map_u64_close(&m->streams->results);
     mem_free(m->streams);
     m->streams = NULL;
 }
@@ -28,6 +32,9 @@ static bool apply_of_port(struct queue_machine *m, struct machine_port *port, co
     switch (command->type) {
     case COMMAND_APPEND:
         log_append(m, port, command, chunk, effects);
+        return true;
+    case COMMAND_PARTITION:
+        partition_apply(m, port, command, chunk, effects);
         return true;
     case COMMAND_SEEK:
         log_seek(m, port, command, effects);
@@ -60,7 +67,9 @@ static bool check(struct queue_machine *m, struct err *err)
     CHECK(m->streams->count <= m->queue_count);
     for (size_t i = 0; i < m->queue_count; i++)
         if (!log_check(m->order[i], err)) return false;
-    return true;
+    if (idempotence_is_valid(m) && partition_results_are_valid(m)) return true;
+    err_set(err, ERR_INVALID, "the Kafka producers or their results are inconsistent");
+    return false;
 }
 
 static void encode_streams(struct queue_machine *m, struct checkpoint *c)
@@ -96,4 +105,5 @@ const struct machine_part streams_part = {
     .blocks[BLOCK_CONSUMER_GROUPS] = {SECTION_TEAMS, teams_exist, encode_groups, teams_restore, digested_with_queues},
     .blocks[BLOCK_RESTART_POINTS] = {SECTION_RESTART_POINTS, restart_points_exist, NULL, restart_points_restore,
                                      restart_points_digest},
+    .blocks[BLOCK_PARTITIONS] = {SECTION_PARTITIONS, partitions_exist, NULL, partitions_restore, partitions_digest},
 };

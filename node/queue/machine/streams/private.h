@@ -2,6 +2,8 @@
 #ifndef WARREN_NODE_QUEUE_STREAMS_PRIVATE_H
 #define WARREN_NODE_QUEUE_STREAMS_PRIVATE_H
 
+#include "node/queue/machine/log_command.h"
+#include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/recall.h"
 #include "node/queue/machine/streams/streams.h"
@@ -17,11 +19,15 @@ struct queue_stream {
     struct recall offsets; /* that consumers have stored, by name; the least recently stored one first */
     struct list teams;     /* single-active-consumer groups (team.h) */
     uint64_t restart_offset; /* the next offset after the last outage */
+    struct map_u64 producers; /* Kafka's idempotent producers, by their ID plus 1 */
 };
 
 struct streams_state {
     size_t count; /* of the queues that have a stream */
     uint64_t restart_ms; /* the wall time after the last outage, which only identifies it; 0 if there was none */
+    struct list producers; /* of all streams, the longest idle one first */
+    size_t producer_count;
+    struct map_u64 results; /* by port: those of partition_command.h that it may still need */
 };
 
 /* Returns NULL if the queue has no stream. */
@@ -66,6 +72,44 @@ void teams_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 void teams_restore(struct queue_machine *m, struct reader *r);
 void teams_digest(const struct list *teams, struct buf *b);
 bool teams_check(const struct list *teams, struct err *err);
+
+/* --- Kafka --- */
+
+/* What the machine needs from the header of a record batch. */
+struct batch_header {
+    int64_t producer; /* negative if it is not idempotent */
+    uint16_t epoch;
+    uint32_t sequence, records;
+};
+
+/* log.c: Appends a Kafka batch, which lies in `chunk`. */
+void log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk);
+/* log.c: Deletes the messages before `offset`, which must not be beyond the end. */
+void log_trim(struct queue_machine *m, struct queue *q, uint64_t offset);
+
+/* partition.c: Returns false unless `batch` has the form of exactly one record batch. */
+bool batch_header_read(struct slice batch, struct batch_header *h);
+void partition_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                     struct part chunk, struct effects *effects);
+bool partitions_exist(const struct queue_machine *m);
+void partitions_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void partitions_restore(struct queue_machine *m, struct reader *r);
+
+/* partition_results.c: Keeps and tells the result of the port's current command, and forgets the acknowledged ones. */
+void partition_results_add(struct queue_machine *m, const struct port_base *port, uint64_t acknowledged,
+                           struct partition_result result, struct effects *effects);
+void partition_results_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void partition_results_restore(struct queue_machine *m, struct reader *r);
+bool partition_results_are_valid(const struct queue_machine *m);
+
+/* idempotence.c: Checks a batch's sequence. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
+ * stream's end, the caller must append the batch; otherwise it is a duplicate. */
+enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
+                                         uint64_t *offset);
+void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream);
+void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void idempotence_restore(struct queue_machine *m, struct reader *r);
+bool idempotence_is_valid(const struct queue_machine *m);
 
 /* --- restart_point.c --- */
 

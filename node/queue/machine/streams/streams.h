@@ -47,4 +47,9 @@ void consumer_groups_leave(struct machine_port *port, struct effects *effects);
 /* Tells the port again which of those consumers are active. */
 void consumer_groups_tell(const struct machine_port *port, struct effects *effects);
 
+/* Tells the port again the results of partition_command.h that it may have missed. */
+void partition_results_tell(const struct queue_machine *m, uint64_t port, struct effects *effects);
+/* Forgets those results, because the port is closed. */
+void partition_results_forget(struct queue_machine *m, uint64_t port);
+
 #endif

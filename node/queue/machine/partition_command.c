@@ -1,0 +1,22 @@
+#include "node/queue/machine/partition_command.h"
+
+void command_partition_encode(struct chunk_writer *w, const struct command_partition *c)
+{
+    chunk_writer_begin_command(w, 0, COMMAND_PARTITION, 1 + 3 * sizeof(uint64_t) + c->batch.size);
+    buf_put_u8(&w->bytes, c->op);
+    buf_put_le64(&w->bytes, c->queue);
+    buf_put_le64(&w->bytes, c->acknowledged);
+    buf_put_le64(&w->bytes, c->value);
+    buf_put_slice(&w->bytes, c->batch);
+}
+
+bool command_partition_decode(struct slice payload, struct command_partition *c)
+{
+    struct reader r = reader_of(payload);
+    c->op = reader_u8(&r);
+    c->queue = reader_le64(&r);
+    c->acknowledged = reader_le64(&r);
+    c->value = reader_le64(&r);
+    c->batch = reader_bytes(&r, reader_left(&r));
+    return !r.failed && c->op == (c->batch.size ? PARTITION_APPEND : PARTITION_TRIM);
+}

@@ -1,0 +1,180 @@
+/* Kafka's idempotent producers: the epoch and the last batches of each producer in each stream (decision 0044). */
+#include "node/queue/machine/streams/private.h"
+
+enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100 };
+
+struct recent_batch {
+    uint64_t offset;
+    uint32_t sequence, records;
+};
+
+struct producer {
+    struct list link; /* in streams_state.producers */
+    struct queue *queue;
+    uint64_t id;
+    uint64_t used_ms; /* elapsed time */
+    uint16_t epoch;
+    uint8_t count;
+    struct recent_batch recent[PARTITION_RECENT_BATCHES]; /* the newest first */
+};
+
+static struct producer *find(const struct queue *q, uint64_t id)
+{
+    return map_u64_get(&stream_of(q)->producers, id + 1);
+}
+
+static struct producer *create(struct queue_machine *m, struct queue *q, uint64_t id)
+{
+    CHECK(m->streams->producer_count < PARTITION_PRODUCERS_MAX);
+    struct producer *p = mem_alloc(sizeof *p);
+    *p = (struct producer){.queue = q, .id = id};
+    map_u64_set(&stream_of(q)->producers, id + 1, p);
+    list_append(&m->streams->producers, &p->link);
+    m->streams->producer_count++;
+    return p;
+}
+
+static void destroy(struct queue_machine *m, struct producer *p)
+{
+    CHECK(m->streams->producer_count);
+    m->streams->producer_count--;
+    list_remove(&p->link);
+    mem_free(p);
+}
+
+/* Returns false if no producer has been idle for `idle_ms`. */
+static bool forget_oldest(struct queue_machine *m, uint64_t idle_ms)
+{
+    if (!m->streams->producer_count) return false;
+    struct producer *p = LIST_ITEM(m->streams->producers.next, struct producer, link);
+    if (m->now_ms < p->used_ms + idle_ms) return false;
+    map_u64_remove(&stream_of(p->queue)->producers, p->id + 1);
+    destroy(m, p);
+    return true;
+}
+
+/* A producer that may still retry is never forgotten, because its retry would be stored again. */
+static bool make_space(struct queue_machine *m)
+{
+    for (unsigned i = 0; i < EXPIRED_PER_BATCH && forget_oldest(m, PARTITION_PRODUCER_EXPIRY_MS);) i++;
+    return m->streams->producer_count < PARTITION_PRODUCERS_MAX || forget_oldest(m, PARTITION_PRODUCER_PROTECTED_MS);
+}
+
+static uint32_t sequence_after(const struct recent_batch *batch)
+{
+    return (batch->sequence + batch->records) & INT32_MAX;
+}
+
+static enum partition_outcome admit(struct producer *p, const struct batch_header *h, uint64_t *offset)
+{
+    if (h->epoch < p->epoch) return PARTITION_OLD_EPOCH;
+    uint8_t count = h->epoch == p->epoch ? p->count : 0;
+    if (h->sequence == (count ? sequence_after(&p->recent[0]) : 0)) {
+        memmove(p->recent + 1, p->recent, sizeof p->recent - sizeof p->recent[0]);
+        p->recent[0] = (struct recent_batch){*offset, h->sequence, h->records};
+        p->count = count < PARTITION_RECENT_BATCHES ? count + 1 : count;
+        p->epoch = h->epoch;
+        return PARTITION_DONE;
+    }
+    for (const struct recent_batch *batch = p->recent; batch < p->recent + count; batch++) {
+        if (batch->sequence != h->sequence || batch->records != h->records) continue;
+        CHECK(batch->offset < *offset);
+        *offset = batch->offset;
+        return PARTITION_DONE;
+    }
+    return PARTITION_OUT_OF_SEQUENCE;
+}
+
+enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
+                                         uint64_t *offset)
+{
+    *offset = stream_of(q)->segments.next;
+    if (h->producer < 0) return PARTITION_DONE;
+    if (h->epoch > INT16_MAX || h->sequence > INT32_MAX) return PARTITION_INVALID;
+    struct producer *p = find(q, (uint64_t)h->producer);
+    if (!p) {
+        if (!make_space(m)) return PARTITION_TOO_MANY_PRODUCERS;
+        /* An earlier batch may have been refused, and this one must not overtake its retry. */
+        if (h->sequence) return PARTITION_UNKNOWN_PRODUCER;
+        p = create(m, q, (uint64_t)h->producer);
+    }
+    p->used_ms = m->now_ms;
+    list_remove(&p->link);
+    list_append(&m->streams->producers, &p->link);
+    return admit(p, h, offset);
+}
+
+void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream)
+{
+    size_t at = 0;
+    uint64_t key;
+    for (struct producer *p; (p = map_u64_next(&stream->producers, &at, &key));) destroy(m, p);
+    map_u64_close(&stream->producers);
+}
+
+void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    buf_put_varint(b, m->streams->producer_count);
+    LIST_FOR(&m->streams->producers, link) {
+        const struct producer *p = LIST_ITEM(link, struct producer, link);
+        buf_put_varint(b, queue_id_of(p->queue));
+        buf_put_le64(b, p->id);
+        buf_put_varint(b, p->used_ms);
+        buf_put_le16(b, p->epoch);
+        buf_put_u8(b, p->count);
+        for (const struct recent_batch *batch = p->recent; batch < p->recent + p->count; batch++) {
+            buf_put_varint(b, batch->offset);
+            buf_put_le32(b, batch->sequence);
+            buf_put_le32(b, batch->records);
+        }
+        fiber_worked(f, COST_PRODUCER);
+    }
+}
+
+static void restore_producer(struct queue_machine *m, struct reader *r)
+{
+    uint64_t queue = reader_varint(r), id = reader_le64(r);
+    struct queue *q = queue ? queue_find(m, queue) : NULL;
+    if (!q || !stream_of(q) || id > INT64_MAX || find(q, id)) {
+        reader_fail(r);
+        return;
+    }
+    struct producer *p = create(m, q, id);
+    p->used_ms = reader_varint(r);
+    p->epoch = reader_le16(r);
+    uint8_t count = reader_u8(r);
+    if (count > PARTITION_RECENT_BATCHES) reader_fail(r);
+    for (; p->count < count && !r->failed; p->count++) {
+        p->recent[p->count].offset = reader_varint(r);
+        p->recent[p->count].sequence = reader_le32(r);
+        p->recent[p->count].records = reader_le32(r);
+    }
+}
+
+void idempotence_restore(struct queue_machine *m, struct reader *r)
+{
+    uint64_t count = reader_varint(r);
+    if (count > PARTITION_PRODUCERS_MAX) reader_fail(r);
+    for (; count && !r->failed; count--) restore_producer(m, r);
+}
+
+static bool is_valid(const struct producer *p)
+{
+    uint64_t end = stream_of(p->queue)->segments.next;
+    for (const struct recent_batch *batch = p->recent; batch < p->recent + p->count; batch++) {
+        if (batch->offset >= end || batch->records > end - batch->offset) return false;
+        if (batch > p->recent && sequence_after(batch) != batch[-1].sequence) return false;
+        end = batch->offset;
+    }
+    return p->count && find(p->queue, p->id) == p;
+}
+
+bool idempotence_is_valid(const struct queue_machine *m)
+{
+    size_t count = 0;
+    LIST_FOR(&m->streams->producers, link) {
+        if (!is_valid(LIST_ITEM(link, struct producer, link))) return false;
+        count++;
+    }
+    return count == m->streams->producer_count;
+}
