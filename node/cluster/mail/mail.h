@@ -64,6 +64,9 @@ enum mail_type {
     MAIL_RETAINED_PAGE,      /* port: the same; part: the page */
     /* from a queue browser to the leader, which replies with MAIL_RETAINED_PAGE (node/protocols/common/browse_page.h) */
     MAIL_BROWSE, /* port: the request's key; a: the queue, b: the position */
+    /* between a channel and a replica (stream_mail.h) */
+    MAIL_STREAM_QUERY,   /* port: the query's key; a: the newest term that the sender knows, b: a serial number */
+    MAIL_STREAM_RESULTS, /* port, b: the same */
 };
 #define READER_GONE UINT64_MAX /* the log is */
 

@@ -21,6 +21,7 @@
 
 /* The broker's side of a channel: holds its ports. */
 struct backend_channel;
+struct stream_query;
 struct command_partition;
 
 enum {
@@ -196,6 +197,8 @@ struct backend {
     /* One more piece: session_piece(), once there is one. The first may begin before the wanted offset. */
     void (*read_more)(void *self, struct backend_channel *c, uint32_t id);
     void (*read_end)(void *self, struct backend_channel *c, uint32_t id); /* nothing comes after it */
+    /* Replaces the channel's query for the same group with a copy of this one (stream_query.h). */
+    void (*query_streams)(void *self, struct backend_channel *c, const struct stream_query *query);
     /* Answered: a = what the log keeps under this name (enum log_memory); REPLY_EMPTY: nothing. */
     void (*recall)(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                    struct slice name);

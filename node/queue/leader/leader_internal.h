@@ -31,6 +31,8 @@ struct reads {
     struct list queued; /* of them, those that wait for their turn on the disk */
     unsigned running;
     struct list pages; /* page_reply.h */
+    struct map_u64 queries; /* query_reads.c, by their keys */
+    struct list waiting_queries, reading_queries;
 };
 
 /* Queues that the topology has and the machine may lack (births.c): a ring, by numbers that only rise. */

@@ -191,6 +191,7 @@ struct backend_channel {
     struct map_u64 consumer_events;   /* the same for its consumers, by their number */
     struct map_u64 readers;           /* of logs, by the session's number: struct log_reader */
     struct map_u64 page_fetches;      /* by the ID of a queue browser, or 0 for retained messages */
+    struct query_slot **query_slots;  /* stream_queries.c; NULL, and per group NULL, until used */
     struct list link;
 };
 
@@ -376,6 +377,7 @@ struct ports {
     bool readers_look;                  /* queues were deleted: some may be theirs */
     struct map_u64 readers_by_key;
     struct retained_requests retained;
+    struct stream_queries *stream_queries;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */
     struct list owner_waits;  /* struct question */
