@@ -18,7 +18,7 @@ SUITE = "bookworm"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 PROCESSORS = {"amd64": "x86_64", "arm64": "aarch64"}    # by Debian's name of the architecture
 PACKAGES = ("libc6-dev", "libuv1-dev", "libxxhash-dev", "libjansson-dev", "libmicrohttpd-dev", "libssl-dev", "libcurl4-openssl-dev",
-            "libzstd-dev",
+            "libzstd-dev", "liblz4-dev", "libsnappy-dev", "libisal-dev",
             "libpcre2-dev", "zlib1g-dev", "libsystemd-dev", "libwslay-dev", "libcjose-dev", "libldap-dev", "libcmocka-dev",
             f"libraft-dev/{SUITE}-backports", f"libraft0/{SUITE}-backports",
             "base-files")   # It has the licence texts that the other packages refer to.
