@@ -16,6 +16,10 @@ static int check_tls(struct config *c, struct err *err)
 {
     if (any(c->stream_ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because stream.listeners.ssl is set");
+    if (any(c->kafka.ssl) && !*c->ssl.certfile)
+        return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because kafka.listeners.ssl is set");
+    if (!strcmp(c->kafka.proxy_protocol, "auto") && !any(c->proxy_trusted))
+        return (int)err_set(err, ERR_INVALID, "kafka.proxy_protocol = auto requires proxy_protocol.trusted.1");
     if (any(c->listeners_ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because listeners.ssl is set");
     if (!strcmp(c->proxy_protocol, "auto") && !any(c->proxy_trusted))

@@ -115,6 +115,14 @@ struct config_mqtt {
     int64_t keepalive_max_s, prefetch, topic_alias_max, session_max, retained_max, retained_bytes_max;
 };
 
+struct config_kafka {
+    char tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
+    char host[CONFIG_TEXT_MAX], tls_host[CONFIG_TEXT_MAX], proxy_protocol[CONFIG_TEXT_MAX];
+    char vhost[CONFIG_TEXT_MAX], default_user[CONFIG_TEXT_MAX], default_pass[CONFIG_TEXT_MAX];
+    bool allow_anonymous, ssl_cert_login, ignores_colons, creates_topics;
+    int64_t port, tls_port, connection_max, default_partitions, request_size_max, initial_rebalance_delay_ms;
+};
+
 struct config_amqp10 {
     char anonymous_user[CONFIG_TEXT_MAX], anonymous_pass[CONFIG_TEXT_MAX];
     char text_bodies[CONFIG_TEXT_MAX];
@@ -206,6 +214,7 @@ struct config {
     struct config_listeners protocols[CONFIG_PROTOCOLS];
     struct config_stomp stomp;
     struct config_mqtt mqtt;
+    struct config_kafka kafka;
     struct config_websocket web_amqp;
     struct config_amqp10 amqp10;
     char listeners_tcp_none[CONFIG_TEXT_MAX]; /* "none": no plain port */

@@ -31,6 +31,9 @@ static const struct {
     {"default_queue_type", SETTING_COMPARED},
     {"default_vhost", SETTING_COMPARED},
     {"event_exchange.vhost", SETTING_COMPARED},
+    {"kafka.auto_create_topics", SETTING_COMPARED},
+    {"kafka.default_partitions", SETTING_COMPARED},
+    {"kafka.vhost", SETTING_COMPARED},
     {"max_message_size", SETTING_COMPARED},
     {"mqtt.escape_topics", SETTING_COMPARED},
     {"mqtt.exchange", SETTING_COMPARED},
@@ -109,6 +112,11 @@ struct slice cluster_settings_of_member(const struct topology *t, uint8_t node)
     return t->members->settings[node];
 }
 
+const char *cluster_setting_of_member(const struct topology *t, uint8_t node, const char *key)
+{
+    return find_value(cluster_settings_of_member(t, node), key);
+}
+
 const char *cluster_setting_text(const struct topology *t, const char *key, const char *fallback)
 {
     const char *value = find_value(t->members->settings[OF_CLUSTER], key);
@@ -172,6 +180,7 @@ static struct tally count_votes(const struct members *members, const char *key)
 /* Appends the key with the value that the cluster has from now on, if it has one. */
 static void put_decision(const struct topology *t, const char *key, struct buf *list)
 {
+    if (strncmp(key, SETTING_OWN_PREFIX, strlen(SETTING_OWN_PREFIX)) == 0) return;
     unsigned servers = count_servers(t->members);
     struct tally tally = count_votes(t->members, key);
     const char *value = cluster_setting_text(t, key, NULL);

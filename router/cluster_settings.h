@@ -18,6 +18,12 @@
 #define SETTING_DISCONNECTED_TIMEOUT "consumer_disconnected_timeout"
 #define SETTING_QUEUE_DEFAULTS "quorum_queue.rabbitmq_defaults"
 
+/* A key with this prefix describes one server, so the cluster has no value for it. */
+#define SETTING_OWN_PREFIX "own."
+/* "HOST:PORT" for Kafka clients. An empty host stands for that of the member's address. */
+#define SETTING_KAFKA_ADDRESS SETTING_OWN_PREFIX "kafka.tcp"
+#define SETTING_KAFKA_TLS_ADDRESS SETTING_OWN_PREFIX "kafka.ssl"
+
 enum { SETTINGS_LIST_SIZE_MAX = 16 << 10 };
 
 enum setting_scope {
@@ -37,6 +43,9 @@ struct topology_command cluster_settings_command(uint8_t node, uint32_t generati
 
 /* Returns the list that a server has recorded, which is empty if there is none. */
 struct slice cluster_settings_of_member(const struct topology *t, uint8_t node);
+
+/* Returns the value that a server has recorded for a key, or NULL. */
+const char *cluster_setting_of_member(const struct topology *t, uint8_t node, const char *key);
 
 /* Return the cluster's value of a key, or `fallback` while the cluster has none. */
 const char *cluster_setting_text(const struct topology *t, const char *key, const char *fallback);

@@ -51,7 +51,7 @@ struct slice kafka_topic_config(const struct topology *t, const struct queue_rec
 /* Returns the integer under `key` in such an object, or `otherwise`. */
 int64_t kafka_config_integer(const json_t *config, const char *key, int64_t otherwise);
 
-/* Replaces the retention from a stream's arguments if its topic configuration has been altered. */
+/* Replaces those of a stream's retention settings that its topic configuration has. */
 void kafka_topic_apply_config(const struct topology *t, const struct queue_record *stream,
                               struct queue_settings *settings);
 

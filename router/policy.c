@@ -5,6 +5,7 @@
 #include "base/field_table.h"
 #include "router/jms.h"
 #include "router/json.h"
+#include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/pattern.h"
 #include "router/queue_defaults.h"
@@ -299,15 +300,23 @@ static void merge_value(const struct setting_row *row, enum setting_merge rule, 
     if (number >= 0 && (limit < 0 || number < limit)) setting_set(row, settings, number, text);
 }
 
-/* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. */
-static void merge_into_stream(const struct policy_match *m, struct queue_settings *settings)
+static bool merges_into_streams(const struct setting_row *row)
+{
+    return (row->flags & FOR_STREAMS) && row->field && row->merge != MERGE_NONE;
+}
+
+/* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. As in
+ * Kafka, a topic's own configuration overrides the defaults, which the policy provides. */
+static void merge_into_stream(const struct topology *t, const struct policy_match *m, const struct queue_record *stream,
+                              struct queue_settings *settings)
 {
     const json_t *own = concerns_log(m->definition) ? m->definition : NULL;
-    FOR_SETTINGS(row) {
-        if (!(row->flags & FOR_STREAMS) || !row->field || row->merge == MERGE_NONE) continue;
-        merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
-        merge_value(row, row->merge, json_object_get(m->operator_definition, row->key), settings);
-    }
+    FOR_SETTINGS(row)
+        if (merges_into_streams(row)) merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+    kafka_topic_apply_config(t, stream, settings);
+    FOR_SETTINGS(row)
+        if (merges_into_streams(row))
+            merge_value(row, row->merge, json_object_get(m->operator_definition, row->key), settings);
 }
 
 static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
@@ -365,7 +374,7 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     uint16_t level = topology_level(t);
     if (!queue_arguments_decode(queue->arguments, out, NULL)) return false;
     policy_of_queue(t, queue, &m);
-    if (out->is_log) merge_into_stream(&m, out);
+    if (out->is_log) merge_into_stream(t, &m, queue, out);
     else if (m.definition || m.operator_definition) merge_into_queue(&m, queue, out);
     FOR_SETTINGS(row) /* An older node stores an argument that it does not know. */
         if (!setting_is_available(row, level)) setting_set(row, out, QUEUE_NO_LIMIT, (struct slice){0});

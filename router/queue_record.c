@@ -2,6 +2,7 @@
 #include "base/split.h"
 #include "router/creator.h"
 #include "router/legacy.h"
+#include "router/kafka_topic.h"
 #include "router/members_internal.h"
 #include "router/queue_arguments.h"
 #include "router/setting_table.h"
@@ -47,6 +48,11 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
 void queue_remove(struct topology *t, struct queue_entry *q)
 {
     while (!list_empty(&q->to)) binding_remove(t, LIST_ITEM(q->to.next, struct binding_record, destination_link));
+    struct registry_item config = {.kind = REGISTRY_PARAMETER,
+                                   .vhost = q->base.vhost,
+                                   .name = slice_str(KAFKA_CONFIG_COMPONENT),
+                                   .detail = q->base.name};
+    if (q->base.is_log) registry_remove(t, &config);
     list_remove(&q->owned_link);
     count_reply_queue(t, q, -1);
     map_str_remove(&q->vhost->queues, q->base.name);

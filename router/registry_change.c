@@ -3,6 +3,7 @@
 
 #include "router/cluster_identity.h"
 #include "router/json.h"
+#include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/members_internal.h"
 #include "router/policy.h"
@@ -50,6 +51,11 @@ static bool is_policy(enum registry_kind kind)
     return kind == REGISTRY_POLICY || kind == REGISTRY_OPERATOR_POLICY;
 }
 
+static bool is_topic_config(const struct registry_item *item)
+{
+    return item->kind == REGISTRY_PARAMETER && slice_is(item->name, KAFKA_CONFIG_COMPONENT);
+}
+
 static bool may_change(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
     if (!cluster_identity_protects(t, item)) return true;
@@ -74,12 +80,16 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
     if (!shovel_progress_may_set(t, &item, r)) return;
     if (is_policy(item.kind) && !policy_check_level(t, &item, r)) return;
     if (item.kind == REGISTRY_VHOST_LIMIT && !limit_is_available(t, &item, r)) return;
+    if (is_topic_config(&item) && c->queue_id && !topology_queue_by_id(t, c->queue_id)) {
+        refuse_not_found(r, "queue", item.detail, item.vhost); /* A later stream of this name must not inherit it. */
+        return;
+    }
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);
     bool new_words =
         !r->created && !slice_equal(registry_find(t, item.kind, item.vhost, item.name, item.detail)->value, item.value);
-    bool changes_policy = (r->created || new_words) && is_policy(item.kind);
+    bool changes_policy = (r->created || new_words) && (is_policy(item.kind) || is_topic_config(&item));
     if (changes_policy) custody_note_policy_change(t, item.vhost);
     registry_put(t, &item);
     if (changes_policy) policy_changed(t);
@@ -137,9 +147,9 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     shovel_progress_forget(t, &key);
     if (key.kind == REGISTRY_VHOST) clear_vhost(t, key.name);
     if (key.kind == REGISTRY_USER) clear_user(t, key.name);
-    if (is_policy(key.kind)) custody_note_policy_change(t, key.vhost);
+    if (is_policy(key.kind) || is_topic_config(&key)) custody_note_policy_change(t, key.vhost);
     registry_remove(t, &key);
-    if (is_policy(key.kind) || key.kind == REGISTRY_VHOST) policy_changed(t);
+    if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed(t);
 }
 
 void registry_seed(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)

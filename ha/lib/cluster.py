@@ -56,6 +56,7 @@ class Cluster:
         self.web_amqp_port = state.get("web_amqp_port")         # the same for AMQP 1.0 over WebSocket
         self.mqtt_port = state.get("mqtt_port")                 # the same for MQTT
         self.web_mqtt_port = state.get("web_mqtt_port")         # the same for MQTT over WebSocket
+        self.kafka_port = state.get("kafka_port")               # the same for Kafka
         self.founders = state.get("founders", len(self.hosts))  # the others joined later
         self.gone = state.get("gone", [])                       # numbers that left; they are not used again
         self.witness = state.get("witness")                     # the number of the witness, or None
@@ -151,6 +152,20 @@ class Cluster:
         if self.with_haproxy:
             return [f"ws://127.0.0.1:{self.web_amqp_port}/ws"]
         return [f"ws://{node.host}:{node.web_amqp_port}/ws" for node in self.servers]
+
+    # --- Kafka ---
+
+    def serve_kafka(self, port: int) -> None:
+        """Makes HAProxy serve Kafka clients on `port`, and each node on `port` plus its number, from their next start."""
+        self._remember(kafka_port=port)
+
+    def kafka_addresses(self, direct: bool = False) -> list[tuple[str, int]]:
+        """Where Kafka clients connect first."""
+        if not self.kafka_port:
+            raise Problem("this cluster does not serve Kafka clients; stop it, and start it with ha/cluster up --kafka")
+        if self.with_haproxy and not direct:
+            return [("127.0.0.1", self.kafka_port)]
+        return [(node.host, node.kafka_port) for node in self.servers]
 
     # --- MQTT ---
 
@@ -281,12 +296,12 @@ class Cluster:
         wanted = [(node.host, port, node.name) for node in self.nodes
                   if node.process.pid() is None and not node.netns
                   for port in (node.amqp_port, node.http_port, node.link_port, node.stream_port, node.stomp_port, node.web_amqp_port,
-                               node.mqtt_port, node.web_mqtt_port)
+                               node.mqtt_port, node.web_mqtt_port, node.kafka_port)
                   if port]
         if self.with_haproxy and self.haproxy.pid() is None:
             wanted += [("127.0.0.1", port, "HAProxy")
                        for port in (self.base_port, self.base_port + HTTP_OFFSET, self.haproxy_stream_port(), self.stomp_port,
-                                    self.web_amqp_port, self.mqtt_port, self.web_mqtt_port) if port]
+                                    self.web_amqp_port, self.mqtt_port, self.web_mqtt_port, self.kafka_port) if port]
         for host, port, who in wanted:
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -328,9 +343,11 @@ class Cluster:
             argv += ["--listen-stream", f"127.0.0.1:{self.haproxy_stream_port()}"]
             argv += [word for node in self.servers for word in ("--stream-port", str(node.stream_port))]
         for name, port in (("stomp", self.stomp_port), ("web-amqp", self.web_amqp_port), ("mqtt", self.mqtt_port),
-                           ("web-mqtt", self.web_mqtt_port)):
+                           ("web-mqtt", self.web_mqtt_port), ("kafka", self.kafka_port)):
             if port:
                 argv += [f"--listen-{name}=127.0.0.1:{port}", *(f"--{name}-port={port + node.number}" for node in self.servers)]
+        if self.kafka_port:
+            argv.append("--kafka-proxy")
         return run_haproxy(self.haproxy, self.dir / "haproxy.cfg", argv)
 
     def wait_haproxy(self, timeout):

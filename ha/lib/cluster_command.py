@@ -51,6 +51,7 @@ The user and the password are both guest. With base port P (default 5672), the p
   --web-amqp [W]           W (15678)  W+I
   MQTT, with --mqtt [M]    M (1883)   M+I
   --web-mqtt [V]           V (8083)   V+I
+  Kafka, with --kafka [K]  K (9092)   K+I
   peer connections (link)  none       P+20000+I
 
 For a master and a backup, add a witness. It is the last node, and votes but stores no messages and serves no clients.
@@ -112,6 +113,7 @@ def parse_arguments():
     up.add_argument("--stomp", type=int, nargs="?", const=61613, metavar="PORT", help="also serve STOMP (default port %(const)s)")
     up.add_argument("--web-amqp", type=int, nargs="?", const=15678, metavar="PORT",
                     help="also serve AMQP 1.0 over WebSocket (default port %(const)s)")
+    up.add_argument("--kafka", type=int, nargs="?", const=9092, metavar="PORT", help="also serve Kafka clients (default port %(const)s)")
     up.add_argument("--mqtt", type=int, nargs="?", const=1883, metavar="PORT", help="also serve MQTT (default port %(const)s)")
     # The usual port, 15675, is the HTTP port of node 3.
     up.add_argument("--web-mqtt", type=int, nargs="?", const=8083, metavar="PORT",
@@ -150,7 +152,7 @@ def parse_arguments():
     logs.add_argument("node", type=int, metavar="I")
     logs.add_argument("-f", "--follow", action="store_true", help="keep printing new lines until interrupted")
     options = parser.parse_args()
-    for name in "stomp", "web-amqp", "mqtt", "web-mqtt":
+    for name in "stomp", "web-amqp", "mqtt", "web-mqtt", "kafka":
         port = getattr(options, name.replace("-", "_"), None)
         if port is not None and (options.standby or options.sites == 2):
             parser.error(f"--{name} cannot be combined with --standby or --sites 2")
@@ -182,6 +184,7 @@ def start_up(options, settings):
         say("the stream protocol is disabled because its ports were in use when the cluster was created")
     for name, port, served, serve in (("--stomp", options.stomp, cluster.stomp_port, cluster.serve_stomp),
                                       ("--web-amqp", options.web_amqp, cluster.web_amqp_port, cluster.serve_web_amqp),
+                                      ("--kafka", options.kafka, cluster.kafka_port, cluster.serve_kafka),
                                       ("--mqtt", options.mqtt, cluster.mqtt_port, cluster.serve_mqtt),
                                       ("--web-mqtt", options.web_mqtt, cluster.web_mqtt_port, cluster.serve_web_mqtt)):
         if port and port != served:
@@ -266,6 +269,8 @@ def print_status(cluster):
         print(f"STOMP on port {', '.join(str(port) for _, port in cluster.stomp_addresses())}")
     if cluster.web_amqp_port:
         print(f"AMQP 1.0 over WebSocket at {', '.join(cluster.web_amqp_urls())}")
+    if cluster.kafka_port:
+        print(f"Kafka with bootstrap.servers={','.join(f'{host}:{port}' for host, port in cluster.kafka_addresses())}")
     if cluster.mqtt_port:
         print(f"MQTT on port {', '.join(str(port) for _, port in cluster.mqtt_addresses())}")
     if cluster.web_mqtt_port:

@@ -61,6 +61,11 @@ class Node:
         """The WebSocket port for MQTT, or None if the cluster does not serve it."""
         return self.cluster.web_mqtt_port and self.cluster.web_mqtt_port + self.number
 
+    @property
+    def kafka_port(self) -> int | None:
+        """The Kafka port, or None if the cluster does not serve Kafka clients."""
+        return self.cluster.kafka_port and self.cluster.kafka_port + self.number
+
     def expand(self, value):
         """{node} in a setting is the node's number, and {host} and {stream_port} are its default stream address.
         {standby_port} is its port for the other site of a pair."""
@@ -104,6 +109,11 @@ class Node:
             lines.append(f"mqtt.listeners.tcp.default = {self.host}:{self.mqtt_port}")
         if self.web_mqtt_port:
             lines += [f"web_mqtt.tcp.ip = {self.host}", f"web_mqtt.tcp.port = {self.web_mqtt_port}"]
+        if self.kafka_port:
+            lines.append(f"kafka.listeners.tcp.default = {self.host}:{self.kafka_port}")
+        if self.kafka_port and self.cluster.with_haproxy:   # HAProxy's clients are told its address, and the others the nodes'.
+            proxies = f"{self.host}/16" if self.netns else "127.0.0.0/8"
+            lines += ["kafka.proxy_protocol = auto", f"proxy_protocol.trusted.9 = {proxies}"]
         derived = {"node.zone": self.zone, "cluster.preferred_leaders": self.cluster.preferred_leaders()}
         lines += [f"{key} = {value}" for key, value in derived.items() if value and key not in self.cluster.settings]
         founders = self.cluster.all_nodes[:self.cluster.founders]

@@ -62,6 +62,7 @@ const char *listener_protocol(const struct net_entrance *listener)
         [SHARD_SPEAKS_STOMP] = {"stomp", "stomp/ssl"},
         [SHARD_SPEAKS_WEB_STOMP] = {"http/web-stomp", "https/web-stomp"},
         [SHARD_SPEAKS_WEB_AMQP] = {"http/web-amqp", "https/web-amqp"},
+        [SHARD_SPEAKS_KAFKA] = {"kafka", "kafka/ssl"},
         [SHARD_SPEAKS_MQTT] = {"mqtt", "mqtt/ssl"},
         [SHARD_SPEAKS_WEB_MQTT] = {"http/web-mqtt", "https/web-mqtt"}};
     return protocols[listener->speaks][listener->tls != NULL];

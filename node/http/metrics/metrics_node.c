@@ -73,7 +73,8 @@ bool scrape_totals(struct scrape *s, struct exposition *e)
 
 static const char *const protocol_labels[SHARD_COUNTED_PROTOCOLS] = {
     [SHARD_COUNTED_AMQP091] = "amqp091", [SHARD_COUNTED_STOMP] = "stomp",     [SHARD_COUNTED_AMQP10] = "amqp10",
-    [SHARD_COUNTED_MQTT310] = "mqtt310", [SHARD_COUNTED_MQTT311] = "mqtt311", [SHARD_COUNTED_MQTT50] = "mqtt50"};
+    [SHARD_COUNTED_MQTT310] = "mqtt310", [SHARD_COUNTED_MQTT311] = "mqtt311", [SHARD_COUNTED_MQTT50] = "mqtt50",
+    [SHARD_COUNTED_KAFKA] = "kafka"};
 
 static void expose_by_protocol(struct exposition *e, const char *name, bool of_queues,
                                const uint64_t values[SHARD_COUNTED_PROTOCOLS])

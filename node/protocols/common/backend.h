@@ -183,6 +183,10 @@ struct backend {
     bool (*leads)(void *self, uint32_t group);
     /* The same of any node. NULL: all groups are led. */
     bool (*led)(void *self, uint32_t group);
+    /* Returns the node that leads the group as far as this shard knows, or 0. May be NULL, together with the next. */
+    uint8_t (*leader)(void *self, uint32_t group);
+    /* Returns true if that node is this one, or is connected to it. */
+    bool (*reaches)(void *self, uint8_t node);
 
     /* --- logs --- */
     /* A batch of entries; its slices are copied. One session_confirm() comes for `tag`; 0: none. */

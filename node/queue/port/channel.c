@@ -552,6 +552,17 @@ static bool backend_leads(void *self, uint32_t group)
     return broker_leader(b, group) == b->params.node;
 }
 
+static uint8_t backend_leader(void *self, uint32_t group)
+{
+    return broker_leader(broker_of(self), group);
+}
+
+static bool backend_reaches(void *self, uint8_t node)
+{
+    const struct broker *b = broker_of(self);
+    return node == b->params.node || b->io->connected(b->io->self, node);
+}
+
 static bool has_removed_member(const struct topology *t)
 {
     for (int node = 1; node < MEMBERS_MAX; node++)
@@ -638,6 +649,8 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .topology_predates_start = backend_topology_predates_start,
         .refuses_clients = backend_refuses_clients,
         .leads = backend_leads,
+        .leader = backend_leader,
+        .reaches = backend_reaches,
         .led = backend_led,
         .append = backend_append,
         .partition = backend_partition,

@@ -92,6 +92,7 @@ void net_socket_read(struct net_socket *s, bool enabled);
  * may be long: else a peer that left is noticed when it is read again. */
 void net_socket_mind_hangup(struct net_socket *s, bool enabled);
 void net_socket_poke(struct net_socket *s);              /* offers kept bytes again */
+bool net_socket_is_proxied(const struct net_socket *s);  /* a proxy's header has named both ends */
 const char *net_socket_peer(const struct net_socket *s); /* host:port; the client's, as a proxy tells it */
 const char *net_socket_local(const struct net_socket *s);
 bool net_socket_is_secure(const struct net_socket *s);        /* TLS: agreed on */

@@ -156,6 +156,11 @@ const char *net_socket_peer(const struct net_socket *s)
     return s->peer;
 }
 
+bool net_socket_is_proxied(const struct net_socket *s)
+{
+    return s->is_proxied;
+}
+
 const char *net_socket_local(const struct net_socket *s)
 {
     return s->local;

@@ -36,6 +36,7 @@ struct net_socket {
     bool closing;
     bool loopback;
     char peer[NET_ADDRESS_MAX], local[NET_ADDRESS_MAX];
+    bool is_proxied;
 };
 
 /* socket.c */

@@ -30,6 +30,7 @@ static void take(struct net_socket *s, const struct proxy_header *h)
     s->loopback = socket_end_is_loopback(&h->source) && (s->entrance->trusted_count || s->loopback);
     socket_end_text(&h->source, s->peer);
     socket_end_text(&h->destination, s->local);
+    s->is_proxied = true;
 }
 
 size_t net_socket_proxy_input(struct net_socket *s, const uint8_t *data, size_t size)

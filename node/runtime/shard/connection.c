@@ -24,6 +24,7 @@ struct connection {
     struct list dirty_link;     /* shard.dirty */
     struct list congested_link; /* shard.congested */
     struct list paused_link;    /* shard.paused */
+    struct list timed_link;     /* shard.timed */
     uint64_t connected_at_ms;   /* wall clock */
     uint64_t serial;            /* rising along shard.connections */
     uint64_t accepted_ms;
@@ -43,6 +44,7 @@ enum {
     CONNECTION_DISCONNECT_MS = 60000, /* instead of that, after a STOMP client's DISCONNECT */
     CONNECTION_BACKLOG_MS = 10000,    /* for the waiting frames of a client that is gone */
     CONNECTIONS_LOOK_MS = 300,        /* how late a deadline of a session may be noticed; with the broker's tick */
+    CONNECTIONS_TICK_MS = 5,          /* the same for a Kafka session */
     CONNECTIONS_IDLE_LOOK_MS = 3000,  /* between two looks while none is due and nothing happens */
     REASON_MAX = 1024                 /* bytes of a log line's */
 };
@@ -61,6 +63,21 @@ static void touch(void *arg)
     list_remove(&c->dirty_link);
     list_append(&c->shard->dirty, &c->dirty_link);
     if (!c->shard->in_turn) turn_soon(c->shard);
+}
+
+/* A Kafka client chooses how long its Fetch waits, and its later requests wait behind that. */
+static void watch_deadline(struct connection *c)
+{
+    struct shard *s = c->shard;
+    if (c->speaks != SHARD_SPEAKS_KAFKA) return;
+    uint64_t due_ms = session_deadline_ms(c->session);
+    if (due_ms > shard_now_ms(s) + (uint64_t)2 * CONNECTIONS_LOOK_MS) {
+        list_remove(&c->timed_link);
+        return;
+    }
+    due_ms += CONNECTIONS_TICK_MS - due_ms % CONNECTIONS_TICK_MS;
+    if (due_ms < s->timed_at_ms) s->timed_at_ms = due_ms;
+    if (list_empty(&c->timed_link)) list_append(&s->timed, &c->timed_link);
 }
 
 static void stop_reading(struct connection *c, enum shard_wait why)
@@ -195,6 +212,7 @@ static void note_end(const struct connection *c)
 
 static enum shard_counted_as counted_as(const struct connection *c, const struct session_info *info)
 {
+    if (c->speaks == SHARD_SPEAKS_KAFKA) return SHARD_COUNTED_KAFKA;
     if (shard_speaks_stomp(c->speaks)) return SHARD_COUNTED_STOMP;
     if (shard_speaks_amqp10(c->speaks)) return SHARD_COUNTED_AMQP10;
     if (!shard_speaks_mqtt(c->speaks)) return SHARD_COUNTED_AMQP091;
@@ -247,6 +265,7 @@ static void on_closed(void *self)
     list_remove(&c->dirty_link);
     list_remove(&c->congested_link);
     list_remove(&c->paused_link);
+    list_remove(&c->timed_link);
     turn_soon(c->shard);
     audit_event_destroy(c->actor);
     buf_close(&c->owner);
@@ -336,6 +355,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     list_init(&c->dirty_link);
     list_init(&c->congested_link);
     list_init(&c->paused_link);
+    list_init(&c->timed_link);
     c->serial = ++s->connection_serial;
     list_append(&s->connections, &c->link);
     s->sockets_open++;
@@ -450,6 +470,7 @@ void connections_write(struct shard *s)
         write_one(c);
         if (!c->closing) resume_backlog(c);
         if (!c->closing) net_socket_poke(c->socket); /* a stalled session may take more now */
+        watch_deadline(c);
     }
     read_again(s);
 }
@@ -484,12 +505,26 @@ void connections_look(struct shard *s)
             look_at_stranger(c);
             continue;
         }
+        watch_deadline(c);
         uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
         if (due_ms < s->connections_at_ms) look_soon(s);
         if (due_ms > shard_now_ms(s)) continue;
         if (!list_empty(&c->congested_link)) session_resume(c->session, shard_now_ms(s));
         session_tick(c->session, shard_now_ms(s));
         touch(c);
+    }
+}
+
+void connections_tick(struct shard *s)
+{
+    s->timed_at_ms = UINT64_MAX;
+    LIST_FOR_SAFE(&s->timed, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, timed_link);
+        if (session_deadline_ms(c->session) <= shard_now_ms(s)) {
+            session_tick(c->session, shard_now_ms(s));
+            touch(c);
+        }
+        watch_deadline(c);
     }
 }
 

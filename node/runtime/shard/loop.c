@@ -9,6 +9,7 @@ static uint64_t next_deadline(struct shard *s)
     uint64_t at = engine_deadline_ms(s->engine), now = shard_now_ms(s);
     if (s->connections_at_ms < at) at = s->connections_at_ms;
     if (!list_empty(&s->paused) && s->resume_at_ms < at) at = s->resume_at_ms;
+    if (!list_empty(&s->timed) && s->timed_at_ms < at) at = s->timed_at_ms;
     if (s->id == 0 && s->alarm_at_ms < at) at = s->alarm_at_ms;
     if (s->phase != SHARD_RUNNING && now + PHASE_LOOK_MS < at) at = now + PHASE_LOOK_MS;
     return at;

@@ -189,6 +189,7 @@ static int open_listener(struct node *n, size_t i, struct err *err)
                                                       [SHARD_SPEAKS_STOMP] = "stomp.listeners",
                                                       [SHARD_SPEAKS_WEB_STOMP] = "web_stomp",
                                                       [SHARD_SPEAKS_WEB_AMQP] = "web_amqp",
+                                                      [SHARD_SPEAKS_KAFKA] = "kafka.listeners",
                                                       [SHARD_SPEAKS_MQTT] = "mqtt.listeners",
                                                       [SHARD_SPEAKS_WEB_MQTT] = "web_mqtt"};
     const struct net_entrance *e = &n->settings.entrances[i];

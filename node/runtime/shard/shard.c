@@ -107,6 +107,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     list_init(&s->dirty);
     list_init(&s->congested);
     list_init(&s->paused);
+    list_init(&s->timed);
     s->outside_answers = outside_answers_create();
     pthread_mutex_init(&s->calls_lock, NULL);
     pthread_cond_init(&s->calls_done, NULL);

@@ -12,6 +12,7 @@
 #include "node/cluster/broker/broker.h"
 #include "node/protocols/amqp10/session/connection.h"
 #include "node/protocols/common/session.h"
+#include "node/protocols/kafka/session/session.h"
 #include "node/protocols/mqtt/session/session.h"
 #include "node/protocols/stomp/session.h"
 #include "node/protocols/stream/session.h"
@@ -40,6 +41,7 @@ enum shard_speaks {
     SHARD_SPEAKS_WEB_AMQP,
     SHARD_SPEAKS_MQTT,
     SHARD_SPEAKS_WEB_MQTT,
+    SHARD_SPEAKS_KAFKA,
     SHARD_SPEAKS_AMQP10, /* No entrance has it. It is that of a client on an AMQP port, once its first bytes show it. */
     SHARD_PROTOCOLS
 };
@@ -67,6 +69,7 @@ enum shard_counted_as {
     SHARD_COUNTED_MQTT310,
     SHARD_COUNTED_MQTT311,
     SHARD_COUNTED_MQTT50,
+    SHARD_COUNTED_KAFKA,
     SHARD_COUNTED_PROTOCOLS
 };
 
@@ -109,6 +112,7 @@ struct node_settings {
     struct stomp_settings stomp, web_stomp;
     struct amqp10_settings amqp10, web_amqp;
     struct mqtt_settings mqtt, web_mqtt;
+    struct kafka_settings kafka;
     const struct certificate_login *mqtt_client_id; /* The name that a client ID has to equal; NULL: none. */
     bool stomp_awaits_consent, mqtt_awaits_consent; /* See config/protocols.c. */
     bool ldap_awaits_consent;                       /* See config/ldap.c. */

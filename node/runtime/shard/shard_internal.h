@@ -103,6 +103,8 @@ struct shard {
     struct list congested;                 /* connections that are not read at present */
     struct list paused;                    /* connections in the middle of a large body, beside small messages ... */
     uint64_t resume_at_ms;                 /* ... which go on then */
+    struct list timed;                     /* connections with a near deadline that must be kept closely ... */
+    uint64_t timed_at_ms;                  /* ... none of which is before this */
     struct net_linger linger;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
@@ -197,6 +199,8 @@ void connection_open(struct shard *s, int fd, unsigned listener);
 void connections_turn(struct shard *s); /* sessions' turn end */
 void connections_write(struct shard *s);
 void connections_look(struct shard *s); /* heartbeats and deadlines */
+/* Runs the timers of the `timed` connections. */
+void connections_tick(struct shard *s);
 void connections_close_all(struct shard *s, const char *why);
 /* What all have done since the start, those that are gone, too. */
 void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic);

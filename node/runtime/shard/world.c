@@ -181,6 +181,7 @@ static void io_begin(void *self)
     alarm_look(s);
     if (s->id == 0) copied_data_turn(s);
     if (shard_now_ms(s) >= s->connections_at_ms) connections_look(s);
+    if (shard_now_ms(s) >= s->timed_at_ms) connections_tick(s);
 }
 
 static void io_second(void *self)

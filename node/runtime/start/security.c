@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "node/runtime/start/kafka.h"
 #include "replication/sys/tls_config.h"
 
 static const char *const link_key = "cluster.ssl";
@@ -151,6 +152,17 @@ static int add_protocol(struct security *s, const struct config *c, enum config_
     return add_websocket(s, &l->web, is_mqtt ? SHARD_SPEAKS_WEB_MQTT : SHARD_SPEAKS_WEB_STOMP, listeners, err);
 }
 
+static int add_kafka(struct security *s, const struct config *c, struct node_listeners *listeners, struct err *err)
+{
+    struct net_entrance entrance = s->plain_entrances[SHARD_SPEAKS_AMQP];
+    entrance.speaks = SHARD_SPEAKS_KAFKA;
+    entrance.proxy = proxy_mode(c->kafka.proxy_protocol);
+    int code = add_listeners(s, c->kafka.tcp, entrance, listeners, err);
+    if (!code && !s->clients && any(c->kafka.ssl)) code = open_clients(s, c, err);
+    entrance.tls = s->clients;
+    return code ? code : add_listeners(s, c->kafka.ssl, entrance, listeners, err);
+}
+
 int security_open(struct security *s, const struct config *c, struct node_listeners *listeners,
                   struct node_settings *settings, struct err *err)
 {
@@ -173,6 +185,8 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     stomp_setup_init(&s->stomp, c, settings);
     if (!code) code = mqtt_setup_init(&s->mqtt, c, settings, err);
     for (enum config_protocol p = 0; p < CONFIG_PROTOCOLS && !code; p++) code = add_protocol(s, c, p, listeners, err);
+    settings->kafka = kafka_settings_of(c, &s->kafka_connections);
+    if (!code) code = add_kafka(s, c, listeners, err);
     amqp10_setup_init(&s->amqp10, c, settings);
     if (!code) code = add_websocket(s, &c->web_amqp, SHARD_SPEAKS_WEB_AMQP, listeners, err);
     if (!code && *c->cluster_ssl.certfile) code = open_links(s, c, err);

@@ -23,6 +23,7 @@ struct security {
     struct stomp_setup stomp;
     struct mqtt_setup mqtt;
     struct amqp10_setup amqp10;
+    atomic_uint kafka_connections;
     char mechanisms[128];
 };
 

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "node/access/auth/defaults.h"
+#include "node/runtime/start/kafka.h"
 #include "node/runtime/start/resources.h"
 #include "replication/group/group.h"
 #include "router/cluster_settings.h"
@@ -97,6 +98,7 @@ static struct slice cluster_wide_settings(const struct config *c)
 {
     struct buf list = {0};
     config_show(c, put_if_cluster_wide, &list);
+    kafka_put_addresses(c, &list);
     return buf_slice(&list);
 }
 

@@ -29,4 +29,7 @@ struct session *kafka_session_create(const struct session_settings *settings, co
                                      const struct backend *backend, const char *peer, bool peer_is_loopback,
                                      uint64_t now_ms);
 
+/* Before the first input: the client came through a proxy, whose address is the second one in `peer`. */
+void kafka_session_set_proxied(struct session *session);
+
 #endif
