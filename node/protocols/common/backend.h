@@ -21,6 +21,7 @@
 
 /* The broker's side of a channel: holds its ports. */
 struct backend_channel;
+struct command_kafka_group;
 struct stream_query;
 struct command_partition;
 
@@ -152,6 +153,9 @@ struct backend {
     void (*browse)(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from);
 
     /* --- answered --- */
+    /* See node/queue/machine/kafka_group_command.h. With a reply code, the outcome is unknown. */
+    void (*kafka_group)(void *self, struct backend_channel *c, uint32_t group,
+                        const struct command_kafka_group *command);
     void (*attach)(void *self, struct backend_channel *c, uint32_t group, const struct command_attach *attach);
     void (*detach)(void *self, struct backend_channel *c, uint32_t group, uint32_t consumer);
     void (*get)(void *self, struct backend_channel *c, uint32_t group, uint64_t queue,

@@ -103,7 +103,7 @@ void carry_effect(struct host *h, const struct effect *e)
     if (!*box) *box = effects_mail(h, MAIL_EFFECTS);
     if (!own) h->addressed |= UINT64_C(1) << node;
     mail_add_effect(*box, e);
-    (*box)->a += e->content.size;
+    (*box)->a += e->content.size + e->text.size;
     (*box)->b = bulk;
     if (bulk && e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE) bulk_forget_port(h, node, e->port);
     if ((*box)->a >= CARRY_BYTES_MAX) send_outbox(h, box, node, shard);

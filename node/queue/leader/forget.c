@@ -1,8 +1,10 @@
-/* Finds delayed messages, half messages and histories whose exchange or vhost has been deleted.
+/* Finds delayed messages, half messages and histories whose exchange or vhost has been deleted, and the offsets of
+ * Kafka's consumer groups whose stream has been deleted.
  *
  * IDs only rise, so every exchange with a lower ID than the one that has the name now is deleted. That holds in any copy
  * of the topology, however far behind it is. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/topology_sync.h"
 #include "router/registry.h"
 
@@ -34,10 +36,23 @@ static void look_at_half_messages(struct host *h)
     map_str_close(&forgotten);
 }
 
+static void look_at_kafka_offsets(struct host *h)
+{
+    const struct topology *t = h->broker->params.topology;
+    struct buf deleted = {0};
+    uint64_t stream;
+    for (size_t cursor = 0; (stream = queue_machine_next_kafka_stream(h->queues, &cursor));)
+        if (stream <= topology_last_queue_id(t) && !topology_queue_by_id(t, stream)) buf_put_le64(&deleted, stream);
+    struct command_kafka_group c = {.op = KAFKA_GROUP_OP_FORGET_STREAMS, .data = buf_slice(&deleted)};
+    if (deleted.size) command_kafka_group_encode(host_system_writer(h), &c);
+    buf_close(&deleted);
+}
+
 void forget_deleted_owners(struct host *h)
 {
     uint64_t registry = registry_version(h->broker->params.topology);
     queue_machine_owners(h->queues, look_at_exchange, h);
+    look_at_kafka_offsets(h);
     if (registry != h->registry_seen) look_at_half_messages(h); /* Vhosts are part of the registry. */
     h->registry_seen = registry;
 }

@@ -79,7 +79,7 @@ bool chunk_known(struct slice bytes)
 
 bool command_known(uint8_t type)
 {
-    return (type >= COMMAND_ENQUEUE && type <= COMMAND_PARTITION) || type == COMMAND_TOPOLOGY ||
+    return (type >= COMMAND_ENQUEUE && type <= COMMAND_KAFKA_GROUP) || type == COMMAND_TOPOLOGY ||
            type == COMMAND_NOTHING;
 }
 

@@ -76,6 +76,7 @@ enum command_type {
     COMMAND_SELECT = 41,    /* selector_scan.h */
     /* from ports, from level 13 on */
     COMMAND_PARTITION = 42, /* partition_command.h */
+    COMMAND_KAFKA_GROUP = 43, /* kafka_group_command.h */
     /* meta group (node/cluster/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */

@@ -632,6 +632,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .confirm_settlements = backend_confirm_settlements,
         .credit = backend_credit,
         .mqtt = backend_mqtt,
+        .kafka_group = backend_kafka_group,
         .read_retained = backend_read_retained,
         .browse = backend_browse,
         .limit = backend_limit,

@@ -222,6 +222,7 @@ enum question_kind {
     QUESTION_RECALL,       /* what a log keeps under a name */
     QUESTION_JOIN,         /* a reader comes to its team */
     QUESTION_MQTT,         /* node/queue/machine/mqtt_command.h */
+    QUESTION_KAFKA_GROUP,  /* node/queue/machine/kafka_group_command.h */
     QUESTION_OWNER,        /* a queue declare, while it waits for another connection's queue to go (owners.c) */
 };
 
@@ -295,6 +296,13 @@ void owners_close(struct broker *b);
 void backend_read(void *self, struct backend_channel *c, const struct backend_reader *what);
 void backend_read_more(void *self, struct backend_channel *c, uint32_t id);
 void backend_read_end(void *self, struct backend_channel *c, uint32_t id);
+
+/* --- kafka_group_requests.c --- */
+void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
+                         const struct command_kafka_group *command);
+void kafka_group_request_send(struct question *q, struct port *p);
+/* Returns true if the Raft group has applied the request, and replies when a rebalance has got far enough. */
+bool kafka_group_request_awaits_members(const struct question *q);
 
 /* --- log_requests.c --- */
 void backend_partition(void *self, struct backend_channel *c, uint32_t group, const struct command_partition *command,

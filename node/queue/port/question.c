@@ -473,6 +473,10 @@ void question_replied(struct question *q, const struct effect *e)
     case QUESTION_SEEK:
         if (q->channel) reader_found(q->channel, q->reader, e->code == REPLY_OK, e->a, e->b);
         break;
+    case QUESTION_KAFKA_GROUP:
+        if (e->code != REPLY_EMPTY) break;
+        kafka_group_request_send(q, q->port); /* The result of a read was lost. */
+        return;
     case QUESTION_MQTT:
         if (q->opened_port) close_opened_port(q);
         break;
@@ -527,6 +531,7 @@ static void delete_without_its_group(struct question *q)
 /* Its group has much to do, and does it. */
 static bool is_on_its_way(const struct question *q)
 {
+    if (kafka_group_request_awaits_members(q)) return true;
     return q->port && q->port->applied < q->number &&
            reach_moves(q->broker, q->port->group, q->broker->params.question_timeout_ms);
 }

@@ -50,6 +50,7 @@ struct queue_machine {
     struct forwarding_state *forwarding;
     struct held_state *held;
     struct mqtt_state *mqtt;
+    struct kafka_state *kafka;
     struct traces *traces;
 
     /* The rest is local to this replica, and never influences the result of a later entry. */

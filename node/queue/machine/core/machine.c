@@ -1,5 +1,6 @@
 /* Creates the machine, and hands entries and commands to its parts. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -45,6 +46,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (wall.after_freeze) sync_suspend(m);
     if (downtime_ms) leases_restart(m);
     if (downtime_ms) queues_skip_downtime(m, downtime_ms);
+    if (downtime_ms) kafka_groups_skip_downtime(m, downtime_ms);
     if (was_after_outage && !m->clock.after_outage) streams_correct_ages(m);
 }
 

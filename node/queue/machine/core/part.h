@@ -42,6 +42,7 @@ enum block_id {
     BLOCK_MQTT_FENCES,
     BLOCK_SELECTORS,
     BLOCK_PARTITIONS,
+    BLOCK_KAFKA_GROUPS,
     BLOCK_COUNT
 };
 
@@ -63,6 +64,7 @@ enum section {
     SECTION_MQTT_FENCES = 30,
     SECTION_SELECTORS = 31,
     SECTION_PARTITIONS = 45,
+    SECTION_KAFKA_GROUPS = 46,
 };
 
 struct state_block {
@@ -135,11 +137,11 @@ struct machine_part {
 };
 
 extern const struct machine_part core_part, traces_part, forwarding_part, held_part, mqtt_part, queues_part,
-    streams_part;
+    streams_part, kafka_part;
 
 /* Timers run in this order, so it is replicated behaviour. */
 static const struct machine_part *const machine_parts[] = {&core_part, &traces_part, &forwarding_part, &held_part,
-                                                           &mqtt_part, &queues_part, &streams_part};
+                                                           &mqtt_part, &queues_part, &streams_part,    &kafka_part};
 
 /* The loop is unrolled, so that link-time optimisation turns the calls into direct ones. Do not `break` out of it. */
 // clang-format off

@@ -1,0 +1,173 @@
+/* A group's committed offsets. */
+#include "node/queue/machine/kafka/private.h"
+
+enum { KEY_MAX = 1 + KAFKA_GROUP_NAME_MAX + sizeof(uint32_t) };
+
+static struct slice key_of(uint8_t *space, const struct kafka_group_offset *value)
+{
+    uint32_t partition = __builtin_bswap32(value->partition);
+    CHECK(value->topic.size <= KAFKA_GROUP_NAME_MAX);
+    space[0] = (uint8_t)value->topic.size;
+    if (value->topic.size) memcpy(space + 1, value->topic.data, value->topic.size);
+    memcpy(space + 1 + value->topic.size, &partition, sizeof partition);
+    return slice_of(space, 1 + value->topic.size + sizeof partition);
+}
+
+static struct kafka_offset *find(const struct kafka_group *g, const struct kafka_group_offset *value)
+{
+    uint8_t space[KEY_MAX];
+    return (struct kafka_offset *)sorted_set_find(&g->offsets, key_of(space, value));
+}
+
+int64_t kafka_offset_bytes(const struct kafka_group_offset *value)
+{
+    return (int64_t)(KAFKA_OFFSET_OVERHEAD + value->topic.size + value->metadata.size);
+}
+
+void kafka_offset_store(struct queue_machine *m, struct kafka_group *g, const struct kafka_group_offset *value)
+{
+    struct kafka_offset *offset = find(g, value);
+    CHECK(value->stream);
+    if (offset && offset->value.stream == value->stream && slice_equal(offset->value.metadata, value->metadata)) {
+        offset->value.offset = value->offset;
+        return;
+    }
+    if (offset) kafka_offset_destroy(m, g, offset);
+    offset = mem_alloc(sizeof *offset + 1 + value->topic.size + sizeof(uint32_t) + value->metadata.size);
+    uint8_t *space = (uint8_t *)(offset + 1);
+    *offset = (struct kafka_offset){key_of(space, value), *value};
+    offset->value.topic.data = space + 1;
+    offset->value.metadata.data = space + offset->key.size;
+    if (value->metadata.size) memcpy(space + offset->key.size, value->metadata.data, value->metadata.size);
+    sorted_set_add(&g->offsets, &offset->key);
+    kafka_group_account(g, KAFKA_OF_OFFSETS, kafka_offset_bytes(value));
+    uint64_t *count = map_u64_get(&m->kafka->streams, value->stream);
+    if (!count) map_u64_set(&m->kafka->streams, value->stream, count = mem_zalloc(sizeof *count));
+    ++*count;
+}
+
+struct sorted_cursor kafka_offset_destroy(struct queue_machine *m, struct kafka_group *g, struct kafka_offset *offset)
+{
+    struct sorted_cursor next = kafka_set_remove(&g->offsets, offset->key);
+    uint64_t *count = map_u64_get(&m->kafka->streams, offset->value.stream);
+    CHECK(count);
+    if (!--*count) mem_free(map_u64_remove(&m->kafka->streams, offset->value.stream));
+    kafka_group_account(g, KAFKA_OF_OFFSETS, -kafka_offset_bytes(&offset->value));
+    mem_free(offset);
+    return next;
+}
+
+/* --- Committing and fetching --- */
+
+/* A member commits what it has processed before it joins again, so that must work while the group is preparing. */
+static enum consumer_group_error check_committer(const struct kafka_call *call)
+{
+    struct kafka_member *member;
+    if (call->command->generation < 0 && (!call->group || !call->group->member_count)) return CONSUMER_GROUP_OK;
+    if (!call->group) return CONSUMER_GROUP_STALE_GENERATION;
+    enum consumer_group_error error = kafka_member_authenticate(call, &member);
+    return !error && call->group->state == KAFKA_STATE_COMPLETING ? CONSUMER_GROUP_REBALANCING : error;
+}
+
+/* Shrinking offsets do not count, because a command could name one of them many times. */
+static int64_t growth_of(const struct kafka_group *g, struct slice offsets)
+{
+    struct kafka_group_offset value;
+    int64_t sum = 0;
+    for (struct reader r = reader_of(offsets); kafka_group_offset_next(&r, &value);) {
+        const struct kafka_offset *old = find(g, &value);
+        int64_t growth = kafka_offset_bytes(&value) - (old ? kafka_offset_bytes(&old->value) : 0);
+        if (growth > 0) sum += growth;
+    }
+    return sum;
+}
+
+int kafka_op_commit(struct kafka_call *call, struct buf *text)
+{
+    (void)text;
+    const struct command_kafka_group *c = call->command;
+    struct kafka_group_offset value;
+    enum consumer_group_error error = check_committer(call);
+    if (error || !c->data.size) return (int)error;
+    if (!call->group) call->group = kafka_group_create(call->machine, c->vhost, c->vhost_id, c->name);
+    struct kafka_group *g = call->group;
+    if (!g || !kafka_group_fits(g, KAFKA_OF_OFFSETS, growth_of(g, c->data))) return CONSUMER_GROUP_OFFSETS_FULL;
+    for (struct reader r = reader_of(c->data); kafka_group_offset_next(&r, &value);)
+        kafka_offset_store(call->machine, g, &value);
+    g->used_ms = call->machine->now_ms;
+    return CONSUMER_GROUP_OK;
+}
+
+int kafka_op_fetch(struct kafka_call *call, struct buf *text)
+{
+    struct kafka_group_offset wanted;
+    if (!call->group) return CONSUMER_GROUP_OK;
+    if (!call->command->data.size) {
+        KAFKA_FOR(kafka_offset, offset, &call->group->offsets) kafka_group_offset_put(text, &offset->value);
+        return CONSUMER_GROUP_OK;
+    }
+    for (struct reader r = reader_of(call->command->data); kafka_group_offset_next(&r, &wanted);) {
+        const struct kafka_offset *offset = find(call->group, &wanted);
+        if (offset && offset->value.stream == wanted.stream) kafka_group_offset_put(text, &offset->value);
+        if (text->size <= KAFKA_GROUP_BYTES_MAX) continue;
+        buf_clear(text); /* The command repeats partitions. */
+        return CONSUMER_GROUP_INVALID;
+    }
+    return CONSUMER_GROUP_OK;
+}
+
+/* --- Deleting --- */
+
+/* Every version of a consumer's metadata begins with the version and the topics. Returns false if one is malformed. */
+static bool collect_subscriptions(const struct kafka_group *g, struct map_str *topics)
+{
+    KAFKA_FOR(kafka_member, member, &g->members) {
+        struct reader protocols = reader_of(member->protocols);
+        reader_counted(&protocols);
+        struct reader r = reader_of(reader_counted(&protocols));
+        reader_be16(&r);
+        for (uint32_t count = reader_be32(&r); count && !r.failed; count--) {
+            struct slice topic = reader_bytes(&r, reader_be16(&r));
+            if (topic.size) map_str_set(topics, topic, member);
+        }
+        if (r.failed) return false;
+    }
+    return true;
+}
+
+int kafka_op_delete_offsets(struct kafka_call *call, struct buf *text)
+{
+    struct kafka_group *g = call->group;
+    struct kafka_group_offset wanted;
+    struct map_str topics = {0};
+    if (!g) return CONSUMER_GROUP_NOT_FOUND;
+    if (g->member_count && !slice_is(g->protocol_type, "consumer")) return CONSUMER_GROUP_NOT_EMPTY;
+    map_str_guard(&topics);
+    bool knows_topics = collect_subscriptions(g, &topics);
+    for (struct reader r = reader_of(call->command->data); kafka_group_offset_next(&r, &wanted);) {
+        bool is_subscribed = !knows_topics || map_str_get(&topics, wanted.topic);
+        struct kafka_offset *offset = is_subscribed ? NULL : find(g, &wanted);
+        if (offset) kafka_offset_destroy(call->machine, g, offset);
+        buf_put_u8(text, is_subscribed ? CONSUMER_GROUP_SUBSCRIBED : CONSUMER_GROUP_OK);
+    }
+    map_str_close(&topics);
+    return CONSUMER_GROUP_OK;
+}
+
+static void forget_in_group(struct queue_machine *m, struct kafka_group *g, const struct map_u64 *deleted)
+{
+    KAFKA_FOR(kafka_offset, offset, &g->offsets) {
+        if (map_u64_get(deleted, offset->value.stream)) offset_at = kafka_offset_destroy(m, g, offset);
+    }
+    kafka_group_wake(m, g, kafka_group_expires_ms(g));
+}
+
+void kafka_offsets_forget_streams(struct queue_machine *m, struct slice ids)
+{
+    struct map_u64 deleted = {0};
+    for (struct reader r = reader_of(ids); reader_left(&r);) map_u64_set(&deleted, reader_le64(&r), m);
+    KAFKA_FOR(kafka_vhost, v, &m->kafka->vhosts) {
+        KAFKA_FOR(kafka_group, g, &v->groups) forget_in_group(m, g, &deleted);
+    }
+    map_u64_close(&deleted);
+}

@@ -1,0 +1,155 @@
+#include "node/queue/machine/kafka_group_command.h"
+
+static struct slice read_at_most(struct reader *r, size_t max)
+{
+    struct slice bytes = reader_counted(r);
+    if (bytes.size > max) reader_fail(r);
+    return bytes;
+}
+
+void command_kafka_group_put(struct buf *b, const struct command_kafka_group *c)
+{
+    buf_put_u8(b, c->op);
+    buf_put_u8(b, c->flags);
+    buf_put_le32(b, (uint32_t)c->generation);
+    buf_put_le32(b, c->session_timeout_ms);
+    buf_put_le32(b, c->rebalance_timeout_ms);
+    buf_put_le32(b, c->initial_delay_ms);
+    buf_put_varint(b, c->vhost_id);
+    kafka_group_pair_put(b, c->vhost, c->name);
+    kafka_group_pair_put(b, c->member, c->instance);
+    kafka_group_pair_put(b, c->client_id, c->host);
+    kafka_group_pair_put(b, c->protocol_type, c->data);
+}
+
+void command_kafka_group_encode(struct chunk_writer *w, const struct command_kafka_group *c)
+{
+    struct buf payload = {0};
+    command_kafka_group_put(&payload, c);
+    chunk_writer_begin_command(w, 0, COMMAND_KAFKA_GROUP, payload.size);
+    buf_put_slice(&w->bytes, buf_slice(&payload));
+    buf_close(&payload);
+}
+
+static bool has_valid_arguments(const struct command_kafka_group *c)
+{
+    struct reader r = reader_of(c->data);
+    struct slice key, value;
+    switch (c->op) {
+    case KAFKA_GROUP_OP_JOIN:
+        for (unsigned count = 1; kafka_group_pair_next(&r, &key, &value); count++)
+            if (count > KAFKA_GROUP_PROTOCOLS_MAX || key.size > KAFKA_GROUP_NAME_MAX) return false;
+        return !r.failed && c->member.size && c->session_timeout_ms && c->rebalance_timeout_ms;
+    case KAFKA_GROUP_OP_SYNC:
+    case KAFKA_GROUP_OP_LEAVE:
+        while (kafka_group_pair_next(&r, &key, &value)) continue;
+        return !r.failed;
+    case KAFKA_GROUP_OP_COMMIT:
+    case KAFKA_GROUP_OP_DELETE_OFFSETS:
+    case KAFKA_GROUP_OP_FETCH:
+        for (struct kafka_group_offset offset; kafka_group_offset_next(&r, &offset);)
+            if (c->op == KAFKA_GROUP_OP_COMMIT && !offset.stream) return false;
+        return !r.failed;
+    case KAFKA_GROUP_OP_FORGET_STREAMS:
+        return c->data.size % sizeof(uint64_t) == 0;
+    default:
+        return c->op && c->op < KAFKA_GROUP_OPS && !c->data.size;
+    }
+}
+
+bool command_kafka_group_decode(struct slice payload, struct command_kafka_group *c)
+{
+    struct reader r = reader_of(payload);
+    c->op = reader_u8(&r);
+    c->flags = reader_u8(&r);
+    c->generation = (int32_t)reader_le32(&r);
+    c->session_timeout_ms = reader_le32(&r);
+    c->rebalance_timeout_ms = reader_le32(&r);
+    c->initial_delay_ms = reader_le32(&r);
+    c->vhost_id = reader_varint(&r);
+    c->vhost = read_at_most(&r, UINT8_MAX);
+    c->name = read_at_most(&r, KAFKA_GROUP_NAME_MAX);
+    c->member = read_at_most(&r, INT16_MAX);
+    c->instance = read_at_most(&r, INT16_MAX);
+    c->client_id = read_at_most(&r, INT16_MAX);
+    c->host = read_at_most(&r, INT16_MAX);
+    c->protocol_type = read_at_most(&r, KAFKA_GROUP_NAME_MAX);
+    c->data = read_at_most(&r, KAFKA_GROUP_DATA_MAX);
+    return !r.failed && !reader_left(&r) && has_valid_arguments(c);
+}
+
+void kafka_group_pair_put(struct buf *b, struct slice key, struct slice value)
+{
+    buf_put_counted(b, key);
+    buf_put_counted(b, value);
+}
+
+bool kafka_group_pair_next(struct reader *r, struct slice *key, struct slice *value)
+{
+    if (!reader_left(r)) return false;
+    *key = reader_counted(r);
+    *value = reader_counted(r);
+    return !r->failed;
+}
+
+void kafka_group_offset_put(struct buf *b, const struct kafka_group_offset *offset)
+{
+    buf_put_counted(b, offset->topic);
+    buf_put_varint(b, offset->partition);
+    buf_put_varint(b, offset->stream);
+    buf_put_varint(b, (uint64_t)offset->offset);
+    buf_put_counted(b, offset->metadata);
+}
+
+bool kafka_group_offset_next(struct reader *r, struct kafka_group_offset *offset)
+{
+    if (!reader_left(r)) return false;
+    offset->topic = read_at_most(r, KAFKA_GROUP_NAME_MAX);
+    offset->partition = (uint32_t)reader_varint(r);
+    offset->stream = reader_varint(r);
+    offset->offset = (int64_t)reader_varint(r);
+    offset->metadata = read_at_most(r, KAFKA_OFFSET_METADATA_MAX);
+    return !r->failed;
+}
+
+void kafka_group_member_put(struct buf *b, const struct kafka_group_member *member)
+{
+    kafka_group_pair_put(b, member->id, member->instance);
+    kafka_group_pair_put(b, member->client_id, member->host);
+    kafka_group_pair_put(b, member->metadata, member->assignment);
+}
+
+bool kafka_group_member_next(struct reader *r, struct kafka_group_member *member)
+{
+    if (!kafka_group_pair_next(r, &member->id, &member->instance)) return false;
+    member->client_id = reader_counted(r);
+    member->host = reader_counted(r);
+    member->metadata = reader_counted(r);
+    member->assignment = reader_counted(r);
+    return !r->failed;
+}
+
+void kafka_group_summary_put(struct buf *b, const struct kafka_group_summary *summary)
+{
+    buf_put_counted(b, summary->name);
+    kafka_group_pair_put(b, summary->protocol_type, summary->protocol);
+    buf_put_u8(b, summary->state);
+}
+
+bool kafka_group_summary_next(struct reader *r, struct kafka_group_summary *summary)
+{
+    if (!reader_left(r)) return false;
+    summary->name = read_at_most(r, KAFKA_GROUP_NAME_MAX);
+    summary->protocol_type = read_at_most(r, KAFKA_GROUP_NAME_MAX);
+    summary->protocol = read_at_most(r, KAFKA_GROUP_NAME_MAX);
+    summary->state = reader_u8(r);
+    if (summary->state > KAFKA_STATE_STABLE) reader_fail(r);
+    return !r->failed;
+}
+
+const char *kafka_group_state_name(uint8_t state)
+{
+    static const char *const names[] = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
+    CHECK(state <= KAFKA_STATE_STABLE);
+    return names[state];
+}

@@ -1,0 +1,132 @@
+/* COMMAND_KAFKA_GROUP: a request to the Raft group that stores a Kafka consumer group, which is the
+ * topology_home_group() of its vhost and name (docs/internals/formats/kafka-groups.md). From feature level 13 on.
+ *
+ * A reply has an enum consumer_group_error in `a`, and the generation in `b`.
+ *
+ * Pure; any thread. Decoded slices borrow from the bytes that were read. */
+#ifndef WARREN_NODE_QUEUE_KAFKA_GROUP_COMMAND_H
+#define WARREN_NODE_QUEUE_KAFKA_GROUP_COMMAND_H
+
+#include "node/queue/machine/command.h"
+
+enum kafka_group_op {
+    /* `data` has pairs of a protocol and its metadata. The reply waits for the other members. Its text has the counted
+     * member ID, protocol and leader ID, and for the leader a struct kafka_group_member for each member. */
+    KAFKA_GROUP_OP_JOIN = 1,
+    /* The leader's `data` has pairs of a member ID and its assignment. The reply waits for that, and has the assignment. */
+    KAFKA_GROUP_OP_SYNC,
+    KAFKA_GROUP_OP_HEARTBEAT,
+    /* `data` has pairs of a member ID and an instance ID. The reply's text has one byte with the error of each. */
+    KAFKA_GROUP_OP_LEAVE,
+    /* Stores all offsets in `data`, or none. A group without members accepts the generation -1. */
+    KAFKA_GROUP_OP_COMMIT,
+    /* Deletes the offsets of the partitions in `data`. The reply's text has one byte with the error of each. */
+    KAFKA_GROUP_OP_DELETE_OFFSETS,
+    KAFKA_GROUP_OP_DELETE,
+    /* Replies with the stored offsets of the partitions and streams in `data`, in that order. If `data` is empty, it
+     * replies with all, topic by topic. */
+    KAFKA_GROUP_OP_FETCH,
+    /* Replies with a struct kafka_group_summary, and a struct kafka_group_member for each member. */
+    KAFKA_GROUP_OP_DESCRIBE,
+    /* Replies with a struct kafka_group_summary for each of the vhost's consumer groups in this Raft group. */
+    KAFKA_GROUP_OP_LIST,
+    /* From the system: deletes the offsets of the streams whose le64 IDs are in `data`. */
+    KAFKA_GROUP_OP_FORGET_STREAMS,
+    KAFKA_GROUP_OPS
+};
+
+/* The flags of KAFKA_GROUP_OP_JOIN. */
+enum {
+    KAFKA_JOIN_IS_NEW = 1,      /* The client has no member ID, and `member` is a random one. */
+    KAFKA_JOIN_CONFIRMS_ID = 2, /* A new dynamic member is only told its ID, and joins again with it. */
+};
+
+/* These have the values of Kafka's error codes. */
+enum consumer_group_error {
+    CONSUMER_GROUP_OK = 0,
+    CONSUMER_GROUP_STALE_GENERATION = 22,
+    CONSUMER_GROUP_INCONSISTENT_PROTOCOL = 23,
+    CONSUMER_GROUP_UNKNOWN_MEMBER = 25,
+    CONSUMER_GROUP_REBALANCING = 27,
+    CONSUMER_GROUP_OFFSETS_FULL = 28,
+    CONSUMER_GROUP_INVALID = 42,
+    CONSUMER_GROUP_NOT_EMPTY = 68,
+    CONSUMER_GROUP_NOT_FOUND = 69,
+    CONSUMER_GROUP_MEMBER_ID_REQUIRED = 79,
+    CONSUMER_GROUP_FULL = 81,
+    CONSUMER_GROUP_FENCED = 82,
+    CONSUMER_GROUP_SUBSCRIBED = 86,
+};
+
+enum kafka_group_state { KAFKA_STATE_EMPTY, KAFKA_STATE_PREPARING, KAFKA_STATE_COMPLETING, KAFKA_STATE_STABLE };
+
+/* The bounds are replicated behaviour. Those of a vhost apply in each Raft group. */
+enum {
+    KAFKA_GROUP_NAME_MAX = 255, /* also of protocols, protocol types and topics */
+    KAFKA_GROUP_MEMBERS_MAX = 5000,
+    KAFKA_GROUP_PROTOCOLS_MAX = 16,    /* of a member */
+    KAFKA_GROUP_DATA_MAX = 16 << 20,   /* of a command */
+    KAFKA_GROUP_BYTES_MAX = 32 << 20,  /* of a group's members, and again of its offsets */
+    KAFKA_VHOST_BYTES_MAX = 128 << 20, /* the same for a vhost */
+    KAFKA_VHOST_GROUPS_MAX = 20000,
+    KAFKA_OFFSET_METADATA_MAX = 4096,
+};
+
+struct command_kafka_group {
+    uint8_t op, flags;
+    int32_t generation;
+    uint32_t session_timeout_ms, rebalance_timeout_ms;
+    uint32_t initial_delay_ms; /* A group that was empty waits so long for another new member. */
+    uint64_t vhost_id;         /* the topology_exchange_id() of the vhost's default exchange */
+    struct slice vhost, name;
+    struct slice member, instance; /* Only a static member has an instance ID. */
+    struct slice client_id, host, protocol_type;
+    struct slice data;
+};
+
+struct kafka_group_offset {
+    struct slice topic;
+    uint32_t partition;
+    uint64_t stream; /* The offset counts only while the partition is the stream with this ID. */
+    int64_t offset;  /* the next one to read */
+    struct slice metadata;
+};
+
+struct kafka_group_member {
+    struct slice id, instance, client_id, host;
+    struct slice metadata, assignment; /* in the encoding of the group's protocol type */
+};
+
+struct kafka_group_summary {
+    struct slice name, protocol_type, protocol;
+    uint8_t state; /* enum kafka_group_state */
+};
+
+/* Returns whether the operation changes nothing. Such a command has to be repeated if it gets REPLY_EMPTY. */
+static inline bool kafka_group_op_only_reads(uint8_t op)
+{
+    return op >= KAFKA_GROUP_OP_FETCH && op <= KAFKA_GROUP_OP_LIST;
+}
+
+/* Appends the payload of the command, or the whole command. */
+void command_kafka_group_put(struct buf *b, const struct command_kafka_group *c);
+void command_kafka_group_encode(struct chunk_writer *w, const struct command_kafka_group *c);
+/* Returns false if the payload or its list is malformed, or beyond a bound. */
+bool command_kafka_group_decode(struct slice payload, struct command_kafka_group *c);
+
+/* These append one item of a list. */
+void kafka_group_pair_put(struct buf *b, struct slice key, struct slice value);
+void kafka_group_offset_put(struct buf *b, const struct kafka_group_offset *offset);
+void kafka_group_member_put(struct buf *b, const struct kafka_group_member *member);
+void kafka_group_summary_put(struct buf *b, const struct kafka_group_summary *summary);
+
+/* These read one item. They return false at the end, and if `r` fails. */
+bool kafka_group_pair_next(struct reader *r, struct slice *key, struct slice *value);
+bool kafka_group_offset_next(struct reader *r, struct kafka_group_offset *offset);
+bool kafka_group_member_next(struct reader *r, struct kafka_group_member *member);
+bool kafka_group_summary_next(struct reader *r, struct kafka_group_summary *summary);
+
+/* Returns Kafka's name of a state, such as "Stable". */
+const char *kafka_group_state_name(uint8_t state);
+
+#endif

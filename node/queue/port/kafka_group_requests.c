@@ -1,0 +1,26 @@
+/* Carries requests about Kafka's consumer groups to their Raft groups. */
+#include "node/queue/machine/kafka_group_command.h"
+#include "node/queue/port/port_internal.h"
+
+void kafka_group_request_send(struct question *q, struct port *p)
+{
+    struct chunk_writer *w = port_write(p);
+    chunk_writer_begin_command(w, 0, COMMAND_KAFKA_GROUP, q->command.size);
+    buf_put_slice(&w->bytes, buf_slice(&q->command));
+    question_on(q, p);
+}
+
+void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
+                         const struct command_kafka_group *command)
+{
+    (void)self;
+    struct port *p = channel_port(c, group);
+    struct question *q = question_new(p->broker, c, QUESTION_KAFKA_GROUP);
+    command_kafka_group_put(&q->command, command);
+    kafka_group_request_send(q, p);
+}
+
+bool kafka_group_request_awaits_members(const struct question *q)
+{
+    return q->kind == QUESTION_KAFKA_GROUP && q->port->applied >= q->number && port_is_synced(q->port);
+}
