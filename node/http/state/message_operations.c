@@ -304,6 +304,7 @@ static void take_piece(struct api_client *c, void *arg, struct part bytes, uint6
         struct log_message m;
         f->next = line.first + line.messages;
         log_line_open(&messages, &piece, &line);
+        log_line_seek_record(&messages, f->offset);
         while (wants_more(f) && log_line_next(&messages, &m)) {
             if (m.offset < f->offset) continue;
             struct session_delivery d = {.place = m.offset};
@@ -311,6 +312,7 @@ static void take_piece(struct api_client *c, void *arg, struct part bytes, uint6
             c->stats.deliver++;
             take(c, f, &d);
         }
+        log_line_close(&messages);
     }
     buf_close(&scratch);
 }

@@ -1,6 +1,43 @@
 #include "node/protocols/common/log_line.h"
 
+#include "base/mem.h"
 #include "node/protocols/amqp10/codec/content.h"
+#include "node/protocols/common/kafka_convert.h"
+
+struct log_line_records {
+    struct kafka_records rest;
+    struct kafka_record last;
+    struct buf message;
+    uint64_t first, end; /* The line's offsets. */
+};
+
+static void open_records(struct log_line_reader *l, const struct run_line *line)
+{
+    struct kafka_batch batch;
+    l->records = mem_alloc(sizeof *l->records);
+    *l->records = (struct log_line_records){.first = line->first, .end = line->first + line->messages};
+    if (kafka_batch_next(&l->entries, &batch)) kafka_records_open(&l->records->rest, &batch, &l->plain);
+}
+
+/* Batches are checked before they are stored. If one is unreadable anyway, it counts as a compressed sub-batch. */
+static bool next_record(struct log_line_reader *l, struct log_message *m)
+{
+    struct log_line_records *r = l->records;
+    while (l->offset < r->end && r->first + r->rest.index <= l->offset)
+        if (!kafka_records_next(&r->rest, &r->last)) l->offset = r->end;
+    if (l->offset >= r->end) return false;
+    buf_clear(&r->message);
+    kafka_record_put_message(&r->message, &r->last);
+    *m = (struct log_message){.offset = l->offset++, .bytes = buf_slice(&r->message), .record = &r->last};
+    return true;
+}
+
+void log_line_seek_record(struct log_line_reader *l, uint64_t offset)
+{
+    if (!l->records || offset < l->records->first) return;
+    CHECK(offset - l->records->first + 1 >= l->records->rest.index);
+    l->offset = offset;
+}
 
 static void next_original(struct log_line_reader *l)
 {
@@ -15,6 +52,25 @@ void log_line_open(struct log_line_reader *l, const struct run_piece *piece, con
                                   .contents = line->flags & RUN_CONTENTS,
                                   .offset = line->first};
     next_original(l);
+    if (line->flags & RUN_KAFKA) open_records(l, line);
+}
+
+void log_line_close(struct log_line_reader *l)
+{
+    if (l->records) buf_close(&l->records->message);
+    mem_free(l->records);
+    buf_close(&l->plain);
+    *l = (struct log_line_reader){0};
+}
+
+/* Nobody has checked what a compressed sub-batch contains. */
+static bool decompress(struct log_line_reader *l, const struct run_entry *e)
+{
+    if (kafka_decompress(e->compression, e->bytes, KAFKA_BATCH_PLAIN_MAX, &l->plain) != KAFKA_DECOMPRESSED)
+        return false;
+    struct reader r = reader_of(buf_slice(&l->plain));
+    for (uint32_t i = 0; i < e->messages; i++) reader_bytes(&r, reader_be32(&r));
+    return !r.failed && !reader_left(&r);
 }
 
 static bool next_packed(struct log_line_reader *l, struct log_message *m)
@@ -28,11 +84,13 @@ static bool next_packed(struct log_line_reader *l, struct log_message *m)
 bool log_line_next(struct log_line_reader *l, struct log_message *m)
 {
     struct run_entry e;
+    if (l->records) return next_record(l, m);
     while (true) {
         if (reader_left(&l->packed) && next_packed(l, m)) return true;
         if (!run_entry_next(&l->entries, &e)) return false;
         uint32_t place = l->place++;
         if (e.packed && !e.compression) l->packed = reader_of(e.bytes);
+        else if (e.packed && l->decompresses && decompress(l, &e)) l->packed = reader_of(buf_slice(&l->plain));
         else if (e.packed) l->offset += e.messages;
         if (e.packed) continue;
         *m = (struct log_message){.offset = l->offset++, .bytes = e.bytes, .is_content = l->contents};

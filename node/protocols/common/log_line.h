@@ -3,8 +3,9 @@
  *
  *     log_line_open(&l, &piece, &line);
  *     while (log_line_next(&l, &m)) log_message_read(&m, log, &scratch, &content);
+ *     log_line_close(&l);
  *
- * Pure; any thread. All of it borrows from the piece. */
+ * Pure; any thread. A message borrows from the piece and the reader, and is valid until the next one is read. */
 #ifndef WARREN_NODE_PROTOCOL_LOG_LINE_H
 #define WARREN_NODE_PROTOCOL_LOG_LINE_H
 
@@ -17,6 +18,9 @@ struct log_line_reader {
     uint32_t original;                        /* the place whose properties come next in `originals` */
     bool contents;                            /* it has contents of AMQP 0-9-1: an ordinary queue kept them */
     uint64_t offset;                          /* of the next message */
+    bool decompresses;                        /* Set by the owner, to read compressed sub-batches too. */
+    struct buf plain;                         /* The decompressed sub-batch or Kafka batch. */
+    struct log_line_records *records;         /* NULL unless the line is a Kafka batch. */
 };
 
 struct log_message {
@@ -24,10 +28,17 @@ struct log_message {
     struct slice bytes;
     struct slice original; /* properties as they were; data NULL: as the message has them */
     bool is_content;       /* `bytes` are an encoded content */
+    /* The Kafka record from which `bytes` were made, or NULL. */
+    const struct kafka_record *record;
 };
 
 void log_line_open(struct log_line_reader *l, const struct run_piece *piece, const struct run_line *line);
-/* False: the line is over. Compressed messages are left out, as by RabbitMQ: a gap in the offsets. */
+/* Frees the reader's memory. The reader may be zeroed or closed already. */
+void log_line_close(struct log_line_reader *l);
+/* In a Kafka batch, continues at `offset` without converting earlier records. It can go back only to the last message
+ * that was returned. Has no effect on other lines. */
+void log_line_seek_record(struct log_line_reader *l, uint64_t offset);
+/* False: the line is over. Compressed sub-batches are left out, as by RabbitMQ: a gap in the offsets. */
 bool log_line_next(struct log_line_reader *l, struct log_message *m);
 /* `log`: its name, which is the routing key of messages that say none, as they came by the stream protocol. `scratch` is
  * cleared if it is needed; `c` borrows from it, too. */

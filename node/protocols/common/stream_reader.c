@@ -45,6 +45,7 @@ static void free_range(struct stream_reader *r)
     blob_unref(r->range.bytes.blob);
     r->range = (struct run_piece){0};
     r->next_batch = 0;
+    log_line_close(&r->batch);
     buf_close(&r->content);
     buf_close(&r->headers);
 }
@@ -62,6 +63,7 @@ static void pass_batch(struct stream_reader *r)
     struct run_line batch = run_piece_line(&r->range, r->next_batch++);
     if (batch.first + batch.messages > r->offset) r->offset = batch.first + batch.messages;
     r->is_in_batch = false;
+    log_line_close(&r->batch);
 }
 
 bool stream_reader_peek(struct stream_reader *r, struct run_line *batch)
@@ -93,11 +95,19 @@ bool stream_reader_refill(struct stream_reader *r, bool wants_more)
 static bool next_in_batch(struct stream_reader *r, struct log_message *m)
 {
     if (!r->is_in_batch || r->has_stopped) return false;
+    log_line_seek_record(&r->batch, r->offset);
     uint64_t expected = r->batch.offset;
     bool found = log_line_next(&r->batch, m);
     uint64_t reached = found ? m->offset : r->batch.offset;
     r->has_stopped = r->stops_at_compressed && reached > expected && reached > r->offset;
     return found && !r->has_stopped;
+}
+
+bool stream_reader_peek_record(struct stream_reader *r, const struct run_line *batch, struct log_message *m)
+{
+    if (!r->is_in_batch) log_line_open(&r->batch, &r->range, batch);
+    r->is_in_batch = true;
+    return next_in_batch(r, m);
 }
 
 static bool next_message(struct stream_reader *r, struct log_message *m)
@@ -125,7 +135,7 @@ bool stream_reader_next(struct stream_reader *r, struct slice stream, struct log
         if (!has_filter) return true;
         /* A message without an exchange came by the stream protocol, which keeps filter values outside the message. */
         struct slice headers = log_filter_see(&r->filter, content->properties, &r->headers);
-        if (log_filter_takes(&r->filter, headers, !content->exchange.data)) return true;
+        if (log_filter_takes(&r->filter, headers, !content->exchange.data && !m->record)) return true;
     }
     return false;
 }

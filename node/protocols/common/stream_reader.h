@@ -43,6 +43,8 @@ bool stream_reader_next(struct stream_reader *r, struct slice stream, struct log
 
 /* Returns the range's first batch that has wanted messages from `r->offset` on, or false. The caller raises the offset. */
 bool stream_reader_peek(struct stream_reader *r, struct run_line *batch);
+/* If that `batch` is Kafka's, returns its first message from `r->offset` on, or false. The caller raises the offset. */
+bool stream_reader_peek_record(struct stream_reader *r, const struct run_line *batch, struct log_message *m);
 /* Frees the range if it is used up, and with `wants_more` requests the next. Returns true if there is a range. */
 bool stream_reader_refill(struct stream_reader *r, bool wants_more);
 

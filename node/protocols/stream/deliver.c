@@ -76,12 +76,33 @@ static bool join(struct range *range, const struct range *next, size_t size_max)
     return true;
 }
 
+/* Converts the next records of a Kafka batch into `entries`, and advances the subscription. */
+static struct range take_records(struct stream_subscription *u, const struct run_line *line, size_t size_max,
+                                 struct buf *entries)
+{
+    struct stream_chunk chunk = {.ms = line->ms, .epoch = 1};
+    struct log_message m;
+    if (size_max > STREAM_CHUNK_BYTES) size_max = STREAM_CHUNK_BYTES;
+    while (chunk.entries < UINT16_MAX && stream_reader_peek_record(&u->reader, line, &m)) {
+        if (!chunk.entries) chunk.offset = m.offset;
+        else if (m.offset == u->committed || entries->size + RUN_ENTRY_HEAD + m.bytes.size > size_max) break;
+        buf_put_be32(entries, (uint32_t)m.bytes.size);
+        buf_put_slice(entries, m.bytes);
+        chunk.messages = ++chunk.entries;
+        u->reader.offset = m.offset + 1;
+    }
+    if (!chunk.entries) u->reader.offset = line->first + line->messages;
+    chunk.size = (uint32_t)entries->size;
+    chunk.crc = (uint32_t)crc32(0, entries->data, chunk.size);
+    return (struct range){chunk, buf_slice(entries)};
+}
+
 /* Takes the next chunk out of the piece and advances the subscription. The chunk is empty if the rest of the piece is
- * not wanted.
+ * not wanted. Its entries lie in the piece or in `records`.
  *
  * Clients compare chunk ids with the committed chunk id to learn whether they have caught up, so a chunk always begins
  * at that offset. */
-static struct range next_chunk(struct stream_subscription *u, size_t size_max)
+static struct range next_chunk(struct stream_subscription *u, size_t size_max, struct buf *records)
 {
     struct range range = {0};
     struct run_line line;
@@ -91,6 +112,7 @@ static struct range next_chunk(struct stream_subscription *u, size_t size_max)
             u->reader.offset = line_end;
             continue;
         }
+        if (line.flags & RUN_KAFKA) return range.chunk.entries ? range : take_records(u, &line, size_max, records);
         uint64_t first = line.first > u->reader.offset ? line.first : u->reader.offset;
         if (range.chunk.entries && first == u->committed) break;
         struct range next = range_of(&u->reader.range, &line);
@@ -163,8 +185,9 @@ void stream_deliver(struct stream_session *s, uint8_t id)
     size_t size_max = s->frame_max > DELIVER_OVERHEAD ? s->frame_max - DELIVER_OVERHEAD : 0;
     while (stream_reader_refill(&u->reader, can_deliver(s, u)) && can_deliver(s, u)) {
         struct buf converted = {0};
-        struct range range = next_chunk(u, u->converts_deaths ? size_max / AMQP10_JSON_DEATHS_GROWTH : size_max);
-        if (u->converts_deaths) convert_deaths(&range, &converted);
+        size_t room = u->converts_deaths ? size_max / AMQP10_JSON_DEATHS_GROWTH : size_max;
+        struct range range = next_chunk(u, room, &converted);
+        if (u->converts_deaths && !converted.size) convert_deaths(&range, &converted);
         if (range.chunk.entries) send_chunk(s, id, &range);
         buf_close(&converted);
     }

@@ -63,6 +63,7 @@ void batch_destroy(struct batch *batch)
     map_u64_close(&batch->dead_letter_settings);
     death_close(&batch->composed);
     blob_unref(batch->piece_bytes.blob);
+    log_line_close(&batch->line_reader);
     buf_close(&batch->scratch);
     buf_close(&batch->newest_block);
     mem_free(batch->list.items);
@@ -239,7 +240,9 @@ static bool next_in_piece(struct batch *batch, struct log_message *message)
         }
         if (batch->line_at == batch->piece.lines) return false;
         batch->line = run_piece_line(&batch->piece, batch->line_at++);
+        log_line_close(&batch->line_reader);
         log_line_open(&batch->line_reader, &batch->piece, &batch->line);
+        log_line_seek_record(&batch->line_reader, batch->progress.next);
     }
 }
 

@@ -102,6 +102,7 @@ static uint64_t choose_of_line(const struct host *h, struct replayer *r, const s
     uint64_t end = line->first + line->messages < r->end.offset ? line->first + line->messages : r->end.offset;
     uint64_t seen = 0;
     log_line_open(&rest, p, line);
+    log_line_seek_record(&rest, begin);
     while (log_line_next(&rest, &m) && m.offset < end) {
         if (m.offset < begin) continue;
         struct slice content = content_of(h, r, &m, scratch);
@@ -113,6 +114,7 @@ static uint64_t choose_of_line(const struct host *h, struct replayer *r, const s
     }
     r->looked += end > begin ? end - begin : 0;
     r->compressed += end > begin + seen ? end - begin - seen : 0;
+    log_line_close(&rest);
     buf_close(&scratch[0]);
     buf_close(&scratch[1]);
     buf_close(&scratch[2]);

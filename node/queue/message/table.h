@@ -71,5 +71,6 @@ void amqp_nested_close(struct buf *b, size_t at);
 
 /* One line for people: {key: value, ...}; bytes that are not printable are escaped. */
 void amqp_table_print(struct buf *b, struct slice table);
+void amqp_value_print(struct buf *b, const struct amqp_value *v);
 
 #endif

@@ -71,3 +71,8 @@ static void print_run(struct buf *b, struct slice run, bool keyed, unsigned dept
     }
     buf_put_u8(b, keyed ? '}' : ']');
 }
+
+void amqp_value_print(struct buf *b, const struct amqp_value *v)
+{
+    print_value(b, v, 0);
+}

@@ -51,10 +51,12 @@ static int export_batch(struct stream_export *s, const struct run_piece *piece, 
     struct log_message message;
     uint32_t found = 0;
     int code = 0;
-    if (run_entry_next(&entries, &first) && first.compression && first.messages == batch->messages)
+    if (!(batch->flags & RUN_KAFKA) && run_entry_next(&entries, &first) && first.compression &&
+        first.messages == batch->messages)
         return export_compressed(s, batch, run_piece_entries(piece, batch), err);
     for (log_line_open(&messages, piece, batch); !code && log_line_next(&messages, &message); found++)
         if (message.offset >= s->next) code = export_message(s, batch, &message, err);
+    log_line_close(&messages);
     if (code || found == batch->messages) return code;
     return (int)err_set(err, ERR_CORRUPT, "the stream batch at offset %" PRIu64 " cannot be decoded", batch->first);
 }
