@@ -44,7 +44,7 @@ void connection_drop(struct connection *c)
     broker_connection_close(c->broker);
     list_remove(&c->link);
     c->node = 0;
-    c->ready = c->closing = c->blocked = c->without_acks = c->is_transactional = false;
+    c->ready = c->closing = c->blocked = c->has_published = c->without_acks = c->is_transactional = false;
     c->retry_ms = swarm_soon_ms(c->s, RECONNECT_MS);
     buf_clear(&c->input);
     if (c->handlers->closed) c->handlers->closed(c->owner);
@@ -103,6 +103,7 @@ void connection_publish(struct connection *c, struct message *m)
 {
     if (!m->attempts++) m->sent_ms = swarm_now_ms(c->s);
     m->connection = c->number;
+    c->has_published = true;
     if (c->speaks_stomp) m->mandatory = false; /* STOMP cannot return a message. */
     if (c->speaks_amqp10) m->mandatory = true; /* AMQP 1.0 always does, as the outcome "released". */
     wire_put_message(&c->input, c->is_transactional ? OWNER_CHANNEL : PUBLISH_CHANNEL, m, c->s->w->session.frame_max);

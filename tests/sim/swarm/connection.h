@@ -49,6 +49,7 @@ struct connection {
     uint8_t node;    /* 0: not connected */
     uint16_t shard;
     bool ready, closing, blocked;
+    bool has_published;
     bool without_acks; /* it has a no-ack consumer */
     bool is_transactional; /* The owner has sent tx.select, and publishes on its own channel. */
     uint64_t retry_ms, opened_ms;

@@ -28,6 +28,7 @@ struct consumer {
     uint64_t join_ms, leave_ms;
 
     struct event *subscription; /* NULL: none */
+    struct event *block;        /* NULL: the broker reads its connection */
     enum swarm_phase phase;     /* in which the subscription began */
     enum mode mode;
     bool subscribed, polling;
@@ -408,8 +409,21 @@ static void work(struct consumer *c)
     if (now_ms >= c->leave_ms || (c->phase == PHASE_LOAD && c->s->phase != PHASE_LOAD)) leave(c);
 }
 
+static void record_block(struct consumer *c)
+{
+    bool is_blocked = c->connection.blocked && c->connection.has_published;
+    if (is_blocked && !c->block) {
+        c->block = history_begin(&c->s->history, EVENT_BLOCKED, c->queue);
+        c->block->object = c->connection.number;
+    } else if (!is_blocked && c->block) {
+        history_end(&c->s->history, c->block);
+        c->block = NULL;
+    }
+}
+
 void consumer_tick(struct consumer *c)
 {
+    record_block(c);
     if (!c->connection.node && !wants_subscription(c)) return;
     if (c->connection.ready && c->subscription) work(c);
     else if (c->connection.ready && wants_subscription(c)) subscribe(c);

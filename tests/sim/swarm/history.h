@@ -26,6 +26,7 @@ enum event_kind {
     EVENT_MOVE,
     EVENT_REPLAY,
     EVENT_SUBSCRIPTION, /* a client consumes from the queue, or polls it */
+    EVENT_BLOCKED,      /* such a client has also published, and its connection, which is the object, is blocked */
     EVENT_FAULT,
     EVENT_BACKPRESSURE, /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
     EVENT_OLD_LEVEL,    /* the cluster works at the feature level of an earlier release */

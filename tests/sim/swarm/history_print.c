@@ -62,6 +62,7 @@ static void print_event(const struct event *e, FILE *out)
                                         [EVENT_RECREATION] = "any group is recreated",
                                         [EVENT_QUEUE_MISSING] = "may be missing",
                                         [EVENT_PAUSE] = "pause",
+                                        [EVENT_BLOCKED] = "a consumer is blocked",
                                         [EVENT_MOVE] = "move to",
                                         [EVENT_REPLAY] = "replay to",
                                         [EVENT_SUBSCRIPTION] = "subscription"};
