@@ -91,6 +91,7 @@ struct sim_options {
     bool stomp;             /* with `swarm`: the publishers and some consumers speak STOMP */
     bool amqp10;            /* with `swarm`: the publishers and most consumers speak AMQP 1.0 */
     bool mqtt;              /* with `swarm`: there are MQTT clients too (mqtt/) */
+    bool kafka;             /* with `swarm`: there are Kafka clients too (kafka/) */
     bool witness;           /* with `swarm`: every seed has zones, and most have a witness */
     const char *scenario;   /* with `swarm`: the name of a script that runs before the load, or NULL */
     struct sim_bugs bugs;

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/selectors.h"
 
 enum {
     ACK_TO_PUBLISH_MS = 2,             /* on one connection, a publish this long after an ack comes after it */
@@ -108,7 +109,7 @@ static bool may_follow_abandoned_copy(const struct search *s, unsigned queue)
 {
     const struct message *m = s->message;
     if (m->half.intent != WILL_COMMIT || m->attempts == 1 || m->half.dead_letter_exchange == NONE) return false;
-    return plan_route(s->h->plan, (enum exchange_kind)m->half.dead_letter_exchange, m->key) >> queue & 1;
+    return selectors_route(s->h->plan, (enum exchange_kind)m->half.dead_letter_exchange, m->key, m) >> queue & 1;
 }
 
 /* Only ANOTHER message with the same key makes this one a duplicate. */
@@ -159,7 +160,7 @@ static bool delayed_message_overflows(struct search *s, struct place place)
 static bool passes_exchange(struct search *s, enum exchange_kind exchange, enum handover how, struct place place,
                             uint64_t until_ms)
 {
-    unsigned targets = plan_route(s->h->plan, exchange, place.key);
+    unsigned targets = selectors_route(s->h->plan, exchange, place.key, s->message);
     bool one_target = !(targets & (targets - 1));
     bool needs_route = one_target && (how == AT_LEAST_ONCE || (how == PUBLISHED && s->message->mandatory));
     bool delayed = (exchange == X_DELAYED || how == RELEASED) && s->message->delay_ms != NONE;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/selectors.h"
 
 /* The earliest time at which the message may have been in each queue, and the routing keys that it may have had. */
 struct reach {
@@ -26,7 +27,7 @@ static void reach_exchange(struct reach *r, enum exchange_kind exchange, unsigne
     r->changed |= (keys & ~r->keys) != 0;
     r->keys |= keys;
     for (unsigned key = 0; key < r->h->plan->queue_count; key++)
-        if (keys >> key & 1) targets |= plan_route(r->h->plan, exchange, key);
+        if (keys >> key & 1) targets |= selectors_route(r->h->plan, exchange, key, r->message);
     for (unsigned queue = 0; queue < r->h->plan->queue_count; queue++)
         if (targets >> queue & 1) reach_queue(r, queue, at_ms);
 }

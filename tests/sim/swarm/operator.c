@@ -5,6 +5,7 @@
 #include "router/registry.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/selectors.h"
 #include "tests/sim/swarm/wire.h"
 
 enum { REPLY_TIMEOUT_MS = 20000, RENEW_GAP_MS = 500, LEASE_CHECK_MS = 50, LEASE_MARGIN_MS = 400, RETRY_MS = 100 };
@@ -314,8 +315,10 @@ static void declare(struct vhost_operator *o, unsigned queues, unsigned exchange
         wire_put_exchange_declare(out, OWNER_CHANNEL, x);
         o->replies_left++;
         FOR_OWN_QUEUES(q, o)
-            if ((exchanges >> x & 1 || queues >> q & 1) && plan_route(plan, x, q) >> q & 1)
-                wire_put_bind(out, OWNER_CHANNEL, x, q), o->replies_left++;
+            if ((exchanges >> x & 1 || queues >> q & 1) && plan_route(plan, x, q) >> q & 1) {
+                wire_put_bind(out, OWNER_CHANNEL, x, q, selectors_text(selectors_of_binding(plan, x, q)));
+                o->replies_left++;
+            }
     }
 }
 

@@ -463,6 +463,7 @@ void plan_print(const struct plan *plan, FILE *out)
     fprintf(out, "  inspection: tracing=%d browsing=%d\n", plan->tracing, plan->inspects);
     if (plan->discards) fprintf(out, "  damaged messages are discarded\n");
     if (plan->copies) fprintf(out, "  disks are copied\n");
+    if (plan->has_binding_selectors) fprintf(out, "  bindings have selectors\n");
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",

@@ -175,7 +175,7 @@ struct plan {
     bool limits_deliveries;                    /* limits.c */
     unsigned quota_bytes;                      /* of the first vhost; 0: it has no quota */
     bool has_fair_keys;                        /* fair.c */
-    bool has_selectors;                        /* selectors.h */
+    bool has_selectors, has_binding_selectors; /* selectors.h */
     struct bounds_plan bounds;
 };
 
@@ -196,7 +196,7 @@ void plan_draw_clients(struct plan *plan);
 void plan_draw_limits(struct plan *plan);
 void plan_draw_quota(struct plan *plan);
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
-/* The same for the selectors of consumers. */
+/* The same for the selectors of consumers and bindings. */
 void plan_draw_selectors(struct plan *plan);
 /* The same for fair-key. In such a plan, most messages belong to tenant 1; those of tenant 0 lack the header. */
 void plan_draw_fair_keys(struct plan *plan);

@@ -146,12 +146,16 @@ void wire_put_exchange_declare(struct buf *out, uint16_t channel, enum exchange_
     buf_close(&arguments);
 }
 
-void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchange, unsigned queue)
+void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchange, unsigned queue, const char *selector)
 {
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
     m.queue_bind.queue = m.queue_bind.routing_key = slice_str(plan_queue_name(queue));
     m.queue_bind.exchange = slice_str(plan_exchange_name(exchange));
+    struct buf arguments = {0};
+    if (selector) amqp_table_put_string(&arguments, "x-selector", slice_str(selector));
+    m.queue_bind.arguments = buf_slice(&arguments);
     amqp_method_put(out, channel, &m);
+    buf_close(&arguments);
 }
 
 struct slice wire_client_properties(struct buf *storage)
