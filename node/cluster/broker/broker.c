@@ -16,7 +16,8 @@ enum {
 
 static void take_for_group(struct broker *b, struct mail *m)
 {
-    if (m->type == MAIL_READ || m->type == MAIL_RETAINED_READ || m->type == MAIL_BROWSE) broker_take_read(b, m);
+    if (m->type == MAIL_READ || m->type == MAIL_RETAINED_READ || m->type == MAIL_BROWSE || m->type == MAIL_STREAM_QUERY)
+        broker_take_read(b, m);
     else host_mail(b->hosts[m->group], m);
 }
 

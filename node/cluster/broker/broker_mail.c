@@ -59,11 +59,13 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_READ:
     case MAIL_RETAINED_READ:
     case MAIL_BROWSE:
+    case MAIL_STREAM_QUERY:
         broker_take_read(b, m);
         return;
     case MAIL_PIECE:
     case MAIL_PLACE:
     case MAIL_RETAINED_PAGE:
+    case MAIL_STREAM_RESULTS:
         reader_mail(b, m);
         return;
     case MAIL_LEADER:

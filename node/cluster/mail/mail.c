@@ -117,7 +117,8 @@ uint64_t mail_way(struct slice head)
     reader_le64(&r);
     if ((type == MAIL_EFFECTS || type == MAIL_WELCOME) && reader_le64(&r)) return mail_bulk_way(group);
     bool by_port = type == MAIL_CHUNK || type == MAIL_HELLO || type == MAIL_READ || type == MAIL_PIECE ||
-                   type == MAIL_SEEK || type == MAIL_PLACE || type == MAIL_STANDBY || type == MAIL_RETAINED_PAGE;
+                   type == MAIL_SEEK || type == MAIL_PLACE || type == MAIL_STANDBY || type == MAIL_RETAINED_PAGE ||
+                   type == MAIL_STREAM_QUERY || type == MAIL_STREAM_RESULTS;
     return by_port ? port : group;
 }
 

@@ -2,6 +2,7 @@
  * one read however many wait for it. */
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/leader/page_reply.h"
+#include "node/queue/leader/query_reads.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/store/damage.h"
@@ -275,10 +276,15 @@ static void serve_waiting(struct host *h)
 static void on_written(void *arg)
 {
     serve_waiting(arg);
+    query_reads_retry(arg);
 }
 
 void host_read(struct host *h, struct mail *m)
 {
+    if (m->type == MAIL_STREAM_QUERY) {
+        query_reads_serve(h, m);
+        return;
+    }
     if (m->type == MAIL_BROWSE) {
         browse_reads_serve(h, m);
         return;
@@ -334,6 +340,8 @@ void reads_open(struct host *h)
     list_init(&h->reads.fetches);
     list_init(&h->reads.queued);
     list_init(&h->reads.pages);
+    list_init(&h->reads.waiting_queries);
+    list_init(&h->reads.reading_queries);
     if (h->queues) runs_watch(h->store, on_written, h);
 }
 
@@ -346,6 +354,7 @@ void reads_tick(struct host *h)
         if (now_ms - r->since_ms > READ_KEPT_MS) read_free(h, r);
     }
     serve_waiting(h);
+    query_reads_retry(h);
     if (now_ms > PIECE_KEPT_MS) forget_pieces(h, 0, now_ms - PIECE_KEPT_MS);
 }
 
@@ -365,4 +374,5 @@ void reads_close(struct host *h)
     }
     map_u64_close(&h->reads.by_key);
     page_replies_close(h);
+    query_reads_close(h);
 }

@@ -2,6 +2,7 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/stream_queries.h"
 #include "replication/group/generation.h"
 #include "replication/sys/bulk_memory.h"
 #include "router/federation.h"
@@ -179,6 +180,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
     retained_requests_close_channel(c);
+    stream_queries_close_channel(c);
     events_channel(c, false);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
@@ -635,6 +637,7 @@ void backend_fill(struct backend *backend, struct broker_connection *c)
         .kafka_group = backend_kafka_group,
         .read_retained = backend_read_retained,
         .browse = backend_browse,
+        .query_streams = backend_query_streams,
         .limit = backend_limit,
         .link = backend_link,
         .attach = backend_attach,

@@ -2,6 +2,7 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/stream_queries.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -30,6 +31,7 @@ void ports_open(struct broker *b)
     list_init(&ports->retained.posted);
     list_init(&ports->owners_asked);
     list_init(&ports->owner_waits);
+    stream_queries_open(b);
 }
 
 void ports_close(struct broker *b)
@@ -41,6 +43,7 @@ void ports_close(struct broker *b)
     events_close(b);
     owners_close(b);
     readers_close(b);
+    stream_queries_close(b);
     read_counts_close(b);
     map_u64_close(&ports->by_id);
     auth_destroy(ports->auth);
@@ -62,6 +65,7 @@ void ports_tick(struct broker *b)
     closing_ports_tick(b);
     readers_tick(b);
     retained_requests_tick(b);
+    stream_queries_tick(b);
     owners_look(b);
 }
 
@@ -79,6 +83,7 @@ void ports_flush(struct broker *b)
     }
     readers_flush(b);
     retained_requests_flush(b);
+    stream_queries_flush(b);
     pace_turn(b);
 }
 
@@ -86,7 +91,8 @@ bool ports_have_work(const struct broker *b)
 {
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->readers_dirty) || ports->readers_look ||
-           !list_empty(&ports->owners_asked) || pace_has_work(b) || retained_requests_have_work(b);
+           !list_empty(&ports->owners_asked) || pace_has_work(b) || retained_requests_have_work(b) ||
+           stream_queries_have_work(b);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

@@ -6,6 +6,7 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/stream_queries.h"
 #include "router/members.h"
 
 enum {
@@ -224,6 +225,10 @@ static void take_piece(struct log_reader *r, const struct mail *m)
 
 void readers_mail(struct broker *b, struct mail *m)
 {
+    if (m->type == MAIL_STREAM_RESULTS) {
+        stream_queries_mail(b, m);
+        return;
+    }
     if (m->type == MAIL_RETAINED_PAGE) {
         retained_requests_mail(b, m);
         return;
@@ -286,6 +291,7 @@ void readers_flush(struct broker *b)
 /* Whoever served it may be gone. */
 void readers_leader_changed(struct broker *b, uint32_t group)
 {
+    stream_queries_leader_changed(b, group);
     LIST_FOR(&b->ports->readers, link) {
         struct log_reader *r = LIST_ITEM(link, struct log_reader, link);
         if (r->group != group || !r->asked) continue;
