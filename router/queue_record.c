@@ -157,7 +157,8 @@ void queue_declare(struct topology *t, const struct topology_command *c, bool ch
     bool founds;
     replica_wish_of_queue(t, &wishes, &wish);
     r->created = true;
-    r->group = topology_group_for(t, &wish, c->group, c->avoided_spares, &founds);
+    uint32_t given = c->group ? c->group : topology_group_for_partition(t, &wishes, &wish, c->avoided_spares);
+    r->group = topology_group_for(t, &wish, given, c->avoided_spares, &founds);
     if (queue_is_of_mqtt_session(t, c->name)) {
         r->group = topology_home_group(t, c->vhost, c->name);
         founds = false;

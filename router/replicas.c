@@ -5,6 +5,7 @@
 #include "router/custody.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
+#include "router/partition_siblings.h"
 #include "router/policy.h"
 #include "router/setting_table.h"
 
@@ -241,6 +242,53 @@ uint32_t topology_group_for(const struct topology *t, const struct replica_wish 
     if (another) return another;
     return best ? best : topology_emptiest_group(t, NULL, NULL); /* its group grows for it */
 }
+
+/* --- partitions --- */
+
+/* Returns the node that is meant to lead the group, or 0 if the group has not been placed yet. */
+static uint8_t planned_leader(const struct topology *t, uint32_t group)
+{
+    const struct placed *placed = topology_placed(t, group);
+    if (topology_order(t, group)->leader) return topology_order(t, group)->leader;
+    return placed->count ? placed->nodes[0] : 0;
+}
+
+/* Counts the siblings that have the group's leader and, with less weight, those in the group itself. */
+static uint32_t crowding(const struct topology *t, uint32_t group, const struct partition_siblings *siblings)
+{
+    uint32_t on_node = 0, in_group = 0;
+    uint8_t leader = planned_leader(t, group);
+    for (uint32_t i = 0; i < siblings->count; i++) {
+        in_group += siblings->groups[i] == group;
+        on_node += siblings->groups[i] == group || (leader && planned_leader(t, siblings->groups[i]) == leader);
+    }
+    return on_node * (siblings->count + 1) + in_group;
+}
+
+uint32_t topology_group_for_partition(const struct topology *t, const struct queue_record *queue,
+                                      const struct replica_wish *wish, uint64_t avoided_spares)
+{
+    struct avoided_spares avoided = {t->group_count + 1, avoided_spares};
+    struct partition_siblings siblings = {0};
+    uint32_t best = 0, least = UINT32_MAX, count = 0;
+    if (wish->logs && topology_level(t) >= LEVEL_OF_VERSION_1) partition_siblings_find(t, queue, &siblings);
+    for (uint32_t g = avoided.first_group; siblings.count && g <= last_group(t); g++) {
+        if (!is_of_class(t, g, wish)) continue;
+        count++;
+        if (!is_not_avoided(&avoided, g) || may_be_abandoned(t, g)) continue;
+        uint32_t crowd = crowding(t, g, &siblings);
+        if (crowd > least || (crowd == least && t->group_queues[g] >= t->group_queues[best])) continue;
+        best = g;
+        least = crowd;
+    }
+    if (!best || count >= CLASS_GROUPS_MAX) return best;
+    bool lacks_leaders = least && count < topology_placed(t, 0)->count; /* The meta group is on all servers. */
+    if (!lacks_leaders && t->group_queues[best] < CLASS_QUEUES) return best;
+    uint32_t another = free_group(t, is_not_avoided, &avoided);
+    return another ? another : best;
+}
+
+/* --- groups without a leader --- */
 
 static bool all_usual_groups_fit(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg)
 {

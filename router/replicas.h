@@ -31,6 +31,10 @@ bool topology_group_is_too_small(const struct topology *t, uint32_t group, const
  * class first. Unless one is given, the groups in `avoided_spares` are not chosen. */
 uint32_t topology_group_for(const struct topology *t, const struct replica_wish *wish, uint32_t given,
                             uint64_t avoided_spares, bool *founds);
+/* For `given`: the group that keeps a new partition away from the other partitions of its super stream, and from their
+ * leaders. Returns 0 for any other queue, and for the first partition. */
+uint32_t topology_group_for_partition(const struct topology *t, const struct queue_record *queue,
+                                      const struct replica_wish *wish, uint64_t avoided_spares);
 /* Returns a bit for each spare group that exists and does not fit; bit 0 is the first spare group. */
 uint64_t topology_avoided_spares(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg);
 /* For `given`, when the group that a new queue would get does not fit: another of its class, one that nobody lives in,

@@ -214,6 +214,15 @@ static bool fix_group(const struct placement_plan *p, uint32_t group, struct gro
 }
 
 /* A spare group begins where it is wanted, with as many replicas as there are nodes in touch. */
+static uint32_t spare_groups_led_by(const struct placement_plan *p, uint8_t node)
+{
+    uint32_t count = 0;
+    for (uint32_t g = 1; g < p->group_count; g++)
+        count += want_of(p, g)->born && p->groups[g].count && p->groups[g].nodes[0] == node;
+    return count;
+}
+
+/* Spare groups get their leaders in turn, so that the partitions of a super stream are led by different nodes. */
 static bool give_birth(const struct placement_plan *p, uint32_t group, struct group_placement *to)
 {
     *to = (struct group_placement){0};
@@ -222,6 +231,10 @@ static bool give_birth(const struct placement_plan *p, uint32_t group, struct gr
         uint8_t node = best_for(p, group, to, to->count);
         if (!node) break;
         to->nodes[to->count++] = node;
+        uint8_t first = to->nodes[0];
+        if (p->weight[node] != p->weight[first] || spare_groups_led_by(p, node) >= spare_groups_led_by(p, first)) continue;
+        to->nodes[to->count - 1] = first;
+        to->nodes[0] = node;
     }
     return to->count > 0;
 }

@@ -18,6 +18,14 @@ static int open_files(struct run *r, struct err *err)
     return code;
 }
 
+static void close_files(struct run *r)
+{
+    struct fs *fs = r->store->params.fs;
+    if (r->data) fs->close(r->data);
+    if (r->index) fs->close(r->index);
+    r->data = r->index = NULL;
+}
+
 static int write_head(struct run *r, struct err *err)
 {
     struct run_head head = {
@@ -76,9 +84,12 @@ static int write_run(struct run *r, struct err *err)
 static void run_writing(struct job *job)
 {
     struct runs *runs = LIST_ITEM(job, struct runs, job);
+    size_t written = 0;
     LIST_FOR(&runs->writing, link) {
         struct run *r = LIST_ITEM(link, struct run, dirty_link);
+        bool was_open = r->data;
         if (!r->retired && write_run(r, &runs->err)) return;
+        if (++written > RUN_OPEN_MAX && !was_open) close_files(r); /* One job can have thousands of streams. */
     }
 }
 
@@ -104,10 +115,7 @@ void run_buffer_close(struct run_buffer *b)
 
 void run_close_files(struct run *r)
 {
-    struct fs *fs = r->store->params.fs;
-    if (r->data) fs->close(r->data);
-    if (r->index) fs->close(r->index);
-    r->data = r->index = NULL;
+    close_files(r);
     if (!list_empty(&r->open_link)) r->store->runs.open_count--;
     list_remove(&r->open_link);
 }

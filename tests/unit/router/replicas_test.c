@@ -243,6 +243,40 @@ static void a_new_queue_avoids_groups_that_nobody_leads(void **state)
     topology_destroy(t);
 }
 
+/* Declares a stream, and returns a bit for its group. A new group is placed with the next of three nodes as its leader. */
+static uint32_t declare_stream(struct topology *t, const char *name)
+{
+    static const char arguments[] = "\14x-queue-typeS\0\0\0\6stream";
+    uint32_t group = declare(t, name, slice_of(arguments, sizeof arguments - 1));
+    struct placed placed = {.count = 3, .nodes = {1 + group % 3, 1 + (group + 1) % 3, 1 + (group + 2) % 3}};
+    accepted(t, members_place_command(group, &placed));
+    return 1u << group;
+}
+
+static void partitions_get_different_groups_from_level_13(void **state)
+{
+    (void)state;
+    struct topology *t = cluster_of(5);
+    accepted(t, members_place_command(0, &(struct placed){.count = 3, .nodes = {1, 2, 3}}));
+    struct topology_command exchange = {.type = TOPOLOGY_EXCHANGE_DECLARE,
+                                        .vhost = S("/"),
+                                        .name = S("a-b"),
+                                        .kind = S("direct"),
+                                        .durable = true,
+                                        .arguments = S("\16x-super-streamt\1")};
+    accepted(t, exchange);
+    uint32_t first = declare_stream(t, "a-b-0"), all = first * 7;
+    assert_int_equal(declare_stream(t, "a-b-1"), first);
+    upgrade_five_nodes(t);
+    assert_int_equal(declare_stream(t, "a-2"), first);
+    assert_int_equal(declare_stream(t, "a-b-2") | declare_stream(t, "a-b-3"), all - first);
+    exchange.name = S("c");
+    accepted(t, exchange);
+    /* The first group is the fullest, and still gets a partition. */
+    assert_int_equal(declare_stream(t, "c-eu-west") | declare_stream(t, "c-us") | declare_stream(t, "c-asia"), all);
+    topology_destroy(t);
+}
+
 static void declare_in(struct topology *t, const char *name, uint32_t group, struct slice arguments)
 {
     struct topology_command c = {.type = TOPOLOGY_QUEUE_DECLARE,
@@ -415,6 +449,7 @@ int main(void)
         cmocka_unit_test(equal_wishes_share_groups_of_their_own),
         cmocka_unit_test(one_wish_for_many_queues_gets_more_groups),
         cmocka_unit_test(a_new_queue_avoids_the_empty_group_of_a_forgotten_node),
+        cmocka_unit_test(partitions_get_different_groups_from_level_13),
         cmocka_unit_test(a_new_queue_avoids_groups_that_nobody_leads),
         cmocka_unit_test(a_spare_group_that_is_lost_bars_no_new_queue),
         cmocka_unit_test(only_queues_of_the_usual_number_may_choose_among_usual_groups),
