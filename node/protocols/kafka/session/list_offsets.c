@@ -1,0 +1,125 @@
+/* ListOffsets. Clients reset their positions to these offsets, so each request first commits a command in every Raft
+ * group that it concerns. A former leader therefore cannot answer it. */
+#include "node/protocols/common/kafka_convert.h"
+#include "node/protocols/kafka/codec/batch.h"
+#include "node/protocols/kafka/session/read_plan.h"
+
+enum { LATEST = -1, EARLIEST = -2 };
+
+static struct read_plan *create(struct kafka_session *s, struct kafka_request *r)
+{
+    const struct kafka_list_offsets_request *request = &r->body.list_offsets;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < request->topics.count; i++) count += request->topics.items[i].partitions.count;
+    struct read_plan *plan = read_plan_create(s, r, sizeof *plan, count);
+    for (uint32_t i = 0; i < request->topics.count; i++) {
+        const struct kafka_list_offsets_topic *topic = &request->topics.items[i];
+        for (uint32_t j = 0; j < topic->partitions.count; j++) {
+            const struct kafka_list_offsets_partition *wanted = &topic->partitions.items[j];
+            plan->partitions[plan->count++] =
+                (struct read_partition){.topic = topic->name, .index = wanted->index, .timestamp = wanted->timestamp};
+        }
+    }
+    return plan;
+}
+
+static void ask_for_ends(struct read_plan *plan)
+{
+    for (uint32_t i = 0; i < plan->count; i++) {
+        struct read_partition *p = &plan->partitions[i];
+        if (!p->error && p->timestamp < EARLIEST) p->error = KAFKA_UNSUPPORTED_VERSION; /* Later versions have more. */
+        if (!p->error && read_plan_is_led(plan, p->group)) read_plan_add(plan, p, 0);
+    }
+    read_plan_ask(plan, STREAM_QUERY_CURRENT_ENDS, 0);
+}
+
+/* Finishes the partition if the batch has a record that is late enough, and not deleted. */
+static void search_batch(struct read_partition *p, const struct kafka_batch *batch)
+{
+    struct buf scratch = {0};
+    struct kafka_records records;
+    struct kafka_record record;
+    if (!kafka_records_open(&records, batch, &scratch)) p->error = KAFKA_STORAGE_ERROR;
+    while (!p->error && !p->is_finished && kafka_records_next(&records, &record)) {
+        if (record.offset < (int64_t)p->first || record.timestamp < p->timestamp) continue;
+        p->offset = (uint64_t)record.offset;
+        p->timestamp = record.timestamp;
+        p->is_finished = true;
+    }
+    buf_close(&scratch);
+}
+
+static void search_line(struct read_partition *p, const struct run_piece *piece, const struct run_line *line)
+{
+    struct buf batches = {0};
+    struct kafka_batch batch;
+    kafka_put_line(&batches, piece, line, p->offset);
+    for (struct reader r = reader_of(buf_slice(&batches)); !p->is_finished && kafka_batch_next(&r, &batch);)
+        search_batch(p, &batch);
+    buf_close(&batches);
+}
+
+static void search_on(struct read_plan *plan)
+{
+    for (uint32_t i = 0; i < plan->count; i++) {
+        struct read_partition *p = &plan->partitions[i];
+        if (p->error || p->is_finished || !p->is_current) continue;
+        if (p->offset < p->first) p->offset = p->first;
+        if (p->timestamp >= 0 && p->offset < p->next) {
+            if (read_plan_may_ask(plan, p)) read_plan_add(plan, p, 0);
+            continue;
+        }
+        if (p->timestamp != EARLIEST) p->offset = p->timestamp == LATEST ? p->next : UINT64_MAX;
+        p->timestamp = KAFKA_NO_TIMESTAMP;
+        p->is_finished = true;
+    }
+    read_plan_ask(plan, STREAM_QUERY_FIND_TIME, READ_BYTES_MAX);
+}
+
+/* Not every client retries a storage error here. */
+static struct kafka_list_offsets_partition_result result_of(const struct read_partition *p)
+{
+    struct kafka_list_offsets_partition_result result = {
+        .index = p->index, .error = p->error, .timestamp = KAFKA_NO_TIMESTAMP, .offset = -1, .leader_epoch = -1};
+    if (p->is_finished) {
+        result.timestamp = p->timestamp;
+        result.offset = (int64_t)p->offset;
+    } else if (!p->error || p->error == KAFKA_STORAGE_ERROR) {
+        result.error = KAFKA_NOT_LEADER_OR_FOLLOWER;
+    }
+    return result;
+}
+
+static enum kafka_progress respond(struct kafka_session *s, struct kafka_request *r, struct read_plan *plan)
+{
+    struct kafka_list_offsets_response response = {0};
+    const struct read_partition *p = plan->partitions;
+    read_plan_cancel(plan);
+    KAFKA_ALLOC(&r->arena, response.topics, r->body.list_offsets.topics.count);
+    for (uint32_t i = 0; i < response.topics.count; i++) {
+        struct kafka_list_offsets_topic_result *topic = &response.topics.items[i];
+        topic->name = r->body.list_offsets.topics.items[i].name;
+        KAFKA_ALLOC(&r->arena, topic->partitions, r->body.list_offsets.topics.items[i].partitions.count);
+        for (uint32_t j = 0; j < topic->partitions.count; j++) topic->partitions.items[j] = result_of(p++);
+    }
+    return kafka_respond(s, r, &response);
+}
+
+enum kafka_progress kafka_list_offsets(struct kafka_session *s, struct kafka_request *r)
+{
+    struct run_line line;
+    struct read_plan *plan = r->state ? r->state : create(s, r);
+    enum kafka_progress progress = read_plan_resolve(plan, KAFKA_USE_DESCRIBE);
+    if (progress != KAFKA_DONE) return progress;
+    if (!r->step) ask_for_ends(plan);
+    r->step = 1;
+    struct read_partition *p = read_plan_next_batch(plan, &line);
+    if (p) {
+        search_line(p, &plan->piece, &line);
+        return KAFKA_AGAIN;
+    }
+    /* The searches go in rounds, so that all groups share one limit on their bytes. */
+    if (!read_plan_awaited_until_ms(plan, READ_TIMEOUT_MS)) search_on(plan);
+    r->wake_at_ms = read_plan_awaited_until_ms(plan, READ_TIMEOUT_MS);
+    return r->wake_at_ms ? KAFKA_WAITS : respond(s, r, plan);
+}
