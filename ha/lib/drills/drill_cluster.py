@@ -56,6 +56,8 @@ def own_cluster(options, say):
             cluster.serve_stomp(free_base_port())
         if options.mqtt:
             cluster.serve_mqtt(free_base_port())
+        if options.kafka:
+            cluster.serve_kafka(free_base_port())
         for node in cluster.nodes:
             node.start()
         cluster.wait_serving(START_TIMEOUT)

@@ -169,6 +169,7 @@ def make_parser():
     parser.add_argument("--stomp", action="store_true", help="let half of the publishers and consumers use STOMP")
     parser.add_argument("--amqp10", action="store_true", help="let half of the publishers and consumers use AMQP 1.0")
     parser.add_argument("--mqtt", action="store_true", help="add MQTT publishers and subscribers with QoS 1 and QoS 2")
+    parser.add_argument("--kafka", action="store_true", help="add Kafka producers and a consumer group (needs python3-confluent-kafka)")
     parser.add_argument("--dir", help="directory of a cluster that ha/cluster started (default: start a temporary cluster)")
     parser.add_argument("--nodes", type=int, help="number of servers in a temporary cluster (default 3, or 2 with a witness)")
     parser.add_argument("--witness", action="store_true", help="add a witness to a temporary cluster of two or four servers")
@@ -191,11 +192,13 @@ def make_parser():
                            help="STOMP address for clients, which implies --stomp; can be repeated")
     elsewhere.add_argument("--mqtt-address", action="append", type=drill_stomp.parse_address, metavar="HOST:PORT",
                            help="MQTT address for clients, which implies --mqtt; can be repeated")
+    elsewhere.add_argument("--kafka-address", action="append", type=drill_stomp.parse_address, metavar="HOST:PORT",
+                           help="Kafka address for clients, which implies --kafka; can be repeated")
     elsewhere.add_argument("--username", help="default: the user in --url, WARREN_USERNAME, or guest")
     elsewhere.add_argument("--password",
                            help="password; prefer WARREN_PASSWORD, because arguments are visible in the process list")
     elsewhere.add_argument("--vhost", default="/", help="virtual host for the drill's queues (default %(default)s)")
-    elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP, STOMP and MQTT connections")
+    elsewhere.add_argument("--tls", action="store_true", help="use TLS for AMQP, STOMP, MQTT and Kafka connections")
     elsewhere.add_argument("--ca-file", help="CA certificates for verifying the nodes (default: the system's trust store)")
     elsewhere.add_argument("--insecure", action="store_true", help="do not verify the nodes' certificates")
     breaks = parser.add_argument_group("faults caused by a command or by HAProxy")
@@ -274,15 +277,15 @@ def check(parser, options):
     if options.elsewhere and (inside or options.sites == 2):
         parser.error(f"{inside[0] if inside else '--sites 2'} requires a local cluster and cannot be used with --url or "
                      "--address; for a deployed cluster, use --fault-command or --haproxy")
-    options.stomp = options.stomp or bool(options.stomp_address)
-    options.mqtt = options.mqtt or bool(options.mqtt_address)
-    has_other_protocols = options.stomp or options.amqp10 or options.mqtt
+    for name in "stomp", "mqtt", "kafka":
+        has_address = bool(getattr(options, f"{name}_address"))
+        setattr(options, name, getattr(options, name) or has_address)
+        if getattr(options, name) and options.elsewhere != has_address:
+            parser.error(f"use --{name}-address for a deployed cluster (--url or --address), and --{name} for a local one")
+    has_other_protocols = options.stomp or options.amqp10 or options.mqtt or options.kafka
     if has_other_protocols and (kind_of(options) is not drill_rounds or has_fault(options, drill_proxies.FAULTS)):
-        parser.error("--stomp, --amqp10 and --mqtt cannot be combined with --fault random, two sites, a standby or the faults of proxies")
-    if options.stomp and options.elsewhere != bool(options.stomp_address):
-        parser.error("use --stomp-address for a deployed cluster (--url or --address), and --stomp for a local one")
-    if options.mqtt and options.elsewhere != bool(options.mqtt_address):
-        parser.error("use --mqtt-address for a deployed cluster (--url or --address), and --mqtt for a local one")
+        parser.error("--stomp, --amqp10, --mqtt and --kafka cannot be combined with --fault random, two sites, a standby or the faults "
+                     "of proxies")
     choose_layout(options)
     if has_fault(options, drill_proxies.FAULTS):
         if options.direct or options.keep:

@@ -6,6 +6,7 @@ import time
 
 import amqp
 import drill_amqp10
+import drill_kafka
 import drill_majority
 import drill_proxies
 import drill_report
@@ -48,7 +49,8 @@ def run_traffic(cluster, namespaces, proxies, options, say):
     ledger = Ledger()
     queues = [f"drill.{os.getpid()}.{at + 1}" for at in range(options.queues)]
     kind = MqttTraffic if options.mqtt else Traffic
-    traffic = kind(ledger, addresses, queues, options.rate, options.size, getattr(cluster, "options", None))
+    kafka_rate = options.rate / 2 if options.kafka else 0
+    traffic = kind(ledger, addresses, queues, options.rate - kafka_rate, options.size, getattr(cluster, "options", None))
     if options.stomp:
         drill_stomp.use_stomp(traffic, options.stomp_address or cluster.stomp_addresses(options.direct))
     if options.amqp10:
@@ -63,6 +65,10 @@ def run_traffic(cluster, namespaces, proxies, options, say):
                  **dict.fromkeys(drill_proxies.FAULTS, drill_proxies.ProxyFaults(proxies, traffic, say))}
     rounds = Rounds(cluster, traffic, injectors, say)
     troubles, unable = [], None
+    if options.kafka:
+        settings = drill_kafka.settings_of(options.kafka_address or cluster.kafka_addresses(options.direct), traffic.login, options.ca_file)
+        topic = drill_kafka.Topic(traffic, settings, kafka_rate, options.size)
+        topic.create()
     traffic.start()
     try:
         rounds.run(options.steps)
@@ -76,6 +82,10 @@ def run_traffic(cluster, namespaces, proxies, options, say):
     try:
         traffic.drain()
         traffic.remove()
+        if options.kafka:
+            topic.remove()
+    except Problem as error:
+        troubles.append(str(error))
     except amqp.LOSSES as error:
         troubles.append(f"the queues could not be read to the end: {error}")
     if unable:
