@@ -5,7 +5,7 @@ import json
 import pathlib
 import typing
 
-from . import backup_folder, backup_gaps, backup_verify, escape, message_import
+from . import backup_folder, backup_gaps, backup_verify, escape, import_clients, message_import
 from .call import Call
 from .formatters import Report
 from .integrity_text import plural
@@ -24,7 +24,7 @@ class QueueRestore:
         self.is_declared = self.is_damaged_elsewhere = False
         self.gaps: backup_gaps.Json = {}
         self.end: Line = {}
-        self.first_offset: int | None = None
+        self.offsets: list[range] = []      # that the messages of a stream had
 
     def check_target(self) -> bool:
         """Returns whether the target exists. Raises a Failure if it must not be filled."""
@@ -82,8 +82,9 @@ class QueueRestore:
             elif line["type"] == "end":
                 self.end = line
             elif line["type"] == "message":
-                if self.first_offset is None:
-                    self.first_offset = line.get("offset")
+                if (offset := line.get("offset")) is not None:
+                    start = self.offsets.pop().start if self.offsets and self.offsets[-1].stop == offset else offset
+                    self.offsets.append(range(start, offset + line.get("messages", 1)))
                 line["queue"] = self.target.queue
                 line.pop("queue_base64", None)
                 yield line, len(text)
@@ -124,6 +125,22 @@ class QueueRestore:
             raise self._failure("the backup has changed meanwhile", DATA)
         self.total = self.stored    # The length of a stream includes offsets that were discarded.
 
+    def restore_groups(self) -> list[str]:
+        """Sets the offsets of Kafka's consumer groups, unless the target is a copy under another name. Returns lines for the report."""
+        clients = import_clients.Clients(self.call.api, {}, self.end)
+        if self.target not in clients.bounds:
+            return []
+        clients.note_stored_ranges(self.target, self.offsets)
+        try:
+            clients.import_offsets()
+        except Failure as failure:
+            clients.failures.append(failure.text)
+        if clients.failures:
+            raise Failure("\n".join(["all messages were restored, but not the offsets of all Kafka consumer groups:",
+                                     *map(escape.line, clients.failures), "Set them with a Kafka client, or delete the stream and repeat "
+                                     "the command."]), DATA)
+        return list(map(escape.line, clients.notes))
+
     def check_retention(self) -> None:
         """A stream never refuses a message. It drops its oldest ones instead."""
         queue = message_import.find_queue(self.call.api, self.target) or {}
@@ -140,12 +157,14 @@ def restore(call: Call, folder: pathlib.Path) -> Report:
     summary = work.verify()
     call.api.connection.close()     # The node may have closed it meanwhile.
     work.copy()
+    notes = work.restore_groups()
     work.check_retention()
     lines = [f"Restored {plural(work.total, 'message')} from the backup of {backup_folder.time_of(summary)} into queue '{work.name}'."]
     if work.is_declared:
         lines.append("The queue was declared with its stored arguments. It has no bindings.")
-    if work.first_offset:
-        lines.append(f"The messages have new offsets. In the backup, the first had offset {work.first_offset}.")
+    if work.offsets and work.offsets[0].start:
+        lines.append(f"The messages have new offsets. In the backup, the first had offset {work.offsets[0].start}.")
+    lines += notes
     data = {"vhost": call.vhost, "queue": work.target.queue, "messages": work.total, "declared": work.is_declared,
             "taken_at_ms": summary["taken_at_ms"], **work.gaps}
     if work.gaps:

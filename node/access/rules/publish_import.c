@@ -203,6 +203,7 @@ static void take_envelope_from_entry(struct import *i, struct buf *envelope)
     struct content *content = &i->plan.message.publish.content;
     struct reader r = reader_of(batch->entries);
     struct run_entry entry;
+    if (batch->flags & APPEND_KAFKA) return;
     if (content->envelope.size || batch->originals.size || !run_entry_next(&r, &entry) || entry.packed) return;
     struct log_message message = {.bytes = entry.bytes};
     struct content unedited;
@@ -261,6 +262,8 @@ enum rule_result publish_import(struct publisher *publisher, const struct import
     }
     if (!queue || !queue->is_log || !message->batch.entries.size)
         return send_content(publisher, message, queue, now_ms, refusal);
+    if ((message->batch.flags & APPEND_KAFKA) && topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "upgrade all nodes before you import Kafka records");
     struct command_append batch = message->batch;
     batch.queue = queue->id;
     result = publish_check_size(p, batch.entries.size, refusal);

@@ -10,6 +10,7 @@
 #include "node/http/request/json_properties.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_import.h"
+#include "node/protocols/kafka/codec/batch.h"
 #include "node/queue/leader/deaths.h"
 #include "replication/store/run.h"
 #include "router/json.h"
@@ -126,6 +127,33 @@ static void read_entry(struct decoder *d, struct imported_message *m)
     m->batch.flags = APPEND_VALUED | (json_is_true(json_object_get(d->line, "unfiltered")) ? APPEND_UNVALUED : 0);
 }
 
+/* Rebuilds a Kafka record, with the body as its value. Edited properties replace the record's key and headers. */
+static void read_kafka_record(struct decoder *d, struct imported_message *m)
+{
+    struct slice exported = read_base64(d, "kafka_base64");
+    struct buf scratch = {0}, rebuilt = {0};
+    struct kafka_batch batch;
+    struct kafka_batch_builder builder;
+    struct kafka_records records;
+    struct kafka_record record;
+    const char *reason;
+    if (!exported.data || !json_object_get(d->line, "properties_base64")) return;
+    if (kafka_batch_validate(exported, exported.size, &scratch, &batch, &reason) == KAFKA_OK && batch.count == 1 &&
+        kafka_records_open(&records, &batch, &scratch) && kafka_records_next(&records, &record)) {
+        if (record.value.data || m->content.body.size) record.value = m->content.body;
+        kafka_batch_begin(&builder, &rebuilt, 0);
+        kafka_batch_add(&builder, &record);
+        kafka_batch_end(&builder);
+        m->batch.flags = APPEND_KAFKA;
+        m->batch.entries = keep(d, rebuilt);
+        m->batch.record_ms = record.timestamp > 0 ? (uint64_t)record.timestamp : 0;
+        m->batch_messages = 1;
+    } else {
+        fail(d, "kafka_base64");
+    }
+    buf_close(&scratch);
+}
+
 static uint64_t read_number(struct decoder *d, const char *key)
 {
     const json_t *value = json_object_get(d->line, key);
@@ -170,6 +198,7 @@ static void read_message(struct decoder *d, struct imported_message *m)
     else if (!m->batch.entries.data) fail(d, "body_base64");
     if (m->batch.entries.data) read_entry(d, m);
     if (m->batch.entries.data) read_copy_keys(d, &m->batch);
+    else read_kafka_record(d, m);
     if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
     if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
     for (unsigned kept = CONTENT_HISTORY; kept < CONTENT_KINDS; kept++)

@@ -151,8 +151,9 @@ static bool put_stored_form(struct search *s, json_t *o, const struct content *c
     if (!json_is_true(json_object_get(s->request, "exact")) || number_at(s->request, "payload_offset")) return true;
     struct log_message stored = batch_stored_message(s->scan.current, &line);
     export_put_stored_form(o, &line, &stored, content);
-    s->bytes += text_at(o, "entry_base64").size;
-    return text_at(o, "entry_base64").size <= ENTRY_TEXT_MAX;
+    size_t size = text_at(o, "entry_base64").size + text_at(o, "kafka_base64").size;
+    s->bytes += size;
+    return size <= ENTRY_TEXT_MAX;
 }
 
 /* Dead-lettering routes by these keys, so an export must know that they are missing. */

@@ -187,6 +187,7 @@ static int export_group(struct exporter *e, uint32_t group, const json_t *marks,
     int code = backup_replica_open(&e->replica, e->backup, group, err);
     if (code) skip_queues_of_group(e, code);
     else export_sessions(e);
+    if (!code) export_kafka_groups(e);
     if (!code && has_gone_back(e, &by_id)) marks = NULL;
     for (uint64_t cursor = 0; !code && queue_machine_next(e->replica.machine, &cursor, &stat);) {
         const struct queue_record *queue = topology_queue_by_id(e->backup->topology, stat.id);
@@ -213,6 +214,7 @@ static json_t *last_line(const struct exporter *e)
     if (json_array_size(e->damage)) json_put(line, "damaged", json_incref(e->damage));
     if (json_array_size(e->positions)) json_put(line, "stream_positions", json_incref(e->positions));
     if (json_array_size(e->sessions)) json_put(line, "mqtt_sessions", json_incref(e->sessions));
+    if (json_array_size(e->kafka_groups)) json_put(line, "kafka_groups", json_incref(e->kafka_groups));
     return line;
 }
 
@@ -223,6 +225,7 @@ static int finish(struct exporter *e, int code, struct err *err)
     json_decref(e->damage);
     json_decref(e->positions);
     json_decref(e->sessions);
+    json_decref(e->kafka_groups);
     map_u64_close(&e->described);
     buf_close(&e->content);
     buf_close(&e->text);
@@ -243,8 +246,11 @@ int backup_export(const struct backup *b, const struct export_selection *selecti
     if (selection->skips_damage) e.damage = json_array();
     if (!only) e.positions = json_array();
     e.sessions = json_array();
+    e.kafka_groups = json_array();
+    e.only = only;
     int code = write_line(&e, first_line(b, selection), NULL, err);
     if (!code && only) code = export_one_queue(&e, only, selection->of_replay_copies, err);
+    if (!code && only && only->is_log) export_kafka_groups_of_stream(&e);
     for (uint32_t group = 1; !code && !only && group < b->index.group_count; group++)
         if (b->index.groups[group].file_count)
             code = export_group(&e, group, marks_of_group(selection->fork, group), err);

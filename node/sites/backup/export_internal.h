@@ -11,9 +11,11 @@ struct exporter {
     const struct backup *backup;
     FILE *out;
     uint64_t messages;
-    json_t *damage;    /* what has been skipped, by queue or group; NULL if damage ends the export */
-    json_t *positions; /* of streams, for the last line; NULL: not wanted */
-    json_t *sessions;  /* of MQTT, for the last line */
+    json_t *damage;                  /* what has been skipped, by queue or group; NULL if damage ends the export */
+    json_t *positions;               /* of streams, for the last line; NULL: not wanted */
+    json_t *sessions;                /* of MQTT, for the last line */
+    json_t *kafka_groups;            /* for the last line */
+    const struct queue_record *only; /* NULL: all queues are exported. */
     uint32_t group;
     struct map_u64 described;      /* by ID: the queues whose lines have been written */
     struct backup_replica replica; /* of the group that is being exported */
@@ -44,14 +46,22 @@ json_t *export_definitions(const struct topology *t);
 /* Writes the messages of a stream from offset `from` on. */
 int export_stream(struct exporter *e, const struct queue_record *stream, uint64_t from, struct err *err);
 
-/* Adds the stream's stored offsets and publisher sequences to e->positions, if both exist. `from` is the offset
- * at which its export begins. */
+/* Adds the stream's stored offsets and publisher sequences to e->positions, if that exists. `from` is the offset
+ * at which its export begins, which the import of consumer groups needs too. */
 void export_stream_positions(struct exporter *e, const struct queue_record *stream, uint64_t from);
 
 /* --- export_sessions.c --- */
 
 /* Adds the group's persistent MQTT sessions to e->sessions. */
 void export_sessions(struct exporter *e);
+
+/* --- export_kafka_groups.c --- */
+
+/* Adds the Raft group's consumer groups and their offsets to e->kafka_groups. */
+void export_kafka_groups(struct exporter *e);
+
+/* Adds the offsets in the stream e->only from all Raft groups that can be opened. e->replica must be closed. */
+void export_kafka_groups_of_stream(struct exporter *e);
 
 /* --- export_records.c --- */
 

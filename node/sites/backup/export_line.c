@@ -6,6 +6,7 @@
 #include "node/http/request/base64.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/json_properties.h"
+#include "node/protocols/kafka/codec/batch.h"
 #include "node/queue/port/log_entry.h"
 
 enum { KEY_SIZE = 32 };
@@ -60,11 +61,25 @@ static bool can_be_rebuilt(const struct run_line *batch, const struct log_messag
     return is_equal;
 }
 
+/* The value is left out, because the line has it as the body. */
+static void put_kafka_record(json_t *line, struct kafka_record record)
+{
+    struct kafka_batch_builder builder;
+    struct buf batch = {0};
+    record.value.size = 0;
+    kafka_batch_begin(&builder, &batch, 0);
+    kafka_batch_add(&builder, &record);
+    kafka_batch_end(&builder);
+    export_put_base64(line, "kafka_base64", buf_slice(&batch));
+    buf_close(&batch);
+}
+
 void export_put_stored_form(json_t *line, const struct run_line *batch, const struct log_message *message,
                             const struct content *content)
 {
     struct buf entry = {0};
-    if (can_be_rebuilt(batch, message, content)) return;
+    if (message->record) put_kafka_record(line, *message->record);
+    if (message->record || can_be_rebuilt(batch, message, content)) return;
     buf_put_be32(&entry, (uint32_t)message->bytes.size);
     buf_put_slice(&entry, message->bytes);
     export_put_entry(line, batch, buf_slice(&entry));

@@ -130,6 +130,6 @@ void export_stream_positions(struct exporter *e, const struct queue_record *stre
     export_put_name(entry, "vhost", stream->vhost);
     export_put_name(entry, "stream", stream->name);
     json_put(entry, "from_offset", json_number(from));
-    if (json_object_size(offsets) || json_object_size(writers)) json_array_append(e->positions, entry);
+    if (from || json_object_size(offsets) || json_object_size(writers)) json_array_append(e->positions, entry);
     json_decref(entry);
 }

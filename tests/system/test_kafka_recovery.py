@@ -1,0 +1,200 @@
+"""Kafka's topics, records, groups and offsets survive backups, restores, exports and the promotion of a standby."""
+
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from confluent_kafka.admin import AdminClient, ConfigResource
+
+import backup_kit
+import kafka_kit
+import kit
+import object_stores
+import test_archive
+from backup_kit import ctl
+from http_api import Api
+from kafka_kit import commit, committed, consumer, create_topic, kafka_cluster, produce, read, take
+from test_clients import environment
+from test_disk import flip_bit
+from test_standby import Site, pair, prepared_site, wait_caught_up
+
+PARTIAL = 3
+RETENTION = {"retention.ms": "123456789"}
+# Only Kafka's own format has binary keys, null values and repeated headers.
+RECORDS = [{"key": [None, b"", b"\xff\0"][at % 3], "value": None if at == 5 else b"%d" % at * 200, "timestamp": 1_700_000_000_123 - at,
+            "headers": [("twice", b"a"), ("twice", b"\xfe"), ("null", None)]} for at in range(10)]
+OFFSETS = {0: 7, 1: 0}
+
+
+def fill(address: str) -> None:
+    """The group's offset lies inside a compressed batch. Partition 1 is empty."""
+    create_topic(address, "orders", 2, RETENTION)
+    produce(address, "orders", RECORDS, compression_type="zstd", linger_ms=200)
+    commit(address, "billing", "orders", OFFSETS)
+
+
+def fields(messages: list[Any]) -> list[dict[str, Any]]:
+    return [{"key": one.key(), "value": one.value(), "timestamp": one.timestamp()[1], "headers": one.headers()} for one in messages]
+
+
+def check_topic(address: str, config: dict[str, str] = RETENTION) -> None:
+    admin = AdminClient(kafka_kit.configuration(address))
+    assert {name: len(topic.partitions) for name, topic in admin.list_topics(timeout=kafka_kit.TIMEOUT).topics.items()} == {"orders": 2}
+    reply, = admin.describe_configs([ConfigResource("topic", "orders")]).values()
+    assert {key: reply.result()[key].value for key in config} == config
+
+
+def check_contents(address: str, deleted: int = 0) -> None:
+    """Checks what fill() has stored. The offsets have moved down by `deleted`."""
+    check_topic(address)
+    assert fields(read(address, "orders", len(RECORDS) - deleted)) == RECORDS[deleted:]
+    assert committed(address, "billing", "orders", 2) == {**OFFSETS, 0: OFFSETS[0] - deleted}
+    with consumer(address, "billing") as member:
+        member.subscribe(["orders"])
+        assert fields(take(member, 3)) == RECORDS[7:]
+    assert produce(address, "orders", [b"next"]) == [len(RECORDS) - deleted]
+
+
+def test_backup() -> None:
+    """A restored cluster has the topic, the records and the offsets, and its group does not wait for the former members"""
+    with kafka_cluster() as old, kafka_cluster() as new:
+        fill(old.kafka)
+        with consumer(old.kafka, "billing", session_timeout_ms=300_000) as member:
+            member.subscribe(["orders"])
+            take(member, 1)
+            backup_kit.back_up(old.nodes[0], old.dir / "backup")
+        backup_kit.restore_and_resume(new.nodes[0], old.dir / "backup")
+        check_contents(new.kafka)
+
+
+def delete_records(address: str, before: int) -> None:
+    """Neither Python client has this request."""
+    script = """const admin = new (require("kafkajs").Kafka)({brokers: [process.argv[1]], connectionTimeout: 30000}).admin();
+        admin.connect().then(() => admin.deleteTopicRecords({topic: "orders", partitions: [{partition: 0, offset: process.argv[2]}]}))
+            .then(() => admin.disconnect());"""
+    subprocess.run(["node", "-e", script, address, str(before)], env=environment(), check=True)
+
+
+def test_deleted_topic() -> None:
+    """restore --queue brings back the records of a deleted topic exactly, and the group continues at the same record"""
+    with kafka_cluster() as cluster:
+        node, folder = cluster.nodes[0], cluster.dir / "backup"
+        fill(cluster.kafka)
+        delete_records(cluster.kafka, 3)
+        backup_kit.back_up(node, folder)
+        admin = AdminClient(kafka_kit.configuration(cluster.kafka))
+        admin.delete_topics(["orders"], operation_timeout=kit.PATIENCE)["orders"].result()
+        create_topic(cluster.kafka, "orders", 2, RETENTION)
+        for partition in OFFSETS:
+            ctl(node, "restore", folder, "--queue", f"orders-{partition}")
+        check_contents(cluster.kafka, deleted=3)
+        ctl(node, "restore", folder, "--queue", "orders-0", "--to", "copy")
+        assert fields(read(cluster.kafka, "copy", 7)) == RECORDS[3:]
+        assert committed(cluster.kafka, "billing", "copy") == {}
+
+
+@pytest.mark.long
+def test_damaged_backup() -> None:
+    """restore --skip-damaged brings back the topic, and converts the offsets of its group"""
+    with kafka_cluster() as old, kafka_cluster() as new:
+        os.chdir(old.dir)
+        fill(old.kafka)
+        delete_records(old.kafka, 3)
+        with kit.connected(old.nodes[0]) as connection:
+            kit.declare(connection, "other")
+            kit.publish(connection, "other", [b"to be damaged"])
+        backup_kit.back_up(old.nodes[0], pathlib.Path("backup"))
+        path, = (path for path in backup_kit.indexed(pathlib.Path("backup")) if b"to be damaged" in path.read_bytes())
+        flip_bit(path, path.read_bytes().index(b"to be damaged"))
+        ctl(new.nodes[0], "restore", "backup", "--skip-damaged", code=PARTIAL)
+        check_contents(new.kafka, deleted=3)
+
+
+@pytest.mark.long
+def test_point_in_time() -> None:
+    """A restore from the archive has the records and the offsets of the chosen moment"""
+    with object_stores.running() as store, kafka_cluster() as old, kafka_cluster() as new:
+        node = old.nodes[0]
+        test_archive.start(store, node)
+        fill(old.kafka)
+        object_stores.wait_archived(node)
+        moment = test_archive.now()
+        object_stores.wait_archived(node)
+        produce(old.kafka, "orders", [b"later"])
+        commit(old.kafka, "billing", "orders", {0: 11})
+        object_stores.wait_archived(node)
+        store.ctl(new.nodes[0], "restore", object_stores.URL, "--at", moment)
+        backup_kit.resume(new.nodes[0])
+        check_contents(new.kafka)
+
+
+def test_definitions_and_messages() -> None:
+    """Exported definitions keep a topic with its altered configuration, and exported messages keep every field of a record"""
+    altered = {"retention.ms": "987654321"}
+    with kafka_cluster() as old, kafka_cluster() as new:
+        fill(old.kafka)
+        admin = AdminClient(kafka_kit.configuration(old.kafka))
+        for reply in admin.alter_configs([ConfigResource("topic", "orders", altered)]).values():
+            reply.result()
+        api, path = Api(new.nodes[0]), old.dir / "orders.jsonl"
+        api.post("/definitions", Api(old.nodes[0]).get("/definitions"), expect=204)
+        check_topic(new.kafka, altered)
+        ctl(old.nodes[0], "export_messages", path, "--queue", "orders-0")
+        ctl(new.nodes[0], "import_messages", path)
+        assert fields(read(new.kafka, "orders", len(RECORDS))) == RECORDS
+
+        line = next(line for line in map(json.loads, path.read_text().splitlines()) if line["type"] == "message")
+        api.post("/cluster/messages/%2F", {"messages": [{**line, "kafka_base64": line["kafka_base64"][:-8]}]}, expect=400)
+        assert not api.post("/cluster/messages/%2F", {"messages": [{**line, "body_base64": "ZWRpdGVk"}]})["failed"]
+        assert fields(read(new.kafka, "orders", 1, offset=len(RECORDS))) == [{**RECORDS[0], "value": b"edited"}]
+
+
+@contextlib.contextmanager
+def paired_sites() -> Iterator[tuple[Site, Site]]:
+    with prepared_site(1) as a, prepared_site(1) as b:
+        for site in a, b:
+            kafka_kit.serve(site.made)
+            site.start()
+            site.wait_healthy()
+        pair(a, b)
+        yield a, b
+
+
+def test_switchover() -> None:
+    """After a switchover, the new primary has the topic, the records and the offsets"""
+    with paired_sites() as (a, b):
+        fill(a.made.kafka)
+        a.ctl("standby", "switchover")
+        b.wait_healthy()
+        check_contents(b.made.kafka)
+
+
+@pytest.mark.long
+def test_failback() -> None:
+    """Records and commits that missed a failover are imported, but a group never skips a record of the new primary"""
+    with paired_sites() as (a, b):
+        fill(a.made.kafka)
+        wait_caught_up(a, b)
+        kit.terminate(b.first)
+        for partition in OFFSETS:
+            produce(a.made.kafka, "orders", [b"read", b"unread"], partition)
+        commit(a.made.kafka, "billing", "orders", {0: 11, 1: 1})
+        kit.kill(a.first)
+        b.start()
+        b.wait_healthy("member")
+        b.ctl("standby", "failover", "--yes")
+        b.wait_healthy()
+        assert committed(b.made.kafka, "billing", "orders", 2) == OFFSETS
+        produce(b.made.kafka, "orders", [b"new"], 1)
+        a.start()
+        a.wait(role="fenced")
+        a.wait_healthy("member")
+        ctl(a.first, "standby", "export", a.made.dir / "missed.jsonl", "--primary", f"http://127.0.0.1:{b.first.http_port}")
+        ctl(b.first, "standby", "import", a.made.dir / "missed.jsonl")
+        assert committed(b.made.kafka, "billing", "orders", 2) == {0: 11, 1: 0}
+        assert read(b.made.kafka, "orders", 1, offset=11)[0].value() == b"unread"
