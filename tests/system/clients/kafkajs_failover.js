@@ -1,0 +1,29 @@
+// A producer or a group member for test_kafka_failover.py: `kafkajs_failover.js produce|consume ADDRESS TOPIC`.
+const readline = require("readline");
+const {CompressionTypes, Kafka, Partitioners, logLevel} = require("kafkajs");
+
+const [role, address, topic] = process.argv.slice(2);
+const retry = {retries: Number.MAX_SAFE_INTEGER, initialRetryTime: 100, maxRetryTime: 1000};
+const logCreator = () => entry => console.error(JSON.stringify(entry.log));
+const kafka = new Kafka({brokers: [address], connectionTimeout: 30000, retry, logLevel: logLevel.INFO, logCreator});
+
+async function produce() {
+    const producer = kafka.producer({idempotent: true, maxInFlightRequests: 1, retry, createPartitioner: Partitioners.DefaultPartitioner});
+    await producer.connect();
+    for await (const line of readline.createInterface({input: process.stdin})) {
+        const [key, value] = line.split(":");
+        const [stored] = await producer.send({topic, compression: CompressionTypes.GZIP, messages: [{key, value}]});
+        console.log(`${stored.partition} ${stored.baseOffset} ${value}`);
+    }
+    await producer.disconnect();
+}
+
+async function consume() {
+    const consumer = kafka.consumer({groupId: topic, heartbeatInterval: 500, sessionTimeout: 45000, maxWaitTimeInMs: 500, retry});
+    process.on("SIGTERM", () => consumer.disconnect().then(() => process.exit(0)));
+    await consumer.connect();
+    await consumer.subscribe({topic, fromBeginning: true});
+    await consumer.run({eachMessage: async ({partition, message}) => console.log(`${partition} ${message.offset} ${message.value}`)});
+}
+
+({produce, consume})[role]();
