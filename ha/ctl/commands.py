@@ -98,6 +98,7 @@ FAMILIES = {
         "list_stream_group_consumers list_stream_publishers"),
     "mqtt_clients": "list_mqtt_connections",
     "mqtt_state": "delete_retained_messages list_mqtt_sessions list_retained_messages",
+    "kafka_groups": "delete_kafka_group list_kafka_groups list_kafka_members list_kafka_offsets",
     "unsupported": (
         "disable_auth_attempt_source_tracking enable_auth_attempt_source_tracking eval eval_file exec hipe_compile"),
 }

@@ -145,6 +145,15 @@ const struct route_entry route_table[] = {
     {"/api/mqtt/retained/{}/{}", TAG_MANAGEMENT, USES_QUEUES(DELETE), DELETE = api_mqtt_retained_delete,
      AUDITED(DELETE, "mqtt.retained.deleted", "vhost", "name")},
 
+    /* --- Kafka --- */
+    {"/api/kafka/groups", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_groups_list},
+    {"/api/kafka/groups/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_groups_list},
+    {"/api/kafka/groups/{}/{}", TAG_MANAGEMENT, GUARD = guard_queue, .uses_queues = 1 << HTTP_GET | 1 << HTTP_DELETE,
+     GET = api_kafka_group_get, DELETE = api_kafka_group_delete,
+     AUDITED(DELETE, "kafka.group.deleted", "vhost", "name")},
+    {"/api/kafka/groups/{}/{}/offsets", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(PUT),
+     PUT = api_kafka_offsets_put, AUDITED(PUT, "kafka.offsets.set", "vhost", "name")},
+
     /* --- Definitions, virtual hosts --- */
     {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post,
      AUDITED(POST, "definitions.imported", NULL)},

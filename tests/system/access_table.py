@@ -153,6 +153,11 @@ TABLE = [
     Row(frozenset(), mqtt=("subscribe", "any")),
     Row(CONFIGURE & READ, mqtt=("take over", "team")),      # the session of another user
     Row(frozenset(), mqtt=("take over", "any")),
+    Row(EVERYBODY, "GET /api/kafka/groups"),
+    Row(MEMBERS, "GET /api/kafka/groups/{v}"),
+    Row(READ | MONITORS, "GET /api/kafka/groups/{v}/team.none", succeeds=False),
+    Row(CONFIGURE, "DELETE /api/kafka/groups/{v}/team.none", succeeds=False),
+    Row(READ, "PUT /api/kafka/groups/{v}/team.group/offsets", {"offsets": [{"topic": "team.stream", "partition": 0, "offset": 0}]}),
 
     # A tag and permissions are both needed.
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),

@@ -99,8 +99,7 @@ json_t *log_ends_here(struct http *h, struct slice ids)
     return ends;
 }
 
-/* An object: next offset by id. Other nodes are asked only for logs without a replica here. */
-static json_t *find_ends(struct request *r, const json_t *readers)
+json_t *log_ends_find(struct http *h, const json_t *readers)
 {
     static const char words[] = "log ends\n";
     struct log_uses uses = {0};
@@ -112,10 +111,10 @@ static json_t *find_ends(struct request *r, const json_t *readers)
     buf_printf(&question, "%s", words);
     for (size_t i = 0; i < uses.count; i++) buf_printf(&question, "%llu ", (unsigned long long)uses.items[i].queue);
     size_t before = sizeof words - 1;
-    json_t *ends = log_ends_here(r->http, slice_of(question.data + before, question.size - before));
+    json_t *ends = log_ends_here(h, slice_of(question.data + before, question.size - before));
     if (json_object_size(ends) < uses.count) {
         buf_put_u8(&question, 0);
-        json_t *answers = peers_ask(r->http->peers, (const char *)question.data);
+        json_t *answers = peers_ask(h->peers, (const char *)question.data);
         for (size_t i = 0; i < json_array_size(answers); i++)
             if (json_is_object(json_array_get(answers, i)))
                 json_object_update_missing(ends, json_array_get(answers, i));
@@ -126,17 +125,22 @@ static json_t *find_ends(struct request *r, const json_t *readers)
     return ends;
 }
 
+const json_t *log_end_take(const json_t *ends, json_t *reader)
+{
+    char id[24];
+    snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(reader, LOG_ID));
+    return json_object_get(ends, id);
+}
+
 void log_lags_put(struct request *r, json_t *readers)
 {
     json_t *ends = NULL;
-    char id[24];
     for (size_t i = 0; i < json_array_size(readers); i++) {
         json_t *o = json_array_get(readers, i);
         if (!json_object_get(o, LOG_ID)) continue;
-        if (!ends) ends = find_ends(r, readers);
+        if (!ends) ends = log_ends_find(r->http, readers);
         uint64_t next = take_number(o, LOG_PLACE);
-        snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(o, LOG_ID));
-        uint64_t end = (uint64_t)json_integer_value(json_object_get(ends, id));
+        uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, o));
         json_put(o, "offset", json_number(next ? next - 1 : 0)); /* the last one that it got */
         json_put(o, "offset_lag", json_number(end > next ? end - next : 0));
     }

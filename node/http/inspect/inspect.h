@@ -11,6 +11,8 @@ void api_messages_trace(struct request *r, struct answer *a);
 
 /* MQTT's sessions and retained messages (docs/reference/http-api.md). */
 request_handler api_mqtt_sessions_list, api_mqtt_session_import, api_mqtt_retained_list, api_mqtt_retained_delete;
+/* Kafka's consumer groups. */
+request_handler api_kafka_groups_list, api_kafka_group_get, api_kafka_group_delete, api_kafka_offsets_put;
 
 /* Does the work that another node has asked for. Returns a new reply, or NULL if it is not this node's work. */
 json_t *inspect_of_question(struct http *h, struct slice text);

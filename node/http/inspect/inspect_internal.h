@@ -101,6 +101,9 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
 
 /* Returns NULL if the source has no leader. */
 json_t *leader_run(struct http *h, const json_t *task);
+/* Adds the caller's `vhosts` to the task, which it moves, and returns one reply from each Raft group that can hold sessions
+ * or consumer groups. Returns NULL if one is missing, and has then answered the request. */
+json_t *leaders_run(struct request *r, json_t *task, struct answer *a);
 void answer_no_leader(struct answer *a);
 /* The same for work that the nodes of the last release do not know. */
 void answer_no_current_leader(struct http *h, struct answer *a);

@@ -1,8 +1,14 @@
 /* Gets a task to the leader of its source, and reads the source's batches there. */
 #include <time.h>
 
+#include "node/http/api/kafka_survey.h"
 #include "node/http/inspect/inspect_internal.h"
+#include "node/http/request/listing.h"
+#include "node/http/state/caller.h"
+#include "node/http/state/items.h"
+#include "node/http/state/peers.h"
 #include "router/members.h"
+#include "router/replicas.h"
 
 enum {
     POLL_US = 50,
@@ -18,6 +24,7 @@ static json_t *run_here(struct http *h, const json_t *task)
     if (slice_is(work, "trace")) return trace_here(h, task);
     if (slice_is(work, "mqtt sessions")) return mqtt_sessions_here(h, task);
     if (slice_is(work, "mqtt retained")) return mqtt_retained_here(h, task);
+    if (slice_is(work, "kafka groups")) return kafka_survey_here(h, task);
     return slice_is(work, "take") ? take_here(h, task) : NULL;
 }
 
@@ -33,6 +40,45 @@ json_t *leader_run(struct http *h, const json_t *task)
 {
     json_t *reply = run_here(h, task);
     return reply ? reply : ask_other_nodes(h, "inspect", task);
+}
+
+static json_t *visible_vhosts(struct request *r)
+{
+    json_t *all = items_list(r->http, REGISTRY_VHOST, (struct slice){0}), *visible = json_object();
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        struct slice name = text_at(json_array_get(all, i), "name");
+        if (r->captures[0].data ? slice_equal(name, r->captures[0]) : caller_sees(r, name))
+            json_object_setn_new(visible, (const char *)name.data, name.size, json_true());
+    }
+    json_decref(all);
+    return visible;
+}
+
+static void count_home_groups(struct shard *s, void *count)
+{
+    *(uint64_t *)count = topology_home_group_count(broker_topology(shard_broker(s)));
+}
+
+json_t *leaders_run(struct request *r, json_t *task, struct answer *a)
+{
+    struct buf question = {0};
+    uint64_t groups = 0;
+    shard_call_any(node_shard(r->http->params.node, 0), count_home_groups, &groups);
+    json_put(task, "vhosts", visible_vhosts(r));
+    question_encode(&question, "inspect", task);
+    json_t *all = peers_list(r->http->peers, run_here(r->http, task), (const char *)question.data);
+    json_t *replies = json_array();
+    all = listing_sort(all, "group"); /* During an election, a group can reply twice. */
+    for (size_t i = 0; i < json_array_size(all) && json_array_size(replies) < groups; i++)
+        if (number_at(json_array_get(all, i), "group") == json_array_size(replies) + 1)
+            json_array_append(replies, json_array_get(all, i));
+    buf_close(&question);
+    json_decref(task);
+    json_decref(all);
+    if (json_array_size(replies) == groups) return replies;
+    json_decref(replies);
+    answer_no_current_leader(r->http, a);
+    return NULL;
 }
 
 void answer_no_leader(struct answer *a)

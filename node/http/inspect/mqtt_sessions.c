@@ -11,12 +11,9 @@
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
-#include "node/http/state/items.h"
-#include "node/http/state/peers.h"
 #include "node/protocols/mqtt/codec/lists.h"
 #include "node/protocols/mqtt/codec/packet.h"
 #include "node/queue/leader/leader.h"
-#include "router/replicas.h"
 
 enum { SECOND_MS = 1000 };
 
@@ -177,23 +174,11 @@ json_t *mqtt_sessions_here(struct http *h, const json_t *task)
 
 /* --- on the node that has the request --- */
 
-static json_t *visible_vhosts(struct request *r)
-{
-    json_t *all = items_list(r->http, REGISTRY_VHOST, (struct slice){0}), *visible = json_object();
-    for (size_t i = 0; i < json_array_size(all); i++) {
-        struct slice name = text_at(json_array_get(all, i), "name");
-        if (r->captures[0].data ? slice_equal(name, r->captures[0]) : caller_sees(r, name))
-            json_object_setn_new(visible, (const char *)name.data, name.size, json_true());
-    }
-    json_decref(all);
-    return visible;
-}
-
 /* Monitors see all sessions, as they see all connections. Other users see their own. */
-static json_t *ask_leaders(struct request *r, const struct listing *l)
+static json_t *task_of(struct request *r, const struct listing *l)
 {
-    json_t *task = json_pack("{s:s, s:o}", "work", "mqtt sessions", "vhosts", visible_vhosts(r));
-    struct buf owner = {0}, question = {0};
+    json_t *task = json_pack("{s:s}", "work", "mqtt sessions");
+    struct buf owner = {0};
     if (!caller_monitors(r)) {
         auth_put_owner(&owner, slice_str(r->caller.user), access_realm(&r->caller.identity));
         json_put(task, "owner", json_slice(buf_slice(&owner)));
@@ -201,36 +186,23 @@ static json_t *ask_leaders(struct request *r, const struct listing *l)
     if (l->name) json_put(task, "name", json_slice(slice_str(l->name)));
     number_put(task, "is_regex", l->pattern != NULL);
     number_put(task, "needed", listing_needs(l));
-    question_encode(&question, "inspect", task);
-    json_t *replies = peers_list(r->http->peers, mqtt_sessions_here(r->http, task), (const char *)question.data);
-    buf_close(&question);
     buf_close(&owner);
-    json_decref(task);
-    return replies;
-}
-
-static void count_home_groups(struct shard *s, void *count)
-{
-    *(uint64_t *)count = topology_home_group_count(broker_topology(shard_broker(s)));
+    return task;
 }
 
 void api_mqtt_sessions_list(struct request *r, struct answer *a)
 {
     struct listing l;
-    uint64_t groups = 0, answered = 0, count = 0, total = 0;
+    uint64_t count = 0, total = 0;
     if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
-    shard_call_any(node_shard(r->http->params.node, 0), count_home_groups, &groups);
-    json_t *replies = listing_sort(ask_leaders(r, &l), "group"), *items = json_array();
-    for (size_t i = 0; i < json_array_size(replies) && answered < groups; i++) {
+    json_t *replies = leaders_run(r, task_of(r, &l), a), *items = json_array();
+    for (size_t i = 0; i < json_array_size(replies); i++) {
         const json_t *reply = json_array_get(replies, i);
-        if (number_at(reply, "group") != answered + 1) continue; /* During an election, a group can reply twice. */
-        answered++;
         count += number_at(reply, "count");
         total += number_at(reply, "total");
         json_array_extend(items, json_object_get(reply, "items"));
     }
-    if (answered == groups) listing_answer_first(&l, json_incref(items), count, total, "vhost,client_id", a);
-    else answer_no_current_leader(r->http, a);
+    if (replies) listing_answer_first(&l, json_incref(items), count, total, "vhost,client_id", a);
     listing_close(&l);
     json_decref(items);
     json_decref(replies);

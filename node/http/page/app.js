@@ -13,11 +13,12 @@ import {links} from "./links.js";
 import {node} from "./node.js";
 import {troubles} from "./troubles.js";
 import {find} from "./find.js";
+import {kafka} from "./kafka.js";
 import {mqtt} from "./mqtt.js";
 import {beginSignOn, endSignOn, hasToken, loginSettings, takeFailure} from "./sign_on.js";
 import {vhostSelector} from "./vhost.js";
 
-const VIEWS = {overview, connections, connection, channels, exchanges, exchange, queues, queue, find, mqtt, links, drills, drill, node, admin};
+const VIEWS = {overview, connections, connection, channels, exchanges, exchange, queues, queue, find, mqtt, kafka, links, drills, drill, node, admin};
 const TABS = [
     ["overview", "Overview"],
     ["connections", "Connections"],
@@ -26,6 +27,7 @@ const TABS = [
     ["queues", "Queues"],
     ["find", "Find"],
     ["mqtt", "MQTT"],
+    ["kafka", "Kafka"],
     ["links", "Shovels and federation"],
     ["drills", "Drills"],
     ["admin", "Admin"],

@@ -1,0 +1,161 @@
+/* The routes under /api/kafka/groups. As in Kafka's protocol, a group has the permissions of a queue of its name. */
+#include "node/http/api/guards.h"
+#include "node/http/api/kafka_survey.h"
+#include "node/http/inspect/inspect_internal.h"
+#include "node/http/request/listing.h"
+#include "node/http/state/caller.h"
+#include "node/http/state/operations.h"
+#include "node/queue/machine/kafka_group_command.h"
+#include "router/kafka_topic.h"
+#include "router/members.h"
+#include "router/replicas.h"
+
+/* --- listing --- */
+
+/* Returns the groups that the path selects, or NULL if it has answered the request. */
+static json_t *find_groups(struct request *r, bool has_details, struct answer *a)
+{
+    if (r->captures[0].data && !vhost_answer(r, r->captures[0], a)) return NULL;
+    if (cluster_level(r->http) < LEVEL_OF_VERSION_1) return json_array();
+    json_t *task = json_pack("{s:s, s:b}", "work", "kafka groups", "details", has_details);
+    if (r->captures[1].data) json_put(task, "name", json_slice(r->captures[1]));
+    json_t *replies = leaders_run(r, task, a), *groups = replies ? json_array() : NULL;
+    for (size_t i = 0; i < json_array_size(replies); i++)
+        json_array_extend(groups, json_object_get(json_array_get(replies, i), "items"));
+    if (groups) kafka_survey_complete(r->http, groups);
+    json_decref(replies);
+    return groups;
+}
+
+static bool may_see_details(struct request *r, const json_t *group)
+{
+    struct refusal refusal;
+    return caller_monitors(r) || operation_check_permission(r, text_at(group, "vhost"), AUTH_READ, RESOURCE_QUEUE,
+                                                            text_at(group, "name"), &refusal);
+}
+
+void api_kafka_groups_list(struct request *r, struct answer *a)
+{
+    bool has_details = request_flag(r, "details");
+    json_t *groups = find_groups(r, has_details, a);
+    for (size_t i = json_array_size(groups); has_details && i > 0; i--)
+        if (!may_see_details(r, json_array_get(groups, i - 1))) json_array_remove(groups, i - 1);
+    if (groups) listing_answer_named(r, groups, "vhost,name", a);
+}
+
+void api_kafka_group_get(struct request *r, struct answer *a)
+{
+    json_t *groups = caller_monitors(r) || guard_queue_read(r, a) ? find_groups(r, true, a) : NULL;
+    if (json_array_size(groups)) answer_json(a, json_incref(json_array_get(groups, 0)));
+    else if (groups) answer_not_found(a);
+    json_decref(groups);
+}
+
+/* --- changes --- */
+
+struct consumer_group_change {
+    struct command_kafka_group command;
+    const json_t *offsets;
+    size_t checked; /* The offsets before this one are in `data`. */
+    struct buf data;
+    uint64_t error; /* enum consumer_group_error */
+};
+
+/* An import names the `stream`, which may become the topic's partition only later. */
+static enum rule_result put_offset(struct principal *p, const json_t *entry, struct buf *data, struct refusal *refusal)
+{
+    struct kafka_group_offset offset = {.topic = text_at(entry, "topic"),
+                                        .partition = (uint32_t)number_at(entry, "partition"),
+                                        .offset = (int64_t)number_at(entry, "offset"),
+                                        .metadata = text_at(entry, "metadata")};
+    const struct topology *t = access_topology(p);
+    struct slice name = text_at(entry, "stream");
+    const struct queue_record *stream =
+        name.data ? topology_queue(t, access_vhost(p), name)
+                  : kafka_topic_partition(t, access_vhost(p), offset.topic, (int32_t)offset.partition);
+    if (!stream || !stream->is_log)
+        return access_when_current(p, rule_refuse(refusal, REFUSED_PRECONDITION, "topic '%.*s' has no partition %u",
+                                                  SLICE_ARG(offset.topic), offset.partition));
+    offset.stream = stream->id;
+    enum rule_result result = access_check(p, AUTH_READ, RESOURCE_QUEUE, stream->name, refusal);
+    if (result == RULE_DONE) kafka_group_offset_put(data, &offset);
+    return result;
+}
+
+static enum rule_result start_change(struct api_client *c, void *arg, struct refusal *refusal)
+{
+    struct consumer_group_change *change = arg;
+    struct command_kafka_group *command = &change->command;
+    struct principal *p = &c->principal;
+    const struct topology *t = access_topology(p);
+    if (topology_level(t) < LEVEL_OF_VERSION_1)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "upgrade all nodes before you use Kafka consumer groups");
+    for (; change->checked < json_array_size(change->offsets); change->checked++) {
+        const json_t *entry = json_array_get(change->offsets, change->checked);
+        enum rule_result result = put_offset(p, entry, &change->data, refusal);
+        if (result != RULE_DONE) return result;
+    }
+    if (change->data.size > KAFKA_GROUP_DATA_MAX)
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "the offsets are too large for one request");
+    command->vhost = access_vhost(p);
+    command->vhost_id = topology_vhost_id(t, command->vhost);
+    command->data = buf_slice(&change->data);
+    uint32_t group = topology_home_group(t, command->vhost, command->name);
+    c->submitted = true;
+    p->backend->kafka_group(p->backend->self, c->publisher.channel, group, command);
+    return RULE_DONE;
+}
+
+static enum rule_result take_reply(struct api_client *c, void *arg, const struct backend_reply *reply,
+                                   struct refusal *refusal)
+{
+    struct consumer_group_change *change = arg;
+    (void)c;
+    change->error = reply->a;
+    return reply->reply_code ? rule_refuse_text(refusal, REFUSED_OUTCOME_UNKNOWN, reply->text) : RULE_DONE;
+}
+
+static void change_group(struct request *r, enum kafka_group_op op, const json_t *offsets, struct answer *a)
+{
+    static const struct api_operation operation = {start_change, take_reply};
+    struct consumer_group_change change = {{.op = op, .generation = -1, .name = r->captures[1]}, offsets};
+    struct refusal refusal;
+    if (!api_session_once(r, r->captures[0], &operation, &change, &refusal)) answer_refusal(a, &refusal);
+    else if (change.error == CONSUMER_GROUP_OK) answer_empty(a, 204);
+    else if (change.error == CONSUMER_GROUP_NOT_FOUND) answer_not_found(a);
+    else if (change.error == CONSUMER_GROUP_NOT_EMPTY || change.error == CONSUMER_GROUP_UNKNOWN_MEMBER)
+        answer_error(a, 409, "conflict", "the consumer group has members; stop its consumers first");
+    else answer_bad(a, "the request exceeds a limit of consumer groups (Kafka error %u)", (unsigned)change.error);
+    buf_close(&change.data);
+}
+
+void api_kafka_group_delete(struct request *r, struct answer *a)
+{
+    change_group(r, KAFKA_GROUP_OP_DELETE, NULL, a);
+}
+
+static bool is_valid_offset(json_t *entry)
+{
+    const char *text;
+    size_t topic_size, metadata_size = 0;
+    json_int_t partition, offset;
+    return !json_unpack(entry, "{s:s%, s:I, s:I, s?s%, s?s}", "topic", &text, &topic_size, "partition", &partition,
+                        "offset", &offset, "metadata", &text, &metadata_size, "stream", &text) &&
+           topic_size && topic_size <= KAFKA_TOPIC_NAME_MAX && partition >= 0 && partition <= INT32_MAX &&
+           offset >= 0 && metadata_size <= KAFKA_OFFSET_METADATA_MAX;
+}
+
+void api_kafka_offsets_put(struct request *r, struct answer *a)
+{
+    const json_t *offsets = json_object_get(r->body, "offsets");
+    size_t count = json_array_size(offsets), valid = 0;
+    while (valid < count && is_valid_offset(json_array_get(offsets, valid))) valid++;
+    if (!count || count > KAFKA_TOPIC_PARTITIONS_MAX)
+        answer_bad(a, "'offsets' must be a list of 1 to %d objects", KAFKA_TOPIC_PARTITIONS_MAX);
+    else if (valid < count)
+        answer_bad(a,
+                   "entry %zu needs a 'topic', a 'partition' and an 'offset' that are not negative, and at most %d "
+                   "bytes of 'metadata'",
+                   valid + 1, KAFKA_OFFSET_METADATA_MAX);
+    else change_group(r, KAFKA_GROUP_OP_COMMIT, offsets, a);
+}
