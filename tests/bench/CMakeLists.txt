@@ -20,3 +20,12 @@ target_link_libraries(warren-mqtt-load base)
 set_target_properties(warren-mqtt-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 add_custom_target(load-generators DEPENDS warren-bench warren-crowd warren-floor warren-mqtt-load)
+
+# build/warren-kafka-load: the clients of tests/bench/kafka. It is built only if librdkafka is installed.
+pkg_check_modules(RDKAFKA QUIET IMPORTED_TARGET rdkafka)
+if(RDKAFKA_FOUND AND NOT CMAKE_CROSSCOMPILING)
+    add_executable(warren-kafka-load kafka_load/main.c)
+    target_link_libraries(warren-kafka-load base PkgConfig::RDKAFKA Threads::Threads)
+    set_target_properties(warren-kafka-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+    add_dependencies(load-generators warren-kafka-load)
+endif()
