@@ -41,7 +41,7 @@ foreach(source ${fuzzers})
     add_dependencies(fuzzers ${target})
     target_compile_options(${target} PRIVATE -Wno-missing-prototypes) # LLVMFuzzerTestOneInput has no header
     target_link_libraries(${target} ${rooms})
-    if(name MATCHES "^(amqp|mqtt_packet|stomp|stream)|session$")
+    if(name MATCHES "^(amqp|kafka_request|mqtt_packet|stomp|stream)|session$")
         set(us_per_byte 2)
         if(name MATCHES "session$") # Their fake broker takes a turn after every few bytes.
             set(us_per_byte 20)
