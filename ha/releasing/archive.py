@@ -1,4 +1,4 @@
-"""The relocatable archive: the program, the tools, the manual, and every library except glibc."""
+"""The relocatable archive: the program, the tools, the manual, and every library except glibc and the C++ runtime."""
 
 import pathlib
 import shutil
@@ -9,6 +9,8 @@ from .sysroot import Package, Sysroot
 from .tools import ReleaseError, run, write_tar
 
 GLIBC = (2, 34)     # that of RHEL 9
+# Snappy needs the C++ runtime, but Debian's build of that needs a newer glibc. Every system with dnf or apt has its own.
+SYSTEM_LIBRARIES = ("libstdc++.so.6", "libgcc_s.so.1")
 USUAL_PLACE = "/opt/warren"
 OPENSSL_MODULES = ("ossl-modules/legacy.so",)   # An operator may activate it for private keys with old ciphers.
 OPENSSL_CONFIGURATION = "# warrend reads this file instead of the machine's, which is meant for another build of OpenSSL.\n"
@@ -60,7 +62,7 @@ def add_libraries(sysroot: Sysroot, program: pathlib.Path, folder: pathlib.Path)
     while pending:
         name = pending.pop()
         library = sysroot.library(name)
-        if library not in copied and sysroot.package_of(library).source != "glibc":
+        if library not in copied and name not in SYSTEM_LIBRARIES and sysroot.package_of(library).source != "glibc":
             shutil.copy(library, folder / name)
             copied.append(library)
             pending += elf.needed_libraries(library)

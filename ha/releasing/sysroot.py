@@ -1,6 +1,6 @@
 """Debian 12's libraries and headers for one architecture, unpacked in the cache folder.
 
-Releases are built against them, so that the result does not depend on the build machine's own libraries. Debian 12's libraries use no
+Releases are built against them, so that the result does not depend on the build machine's own libraries. The bundled libraries use no
 symbol of glibc that is newer than 2.34, and Debian provides their security fixes. Nothing is installed on the machine.
 """
 

@@ -24,6 +24,7 @@ from manual_pages import commands
 
 FILES = pathlib.Path(os.environ.get("WARREN_RELEASE_FILES", places.ROOT / "build" / "dist"))
 GLIBC_LIBRARY = re.compile(r"ld-linux.*|lib(c|m|dl|pthread|resolv|rt|nss_\w+)\.so\.\d")
+CXX_RUNTIME = ("libstdc++.so.6", "libgcc_s.so.1")
 RHEL_CA_FILE, DEBIAN_CA_FILE = "etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "etc/ssl/certs/ca-certificates.crt"
 PLACE = "/srv/message brokers"
 # Runs a program in the root, with the test's folder at its usual path and without this machine's environment.
@@ -129,12 +130,13 @@ def test_archive_on_debian(release):
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_archive_with_oldest_glibc():
-    """The archive works in a root that has nothing but the glibc 2.34 of RHEL 9, its CA file, and an unusable OpenSSL configuration"""
+    """The archive works in a root that has only the glibc 2.34 and libstdc++ of RHEL 9, its CA file, and an unusable OpenSSL configuration"""
     archive, folder = released("warren-{version}-linux-{arch}.tar.gz"), pathlib.Path(os.environ["TMPDIR"])
     if not shutil.which("micromamba"):
         raise kit.Skip("this needs micromamba, to get glibc 2.34 from conda-forge")
     platform = "linux-64" if "amd64" in archive.name else "linux-aarch64"
-    output_of("micromamba", "create", "-yq", "-p", folder / "conda", "--override-channels", "-c", "conda-forge", f"sysroot_{platform}=2.34")
+    output_of("micromamba", "create", "-yq", "-p", folder / "conda", "--override-channels", "-c", "conda-forge", f"sysroot_{platform}=2.34",
+              "libstdcxx-ng=11", "libgcc-ng=11")
     root, libraries = folder / "root", next(folder.glob("conda/*/sysroot/lib64"))
     write(root / "usr/lib/ssl/openssl.cnf", WITHOUT_ALGORITHMS)
     (root / "lib64").mkdir()
@@ -142,6 +144,8 @@ def test_archive_with_oldest_glibc():
     for path in libraries.iterdir():
         if GLIBC_LIBRARY.fullmatch(path.name):
             shutil.copy(path, root / "lib64")
+    for name in CXX_RUNTIME:
+        shutil.copy(folder / "conda/lib" / name, root / "lib64")
     assert "version 2.34" in output_of(launcher(root, "/lib64/libc.so.6"))
     check_archive(archive, root, RHEL_CA_FILE, with_tools=False)
 
@@ -207,5 +211,6 @@ def check_archive(archive, root, ca_file, with_tools):
                 kit.start(cluster, node)
                 kit.wait_for("the vhost from the HTTPS server", lambda: Api(node)("GET", "/vhosts/fetched").status == 200)
                 loaded = re.findall(r"/.*\.so[.\d]*$", pathlib.Path(f"/proc/{node.process.pid()}/maps").read_text(), re.MULTILINE)
-                assert {path for path in loaded if top not in path and not GLIBC_LIBRARY.fullmatch(os.path.basename(path))} == set()
+                outside = {os.path.basename(path) for path in loaded if top not in path}
+                assert {name for name in outside if not GLIBC_LIBRARY.fullmatch(name) and not name.startswith(CXX_RUNTIME)} == set()
                 assert any(path.endswith(f"{top}/lib/warren/libssl.so.3") for path in loaded)
