@@ -78,7 +78,7 @@ class Application:
         self.cluster, self.name, self.sent = cluster, library, 0
         kafka_kit.create_topic(cluster.kafka, library, PARTITIONS)
         self.producer, *self.members = (
-            stack.enter_context(contextlib.closing(Client(command(library, role, cluster.kafka), cluster.dir / f"{library}-{role}-{at}.log")))
+            stack.enter_context(contextlib.closing(Client(command(library, role, cluster.kafka), cluster.dir / f"{library}-{role}-{at}")))
             for at, role in enumerate(["produce"] + ["consume"] * MEMBERS))
 
     def group(self) -> Any:

@@ -2,9 +2,7 @@
 
 import contextlib
 import json
-import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -141,7 +139,7 @@ def test_page() -> None:
 
 def check_drill(*words: Any) -> None:
     done = subprocess.run([ROOT / "ha/drill", *map(str, words), "--hold", "0.2", "--queues", "1", "--rate", "200", "--json", "-"],
-                          capture_output=True, text=True, env={**os.environ, "WARREN_PYTHON": sys.executable})
+                          capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     report = json.loads(done.stdout)
     assert report["delivered"] >= report["confirmed"] > 0 and not report["broken_promises"]
