@@ -1,4 +1,5 @@
 // A producer or a group member for test_kafka_failover.py: `kafkajs_failover.js produce|consume ADDRESS TOPIC`.
+/* global require, process */
 const readline = require("readline");
 const {CompressionTypes, Kafka, Partitioners, logLevel} = require("kafkajs");
 
