@@ -130,7 +130,7 @@ def test_archive_on_debian(release):
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_archive_with_oldest_glibc():
-    """The archive works in a root that has only the glibc 2.34 and libstdc++ of RHEL 9, its CA file, and an unusable OpenSSL configuration"""
+    """The archive works in a root with only the glibc 2.34 and libstdc++ of RHEL 9, its CA file, and an unusable OpenSSL configuration"""
     archive, folder = released("warren-{version}-linux-{arch}.tar.gz"), pathlib.Path(os.environ["TMPDIR"])
     if not shutil.which("micromamba"):
         raise kit.Skip("this needs micromamba, to get glibc 2.34 from conda-forge")
