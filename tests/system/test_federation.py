@@ -150,6 +150,22 @@ def test_queue_follows_a_new_active_consumer() -> None:
                 assert (job and job.body) == body, queue
 
 
+def test_queue_with_selectors() -> None:
+    """Messages that match no consumer of a federated queue do not stop its link"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:
+        api = Api(made.nodes[0])
+        add_upstream_vhost(api)
+        with kit.connected(made.nodes[0], vhost="up") as there:
+            for connection in here, there:
+                kit.declare(connection, "jobs")
+                kit.publish(connection, "jobs", [b"nobody"] * 50)
+            kit.publish(there, "jobs", [b"wanted"], headers={"size": 1})
+        federate(api, "^jobs$")
+        here.call(1, "basic.qos", prefetch_count=1)
+        here.call(1, "basic.consume", queue="jobs", arguments={"x-selector": "size = 1"})
+        assert here.poll(kit.PATIENCE).body == b"wanted"
+
+
 def test_queue_heeds_its_limits() -> None:
     """A federated queue takes no more than a channel's shared prefetch allows, and never overflows its limits"""
     with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as here:

@@ -8,6 +8,7 @@ struct queue_machine;
 
 /* All replicas must agree on these. */
 enum {
+    FAIR_DROPS_PER_ENTRY = 4096, /* by drop-head, besides one for each arrival; later entries drop the rest */
     FAIR_KEYS_MAX = 16384,       /* keys of a queue that have a lane of their own; each priority counts */
     FAIR_SHARED_LANES = 1024,    /* of a priority, for all further keys */
     FAIR_NAME_MAX = 64,          /* bytes of a key that are kept for display */

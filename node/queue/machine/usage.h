@@ -17,4 +17,7 @@ void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, vo
 /* Returns "max-unacked", "delivery-rate" or "selectors" if that holds back the queue's ready messages, or NULL. */
 const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t queue);
 
+/* Returns true if a consumer with a selector could take a message, and has found none in the queue. */
+bool queue_machine_has_idle_selector(const struct queue_machine *m, uint64_t queue);
+
 #endif

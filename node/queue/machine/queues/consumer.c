@@ -150,6 +150,7 @@ void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects
     struct queue *q = c->queue;
     uint64_t port = c->port->base.id;
     bool lost = c->port->lost;
+    if (c->selection && c->selection->consumers == 1) selection_set_behind(m, c->selection, false);
     capacity_block(m, q, false);
     list_remove(&c->queue_link);
     q->consumer_count--;

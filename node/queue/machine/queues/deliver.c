@@ -160,7 +160,7 @@ void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *eff
     yield(q);
     if (q->active_changed) credit_tell_active(q, effects);
     while (next_delivery(m, q, &next)) {
-        if (next.slot->expires_ms && next.slot->expires_ms < m->now_ms) {
+        if (next.slot->expires_ms && next.slot->expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms)) {
             dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
             continue;
         }

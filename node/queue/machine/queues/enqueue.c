@@ -51,12 +51,29 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
     }
 }
 
-/* One key's flood must not push out the messages of the others. */
-static void drop_from_largest_keys(struct queue_machine *m, struct queue *q, struct effects *effects)
+bool queue_is_too_long(const struct queue *q)
 {
-    while (over_length(&q->settings, q->ready, q->ready_bytes)) {
+    return over_length(&q->settings, q->ready, q->ready_bytes);
+}
+
+static uint64_t beyond(uint64_t amount, uint64_t spared)
+{
+    return amount > spared ? amount - spared : 0;
+}
+
+/* One key's flood must not push out the messages of the others, and selectors get time to find theirs. */
+static void drop_one_by_one(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    uint64_t messages = selections_are_behind(q) ? SELECTION_GRACE_MESSAGES : 0;
+    uint64_t bytes = messages ? SELECTION_GRACE_BYTES : 0;
+    while (over_length(&q->settings, beyond(q->ready, messages), beyond(q->ready_bytes, bytes))) {
         struct group_choice victim;
-        fair_find_victim(m, q, over_length(&q->settings, 0, q->ready_bytes), &victim);
+        if (!q->fair) {
+            CHECK(queue_front(m, q, &victim.level, &victim.number, &victim.slot));
+        } else if (!fair_find_victim(m, q, over_length(&q->settings, 0, q->ready_bytes), &victim)) {
+            queue_trim_at(m, q, m->now_ms + 1);
+            return;
+        }
         dead_letter(m, q, victim.level, victim.number, victim.slot, DEAD_MAXLEN, effects);
     }
 }
@@ -65,7 +82,10 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD) return; /* what is there stays */
     if (q->suspended) return;                               /* The limit may have been lifted. */
-    if (q->fair) drop_from_largest_keys(m, q, effects);
+    if (q->has_extras && (q->fair || selections_are_behind(q))) {
+        drop_one_by_one(m, q, effects);
+        return;
+    }
     uint8_t level;
     uint64_t number;
     struct slot *slot;

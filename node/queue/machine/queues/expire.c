@@ -7,6 +7,7 @@
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 
 enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4 };
@@ -44,14 +45,23 @@ static uint64_t unused_until(const struct queue *q)
     return q->settings.expires_ms >= 0 ? q->used_ms + (uint64_t)q->settings.expires_ms : UINT64_MAX;
 }
 
+/* How long expired messages stay, so that selectors can still find them. */
+static uint64_t expiry_grace_ms(const struct queue *q)
+{
+    return selections_are_behind(q) ? SELECTION_GRACE_MS : 0;
+}
+
 uint64_t timer_next(const struct queue *q)
 {
     uint64_t at = least(retry_time(q), q->timeout_at_ms);
     if (q->gate) at = least(at, gate_deadline_ms(q));
     if (q->suspended) return at;
     at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
-    for (unsigned i = 0; q->expiring && i < q->level_count; i++)
-        if (q->levels[i]) at = least(at, level_earliest(q->levels[i]));
+    for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
+        uint64_t due_ms;
+        if (q->levels[i] && !__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms))
+            at = least(at, due_ms);
+    }
     return at;
 }
 
@@ -69,9 +79,14 @@ void timer_restore(struct queue_machine *m, struct queue *q, uint64_t at_ms)
     if (at_ms) timer_push(m, (struct timer){at_ms, q->id});
 }
 
+void queue_trim_at(struct queue_machine *m, struct queue *q, uint64_t at_ms)
+{
+    if (!q->timer_ms || q->timer_ms > at_ms) timer_restore(m, q, at_ms);
+}
+
 /* --- messages --- */
 
-static void expire_page(struct queue_machine *m, struct queue *q, unsigned level, uint64_t page,
+static void expire_page(struct queue_machine *m, struct queue *q, unsigned level, uint64_t page, uint64_t until_ms,
                         struct effects *effects)
 {
     CHECK(level < q->level_count);
@@ -79,7 +94,7 @@ static void expire_page(struct queue_machine *m, struct queue *q, unsigned level
     struct level *l = q->levels[level];
     for (uint64_t number = page * PAGE_SLOTS; number < (page + 1) * PAGE_SLOTS; number++) {
         struct slot *slot = level_slot(l, number, m->store);
-        if (slot && slot->state == SLOT_READY && slot->expires_ms && slot->expires_ms <= m->now_ms)
+        if (slot && slot->state == SLOT_READY && slot->expires_ms && slot->expires_ms <= until_ms)
             dead_letter(m, q, (uint8_t)level, number, slot, DEAD_EXPIRED, effects);
     }
     level_expiry_back(l, page);
@@ -90,11 +105,11 @@ static void expire_page(struct queue_machine *m, struct queue *q, unsigned level
 static void expire_messages(struct queue_machine *m, struct queue *q, size_t *budget, struct effects *effects)
 {
     CHECK(*budget <= EXPIRE_PAGES_MAX);
-    uint64_t pages[EXPIRE_PAGES_MAX];
+    uint64_t pages[EXPIRE_PAGES_MAX], until_ms = m->now_ms - least(m->now_ms, expiry_grace_ms(q));
     for (unsigned i = 0; q->expiring && *budget && i < q->level_count; i++) {
         if (!q->levels[i]) continue;
-        size_t count = level_expiry_due(q->levels[i], m->now_ms, pages, *budget);
-        for (size_t p = 0; p < count; p++) expire_page(m, q, i, pages[p], effects);
+        size_t count = level_expiry_due(q->levels[i], until_ms, pages, *budget);
+        for (size_t p = 0; p < count; p++) expire_page(m, q, i, pages[p], until_ms, effects);
         *budget -= count;
     }
 }
@@ -160,7 +175,8 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
         retry_due(m, q);
-        if (q->gate || lookahead_is_limited(q)) queue_mark_changed(m, q);
+        if (q->gate || lookahead_is_limited(q) || (queue_is_too_long(q) && machine_has(m, SINCE_SELECTORS)))
+            queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);

@@ -36,8 +36,11 @@ typedef bool fair_filter(uint64_t group, struct consumer **consumer, void *arg);
 /* Finds the message whose turn it is at `choice->level`, among those that `filter` accepts (NULL: all). Returns false if
  * there is none. The turn ends only with FAIR_DELIVERED. */
 bool fair_next(struct queue_machine *m, struct queue *q, fair_filter *filter, void *arg, struct group_choice *choice);
-/* Finds the oldest message of the lane with the most ready messages, or bytes. The queue must have a ready message. */
-void fair_find_victim(struct queue_machine *m, struct queue *q, bool by_bytes, struct group_choice *choice);
+/* Finds the oldest message of the lane with the most ready messages, or bytes. The queue must have a ready message.
+ * Returns false if this entry has dropped FAIR_DROPS_PER_ENTRY more messages than it has added. */
+bool fair_find_victim(struct queue_machine *m, struct queue *q, bool by_bytes, struct group_choice *choice);
+/* Asks the processor for a slot that is needed soon. Turns visit the slots in no order. The page may be out or gone. */
+void fair_prefetch(const struct queue *q, uint8_t level, uint64_t number);
 
 /* These take any queue, and there are bytes only if it has `fair-key`. Restore the queue's pages first. */
 void fair_encode(const struct queue *q, struct buf *b, struct fiber *f);

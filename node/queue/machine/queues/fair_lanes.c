@@ -2,6 +2,7 @@
 #include "node/queue/machine/queues/fair_lanes.h"
 
 #include "base/hash.h"
+#include "node/queue/machine/queues/fair_parking.h"
 #include "node/queue/message/message_key.h"
 
 /* The lanes of a queue share RANGES_BUDGET equally, within the other two bounds. */
@@ -12,11 +13,6 @@ enum { RANGES_BUDGET = 1 << 20, LANE_RANGES_MIN = 4, LANE_RANGES_MAX = 1 << 14 }
 static struct fair_lane *lane_in(const void *item)
 {
     return *(struct fair_lane *const *)item;
-}
-
-static bool has_earlier_turn(const void *a, const void *b)
-{
-    return fair_lane_precedes(lane_in(a), lane_in(b));
 }
 
 static bool has_more_messages(const void *left, const void *right)
@@ -31,11 +27,6 @@ static bool has_more_bytes(const void *left, const void *right)
     return a->ready_bytes != b->ready_bytes ? a->ready_bytes > b->ready_bytes : a->ticket < b->ticket;
 }
 
-static void placed_by_turn(void *item, size_t index)
-{
-    lane_in(item)->at[ORDER_TURN] = index + 1;
-}
-
 static void placed_by_messages(void *item, size_t index)
 {
     lane_in(item)->at[ORDER_MESSAGES] = index + 1;
@@ -47,7 +38,6 @@ static void placed_by_bytes(void *item, size_t index)
 }
 
 static const struct heap_order orders[ORDER_COUNT] = {
-    [ORDER_TURN] = {sizeof(struct fair_lane *), has_earlier_turn, placed_by_turn},
     [ORDER_MESSAGES] = {sizeof(struct fair_lane *), has_more_messages, placed_by_messages},
     [ORDER_BYTES] = {sizeof(struct fair_lane *), has_more_bytes, placed_by_bytes},
 };
@@ -98,14 +88,14 @@ struct fair_lane *fair_lane_create(struct fair *f, uint8_t level, uint32_t tag)
 static void destroy_lane(struct fair_lane *lane)
 {
     fair_ranges_close(&lane->ranges);
-    mem_free(lane->busy_groups);
+    CHECK(!lane->waits);
     mem_free(lane);
 }
 
 void fair_lane_update(struct fair *f, struct fair_lane *lane)
 {
     CHECK(lane->unacked <= lane->away);
-    update_heap(&fair_level(f, lane->level)->turns, ORDER_TURN, lane);
+    fair_turns_update(&fair_level(f, lane->level)->turns, lane);
     if (f->ranks_sizes) {
         update_heap(&f->by_messages, ORDER_MESSAGES, lane);
         update_heap(&f->by_bytes, ORDER_BYTES, lane);
@@ -138,6 +128,7 @@ void fair_close(struct queue *q)
 {
     struct fair *f = q->fair;
     if (!f) return;
+    fair_unpark_all(q);
     LIST_FOR_SAFE(&f->lanes, link) destroy_lane(LIST_ITEM(link, struct fair_lane, link));
     for (size_t i = 0; i < f->level_count; i++) mem_free((void *)f->levels[i].turns.items);
     mem_free(f->levels);
@@ -217,7 +208,6 @@ static struct fair_lane *lane_for_key(struct fair *f, uint8_t level, struct slic
 static void add_ready(struct fair *f, struct fair_lane *lane, uint64_t number, const struct slot *slot)
 {
     size_t share = LANE_RANGES_MIN + RANGES_BUDGET / f->by_tag.count;
-    lane->busy_lookahead = 0;
     if (!lane->ready++) start_waiting(f, lane);
     lane->ready_bytes += slot->content.body;
     fair_ranges_add(&lane->ranges, number, share < LANE_RANGES_MAX ? share : LANE_RANGES_MAX);
@@ -226,7 +216,6 @@ static void add_ready(struct fair *f, struct fair_lane *lane, uint64_t number, c
 static void remove_ready(struct fair_lane *lane, uint64_t number, const struct slot *slot)
 {
     struct fair_ranges *s = &lane->ranges;
-    lane->busy_lookahead = 0;
     lane->ready--;
     lane->ready_bytes -= slot->content.body;
     if (s->head < s->tail && s->items[s->head].first == number) fair_ranges_trim(s, number + 1);
@@ -241,6 +230,8 @@ void fair_note_arrival(struct queue *q, uint8_t level, uint64_t number, const st
     struct slice key = message_key_find(q->settings.fair_key, content.routing_key, content.properties, &digits);
     struct fair_lane *lane = lane_for_key(q->fair, level, key);
     level_set_tag(q->levels[level], number, lane->tag);
+    if (lane->waits && lane->ready < FAIR_LOOKAHEAD) fair_unpark(q, lane);
+    if (q->fair->drops) q->fair->drops--;
     add_ready(q->fair, lane, number, slot);
     if (lane->ready == 1 || q->fair->ranks_sizes) fair_lane_update(q->fair, lane);
 }
@@ -257,6 +248,7 @@ void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t n
         return;
     }
     CHECK(was_ready || lane->away);
+    if (lane->waits) fair_unpark(q, lane);
     if (was_ready) remove_ready(lane, number, slot);
     else if (event == FAIR_SETTLED) lane->unacked--;
     else lane->away--;
@@ -273,6 +265,7 @@ void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t n
 void fair_note_purge(struct queue *q)
 {
     CHECK(!q->ready);
+    fair_unpark_all(q);
     LIST_FOR_SAFE(&q->fair->lanes, link) {
         struct fair_lane *lane = LIST_ITEM(link, struct fair_lane, link);
         lane->ready = lane->ready_bytes = 0;

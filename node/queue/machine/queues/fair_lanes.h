@@ -21,10 +21,9 @@ struct fair_lane {
     size_t at[ORDER_COUNT];    /* its indexes in the heaps, plus 1; 0 if it is not there */
     struct fair_ranges ranges; /* They contain all its ready messages. Replicas need not have the same. */
     struct list link;
-    uint64_t hash; /* of the whole key */
-    /* The message groups of its oldest `busy_lookahead` ready messages, which a search found busy. This only saves time. */
-    uint64_t *busy_groups;
-    unsigned busy_count, busy_lookahead; /* The latter is 0 if its ready messages have changed since. */
+    uint64_t hash;           /* of the whole key */
+    struct fair_wait *waits; /* NULL unless it is parked (fair_parking.h) */
+    unsigned wait_count;
     uint32_t tag;
     uint8_t level, name_size;
     uint8_t name[FAIR_NAME_MAX];
@@ -36,10 +35,21 @@ struct fair_heap {
     size_t count, capacity;
 };
 
+__extension__ typedef unsigned __int128 fair_rank;
+
+/* The lanes that have ready messages and are not parked, as a heap. */
+struct fair_turns {
+    struct fair_turn {
+        fair_rank rank;
+        struct fair_lane *lane;
+    } * items;
+    size_t count, capacity;
+};
+
 struct fair_level {
     uint64_t tagged_from; /* Messages with lower numbers belong to TAG_EARLIER, whatever their tags are. */
     uint64_t deliveries;
-    struct fair_heap turns;
+    struct fair_turns turns;
 };
 
 struct fair {
@@ -49,6 +59,7 @@ struct fair {
     struct fair_level *levels;
     size_t level_count;
     uint64_t tickets;
+    uint64_t drops_entry, drops; /* how many messages drop-head has removed in that entry, less the arrivals */
     struct fair_heap by_messages, by_bytes; /* the largest first */
     bool ranks_sizes;                       /* Those two heaps are kept only once drop-head has needed them. */
     /* A salvaged index had wrong tags (page_salvage.h). Nothing is counted until the next search calls fair_reset(). */
@@ -68,13 +79,14 @@ struct fair_lane *fair_lane_create(struct fair *f, uint8_t level, uint32_t tag);
 /* Moves a lane within the heaps after a change. Frees it if it has no messages. */
 void fair_lane_update(struct fair *f, struct fair_lane *lane);
 
-/* Returns whether the turn of `a` comes before that of `b`. A lane's rank does not grow while it waits, and a lane that
- * is served gets at least the current number of deliveries as its rank. That bounds the wait. */
-static inline bool fair_lane_precedes(const struct fair_lane *a, const struct fair_lane *b)
+/* Adds, moves or removes the lane, as its state requires. */
+void fair_turns_update(struct fair_turns *turns, struct fair_lane *lane);
+
+/* The lowest rank has the next turn. A lane's rank does not grow while it waits, and a lane that is served gets at least
+ * the current number of deliveries as its rank. That bounds the wait. */
+static inline fair_rank fair_lane_rank(const struct fair_lane *lane)
 {
-    uint64_t x = a->waits_since + a->unacked * FAIR_TURNS_PER_UNACKED;
-    uint64_t y = b->waits_since + b->unacked * FAIR_TURNS_PER_UNACKED;
-    return x != y ? x < y : a->ticket < b->ticket;
+    return (fair_rank)(lane->waits_since + lane->unacked * FAIR_TURNS_PER_UNACKED) << 64 | lane->ticket;
 }
 
 #endif

@@ -6,6 +6,8 @@
 
 /* A smaller gap contains no whole page, so searching it never reads an index in vain. */
 enum { GAP_MIN = PAGE_SLOTS };
+/* While a lane has room for more ranges, only gaps whose tags fit into a few cache lines are closed. */
+enum { GAP_NEAR = 64 };
 
 void fair_ranges_close(struct fair_ranges *s)
 {
@@ -72,8 +74,8 @@ void fair_ranges_add(struct fair_ranges *s, uint64_t number, size_t count_max)
     bool is_newest = s->head == s->tail || s->items[s->tail - 1].end <= number;
     size_t at = is_newest ? s->tail : fair_ranges_find(s, number);
     if (at < s->tail && s->items[at].first <= number) return;
-    if (at > s->head && number - s->items[at - 1].end < GAP_MIN) s->items[at - 1].end = number + 1;
-    else if (at < s->tail && s->items[at].first - number < GAP_MIN) s->items[at].first = number;
+    if (at > s->head && number - s->items[at - 1].end < GAP_NEAR) s->items[at - 1].end = number + 1;
+    else if (at < s->tail && s->items[at].first - number < GAP_NEAR) s->items[at].first = number;
     else insert(s, at, (struct fair_range){number, number + 1});
     if (s->tail - s->head > count_max) merge_closest(s, count_max * 3 / 4);
 }

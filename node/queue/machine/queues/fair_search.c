@@ -1,7 +1,7 @@
 /* Finds the message that a queue with `fair-key` delivers or drops next (fair.h). */
 #include <wchar.h>
 
-#include "node/queue/machine/queues/fair_lanes.h"
+#include "node/queue/machine/queues/fair_parking.h"
 
 enum { PAGE_IN_WORK = 512 }; /* in deliveries; about 2,000 pages, or 100 MiB, then start a checkpoint */
 
@@ -76,8 +76,6 @@ struct turn_search {
     struct queue *queue;
     fair_filter *filter;
     void *arg;
-    const struct fair_lane *best;
-    struct group_choice choice;
 };
 
 /* If a lane's messages all belong to one message group, its oldest message decides for all. */
@@ -87,17 +85,7 @@ static unsigned lookahead_of(const struct queue *q, const struct fair_lane *lane
     return is_one_group ? 1 : FAIR_LOOKAHEAD;
 }
 
-/* Each search passes all waiting lanes, so it must not look for their messages again. */
-static bool is_still_busy(const struct turn_search *s, const struct fair_lane *lane)
-{
-    struct consumer *consumer;
-    if (lane->busy_lookahead != lookahead_of(s->queue, lane)) return false;
-    for (unsigned i = 0; i < lane->busy_count; i++)
-        if (s->filter(lane->busy_groups[i], &consumer, s->arg)) return false;
-    return true;
-}
-
-/* Moves `choice` from the lane's oldest message to the first one that the filter accepts. */
+/* Moves `choice` from the lane's oldest message to the first one that the filter accepts, or parks the lane. */
 static bool skip_busy_groups(const struct turn_search *s, struct fair_lane *lane, struct group_choice *choice)
 {
     uint64_t groups[FAIR_LOOKAHEAD];
@@ -109,32 +97,34 @@ static bool skip_busy_groups(const struct turn_search *s, struct fair_lane *lane
         while (at < count && groups[at] != group) at++;
         if (at == count) groups[count++] = group;
         if (tried == lane->ready || tried == lookahead) break;
-        if (!search_lane(s->machine, s->queue, lane, choice->number + 1, choice)) return false;
+        if (!search_lane(s->machine, s->queue, lane, choice->number + 1, choice)) break;
     }
-    lane->busy_groups = mem_realloc(lane->busy_groups, count * sizeof *groups);
-    memcpy(lane->busy_groups, groups, count * sizeof *groups);
-    lane->busy_count = count;
-    lane->busy_lookahead = lookahead;
+    fair_park(s->queue, lane, groups, count);
     return false;
 }
 
-static bool try_lane(struct turn_search *s, struct fair_lane *lane)
+void fair_prefetch(const struct queue *q, uint8_t level, uint64_t number)
 {
-    struct group_choice choice = s->choice;
-    if (s->filter && is_still_busy(s, lane)) return false;
-    if (!find_oldest(s->machine, s->queue, lane, &choice)) return false;
-    if (s->filter && !skip_busy_groups(s, lane, &choice)) return false;
-    s->best = lane;
-    s->choice = choice;
-    return true;
+    const struct page *p = level_page(q->levels[level], number);
+    size_t offset = number % PAGE_SLOTS;
+    if (!p || !p->slots || !p->tags || offset - p->base >= p->count) return;
+    __builtin_prefetch(&p->tags[offset]);
+    __builtin_prefetch(&p->slots[offset - p->base]);
+    __builtin_prefetch(&p->slots[offset - p->base].state);
 }
 
-/* Descends only below lanes that have to wait. The result does not depend on how the heap is arranged. */
-static void try_heap(struct turn_search *s, const struct fair_heap *h, size_t at) /* NOLINT(misc-no-recursion) */
+/* The next turn goes to one of the two lanes below the top, and the turn after it may go to one of the four below those. */
+static void prefetch_turns(const struct queue *q, const struct fair_turns *turns)
 {
-    if (at >= h->count || (s->best && fair_lane_precedes(s->best, h->items[at])) || try_lane(s, h->items[at])) return;
-    try_heap(s, h, 2 * at + 1);
-    try_heap(s, h, 2 * at + 2);
+    enum { NEXT_END = 3, LATER_END = 7 };
+    for (size_t i = 1; i < LATER_END && i < turns->count; i++) {
+        const struct fair_lane *lane = turns->items[i].lane;
+        if (lane->ranges.head == lane->ranges.tail) continue;
+        const struct fair_range *range = &lane->ranges.items[lane->ranges.head];
+        __builtin_prefetch(range + 1);
+        if (i < NEXT_END) fair_prefetch(q, lane->level, range->first);
+        else __builtin_prefetch(range);
+    }
 }
 
 /* The keys of earlier messages are unknown. Where applications rely on the order, nothing may overtake them. */
@@ -147,16 +137,18 @@ static struct fair_lane *find_barrier(const struct queue *q, uint8_t level)
 
 bool fair_next(struct queue_machine *m, struct queue *q, fair_filter *filter, void *arg, struct group_choice *choice)
 {
-    struct turn_search s;
-    do {
+    for (;;) {
         if (q->fair->is_damaged) fair_reset(q);
-        s = (struct turn_search){m, q, filter, arg, .choice = *choice};
+        const struct fair_turns *turns = &fair_level(q->fair, choice->level)->turns;
         struct fair_lane *barrier = find_barrier(q, choice->level);
-        if (barrier) try_lane(&s, barrier);
-        else try_heap(&s, &fair_level(q->fair, choice->level)->turns, 0);
-    } while (q->fair->is_damaged);
-    *choice = s.choice;
-    return s.best != NULL;
+        if (barrier && barrier->waits) fair_unpark(q, barrier);
+        if (!turns->count) return false;
+        struct fair_lane *lane = barrier ? barrier : turns->items[0].lane;
+        prefetch_turns(q, turns);
+        if (!find_oldest(m, q, lane, choice)) continue;
+        if (!filter || skip_busy_groups(&(struct turn_search){m, q, filter, arg}, lane, choice)) return true;
+        if (barrier) return false;
+    }
 }
 
 static struct fair_lane *find_largest(struct fair *f, bool by_bytes)
@@ -170,9 +162,14 @@ static struct fair_lane *find_largest(struct fair *f, bool by_bytes)
     return h->items[0];
 }
 
-void fair_find_victim(struct queue_machine *m, struct queue *q, bool by_bytes, struct group_choice *choice)
+bool fair_find_victim(struct queue_machine *m, struct queue *q, bool by_bytes, struct group_choice *choice)
 {
     CHECK(q->ready);
+    if (q->fair->drops_entry != m->entry_index) q->fair->drops = 0;
+    q->fair->drops_entry = m->entry_index;
+    if (q->fair->drops == FAIR_DROPS_PER_ENTRY) return false;
+    q->fair->drops++;
     while (q->fair->is_damaged || !find_oldest(m, q, find_largest(q->fair, by_bytes), choice)) fair_reset(q);
     CHECK(choice->slot->state == SLOT_READY);
+    return true;
 }

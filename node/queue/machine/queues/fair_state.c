@@ -108,7 +108,7 @@ bool fair_check(const struct queue *q, struct err *err)
         ready[lane->level] += lane->ready;
         unacked += lane->unacked;
         away += lane->away;
-        if (!lane->ready != !lane->at[ORDER_TURN]) fault = "do not all take turns";
+        if ((!lane->ready || lane->waits) != !lane->at[ORDER_TURN]) fault = "do not all take turns";
     }
     for (unsigned i = 0; i < q->level_count; i++)
         if (q->levels[i] && ready[i] != q->levels[i]->ready) fault = "miscount its ready messages";

@@ -1,5 +1,6 @@
 #include "base/field_table.h"
 #include "base/hash.h"
+#include "node/queue/machine/queues/fair_parking.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/message/properties.h"
@@ -14,7 +15,8 @@ struct message_group {
     struct list link;          /* group_owner.held, groups.spare */
     uint64_t *places;          /* heap: ready messages that were passed over, the first on top; some may have gone */
     size_t count, capacity;
-    struct group_heap *heap; /* where it stands by its first place; NULL: nowhere */
+    struct fair_waiters waiters; /* With fair keys, these replace the places. */
+    struct group_heap *heap;     /* where it stands by its first place; NULL: nowhere */
     size_t at;
 };
 
@@ -101,7 +103,8 @@ static void pop_place(struct message_group *g)
 
 static bool group_before(const void *a, const void *b)
 {
-    return (*(struct message_group *const *)a)->places[0] < (*(struct message_group *const *)b)->places[0];
+    const struct message_group *x = *(struct message_group *const *)a, *y = *(struct message_group *const *)b;
+    return x->count ? x->places[0] < y->places[0] : fair_wait_precedes(x->waiters.items[0], y->waiters.items[0]);
 }
 
 static void group_placed(void *item, size_t index)
@@ -166,11 +169,11 @@ static bool is_free(const struct message_group *g)
 static void file(struct groups *gs, struct message_group *g)
 {
     struct group_heap *right = is_free(g) ? &gs->free : g->owner && !g->delayed ? &g->owner->waiting : NULL;
-    if (!g->count) right = NULL;
+    if (!g->count && !g->waiters.count) right = NULL;
     if (g->heap != right) leave_heap(g);
     if (right && g->heap) heap_update(&group_order, right->items, right->count, g->at);
     else if (right) join_heap(right, g);
-    if (!g->key || g->count || !is_free(g)) return;
+    if (!g->key || g->count || g->waiters.count || !is_free(g)) return;
     map_u64_remove(&gs->by_key, g->key);
     list_remove(&g->link);
     if (gs->spare_count == GROUPS_SPARE_MAX || g->capacity > PLACES_KEPT_MAX) {
@@ -179,6 +182,19 @@ static void file(struct groups *gs, struct message_group *g)
     }
     list_append(&gs->spare, &g->link);
     gs->spare_count++;
+}
+
+struct fair_waiters *groups_waiters(struct queue *q, uint64_t key)
+{
+    struct message_group *g = map_u64_get(&q->groups->by_key, key);
+    CHECK(g);
+    CHECK(!g->count);
+    return &g->waiters;
+}
+
+void groups_refile(struct queue *q, uint64_t key)
+{
+    file(q->groups, map_u64_get(&q->groups->by_key, key));
 }
 
 void groups_open(struct queue *q)
@@ -195,6 +211,7 @@ void groups_close(struct queue *q)
 {
     struct groups *gs = q->groups;
     if (!gs) return;
+    fair_unpark_all(q);
     struct message_group *g;
     for (size_t at = 0; (g = map_u64_next(&gs->by_key, &at, &(uint64_t){0}));) {
         leave_heap(g);
@@ -465,6 +482,10 @@ static void consider(struct queue_machine *m, struct queue *q, struct search *s,
                      struct consumer *consumer)
 {
     struct slot *slot;
+    if (q->fair) {
+        if (h->count && (!s->group || group_before(h->items, &s->group))) s->group = h->items[0];
+        return;
+    }
     struct message_group *g = first_of(m, q, h, &slot);
     if (!g || (s->group && s->group->places[0] < g->places[0])) return;
     s->group = g;
@@ -529,12 +550,27 @@ static bool is_deliverable(uint64_t group, struct consumer **consumer, void *sea
     return may_have(search, group, consumer);
 }
 
+/* Of the parked lanes at a priority that could deliver now, only the first can have the turn. */
+static void unpark_first(struct queue_machine *m, struct queue *q, struct search *s, unsigned level)
+{
+    for (;;) {
+        s->group = NULL;
+        consider_passed(m, q, s);
+        struct fair_lane *lane = s->group ? s->group->waiters.items[0]->lane : NULL;
+        if (!lane || lane->level < level) return;
+        fair_unpark(q, lane);
+        if (lane->level == level) return;
+    }
+}
+
 /* With fair keys, the lanes give the order, and nothing is remembered as passed over. */
 static bool look_in_lanes(struct queue_machine *m, struct queue *q, struct search *s)
 {
     for (unsigned i = q->level_count; i-- > 0;) {
         *s->choice = (struct group_choice){.level = (uint8_t)i};
-        if (q->levels[i] && q->levels[i]->ready && fair_next(m, q, is_deliverable, s, s->choice)) return true;
+        if (!q->levels[i] || !q->levels[i]->ready) continue;
+        unpark_first(m, q, s, i);
+        if (fair_next(m, q, is_deliverable, s, s->choice)) return true;
     }
     return false;
 }
@@ -546,7 +582,7 @@ bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *
     struct getter *getter = port ? find_getter(q->groups, port->base.id) : NULL;
     struct search s = {
         .groups = q->groups, .getter = getter ? &getter->owner : NULL, .gets = port != NULL, .choice = choice};
-    consider_passed(m, q, &s);
+    if (!q->fair) consider_passed(m, q, &s);
     struct message_group *passed = s.group;
     uint64_t place = passed ? passed->places[0] : UINT64_MAX;
     if (!(q->fair ? look_in_lanes(m, q, &s) : look_on(m, q, &s, place))) {
@@ -564,6 +600,6 @@ bool groups_forgot(struct queue_machine *m, struct queue *q)
     CHECK(q->groups);
     struct group_choice choice;
     struct search s = {.groups = q->groups, .choice = &choice};
-    if (q->groups->indexed) consider_passed(m, q, &s);
+    if (q->groups->indexed && !q->fair) consider_passed(m, q, &s);
     return s.group != NULL;
 }

@@ -228,6 +228,7 @@ double capacity_of(const struct queue_machine *m, const struct queue *q);
 
 /* Brings a queue that drops its head down to its maximum length: what would be delivered next goes first. */
 void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects);
+bool queue_is_too_long(const struct queue *q);
 
 /* --- deliver.c --- */
 bool port_has_room(const struct machine_port *p); /* in its window */
@@ -310,6 +311,8 @@ void node_silent(struct queue_machine *m, const struct command_node_silent *s, s
 
 /* --- expire.c --- */
 void timer_restore(struct queue_machine *m, struct queue *q, uint64_t at_ms);
+/* Has the queue trimmed to its length limit at `at_ms` or earlier. */
+void queue_trim_at(struct queue_machine *m, struct queue *q, uint64_t at_ms);
 void timers_run(struct queue_machine *m, struct effects *effects);
 uint64_t timer_next(const struct queue *q); /* when something of the queue is due; UINT64_MAX: never */
 

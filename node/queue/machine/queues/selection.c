@@ -70,6 +70,19 @@ bool selection_is_searching(const struct consumer *c)
     return c->selection && !list_empty(&c->selection->scan_link);
 }
 
+void selection_set_behind(struct queue_machine *m, struct selection *s, bool is_behind)
+{
+    struct queue *q = s->queue;
+    if (s->is_behind == is_behind) return;
+    s->is_behind = is_behind;
+    if (is_behind) {
+        q->selections->behind++;
+    } else if (!--q->selections->behind) {
+        queue_update_timer(m, q);
+        if (queue_is_too_long(q)) queue_trim_at(m, q, m->now_ms);
+    }
+}
+
 /* --- matches --- */
 
 struct matches *selection_level(struct selection *s, uint8_t level)
@@ -190,6 +203,7 @@ void selections_note_arrival(struct queue_machine *m, struct queue *q, uint8_t l
         if (is_tested && matches->count - matches->first < window_of(m)) selection_add(m, s, level, &number, 1);
         else extend_gap(matches, number);
         selection_request_scan(m, s, matches);
+        if (!is_tested && matches->wants_scan) selection_set_behind(m, s, true);
     }
 }
 

@@ -21,6 +21,10 @@ enum {
  * Scans do the rest, between which the shard serves others. */
 enum { SELECTION_MESSAGE_WORK = 1024, SELECTION_BYTE_WORK = 4, SELECTION_ENTRY_WORK = 1 << 21 };
 
+/* A selection is behind from the first arrival that these limits leave untested until it wants no more scans. Its consumers
+ * might have received such a message at once, so the queue's TTLs and drop-head limits allow this much more meanwhile. */
+enum { SELECTION_GRACE_MS = 10000, SELECTION_GRACE_MESSAGES = 65536, SELECTION_GRACE_BYTES = 64 << 20 };
+
 /* The matches of one priority. All but `capacity` is replicated state. */
 struct matches {
     uint64_t *numbers; /* They rise. None is in the gap, and some messages may be gone. */
@@ -40,14 +44,17 @@ struct selection {
     uint32_t consumers;
     unsigned level_count;
     struct matches *levels;
+    bool is_behind;
+    bool delivers_late; /* It is behind, and the result of a scan is being applied. */
 };
 
 struct selections {
     struct list all; /* oldest first */
     struct map_str by_text;
     uint32_t consumers;
-    unsigned scans; /* that this node has begun; not replicated */
-    bool is_idle;   /* It is certain that `first` equals `count` everywhere. This only saves time. */
+    uint32_t behind; /* selections */
+    unsigned scans;  /* that this node has begun; not replicated */
+    bool is_idle;    /* It is certain that `first` equals `count` everywhere. This only saves time. */
 };
 
 /* Finds or creates a selection in any queue, which a consumer must then join. Returns NULL if the text is invalid. */
@@ -59,6 +66,22 @@ void selection_start(struct queue_machine *m, struct selection *s, struct consum
 void selection_leave(struct consumer *c);
 /* Returns true if the consumer has a selector that waits for a scan. */
 bool selection_is_searching(const struct consumer *c);
+
+/* Changes `s->is_behind`. When the queue's last selection has caught up, the removals that have waited are scheduled. */
+void selection_set_behind(struct queue_machine *m, struct selection *s, bool is_behind);
+
+/* Takes any queue. */
+static inline bool selections_are_behind(const struct queue *q)
+{
+    return q->selections && q->selections->behind;
+}
+
+/* Returns true if an expired message is still delivered, because a slow selector has only just found it. */
+static inline bool selection_excuses_expiry(const struct group_choice *next, uint64_t now_ms)
+{
+    const struct selection *s = next->consumer->selection;
+    return s && s->delivers_late && now_ms - next->slot->expires_ms < SELECTION_GRACE_MS;
+}
 
 /* Returns the matches of a priority. The pointer is valid until the next call. */
 struct matches *selection_level(struct selection *s, uint8_t level);

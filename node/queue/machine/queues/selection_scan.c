@@ -174,7 +174,10 @@ void selections_apply(struct queue_machine *m, const struct command *command, st
     list_remove(&s->scan_link);
     for (unsigned i = 0; i < s->level_count; i++) selection_request_scan(m, s, &s->levels[i]);
     queue_mark_changed(m, q);
+    s->delivers_late = s->is_behind;
     queues_deliver_changed(m, effects);
+    s->delivers_late = false;
+    if (list_empty(&s->scan_link)) selection_set_behind(m, s, false);
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (c->selection == s && c->credit.draining) credit_continue_drain(c, effects);

@@ -50,6 +50,7 @@ static void encode_queue(const struct queue *q, struct buf *b, struct fiber *f)
         buf_put_counted(b, s->text);
         buf_put_varint(b, s->level_count);
         for (unsigned i = 0; i < s->level_count; i++) encode_matches(&s->levels[i], b, f);
+        buf_put_u8(b, s->is_behind);
     }
 }
 
@@ -68,6 +69,7 @@ static void restore_selection(struct queue_machine *m, struct queue *q, struct r
         restore_matches(matches, r);
         if (matches->wants_scan) selection_request_scan(m, s, matches);
     }
+    selection_set_behind(m, s, reader_u8(r));
 }
 
 static void restore_queue(struct queue_machine *m, struct queue *q, struct reader *r)
@@ -151,6 +153,7 @@ bool selections_check(const struct queue *q, struct err *err)
         const struct selection *s = LIST_ITEM(link, struct selection, link);
         for (unsigned i = 0; i < s->level_count; i++) {
             const char *fault = find_fault(&s->levels[i], q->levels[i]);
+            if (s->is_behind && list_empty(&s->scan_link)) fault = "fallen behind without wanting a scan";
             if (!fault) continue;
             err_set(err, ERR_INVALID, "a selector of queue %llu has %s", (unsigned long long)q->id, fault);
             return false;

@@ -166,6 +166,12 @@ static void drop_chunk(struct machine_port *port, uint64_t id)
     while (port->chunks.count && !map_u64_get(&port->chunks, port->oldest_chunk)) port->oldest_chunk++;
 }
 
+static void prefetch_slots(const struct queue *q, const struct unacked_item *item, uint64_t count)
+{
+    for (; count--; item++)
+        if (item->live && item->queue == q->id) fair_prefetch(q, item->level, item->number);
+}
+
 void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
                   struct effects *effects)
 {
@@ -176,6 +182,7 @@ void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t f
         uint64_t id = dseq / UNACKED_CHUNK, end = (id + 1) * UNACKED_CHUNK;
         struct unacked_chunk *chunk = chunk_of(port, dseq);
         if (end > last + 1) end = last + 1;
+        if (m->last && m->last->fair && chunk) prefetch_slots(m->last, &chunk->items[dseq % UNACKED_CHUNK], end - dseq);
         for (; chunk && dseq < end; dseq++) {
             struct unacked_item *item = &chunk->items[dseq % UNACKED_CHUNK];
             if (!item->live) continue;

@@ -1,6 +1,6 @@
 #include "node/queue/machine/usage.h"
 #include "node/queue/machine/forwarding/forwarding.h"
-#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/trace.h"
 
@@ -93,4 +93,15 @@ const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t
     if (gate_lacks_tokens(q) && q->consumer_count) return "delivery-rate";
     const struct consumer *idle = next_consumer(q);
     return idle && idle->selection ? "selectors" : NULL;
+}
+
+bool queue_machine_has_idle_selector(const struct queue_machine *m, uint64_t queue)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    if (!q || !q->selections || !next_consumer(q)) return false;
+    LIST_FOR(&q->consumers, link) {
+        const struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (c->selection && consumer_can_take(c) && !selection_is_searching(c)) return true;
+    }
+    return false;
 }

@@ -12,16 +12,17 @@
 #include <stdint.h>
 
 enum {
-    DEMAND_STARVED_MS = 50, /* If demand returns sooner after a batch, the next one is twice as large. */
-    DEMAND_BATCH_MS = 200,  /* If it returns later, the next one is smaller in proportion. */
-    DEMAND_REPORT_MS = 100, /* A confirmed message that no report shows after this time was not enqueued. */
+    DEMAND_STARVED_MS = 50,        /* If demand returns sooner after a batch, the next one is twice as large. */
+    DEMAND_BATCH_MS = 200,         /* If it returns later, the next one is smaller in proportion. */
+    DEMAND_REPORT_MS = 100,        /* A confirmed message that no report shows after this time was not enqueued. */
+    DEMAND_UNSELECTED_MAX = 10000, /* With fewer ready messages, a queue counts as empty if a selector is idle. */
 };
 #define DEMAND_UNLIMITED UINT32_MAX
 
 /* The state of the queue at one replica, which can be some milliseconds behind the confirms. */
 struct demand_report {
-    uint32_t capacity; /* messages that the consumers can take at once; 0 while the queue has ready messages */
-    uint32_t enqueued; /* counts all messages, and wraps around */
+    uint32_t capacity;  /* messages that the consumers can take at once; 0 unless the queue counts as empty */
+    uint32_t enqueued;  /* counts all messages, and wraps around */
     uint16_t max_batch; /* A larger batch could overflow the queue's max-length; 0: no limit. */
 };
 

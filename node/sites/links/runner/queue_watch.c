@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "node/queue/machine/usage.h"
 #include "node/sites/links/runner/runner_internal.h"
 #include "replication/sys/loop_thread.h"
 
@@ -64,13 +65,25 @@ static uint16_t max_batch_of(const struct queue_settings *s)
     return s->max_length ? (uint16_t)s->max_length : 1;
 }
 
+/* Returns how many messages the link may add. Those that idle consumers do not select must not keep theirs upstream. */
+static uint32_t room_in_queue(const struct queue_machine *m, const struct queue_stat *stat)
+{
+    if (stat->deliveries_paused) return 0;
+    if (!stat->ready) return DEMAND_UNLIMITED;
+    if (!queue_machine_has_idle_selector(m, stat->id)) return 0;
+    uint64_t max = max_batch_of(queue_machine_settings(m, stat->id));
+    if (!max || max > DEMAND_UNSELECTED_MAX) max = DEMAND_UNSELECTED_MAX;
+    return stat->ready < max ? (uint32_t)(max - stat->ready) : 0;
+}
+
 /* Returns true if the link has to hear of the change. */
 static bool check_queue(const struct queue_machine *m, struct watched_queue *q)
 {
     struct queue_stat stat = {0};
-    bool empty = m && queue_machine_stat(m, q->id, &stat) && !stat.ready && !stat.deliveries_paused;
-    uint64_t capacity = empty ? capacity_of(m, q->id) : 0, report = capacity << 32 | (uint32_t)stat.counts.enqueued;
-    if (empty) atomic_store(&q->max_batch, max_batch_of(queue_machine_settings(m, q->id)));
+    uint64_t space = m && queue_machine_stat(m, q->id, &stat) ? room_in_queue(m, &stat) : 0;
+    uint64_t capacity = space ? capacity_of(m, q->id) : 0;
+    uint64_t report = (capacity < space ? capacity : space) << 32 | (uint32_t)stat.counts.enqueued;
+    if (space) atomic_store(&q->max_batch, max_batch_of(queue_machine_settings(m, q->id)));
     uint64_t before = atomic_exchange(&q->report, report);
     return report != before && (capacity || before >> 32);
 }

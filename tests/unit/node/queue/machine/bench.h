@@ -39,11 +39,11 @@ struct bench {
     struct effects effects;
     struct chunk_writer writer;
     uint64_t index, now_ms;
-    uint64_t term; /* of the next entry, less one */
-    struct entry_wall wall; /* of the next entries; ms 0: they have none */
+    uint64_t term;              /* of the next entry, less one */
+    struct entry_wall wall;     /* of the next entries; ms 0: they have none */
     uint64_t sent[BENCH_PORTS]; /* last command number per port */
     bool checkpoint_failed;
-    bool unchecked; /* no machine_check() after each entry: it looks at every message */
+    bool unchecked;         /* no machine_check() after each entry: it looks at every message */
     bool breaks_invariants; /* Not even checkpoints are checked. */
     struct buf line;
 };
@@ -85,7 +85,7 @@ static inline void bench_run_reads(struct bench *b)
 static inline void bench_close(struct bench *b)
 {
     effects_clear(&b->effects);
-    bench_run_reads(b); /* what was read ahead */
+    bench_run_reads(b);                               /* what was read ahead */
     while (jobs_pending(b->jobs)) jobs_step(b->jobs); /* files that only those reads had kept */
     queue_machine_destroy(b->queues);
     store_close(b->store);
@@ -198,14 +198,15 @@ struct message {
     const char *body;
     const char *group; /* value of the header "g"; NULL: none */
     uint8_t priority;
-    uint64_t ttl_ms; /* 0: none */
+    uint64_t ttl_ms;         /* 0: none */
+    const char *routing_key; /* NULL: "key" */
 };
 
 /* As a client sends them: flags, and a table of headers if there is a group. */
 static inline void bench_put_properties(struct buf *b, const char *group)
 {
-    uint8_t size = group ? (uint8_t)strlen(group) : 0;
-    const uint8_t head[] = {0x20, 0, 0, 0, 0, (uint8_t)(size + 7), 1, 'g', 'S', 0, 0, 0, size};
+    uint16_t size = group ? (uint16_t)strlen(group) : 0, all = size + 7;
+    const uint8_t head[] = {0x20, 0, 0, 0, all >> 8, all & 255, 1, 'g', 'S', 0, 0, size >> 8, size & 255};
     buf_put_slice(b, group ? slice_of(head, sizeof head) : slice_of("\0\0", 2));
     if (group) buf_put_slice(b, slice_of(group, size));
 }
@@ -214,8 +215,9 @@ static inline void put_message(struct chunk_writer *w, const uint64_t *queues, u
 {
     struct buf properties = {0};
     bench_put_properties(&properties, m.group);
-    struct content content = {
-        .routing_key = slice_str("key"), .properties = buf_slice(&properties), .body = slice_str(m.body)};
+    struct content content = {.routing_key = slice_str(m.routing_key ? m.routing_key : "key"),
+                              .properties = buf_slice(&properties),
+                              .body = slice_str(m.body)};
     command_enqueue_encode(w, 0, 0, m.priority, m.ttl_ms ? m.ttl_ms : UINT64_MAX, queues, count, &content);
     buf_close(&properties);
 }
@@ -349,9 +351,9 @@ static inline void bench_put_body(struct bench *b, const struct effect *e)
 static inline void bench_put_effect(struct bench *b, const struct effect *e)
 {
     static const char *const codes[] = {"ok", "empty", "not-found", "exclusive", "in-use", "not-empty", "invalid"};
-    static const char *const reasons[] = {"rejected", "expired",   "maxlen",   "delivery-limit", "due",
-                                          "history",  "committed", "given-up", "question",       "outcome", "moved",
-                                          "published", "retaining", "copy", "departure", "storing", "refused", "targeted"};
+    static const char *const reasons[] = {
+        "rejected", "expired", "maxlen",    "delivery-limit", "due",  "history",   "committed", "given-up", "question",
+        "outcome",  "moved",   "published", "retaining",      "copy", "departure", "storing",   "refused",  "targeted"};
     _Static_assert(sizeof reasons / sizeof reasons[0] == PENDING_KINDS, "every kind has a name");
     unsigned long long number = e->number, queue = e->queue;
     if (e->type == EFFECT_APPLIED) return;

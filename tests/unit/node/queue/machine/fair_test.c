@@ -1,5 +1,6 @@
 /* fair-key: the values of a header take turns. FAIR_TEST_SCALE=100 runs the deep cases with ten million messages. */
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/hash.h"
 #include "node/queue/machine/core/compat.h"
@@ -373,6 +374,45 @@ static void keys_beyond_the_bound_share_lanes_and_keep_their_order(void **state)
     mem_free(taken);
 }
 
+/* Visiting all waiting keys for each delivery would take 320 million steps. */
+static void thousands_of_waiting_keys_cost_other_deliveries_nothing(void **state)
+{
+    enum { KEYS = 16000, OTHERS = 20000, CPU_SECONDS_MAX = 3 };
+    struct queue_settings s = fair();
+    s.message_group = slice_str("g");
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = 60000;
+    struct bench *b = start(*state, s);
+    for (unsigned round = 0; round < 2; round++) publish_many(b, 0, KEYS, cyclic);
+    for (unsigned i = 1; i <= KEYS; i++) {
+        get(b, 1, QUEUE);
+        requeue(b, 1, i);
+    }
+    clock_t until = clock() + CPU_SECONDS_MAX * CLOCKS_PER_SEC;
+    for (unsigned i = 0; i < OTHERS; i++) {
+        publish_all(b, "a1");
+        assert_string_equal(take_one(b), "a1");
+    }
+    assert_true(clock() < until);
+    pass(b, 60000);
+    for (unsigned i = 0; i < 2 * KEYS; i++) assert_int_equal(take_number(b), i % KEYS);
+}
+
+static void a_lower_limit_is_reached_in_steps(void **state)
+{
+    enum { COUNT = 3 * FAIR_DROPS_PER_ENTRY };
+    struct queue_settings s = fair();
+    struct bench *b = start(*state, s);
+    publish_many(b, 0, COUNT, mostly_zero);
+    s.max_length = 100;
+    configure(b, QUEUE, s);
+    counts(b, QUEUE, COUNT - FAIR_DROPS_PER_ENTRY, 0);
+    restart(b);
+    for (unsigned i = 0; i < 2; i++) pass(b, 1);
+    counts(b, QUEUE, 100, 0);
+    assert_int_equal(backlogs_of(b).largest[1].ready, COUNT / 1500);
+}
+
 static unsigned skewed(unsigned i)
 {
     return (unsigned)__builtin_ctzll(hash_u64(i));
@@ -418,6 +458,42 @@ static void paging_and_restarts_change_no_delivery(void **state)
     bench_destroy(twin);
 }
 
+static void crossed_step(struct bench *b, unsigned step)
+{
+    uint64_t bits = hash_u64(step), choice = bits % 10;
+    unsigned port = 1 + (bits >> 8) % 3;
+    char group[] = {(char)('a' + (bits >> 16) % 7), 0}, key[] = {(char)('a' + (bits >> 24) % 13), 0};
+    b->now_ms++;
+    if (choice < 4) publish_message(b, 0, QUEUE, (struct message){key, group, (bits >> 32) % 2, .routing_key = key});
+    else if (choice < 5) get(b, 3, QUEUE);
+    else settle(b, port, choice < 8 ? SETTLE_ACK : SETTLE_REQUEUE, 1, UINT32_MAX);
+}
+
+/* A restart forgets which lanes are parked. Here each key has many groups, and each group has many keys. */
+static void parking_changes_no_delivery(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.fair_key = slice_str("routing_key");
+    s.message_group = slice_str("g");
+    s.max_priority = 1;
+    s.max_length = 40;
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = 15;
+    struct bench *b = start(*state, s), *twin = start(bench_create(), s);
+    for (unsigned port = 1; port <= 2; port++) {
+        attach(b, port, QUEUE, 1, 3);
+        attach(twin, port, QUEUE, 1, 3);
+    }
+    for (unsigned step = 1; step < 1500; step++) {
+        crossed_step(b, step);
+        crossed_step(twin, step);
+        hears(b, bench_line(twin));
+        restart(b);
+    }
+    assert_int_equal(digest(b), digest(twin));
+    bench_destroy(twin);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -436,6 +512,9 @@ int main(void)
         BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
         BENCH_TEST(damaged_tags_lose_no_message),
         BENCH_TEST(keys_beyond_the_bound_share_lanes_and_keep_their_order),
+        BENCH_TEST(thousands_of_waiting_keys_cost_other_deliveries_nothing),
+        BENCH_TEST(a_lower_limit_is_reached_in_steps),
+        BENCH_TEST(parking_changes_no_delivery),
         BENCH_TEST(paging_and_restarts_change_no_delivery),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
