@@ -71,3 +71,8 @@ bool like_matches(const struct like *like, struct slice text)
     }
     return active[last] >> like->steps % WORD_BITS & 1;
 }
+
+uint64_t like_count_steps(const struct like *like, size_t text_size)
+{
+    return WORDS_MAX + (like->steps / WORD_BITS + 1) * text_size;
+}

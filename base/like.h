@@ -15,5 +15,7 @@ struct like;
  * escape character. Free the result with mem_free(). */
 struct like *like_create(struct slice pattern, struct slice escape);
 bool like_matches(const struct like *like, struct slice text);
+/* Returns the most steps that like_matches() can take for a text of this size. */
+uint64_t like_count_steps(const struct like *like, size_t text_size);
 
 #endif

@@ -35,6 +35,9 @@ void sql_destroy(struct sql *sql);
 
 /* Returns true if the condition is true, and false if it is false or unknown. */
 bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message);
+/* Also subtracts its steps, of a few nanoseconds each, from `*steps_left`. If that becomes negative, the evaluation has
+ * been cut short and its result means nothing. */
+bool sql_evaluate_within(const struct sql *sql, sql_lookup *lookup, const void *message, int64_t *steps_left);
 
 /* Estimates how often an evaluation reads through a message's fields, at most. */
 unsigned sql_count_passes(const struct sql *sql);

@@ -1,10 +1,13 @@
 /* Evaluates a SQL condition. A null operand is SQL's "unknown". The number of tokens bounds the recursion. */
 #include "base/sql_internal.h"
 
+enum { TOKEN_STEPS = 4, LOOKUP_STEPS = 32, COMPARED_BYTES_PER_STEP = 32 };
+
 struct context {
     sql_lookup *lookup;
     const void *message;
     bool is_jms;
+    int64_t *steps_left;
 };
 
 static const struct operand unknown = {.kind = OPERAND_NULL};
@@ -29,6 +32,21 @@ static struct operand real(double value)
 static bool is(struct operand operand, bool value)
 {
     return operand.kind == OPERAND_BOOLEAN && operand.boolean == value;
+}
+
+static bool spend(const struct context *c, uint64_t steps)
+{
+    *c->steps_left -= (int64_t)steps;
+    return *c->steps_left >= 0;
+}
+
+/* Evaluates the operand that `left` is compared with, and pays for the comparison. */
+static struct operand evaluate_right(struct operand left, const struct sql_token *tree, const struct context *c)
+{
+    struct operand right = evaluate(tree->right, c);
+    if (left.kind == OPERAND_BYTES && right.kind == OPERAND_BYTES)
+        spend(c, (left.bytes.size < right.bytes.size ? left.bytes.size : right.bytes.size) / COMPARED_BYTES_PER_STEP);
+    return right;
 }
 
 /* One operand with the value `decisive` decides an AND (false) or an OR (true), even if the other is unknown. */
@@ -79,7 +97,7 @@ static struct operand is_in(struct operand subject, const struct sql_token *item
 {
     if (subject.kind == OPERAND_NULL) return unknown;
     for (; item; item = item->next_item)
-        if (operand_equal(subject, evaluate(item->right, c))) return boolean(true);
+        if (operand_equal(subject, evaluate_right(subject, item, c))) return boolean(true);
     return boolean(false);
 }
 
@@ -87,6 +105,7 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
 {
     enum sql_kind kind = (enum sql_kind)tree->kind;
     struct operand found;
+    if (!spend(c, TOKEN_STEPS)) return unknown;
     switch (kind) {
     case SQL_CONSTANT:
         return tree->value;
@@ -94,6 +113,7 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
     case SQL_PROPERTY:
     case SQL_APPLICATION_PROPERTY:
     case SQL_UTC:
+        spend(c, LOOKUP_STEPS);
         return c->lookup(c->message, (enum sql_field)(kind - SQL_PRIORITY), &tree->value);
     case SQL_BETWEEN:
         return is_between(evaluate(tree->left, c), tree->right, c);
@@ -105,20 +125,26 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
         return found.kind == OPERAND_BOOLEAN ? boolean(!found.boolean) : unknown;
     case SQL_LIKE:
         found = evaluate(tree->left, c);
-        return found.kind == OPERAND_BYTES ? boolean(like_matches(tree->pattern, found.bytes)) : unknown;
+        if (found.kind != OPERAND_BYTES || !spend(c, like_count_steps(tree->pattern, found.bytes.size))) return unknown;
+        return boolean(like_matches(tree->pattern, found.bytes));
     case SQL_IN:
         return is_in(evaluate(tree->left, c), tree->right, c);
     case SQL_IS:
         return boolean(evaluate(tree->left, c).kind == OPERAND_NULL);
     default:
         found = tree->left ? evaluate(tree->left, c) : integer(0);
-        return (kind <= SQL_AT_LEAST ? compare : calculate)(kind, found, evaluate(tree->right, c), c->is_jms);
+        return (kind <= SQL_AT_LEAST ? compare : calculate)(kind, found, evaluate_right(found, tree, c), c->is_jms);
     }
 }
 
 bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message)
 {
-    return is(evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms}), true);
+    return sql_evaluate_within(sql, lookup, message, &(int64_t){INT64_MAX});
+}
+
+bool sql_evaluate_within(const struct sql *sql, sql_lookup *lookup, const void *message, int64_t *steps_left)
+{
+    return is(evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms, steps_left}), true);
 }
 
 unsigned sql_count_passes(const struct sql *sql)

@@ -6,6 +6,7 @@
 #include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
+#include "router/route_limit.h"
 #include "router/selector_indexed.h"
 #include "router/topology_internal.h"
 
@@ -16,6 +17,7 @@ struct walk {
     size_t found;  /* destinations of the exchange at hand: none means its alternate */
     bool windowed; /* a window lies before it */
     struct table_index headers;
+    int64_t *steps_left;
 };
 
 void route_close(struct route *r)
@@ -101,7 +103,7 @@ static bool is_selected(struct walk *w, const struct selector *selector)
     struct selector_message message;
     w->route->depends_on_headers = w->route->depends_on_properties = true;
     selector_message_init(&message, w->query->properties, w->query->envelope);
-    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL);
+    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL, w->steps_left);
 }
 
 static void take(struct walk *w, struct binding_record *b)
@@ -234,6 +236,11 @@ static void visit(struct walk *w, struct exchange_record *x)
 
 bool route_find(struct topology *t, const struct route_query *query, struct route *route)
 {
+    return route_find_within(t, query, route, &(int64_t){INT64_MAX});
+}
+
+bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
+{
     route->count = route->store_count = 0;
     route->window = (struct route_window){0};
     route->held_back = false;
@@ -242,7 +249,7 @@ bool route_find(struct topology *t, const struct route_query *query, struct rout
     struct exchange_record *x = v ? map_str_get(&v->exchanges, query->exchange) : NULL;
     if (!x) return false;
     t->walk++;
-    struct walk w = {.topology = t, .route = route, .query = query};
+    struct walk w = {.topology = t, .route = route, .query = query, .steps_left = steps_left};
     table_index_open(&w.headers, query->headers);
     x->visited = t->walk;
     x->windowed = false;

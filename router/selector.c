@@ -210,14 +210,14 @@ uint64_t selector_work(const struct selector *selector, const struct selector_me
 }
 
 bool selector_matches_indexed(const struct selector *selector, const struct selector_message *message,
-                              struct table_index *headers)
+                              struct table_index *headers, int64_t *steps_left)
 {
     struct slice id = message->properties[CORRELATION_ID];
     if (selector->awaits_reply && id.data) return slice_equal(id, selector->correlation_id);
-    return sql_evaluate(selector->condition, look_up, &(struct lookup){message, headers});
+    return sql_evaluate_within(selector->condition, look_up, &(struct lookup){message, headers}, steps_left);
 }
 
 bool selector_matches(const struct selector *selector, const struct selector_message *message)
 {
-    return selector_matches_indexed(selector, message, NULL);
+    return selector_matches_indexed(selector, message, NULL, &(int64_t){INT64_MAX});
 }

@@ -5,8 +5,9 @@
 #include "base/table_index.h"
 #include "router/selector.h"
 
-/* Like selector_matches(), but `headers` replaces the message's headers unless it is NULL. */
+/* Like selector_matches(), but `headers` replaces the message's headers unless it is NULL. `steps_left` is as in
+ * sql_evaluate_within(). */
 bool selector_matches_indexed(const struct selector *selector, const struct selector_message *message,
-                              struct table_index *headers);
+                              struct table_index *headers, int64_t *steps_left);
 
 #endif

@@ -4,6 +4,21 @@
 
 #include "router/registry.h"
 
+/* The reasons that blocked connections get. A vhost that is far above its quota also loses the exceptions to the block. */
+#define VHOST_QUOTA_REACHED "the vhost has reached its storage quota"
+#define VHOST_QUOTA_FAR_ABOVE "the vhost is far above its storage quota"
+
+/* Both take the reason for which publishers are blocked, which may be NULL. */
+static inline bool vhost_quota_is_far_above(const char *reason)
+{
+    return reason && !strcmp(reason, VHOST_QUOTA_FAR_ABOVE);
+}
+
+static inline bool vhost_quota_is_reason(const char *reason)
+{
+    return reason && (!strcmp(reason, VHOST_QUOTA_REACHED) || vhost_quota_is_far_above(reason));
+}
+
 #define VHOST_QUOTA_LIMIT "max-storage-bytes"
 
 /* Returns the quota in bytes, or -1 if the vhost has none. */

@@ -4,8 +4,11 @@ import concurrent.futures
 import time
 import typing
 
+import pytest
+
 import kit
 import mqtt_client
+import mqtt_kit
 from http_api import Api
 from protocol_clients import PROTOCOLS
 from test_ctl import Tools
@@ -119,7 +122,7 @@ def test_a_tenant_cannot_lift_it(node: typing.Any) -> None:
 
 
 def test_half_message_outlasts_it(node: typing.Any) -> None:
-    """A half message is not abandoned while the quota blocks its commit"""
+    """A half message is not abandoned while the quota may block the connection that commits it"""
     with kit.connected(node) as connection:
         kit.declare(connection, "orders")
         kit.declare(connection, "checks")
@@ -131,6 +134,54 @@ def test_half_message_outlasts_it(node: typing.Any) -> None:
         Api(node).delete(LIMIT)
         kit.publish(connection, "", [b""], headers={"x-half-commit": "order"})
         assert kit.bodies_of(kit.consume(connection, "orders", 1)) == [BODY]
+
+
+def test_half_messages_can_be_decided(node: typing.Any) -> None:
+    """Commits and rollbacks pass the quota, which the log and the metrics show"""
+    with kit.connected(node) as connection:
+        kit.declare(connection, "orders")
+        for order in "ab":
+            kit.publish(connection, "orders", [BODY], headers={"x-half-message": order})
+        set_quota(node, 1)
+        wait_until_reached(node)
+        assert kit.metric(node, 'warren_vhost_storage_limit_bytes{vhost="/"}') == 1
+        assert kit.metric(node, 'warren_vhost_storage_used_bytes{vhost="/"}') >= len(BODY)
+        kit.wait_for("the log event", lambda: 'quota_reached vhost="/"' in kit.read_log(node))
+        kit.publish(connection, "", [b""], headers={"x-half-commit": "a"})
+        kit.publish(connection, "", [b""], headers={"x-half-rollback": "b"})
+        kit.Publisher(connection).send("orders", b"")
+        kit.wait_for("another empty message is blocked", lambda: connection.poll(0.05) or connection.blocked)
+        with kit.connected(node) as consumer:
+            for body in BODY, b"":
+                assert kit.wait_for("a message", lambda: kit.get(consumer, "orders")).body == body
+
+
+def test_nothing_multiplies_far_above_it() -> None:
+    """Far above the quota, wills are refused, and loops that copy a dead letter wait without losing it"""
+    def reject(queue: str) -> None:
+        message = kit.wait_for(f"a message in {queue}", lambda: kit.get(connection, queue, no_ack=False))
+        connection.send(1, "basic.reject", delivery_tag=message.fields["delivery_tag"], requeue=False)
+
+    with serving(PROTOCOLS[0]) as (_, node), kit.connected(node) as connection:
+        Api(node).put("/policies/%2F/replay", {"pattern": "^kept$", "definition": {"replay-age": "1h"}})
+        for queue, exchange in ("plain", ""), ("kept", ""), ("fanned", "amq.fanout"):
+            kit.declare(connection, queue, arguments={"x-dead-letter-exchange": exchange})
+            kit.publish(connection, queue, [BODY])
+        for queue in "fanned", "target":
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        kit.publish(connection, "target", [BODY] * 25)
+        set_quota(node, 1)
+        kit.wait_for("all is counted", lambda: quota(node).get("used_bytes", 0) > 25 * len(BODY))
+        with pytest.raises(kit.amqp.Closed):
+            mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone"))
+        mqtt_kit.logged_in(node).close()
+        for queue in ["kept", "fanned"] * 2 + ["plain"] * 5:
+            reject(queue)
+        assert Api(node)("POST", "/queues/%2F/target/actions", {"action": "move", "to": "kept"}).json["moved"] == 0
+        assert not kit.get(connection, "kept") and not kit.get(connection, "fanned")
+        connection.call(1, "queue.purge", queue="target")
+        for queue in "kept", "fanned":
+            assert kit.bodies_of(kit.consume(connection, queue, 1)) == [BODY]
 
 
 def test_shovels(node: typing.Any) -> None:

@@ -61,6 +61,25 @@ def test_costly_selectors_delay_no_other_queue() -> None:
         assert kit.bodies_of(receive(connection, 1)) == [b"found"]
 
 
+def test_work_limit_of_bindings() -> None:
+    """Beyond the work limit of routing, a publish is refused and a dead letter waits"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        node, large = cluster.nodes[0], "x" * 100_000 + "<199>"
+        kit.declare(connection, "found")
+        kit.declare(connection, "dying", arguments={"x-dead-letter-exchange": "amq.fanout", "x-message-ttl": 0})
+        selector = " OR ".join(f"text LIKE '%<{number}>%'" for number in range(200))
+        connection.call(1, "queue.bind", queue="found", exchange="amq.fanout", arguments={"x-selector": selector})
+        kit.publish(connection, "dying", [b"waits"], headers={"text": large})
+        kit.publish(connection, "dying", [b"passes"], headers={"text": "<199>", "untested": large})
+        assert kit.bodies_of(kit.consume(connection, "found", 1)) == [b"passes"]
+        kit.wait_for("the log event", lambda: "routing_too_costly" in kit.read_log(node))
+        Api(node).put("/vhost-limits/%2F/max-storage-bytes", {"value": 10**9}, expect=204)
+        kit.wait_for("it is still stored", lambda: Api(node).get("/vhosts/%2F").get("storage_quota", {}).get("used_bytes", 0) > len(large))
+        assert Api(node)("POST", "/exchanges/%2F/amq.fanout/route", {"headers": {"text": large}}).status == 400
+        with pytest.raises(kit.amqp.ChannelClosed, match="exceed the work limit"):
+            kit.publish(connection, "", [b""], exchange="amq.fanout", headers={"text": large})
+
+
 @pytest.mark.long
 def test_thousand_requesters_through_a_failover() -> None:
     """Each of a thousand consumers of one queue gets its own reply, also from a new leader"""

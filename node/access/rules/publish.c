@@ -5,6 +5,7 @@
 #include "node/access/rules/publish_internal.h"
 #include "router/jms.h"
 #include "router/policy.h"
+#include "router/route_limit.h"
 
 struct cached_name {
     uint8_t size;
@@ -138,6 +139,15 @@ static enum rule_result accept_route(struct principal *p, const struct route *ro
     return route_goes_nowhere(route) || route->store_count ? access_when_current(p, RULE_DONE) : RULE_DONE;
 }
 
+enum rule_result publish_find_route(struct principal *p, const struct route_query *query, struct route *route,
+                                    struct refusal *refusal)
+{
+    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
+    if (!route_find_within(access_topology(p), query, route, &steps_left))
+        return declare_refuse_missing(p, RESOURCE_EXCHANGE, query->exchange, refusal);
+    return steps_left < 0 ? rule_refuse(refusal, REFUSED_PRECONDITION, ROUTE_TOO_COSTLY) : RULE_DONE;
+}
+
 /* Fills `publisher->cache->route`. */
 static enum rule_result find_route(struct publisher *publisher, const struct publish_request *request,
                                    const struct amqp_marks *marks, struct refusal *refusal)
@@ -170,8 +180,8 @@ static enum rule_result find_route(struct publisher *publisher, const struct pub
         .delayed = marks && marks->delay_ms,
         .no_store = marks && marks->no_store,
     };
-    if (!route_find(topology, &query, &cache->route))
-        return declare_refuse_missing(p, RESOURCE_EXCHANGE, request->exchange, refusal);
+    enum rule_result result = publish_find_route(p, &query, &cache->route, refusal);
+    if (result != RULE_DONE) return result;
     if (publisher->jms_client && request->exchange.size)
         jms_leave_out_local(topology, publisher->jms_client, &cache->route);
     if (accept_route(p, &cache->route) != RULE_DONE) return RULE_WAIT;
@@ -269,8 +279,12 @@ enum rule_result publish_prepare(struct publisher *publisher, const struct publi
     if (result != RULE_DONE) return result;
     plan->properties = (struct buf){0};
     if (request->brief->flags & PUBLISH_INSPECTED_PROPERTIES) publish_rewrite_properties(request, plan);
-    if (plan->half.verb) publish_half_route(p, request, plan);
-    else if (headers.size) publish_restore_origin(p, request, &plan->message.publish);
+    if (plan->half.verb) {
+        publish_half_route(p, request, plan);
+    } else if (headers.size) {
+        publish_restore_origin(p, request, &plan->message.publish);
+        if (publisher->jms_client && plan->message.route->held_back) publish_name_client(plan, publisher->jms_client);
+    }
     return RULE_DONE;
 }
 

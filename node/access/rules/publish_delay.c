@@ -1,15 +1,15 @@
 /* A delivery delay on any exchange. The message is stored as one of a delayed exchange is. */
-#include "node/access/rules/publish.h"
+#include "node/access/rules/publish_internal.h"
 #include "router/jms.h"
 #include "router/members.h"
 
-/* The group that routes the message later has to know whose no-local subscriptions to leave out. */
-static void name_publisher(struct publish_plan *plan, int64_t client)
+void publish_name_client(struct publish_plan *plan, int64_t client)
 {
     struct content *content = &plan->message.publish.content;
     struct amqp_properties_brief brief;
     struct buf headers = {0}, properties = {0};
     CHECK(!amqp_properties_brief(content->properties, &brief));
+    if (jms_find_client_number(brief.headers) == client) return;
     amqp_table_put_integer(&headers, JMS_NO_LOCAL_KEY, client);
     buf_put_slice(&headers, brief.headers);
     amqp_properties_replace_headers(&properties, content->properties, buf_slice(&headers), 0);
@@ -47,6 +47,6 @@ enum rule_result publish_delay(struct publisher *publisher, struct slice exchang
     plan->store_route = (struct route){.stores = &plan->store, .store_count = has_route, .held_back = has_route};
     message->route = &plan->store_route;
     message->publish.marks = &plan->marks;
-    if (publisher->jms_client && exchange.size) name_publisher(plan, publisher->jms_client);
+    if (publisher->jms_client && exchange.size) publish_name_client(plan, publisher->jms_client);
     return RULE_DONE;
 }

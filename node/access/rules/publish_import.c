@@ -8,6 +8,7 @@
 #include "node/protocols/mqtt/codec/topic.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "router/members.h"
+#include "router/route_limit.h"
 
 struct import {
     struct publisher *publisher;
@@ -73,7 +74,8 @@ static bool has_route_when_due(struct topology *t, struct route_query query)
 {
     struct route route = {0};
     query.delayed = false;
-    bool has_route = route_find(t, &query, &route) && route.count;
+    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX; /* Beyond that, it waits instead of being discarded. */
+    bool has_route = route_find_within(t, &query, &route, &steps_left) && (route.count || steps_left < 0);
     route_close(&route);
     return has_route;
 }
@@ -167,8 +169,8 @@ static enum rule_result route_by_exchange(struct import *i, struct refusal *refu
     if (result == RULE_DONE) result = access_when_current(p, RULE_DONE); /* A store cannot tell that it is deleted. */
     if (result != RULE_DONE) return result;
     p->backend->random_bytes(p->backend->self, &query.random, sizeof query.random);
-    if (!route_find(access_topology(p), &query, &i->route))
-        return declare_refuse_missing(p, RESOURCE_EXCHANGE, m->to_exchange, refusal);
+    result = publish_find_route(p, &query, &i->route, refusal);
+    if (result != RULE_DONE) return result;
     if (m->kept_as == CONTENT_HISTORY) return route_to_history(i, refusal);
     if (m->kept_as == CONTENT_RETAINED) return route_to_retained(i, refusal);
     if (is_retained_publish(m)) return redirect_to_retained(i, 0);

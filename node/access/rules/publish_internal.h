@@ -13,6 +13,10 @@ enum rule_result publish_check_not_internal(const struct principal *p, struct sl
 enum rule_result publish_check_keys(struct principal *p, struct slice exchange, const struct publish_request *request,
                                     struct refusal *refusal);
 
+/* Fills `route`. Refuses a missing exchange, and a message that exceeds the work limit of routing. */
+enum rule_result publish_find_route(struct principal *p, const struct route_query *query, struct route *route,
+                                    struct refusal *refusal);
+
 /* --- publish_properties.c --- */
 
 /* A message with none of these properties has nothing to be checked or rewritten. */
@@ -36,6 +40,11 @@ void publish_rewrite_properties(const struct publish_request *request, struct pu
 /* Gives a message its original exchange and routing key if a link brings it to the federated queue of an MQTT
  * subscription. They borrow from the request. */
 void publish_restore_origin(const struct principal *p, const struct publish_request *request, struct publish *publish);
+
+/* --- publish_delay.c --- */
+
+/* Tells the group that routes a delayed message later whose no-local subscriptions to leave out. */
+void publish_name_client(struct publish_plan *plan, int64_t client);
 
 /* --- publish_half.c --- */
 

@@ -9,6 +9,8 @@
 #include "node/http/state/shards.h"
 #include "node/queue/leader/move.h"
 #include "node/queue/message/properties.h"
+#include "node/queue/port/quota.h"
+#include "router/vhost_quota.h"
 
 struct work {
     struct mover mover;
@@ -43,9 +45,17 @@ static void find_queues(struct shard *s, void *arg)
     w->mover.target = to->id;
 }
 
+/* A target that keeps copies for replay grows with each move. */
+static bool evades_quota(struct broker *b, uint64_t target)
+{
+    const struct queue_record *q = topology_queue_by_id(broker_topology(b), target);
+    return q && vhost_quota_is_far_above(quota_blocks_vhost(b, q->vhost)) && quota_queue_keeps_copies(b, target);
+}
+
 static enum work_state step(struct shard *s, void *arg, bool stops)
 {
     struct work *w = arg;
+    if (!stops && evades_quota(shard_broker(s), w->mover.target)) return WORK_WAITS;
     w->mover.stops = stops;
     enum mover_state state = broker_move(shard_broker(s), &w->mover);
     w->led |= state != MOVER_STRANGE;

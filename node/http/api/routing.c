@@ -3,11 +3,12 @@
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
-#include "router/route.h"
+#include "router/route_limit.h"
 
 struct question {
     struct slice vhost, exchange, routing_key, headers;
     json_t *answer;
+    int64_t steps_left;
 };
 
 static json_t *stores_json(const struct route *route)
@@ -28,7 +29,8 @@ static void ask(struct shard *s, void *arg)
     struct topology *t = broker_topology(shard_broker(s));
     struct route route = {0};
     json_t *queues = json_array();
-    route_message(t, q->vhost, q->exchange, q->routing_key, q->headers, &route);
+    struct route_query query = {q->vhost, q->exchange, q->routing_key, q->headers};
+    route_find_within(t, &query, &route, &q->steps_left);
     for (size_t i = 0; i < route.count; i++) {
         const struct queue_record *record = topology_queue_by_id(t, route.targets[i].queue);
         if (record) json_array_append_new(queues, json_slice(record->name));
@@ -50,9 +52,12 @@ void api_exchange_route(struct request *r, struct answer *a)
                              .exchange = exchange_name_of(r->captures[1]),
                              .routing_key = body_text(r, "routing_key", ""),
                              .headers = buf_slice(&headers),
-                             .answer = json_object()};
+                             .answer = json_object(),
+                             .steps_left = ROUTE_SELECTOR_STEPS_MAX};
         shard_call_any(node_shard(r->http->params.node, 0), ask, &q);
-        answer_json(a, q.answer);
+        if (q.steps_left < 0) answer_bad(a, ROUTE_TOO_COSTLY);
+        else answer_json(a, json_incref(q.answer));
+        json_decref(q.answer);
     }
     buf_close(&headers);
 }

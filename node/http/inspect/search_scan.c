@@ -9,6 +9,7 @@
 #include "node/queue/message/properties.h"
 #include "node/sites/backup/export_line.h"
 #include "router/route.h"
+#include "router/route_limit.h"
 
 enum {
     DEFAULT_PAYLOAD_BYTES = 50000,
@@ -57,7 +58,9 @@ static void find_route(struct shard *s, void *arg)
 {
     struct routing *r = arg;
     struct route route = {0};
-    route_find(broker_topology(shard_broker(s)), &r->query, &route);
+    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
+    route_find_within(broker_topology(shard_broker(s)), &r->query, &route, &steps_left);
+    r->reaches_queue |= steps_left < 0; /* A search must not hide a message that may reach the queue. */
     for (size_t i = 0; i < route.count; i++) r->reaches_queue |= route.targets[i].queue == r->queue;
     r->depends_only_on_key = route_is_lasting(&route);
     route_close(&route);

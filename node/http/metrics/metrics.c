@@ -183,7 +183,7 @@ static scrape_part *const whole[] = {scrape_identity,      scrape_totals,
                                      scrape_own,           scrape_safety,
                                      scrape_integrity,     scrape_standby,
                                      scrape_group_ledgers, scrape_zones,
-                                     NULL};
+                                     scrape_quotas,        NULL};
 
 void api_metrics_get(struct request *r, struct answer *a)
 {

@@ -80,6 +80,8 @@ scrape_part scrape_group_ledgers, scrape_queue_ledgers;
 scrape_part scrape_safety;
 /* metrics_integrity.c: damage, repairs and scrubbing */
 scrape_part scrape_integrity;
+/* metrics_quotas.c: the storage quotas of vhosts */
+scrape_part scrape_quotas;
 /* metrics_zones.c: what the loss of each zone would stop */
 scrape_part scrape_zones;
 /* metrics_standby.c: the site's role, and the recovery point of its standby */

@@ -7,6 +7,7 @@
 #include "node/queue/message/properties.h"
 #include "node/queue/message/table.h"
 #include "router/jms.h"
+#include "router/route_limit.h"
 
 static const char *reason_name(uint8_t reason)
 {
@@ -100,7 +101,7 @@ void death_close(struct death *d)
     buf_close(&d->copies);
 }
 
-bool death_route(struct topology *t, const struct death *d, struct route *route)
+bool death_route(struct topology *t, const struct death *d, struct route *route, int64_t *steps_left)
 {
     /* Who leads which group is left out: a new leader that sends the letter again must choose as the old one did. */
     struct route_query query = {.vhost = d->vhost,
@@ -116,7 +117,7 @@ bool death_route(struct topology *t, const struct death *d, struct route *route)
     struct amqp_value cc;
     if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;
     query.further[1] = d->content.bcc;
-    if (!route_find(t, &query, route)) return false;
+    if (!route_find_within(t, &query, route, steps_left)) return false;
     if (d->due) jms_leave_out_local(t, jms_find_client_number(d->headers), route);
     return true;
 }

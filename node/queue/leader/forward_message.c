@@ -8,6 +8,10 @@
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/message/properties.h"
+#include "node/queue/port/quota.h"
+#include "router/route_limit.h"
+#include "router/vhost_quota.h"
 
 enum {
     RETRY_MS = 1000,
@@ -55,7 +59,7 @@ static struct slice annotate(struct forward_message *m, struct slice content)
 
 void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content)
 {
-    *m = (struct forward_message){.record = record, .owner = record->b};
+    *m = (struct forward_message){.record = record, .stored = content, .owner = record->b};
     m->death.random = hash_u64((uint64_t)h->id << 48 ^ record->number);
     if (record->annotations) content = annotate(m, content);
     m->composed = compose(m, h, content);
@@ -177,6 +181,40 @@ static bool also_follows_bindings(const struct topology *t, const struct forward
            mqtt_details_read(m->death.content.mqtt, &details) && details.retain && owner_exists(t, m);
 }
 
+/* Only those that keep no order may wait. MQTT messages have passed the limits when they were published. */
+static bool may_wait(const struct forward_message *m)
+{
+    uint8_t kind = m->record->code;
+    return pending_kind_is_dead_letter(kind) || kind == PENDING_DELAYED ||
+           pending_kind_of(kind)->if_missing == IF_MISSING_AWAIT_EXCHANGE;
+}
+
+/* Returns false if the message has to wait until the bindings are simpler. */
+static bool route_by_bindings(struct topology *t, struct forward_message *m, struct route *route)
+{
+    int64_t steps_max = may_wait(m) ? ROUTE_SELECTOR_STEPS_MAX : INT64_MAX, steps_left = steps_max;
+    death_route(t, &m->death, route, &steps_left);
+    m->routing_steps += steps_max - steps_left;
+    return steps_left >= 0;
+}
+
+static bool makes_copies(const struct broker *b, const struct route *route)
+{
+    return route->count + route->store_count > 1 ||
+           (route->count && quota_queue_keeps_copies(b, route->targets[0].queue));
+}
+
+/* A loop that leaves a copy in each round would fill the disk without any publish. A first dead letter always moves. */
+static bool evades_quota(const struct broker *b, const struct forward_message *m, const struct route *route)
+{
+    struct content content;
+    struct amqp_properties_brief brief;
+    struct amqp_value deaths;
+    return vhost_quota_is_far_above(quota_blocks_vhost(b, m->death.vhost)) && may_wait(m) && makes_copies(b, route) &&
+           content_decode(m->stored, &content) && !amqp_properties_brief(content.properties, &brief) &&
+           amqp_table_find(brief.headers, "x-death", &deaths);
+}
+
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason)
 {
@@ -186,7 +224,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->a)) {
-        if (also_follows_bindings(t, m)) death_route(t, &m->death, route);
+        if (also_follows_bindings(t, m)) route_by_bindings(t, m, route);
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
@@ -194,10 +232,16 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
-    death_route(t, &m->death, route);
+    if (!route_by_bindings(t, m, route)) {
+        broker_note(h->broker, 1, "queue routing_too_costly group=%u vhost=\"%.*s\" exchange=\"%.*s\"", h->id,
+                    (int)m->death.vhost.size, (const char *)m->death.vhost.data, (int)m->death.exchange.size,
+                    (const char *)m->death.exchange.data);
+        return FORWARD_WAY_LATER;
+    }
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);
+    if (evades_quota(h->broker, m, route)) return FORWARD_WAY_LATER;
     return found_or(route, REMOVED_CYCLE, reason);
 }
 

@@ -13,7 +13,9 @@ struct host;
 
 struct forward_message {
     const struct effect *record;
-    struct buf annotated; /* Its content, if consumers have added annotations. */
+    struct slice stored;   /* Its content before it was composed. */
+    int64_t routing_steps; /* that selectors have taken (router/route_limit.h) */
+    struct buf annotated;  /* Its content, if consumers have added annotations. */
     struct death death;
     bool composed;  /* false: its headers do not parse, or the dead-letter settings of its queue are unknown */
     bool former;    /* a dead letter whose queue, or the queue's dead-letter exchange, has been removed */
@@ -27,7 +29,7 @@ void forward_message_close(struct forward_message *m);
 enum forward_way { FORWARD_WAY_FOUND, FORWARD_WAY_LATER, FORWARD_WAY_NONE };
 
 /* Routes the message by this shard's topology. FORWARD_WAY_FOUND: `route` has at least one target. FORWARD_WAY_LATER: it
- * has no route yet and must be tried again. FORWARD_WAY_NONE: it is to be discarded for `reason`. */
+ * has no route yet, or a limit holds it back, and it must be tried again. FORWARD_WAY_NONE: it is to be discarded for `reason`. */
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason);
 

@@ -8,8 +8,10 @@
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
 #include "router/members.h"
+#include "router/route_limit.h"
 
 enum { DETAILS_WAITS = 1 };
+enum { COSTLY_RETRY_FACTOR = 30 }; /* Each attempt for a message beyond the work limit takes all of that work again. */
 
 /* --- destinations --- */
 
@@ -114,8 +116,9 @@ static void look_for_late_half_messages(struct host *h)
     leaders_look_for_deleted(h->broker);
 }
 
-/* Returns false if the decision has to wait. `newest` is the last message that this turn looks at. */
-static bool decide(struct host *h, const struct effect *record, struct slice content, uint64_t newest)
+/* Returns false if the decision has to wait. `newest` is the last message that this turn looks at. Adds the
+ * work of selectors to `*steps`. */
+static bool decide(struct host *h, const struct effect *record, struct slice content, uint64_t newest, int64_t *steps)
 {
     struct forward_message message;
     struct route route = {0};
@@ -127,6 +130,8 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     if (way == FORWARD_WAY_FOUND) put_destinations(&destinations, h, &message, &route);
     c.verdict = way == FORWARD_WAY_FOUND ? VERDICT_SEND : way == FORWARD_WAY_LATER ? VERDICT_RETRY : VERDICT_DISCARD;
     c.value = way == FORWARD_WAY_LATER ? forward_retry_ms(h) : way == FORWARD_WAY_NONE ? reason : 0;
+    if (way == FORWARD_WAY_LATER && message.routing_steps > ROUTE_SELECTOR_STEPS_MAX) c.value *= COSTLY_RETRY_FACTOR;
+    *steps += message.routing_steps;
     c.destinations = buf_slice(&destinations);
     bool decided = way != FORWARD_WAY_NONE || may_discard(h, record->number, newest);
     if (decided) command_route_encode(host_system_writer(h), &c);
@@ -160,16 +165,17 @@ void forward_route_turn(struct host *h)
     queue_machine_dead_letters(h->queues, 0, forward_window(h), records);
     CHECK(records->count > 0);
     size_t count = 0;
+    int64_t steps = 0;
     while (count < records->count && content_reader_request(&r->reader, h, &records->items[count])) count++;
     for (size_t i = 0; i < count && !content_reader_is_busy(&r->reader); i++) {
         const struct effect *record = &records->items[i];
         bool is_decided = content_reader_get(&r->reader, record, &content)
-                              ? decide(h, record, content, records->items[records->count - 1].number)
+                              ? decide(h, record, content, records->items[records->count - 1].number, &steps)
                               : host_set_aside_forwarded(h, record, false, &r->unreadable);
         if (!is_decided) break;
         r->proposed = record->number;
         r->proposed_ms = h->broker->now_ms;
-        if (h->system.bytes.size >= FORWARD_BYTES_MAX) break;
+        if (h->system.bytes.size >= FORWARD_BYTES_MAX || steps >= ROUTE_SELECTOR_STEPS_MAX) break;
     }
     if (!content_reader_is_busy(&r->reader)) content_reader_close(&r->reader);
     effects_clear(records);

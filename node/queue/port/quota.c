@@ -2,6 +2,7 @@
 
 #include "node/queue/machine/usage.h"
 #include "node/queue/port/port_internal.h"
+#include "router/policy.h"
 #include "router/vhost_quota.h"
 
 enum {
@@ -9,11 +10,16 @@ enum {
     WORK_PER_MS = 200, /* So many visited queues and messages delay the next measurement by a millisecond. */
     REPEAT_MS = 2000,
     REPORT_VALID_MS = 300000, /* A report outlasts elections, but not a group that is no longer used. */
+    FAR_ABOVE_BYTES_MIN =
+        1 << 20,          /* A vhost is far above its quota when the excess is both this and the quota itself. */
+    LOG_AGAIN_MS = 10000, /* A vhost whose consumers keep working crosses its quota many times per second. */
 };
 
 struct vhost_usage {
     struct buf name;
     struct quota_usage usage;
+    const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
+    uint64_t log_at_ms;
     uint64_t *measured; /* by group; only during measure() */
     struct list link;
 };
@@ -68,12 +74,15 @@ void quota_close(struct broker *b)
 
 /* --- Blocking --- */
 
-static const char blocked_reason[] = "the vhost has reached its storage quota";
+static const struct vhost_usage *find_vhost(const struct broker *b, struct slice vhost)
+{
+    const struct quotas *q = b->ports ? b->ports->quotas : NULL;
+    return q && vhost.size ? map_str_get(&q->by_name, vhost) : NULL;
+}
 
 struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost)
 {
-    const struct quotas *q = b->ports ? b->ports->quotas : NULL;
-    const struct vhost_usage *v = q && vhost.size ? map_str_get(&q->by_name, vhost) : NULL;
+    const struct vhost_usage *v = find_vhost(b, vhost);
     struct quota_usage usage = v ? v->usage : (struct quota_usage){.limit_bytes = -1};
     if (usage.is_reached) usage.reached_ms = b->now_ms;
     return usage;
@@ -81,12 +90,20 @@ struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost)
 
 const char *quota_blocks_vhost(const struct broker *b, struct slice vhost)
 {
-    return quota_usage_of(b, vhost).is_reached ? blocked_reason : NULL;
+    const struct vhost_usage *v = find_vhost(b, vhost);
+    return v ? v->reason : NULL;
 }
 
 const char *quota_blocks_connection(const struct broker_connection *c)
 {
-    return c->is_over_quota ? blocked_reason : NULL;
+    return c->is_over_quota ? quota_blocks_vhost(c->broker, buf_slice(&c->vhost)) : NULL;
+}
+
+bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue)
+{
+    struct queue_settings settings;
+    const struct queue_record *q = topology_queue_by_id(b->params.topology, queue);
+    return q && !q->is_log && policy_queue_arguments(b->params.topology, q, &settings) && settings.keeps;
 }
 
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
@@ -97,7 +114,7 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
 void quota_apply(struct broker_connection *c)
 {
     bool is_reached = quota_usage_of(c->broker, buf_slice(&c->vhost)).is_reached;
-    if (c->is_over_quota == is_reached) return;
+    if (!c->is_over_quota && !is_reached) return; /* Otherwise the reason may have changed. */
     c->is_over_quota = is_reached;
     if (c->quota_changed && c->touched_arg) c->quota_changed(c->touched_arg);
 }
@@ -112,6 +129,27 @@ static void add_report(struct quotas *q, const struct group_report *report)
     }
 }
 
+static const char *reason_for(const struct quota_usage *u)
+{
+    uint64_t limit = (uint64_t)u->limit_bytes;
+    if (u->limit_bytes < 0 || u->used_bytes < limit) return NULL;
+    uint64_t excess = u->used_bytes - limit;
+    return excess >= limit && excess >= FAR_ABOVE_BYTES_MIN ? VHOST_QUOTA_FAR_ABOVE : VHOST_QUOTA_REACHED;
+}
+
+static void log_change(struct broker *b, struct vhost_usage *v)
+{
+    if (b->params.shard || v->reason == v->logged_reason) return;
+    if (b->now_ms < v->log_at_ms && v->usage.limit_bytes >= 0) return; /* The next report brings us here again. */
+    v->logged_reason = v->reason;
+    v->log_at_ms = b->now_ms + LOG_AGAIN_MS;
+    if (v->reason)
+        broker_note(b, 1, "vhost quota_reached vhost=\"%.*s\" used_bytes=%llu limit_bytes=%lld reason=\"%s\"",
+                    (int)v->name.size, (const char *)v->name.data, (unsigned long long)v->usage.used_bytes,
+                    (long long)v->usage.limit_bytes, v->reason);
+    else broker_note(b, 2, "vhost quota_cleared vhost=\"%.*s\"", (int)v->name.size, (const char *)v->name.data);
+}
+
 static void compare_with_limits(struct broker *b, struct quotas *q)
 {
     bool has_changed = false;
@@ -122,9 +160,11 @@ static void compare_with_limits(struct broker *b, struct quotas *q)
     LIST_FOR(&q->vhosts, link) {
         struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
         struct quota_usage *u = &v->usage;
-        bool is_reached = u->limit_bytes >= 0 && u->used_bytes >= (uint64_t)u->limit_bytes;
-        if (is_reached == u->is_reached) continue;
-        u->is_reached = is_reached;
+        const char *before = v->reason;
+        v->reason = reason_for(u);
+        log_change(b, v);
+        if (v->reason == before) continue;
+        u->is_reached = v->reason != NULL;
         u->reached_ms = b->now_ms;
         has_changed = true;
     }

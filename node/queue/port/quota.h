@@ -27,6 +27,9 @@ struct quota_usage quota_usage_of(const struct broker *b, struct slice vhost);
 const char *quota_blocks_vhost(const struct broker *b, struct slice vhost);
 const char *quota_blocks_connection(const struct broker_connection *c);
 
+/* Returns true if a message that passes through the queue leaves a copy for replay there. */
+bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue);
+
 /* Has `changed` called, with the argument of broker_connection_attach(), when quota_blocks_connection() changes. */
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
 /* Applies the quota to a connection that has entered its vhost. */

@@ -122,6 +122,13 @@ def case_no_local(c: Any) -> None:
             equal(everything.receive().body, body)
     for receiver in plain, own.create_receiver("chat", name="chat", credit=0, options=options):
         equal([receiver.receive().body for _ in range(2)] + drain(own, receiver), ["other", "other"])
+    management = Management(own)
+    management.call("PUT", "/exchanges/slow", {"type": "x-delayed-message", "arguments": {"x-delayed-type": "direct"}}, "204")
+    management.call("POST", "/bindings", {"source": "slow", "destination_exchange": "amq.topic", "binding_key": "chat"}, "204")
+    for client, body in (own, "own"), (c, "other"):
+        producer(client, "/exchanges/slow/chat").send(Message(body=body, annotations={symbol("x-delay"): 1}))
+        equal(everything.receive().body, body)
+    equal(plain.receive().body, "other")
 
 
 def case_priorities_and_groups(c: Any) -> None:

@@ -52,7 +52,7 @@ static void many_lookups_share_an_index(void **state)
     table_index_open(&headers, buf_slice(&table));
     struct selector *selector = selector_create(slice_str("h000 = 1 and h999 = 100 and z is null"), &err);
     for (unsigned i = 0; i < TABLE_INDEX_PATIENCE; i++)
-        assert_true(selector_matches_indexed(selector, &(struct selector_message){0}, &headers));
+        assert_true(selector_matches_indexed(selector, &(struct selector_message){0}, &headers, &(int64_t){INT64_MAX}));
     assert_int_equal(headers.count, 1000);
     selector_destroy(selector);
     table_index_close(&headers);

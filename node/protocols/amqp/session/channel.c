@@ -1,5 +1,6 @@
 /* A channel: its life, and which function a method goes to. */
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "router/vhost_quota.h"
 
 static void content_frame(struct channel *ch, const struct amqp_frame *f);
 static void dispatch(struct channel *ch, const struct amqp_method *m);
@@ -138,6 +139,21 @@ static void closing_frame(struct channel *ch, const struct amqp_frame *f)
     else if (amqp_method_number(&m) == AMQP_CHANNEL_CLOSE_OK) channel_free(ch);
 }
 
+/* An alarm stops bodies, or many channels could go on filling the memory. A storage quota lets the commits and rollbacks
+ * of half messages pass, because they may be the only way to free space. Their replies take space, though. */
+static bool alarm_applies(const struct channel *ch, const struct amqp_frame *f)
+{
+    const char *alarm = ch->session->conn.alarm;
+    struct amqp_content_header header;
+    struct amqp_properties_brief brief;
+    struct amqp_half half;
+    if (f->type == AMQP_FRAME_BODY) return ch->publishing.state == CONTENT_BODY;
+    if (f->type != AMQP_FRAME_HEADER || ch->publishing.state != CONTENT_HEADER) return false;
+    if (!vhost_quota_is_reason(alarm) || !amqp_content_header_decode(f->payload, &header) || header.body_size) return true;
+    if (amqp_properties_brief(header.properties, &brief) || amqp_half_read(brief.headers, &half)) return true;
+    return half.verb <= AMQP_HALF_KEEP || (brief.reply_to.size && vhost_quota_is_far_above(alarm));
+}
+
 bool channel_frame(struct amqp_session *s, const struct amqp_frame *f)
 {
     struct channel *ch = session_channel(s, f->channel);
@@ -153,8 +169,7 @@ bool channel_frame(struct amqp_session *s, const struct amqp_frame *f)
     }
     if (ch->declares_ahead && !channel_queue_may_follow(ch, f)) return false;
     if (f->type != AMQP_FRAME_METHOD || ch->publishing.state != CONTENT_NONE) {
-        bool more = f->type == AMQP_FRAME_BODY && ch->publishing.state == CONTENT_BODY;
-        if (more && session_blocked(s)) return false; /* else many channels could go on filling the memory */
+        if (s->conn.alarm && alarm_applies(ch, f) && session_blocked(s)) return false;
         content_frame(ch, f);
         return true;
     }

@@ -3,6 +3,7 @@
  * The common message (one body frame, all three frames in one read, the same exchange and key as the last) is never
  * copied here: its slices point into the input until the backend has packed them. */
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "router/vhost_quota.h"
 
 static void complete(struct channel *ch);
 static void reset(struct channel *ch);
@@ -14,7 +15,8 @@ bool channel_publish_begin(struct channel *ch, const struct amqp_method *m)
     struct amqp_session *s = ch->session;
     struct publishing *p = &ch->publishing;
     const struct amqp_basic_publish *publish = &m->basic_publish;
-    if (session_blocked(s)) return false;
+    /* Under a storage quota, the content header decides whether the message waits. */
+    if (s->conn.alarm && !vhost_quota_is_reason(s->conn.alarm) && session_blocked(s)) return false;
     if (confirms_full(&ch->publisher.confirms)) return false;
     if (publish->immediate) {
         channel_fail(ch, AMQP_NOT_IMPLEMENTED, "immediate=true");

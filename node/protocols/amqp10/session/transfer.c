@@ -1,5 +1,6 @@
 /* Transfers from the client: credit, and messages that span several frames. */
 #include "node/protocols/amqp10/session/internal.h"
+#include "router/vhost_quota.h"
 
 void amqp10_link_grant_credit(struct amqp10_link *link)
 {
@@ -127,7 +128,7 @@ static bool must_wait(struct amqp10_link *link, const struct amqp10_frame *f)
     size_t max = c->conn.memory_is_low ? CONN_ALARM_BYTES_MAX : AMQP10_ALARM_BYTES_MAX;
     if (link->kind != AMQP10_PUBLISHER && !f->performative.transfer.more) return false;
     if (confirms_full(&link->session->publisher.confirms)) return true;
-    if (c->alarm_bytes >= max) return conn_blocks_publish(&c->conn);
+    if (c->alarm_bytes >= max || vhost_quota_is_far_above(c->conn.alarm)) return conn_blocks_publish(&c->conn);
     if (c->conn.alarm) c->alarm_bytes += f->size;
     return false;
 }

@@ -3,6 +3,7 @@
 #include "node/protocols/mqtt/session/copies.h"
 #include "node/queue/message/table.h"
 #include "router/replicas.h"
+#include "router/vhost_quota.h"
 
 enum {
     BEGIN,
@@ -103,6 +104,9 @@ static enum mqtt_progress check_will(struct mqtt_session *s, const struct mqtt_c
     struct slice key = buf_slice(&s->will_key);
     struct refusal refusal;
     if (!c->has_will) return go_to(s, TAKE);
+    if (vhost_quota_is_far_above(s->conn.alarm)) /* A will cannot be refused later. */
+        return mqtt_fail(s, s->version == MQTT_5 ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE, "%s; connect without a will",
+                         s->conn.alarm);
     if (publish_check_size(&s->principal, c->will.payload.size, &refusal) != RULE_DONE)
         return mqtt_fail(s, MQTT_TOO_LARGE, "%s", refusal_reason(&refusal));
     return mqtt_follow(s, publish_check_target(&s->principal, mqtt_exchange(s), &key, NULL, &refusal), &refusal);

@@ -1,6 +1,7 @@
 /* What an AMQP 1.0 connection does when the broker is slow, when time passes, and at its limits. */
 #include <setjmp.h>
 
+#include "router/vhost_quota.h"
 #include "tests/unit/node/protocols/amqp10/session/fixture.h"
 
 #include <cmocka.h>
@@ -156,6 +157,19 @@ static void an_alarm_closes_the_window_of_publishers_only(void **state)
     expect_frames(f, 0, "flow window=0");
     session_block(f->h.session, NULL);
     expect_frames(f, 0, "flow window=16");
+}
+
+static void nothing_passes_a_closed_window_far_above_the_quota(void **state)
+{
+    struct fixture *f = *state;
+    attach(f, 0, AMQP10_TARGET, AMQP10_SEND_SETTLED);
+    session_block(f->h.session, VHOST_QUOTA_FAR_ABOVE);
+    transfer(f, (struct amqp10_transfer){0, amqp10_some(0), .settled = true}, MESSAGE);
+    expect_frames(f, 0, "flow window=0");
+    assert_false(broker_got(f, "publish"));
+    session_block(f->h.session, VHOST_QUOTA_REACHED);
+    session_resume(f->h.session, f->h.now_ms);
+    assert_true(broker_got(f, "publish"));
 }
 
 static void deliveries_respect_window_and_credit(void **state)
@@ -432,6 +446,7 @@ int main(void)
         TEST(a_publisher_without_credit_is_detached),
         TEST(an_aborted_message_is_dropped),
         TEST(an_alarm_closes_the_window_of_publishers_only),
+        TEST(nothing_passes_a_closed_window_far_above_the_quota),
         TEST(deliveries_respect_window_and_credit),
         TEST(a_reader_that_never_settles_costs_bounded_memory),
         TEST(a_client_that_does_not_read_is_not_read_either),

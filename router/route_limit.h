@@ -1,0 +1,16 @@
+/* Routing with a limit on the work that the selectors of bindings cause. Pure; reads a topology. */
+#ifndef WARREN_ROUTER_ROUTE_LIMIT_H
+#define WARREN_ROUTER_ROUTE_LIMIT_H
+
+#include "router/route.h"
+
+enum { ROUTE_SELECTOR_STEPS_MAX = 10000000 }; /* for one message; some tens of milliseconds */
+
+#define ROUTE_TOO_COSTLY \
+    "the selectors of the bindings exceed the work limit for one message; use fewer conditions or shorter headers"
+
+/* Like route_find(), but subtracts the selectors' steps (base/sql.h) from `*steps_left`. If that becomes negative, the
+ * route is unknown. The caller must then refuse the message or keep it, and must not use `route`. */
+bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left);
+
+#endif
