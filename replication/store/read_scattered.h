@@ -10,4 +10,7 @@
  * into one job, and can complete in any order. */
 void store_fetch_scattered(struct store *store, struct location where, store_fetch_cb ready, void *arg);
 
+/* Like store_cached(), with a cache of its own for small contents. A miss may start to read the content's neighbours. */
+struct part store_cached_scattered(struct store *store, struct location where);
+
 #endif

@@ -18,6 +18,15 @@ struct uncached_job {
     void *arg;
 };
 
+bool content_is_intact(struct location where, struct part content, size_t size)
+{
+    if (content.offset + content.size > size) return false;
+    struct reader header =
+        reader_of(slice_of(content.blob->data + content.offset - RECORD_HEADER_SIZE, RECORD_HEADER_SIZE));
+    return reader_le32(&header) == where.size &&
+           reader_le64(&header) == record_checksum(where.segment, where.offset, part_slice(content));
+}
+
 static void read_range(struct fs *fs, struct range *range)
 {
     uint32_t start = range->first->where.offset - RECORD_HEADER_SIZE;
@@ -27,10 +36,7 @@ static void read_range(struct fs *fs, struct range *range)
     for (struct store_read *read = range->first; read <= range->last; read++) {
         struct location where = read->where;
         struct part content = {bytes, where.offset - start, where.size};
-        struct reader header =
-            reader_of(slice_of(bytes->data + content.offset - RECORD_HEADER_SIZE, RECORD_HEADER_SIZE));
-        bool is_intact = content.offset + content.size <= got && reader_le32(&header) == where.size &&
-                         reader_le64(&header) == record_checksum(where.segment, where.offset, part_slice(content));
+        bool is_intact = content_is_intact(where, content, got);
         if (is_intact) read->content = (struct part){blob_ref(bytes), content.offset, content.size};
         range->is_damaged |= !is_intact;
     }

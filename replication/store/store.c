@@ -77,6 +77,7 @@ static void on_removed(struct job *job)
 static void segment_forget(struct store *store, struct segment *s)
 {
     blocks_forget(store, s);
+    tiles_forget(store, s);
     segment_free(store, s);
 }
 
@@ -142,6 +143,7 @@ void store_shrink(struct store *store)
     struct segment *s;
     bool expired = false;
     blocks_forget_unused(store);
+    tiles_shrink(store);
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->file && !s->read && !s->users) {
             store->params.fs->close(s->file);
@@ -338,6 +340,7 @@ static void free_store(struct store *store)
     size_t at = 0;
     struct segment *s;
     blocks_close(store);
+    tiles_forget(store, NULL);
     runs_close(store);
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->file) store->params.fs->close(s->file);

@@ -96,6 +96,7 @@ struct store {
     /* read_scattered.c: the requests that wait for one of its jobs to end, or NULL, and the number of those jobs */
     struct scattered_batch *scattered;
     size_t scattered_jobs;
+    struct tiles *tiles;          /* read_tiles.c; may be NULL */
     size_t reads;                 /* jobs under way */
     struct store_figures figures; /* what is counted; the rest is looked up */
     struct runs runs;
@@ -135,6 +136,12 @@ int segment_verify(const struct store *store, const struct segment *s, struct er
 void blocks_close(struct store *store);
 void blocks_forget(struct store *store, const struct segment *s);
 void blocks_forget_unused(struct store *store);
+/* Verifies a content that follows its record's header in a blob, of which `size` bytes have been read. */
+bool content_is_intact(struct location where, struct part content, size_t size);
+
+/* read_tiles.c */
+void tiles_forget(struct store *store, const struct segment *s); /* NULL frees the whole cache. */
+void tiles_shrink(struct store *store);
 uint64_t record_checksum(uint32_t segment, uint32_t offset, struct slice content);
 
 #endif

@@ -111,9 +111,16 @@ static bool is_elsewhere(const struct effect *e)
     return e->type == EFFECT_DELIVER && !e->content.blob;
 }
 
+static bool is_scattered(const struct host *h, const struct effect *e)
+{
+    const struct queue_settings *settings = queue_machine_settings(h->queues, e->queue);
+    return settings && settings->fair_key.size;
+}
+
 static bool find_cached(struct host *h, struct effect *e)
 {
     struct part cached = store_cached(h->store, e->location);
+    if (!cached.blob && is_scattered(h, e)) cached = store_cached_scattered(h->store, e->location);
     if (cached.blob) e->content = cached;
     return cached.blob != NULL;
 }
@@ -131,8 +138,7 @@ static void begin(struct deferred *d)
     if (d->state == DEFERRED_READY) return;
     d->backlog->reads++;
     *reading(h->broker, d) += d->effect.location.size;
-    const struct queue_settings *settings = queue_machine_settings(h->queues, d->effect.queue);
-    if (settings && settings->fair_key.size) store_fetch_scattered(h->store, d->effect.location, loaded, d);
+    if (is_scattered(h, &d->effect)) store_fetch_scattered(h->store, d->effect.location, loaded, d);
     else store_fetch(h->store, d->effect.location, loaded, d);
 }
 

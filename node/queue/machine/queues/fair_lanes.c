@@ -72,6 +72,7 @@ struct fair_level *fair_level(struct fair *f, uint8_t level)
 
 struct fair_lane *fair_lane_find(const struct fair *f, uint8_t level, uint32_t tag)
 {
+    if (f->recent && f->recent->tag == tag && f->recent->level == level) return f->recent;
     return map_u64_get(&f->by_tag, lane_id(level, tag));
 }
 
@@ -103,6 +104,7 @@ void fair_lane_update(struct fair *f, struct fair_lane *lane)
     if (lane->ready) return;
     fair_ranges_trim(&lane->ranges, UINT64_MAX);
     if (lane->away) return;
+    f->recent = NULL;
     map_u64_remove(&f->by_tag, lane_id(lane->level, lane->tag));
     list_remove(&lane->link);
     destroy_lane(lane);
@@ -241,7 +243,7 @@ void fair_note(struct queue *q, enum fair_event event, uint8_t level, uint64_t n
     struct fair *f = q->fair;
     struct fair_level *l = fair_level(f, level);
     uint32_t tag = number < l->tagged_from ? TAG_EARLIER : level_tag(q->levels[level], number);
-    struct fair_lane *lane = fair_lane_find(f, level, tag);
+    struct fair_lane *lane = f->recent = fair_lane_find(f, level, tag);
     bool was_ready = event == FAIR_DELIVERED || (event == FAIR_REMOVED && slot->state == SLOT_READY);
     if (f->is_damaged || !lane || (was_ready && !lane->ready)) {
         f->is_damaged = true;

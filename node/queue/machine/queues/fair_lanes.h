@@ -55,7 +55,8 @@ struct fair_level {
 struct fair {
     struct buf header;
     struct map_u64 by_tag;
-    struct list lanes; /* in the order of their creation */
+    struct fair_lane *recent; /* It saves most lookups, because events come in pairs. It may be NULL. */
+    struct list lanes;        /* in the order of their creation */
     struct fair_level *levels;
     size_t level_count;
     uint64_t tickets;

@@ -143,7 +143,7 @@ bool fair_next(struct queue_machine *m, struct queue *q, fair_filter *filter, vo
         struct fair_lane *barrier = find_barrier(q, choice->level);
         if (barrier && barrier->waits) fair_unpark(q, barrier);
         if (!turns->count) return false;
-        struct fair_lane *lane = barrier ? barrier : turns->items[0].lane;
+        struct fair_lane *lane = q->fair->recent = barrier ? barrier : turns->items[0].lane;
         prefetch_turns(q, turns);
         if (!find_oldest(m, q, lane, choice)) continue;
         if (!filter || skip_busy_groups(&(struct turn_search){m, q, filter, arg}, lane, choice)) return true;

@@ -314,6 +314,24 @@ static void scattered_reads_share_a_job_and_outlast_their_messages(void **state)
     }
 }
 
+static void scattered_reads_are_cached_unless_damaged_or_idle(void **state)
+{
+    enum { COUNT = 200, DAMAGED = 77 };
+    struct bench *b = start(*state, fair());
+    struct waiting_message waiting[COUNT];
+    publish_many(b, 0, COUNT, mostly_zero);
+    restart(b);
+    queue_machine_waiting(b->queues, QUEUE, &(uint64_t){0}, waiting, COUNT);
+    assert_true(disk_flip(b->disk, disk_name(b->disk, "/group-1/seg", 0), waiting[DAMAGED].location.offset));
+    for (unsigned i = 0; i < COUNT; i++) assert_null(store_cached_scattered(b->store, waiting[i].location).blob);
+    bench_run_reads(b);
+    for (unsigned i = 0; i < COUNT; i++)
+        assert_int_equal(store_cached_scattered(b->store, waiting[i].location).size,
+                         i == DAMAGED ? 0 : waiting[i].location.size);
+    for (unsigned i = 0; i < 2; i++) store_shrink(b->store);
+    assert_null(store_cached_scattered(b->store, waiting[0].location).blob);
+}
+
 static bool is_only_replica(void *arg)
 {
     (void)arg;
@@ -510,6 +528,7 @@ int main(void)
         BENCH_TEST(a_waiting_key_notices_that_its_messages_have_expired),
         BENCH_TEST(a_flood_delays_nobody_and_stays_on_disk),
         BENCH_TEST(scattered_reads_share_a_job_and_outlast_their_messages),
+        BENCH_TEST(scattered_reads_are_cached_unless_damaged_or_idle),
         BENCH_TEST(damaged_tags_lose_no_message),
         BENCH_TEST(keys_beyond_the_bound_share_lanes_and_keep_their_order),
         BENCH_TEST(thousands_of_waiting_keys_cost_other_deliveries_nothing),
