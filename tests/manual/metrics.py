@@ -38,7 +38,7 @@ SECTIONS = (
     ("Cluster and replication", "warren_",
      r"zones |safety .* members|raft (put_(lag|pauses|groups) |scrape_own (build|group|leader|commit))"),
     ("Messages and queues", "warren_", r"ledger |queues ledger_figures |raft scrape_own (queues|messages|dead_letters|timers)_"),
-    ("Node and storage", "warren_", r"safety |raft (put_|scrape_own )"),
+    ("Node and storage", "warren_", r"safety |quotas |raft (put_|scrape_own )"),
     ("Damage, repairs and scrubbing", "warren_", r"integrity "),
     ("Disaster recovery", "warren_", r"standby "),
     ("Kafka consumer groups", "warren_", r"kafka "),
@@ -74,6 +74,7 @@ LABELS = (
     ("warren_replica_lag_entries", "node"),
     ("warren_shard_.*", "shard"),
     ("warren_site_info", "role pair side"),
+    ("warren_vhost_storage_.*", "vhost"),
     ("warren_waits_total", "cause"),
 )
 

@@ -9,10 +9,9 @@ enum {
     MEASURE_MS = 100,
     WORK_PER_MS = 200, /* So many visited queues and messages delay the next measurement by a millisecond. */
     REPEAT_MS = 2000,
-    REPORT_VALID_MS = 300000, /* A report outlasts elections, but not a group that is no longer used. */
-    FAR_ABOVE_BYTES_MIN =
-        1 << 20,          /* A vhost is far above its quota when the excess is both this and the quota itself. */
-    LOG_AGAIN_MS = 10000, /* A vhost whose consumers keep working crosses its quota many times per second. */
+    REPORT_VALID_MS = 300000,      /* A report outlasts elections, but not a group that is no longer used. */
+    FAR_ABOVE_BYTES_MIN = 1 << 20, /* "Far above" is twice the quota, and at least this much more. */
+    LOG_AGAIN_MS = 10000,          /* A vhost whose consumers keep working crosses its quota many times per second. */
 };
 
 struct vhost_usage {
