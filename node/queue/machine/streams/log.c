@@ -134,7 +134,7 @@ void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
     if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
 }
 
-void log_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
+void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
 {
     struct segment_list *segments = &stream_of(q)->segments;
     CHECK(offset <= segments->next);

@@ -46,7 +46,7 @@ static enum partition_outcome trim(struct queue_machine *m, struct queue *q, uin
 {
     uint64_t end = stream_of(q)->segments.next;
     if (offset > end && offset != PARTITION_END) return PARTITION_OUT_OF_RANGE;
-    log_trim(m, q, offset < end ? offset : end);
+    stream_trim(m, q, offset < end ? offset : end);
     return PARTITION_DONE;
 }
 

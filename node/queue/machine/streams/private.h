@@ -85,7 +85,7 @@ struct batch_header {
 /* log.c: Appends a Kafka batch, which lies in `chunk`. */
 void log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk);
 /* log.c: Deletes the messages before `offset`, which must not be beyond the end. */
-void log_trim(struct queue_machine *m, struct queue *q, uint64_t offset);
+void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset);
 
 /* partition.c: Returns false unless `batch` has the form of exactly one record batch. */
 bool batch_header_read(struct slice batch, struct batch_header *h);
