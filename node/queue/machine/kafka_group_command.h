@@ -23,7 +23,7 @@ enum kafka_group_op {
     /* Deletes the offsets of the partitions in `data`. The reply's text has one byte with the error of each. */
     KAFKA_GROUP_OP_DELETE_OFFSETS,
     KAFKA_GROUP_OP_DELETE,
-    /* Replies with the stored offsets of the partitions and streams in `data`, in that order. If `data` is empty, it
+    /* Replies with the stored offsets of the partitions in `data`, in that order. If `data` is empty, it
      * replies with all, topic by topic. */
     KAFKA_GROUP_OP_FETCH,
     /* Replies with a struct kafka_group_summary, and a struct kafka_group_member for each member. */

@@ -108,7 +108,7 @@ int kafka_op_fetch(struct kafka_call *call, struct buf *text)
     }
     for (struct reader r = reader_of(call->command->data); kafka_group_offset_next(&r, &wanted);) {
         const struct kafka_offset *offset = find(call->group, &wanted);
-        if (offset && offset->value.stream == wanted.stream) kafka_group_offset_put(text, &offset->value);
+        if (offset) kafka_group_offset_put(text, &offset->value);
         if (text->size <= KAFKA_GROUP_BYTES_MAX) continue;
         buf_clear(text); /* The command repeats partitions. */
         return CONSUMER_GROUP_INVALID;

@@ -1,0 +1,190 @@
+/* The family of requests about consumer groups, their common steps, and FindCoordinator. */
+#include "node/protocols/kafka/session/group.h"
+
+#include "base/utf8.h"
+
+enum { STEP_BEGIN, STEP_AUTHORIZE, STEP_PREPARE, STEP_WAIT, STEP_FINISH };
+enum { KEY_OF_GROUP, KEY_OF_TRANSACTION };
+enum { REPLIES_BYTES_MAX = 2 * KAFKA_GROUP_BYTES_MAX }; /* after which a request asks for no further group */
+
+struct groups_state {
+    struct kafka_group_work *waiting;
+};
+
+/* Every client retries after NOT_COORDINATOR, which is not true of the other temporary errors. */
+static int16_t temporary_error(uint8_t op)
+{
+    return op == KAFKA_GROUP_OP_COMMIT ? KAFKA_REQUEST_TIMED_OUT : KAFKA_NOT_COORDINATOR;
+}
+
+static uint32_t raft_group_of(const struct kafka_session *s, struct slice name)
+{
+    return topology_home_group(access_topology(&s->principal), access_vhost(&s->principal), name);
+}
+
+enum rule_result kafka_group_authorize(struct kafka_session *s, enum auth_permission permission, struct slice name,
+                                       int16_t *error)
+{
+    struct refusal refusal;
+    if (name.size > KAFKA_GROUP_NAME_MAX || !utf8_is_valid(name) || (name.size && memchr(name.data, 0, name.size))) {
+        *error = KAFKA_INVALID_GROUP_ID;
+        return RULE_REFUSED;
+    }
+    enum rule_result result = access_check(&s->principal, permission, RESOURCE_QUEUE, name, &refusal);
+    if (result == RULE_DONE) *error = KAFKA_OK;
+    if (result != RULE_REFUSED) return result;
+    bool is_denied = rule_is_denied(result, &refusal) && !s->refresh_failed;
+    *error = is_denied ? KAFKA_GROUP_AUTHORIZATION_FAILED : KAFKA_NOT_COORDINATOR;
+    return result;
+}
+
+uint32_t kafka_group_count_members(struct reader list)
+{
+    uint32_t count = 0;
+    for (struct kafka_group_member member; kafka_group_member_next(&list, &member);) count++;
+    return count;
+}
+
+/* --- The steps --- */
+
+static void destroy_work(void *state)
+{
+    struct kafka_group_work *w = state;
+    buf_close(&w->data);
+    buf_close(&w->listed);
+}
+
+static struct kafka_group_work *work_of(struct kafka_session *s, struct kafka_request *r)
+{
+    if (r->state) return r->state;
+    struct kafka_group_work *w = r->state = kafka_arena_alloc(&r->arena, 1, sizeof *w);
+    r->destroy_state = destroy_work;
+    w->session = s;
+    w->request = r;
+    return w;
+}
+
+static enum rule_result authorize(struct kafka_group_work *w)
+{
+    uint8_t op = w->command.op;
+    bool deletes = op == KAFKA_GROUP_OP_DELETE || op == KAFKA_GROUP_OP_DELETE_OFFSETS;
+    if (w->error || op == KAFKA_GROUP_OP_LIST) return RULE_DONE;
+    return kafka_group_authorize(w->session, deletes ? AUTH_CONFIGURE : AUTH_READ, w->command.name, &w->error);
+}
+
+static void send_command(struct kafka_group_work *w)
+{
+    struct kafka_session *s = w->session;
+    struct groups_state *state = s->states[KAFKA_FAMILY_GROUPS];
+    struct command_kafka_group *c = &w->command;
+    if (!w->raft_group) w->raft_group = raft_group_of(s, c->name);
+    if (w->raft_group == w->silent_group) w->error = temporary_error(c->op);
+    if (w->data.size > KAFKA_GROUP_DATA_MAX || w->request->arena.size > REPLIES_BYTES_MAX)
+        w->error = c->op == KAFKA_GROUP_OP_COMMIT ? KAFKA_INVALID_COMMIT_OFFSET_SIZE : KAFKA_INVALID_REQUEST;
+    if (w->error) return;
+    c->vhost = access_vhost(&s->principal);
+    topology_exchange_id(access_topology(&s->principal), c->vhost, slice_str(""), &c->vhost_id);
+    c->data = buf_slice(&w->data);
+    w->request->step = STEP_WAIT;
+    state->waiting = w;
+    s->backend->kafka_group(s->backend->self, kafka_channel(s, KAFKA_FAMILY_GROUPS, 0), w->raft_group, c);
+}
+
+static void on_reply(struct kafka_session *s, uint16_t lane, const struct backend_reply *reply)
+{
+    (void)lane;
+    struct groups_state *state = s->states[KAFKA_FAMILY_GROUPS];
+    struct kafka_group_work *w = state->waiting;
+    CHECK(w);
+    state->waiting = NULL;
+    w->request->step = STEP_FINISH;
+    if (reply->reply_code) {
+        w->error = temporary_error(w->command.op);
+        w->silent_group = w->raft_group;
+        return;
+    }
+    w->error = (int16_t)reply->a;
+    w->generation = (int32_t)reply->b;
+    w->reply = reader_of(kafka_arena_copy(&w->request->arena, reply->text));
+}
+
+enum kafka_progress kafka_group_serve(struct kafka_session *s, struct kafka_request *r,
+                                      const struct kafka_group_steps *steps)
+{
+    struct kafka_group_work *w = work_of(s, r);
+    if (r->step == STEP_BEGIN) {
+        steps->begin(w);
+        r->step = STEP_AUTHORIZE;
+    }
+    if (r->step == STEP_AUTHORIZE) {
+        if (authorize(w) == RULE_WAIT) return kafka_wait_for_rule(s);
+        r->step = STEP_PREPARE;
+    }
+    if (r->step == STEP_PREPARE) {
+        enum kafka_progress progress = steps->prepare && !w->error ? steps->prepare(w) : KAFKA_DONE;
+        if (progress != KAFKA_DONE) return progress;
+        r->step = STEP_FINISH;
+        if (!w->error) send_command(w);
+    }
+    return r->step == STEP_FINISH && kafka_is_open(s) ? steps->finish(w) : KAFKA_WAITS;
+}
+
+enum kafka_progress kafka_group_respond(struct kafka_group_work *w)
+{
+    return kafka_respond(w->session, w->request, &w->response);
+}
+
+enum kafka_progress kafka_group_repeat(struct kafka_group_work *w)
+{
+    w->round++;
+    w->error = KAFKA_OK;
+    w->raft_group = 0;
+    w->reply = (struct reader){0};
+    w->request->step = STEP_BEGIN;
+    return KAFKA_AGAIN;
+}
+
+/* --- FindCoordinator --- */
+
+/* Any node coordinates any group, but the leader of its Raft group saves a hop. */
+static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafka_request *r)
+{
+    const struct kafka_find_coordinator_request *request = &r->body.find_coordinator;
+    struct kafka_find_coordinator_response response = {.node_id = -1, .port = -1};
+    struct kafka_address address;
+    if (request->key_type != KEY_OF_GROUP) {
+        bool is_transaction = request->key_type == KEY_OF_TRANSACTION;
+        response.error = is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
+        response.error_message = slice_str(is_transaction ? "Warren does not support transactions; remove transactional.id"
+                                                          : "Warren coordinates only consumer groups");
+        return kafka_respond(s, r, &response);
+    }
+    if (kafka_group_authorize(s, AUTH_READ, request->key, &response.error) == RULE_WAIT) return kafka_wait_for_rule(s);
+    if (response.error == KAFKA_NOT_COORDINATOR) response.error = KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (response.error == KAFKA_GROUP_AUTHORIZATION_FAILED)
+        response.error_message = slice_str("Group authorization failed: the user's read permission must match the group ID");
+    if (response.error) return kafka_respond(s, r, &response);
+    kafka_broker_of_group(s, raft_group_of(s, request->key), &address);
+    response.node_id = address.node_id;
+    response.host = slice_str(address.host);
+    response.port = address.port;
+    return kafka_respond(s, r, &response);
+}
+
+static const struct kafka_route routes[] = {
+    {KAFKA_API_FIND_COORDINATOR, find_coordinator},
+    {KAFKA_API_JOIN_GROUP, kafka_join_group},
+    {KAFKA_API_SYNC_GROUP, kafka_sync_group},
+    {KAFKA_API_HEARTBEAT, kafka_heartbeat},
+    {KAFKA_API_LEAVE_GROUP, kafka_leave_group},
+    {KAFKA_API_OFFSET_COMMIT, kafka_offset_commit},
+    {KAFKA_API_OFFSET_FETCH, kafka_offset_fetch},
+    {KAFKA_API_OFFSET_DELETE, kafka_offset_delete},
+    {KAFKA_API_DESCRIBE_GROUPS, kafka_describe_groups},
+    {KAFKA_API_LIST_GROUPS, kafka_list_groups},
+    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},
+    {0},
+};
+
+const struct kafka_family kafka_groups_family = {
+    .routes = routes, .state_size = sizeof(struct groups_state), .reply = on_reply};

@@ -1,0 +1,121 @@
+/* DescribeGroups, DeleteGroups and ListGroups, which take one round for each consumer group or Raft group. */
+#include "node/protocols/kafka/session/group.h"
+
+/* The bits of `authorized_operations`. */
+enum { MAY_READ = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };
+
+static enum kafka_progress end_round(struct kafka_group_work *w, uint32_t rounds)
+{
+    return w->round + 1 < rounds ? kafka_group_repeat(w) : kafka_group_respond(w);
+}
+
+/* --- DescribeGroups --- */
+
+static void begin_describe(struct kafka_group_work *w)
+{
+    const kafka_slices *names = &w->request->body.describe_groups.groups;
+    if (!w->round) KAFKA_ALLOC(&w->request->arena, w->response.describe_groups.groups, names->count);
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_DESCRIBE, .name = names->items[w->round]};
+    w->response.describe_groups.groups.items[w->round] =
+        (struct kafka_described_group){.group_id = w->command.name, .authorized_operations = KAFKA_OPERATIONS_OMITTED};
+}
+
+static enum kafka_progress find_operations(struct kafka_group_work *w)
+{
+    int16_t error;
+    if (!w->request->body.describe_groups.include_operations) return KAFKA_DONE;
+    if (kafka_group_authorize(w->session, AUTH_CONFIGURE, w->command.name, &error) == RULE_WAIT)
+        return kafka_wait_for_rule(w->session);
+    w->response.describe_groups.groups.items[w->round].authorized_operations =
+        MAY_READ | MAY_DESCRIBE | (error ? 0 : MAY_DELETE);
+    return KAFKA_DONE;
+}
+
+static enum kafka_progress finish_describe(struct kafka_group_work *w)
+{
+    struct kafka_described_group *group = &w->response.describe_groups.groups.items[w->round];
+    struct kafka_group_summary summary;
+    struct kafka_group_member m;
+    if (w->error == KAFKA_GROUP_ID_NOT_FOUND) group->state = slice_str("Dead");
+    else group->error = w->error;
+    if (kafka_group_summary_next(&w->reply, &summary)) {
+        group->state = slice_str(kafka_group_state_name(summary.state));
+        group->protocol_type = summary.protocol_type;
+        group->protocol_name = summary.protocol;
+    }
+    KAFKA_ALLOC(&w->request->arena, group->members, kafka_group_count_members(w->reply));
+    for (uint32_t i = 0; kafka_group_member_next(&w->reply, &m); i++)
+        group->members.items[i] = (struct kafka_described_member){
+            m.id, kafka_null_if_empty(m.instance), m.client_id, m.host, m.metadata, m.assignment};
+    return end_round(w, w->response.describe_groups.groups.count);
+}
+
+enum kafka_progress kafka_describe_groups(struct kafka_session *s, struct kafka_request *r)
+{
+    if (!r->body.describe_groups.groups.count) return kafka_respond(s, r, &(struct kafka_describe_groups_response){0});
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_describe, find_operations, finish_describe});
+}
+
+/* --- DeleteGroups --- */
+
+static void begin_delete(struct kafka_group_work *w)
+{
+    const kafka_slices *names = &w->request->body.delete_groups.groups;
+    if (!w->round) KAFKA_ALLOC(&w->request->arena, w->response.delete_groups.results, names->count);
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_DELETE, .name = names->items[w->round]};
+}
+
+static enum kafka_progress finish_delete(struct kafka_group_work *w)
+{
+    w->response.delete_groups.results.items[w->round] = (struct kafka_named_result){w->command.name, w->error};
+    return end_round(w, w->response.delete_groups.results.count);
+}
+
+enum kafka_progress kafka_delete_groups(struct kafka_session *s, struct kafka_request *r)
+{
+    if (!r->body.delete_groups.groups.count) return kafka_respond(s, r, &(struct kafka_delete_groups_response){0});
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_delete, NULL, finish_delete});
+}
+
+/* --- ListGroups --- */
+
+/* Clients concatenate the lists of all brokers, so each lists only the groups for which FindCoordinator names it. */
+static void begin_list(struct kafka_group_work *w)
+{
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_LIST};
+    w->raft_group = 1 + w->round;
+    if (!kafka_is_broker_of_group(w->session, w->raft_group)) w->error = KAFKA_OPERATION_NOT_ATTEMPTED;
+}
+
+static enum kafka_progress list_next_group(struct kafka_group_work *w)
+{
+    struct kafka_group_summary summary;
+    struct reader next = w->reply;
+    int16_t error = KAFKA_UNKNOWN_SERVER_ERROR;
+    if (kafka_group_summary_next(&next, &summary) &&
+        kafka_group_authorize(w->session, AUTH_READ, summary.name, &error) == RULE_WAIT)
+        return kafka_wait_for_rule(w->session);
+    struct kafka_listed_group group = {summary.name, summary.protocol_type};
+    if (!error) buf_put(&w->listed, &group, sizeof group);
+    if (error == KAFKA_NOT_COORDINATOR) w->error = error;
+    w->reply = next;
+    return KAFKA_AGAIN;
+}
+
+static enum kafka_progress finish_list(struct kafka_group_work *w)
+{
+    struct kafka_list_groups_response *response = &w->response.list_groups;
+    if (w->error && w->error != KAFKA_OPERATION_NOT_ATTEMPTED) {
+        *response = (struct kafka_list_groups_response){.error = KAFKA_COORDINATOR_NOT_AVAILABLE};
+        return kafka_group_respond(w);
+    }
+    if (reader_left(&w->reply)) return list_next_group(w);
+    response->groups.items = (struct kafka_listed_group *)w->listed.data;
+    response->groups.count = (uint32_t)(w->listed.size / sizeof *response->groups.items);
+    return end_round(w, topology_home_group_count(access_topology(&w->session->principal)));
+}
+
+enum kafka_progress kafka_list_groups(struct kafka_session *s, struct kafka_request *r)
+{
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_list, NULL, finish_list});
+}

@@ -1,0 +1,229 @@
+/* OffsetCommit, OffsetFetch and OffsetDelete. Each turns its topics into one flat list of partitions, and back. */
+#include "node/protocols/kafka/session/group.h"
+
+enum { PARTITIONS_PER_STEP = 64 };
+
+struct kafka_offset_item {
+    struct kafka_group_offset value;
+    int16_t error; /* With an error, the partition is not in the command. */
+};
+
+static void list_partitions(struct kafka_group_work *w, const struct kafka_topic_partitions *topics, uint32_t count)
+{
+    uint32_t total = 0;
+    for (uint32_t t = 0; t < count; t++) total += topics[t].partitions.count;
+    struct kafka_offset_item *item = KAFKA_ALLOC(&w->request->arena, w->partitions, total);
+    for (uint32_t t = 0; t < count; t++)
+        for (uint32_t p = 0; p < topics[t].partitions.count; p++)
+            item++->value = (struct kafka_group_offset){topics[t].name, (uint32_t)topics[t].partitions.items[p]};
+}
+
+/* Checks the permission, and sets the stream's ID. If that is set already, another stream counts as unknown. */
+static enum rule_result resolve(struct kafka_group_work *w, struct kafka_offset_item *item)
+{
+    const struct queue_record *stream;
+    int16_t error;
+    enum rule_result result = kafka_find_partition(w->session, item->value.topic, (int32_t)item->value.partition,
+                                                   KAFKA_USE_READ, &stream, &error);
+    if (result == RULE_WAIT) return result;
+    if (error == KAFKA_INVALID_TOPIC || (!error && item->value.stream && item->value.stream != stream->id))
+        error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    if (error && error != KAFKA_UNKNOWN_TOPIC_OR_PARTITION && error != KAFKA_TOPIC_AUTHORIZATION_FAILED)
+        w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS; /* Clients expect none of the other errors here. */
+    if (!error && item->value.metadata.size > KAFKA_OFFSET_METADATA_MAX) error = KAFKA_OFFSET_METADATA_TOO_LARGE;
+    if (!error) item->value.stream = stream->id;
+    item->error = error;
+    return result;
+}
+
+static enum kafka_progress resolve_all(struct kafka_group_work *w)
+{
+    while (w->resolved < w->partitions.count && !w->error) {
+        if (resolve(w, &w->partitions.items[w->resolved]) == RULE_WAIT) return kafka_wait_for_rule(w->session);
+        if (++w->resolved % PARTITIONS_PER_STEP == 0) return KAFKA_AGAIN;
+    }
+    return KAFKA_DONE;
+}
+
+static enum kafka_progress prepare(struct kafka_group_work *w)
+{
+    enum kafka_progress progress = resolve_all(w);
+    if (progress != KAFKA_DONE) return progress;
+    for (uint32_t i = 0; i < w->partitions.count; i++)
+        if (!w->partitions.items[i].error) kafka_group_offset_put(&w->data, &w->partitions.items[i].value);
+    return KAFKA_DONE;
+}
+
+static int16_t error_of(const struct kafka_group_work *w, const struct kafka_offset_item *item)
+{
+    return (int16_t)(w->error ? w->error : item->error);
+}
+
+/* Returns how many items from `first` on have the same topic. */
+static uint32_t topic_length(const struct kafka_group_work *w, uint32_t first)
+{
+    const struct kafka_offset_item *items = w->partitions.items;
+    uint32_t end = first + 1;
+    while (end < w->partitions.count && slice_equal(items[end].value.topic, items[first].value.topic)) end++;
+    return end - first;
+}
+
+static uint32_t count_topics(const struct kafka_group_work *w)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < w->partitions.count; i += topic_length(w, i)) count++;
+    return count;
+}
+
+static void fill_errors(struct kafka_group_work *w, struct kafka_topic_errors *topic)
+{
+    for (uint32_t i = 0; i < w->partitions.count; topic++) {
+        topic->name = w->partitions.items[i].value.topic;
+        KAFKA_ALLOC(&w->request->arena, topic->partitions, topic_length(w, i));
+        for (uint32_t p = 0; p < topic->partitions.count; p++) {
+            const struct kafka_offset_item *item = &w->partitions.items[i++];
+            topic->partitions.items[p] = (struct kafka_partition_error){(int32_t)item->value.partition, error_of(w, item)};
+        }
+    }
+}
+
+/* --- OffsetCommit --- */
+
+static void begin_commit(struct kafka_group_work *w)
+{
+    const struct kafka_offset_commit_request *request = &w->request->body.offset_commit;
+    const struct kafka_offset_commit_topic *topics = request->topics.items;
+    uint32_t total = 0;
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_COMMIT,
+                                              .name = request->group_id,
+                                              .generation = request->generation,
+                                              .member = request->member_id,
+                                              .instance = request->instance_id};
+    for (uint32_t t = 0; t < request->topics.count; t++) total += topics[t].partitions.count;
+    struct kafka_offset_item *item = KAFKA_ALLOC(&w->request->arena, w->partitions, total);
+    for (uint32_t t = 0; t < request->topics.count; t++) {
+        for (uint32_t p = 0; p < topics[t].partitions.count; p++) {
+            const struct kafka_offset_commit_partition *from = &topics[t].partitions.items[p];
+            item++->value = (struct kafka_group_offset){topics[t].name, (uint32_t)from->index, 0, from->offset, from->metadata};
+        }
+    }
+}
+
+static enum kafka_progress finish_commit(struct kafka_group_work *w)
+{
+    fill_errors(w, KAFKA_ALLOC(&w->request->arena, w->response.offset_commit.topics, count_topics(w)));
+    return kafka_group_respond(w);
+}
+
+enum kafka_progress kafka_offset_commit(struct kafka_session *s, struct kafka_request *r)
+{
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_commit, prepare, finish_commit});
+}
+
+/* --- OffsetDelete --- */
+
+static void begin_delete(struct kafka_group_work *w)
+{
+    const struct kafka_offset_delete_request *request = &w->request->body.offset_delete;
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_DELETE_OFFSETS, .name = request->group_id};
+    list_partitions(w, request->topics.items, request->topics.count);
+}
+
+static enum kafka_progress finish_delete(struct kafka_group_work *w)
+{
+    w->response.offset_delete.error = w->error;
+    if (w->error) return kafka_group_respond(w);
+    for (uint32_t i = 0; i < w->partitions.count; i++)
+        if (!w->partitions.items[i].error) w->partitions.items[i].error = reader_u8(&w->reply);
+    fill_errors(w, KAFKA_ALLOC(&w->request->arena, w->response.offset_delete.topics, count_topics(w)));
+    return kafka_group_respond(w);
+}
+
+enum kafka_progress kafka_offset_delete(struct kafka_session *s, struct kafka_request *r)
+{
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_delete, prepare, finish_delete});
+}
+
+/* --- OffsetFetch --- */
+
+static void begin_fetch(struct kafka_group_work *w)
+{
+    const struct kafka_offset_fetch_request *request = &w->request->body.offset_fetch;
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_FETCH, .name = request->group_id};
+    w->last_stream = topology_last_queue_id(access_topology(&w->session->principal));
+    list_partitions(w, request->topics.items, request->topics.count);
+}
+
+static enum kafka_progress respond_with_offsets(struct kafka_group_work *w)
+{
+    struct kafka_offset_fetch_response *response = &w->response.offset_fetch;
+    struct kafka_offset_fetch_topic_result *topic = KAFKA_ALLOC(&w->request->arena, response->topics, count_topics(w));
+    response->error = w->error;
+    for (uint32_t i = 0; i < w->partitions.count; topic++) {
+        topic->name = w->partitions.items[i].value.topic;
+        KAFKA_ALLOC(&w->request->arena, topic->partitions, topic_length(w, i));
+        for (uint32_t p = 0; p < topic->partitions.count; p++) {
+            const struct kafka_offset_item *item = &w->partitions.items[i++];
+            topic->partitions.items[p] = (struct kafka_offset_fetch_partition_result){
+                .index = (int32_t)item->value.partition,
+                .offset = item->value.offset,
+                .leader_epoch = -1,
+                .metadata = item->value.metadata.size ? item->value.metadata : slice_str(""),
+                .error = error_of(w, item)};
+        }
+    }
+    return kafka_group_respond(w);
+}
+
+/* A partition without an offset makes a consumer reset its position. So if the offset is for a stream that this node
+ * has not heard of yet, the client has to ask again. */
+static void take_stored(struct kafka_group_work *w, struct kafka_offset_item *item)
+{
+    struct kafka_group_offset stored;
+    struct reader next = w->reply;
+    if (!kafka_group_offset_next(&next, &stored) || stored.partition != item->value.partition ||
+        !slice_equal(stored.topic, item->value.topic))
+        return;
+    w->reply = next;
+    if (stored.stream == item->value.stream) item->value = stored;
+    else if (stored.stream > w->last_stream) w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+}
+
+static enum kafka_progress finish_fetch(struct kafka_group_work *w)
+{
+    for (uint32_t i = 0; i < w->partitions.count; i++) {
+        struct kafka_offset_item *item = &w->partitions.items[i];
+        item->value.offset = -1;
+        if (!item->error) take_stored(w, item);
+        if (item->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) item->error = KAFKA_OK; /* As in Kafka. */
+    }
+    return respond_with_offsets(w);
+}
+
+static void list_stored(struct kafka_group_work *w)
+{
+    struct kafka_group_offset stored;
+    uint32_t count = 0;
+    for (struct reader r = w->reply; kafka_group_offset_next(&r, &stored);) count++;
+    struct kafka_offset_item *item = KAFKA_ALLOC(&w->request->arena, w->partitions, count);
+    while (kafka_group_offset_next(&w->reply, &stored)) item++->value = stored;
+}
+
+/* Leaves out deleted streams, and those that the user may not read. */
+static enum kafka_progress finish_fetch_all(struct kafka_group_work *w)
+{
+    uint32_t kept = 0;
+    if (reader_left(&w->reply)) list_stored(w);
+    enum kafka_progress progress = resolve_all(w);
+    if (progress != KAFKA_DONE) return progress;
+    for (uint32_t i = 0; i < w->partitions.count && !w->error; i++)
+        if (!w->partitions.items[i].error) w->partitions.items[kept++] = w->partitions.items[i];
+    w->partitions.count = kept;
+    return respond_with_offsets(w);
+}
+
+enum kafka_progress kafka_offset_fetch(struct kafka_session *s, struct kafka_request *r)
+{
+    bool wants_all = r->body.offset_fetch.topics.is_null;
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_fetch, prepare, wants_all ? finish_fetch_all : finish_fetch});
+}
