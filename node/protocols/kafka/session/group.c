@@ -155,14 +155,16 @@ static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafk
     if (request->key_type != KEY_OF_GROUP) {
         bool is_transaction = request->key_type == KEY_OF_TRANSACTION;
         response.error = is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
-        response.error_message = slice_str(is_transaction ? "Warren does not support transactions; remove transactional.id"
-                                                          : "Warren coordinates only consumer groups");
+        response.error_message =
+            slice_str(is_transaction ? "Warren does not support transactions; remove transactional.id"
+                                     : "Warren coordinates only consumer groups");
         return kafka_respond(s, r, &response);
     }
     if (kafka_group_authorize(s, AUTH_READ, request->key, &response.error) == RULE_WAIT) return kafka_wait_for_rule(s);
     if (response.error == KAFKA_NOT_COORDINATOR) response.error = KAFKA_COORDINATOR_NOT_AVAILABLE;
     if (response.error == KAFKA_GROUP_AUTHORIZATION_FAILED)
-        response.error_message = slice_str("Group authorization failed: the user's read permission must match the group ID");
+        response.error_message =
+            slice_str("Group authorization failed: the user's read permission must match the group ID");
     if (response.error) return kafka_respond(s, r, &response);
     kafka_broker_of_group(s, raft_group_of(s, request->key), &address);
     response.node_id = address.node_id;
@@ -172,18 +174,12 @@ static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafk
 }
 
 static const struct kafka_route routes[] = {
-    {KAFKA_API_FIND_COORDINATOR, find_coordinator},
-    {KAFKA_API_JOIN_GROUP, kafka_join_group},
-    {KAFKA_API_SYNC_GROUP, kafka_sync_group},
-    {KAFKA_API_HEARTBEAT, kafka_heartbeat},
-    {KAFKA_API_LEAVE_GROUP, kafka_leave_group},
-    {KAFKA_API_OFFSET_COMMIT, kafka_offset_commit},
-    {KAFKA_API_OFFSET_FETCH, kafka_offset_fetch},
-    {KAFKA_API_OFFSET_DELETE, kafka_offset_delete},
-    {KAFKA_API_DESCRIBE_GROUPS, kafka_describe_groups},
-    {KAFKA_API_LIST_GROUPS, kafka_list_groups},
-    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},
-    {0},
+    {KAFKA_API_FIND_COORDINATOR, find_coordinator},     {KAFKA_API_JOIN_GROUP, kafka_join_group},
+    {KAFKA_API_SYNC_GROUP, kafka_sync_group},           {KAFKA_API_HEARTBEAT, kafka_heartbeat},
+    {KAFKA_API_LEAVE_GROUP, kafka_leave_group},         {KAFKA_API_OFFSET_COMMIT, kafka_offset_commit},
+    {KAFKA_API_OFFSET_FETCH, kafka_offset_fetch},       {KAFKA_API_OFFSET_DELETE, kafka_offset_delete},
+    {KAFKA_API_DESCRIBE_GROUPS, kafka_describe_groups}, {KAFKA_API_LIST_GROUPS, kafka_list_groups},
+    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},     {0},
 };
 
 const struct kafka_family kafka_groups_family = {

@@ -25,7 +25,7 @@ struct kafka_group_work {
     KAFKA_ARRAY(struct kafka_offset_item) partitions; /* group_offsets.c */
     uint32_t resolved;
     uint64_t last_stream; /* the highest ID that this node knew before it resolved them */
-    struct buf listed; /* group_admin.c */
+    struct buf listed;    /* group_admin.c */
     union kafka_response_body response;
 };
 

@@ -1,5 +1,6 @@
 /* DescribeGroups, DeleteGroups and ListGroups, which take one round for each consumer group or Raft group. */
 #include "node/protocols/kafka/session/group.h"
+#include "router/replicas.h"
 
 /* The bits of `authorized_operations`. */
 enum { MAY_READ = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };
@@ -84,7 +85,7 @@ static void begin_list(struct kafka_group_work *w)
 {
     w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_LIST};
     w->raft_group = 1 + w->round;
-    if (!kafka_is_broker_of_group(w->session, w->raft_group)) w->error = KAFKA_OPERATION_NOT_ATTEMPTED;
+    if (!kafka_serves_group(w->session, w->raft_group)) w->error = KAFKA_OPERATION_NOT_ATTEMPTED;
 }
 
 static enum kafka_progress list_next_group(struct kafka_group_work *w)

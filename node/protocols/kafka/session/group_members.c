@@ -85,7 +85,8 @@ static void begin_sync(struct kafka_group_work *w)
     address_member(w, KAFKA_GROUP_OP_SYNC, request->group_id, request->member_id, request->instance_id);
     w->command.generation = request->generation;
     for (uint32_t i = 0; i < request->assignments.count; i++)
-        kafka_group_pair_put(&w->data, request->assignments.items[i].member_id, request->assignments.items[i].assignment);
+        kafka_group_pair_put(&w->data, request->assignments.items[i].member_id,
+                             request->assignments.items[i].assignment);
 }
 
 static enum kafka_progress finish_sync(struct kafka_group_work *w)

@@ -82,7 +82,8 @@ static void fill_errors(struct kafka_group_work *w, struct kafka_topic_errors *t
         KAFKA_ALLOC(&w->request->arena, topic->partitions, topic_length(w, i));
         for (uint32_t p = 0; p < topic->partitions.count; p++) {
             const struct kafka_offset_item *item = &w->partitions.items[i++];
-            topic->partitions.items[p] = (struct kafka_partition_error){(int32_t)item->value.partition, error_of(w, item)};
+            topic->partitions.items[p] =
+                (struct kafka_partition_error){(int32_t)item->value.partition, error_of(w, item)};
         }
     }
 }
@@ -104,7 +105,8 @@ static void begin_commit(struct kafka_group_work *w)
     for (uint32_t t = 0; t < request->topics.count; t++) {
         for (uint32_t p = 0; p < topics[t].partitions.count; p++) {
             const struct kafka_offset_commit_partition *from = &topics[t].partitions.items[p];
-            item++->value = (struct kafka_group_offset){topics[t].name, (uint32_t)from->index, 0, from->offset, from->metadata};
+            item++->value =
+                (struct kafka_group_offset){topics[t].name, (uint32_t)from->index, 0, from->offset, from->metadata};
         }
     }
 }
@@ -225,5 +227,6 @@ static enum kafka_progress finish_fetch_all(struct kafka_group_work *w)
 enum kafka_progress kafka_offset_fetch(struct kafka_session *s, struct kafka_request *r)
 {
     bool wants_all = r->body.offset_fetch.topics.is_null;
-    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_fetch, prepare, wants_all ? finish_fetch_all : finish_fetch});
+    return kafka_group_serve(
+        s, r, &(struct kafka_group_steps){begin_fetch, prepare, wants_all ? finish_fetch_all : finish_fetch});
 }
