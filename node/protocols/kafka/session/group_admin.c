@@ -1,4 +1,5 @@
 /* DescribeGroups, DeleteGroups and ListGroups, which take one round for each consumer group or Raft group. */
+#include "node/protocols/kafka/session/brokers.h"
 #include "node/protocols/kafka/session/group.h"
 #include "router/replicas.h"
 
@@ -86,6 +87,8 @@ static void begin_list(struct kafka_group_work *w)
     w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_LIST};
     w->raft_group = 1 + w->round;
     if (!kafka_serves_group(w->session, w->raft_group)) w->error = KAFKA_OPERATION_NOT_ATTEMPTED;
+    /* A node that is cut off names only others, and its empty list would look complete. */
+    if (w->error && kafka_is_cut_off(w->session)) w->error = KAFKA_NOT_COORDINATOR;
 }
 
 static enum kafka_progress list_next_group(struct kafka_group_work *w)

@@ -11,9 +11,9 @@ static void encode_member(const struct kafka_group *g, const struct kafka_member
     struct kafka_group_member fields = kafka_member_fields(member);
     buf_put_u8(b, ITEM_MEMBER);
     kafka_group_member_put(b, &fields);
-    buf_put_u8(b, (member->knows_id ? MEMBER_KNOWS_ID : 0) | (member == g->leader ? MEMBER_LEADS : 0));
-    buf_put_le32(b, member->session_timeout_ms);
-    buf_put_le32(b, member->rebalance_timeout_ms);
+    buf_put_varint(b, (member->knows_id ? MEMBER_KNOWS_ID : 0) | (member == g->leader ? MEMBER_LEADS : 0));
+    buf_put_varint(b, member->session_timeout_ms);
+    buf_put_varint(b, member->rebalance_timeout_ms);
     buf_put_varint(b, member->expires_ms);
     buf_put_varint(b, member->waiting.port);
     buf_put_varint(b, member->waiting.number);
@@ -25,7 +25,7 @@ static void encode_group(const struct kafka_group *g, struct buf *b, struct fibe
     buf_put_counted(b, g->vhost->name);
     buf_put_varint(b, g->vhost->id);
     kafka_group_summary_put(b, &(struct kafka_group_summary){g->name, g->protocol_type, g->protocol, g->state});
-    buf_put_le32(b, (uint32_t)g->generation);
+    buf_put_varint(b, (uint32_t)g->generation);
     buf_put_varint(b, g->used_ms);
     buf_put_varint(b, g->deadline_ms);
     buf_put_varint(b, g->delayed_ms);
@@ -58,11 +58,11 @@ static bool restore_member(struct kafka_group *g, struct reader *r)
         sorted_set_find(&g->invited, fields.id) || sorted_set_find(&g->instances, fields.instance))
         return false;
     struct kafka_member *member = kafka_member_create(g, &fields);
-    uint8_t flags = reader_u8(r);
+    uint64_t flags = reader_varint(r);
     member->knows_id = flags & MEMBER_KNOWS_ID;
     if (flags & MEMBER_LEADS) g->leader = member;
-    member->session_timeout_ms = reader_le32(r);
-    member->rebalance_timeout_ms = reader_le32(r);
+    member->session_timeout_ms = (uint32_t)reader_varint(r);
+    member->rebalance_timeout_ms = (uint32_t)reader_varint(r);
     member->expires_ms = reader_varint(r);
     member->waiting.port = reader_varint(r);
     member->waiting.number = reader_varint(r);
@@ -93,7 +93,7 @@ static bool restore_group(struct queue_machine *m, struct reader *r)
     kafka_text_set(&g->protocol_type, summary.protocol_type);
     kafka_text_set(&g->protocol, summary.protocol);
     g->state = summary.state;
-    g->generation = (int32_t)reader_le32(r);
+    g->generation = (int32_t)reader_varint(r);
     g->used_ms = reader_varint(r);
     g->deadline_ms = reader_varint(r);
     g->delayed_ms = reader_varint(r);
