@@ -4,4 +4,5 @@
 const struct kafka_family *const kafka_families[KAFKA_FAMILIES] = {
     [KAFKA_FAMILY_ADMIN] = &kafka_admin_family,
     [KAFKA_FAMILY_FETCH] = &kafka_fetch_family,
+    [KAFKA_FAMILY_GROUPS] = &kafka_groups_family,
 };
