@@ -232,6 +232,21 @@ static void a_promotion_keeps_only_the_offsets(void **state)
     assert_int_equal(committed(b), -1);
 }
 
+static void downtime_does_not_expire_offsets(void **state)
+{
+    struct bench *b = *state;
+    commit(b, 1, -1, 10);
+    b->wall.ms = UINT64_C(1700000000000);
+    for (int i = 0; i < 5; i++) {
+        b->wall.after_outage = i == 2;
+        b->wall.ms += CLOCK_CONFIRM_LONG_MS + (b->wall.after_outage ? KAFKA_OFFSETS_RETENTION_MS : 0);
+        pass(b, CLOCK_CONFIRM_LONG_MS);
+        b->now_ms = b->queues->now_ms;
+    }
+    assert_true(b->now_ms > KAFKA_OFFSETS_RETENTION_MS);
+    assert_int_equal(committed(b), 10);
+}
+
 static void offsets_are_deleted_with_their_stream_or_vhost(void **state)
 {
     struct bench *b = *state;
@@ -336,6 +351,7 @@ int main(void)
         BENCH_TEST(silent_and_slow_members_are_removed),
         BENCH_TEST(a_static_member_replaces_and_fences_its_former_self),
         BENCH_TEST(a_promotion_keeps_only_the_offsets),
+        BENCH_TEST(downtime_does_not_expire_offsets),
         BENCH_TEST(offsets_are_deleted_with_their_stream_or_vhost),
         BENCH_TEST(a_vhost_uses_up_only_its_own_groups),
         BENCH_TEST(a_full_group_can_still_advance_its_offsets),
