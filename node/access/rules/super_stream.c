@@ -6,9 +6,7 @@
 #include "node/access/rules/arguments.h"
 #include "node/access/rules/declare_internal.h"
 #include "node/queue/message/table.h"
-
-static const char super_stream_argument[] = "x-super-stream";
-static const char order_argument[] = "x-stream-partition-order";
+#include "router/kafka_topic.h"
 
 static int compare_partitions(const void *left, const void *right)
 {
@@ -28,8 +26,8 @@ static int64_t order_of(const struct binding *b)
 {
     int64_t order;
     struct slice text;
-    if (amqp_table_find_integer(b->arguments, order_argument, &order)) return order;
-    bool is_text = amqp_table_find_string(b->arguments, order_argument, &text);
+    if (amqp_table_find_integer(b->arguments, PARTITION_ORDER_ARGUMENT, &order)) return order;
+    bool is_text = amqp_table_find_string(b->arguments, PARTITION_ORDER_ARGUMENT, &text);
     return is_text && arguments_parse_digits(text, &order) ? order : INT64_MAX;
 }
 
@@ -84,8 +82,7 @@ static enum rule_result check_permissions(struct principal *p, const struct supe
     for (size_t i = 0; i < request->count && result == RULE_DONE; i++) {
         struct binding b = binding_of(request, i);
         result = check_name(b.destination, refusal);
-        if (result == RULE_DONE) result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, b.destination, refusal);
-        if (result == RULE_DONE) result = declare_check_binding(p, &b, refusal);
+        if (result == RULE_DONE) result = super_stream_check_partition(p, &b, refusal);
     }
     return result;
 }
@@ -138,23 +135,40 @@ enum rule_result super_stream_create(struct principal *p, const struct super_str
 {
     CHECK(step < super_stream_create_steps(request));
     if (step % 2) return plan_partition(p, request, step / 2, plan, refusal);
-    struct buf arguments = {0};
-    enum rule_result result = RULE_DONE;
+    if (step) return super_stream_plan_binding(p, binding_of(request, step / 2 - 1), step / 2 - 1, plan, refusal);
     *plan = (struct declare_plan){0};
-    if (step) {
-        size_t order = step / 2 - 1;
-        struct binding b = binding_of(request, order);
-        amqp_table_put_integer(&arguments, order_argument, (int64_t)order);
-        b.arguments = buf_slice(&arguments);
-        result = declare_binding(p, &b, false, plan, refusal);
-    } else {
-        amqp_table_put_bool(&arguments, super_stream_argument, true);
-        struct exchange x = {
-            .name = request->name, .type = slice_str("direct"), .durable = true, .arguments = buf_slice(&arguments)};
-        result = check_create(p, request, refusal);
-        if (result == RULE_DONE) result = declare_exchange(p, &x, plan, refusal);
-    }
+    enum rule_result result = check_create(p, request, refusal);
+    return result == RULE_DONE ? super_stream_plan_exchange(p, request->name, (struct slice){0}, plan, refusal)
+                               : result;
+}
+
+enum rule_result super_stream_check_partition(struct principal *p, const struct binding *b, struct refusal *refusal)
+{
+    enum rule_result result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, b->destination, refusal);
+    return result == RULE_DONE ? declare_check_binding(p, b, refusal) : result;
+}
+
+enum rule_result super_stream_plan_exchange(struct principal *p, struct slice name, struct slice more,
+                                            struct declare_plan *plan, struct refusal *refusal)
+{
+    struct buf arguments = {0};
+    amqp_table_put_bool(&arguments, SUPER_STREAM_ARGUMENT, true);
+    buf_put_slice(&arguments, more);
+    struct exchange x = {
+        .name = name, .type = slice_str("direct"), .durable = true, .arguments = buf_slice(&arguments)};
+    enum rule_result result = declare_exchange(p, &x, plan, refusal);
     plan->arguments = arguments; /* The command borrows from it. Plans for exchanges and bindings own nothing else. */
+    return result;
+}
+
+enum rule_result super_stream_plan_binding(struct principal *p, struct binding b, size_t order,
+                                           struct declare_plan *plan, struct refusal *refusal)
+{
+    struct buf arguments = {0};
+    amqp_table_put_integer(&arguments, PARTITION_ORDER_ARGUMENT, (int64_t)order);
+    b.arguments = buf_slice(&arguments);
+    enum rule_result result = declare_binding(p, &b, false, plan, refusal);
+    plan->arguments = arguments;
     return result;
 }
 
@@ -168,7 +182,7 @@ static enum rule_result check_delete(struct principal *p, struct slice name, con
     if (result != RULE_DONE) return result;
     const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), name);
     bool is_super = false;
-    if (!x || !amqp_table_find_bool(x->arguments, super_stream_argument, &is_super) || !is_super)
+    if (!x || !amqp_table_find_bool(x->arguments, SUPER_STREAM_ARGUMENT, &is_super) || !is_super)
         return declare_refuse_missing(p, RESOURCE_EXCHANGE, name, refusal);
     for (size_t i = 0; i < count && result == RULE_DONE; i++)
         result = access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, partitions[i].stream, refusal);
@@ -182,8 +196,9 @@ enum rule_result super_stream_delete(struct principal *p, struct slice name, siz
     size_t count = super_stream_partitions(p, name, &partitions);
     *plan = (struct declare_plan){0};
     enum rule_result result = step ? RULE_DONE : check_delete(p, name, partitions, count, refusal);
+    /* The first partition goes last, because Kafka's clients complete a topic that lacks it. */
     if (result == RULE_DONE)
-        result = count ? declare_delete_queue(p, partitions[0].stream, 0, plan, refusal)
+        result = count ? declare_delete_queue(p, partitions[count > 1].stream, 0, plan, refusal)
                        : declare_delete_exchange(p, name, false, plan, refusal);
     mem_free(partitions);
     return result;

@@ -28,6 +28,17 @@ struct super_stream {
  * *partitions with mem_free(); the names are valid until the topology changes. Checks no permission. */
 size_t super_stream_partitions(const struct principal *p, struct slice name, struct partition **partitions);
 
+/* Checks the permissions for creating and binding one partition. */
+enum rule_result super_stream_check_partition(struct principal *p, const struct binding *b, struct refusal *refusal);
+
+/* Plans the exchange, with the entries of the field table `more` among its arguments. The caller always closes `plan`. */
+enum rule_result super_stream_plan_exchange(struct principal *p, struct slice name, struct slice more,
+                                            struct declare_plan *plan, struct refusal *refusal);
+
+/* Plans the binding that makes a stream the partition `order`. The caller always closes `plan`. */
+enum rule_result super_stream_plan_binding(struct principal *p, struct binding b, size_t order,
+                                           struct declare_plan *plan, struct refusal *refusal);
+
 /* Returns the number of steps that create a super stream. */
 static inline size_t super_stream_create_steps(const struct super_stream *request)
 {

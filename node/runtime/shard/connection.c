@@ -296,6 +296,12 @@ static struct session *create_session(const struct connection *c, const char *pe
     bool loopback = c->hidden || net_socket_is_loopback(c->socket);
     if (c->speaks == SHARD_SPEAKS_STREAM)
         return stream_session_create(&settings->session, &settings->stream, backend, peer, loopback, c->accepted_ms);
+    if (c->speaks == SHARD_SPEAKS_KAFKA) {
+        struct session *session =
+            kafka_session_create(&settings->session, &settings->kafka, backend, peer, loopback, c->accepted_ms);
+        if (net_socket_is_proxied(c->socket)) kafka_session_set_proxied(session);
+        return session;
+    }
     if (shard_speaks_stomp(c->speaks)) {
         const struct stomp_settings *stomp = c->speaks == SHARD_SPEAKS_STOMP ? &settings->stomp : &settings->web_stomp;
         return stomp_session_create(&settings->session, stomp, backend, peer, loopback, c->accepted_ms);

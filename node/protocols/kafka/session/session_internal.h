@@ -75,6 +75,7 @@ struct kafka_family {
     /* The broker's events, as in session.h. `lane` is the one that was given to kafka_channel(). */
     void (*reply)(struct kafka_session *s, uint16_t lane, const struct backend_reply *reply);
     void (*confirm)(struct kafka_session *s, uint16_t lane, uint64_t tag, bool ok);
+    void (*appended)(struct kafka_session *s, uint64_t tag, const struct partition_result *result);
     void (*piece)(struct kafka_session *s, uint16_t lane, uint32_t reader, struct part piece, uint64_t next);
     void (*reader_cancelled)(struct kafka_session *s, uint16_t lane, uint32_t reader);
     void (*queues_deleted)(struct kafka_session *s);
@@ -173,5 +174,8 @@ struct kafka_address {
 
 /* Names the broker that this client should use for a Raft group, as Metadata lists it. Any node would serve it. */
 void kafka_broker_of_group(struct kafka_session *s, uint32_t group, struct kafka_address *address);
+
+/* Returns true if that broker is the one to which the client is connected. */
+bool kafka_serves_group(const struct kafka_session *s, uint32_t group);
 
 #endif

@@ -1,0 +1,117 @@
+/* The keys of a topic's configuration, and their validation. router/kafka_topic.c applies the retention. */
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "node/protocols/kafka/session/admin.h"
+
+enum { SET, DELETE, APPEND, SUBTRACT };
+
+#define NEVER "9223372036854775807"
+
+const struct kafka_config_row kafka_config_table[] = {
+    {"retention.ms", "-1", KAFKA_CONFIG_LONG, -1},
+    {"retention.bytes", "-1", KAFKA_CONFIG_LONG, -1},
+    {"segment.bytes", "500000000", KAFKA_CONFIG_INT, 14},
+    {"max.message.bytes", "134217728", KAFKA_CONFIG_INT},
+
+    /* Other values of these would change what clients read. */
+    {"cleanup.policy", "delete", KAFKA_CONFIG_LIST, .choices = "delete"},
+    {"message.timestamp.type", "CreateTime", KAFKA_CONFIG_STRING, .choices = "CreateTime"},
+    {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
+    {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
+    {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
+    {"remote.storage.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "false"},
+
+    /* These tune Kafka's storage and replication. They are stored, and have no effect. */
+    {"compression.type", "producer", KAFKA_CONFIG_STRING, .choices = "producer uncompressed gzip snappy lz4 zstd"},
+    {"delete.retention.ms", "86400000", KAFKA_CONFIG_LONG},
+    {"file.delete.delay.ms", "60000", KAFKA_CONFIG_LONG},
+    {"flush.messages", "1", KAFKA_CONFIG_LONG, 1},
+    {"flush.ms", "0", KAFKA_CONFIG_LONG},
+    {"follower.replication.throttled.replicas", "", KAFKA_CONFIG_LIST},
+    {"index.interval.bytes", "4096", KAFKA_CONFIG_INT},
+    {"leader.replication.throttled.replicas", "", KAFKA_CONFIG_LIST},
+    {"local.retention.bytes", "-2", KAFKA_CONFIG_LONG, -2},
+    {"local.retention.ms", "-2", KAFKA_CONFIG_LONG, -2},
+    {"max.compaction.lag.ms", NEVER, KAFKA_CONFIG_LONG, 1},
+    {"message.downconversion.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
+    {"message.format.version", "3.0-IV1", KAFKA_CONFIG_STRING},
+    {"min.cleanable.dirty.ratio", "0.5", KAFKA_CONFIG_DOUBLE},
+    {"min.compaction.lag.ms", "0", KAFKA_CONFIG_LONG},
+    {"min.insync.replicas", "1", KAFKA_CONFIG_INT, 1},
+    {"preallocate", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
+    {"segment.index.bytes", "10485760", KAFKA_CONFIG_INT, 4},
+    {"segment.jitter.ms", "0", KAFKA_CONFIG_LONG},
+    {"segment.ms", "604800000", KAFKA_CONFIG_LONG, 1},
+    {"unclean.leader.election.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
+    {0},
+};
+
+/* Copies the value without the spaces around it. Returns false unless it is short and printable. */
+static bool read_value(const struct kafka_config_row *row, struct slice value, char text[KAFKA_CONFIG_VALUE_SIZE])
+{
+    while (value.size && isspace(value.data[0])) value = slice_of(value.data + 1, value.size - 1);
+    while (value.size && isspace(value.data[value.size - 1])) value.size--;
+    if (!value.data || value.size >= KAFKA_CONFIG_VALUE_SIZE) return false;
+    for (size_t i = 0; i < value.size; i++) {
+        if (value.data[i] < ' ' || value.data[i] > '~') return false;
+        text[i] = (char)(row->type == KAFKA_CONFIG_BOOLEAN ? tolower(value.data[i]) : value.data[i]);
+    }
+    text[value.size] = '\0';
+    return true;
+}
+
+static bool is_choice(const char *choices, const char *text)
+{
+    for (size_t size; *choices; choices += size + (choices[size] == ' ')) {
+        size = strcspn(choices, " ");
+        if (slice_is(slice_of(choices, size), text)) return true;
+    }
+    return false;
+}
+
+static bool has_type(const struct kafka_config_row *row, const char *text)
+{
+    char *end;
+    if (row->type == KAFKA_CONFIG_DOUBLE) return strtod(text, &end) >= 0 && *text && !*end;
+    if (row->type != KAFKA_CONFIG_INT && row->type != KAFKA_CONFIG_LONG) return true;
+    errno = 0;
+    int64_t number = strtoll(text, &end, 10);
+    return *text && !*end && !errno && number >= row->min && (row->type == KAFKA_CONFIG_LONG || number <= INT32_MAX);
+}
+
+enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change)
+{
+    const struct kafka_config_row *row = kafka_config_table;
+    char text[KAFKA_CONFIG_VALUE_SIZE];
+    while (row->name && !slice_is(change->name, row->name)) row++;
+    if (!row->name)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Unknown topic config name: %.*s", SLICE_ARG(change->name));
+    if (change->operation == DELETE || (!change->value.data && job->request->key == KAFKA_API_ALTER_CONFIGS)) {
+        json_object_del(config, row->name);
+        return RULE_DONE;
+    }
+    if (!read_value(row, change->value, text) || !has_type(row, text))
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "invalid value for %s", row->name);
+    bool is_cleanup = strcmp(row->name, "cleanup.policy") == 0;
+    if (is_cleanup && change->operation == SUBTRACT && !strstr(text, "delete")) return RULE_DONE;
+    if (change->operation != SET && !(is_cleanup && change->operation == APPEND))
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "%s can only be set or deleted", row->name);
+    if (row->choices && !is_choice(row->choices, text))
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Warren does not support %s=%s; the supported values are: %s",
+                              row->name, text, row->choices);
+    json_object_set_new(config, row->name, json_string(text));
+    return RULE_DONE;
+}
+
+void kafka_config_finish(struct kafka_job *job, json_t *config)
+{
+    const size_t canonical = JSON_COMPACT | JSON_SORT_KEYS;
+    size_t size = json_object_size(config) ? json_dumpb(config, NULL, 0, canonical) : 0;
+    char *text = kafka_arena_alloc(&job->request->arena, size, 1);
+    if (size) json_dumpb(config, text, size, canonical);
+    job->config = slice_of(text, size);
+    json_decref(config);
+}

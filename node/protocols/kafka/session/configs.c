@@ -1,0 +1,202 @@
+/* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has a copy of its topic's configuration. */
+#include <inttypes.h>
+
+#include "node/protocols/kafka/session/admin.h"
+#include "router/json.h"
+#include "router/members.h"
+#include "router/policy.h"
+
+enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
+enum { SOURCE_TOPIC = 1, SOURCE_BROKER_FILE = 4, SOURCE_DEFAULT = 5 };
+enum { ENTRIES_MAX = 32 /* of one resource */ };
+
+/* Returns a new object with the configuration of the job's topic, whose first partition must exist. */
+static json_t *read_config(const struct kafka_session *s, const struct kafka_job *job)
+{
+    struct slice text = kafka_topic_config(access_topology(&s->principal), kafka_job_partition(s, job, 0));
+    json_t *config = text.size ? json_of(text, NULL) : NULL;
+    if (json_is_object(config)) return config;
+    json_decref(config);
+    return json_object();
+}
+
+/* --- Describing --- */
+
+static struct kafka_describe_configs_result *description_of(const struct kafka_job *job)
+{
+    return (struct kafka_describe_configs_result *)job->request->state + job->item;
+}
+
+static void add_entry(struct kafka_job *job, const char *name, struct slice value, int8_t type, int8_t source)
+{
+    const struct kafka_describe_configs_request *request = &job->request->body.describe_configs;
+    const kafka_slices *keys = &request->resources.items[job->item].keys;
+    struct kafka_describe_configs_result *result = description_of(job);
+    struct kafka_arena *arena = &job->request->arena;
+    bool is_wanted = !keys->count;
+    for (uint32_t i = 0; i < keys->count; i++) is_wanted |= slice_is(keys->items[i], name);
+    if (!is_wanted) return;
+    if (!result->configs.items)
+        result->configs.items = kafka_arena_alloc(arena, ENTRIES_MAX, sizeof *result->configs.items);
+    CHECK(result->configs.count < ENTRIES_MAX);
+    struct kafka_described_config *entry = &result->configs.items[result->configs.count++];
+    *entry = (struct kafka_described_config){.name = slice_str(name),
+                                             .value = value,
+                                             .is_read_only = source == SOURCE_BROKER_FILE,
+                                             .is_default = source == SOURCE_DEFAULT,
+                                             .source = source,
+                                             .type = type};
+    if (!request->include_synonyms) return;
+    KAFKA_ALLOC(arena, entry->synonyms, 1);
+    entry->synonyms.items[0] = (struct kafka_config_synonym){entry->name, value, source};
+}
+
+static struct slice digits(const struct kafka_job *job, int64_t number)
+{
+    return kafka_arena_printf(&job->request->arena, "%" PRId64, number);
+}
+
+/* Arguments and policies can also set these limits. Returns a negative number for other keys, and for no limit. */
+static int64_t limit_in_force(const struct kafka_session *s, const struct queue_record *stream,
+                              const struct queue_settings *settings, struct slice key)
+{
+    if (slice_is(key, "retention.ms")) return settings->log_age_ms;
+    if (slice_is(key, "retention.bytes")) return settings->max_length_bytes;
+    if (slice_is(key, "segment.bytes")) return settings->log_run_bytes;
+    return slice_is(key, "max.message.bytes") ? (int64_t)kafka_batch_size_max(s, stream) : -1;
+}
+
+static void describe_topic(struct kafka_session *s, struct kafka_job *job)
+{
+    const struct queue_record *stream = kafka_job_partition(s, job, 0);
+    struct queue_settings settings;
+    bool has_settings = policy_queue_arguments(access_topology(&s->principal), stream, &settings);
+    json_t *config = read_config(s, job);
+    for (const struct kafka_config_row *row = kafka_config_table; row->name; row++) {
+        struct slice own = json_text(config, row->name), value = slice_str(row->default_value);
+        int64_t limit = has_settings ? limit_in_force(s, stream, &settings, slice_str(row->name)) : -1;
+        if (own.size >= KAFKA_CONFIG_VALUE_SIZE) own = (struct slice){0}; /* Another protocol has declared it. */
+        if (limit >= 0 && !slice_is(own, "0")) value = digits(job, limit);
+        else if (own.data) value = kafka_arena_copy(&job->request->arena, own);
+        add_entry(job, row->name, value, row->type, own.data ? SOURCE_TOPIC : SOURCE_DEFAULT);
+    }
+    json_decref(config);
+}
+
+static void describe_broker(const struct kafka_session *s, struct kafka_job *job)
+{
+    const struct topology *t = access_topology(&s->principal);
+    uint32_t replicas = topology_usual_replicas(t), nodes = topology_member_count(t);
+    const struct {
+        const char *name;
+        struct slice value;
+        int8_t type;
+    } entries[] = {
+        {"auto.create.topics.enable", slice_str(s->settings->creates_topics ? "true" : "false"), KAFKA_CONFIG_BOOLEAN},
+        {"broker.id", job->topic, KAFKA_CONFIG_INT},
+        {"default.replication.factor", digits(job, replicas < nodes ? replicas : nodes), KAFKA_CONFIG_INT},
+        {"delete.topic.enable", slice_str("true"), KAFKA_CONFIG_BOOLEAN},
+        {"group.initial.rebalance.delay.ms", digits(job, s->settings->initial_rebalance_delay_ms), KAFKA_CONFIG_INT},
+        {"log.cleanup.policy", slice_str("delete"), KAFKA_CONFIG_LIST},
+        {"log.retention.bytes", slice_str("-1"), KAFKA_CONFIG_LONG},
+        {"log.retention.ms", slice_str("-1"), KAFKA_CONFIG_LONG},
+        {"message.max.bytes", digits(job, (int64_t)s->principal.settings->message_size_max), KAFKA_CONFIG_INT},
+        {"num.partitions", digits(job, s->settings->default_partitions), KAFKA_CONFIG_INT},
+        {"socket.request.max.bytes", digits(job, s->settings->request_size_max), KAFKA_CONFIG_INT},
+    };
+    for (size_t i = 0; i < sizeof entries / sizeof *entries; i++)
+        add_entry(job, entries[i].name, entries[i].value, entries[i].type, SOURCE_BROKER_FILE);
+}
+
+static enum rule_result describe(struct kafka_session *s, struct kafka_job *job)
+{
+    const struct kafka_describe_configs_resource *resource =
+        &job->request->body.describe_configs.resources.items[job->item];
+    struct kafka_topic topic;
+    job->topic = resource->name;
+    if (resource->type == RESOURCE_TOPIC) {
+        enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_DESCRIBE, &topic);
+        if (result != RULE_DONE) return result;
+        describe_topic(s, job);
+    } else if (resource->type != RESOURCE_BROKER) {
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_REQUEST, "only topics and brokers have a configuration");
+    } else if (resource->name.size) { /* An empty name asks for the dynamic defaults, of which there are none. */
+        describe_broker(s, job);
+    }
+    return kafka_job_next(job, NULL);
+}
+
+static void finish_description(struct kafka_session *s, struct kafka_job *job)
+{
+    const struct kafka_describe_configs_resource *resource =
+        &job->request->body.describe_configs.resources.items[job->item];
+    struct kafka_describe_configs_result *result = description_of(job);
+    (void)s;
+    result->error = job->error;
+    result->error_message = kafka_job_message(job);
+    result->type = resource->type;
+    result->name = resource->name;
+}
+
+enum kafka_progress kafka_describe_configs(struct kafka_session *s, struct kafka_request *r)
+{
+    uint32_t count = r->body.describe_configs.resources.count;
+    if (!r->state) r->state = kafka_arena_alloc(&r->arena, count, sizeof(struct kafka_describe_configs_result));
+    enum kafka_progress progress = kafka_run_jobs(s, r, count, describe, finish_description);
+    struct kafka_describe_configs_response response = {.results = {.items = r->state, .count = count}};
+    return progress == KAFKA_DONE ? kafka_respond(s, r, &response) : progress;
+}
+
+/* --- Altering --- */
+
+/* The first pass only checks the permissions. The second ends with partition 0, whose copy DescribeConfigs reports. */
+static enum rule_result alter_partitions(struct kafka_session *s, struct kafka_job *job)
+{
+    if (job->cursor == (job->only_validates ? 1 : 2) * job->partitions) return kafka_job_next(job, NULL);
+    const struct queue_record *stream = kafka_job_partition(s, job, (job->cursor + 1) % job->partitions);
+    if (stream) {
+        enum rule_result result =
+            access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, stream->name, &job->refusal);
+        if (result != RULE_DONE) return result;
+        if (job->cursor >= job->partitions) kafka_job_configure(s, job, stream);
+    }
+    job->cursor++;
+    return RULE_DONE;
+}
+
+static enum rule_result alter(struct kafka_session *s, struct kafka_job *job)
+{
+    const struct kafka_alter_configs_request *request = &job->request->body.alter_configs;
+    const struct kafka_alter_configs_resource *resource = &request->resources.items[job->item];
+    struct kafka_topic topic;
+    if (resource->type != RESOURCE_TOPIC)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_REQUEST, "only a topic's configuration can be altered");
+    job->topic = resource->name;
+    job->only_validates = request->validate_only;
+    enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_CONFIGURE, &topic);
+    if (result != RULE_DONE) return result;
+    json_t *config = job->request->key == KAFKA_API_ALTER_CONFIGS ? json_object() : read_config(s, job);
+    for (uint32_t i = 0; i < resource->configs.count && result == RULE_DONE; i++)
+        result = kafka_config_change(job, config, &resource->configs.items[i]);
+    kafka_config_finish(job, config);
+    job->partitions = topic.partitions;
+    return result == RULE_DONE ? kafka_job_next(job, alter_partitions) : result;
+}
+
+static void finish_alteration(struct kafka_session *s, struct kafka_job *job)
+{
+    const struct kafka_alter_configs_resource *resource = &job->request->body.alter_configs.resources.items[job->item];
+    struct kafka_alter_configs_result *results = job->request->state;
+    (void)s;
+    results[job->item] =
+        (struct kafka_alter_configs_result){job->error, kafka_job_message(job), resource->type, resource->name};
+}
+
+enum kafka_progress kafka_alter_configs(struct kafka_session *s, struct kafka_request *r)
+{
+    uint32_t count = r->body.alter_configs.resources.count;
+    if (!r->state) r->state = kafka_arena_alloc(&r->arena, count, sizeof(struct kafka_alter_configs_result));
+    enum kafka_progress progress = kafka_run_jobs(s, r, count, alter, finish_alteration);
+    struct kafka_alter_configs_response response = {.results = {.items = r->state, .count = count}};
+    return progress == KAFKA_DONE ? kafka_respond(s, r, &response) : progress;
+}

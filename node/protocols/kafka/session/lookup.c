@@ -1,0 +1,65 @@
+/* Finds partitions for a user. The permissions are those on each partition's stream, as in the other protocols. */
+#include <stdio.h>
+
+#include "node/protocols/kafka/session/admin.h"
+#include "router/json.h"
+
+struct slice kafka_partition_name(struct slice topic, uint32_t partition, char space[KAFKA_STREAM_NAME_SIZE])
+{
+    CHECK(topic.size <= KAFKA_TOPIC_NAME_MAX);
+    CHECK(partition < KAFKA_TOPIC_PARTITIONS_MAX);
+    snprintf(space, KAFKA_STREAM_NAME_SIZE, "%.*s-%u", SLICE_ARG(topic), partition);
+    return slice_str(space);
+}
+
+static enum rule_result check_use(struct principal *p, struct slice stream, enum kafka_use use, struct refusal *refusal)
+{
+    if (use == KAFKA_USE_READ || use == KAFKA_USE_WRITE)
+        return access_check(p, use == KAFKA_USE_READ ? AUTH_READ : AUTH_WRITE, RESOURCE_QUEUE, stream, refusal);
+    if (use == KAFKA_USE_DESCRIBE) {
+        enum rule_result result = access_check_read_or_write(p, RESOURCE_QUEUE, stream, refusal);
+        if (!rule_is_denied(result, refusal)) return result;
+    }
+    return access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, stream, refusal);
+}
+
+/* Only a user who could use the topic, as a super stream or as a plain one, learns that it is missing. */
+static enum rule_result refuse_missing(struct principal *p, struct slice topic, enum kafka_use use,
+                                       struct refusal *refusal)
+{
+    char space[KAFKA_STREAM_NAME_SIZE];
+    enum rule_result result = RULE_DONE;
+    if (topic.size && topic.size <= KAFKA_TOPIC_NAME_MAX) {
+        result = check_use(p, kafka_partition_name(topic, 0, space), use, refusal);
+        if (rule_is_denied(result, refusal)) result = check_use(p, topic, use, refusal);
+    }
+    return result == RULE_DONE ? declare_refuse_missing(p, RESOURCE_QUEUE, topic, refusal) : result;
+}
+
+enum rule_result kafka_find_partition(struct kafka_session *s, struct slice topic, int32_t partition,
+                                      enum kafka_use use, const struct queue_record **stream, int16_t *error)
+{
+    struct principal *p = &s->principal;
+    struct refusal refusal;
+    const struct queue_record *found = kafka_topic_partition(access_topology(p), access_vhost(p), topic, partition);
+    enum rule_result result =
+        found ? check_use(p, found->name, use, &refusal) : refuse_missing(p, topic, use, &refusal);
+    *stream = result == RULE_DONE ? found : NULL;
+    if (result != RULE_REFUSED) *error = KAFKA_OK;
+    else if (s->refresh_failed || refusal_is_undecided(&refusal)) *error = KAFKA_NOT_LEADER_OR_FOLLOWER;
+    else if (refusal.code == REFUSED_NOT_FOUND) *error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    else *error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    return result;
+}
+
+uint64_t kafka_batch_size_max(const struct kafka_session *s, const struct queue_record *stream)
+{
+    static const char key[] = "max.message.bytes";
+    uint64_t max = s->principal.settings->message_size_max;
+    struct slice text = kafka_topic_config(access_topology(&s->principal), stream);
+    if (!text.size || !memmem(text.data, text.size, key, strlen(key))) return max; /* This saves parsing it. */
+    json_t *config = json_of(text, NULL);
+    uint64_t own = (uint64_t)kafka_config_integer(config, key, -1);
+    json_decref(config);
+    return own < max ? own : max;
+}

@@ -1,0 +1,94 @@
+/* The requests of a connection, whose responses keep their order. */
+#include "node/protocols/kafka/session/core.h"
+
+struct kafka_request *kafka_request_create(struct kafka_session *s, size_t size)
+{
+    struct kafka_request *r = mem_zalloc(sizeof *r);
+    r->size = size;
+    r->began_ms = s->conn.now_ms;
+    list_append(&s->core->requests, &r->link);
+    s->core->request_count++;
+    s->core->request_bytes += size;
+    return r;
+}
+
+void kafka_requests_destroy(struct list *requests)
+{
+    LIST_FOR_SAFE(requests, link) {
+        struct kafka_request *r = LIST_ITEM(link, struct kafka_request, link);
+        list_remove(link);
+        if (r->destroy_state) r->destroy_state(r->state);
+        kafka_arena_close(&r->arena);
+        buf_close(&r->copy);
+        buf_close(&r->response);
+        mem_free(r);
+    }
+}
+
+static struct buf *output_of(struct kafka_session *s, struct kafka_request *r)
+{
+    return kafka_is_open(s) && s->core->requests.next == &r->link ? &s->conn.output : &r->response;
+}
+
+static void count_response(struct kafka_session *s)
+{
+    s->conn.sent_frames++;
+    conn_delivered(&s->conn);
+    s->conn.output_allowance = 0; /* Nothing is sent unasked, so the next request can always wait for the client. */
+}
+
+enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body)
+{
+    struct kafka_request_header header = {.key = r->key, .version = r->version, .correlation_id = r->correlation_id};
+    kafka_response_encode(output_of(s, r), &header, body);
+    count_response(s);
+    return KAFKA_DONE;
+}
+
+struct buf *kafka_response_begin(struct kafka_session *s, struct kafka_request *r)
+{
+    struct buf *out = output_of(s, r);
+    r->response_start = out->size;
+    buf_put_be32(out, 0);
+    buf_put_be32(out, (uint32_t)r->correlation_id);
+    return out;
+}
+
+void kafka_response_end(struct kafka_session *s, struct kafka_request *r)
+{
+    struct buf *out = output_of(s, r);
+    buf_set_be32(out, r->response_start, (uint32_t)(out->size - r->response_start - KAFKA_SIZE_BYTES));
+    count_response(s);
+}
+
+void kafka_request_end(struct kafka_session *s, struct kafka_request *r)
+{
+    struct kafka_core *core = s->core;
+    r->has_ended = true;
+    LIST_FOR_SAFE(&core->requests, link) {
+        struct kafka_request *first = LIST_ITEM(link, struct kafka_request, link);
+        if (!first->has_ended || first == core->in_hand || !kafka_is_open(s)) return;
+        buf_put_slice(&s->conn.output, buf_slice(&first->response));
+        core->request_count--;
+        core->request_bytes -= first->size;
+        list_remove(link);
+        list_append(&core->finished, link);
+    }
+}
+
+void kafka_wake(struct kafka_session *s)
+{
+    s->core->is_woken = true;
+    if (s->core->in_hand && kafka_is_open(s)) conn_wake(&s->conn);
+}
+
+enum kafka_progress kafka_wait_for_rule(struct kafka_session *s)
+{
+    return kafka_is_open(s) && access_wait(&s->principal) ? KAFKA_WAITS : KAFKA_AGAIN;
+}
+
+enum kafka_progress kafka_drop(struct kafka_session *s, const char *reason)
+{
+    conn_drop(&s->conn, reason);
+    return KAFKA_DONE;
+}
