@@ -94,8 +94,7 @@ static bool may_join(const struct run *r, const struct run_line *last, const str
 {
     return r->entry == r->store->runs.entry && last->ms == more->ms && !last->extra && !more->extra &&
            !((last->flags | more->flags) & (RUN_PACKED | RUN_KAFKA)) &&
-           last->size + (uint64_t)more->size <= RUN_LINE_BYTES &&
-           last->entries + more->entries <= RUN_ENTRIES_MAX;
+           last->size + (uint64_t)more->size <= RUN_LINE_BYTES && last->entries + more->entries <= RUN_ENTRIES_MAX;
 }
 
 static void join(struct run_line *last, const struct run_line *more)

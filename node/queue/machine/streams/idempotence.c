@@ -65,11 +65,12 @@ static uint32_t sequence_after(const struct recent_batch *batch)
     return (batch->sequence + batch->records) & INT32_MAX;
 }
 
-static enum partition_outcome admit(struct producer *p, const struct batch_header *h, uint64_t *offset)
+/* A paused stream still confirms duplicates. A client that was refused one might send it again in a new epoch. */
+static enum partition_outcome admit(struct producer *p, const struct batch_header *h, bool is_paused, uint64_t *offset)
 {
     if (h->epoch < p->epoch) return PARTITION_OLD_EPOCH;
     uint8_t count = h->epoch == p->epoch ? p->count : 0;
-    if (h->sequence == (count ? sequence_after(&p->recent[0]) : 0)) {
+    if (!is_paused && h->sequence == (count ? sequence_after(&p->recent[0]) : 0)) {
         memmove(p->recent + 1, p->recent, sizeof p->recent - sizeof p->recent[0]);
         p->recent[0] = (struct recent_batch){*offset, h->sequence, h->records};
         p->count = count < PARTITION_RECENT_BATCHES ? count + 1 : count;
@@ -82,17 +83,19 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
         *offset = batch->offset;
         return PARTITION_DONE;
     }
-    return PARTITION_OUT_OF_SEQUENCE;
+    return is_paused ? PARTITION_PAUSED : PARTITION_OUT_OF_SEQUENCE;
 }
 
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
                                          uint64_t *offset)
 {
     *offset = stream_of(q)->segments.next;
-    if (h->producer < 0) return PARTITION_DONE;
+    bool is_paused = queue_current_settings(q)->publishes_paused;
+    if (h->producer < 0) return is_paused ? PARTITION_PAUSED : PARTITION_DONE;
     if (h->epoch > INT16_MAX || h->sequence > INT32_MAX) return PARTITION_INVALID;
     struct producer *p = find(q, (uint64_t)h->producer);
     if (!p) {
+        if (is_paused) return PARTITION_PAUSED;
         if (!make_space(m)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
         if (h->sequence) return PARTITION_UNKNOWN_PRODUCER;
@@ -101,7 +104,7 @@ enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *
     p->used_ms = m->now_ms;
     list_remove(&p->link);
     list_append(&m->streams->producers, &p->link);
-    return admit(p, h, offset);
+    return admit(p, h, is_paused, offset);
 }
 
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream)

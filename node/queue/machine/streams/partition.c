@@ -29,7 +29,6 @@ static enum partition_outcome append(struct queue_machine *m, struct queue *q, c
 {
     struct batch_header header;
     if (!batch_header_read(c->batch, &header)) return PARTITION_INVALID;
-    if (queue_current_settings(q)->publishes_paused) return PARTITION_PAUSED;
     enum partition_outcome outcome = idempotence_admit(m, q, &header, offset);
     if (outcome != PARTITION_DONE) return outcome;
     if (*offset < stream_of(q)->segments.next) {

@@ -16,15 +16,15 @@ enum {
 
 struct queue_stream {
     struct segment_list segments;
-    struct recall offsets; /* that consumers have stored, by name; the least recently stored one first */
-    struct list teams;     /* single-active-consumer groups (team.h) */
-    uint64_t restart_offset; /* the next offset after the last outage */
+    struct recall offsets;    /* that consumers have stored, by name; the least recently stored one first */
+    struct list teams;        /* single-active-consumer groups (team.h) */
+    uint64_t restart_offset;  /* the next offset after the last outage */
     struct map_u64 producers; /* Kafka's idempotent producers, by their ID plus 1 */
 };
 
 struct streams_state {
-    size_t count; /* of the queues that have a stream */
-    uint64_t restart_ms; /* the wall time after the last outage, which only identifies it; 0 if there was none */
+    size_t count;          /* of the queues that have a stream */
+    uint64_t restart_ms;   /* the wall time after the last outage, which only identifies it; 0 if there was none */
     struct list producers; /* of all streams, the longest idle one first */
     size_t producer_count;
     struct map_u64 results; /* by port: those of partition_command.h that it may still need */
@@ -102,7 +102,7 @@ void partition_results_encode(const struct queue_machine *m, struct buf *b, stru
 void partition_results_restore(struct queue_machine *m, struct reader *r);
 bool partition_results_are_valid(const struct queue_machine *m);
 
-/* idempotence.c: Checks a batch's sequence. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
+/* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
  * stream's end, the caller must append the batch; otherwise it is a duplicate. */
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
                                          uint64_t *offset);

@@ -1,0 +1,150 @@
+/* Produce and InitProducerId. */
+#include <stdio.h>
+
+#include "node/protocols/kafka/codec/batch.h"
+#include "node/protocols/kafka/session/produce_writes.h"
+
+enum {
+    PRODUCE_VERSION_MIN = 3, /* Older versions have no record batches. */
+    STEP_BYTES = 1 << 20,    /* are checked before other connections can have their turn */
+    PARTITION_BYTES = 256,   /* what looking up a partition counts for */
+    REASON_SIZE = 200,
+};
+
+/* Closing the connection is the only way to tell a producer with acks=0 of a failure. */
+static void close_after_failure(struct kafka_session *s, struct kafka_write_set *set)
+{
+    char reason[REASON_SIZE];
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct kafka_write *w = &set->writes[i];
+        if (!w->error) continue;
+        snprintf(reason, sizeof reason, "a Produce request with acks=0 failed with Kafka error %d%s%s", w->error,
+                 w->reason ? ": " : "", w->reason ? w->reason : "");
+        kafka_drop(s, reason);
+        return;
+    }
+}
+
+static void respond(struct kafka_session *s, struct kafka_write_set *set)
+{
+    struct kafka_produce_response *response = set->response;
+    const struct kafka_write *w = set->writes;
+    for (uint32_t t = 0; t < response->topics.count; t++) {
+        for (uint32_t p = 0; p < response->topics.items[t].partitions.count; p++, w++) {
+            struct kafka_produce_partition_result *result = &response->topics.items[t].partitions.items[p];
+            result->error = w->error;
+            result->base_offset = w->offset;
+            result->log_start_offset = w->first;
+            result->log_append_time_ms = KAFKA_NO_TIMESTAMP;
+            if (w->reason) result->error_message = slice_str(w->reason);
+            if (!w->error) s->stats.confirm += w->records;
+        }
+    }
+    kafka_respond(s, set->request, response);
+}
+
+/* The request's frame is gone when the results come, so the response gets its names now. */
+static struct kafka_write_set *begin(struct kafka_request *r)
+{
+    const struct kafka_produce_request *request = &r->body.produce;
+    struct kafka_produce_response *response = kafka_arena_alloc(&r->arena, 1, sizeof *response);
+    size_t partitions = 0;
+    KAFKA_ALLOC(&r->arena, response->topics, request->topics.count);
+    for (uint32_t t = 0; t < request->topics.count; t++) {
+        const struct kafka_produce_topic *topic = &request->topics.items[t];
+        struct kafka_produce_topic_result *result = &response->topics.items[t];
+        result->name = kafka_arena_copy(&r->arena, topic->name);
+        partitions += topic->partitions.count;
+        KAFKA_ALLOC(&r->arena, result->partitions, topic->partitions.count);
+        for (uint32_t p = 0; p < topic->partitions.count; p++)
+            result->partitions.items[p].index = topic->partitions.items[p].index;
+    }
+    struct kafka_write_set *set = kafka_writes_begin(r, partitions);
+    set->response = response;
+    set->respond = request->acks ? respond : close_after_failure;
+    return set;
+}
+
+static int16_t check_request(const struct kafka_request *r, const char **reason)
+{
+    if (r->version < PRODUCE_VERSION_MIN) return KAFKA_UNSUPPORTED_VERSION;
+    if (r->body.produce.acks < -1 || r->body.produce.acks > 1) return KAFKA_INVALID_REQUIRED_ACKS;
+    if (!r->body.produce.transactional_id.size) return KAFKA_OK;
+    *reason = "Warren does not support Kafka's transactions; remove transactional.id";
+    return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+}
+
+/* Returns the batch, or a corrected copy if its header lacks the highest timestamp or claims that the broker set it. */
+static struct slice with_true_timestamp(const struct kafka_batch *batch, struct buf *scratch)
+{
+    struct reader r = reader_of(batch->bytes);
+    struct kafka_batch sent;
+    if (kafka_batch_next(&r, &sent) && sent.max_timestamp == batch->max_timestamp &&
+        !(sent.attributes & KAFKA_BATCH_LOG_APPEND_TIME))
+        return batch->bytes;
+    buf_clear(scratch);
+    buf_put_slice(scratch, batch->bytes);
+    kafka_batch_set_max_timestamp(scratch->data, batch->max_timestamp, false);
+    return buf_slice(scratch);
+}
+
+/* Returns the number of bytes that it has looked at. */
+static size_t append(struct kafka_session *s, struct kafka_write_set *set, const struct queue_record *stream,
+                     struct slice records)
+{
+    struct buf *scratch = &kafka_writes_of(s)->scratch;
+    struct kafka_batch batch;
+    const char *reason = "the record batch is larger than max.message.bytes";
+    enum kafka_error error = KAFKA_MESSAGE_TOO_LARGE;
+    buf_clear(scratch);
+    if (records.size <= kafka_batch_size_max(s, stream))
+        error = kafka_batch_validate(records, s->principal.settings->message_size_max, scratch, &batch, &reason);
+    if (error) {
+        kafka_writes_refuse(s, set, (int16_t)error, reason);
+        return records.size + scratch->capacity;
+    }
+    size_t work = records.size + scratch->size;
+    struct command_partition command = {.op = PARTITION_APPEND,
+                                        .queue = stream->id,
+                                        .value = (uint64_t)batch.max_timestamp,
+                                        .batch = with_true_timestamp(&batch, scratch)};
+    s->stats.publish += batch.count;
+    if (set->request->body.produce.acks) s->stats.publish_to_confirm += batch.count;
+    kafka_writes_send(s, set, stream->group, &command, batch.count);
+    return work;
+}
+
+enum kafka_progress kafka_produce(struct kafka_session *s, struct kafka_request *r)
+{
+    const struct kafka_produce_request *request = &r->body.produce;
+    struct kafka_write_set *set = r->state ? r->state : begin(r);
+    for (size_t work = 0; set->topic < request->topics.count; set->topic++, set->partition = 0) {
+        const struct kafka_produce_topic *topic = &request->topics.items[set->topic];
+        for (; set->partition < topic->partitions.count; set->partition++, work += PARTITION_BYTES) {
+            if (!kafka_is_open(s) || kafka_writes_are_full(s)) return KAFKA_WAITS;
+            if (work >= STEP_BYTES) return KAFKA_AGAIN;
+            const struct kafka_produce_partition *p = &topic->partitions.items[set->partition];
+            const struct queue_record *stream = NULL;
+            const char *reason = NULL;
+            int16_t error = check_request(r, &reason);
+            if (!error && kafka_find_partition(s, topic->name, p->index, KAFKA_USE_WRITE, &stream, &error) == RULE_WAIT)
+                return kafka_wait_for_rule(s);
+            if (error) kafka_writes_refuse(s, set, error, reason);
+            else work += append(s, set, stream, p->records);
+        }
+    }
+    return kafka_writes_await(s, set, request->timeout_ms);
+}
+
+/* The ID is random, because a restore or a failover would set a counter back (decision 0044). */
+enum kafka_progress kafka_init_producer_id(struct kafka_session *s, struct kafka_request *r)
+{
+    struct kafka_init_producer_id_response response = {
+        .error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, .producer_id = KAFKA_NO_PRODUCER, .producer_epoch = -1};
+    if (!r->body.init_producer_id.transactional_id.size) {
+        uint64_t random;
+        s->backend->random_bytes(s->backend->self, &random, sizeof random);
+        response = (struct kafka_init_producer_id_response){.producer_id = (int64_t)(random >> 1)};
+    }
+    return kafka_respond(s, r, &response);
+}

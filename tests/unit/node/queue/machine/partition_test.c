@@ -1,0 +1,273 @@
+/* Kafka batches in the machine: offsets, idempotent producers, the start offset and searches by time. */
+#include "node/queue/machine/log_command.h"
+#include "node/queue/machine/partition_command.h"
+#include "node/queue/machine/promotion.h"
+#include "node/queue/machine/replay.h"
+#include "replication/store/run.h"
+#include "tests/unit/node/queue/machine/accounting.h"
+
+enum { STREAM = 3, PLAIN = -1, SEGMENT_BYTES = 64 << 10, HEADER_BYTES = 61 };
+#define REFUSED(outcome) (-(int64_t)(outcome))
+
+struct batch {
+    int64_t producer;
+    uint16_t epoch;
+    uint32_t sequence, records, bytes;
+    uint64_t ms;
+    bool is_pipelined; /* The port lacks the earlier results. */
+};
+
+static void configure_stream(struct bench *b, bool is_paused)
+{
+    struct queue_settings s = plain_settings();
+    s.is_log = true;
+    s.log_age_ms = QUEUE_NO_LIMIT;
+    s.log_run_bytes = SEGMENT_BYTES;
+    s.publishes_paused = is_paused;
+    configure(b, STREAM, s);
+}
+
+static int set_up(void **state)
+{
+    struct bench *b = *state = bench_create();
+    reach_version_1(b);
+    configure_stream(b, false);
+    return 0;
+}
+
+static void flush(struct bench *b)
+{
+    runs_turn(b->store, b->now_ms);
+    bench_run_reads(b);
+}
+
+/* Returns the batch's offset, the new start offset, or REFUSED(). */
+static int64_t apply(struct bench *b, struct command_partition c)
+{
+    c.queue = STREAM;
+    command_partition_encode(begin(b, 1), &c);
+    end(b, 1);
+    struct effect e = b->effects.items[0];
+    assert_int_equal(e.type, EFFECT_APPENDED);
+    if (!b->unchecked) flush(b);
+    return e.code ? REFUSED(e.code) : (int64_t)(c.op == PARTITION_TRIM ? e.b : e.a);
+}
+
+static void put_zeros(struct buf *out, size_t count)
+{
+    while (count--) buf_put_u8(out, 0);
+}
+
+/* The machine does not look at the records. */
+static int64_t produce(struct bench *b, struct batch batch)
+{
+    struct buf out = {0};
+    buf_put_be64(&out, 0);
+    buf_put_be32(&out, HEADER_BYTES - 12 + batch.bytes);
+    buf_put_be32(&out, 0);
+    buf_put_u8(&out, 2);
+    put_zeros(&out, 26);
+    buf_put_be64(&out, (uint64_t)batch.producer);
+    buf_put_be16(&out, batch.epoch);
+    buf_put_be32(&out, batch.sequence);
+    buf_put_be32(&out, batch.records);
+    put_zeros(&out, batch.bytes);
+    int64_t result = apply(b, (struct command_partition){.op = PARTITION_APPEND,
+                                                         .acknowledged = batch.is_pipelined ? 0 : b->sent[1],
+                                                         .value = batch.ms,
+                                                         .batch = buf_slice(&out)});
+    buf_close(&out);
+    return result;
+}
+
+static int64_t send_as(struct bench *b, int64_t producer, uint16_t epoch, uint32_t sequence, uint32_t records)
+{
+    return produce(b, (struct batch){producer, epoch, sequence, .records = records});
+}
+
+static int64_t trim(struct bench *b, uint64_t offset)
+{
+    return apply(b, (struct command_partition){.op = PARTITION_TRIM, .value = offset});
+}
+
+static void on_piece(void *arg, struct part piece, const struct err *err)
+{
+    assert_null(err);
+    *(struct part *)arg = piece;
+}
+
+/* Returns the offset of the first batch that is late enough, or -1. */
+static int64_t find_time(struct bench *b, uint64_t ms)
+{
+    struct run_want want = {.ms = ms, .bytes = 1};
+    for (struct run *run; (run = queue_machine_run_at_time(b->queues, STREAM, &want)); want.offset = run_next(run)) {
+        struct part bytes = {0};
+        struct run_piece piece;
+        run_fetch(run, &want, on_piece, &bytes);
+        bench_run_reads(b);
+        if (!bytes.blob) continue;
+        assert_true(run_piece_open(bytes, &piece));
+        struct run_line line = run_piece_line(&piece, 0);
+        struct reader stored = reader_of(run_piece_entries(&piece, &line));
+        if (line.flags & RUN_KAFKA) assert_int_equal(reader_be64(&stored), line.first);
+        blob_unref(bytes.blob);
+        return (int64_t)line.first;
+    }
+    return -1;
+}
+
+static void retries_get_their_original_offset(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(send_as(b, PLAIN, 0, 0, 100000), 0);
+    for (uint32_t i = 0; i < 12; i += 2) assert_int_equal(send_as(b, 0, 0, i, 2), 100000 + i);
+    restart(b);
+    for (uint32_t i = 2; i < 12; i += 2) assert_int_equal(send_as(b, 0, 0, i, 2), 100000 + i);
+    assert_int_equal(send_as(b, 0, 0, 0, 2), REFUSED(PARTITION_OUT_OF_SEQUENCE));
+    assert_int_equal(send_as(b, 0, 0, 10, 3), REFUSED(PARTITION_OUT_OF_SEQUENCE));
+    assert_int_equal(stat_of(b, STREAM).log_messages, 100012);
+    assert_int_equal(removed(b, STREAM, REMOVED_DUPLICATE), 10);
+}
+
+static void gaps_and_old_epochs_are_refused(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(send_as(b, 7, 3, 1, 1), REFUSED(PARTITION_UNKNOWN_PRODUCER));
+    assert_int_equal(send_as(b, 7, 3, 0, 1), 0);
+    assert_int_equal(send_as(b, 7, 3, 2, 1), REFUSED(PARTITION_OUT_OF_SEQUENCE));
+    assert_int_equal(send_as(b, 7, 4, 1, 1), REFUSED(PARTITION_OUT_OF_SEQUENCE));
+    assert_int_equal(send_as(b, 7, 4, 0, 1), 1);
+    assert_int_equal(send_as(b, 7, 3, 1, 1), REFUSED(PARTITION_OLD_EPOCH));
+    assert_int_equal(send_as(b, 7, 4, UINT32_MAX, 1), REFUSED(PARTITION_INVALID));
+    assert_int_equal(send_as(b, 7, 4, 1, 0), REFUSED(PARTITION_INVALID));
+    remove_queue(b, STREAM, 0);
+    assert_int_equal(send_as(b, 7, 4, 1, 1), REFUSED(PARTITION_NOT_FOUND));
+    restart(b);
+}
+
+static void a_paused_stream_confirms_only_duplicates(void **state)
+{
+    struct bench *b = *state;
+    send_as(b, 7, 0, 0, 1);
+    configure_stream(b, true);
+    assert_int_equal(send_as(b, 7, 0, 0, 1), 0);
+    assert_int_equal(send_as(b, 7, 0, 1, 1), REFUSED(PARTITION_PAUSED));
+    assert_int_equal(send_as(b, 7, 0, 2, 1), REFUSED(PARTITION_PAUSED));
+    assert_int_equal(send_as(b, 8, 0, 0, 1), REFUSED(PARTITION_PAUSED));
+    assert_int_equal(send_as(b, PLAIN, 0, 0, 1), REFUSED(PARTITION_PAUSED));
+    configure_stream(b, false);
+    assert_int_equal(send_as(b, 7, 0, 1, 1), 1);
+}
+
+static void sequences_wrap(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(send_as(b, INT64_MAX, 0, 0, INT32_MAX), 0);
+    assert_int_equal(send_as(b, INT64_MAX, 0, INT32_MAX, 3), INT32_MAX);
+    assert_int_equal(send_as(b, INT64_MAX, 0, 2, 1), (int64_t)INT32_MAX + 3);
+}
+
+static void a_new_leader_repeats_the_missed_results(void **state)
+{
+    struct bench *b = *state;
+    for (int i = 0; i < 10; i++) produce(b, (struct batch){PLAIN, .records = 5, .is_pipelined = i > 3});
+    restart(b);
+    queue_machine_hello(b->queues, bench_port(1), true, 0, &b->effects);
+    assert_int_equal(b->effects.count, 8);
+    for (uint64_t i = 0; i < 7; i++) {
+        assert_int_equal(b->effects.items[i].number, i + 4);
+        assert_int_equal(b->effects.items[i].a, (i + 3) * 5);
+    }
+    assert_int_equal(b->effects.items[7].type, EFFECT_APPLIED);
+    close_port(b, 1);
+}
+
+static void producers_survive_a_promotion(void **state)
+{
+    struct bench *b = *state;
+    send_as(b, 7, 0, 0, 4);
+    queue_machine_promote(b->queues, &(struct promotion){.is_fork = true, .fork_id = 1});
+    b->sent[1] = 0;
+    assert_int_equal(send_as(b, 7, 0, 0, 4), 0);
+    assert_int_equal(send_as(b, 7, 0, 4, 1), 4);
+}
+
+static void a_full_table_forgets_only_idle_producers(void **state)
+{
+    enum { MAX = PARTITION_PRODUCERS_MAX };
+    struct bench *b = *state;
+    b->unchecked = true;
+    for (int i = 0; i < MAX; i++) assert_int_equal(send_as(b, i, 0, 0, 1), i);
+    assert_int_equal(send_as(b, MAX, 0, 0, 1), REFUSED(PARTITION_TOO_MANY_PRODUCERS));
+    pass(b, PARTITION_PRODUCER_PROTECTED_MS);
+    assert_int_equal(send_as(b, 0, 0, 0, 1), 0);
+    assert_int_equal(send_as(b, MAX, 0, 0, 1), MAX);
+    assert_int_equal(send_as(b, 0, 0, 1, 1), MAX + 1);
+    assert_int_equal(send_as(b, 1, 0, 1, 1), REFUSED(PARTITION_UNKNOWN_PRODUCER));
+    assert_int_equal(send_as(b, 1, 1, 0, 1), MAX + 2);
+    bench_check(b);
+}
+
+static void the_start_offset_can_lie_inside_a_batch(void **state)
+{
+    struct bench *b = *state;
+    uint64_t offset, ms;
+    for (uint32_t i = 0; i < 60; i += 10) produce(b, (struct batch){7, 0, i, 10, .bytes = SEGMENT_BYTES / 3});
+    assert_int_equal(trim(b, 61), REFUSED(PARTITION_OUT_OF_RANGE));
+    assert_int_equal(trim(b, 35), 35);
+    assert_int_equal(trim(b, 2), 35);
+    restart(b);
+    assert_int_equal(stat_of(b, STREAM).log_runs, 2);
+    assert_int_equal(stat_of(b, STREAM).log_messages, 25);
+    static const uint8_t starts[] = {LOG_FIRST, LOG_OFFSET, LOG_TIME};
+    for (size_t i = 0; i < sizeof starts; i++) {
+        assert_true(queue_machine_seek(b->queues, STREAM, starts[i], 1, &offset, &ms));
+        assert_int_equal(offset, 35);
+    }
+    assert_int_equal(trim(b, PARTITION_END), 60);
+    assert_int_equal(stat_of(b, STREAM).log_bytes, 0);
+    assert_int_equal(removed(b, STREAM, REMOVED_PURGED), 60);
+    assert_int_equal(send_as(b, 7, 0, 50, 10), 50);
+    assert_int_equal(send_as(b, 7, 0, 60, 1), 60);
+}
+
+static void a_search_by_time_agrees_with_a_scan(void **state)
+{
+    enum { COUNT = 400 };
+    struct bench *b = *state;
+    uint64_t times[COUNT];
+    for (uint64_t i = 0; i < COUNT; i++) {
+        b->now_ms += 10;
+        bool is_kafka = i % 50 > 4;
+        times[i] = is_kafka ? b->now_ms - 500 + i * 7919 % 600 : b->now_ms;
+        if (is_kafka) {
+            produce(b, (struct batch){PLAIN, .records = 1, .bytes = 400, .ms = times[i]});
+            continue;
+        }
+        command_append_encode(begin(b, 2), &(struct command_append){STREAM, .entries = slice_of("\0\0\0\1x", 5)});
+        end(b, 2);
+    }
+    restart(b);
+    for (int64_t start = 0; start < COUNT; start += 130) {
+        trim(b, (uint64_t)start);
+        for (uint64_t ms = 0; ms < b->now_ms + 200; ms += 13) {
+            int64_t expected = start;
+            while (expected < COUNT && times[expected] < ms) expected++;
+            assert_int_equal(find_time(b, ms), expected < COUNT ? expected : -1);
+        }
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, bench_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(retries_get_their_original_offset),        TEST(gaps_and_old_epochs_are_refused),
+        TEST(a_paused_stream_confirms_only_duplicates), TEST(sequences_wrap),
+        TEST(a_new_leader_repeats_the_missed_results),  TEST(producers_survive_a_promotion),
+        TEST(a_full_table_forgets_only_idle_producers), TEST(the_start_offset_can_lie_inside_a_batch),
+        TEST(a_search_by_time_agrees_with_a_scan),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
