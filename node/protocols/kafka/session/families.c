@@ -3,6 +3,7 @@
 
 const struct kafka_family *const kafka_families[KAFKA_FAMILIES] = {
     [KAFKA_FAMILY_ADMIN] = &kafka_admin_family,
+    [KAFKA_FAMILY_PRODUCE] = &kafka_produce_family,
     [KAFKA_FAMILY_FETCH] = &kafka_fetch_family,
     [KAFKA_FAMILY_GROUPS] = &kafka_groups_family,
 };
