@@ -36,6 +36,11 @@ def test_stomp() -> None:
     check_output(run_pages({"docs/use/stomp.md": {}}), ["order 1 from ann"])
 
 
+def test_kafka() -> None:
+    """The example in docs/use/kafka.md prints what the page says"""
+    check_output(run_pages({"docs/use/kafka.md": {}}), ["order 1"])
+
+
 def test_mqtt() -> None:
     """The example in docs/use/mqtt.md prints what the page says"""
     check_output(run_pages({"docs/use/mqtt.md": {}}), ["sensors/hall/temperature 21.5"])
