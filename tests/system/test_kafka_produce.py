@@ -224,3 +224,22 @@ def test_repair() -> None:
         damage(leader, FILES["stream"], b"message 00007")
         assert values(leader, 60) == bodies
         wait_until_repaired(leader)
+
+
+@pytest.mark.long
+def test_order_after_refusals() -> None:
+    """librdkafka's idempotent producer keeps its order after an oversized first batch, and through pauses"""
+    bodies = kit.numbered(3000)
+    with kafka_kit.kafka_cluster(settings={"max_message_size": 10_000}) as cluster:
+        node, = cluster.nodes
+        kafka_kit.create_topic(node.kafka, TOPIC)
+        producer = confluent_kafka.Producer(kafka_kit.configuration(node.kafka, enable_idempotence=True, batch_num_messages=1,
+                                                                    retry_backoff_ms=1, linger_ms=0))
+        for body in [bytes(20_000), *bodies]:
+            producer.produce(TOPIC, body)
+        kit.wait_for("the first reply", lambda: producer.poll(0.01), interval=0)
+        for action in ["pause", "resume"] * 30:
+            Api(node).post(f"/queues/%2F/{STREAM}/actions", {"action": action, "what": "publishes"}, expect=204)
+            producer.poll(0.01)
+        assert producer.flush(kafka_kit.TIMEOUT) == 0
+        assert values(node, len(bodies)) == bodies
