@@ -10,6 +10,7 @@ from .outcome import Failure, Refused
 FORMAT = 1
 BATCH_MESSAGES = 4096       # the most that a node takes in one request
 BATCH_BYTES = 2 << 20       # A larger message has a request of its own.
+KAFKA_TOPIC = "x-kafka-topic"   # the argument of the streams TOPIC-0, TOPIC-1 and so on
 UNUSED_KEYS = frozenset(("type", "vhost", "state", "redelivered", "offset", "timestamp_ms", "body_base64", "body_size"))
 
 Line = dict[str, typing.Any]
@@ -72,7 +73,10 @@ def find_queue(api: Api, destination: Destination) -> Line | None:
 
 
 def declare(api: Api, destination: Destination, queue: Line) -> None:
-    """Declares a queue as its line describes it."""
+    """Declares a queue as its line describes it. A renamed copy of a Kafka partition becomes a topic of its own."""
+    arguments = queue.get("arguments")
+    if isinstance(arguments, dict) and arguments.get(KAFKA_TOPIC) != str(destination.queue).rpartition("-")[0]:
+        queue = {**queue, "arguments": {key: value for key, value in arguments.items() if key != KAFKA_TOPIC}}
     api.put(path_of("queues", *destination), {key: queue.get(key, default) for key, default in (
         ("durable", True), ("auto_delete", False), ("arguments", {}))})
 

@@ -24,6 +24,7 @@ class QueueRestore:
         self.is_declared = self.is_damaged_elsewhere = False
         self.gaps: backup_gaps.Json = {}
         self.end: Line = {}
+        self.unbound_topic: str | None = None
         self.offsets: list[range] = []      # that the messages of a stream had
 
     def check_target(self) -> bool:
@@ -79,6 +80,8 @@ class QueueRestore:
             if line["type"] == "queue" and not self.check_target():
                 message_import.declare(self.call.api, self.target, line)
                 self.is_declared = True
+                if self.target.queue == self.source:
+                    self.unbound_topic = line["arguments"].get(message_import.KAFKA_TOPIC)
             elif line["type"] == "end":
                 self.end = line
             elif line["type"] == "message":
@@ -162,6 +165,8 @@ def restore(call: Call, folder: pathlib.Path) -> Report:
     lines = [f"Restored {plural(work.total, 'message')} from the backup of {backup_folder.time_of(summary)} into queue '{work.name}'."]
     if work.is_declared:
         lines.append("The queue was declared with its stored arguments. It has no bindings.")
+    if work.unbound_topic:
+        lines.append(escape.line(f"Kafka clients can read it when you have created the topic '{work.unbound_topic}' again."))
     if work.offsets and work.offsets[0].start:
         lines.append(f"The messages have new offsets. In the backup, the first had offset {work.offsets[0].start}.")
     lines += notes

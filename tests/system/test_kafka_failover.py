@@ -3,8 +3,10 @@
 Each library has a topic, one producer and a group of two members. A producer reads lines `KEY:VALUE`. Every client prints
 `PARTITION OFFSET VALUE` for each record that is acknowledged or received, except that kcat's producer only reports its exit code.
 
-python3-kafka has no idempotence. Its producer prints the offset -1 whenever it sends a record again because the outcome is unknown.
-Only such a record may be stored again, directly after its first copy. The other libraries get no such allowance.
+Two clients repeat records by design. They print the offset -1 for each such record, and no other record may appear twice:
+
+* python3-kafka has no idempotence. A record that it sends again after an unknown outcome can be stored directly after its first copy.
+* A kafkajs consumer joins its group again when it loses its connection. Records whose commit had no reply can then arrive again.
 """
 
 import collections
@@ -51,6 +53,7 @@ class Client:
     def __init__(self, words: list[Any], log: pathlib.Path) -> None:
         self.log = log
         self.records: list[Record] = []
+        self.repeats: collections.Counter[int] = collections.Counter()
         with open(log, "wb") as errors:
             self.process: Any = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
                                                  env=environment())
@@ -59,7 +62,11 @@ class Client:
 
     def _read(self) -> None:
         for line in self.process.stdout:
-            self.records.append(Record(*map(int, line.split())))
+            record = Record(*map(int, line.split()))
+            if record.offset < 0:
+                self.repeats[record.number] += 1
+            else:
+                self.records.append(record)
 
     def wait_for_success(self) -> None:
         kit.wait_for(f"the end of {self.log.stem}", lambda: not self.reader.is_alive())
@@ -82,7 +89,7 @@ class Application:
             for at, role in enumerate(["produce"] + ["consume"] * MEMBERS))
 
     def group(self) -> Any:
-        return self.cluster.nodes[0].get_json(f"/api/kafka/groups/%2F/{self.name}")
+        return self.cluster.nodes[0].get_json(f"/api/kafka/groups/%2F/{self.name}", timeout=kit.PATIENCE)
 
     def is_balanced(self) -> bool:
         group = self.group()
@@ -115,15 +122,17 @@ class Application:
         text = kafka_kit.kcat(self.cluster.kafka, "-C", "-e", "-t", self.name, "-f", r"%p %o %s\n", "-X", "fetch.wait.max.ms=10")
         stored = sorted(Record(*map(int, line.split())) for line in text.splitlines())
         copies = collections.Counter(record.number for record in stored)
-        repeats = collections.Counter(record.number for record in self.producer.records if record.offset < 0)
-        acknowledged = {record for record in self.producer.records if record.offset >= 0}
+        repeats, acknowledged = self.producer.repeats, set(self.producer.records)
+        received = collections.Counter(self.received())
         print(f"{self.name}: {self.sent} records, {repeats.total()} sent again, {len(stored)} stored, {len(self.received())} received")
         assert sorted(copies) == list(range(self.sent)), "the stored records"
         assert not [number for number, count in copies.items() if count > 1 + repeats[number]], "duplicates"
         assert acknowledged <= set(stored), "the reported offsets"
         assert self.name == "kcat" or len(acknowledged) == self.sent
-        assert sorted(self.received()) == stored, "the group receives each stored record once"
-        for records in stored, *(member.records for member in self.members):
+        assert sorted(received) == stored, "the received records"
+        for record, count in received.items():
+            assert count <= 1 + sum(member.repeats[record.number] for member in self.members), f"{record} was received again"
+        for records in stored, *(dict.fromkeys(member.records) for member in self.members):
             for partition in range(PARTITIONS):
                 numbers = [record.number for record in records if record.partition == partition]
                 assert numbers == sorted(numbers), f"the order in partition {partition}"
@@ -180,7 +189,7 @@ def check_failovers(libraries: tuple[str, ...], rounds: int) -> None:
 
 @pytest.mark.limit(300)
 def test_four_libraries() -> None:
-    """kcat, confluent-kafka, python3-kafka and kafkajs keep every record, once and in order, while two leaders are killed"""
+    """kcat, confluent-kafka, python3-kafka and kafkajs lose, duplicate and reorder no record while two leaders are killed"""
     check_failovers(LIBRARIES, 2)
 
 

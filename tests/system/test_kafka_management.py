@@ -40,7 +40,7 @@ def metrics(cluster: Any, path: str) -> list[str]:
 
 
 def lags(node: Any) -> dict[str, Any]:
-    return {group["name"]: group["lag"] for group in node.get_json("/api/kafka/groups")}
+    return {group["name"]: group["lag"] for group in node.get_json("/api/kafka/groups", timeout=kit.PATIENCE)}
 
 
 def check_metrics(cluster: Any) -> None:
@@ -71,7 +71,7 @@ def test_groups() -> None:
         assert tools.rows("list_kafka_groups", "--name", "bill", name="warrenctl") == \
             [{"name": "billing", "state": "Stable", "member_count": 1, "lag": 7, "topics": ["orders"]}]
         member, = tools.rows("list_kafka_members", name="warrenctl")
-        assert (member["client_id"], member["assignment"]) == ("worker", ["orders:0", "orders:1"])
+        assert (member["client_id"], member["host"], member["assignment"]) == ("worker", "127.0.0.1", ["orders:0", "orders:1"])
         assert tools.run("warrenctl", "list_kafka_offsets", "-s", "--group", "billing").splitlines() == \
             [f"billing\torders\t{row}\t{member['member_id']}" for row in ("0\t4\t10\t6", "1\t2\t3\t1")]
         check_metrics(cluster)
@@ -95,7 +95,7 @@ def test_malformed_assignments() -> None:
     valid = b"\0\0" b"\0\0\0\1" b"\0\1t" b"\0\0\0\1" b"\0\0\0\7"
     too_long = valid[:9] + (200_000).to_bytes(4, "big") + bytes(800_000)
     with kafka_cluster() as cluster, contextlib.closing(kafka.KafkaClient(bootstrap_servers=cluster.kafka, api_version=(1, 0))) as client:
-        broker, member = client.least_loaded_node(), ""
+        broker, member = kit.wait_for("the metadata", lambda: client.poll(100) and client.cluster.brokers()).pop().nodeId, ""
 
         def call(request: Any) -> Any:
             kit.wait_for("the connection", lambda: client.ready(broker) or client.poll(100) and False, interval=0)

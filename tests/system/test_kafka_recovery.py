@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import backup_kit
@@ -75,7 +76,8 @@ def test_backup() -> None:
 def delete_records(address: str, before: int) -> None:
     """Neither Python client has this request."""
     script = """const admin = new (require("kafkajs").Kafka)({brokers: [process.argv[1]], connectionTimeout: 30000}).admin();
-        admin.connect().then(() => admin.deleteTopicRecords({topic: "orders", partitions: [{partition: 0, offset: process.argv[2]}]}))
+        admin.connect().then(() => admin.fetchTopicOffsets("orders"))
+            .then(() => admin.deleteTopicRecords({topic: "orders", partitions: [{partition: 0, offset: process.argv[2]}]}))
             .then(() => admin.disconnect());"""
     subprocess.run(["node", "-e", script, address, str(before)], env=environment(), check=True)
 
@@ -89,9 +91,9 @@ def test_deleted_topic() -> None:
         backup_kit.back_up(node, folder)
         admin = AdminClient(kafka_kit.configuration(cluster.kafka))
         admin.delete_topics(["orders"], operation_timeout=kit.PATIENCE)["orders"].result()
+        assert "created the topic 'orders'" in ctl(node, "restore", folder, "--queue", "orders-0")
         create_topic(cluster.kafka, "orders", 2, RETENTION)
-        for partition in OFFSETS:
-            ctl(node, "restore", folder, "--queue", f"orders-{partition}")
+        ctl(node, "restore", folder, "--queue", "orders-1")
         check_contents(cluster.kafka, deleted=3)
         ctl(node, "restore", folder, "--queue", "orders-0", "--to", "copy")
         assert fields(read(cluster.kafka, "copy", 7)) == RECORDS[3:]
@@ -150,7 +152,7 @@ def test_definitions_and_messages() -> None:
 
         line = next(line for line in map(json.loads, path.read_text().splitlines()) if line["type"] == "message")
         api.post("/cluster/messages/%2F", {"messages": [{**line, "kafka_base64": line["kafka_base64"][:-8]}]}, expect=400)
-        assert not api.post("/cluster/messages/%2F", {"messages": [{**line, "body_base64": "ZWRpdGVk"}]})["failed"]
+        assert not api.post("/cluster/messages/%2F", {"messages": [{**line, "body_base64": "ZWRpdGVk"}]}).json["failed"]
         assert fields(read(new.kafka, "orders", 1, offset=len(RECORDS))) == [{**RECORDS[0], "value": b"edited"}]
 
 
@@ -172,6 +174,25 @@ def test_switchover() -> None:
         a.ctl("standby", "switchover")
         b.wait_healthy()
         check_contents(b.made.kafka)
+
+
+@pytest.mark.long
+@pytest.mark.limit(240)
+def test_switchover_with_clients() -> None:
+    """An idempotent producer that knows both sites continues through a switchover, and each record is stored once"""
+    with paired_sites() as (a, b):
+        create_topic(a.made.kafka, "orders")
+        producer = Producer(kafka_kit.configuration(f"{a.made.kafka},{b.made.kafka}", enable_idempotence=True))
+        producer.list_topics("orders", kafka_kit.TIMEOUT)
+        switchover, offsets, count = backup_kit.start(a.first.http_port, "standby", "switchover"), [], 0
+        while switchover.poll() is None:
+            producer.produce("orders", b"m%d" % count, on_delivery=lambda error, message: offsets.append(error or message.offset()))
+            producer.poll(0.005)
+            count += 1
+        backup_kit.finish(switchover)
+        assert producer.flush(kafka_kit.TIMEOUT) == 0
+        assert offsets == list(range(count))
+        assert [one.value() for one in read(b.made.kafka, "orders", count)] == kit.numbered(count)
 
 
 @pytest.mark.long

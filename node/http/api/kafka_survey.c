@@ -154,6 +154,8 @@ static void describe_member(struct survey *v, struct reader *r)
     bool is_consumer = slice_is(slice_json(json_object_get(v->group, "protocol_type")), "consumer");
     json_put(o, "instance_id", member.instance.size ? json_slice(member.instance) : json_null());
     json_put(o, "client_id", json_slice(member.client_id));
+    if (member.host.size && member.host.data[0] == '/') /* Kafka writes addresses as Java does. */
+        member.host = slice_of(member.host.data + 1, member.host.size - 1);
     json_put(o, "host", json_slice(member.host));
     json_put(o, "assignment", partitions);
     if (member.assignment.size && !(is_consumer && read_assignment(v, member.assignment, id, partitions)))

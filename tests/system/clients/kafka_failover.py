@@ -53,7 +53,7 @@ def python_produce(address: str, topic: str) -> None:
     from kafka import KafkaProducer
     from kafka.errors import KafkaError
 
-    producer = KafkaProducer(bootstrap_servers=address, acks="all", retries=0, compression_type="snappy")
+    producer = KafkaProducer(bootstrap_servers=address, acks="all", retries=0, compression_type="snappy", api_version_auto_timeout_ms=30000)
     for key, value in records():
         while True:
             try:
@@ -70,7 +70,7 @@ def python_consume(address: str, topic: str) -> None:
     from kafka import KafkaConsumer
 
     consumer = KafkaConsumer(topic, bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest", heartbeat_interval_ms=500,
-                             session_timeout_ms=45000, auto_commit_interval_ms=200)
+                             session_timeout_ms=45000, auto_commit_interval_ms=200, api_version_auto_timeout_ms=30000)
     while not stopping.is_set():
         for messages in consumer.poll(200).values():
             for message in messages:

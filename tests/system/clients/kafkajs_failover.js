@@ -22,9 +22,20 @@ async function produce() {
 async function consume() {
     const consumer = kafka.consumer({groupId: topic, heartbeatInterval: 500, sessionTimeout: 45000, maxWaitTimeInMs: 500, retry});
     process.on("SIGTERM", () => consumer.disconnect().then(() => process.exit(0)));
+    let uncommitted = [];
+    consumer.on(consumer.events.COMMIT_OFFSETS, ({payload}) => {
+        for (const {partition, offset} of payload.topics.flatMap(one => one.partitions))
+            uncommitted = uncommitted.filter(one => one.partition !== Number(partition) || Number(one.message.offset) >= Number(offset));
+    });
+    for (const event of [consumer.events.GROUP_JOIN, consumer.events.STOP])
+        consumer.on(event, () => uncommitted.splice(0).forEach(one => console.log(`-1 -1 ${one.message.value}`)));
+    const eachMessage = async ({partition, message}) => {
+        uncommitted.push({partition, message});
+        console.log(`${partition} ${message.offset} ${message.value}`);
+    };
     await consumer.connect();
     await consumer.subscribe({topic, fromBeginning: true});
-    await consumer.run({eachMessage: async ({partition, message}) => console.log(`${partition} ${message.offset} ${message.value}`)});
+    await consumer.run({eachMessage});
 }
 
 ({produce, consume})[role]();
