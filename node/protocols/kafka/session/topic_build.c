@@ -52,7 +52,8 @@ static enum rule_result check_limits(struct kafka_session *s, struct kafka_job *
     struct slice vhost = access_vhost(&s->principal);
     uint64_t needed = 0, cluster_max = s->principal.settings->cluster_queue_max;
     int64_t vhost_max = registry_limit(t, REGISTRY_VHOST_LIMIT, vhost, slice_str("max-queues"), (struct slice){0});
-    for (uint32_t i = 0; i < job->partitions; i++)
+    if (!cluster_max && vhost_max < 0) return RULE_DONE;
+    for (uint32_t i = 0; i < job->partitions && (!cluster_max || needed <= cluster_max); i++)
         needed += !kafka_job_partition(s, job, i) && !kafka_job_own_stream(s, job, i);
     if (needed && cluster_max && topology_queue_count(t) + needed > cluster_max)
         return KAFKA_JOB_FAIL(job, KAFKA_POLICY_VIOLATION, "the partitions would exceed cluster_queue_limit");
@@ -81,9 +82,8 @@ static enum rule_result check_partitions(struct kafka_session *s, struct kafka_j
         if (find_queue(s, b.destination) && !kafka_job_own_stream(s, job, job->cursor))
             return refuse_name(job, b.destination);
     }
-    if (++job->cursor < job->partitions) return RULE_DONE;
-    kafka_job_next(job, declare_topic);
-    return check_limits(s, job);
+    if (!job->cursor && check_limits(s, job) != RULE_DONE) return RULE_REFUSED;
+    return ++job->cursor < job->partitions ? RULE_DONE : kafka_job_next(job, declare_topic);
 }
 
 /* --- The exchange --- */

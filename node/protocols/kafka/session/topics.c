@@ -151,9 +151,8 @@ static enum rule_result delete_stream(struct kafka_session *s, struct kafka_job 
 static enum rule_result delete_own_streams(struct kafka_session *s, struct kafka_job *job)
 {
     if (is_gone(s, job)) return kafka_job_next(job, NULL);
-    for (; job->cursor < KAFKA_TOPIC_PARTITIONS_MAX; job->cursor++) {
-        const struct queue_record *stream =
-            kafka_job_own_stream(s, job, (job->cursor + 1) % KAFKA_TOPIC_PARTITIONS_MAX);
+    for (; job->cursor < job->partitions; job->cursor++) {
+        const struct queue_record *stream = kafka_job_own_stream(s, job, (job->cursor + 1) % job->partitions);
         if (!stream) continue;
         enum rule_result result = delete_stream(s, job, stream->name);
         job->cursor += result == RULE_DONE;
@@ -175,6 +174,9 @@ static enum rule_result delete_topic(struct kafka_session *s, struct kafka_job *
         result = delete_stream(s, job, job->topic);
         return result == RULE_DONE ? kafka_job_next(job, NULL) : result;
     }
+    job->partitions = topic.partitions;
+    while (job->partitions < KAFKA_TOPIC_PARTITIONS_MAX && kafka_job_own_stream(s, job, job->partitions))
+        job->partitions++;
     topology_exchange_id(access_topology(p), access_vhost(p), job->topic, &job->exchange_id);
     result = super_stream_delete(p, job->topic, 0, &plan, &job->refusal); /* It checks all permissions. */
     declare_plan_close(&plan);
