@@ -40,6 +40,9 @@ foreach(source ${unit_tests})
     if(room MATCHES "^node/(sites/links/|protocols/(stomp|amqp10/session))") # They use the AMQP 0-9-1 session or its harness.
         target_link_libraries(${target} node_protocols_amqp_session)
     endif()
+    if(room STREQUAL node/protocols/kafka/session) # It shares the fixture of STOMP's tests.
+        target_link_libraries(${target} node_protocols_stomp node_protocols_amqp_session)
+    endif()
     if(room STREQUAL node/sites/replay)
         target_sources(${target} PRIVATE sim/pair/bucket.c)
         target_link_libraries(${target} sim_disk)

@@ -19,7 +19,7 @@ AMQP_KINDS = {"amqp": 5672, "amqp/ssl": 5671}   # listeners' protocols, and wher
 HTTP_KINDS = ("http", "https")
 OTHER_KINDS = {"stomp": ("stomp", "stomp/ssl"), "web-stomp": ("http/web-stomp", "https/web-stomp"),     # by their option
                "web-amqp": ("http/web-amqp", "https/web-amqp"), "mqtt": ("mqtt", "mqtt/ssl"),
-               "web-mqtt": ("http/web-mqtt", "https/web-mqtt")}
+               "web-mqtt": ("http/web-mqtt", "https/web-mqtt"), "kafka": ("kafka", "kafka/ssl")}
 
 
 # --- HAProxy ---
@@ -31,7 +31,8 @@ def check_mode(call):
 
 @command("haproxy-config", "[--mode <balance | warren>] [--listen <host:port>] [--listen-http <host:port>] [--other-site <hosts>] "
                            "[--listen-stomp <host:port>] [--listen-web-stomp <host:port>] [--listen-web-amqp <host:port>] "
-                           "[--listen-mqtt <host:port>] [--listen-web-mqtt <host:port>] [--zone <zone>] [--keepalived]",
+                           "[--listen-mqtt <host:port>] [--listen-web-mqtt <host:port>] [--listen-kafka <host:port>] "
+                           "[--zone <zone>] [--keepalived]",
          "Prints an HAProxy configuration for the nodes of the cluster", "Cluster", OWN,
          switches={"mode": str, "listen": str, "listen-http": str, "other-site": str, "zone": str, "keepalived": bool,
                    **{f"listen-{name}": str for name in OTHER_KINDS}}, check=check_mode,
@@ -44,6 +45,7 @@ def check_mode(call):
                   ("--listen-web-amqp <host:port>", "address for AMQP 1.0 clients over WebSocket (default: none)"),
                   ("--listen-mqtt <host:port>", "address for MQTT clients (default: none)"),
                   ("--listen-web-mqtt <host:port>", "address for MQTT clients over WebSocket (default: none)"),
+                  ("--listen-kafka <host:port>", "address for Kafka clients, which the nodes have to advertise (default: none)"),
                   ("--zone <zone>", "use the nodes of this zone, and those of other zones only as backups"),
                   ("--keepalived", "prepare HAProxy for a floating address; see docs/operate/deploy.md"),
                   ("--other-site <hosts>", "the nodes of the other site of a primary and standby pair, separated by commas, each as "

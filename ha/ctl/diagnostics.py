@@ -163,7 +163,7 @@ def certificates(call):
     found = []
     for listener in facts.listeners_of(call, call.node):
         if listener["protocol"] in ("amqp/ssl", "stream/ssl", "stomp/ssl", "https/web-stomp", "https/web-amqp", "https",
-                                    "mqtt/ssl", "https/web-mqtt", "https/prometheus"):
+                                    "kafka/ssl", "mqtt/ssl", "https/web-mqtt", "https/prometheus"):
             from .checks import address_of
             address = (address_of(listener, call.api.host), listener["port"])
             found.append(f"{facts.listener_line(listener)}\n{ssl.get_server_certificate(address)}")

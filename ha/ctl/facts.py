@@ -9,7 +9,8 @@ PURPOSES = {"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 
             "stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "http/web-stomp": "STOMP over WebSockets",
             "https/web-stomp": "STOMP over WebSockets with TLS", "http/web-amqp": "AMQP 1.0 over WebSockets",
             "https/web-amqp": "AMQP 1.0 over WebSockets with TLS", "mqtt": "MQTT", "mqtt/ssl": "MQTT over TLS",
-            "http/web-mqtt": "MQTT over WebSockets", "https/web-mqtt": "MQTT over WebSockets with TLS"}
+            "http/web-mqtt": "MQTT over WebSockets", "https/web-mqtt": "MQTT over WebSockets with TLS",
+            "kafka": "Kafka", "kafka/ssl": "Kafka over TLS"}
 PROTOCOL_NAMES = {"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp0-9-1": "amqp", "amqps": "amqp/ssl",
                   "management": "http", "web-stomp": "http/web-stomp", "web-amqp": "http/web-amqp",
                   "amqp10": "amqp", "amqp1.0": "amqp", "mqtts": "mqtt/ssl", "web-mqtt": "http/web-mqtt",

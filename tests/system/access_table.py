@@ -57,6 +57,7 @@ class Row(typing.NamedTuple):
     stomp: tuple[str, dict[str, str]] | None = None     # command and headers
     amqp10: tuple[typing.Any, ...] | None = None        # "send" or "receive" and an address, or a management request
     mqtt: tuple[str, str] | None = None                 # an action and the beginning of the client ID; the exchange is team.topic
+    kafka: tuple[str, ...] | None = None                # a method of kafka_requests.Connection, and its arguments
     succeeds: bool = True       # False: the request names nothing that exists, so that it changes nothing; it only must not be refused
     public: bool = False        # no login is needed
 
@@ -94,7 +95,8 @@ TABLE = [
     Row(CONFIGURE, "PUT /api/queues/{v}/{q}", {"durable": True}, ("queue.declare", {"queue": "{q}", "durable": True})),
     Row(CONFIGURE, "PUT /api/queues/{v}/{s}", {"durable": True, "arguments": {"x-queue-type": "stream"}},
         ("queue.declare", {"queue": "{s}", "durable": True, "arguments": {"x-queue-type": "stream"}}), ("create", "{s}")),
-    Row(CONFIGURE, "DELETE /api/queues/{v}/{s}", amqp=("queue.delete", {"queue": "{s}"}), stream=("delete", "{s}")),
+    Row(CONFIGURE, "DELETE /api/queues/{v}/{s}", amqp=("queue.delete", {"queue": "{s}"}), stream=("delete", "{s}"),
+        kafka=("delete", "{s}")),
     Row(READ, "DELETE /api/queues/{v}/{q}/contents", amqp=("queue.purge", {"queue": "{q}"})),
     Row(READ, "POST /api/queues/{v}/{q}/get", GET, ("basic.get", {"queue": "{q}"}),
         stomp=("SUBSCRIBE", {"destination": "/amq/queue/{q}"})),
@@ -116,8 +118,15 @@ TABLE = [
     Row(WRITE, "GET /api/stream/{v}/{s}/tracking?type=writer"),
     Row(READ | WRITE, stream=("query sequence", "{s}")),
     Row(READ & WRITE & ADMINISTRATORS, "PUT /api/stream/{v}/{s}/tracking/offsets/nobody", {"offset": 0}, succeeds=False),
-    Row(FULL, "PUT /api/stream/super-streams/{v}/{super}", {"partitions": 1}, stream=("create super stream", "{super}")),
+    Row(FULL, "PUT /api/stream/super-streams/{v}/{super}", {"partitions": 1}, stream=("create super stream", "{super}"),
+        kafka=("create", "{super}")),
     Row(CONFIGURE, "DELETE /api/stream/super-streams/{v}/{super}", stream=("delete super stream", "{super}"), succeeds=False),
+    Row(CONFIGURE | READ | WRITE, kafka=("find", "{s}")),
+    Row(CONFIGURE, kafka=("alter", "{s}")),
+    Row(WRITE, kafka=("produce", "{s}")),
+    Row(READ, kafka=("fetch", "{s}")),
+    Row(READ, kafka=("commit", "{s}", "team.group")),
+    Row(frozenset(), kafka=("commit", "{s}", "other.group")),
     Row(MEMBERS, amqp10=("GET", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/queues/{q}")),
     Row(WRITE, amqp10=("send", "/exchanges/{x}/k")),

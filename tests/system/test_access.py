@@ -1,4 +1,4 @@
-"""Runs the table of access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP, MQTT and HTTP, plain and over TLS."""
+"""Runs the table of access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP, MQTT, Kafka and HTTP, plain and over TLS."""
 
 import base64
 import contextlib
@@ -14,6 +14,7 @@ import typing
 import amqp
 import amqp10_kit
 import kit
+import kafka_requests
 import mqtt_client
 import mqtt_kit
 import stomp_client
@@ -110,6 +111,13 @@ def over_mqtt(connection_type: type[mqtt_client.Connection]) -> Attempt:
     return attempt
 
 
+def over_kafka(listener: Listener, user: str, row: Row, names: dict[str, str]) -> Outcome:
+    method, *arguments = fill(row.kafka, names)
+    with kafka_requests.Connection(f"{listener.host}:{listener.port}", listener.tls) as client:
+        code = client.log_in(f"{names['v']}:{user}", user) or getattr(client, method)(*arguments)
+    return Outcome(code in (kafka_requests.LOGIN_FAILED, kafka_requests.TOPIC_REFUSED, kafka_requests.GROUP_REFUSED), not code, str(code))
+
+
 def stream_request(command: str, stream: str) -> tuple[int, bytes]:
     name, none, one = wire.text(stream), struct.pack(">i", 0), struct.pack(">i", 1)
     return {
@@ -204,6 +212,7 @@ def run_table(protocol: str, attempt: Attempt) -> None:
         "web amqp10": {"web_amqp.tcp.port": stream, "web_amqp.tcp.ip": "127.0.0.1", "web_amqp.ssl.port": secure,
                        "web_amqp.ssl.ip": "127.0.0.1", "web_amqp.ssl.certfile": certificate, "web_amqp.ssl.keyfile": key},
         "stream": {"stream.listeners.tcp.default": f"127.0.0.1:{stream}", "stream.listeners.ssl.default": f"127.0.0.1:{secure}"},
+        "kafka": {"kafka.listeners.tcp.1": f"127.0.0.1:{stream}", "kafka.listeners.ssl.1": f"127.0.0.1:{secure}"},
         "stomp": {"stomp.listeners.tcp.1": f"127.0.0.1:{stream}", "stomp.listeners.ssl.1": f"127.0.0.1:{secure}"},
         "web stomp": {"web_stomp.tcp.port": stream, "web_stomp.tcp.ip": "127.0.0.1", "web_stomp.ssl.port": secure,
                       "web_stomp.ssl.ip": "127.0.0.1", "web_stomp.ssl.certfile": certificate, "web_stomp.ssl.keyfile": key},
@@ -245,6 +254,11 @@ def test_stomp() -> None:
     """The table of access cases holds over STOMP and Web STOMP, plain and over TLS"""
     run_table("stomp", over_stomp(stomp_client.Connection))
     run_table("web stomp", over_stomp(WebConnection))
+
+
+def test_kafka() -> None:
+    """The table of access cases holds over Kafka's protocol, plain and over TLS"""
+    run_table("kafka", over_kafka)
 
 
 def test_mqtt() -> None:

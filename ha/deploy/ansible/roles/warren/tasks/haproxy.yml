@@ -12,6 +12,7 @@
       + (['--listen-stomp', warren_haproxy_listen_stomp] if warren_haproxy_listen_stomp else [])
       + (['--listen-web-stomp', warren_haproxy_listen_web_stomp] if warren_haproxy_listen_web_stomp else [])
       + (['--listen-web-amqp', warren_haproxy_listen_web_amqp] if warren_haproxy_listen_web_amqp else [])
+      + (['--listen-kafka', warren_haproxy_listen_kafka] if warren_haproxy_listen_kafka else [])
       + (['--listen-mqtt', warren_haproxy_listen_mqtt] if warren_haproxy_listen_mqtt else [])
       + (['--listen-web-mqtt', warren_haproxy_listen_web_mqtt] if warren_haproxy_listen_web_mqtt else [])
       + ['--mode', hostvars[warren_first_server].warren_own_mode | default(hostvars[warren_first_server].warren_mode)
