@@ -1,4 +1,4 @@
-"""Runs the table of access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP, MQTT, Kafka and HTTP, plain and over TLS."""
+"""Runs access_table.py against every listener: AMQP 0-9-1 and 1.0, streams, STOMP, MQTT, Kafka and HTTP, plain and over TLS."""
 
 import base64
 import contextlib

@@ -52,9 +52,10 @@ const struct kafka_config_row kafka_config_table[] = {
 /* Copies the value without the spaces around it. Returns false unless it is short and printable. */
 static bool read_value(const struct kafka_config_row *row, struct slice value, char text[KAFKA_CONFIG_VALUE_SIZE])
 {
+    if (!value.data) return false;
     while (value.size && isspace(value.data[0])) value = slice_of(value.data + 1, value.size - 1);
     while (value.size && isspace(value.data[value.size - 1])) value.size--;
-    if (!value.data || value.size >= KAFKA_CONFIG_VALUE_SIZE) return false;
+    if (value.size >= KAFKA_CONFIG_VALUE_SIZE) return false;
     for (size_t i = 0; i < value.size; i++) {
         if (value.data[i] < ' ' || value.data[i] > '~') return false;
         text[i] = (char)(row->type == KAFKA_CONFIG_BOOLEAN ? tolower(value.data[i]) : value.data[i]);

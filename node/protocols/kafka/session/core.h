@@ -33,8 +33,6 @@ struct kafka_core {
 
 /* Implements struct conn_protocol. */
 enum conn_step kafka_step(struct conn *conn, struct fifo *input);
-/* Returns NULL if no family serves the request. */
-kafka_handler *kafka_find_handler(int16_t key, enum kafka_family_id *family);
 
 /* --- request.c --- */
 

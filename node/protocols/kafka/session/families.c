@@ -1,4 +1,4 @@
-/* The families of handlers. ApiVersions advertises the requests that they serve. */
+/* The families of handlers. Together they serve every request that the codec knows. */
 #include "node/protocols/kafka/session/session_internal.h"
 
 const struct kafka_family *const kafka_families[KAFKA_FAMILIES] = {

@@ -5,10 +5,9 @@
 
 enum { REASON_SIZE = 128 };
 
-kafka_handler *kafka_find_handler(int16_t key, enum kafka_family_id *family)
+static kafka_handler *find_handler(int16_t key, enum kafka_family_id *family)
 {
     for (*family = 0; *family < KAFKA_FAMILIES; (*family)++) {
-        if (!kafka_families[*family]) continue;
         for (const struct kafka_route *route = kafka_families[*family]->routes; route->handler; route++)
             if (route->key == key) return route->handler;
     }
@@ -106,7 +105,7 @@ static enum conn_step begin_request(struct kafka_session *s, int16_t key, struct
     s->conn.received_frames++;
     r->key = key;
     enum kafka_decode_result result = decode(s, r, key == KAFKA_API_PRODUCE ? frame : keep_frame(r, frame));
-    core->handler = kafka_find_handler(key, &family);
+    core->handler = find_handler(key, &family);
     if (result != KAFKA_DECODED || !core->handler) return refuse_request(s, r, result);
     if (!s->states[family]) s->states[family] = mem_zalloc(kafka_families[family]->state_size + 1);
     core->in_hand = r;

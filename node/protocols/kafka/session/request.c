@@ -45,22 +45,6 @@ enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request 
     return KAFKA_DONE;
 }
 
-struct buf *kafka_response_begin(struct kafka_session *s, struct kafka_request *r)
-{
-    struct buf *out = output_of(s, r);
-    r->response_start = out->size;
-    buf_put_be32(out, 0);
-    buf_put_be32(out, (uint32_t)r->correlation_id);
-    return out;
-}
-
-void kafka_response_end(struct kafka_session *s, struct kafka_request *r)
-{
-    struct buf *out = output_of(s, r);
-    buf_set_be32(out, r->response_start, (uint32_t)(out->size - r->response_start - KAFKA_SIZE_BYTES));
-    count_response(s);
-}
-
 void kafka_request_end(struct kafka_session *s, struct kafka_request *r)
 {
     struct kafka_core *core = s->core;

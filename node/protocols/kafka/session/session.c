@@ -68,26 +68,9 @@ static void on_appended(struct session *session, uint64_t tag, const struct part
     if (family->appended) family->appended(kafka_of(session), tag, result);
 }
 
-static void on_piece(struct session *session, uint16_t channel, uint32_t reader, struct part piece, uint64_t next)
-{
-    const struct kafka_family *family = route_event(kafka_of(session), channel);
-    if (family->piece) family->piece(kafka_of(session), lane_of(channel), reader, piece, next);
-}
-
-static void on_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t reader,
-                         uint64_t timeout_ms)
-{
-    const struct kafka_family *family = route_event(kafka_of(session), channel);
-    (void)group, (void)timeout_ms;
-    if (family->reader_cancelled) family->reader_cancelled(kafka_of(session), lane_of(channel), reader);
-}
-
 static void on_queues_deleted(struct session *session)
 {
-    struct kafka_session *s = kafka_of(session);
-    for (unsigned i = 0; i < KAFKA_FAMILIES; i++)
-        if (active(s, i)->queues_deleted) active(s, i)->queues_deleted(s);
-    kafka_wake(s);
+    kafka_wake(kafka_of(session));
 }
 
 static void on_close(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)
@@ -102,8 +85,6 @@ static void on_close(struct session *session, uint16_t reply_code, const char *t
 static void turn_end(struct conn *conn)
 {
     struct kafka_session *s = kafka_of(&conn->session);
-    for (unsigned i = 0; i < KAFKA_FAMILIES; i++)
-        if (active(s, i)->turn_end) active(s, i)->turn_end(s);
     kafka_requests_destroy(&s->core->finished);
 }
 
@@ -218,8 +199,6 @@ static const struct conn_protocol protocol = {
     .session = {.reply = on_reply,
                 .confirm = on_confirm,
                 .appended = on_appended,
-                .piece = on_piece,
-                .consumer_cancelled = on_cancelled,
                 .queues_deleted = on_queues_deleted,
                 .wants_deliveries = conn_wants_deliveries,
                 .registry_changed = conn_registry_changed,

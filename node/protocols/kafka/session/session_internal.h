@@ -40,7 +40,7 @@ struct kafka_request {
     /* For request.c. */
     struct list link;
     struct buf copy, response;
-    size_t size, response_start;
+    size_t size;
     bool has_ended;
 };
 
@@ -76,11 +76,7 @@ struct kafka_family {
     void (*reply)(struct kafka_session *s, uint16_t lane, const struct backend_reply *reply);
     void (*confirm)(struct kafka_session *s, uint16_t lane, uint64_t tag, bool ok);
     void (*appended)(struct kafka_session *s, uint64_t tag, const struct partition_result *result);
-    void (*piece)(struct kafka_session *s, uint16_t lane, uint32_t reader, struct part piece, uint64_t next);
-    void (*reader_cancelled)(struct kafka_session *s, uint16_t lane, uint32_t reader);
-    void (*queues_deleted)(struct kafka_session *s);
 
-    void (*turn_end)(struct kafka_session *s);
     uint64_t (*deadline_ms)(const struct kafka_session *s); /* 0: none. */
     void (*tick)(struct kafka_session *s);                  /* The deadline has come. */
 
@@ -117,11 +113,6 @@ static inline bool kafka_is_open(const struct kafka_session *s)
 
 /* Encodes the response struct `body`. Returns KAFKA_DONE. */
 enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body);
-
-/* Writes the response's header, and returns the buffer to which its body has to be appended. That is the connection's
- * output if no earlier response is outstanding. Call kafka_response_end() before any other function of the session. */
-struct buf *kafka_response_begin(struct kafka_session *s, struct kafka_request *r);
-void kafka_response_end(struct kafka_session *s, struct kafka_request *r);
 
 /* Ends a request whose handler returns, or has returned, KAFKA_PENDING. It is freed after the present call. */
 void kafka_request_end(struct kafka_session *s, struct kafka_request *r);
