@@ -14,6 +14,10 @@
 
 enum { BATCH = 500, TIMEOUT_MS = 60000, POLL_MS = 10, WARM_UP_S = 1 };
 
+struct setting {
+    const char *name, *value;
+};
+
 struct load {
     const char *brokers, *topic, *window;
     size_t size;
@@ -42,14 +46,14 @@ static void on_report(rd_kafka_t *client, const rd_kafka_message_t *record, void
     require(!record->err, rd_kafka_err2str(record->err));
 }
 
-/* `settings` has names and values in turn, and ends with NULL. */
-static rd_kafka_t *create_client(const struct load *load, rd_kafka_type_t type, const char *const *settings)
+/* `settings` ends with a zeroed row. */
+static rd_kafka_t *create_client(const struct load *load, rd_kafka_type_t type, const struct setting *settings)
 {
     char problem[256] = "";
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     require(!rd_kafka_conf_set(conf, "bootstrap.servers", load->brokers, problem, sizeof problem), problem);
-    for (; *settings; settings += 2)
-        require(!rd_kafka_conf_set(conf, settings[0], settings[1], problem, sizeof problem), problem);
+    for (; settings->name; settings++)
+        require(!rd_kafka_conf_set(conf, settings->name, settings->value, problem, sizeof problem), problem);
     if (type == RD_KAFKA_PRODUCER) rd_kafka_conf_set_dr_msg_cb(conf, on_report);
     rd_kafka_t *client = rd_kafka_new(type, conf, problem, sizeof problem);
     require(client, problem);
@@ -70,15 +74,11 @@ static void *consume(void *arg)
 {
     struct load *load = arg;
     /* librdkafka pauses for a second whenever its queue is full. */
-    const char *settings[] = {"queued.min.messages",
-                              "10000000",
-                              "queued.max.messages.kbytes",
-                              "1000000",
-                              "fetch.message.max.bytes",
-                              "8000000",
-                              "enable.auto.offset.store",
-                              "false",
-                              NULL};
+    const struct setting settings[] = {{"queued.min.messages", "10000000"},
+                                       {"queued.max.messages.kbytes", "1000000"},
+                                       {"fetch.message.max.bytes", "8000000"},
+                                       {"enable.auto.offset.store", "false"},
+                                       {0}};
     rd_kafka_t *client = create_client(load, RD_KAFKA_CONSUMER, settings);
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, load->topic, NULL);
     require(topic && !rd_kafka_consume_start(topic, 0, 0), "cannot start the consumer");
@@ -117,15 +117,18 @@ static void wait_for_records(const struct load *load, rd_kafka_t *client, int64_
 
 int main(int argc, char **argv)
 {
-    require(argc == 6, "expected BROKERS EMPTY_TOPIC RECORD_BYTES UNACKNOWLEDGED_RECORDS SECONDS");
+    require(argc == 7, "expected BROKERS EMPTY_TOPIC RECORD_BYTES UNACKNOWLEDGED_RECORDS SECONDS IDEMPOTENT");
     struct load load = {.brokers = argv[1],
                         .topic = argv[2],
                         .size = strtoul(argv[3], NULL, 10),
                         .window = argv[4],
                         .seconds = strtod(argv[5], NULL)};
     require(load.size >= sizeof(int64_t), "a record needs at least 8 bytes");
-    const char *settings[] = {
-        "enable.idempotence", "true", "queue.buffering.max.messages", load.window, "linger.ms", "2", NULL};
+    const struct setting settings[] = {{"enable.idempotence", argv[6]},
+                                       {"socket.nagle.disable", "true"},
+                                       {"queue.buffering.max.messages", load.window},
+                                       {"batch.num.messages", "2000"},
+                                       {0}};
     pthread_t consumer;
     require(!pthread_create(&consumer, NULL, consume, &load), "cannot start a thread");
     rd_kafka_t *client = create_client(&load, RD_KAFKA_PRODUCER, settings);
