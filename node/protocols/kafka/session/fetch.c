@@ -9,7 +9,6 @@ enum {
     SLOW_GROUP_MS = 500, /* for which a silent Raft group may hold up the records of others */
     BYTES_PER_STEP = 256 << 10,
     FIRST_VERSION_WITH_STORAGE_ERROR = 6,
-    FIRST_VERSION_WITH_ZSTD = 10,
 };
 
 struct fetch_family {
@@ -79,13 +78,6 @@ static void ask_for_ends(struct fetch *f, const struct fetch_family *family)
 
 /* --- Collecting records --- */
 
-static bool uses_zstd(struct slice records)
-{
-    struct reader r = reader_of(records);
-    struct kafka_batch batch;
-    return kafka_batch_next(&r, &batch) && (batch.attributes & KAFKA_BATCH_COMPRESSION) == KAFKA_ZSTD;
-}
-
 /* A partition's first batch is kept whatever its size, until fit_response() knows which partition comes first. Returns
  * the number of bytes that were handled. */
 static size_t take_batch(struct fetch *f, struct read_partition *p, const struct run_line *batch)
@@ -100,11 +92,9 @@ static size_t take_batch(struct fetch *f, struct read_partition *p, const struct
     if (!before) buf_reserve(&p->records, f->plan.piece.bytes.size);
     kafka_put_line(&p->records, &f->plan.piece, batch, p->offset);
     size_t size = p->records.size - before;
-    if (f->version < FIRST_VERSION_WITH_ZSTD && uses_zstd(slice_of(p->records.data + before, size)))
-        p->error = KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
     p->is_finished = p->records.size > p->max_bytes || p->records.size > f->max_bytes;
     f->is_limited |= p->is_finished;
-    if (p->error || (before && p->is_finished)) {
+    if (before && p->is_finished) {
         p->records.size = before;
         return size;
     }

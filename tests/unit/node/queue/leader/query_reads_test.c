@@ -1,0 +1,211 @@
+/* Stream queries at a replica: which replica may answer, and how much it reads. */
+#include "node/queue/leader/query_reads.h"
+
+#include "node/cluster/mail/stream_mail.h"
+#include "node/queue/machine/log_command.h"
+#include "replication/store/run.h"
+#include "tests/unit/node/queue/machine/bench.h"
+
+enum { STREAM = 3, OTHER_STREAM, GROUP = 1, TERM = 5, THIS_NODE = 1, OTHER_NODE, LARGE = 1 << 20 };
+
+struct fixture {
+    struct bench *bench;
+    struct broker broker;
+    struct broker_io io;
+    struct leader leaders[GROUP + 1];
+    struct host host;
+    struct mail *sent;
+    uint8_t client_node;
+    uint64_t serial;
+};
+
+static void on_send(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
+{
+    struct fixture *f = self;
+    struct buf frame = {0};
+    assert_int_equal(node, OTHER_NODE);
+    assert_null(f->sent);
+    buf_put_slice(&frame, head);
+    if (count) buf_put_slice(&frame, part_slice(parts[0]));
+    struct blob *blob = blob_copy(frame.data, frame.size);
+    f->sent = mail_decode(blob, 0, blob->size);
+    blob_unref(blob);
+    buf_close(&frame);
+}
+
+static uint64_t nothing_queued(void *self, uint8_t node, uint32_t group)
+{
+    (void)self, (void)node, (void)group;
+    return 0;
+}
+
+static void set_retention(struct fixture *f, uint64_t stream, int64_t age_ms)
+{
+    struct queue_settings s = plain_settings();
+    s.is_log = true;
+    s.log_run_bytes = s.max_length_bytes = QUEUE_NO_LIMIT;
+    s.log_age_ms = age_ms;
+    configure(f->bench, stream, s);
+}
+
+static void append(struct fixture *f, uint64_t stream)
+{
+    struct command_append batch = {.queue = stream, .entries = slice_of("\0\0\0\1x", 5)};
+    command_append_encode(begin(f->bench, 1), &batch);
+    end(f->bench, 1);
+}
+
+static void use_disk(struct fixture *f)
+{
+    runs_turn(f->bench->store, f->bench->now_ms);
+    bench_run_reads(f->bench);
+}
+
+static int set_up(void **state)
+{
+    struct fixture *f = *state = mem_zalloc(sizeof *f);
+    f->bench = bench_create();
+    f->io = (struct broker_io){.self = f, .send = on_send, .queued = nothing_queued};
+    f->broker = (struct broker){
+        .params = {.node = THIS_NODE, .shard_count = 1, .group_count = GROUP + 1}, .io = &f->io, .leaders = f->leaders};
+    f->host = (struct host){.broker = &f->broker, .id = GROUP, .queues = f->bench->queues, .store = f->bench->store};
+    f->host.leads = true;
+    f->host.term = TERM;
+    f->client_node = OTHER_NODE;
+    reads_open(&f->host);
+    for (uint64_t stream = STREAM; stream <= OTHER_STREAM; stream++) {
+        set_retention(f, stream, QUEUE_NO_LIMIT);
+        append(f, stream);
+    }
+    use_disk(f);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+    reads_close(&f->host);
+    use_disk(f);
+    mail_destroy(f->sent);
+    bench_destroy(f->bench);
+    mem_free(f);
+    return 0;
+}
+
+/* Asks about both streams. Their IDs are also the labels of the results. */
+static void ask(struct fixture *f, uint8_t kind, uint64_t offset, uint32_t bytes)
+{
+    struct stream_query_item items[] = {{.id = STREAM, .stream = STREAM, .offset = offset, .bytes = LARGE},
+                                        {.id = OTHER_STREAM, .stream = OTHER_STREAM, .offset = offset, .bytes = LARGE}};
+    struct mail *m =
+        stream_mail_create(&(struct stream_query){.kind = kind, .bytes = bytes, .items = items, .count = 2});
+    m->port = port_id(f->client_node, 1, 1);
+    m->a = TERM;
+    m->b = ++f->serial;
+    mail_destroy(f->sent);
+    f->sent = NULL;
+    query_reads_serve(&f->host, m);
+}
+
+static struct stream_result last_of(const struct fixture *f, size_t count)
+{
+    CHECK(f->sent);
+    assert_int_equal(f->sent->type, MAIL_STREAM_RESULTS);
+    assert_int_equal(f->sent->b, f->serial);
+    assert_int_equal(f->sent->effects.count, count);
+    return stream_mail_result(f->sent, count - 1);
+}
+
+static void only_a_leader_of_the_known_term_reports_ends(void **state)
+{
+    struct fixture *f = *state;
+    f->host.term = TERM - 1;
+    ask(f, STREAM_QUERY_CURRENT_ENDS, 0, 0);
+    f->host.term = TERM;
+    f->host.leads = false;
+    query_reads_retry(&f->host);
+    assert_null(f->sent);
+    f->host.leads = true;
+    query_reads_retry(&f->host);
+    assert_int_equal(last_of(f, 2).next, 1);
+}
+
+static void a_follower_reads_what_it_has_and_passes_the_rest_on(void **state)
+{
+    struct fixture *f = *state;
+    f->host.leads = false;
+    f->leaders[GROUP].node = OTHER_NODE;
+    ask(f, STREAM_QUERY_READ, 0, LARGE);
+    use_disk(f);
+    assert_non_null(last_of(f, 2).range.blob);
+    f->client_node = THIS_NODE;
+    ask(f, STREAM_QUERY_READ, 1, LARGE);
+    assert_true(f->sent && f->sent->type == MAIL_STREAM_QUERY);
+}
+
+static void a_watch_waits_for_a_message_until_it_expires(void **state)
+{
+    struct fixture *f = *state;
+    ask(f, STREAM_QUERY_WATCH, 1, 0);
+    assert_null(f->sent);
+    append(f, OTHER_STREAM);
+    use_disk(f);
+    assert_int_equal(last_of(f, 1).id, OTHER_STREAM);
+    ask(f, STREAM_QUERY_WATCH, 2, 0);
+    f->broker.now_ms += 60000;
+    query_reads_retry(&f->host);
+    assert_int_equal(f->host.reads.queries.count, 0);
+}
+
+static void a_read_returns_one_batch_beyond_its_limit(void **state)
+{
+    struct fixture *f = *state;
+    append(f, STREAM);
+    use_disk(f);
+    ask(f, STREAM_QUERY_READ, 0, LARGE); /* The next one replaces it while the disk is at work. */
+    ask(f, STREAM_QUERY_READ, 0, 0);
+    use_disk(f);
+    assert_int_equal(last_of(f, 1).reached, 1);
+    ask(f, STREAM_QUERY_READ, 0, LARGE); /* The replica closes during this one. */
+}
+
+static void a_read_waits_for_the_write_and_takes_many_small_batches(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < 100; i++) {
+        append(f, STREAM);
+        append(f, OTHER_STREAM);
+    }
+    ask(f, STREAM_QUERY_READ, 1, LARGE);
+    assert_null(f->sent);
+    use_disk(f);
+    assert_int_equal(last_of(f, 4).reached, 101);
+}
+
+static void a_read_does_not_skip_what_retention_has_deleted(void **state)
+{
+    struct fixture *f = *state;
+    ask(f, STREAM_QUERY_READ, 0, LARGE);
+    set_retention(f, OTHER_STREAM, 10);
+    f->bench->now_ms += 1000;
+    bench_apply(f->bench, NULL);
+    append(f, OTHER_STREAM);
+    use_disk(f);
+    struct stream_result result = last_of(f, 2);
+    assert_null(result.range.blob);
+    assert_int_equal(result.reached, 0);
+    assert_int_equal(result.first, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(only_a_leader_of_the_known_term_reports_ends, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_follower_reads_what_it_has_and_passes_the_rest_on, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_watch_waits_for_a_message_until_it_expires, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_read_returns_one_batch_beyond_its_limit, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_read_waits_for_the_write_and_takes_many_small_batches, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_read_does_not_skip_what_retention_has_deleted, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
