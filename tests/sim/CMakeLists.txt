@@ -12,8 +12,11 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
     swarm/inspector.c swarm/model_trace.c swarm/model_dispatch.c swarm/model_rate.c swarm/stomp_gateway.c swarm/amqp10_gateway.c
     swarm/model_fair.c swarm/amqp10_message.c swarm/temporary.c mqtt/device.c mqtt/fleet.c mqtt/leftovers.c mqtt/model_deliveries.c
-    mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c)
-target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session)
+    mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c
+    swarm/socket.c kafka/auditor.c kafka/client.c kafka/member.c kafka/model_groups.c kafka/model_log.c kafka/producer.c
+    kafka/reads.c kafka/workload.c)
+target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session
+    node_protocols_kafka_session)
 
 add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
@@ -46,6 +49,8 @@ sim_seeds(amqp10 401 415 430 warren-sim --swarm --amqp10)
 sim_seeds(pair-amqp10 1 2 4 warren-pair-sim --amqp10)
 sim_seeds(mqtt 1 15 30 warren-sim --swarm --mqtt)
 sim_seeds(pair-mqtt 1 2 4 warren-pair-sim --mqtt)
+sim_seeds(kafka 1 10 100 warren-sim --swarm --kafka)
+sim_seeds(pair-kafka 1 2 20 warren-pair-sim --kafka)
 sim_seeds(wipes 1 4 8 warren-sim --swarm --wipes 20)
 sim_seeds(links 1 50 100 warren-link-sim)
 sim_seeds(pair 1 12 25 warren-pair-sim)

@@ -17,12 +17,13 @@ static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
                            "  --settle MS      time allowed for recovery (default 40000)\n"
                            "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
                            "                   only with --seeds, --forever, --run, --wipes, --witness, --stomp, --amqp10,\n"
-                           "                   --mqtt, --scenario, --keep-going and -v\n"
+                           "                   --mqtt, --kafka, --scenario, --keep-going and -v\n"
                            "  --keep-going     with --swarm: reports a finding in one line and continues\n"
                            "  --witness        with --swarm: every seed has zones, and most have a witness\n"
                            "  --stomp          with --swarm: the publishers and some consumers speak STOMP\n"
                            "  --amqp10         with --swarm: the publishers and most consumers speak AMQP 1.0\n"
                            "  --mqtt           with --swarm: there are MQTT clients too, with their own model\n"
+                           "  --kafka          with --swarm: there are Kafka clients too, with their own model\n"
                            "  --wipes N        with --swarm: a light load that lasts until N wiped nodes have rejoined\n"
                            "  --scenario NAME  with --swarm: first runs a script of tests/sim/swarm/scenarios.c\n"
                            "  --calm           no faults\n"
@@ -127,7 +128,7 @@ int main(int argc, char **argv)
         {"witness", no_argument, NULL, 'Z'},     {"stomp", no_argument, NULL, 'O'},
         {"wipes", required_argument, NULL, 'I'}, {"amqp10", no_argument, NULL, 'A'},
         {"mqtt", no_argument, NULL, 'Q'},        {"expect", required_argument, NULL, 'E'},
-        {"scenario", required_argument, NULL, 'N'},
+        {"scenario", required_argument, NULL, 'N'}, {"kafka", no_argument, NULL, 'k'},
         {"swarm", no_argument, NULL, 'W'},       {"keep-going", no_argument, NULL, 'K'}, {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
@@ -160,6 +161,9 @@ int main(int argc, char **argv)
             break;
         case 'Q':
             c.options.mqtt = true;
+            break;
+        case 'k':
+            c.options.kafka = true;
             break;
         case 'Z':
             c.options.witness = true;

@@ -46,10 +46,10 @@ static void dial(struct device *d)
         return;
     }
     draw_will(d, c);
-    packets_put_connect(&d->socket->input, c, d->plan.receive_maximum);
+    packets_put_connect(&d->socket->io.input, c, d->plan.receive_maximum);
     d->give_up_ms = swarm_soon_ms(s, (uint64_t)DRAW(s->random, 10, 500, 3000, 3000));
     d->has_read_at_end = s->phase == PHASE_READ;
-    world_say(s->w, "MQTT connection %u of c%u goes to node %u%s", c->number, c->client_id, d->socket->node,
+    world_say(s->w, "MQTT connection %u of c%u goes to node %u%s", c->number, c->client_id, d->socket->io.node,
               c->clean_start ? " with Clean Start" : "");
 }
 
@@ -107,13 +107,13 @@ static void close_former(struct device *d)
 
 void device_drop(struct device *d, uint8_t node)
 {
-    if (d->socket && (!node || d->socket->node == node)) close_socket(d);
-    if (d->former && (!node || d->former->node == node)) close_former(d);
+    if (d->socket && (!node || d->socket->io.node == node)) close_socket(d);
+    if (d->former && (!node || d->former->io.node == node)) close_former(d);
 }
 
 static void say_goodbye(struct device *d)
 {
-    packets_put_disconnect(&d->socket->input, false);
+    packets_put_disconnect(&d->socket->io.input, false);
     d->socket->record->says_disconnect = true;
     d->is_ready = false;
     d->is_leaving = true;
@@ -123,7 +123,7 @@ static void say_goodbye(struct device *d)
 /* The former connection can do harm only while it has not heard of the takeover. */
 static void may_ambush(struct device *d)
 {
-    if (random_percent(d->s->random, d->plan.ambush_percent)) faults_isolate_briefly(d->s->faults, d->former->node);
+    if (random_percent(d->s->random, d->plan.ambush_percent)) faults_isolate_briefly(d->s->faults, d->former->io.node);
 }
 
 static void leave(struct device *d)
@@ -156,7 +156,7 @@ static void receive_on_former(void *owner, const struct packet_seen *p)
 /* None of this may have an effect, except for a publish below QoS 2 that precedes all of the new connection's. */
 static void act_on_former(struct device *d)
 {
-    struct buf *out = &d->former->input;
+    struct buf *out = &d->former->io.input;
     uint8_t version = d->plan.version;
     /* Half of the time, it is the only filter for its topic, so that its loss shows. */
     enum filter filter = (enum filter)DRAW(d->s->random, FILTER_B, (int64_t)random_below(d->s->random, FILTERS));
@@ -195,7 +195,7 @@ void device_tick(struct device *d)
     if (d->socket) {
         struct transcript_connection *c = d->socket->record;
         bool is_open = sim_socket_tick(d->socket, receive, d);
-        bool is_read = !d->socket->input.size && !session_has_backlog(d->socket->session);
+        bool is_read = !d->socket->io.input.size && !session_has_backlog(d->socket->io.session);
         if (d->is_leaving && is_read && c->disconnect_ms == NEVER) c->disconnect_ms = now_ms;
         c->is_closed_by_broker = !is_open;
         if (!is_open || ((has_load || d->socket->import) && now_ms >= d->give_up_ms)) close_socket(d);

@@ -109,8 +109,7 @@ void fleet_tick(struct fleet *f)
 
 static void end_turn(struct sim_socket *socket, const struct sim_shard *shard)
 {
-    if (socket && socket->node == shard->node->id && socket->shard == shard->id)
-        session_turn_end(socket->session, swarm_now_ms(socket->s));
+    if (socket) client_socket_turn_end(&socket->io, shard);
 }
 
 void fleet_turn_end(struct fleet *f, const struct sim_shard *shard)

@@ -5,33 +5,22 @@
 #include "router/members.h"
 #include "router/replicas.h"
 
-enum { STALL_EVERY_MS = 700, STALL_MS = 40 /* both on average */ };
-
-static void ignore_event(void *arg)
-{
-    (void)arg; /* Every socket is polled each millisecond. */
-}
-
 struct sim_socket *sim_socket_open(struct swarm *s, const struct mqtt_settings *settings)
 {
-    struct world *w = s->w;
-    struct sim_node *n = w->nodes[1 + random_below(s->random, w->node_count)];
-    if (!node_site_serves(n) || n->stop_at_ms || !node_group(n, 0) || (n->generation && !node_serves(n))) return NULL;
+    struct client_socket io;
+    if (!client_socket_open(&io, s)) return NULL;
     struct sim_socket *socket = mem_zalloc(sizeof *socket);
-    socket->s = s;
-    socket->node = n->id;
-    socket->shard = (uint16_t)random_below(s->random, n->shard_count);
-    socket->broker = broker_connection_open(engine_broker(n->shards[socket->shard].engine));
-    socket->session =
-        mqtt_session_create(&w->session, settings, broker_connection_backend(socket->broker), "sim", true, w->now_ms);
-    broker_connection_attach(socket->broker, socket->session, ignore_event, socket);
+    io.session =
+        mqtt_session_create(&s->w->session, settings, broker_connection_backend(io.broker), "sim", true, s->w->now_ms);
+    socket->io = io;
+    client_socket_attach(&socket->io, io.session);
     return socket;
 }
 
 bool sim_socket_import(struct sim_socket *socket, const struct mqtt_settings *settings)
 {
-    struct world *w = socket->s->w;
-    const struct backend *backend = broker_connection_backend(socket->broker);
+    struct world *w = socket->io.s->w;
+    const struct backend *backend = broker_connection_backend(socket->io.broker);
     const struct topology *t = backend->topology(backend->self);
     if (topology_level(t) < LEVEL_OF_VERSION_1) return false;
     char name[sizeof "c4294967295"], queue[TOPOLOGY_NAME_MAX];
@@ -47,7 +36,7 @@ bool sim_socket_import(struct sim_socket *socket, const struct mqtt_settings *se
                                    .user = slice_str("guest (internal)")};
     /* An AMQP session without channels ignores the reply. */
     socket->importer = session_create(&w->session, backend, "import", true, w->now_ms);
-    broker_connection_attach(socket->broker, socket->importer, ignore_event, socket);
+    client_socket_attach(&socket->io, socket->importer);
     socket->import = backend->channel_open(backend->self, 1);
     backend->mqtt(backend->self, socket->import, topology_home_group(t, command.vhost, slice_str(queue)), &command, 0);
     world_say(w, "MQTT connection %u imports the session", socket->record->number);
@@ -57,56 +46,25 @@ bool sim_socket_import(struct sim_socket *socket, const struct mqtt_settings *se
 void sim_socket_close(struct sim_socket *socket)
 {
     struct session_info info;
-    session_info(socket->session, &info);
-    world_say(socket->s->w, "MQTT connection %u ends: %s", socket->record->number, info.ended);
-    socket->record->ended_ms = swarm_now_ms(socket->s);
+    session_info(socket->io.session, &info);
+    world_say(socket->io.s->w, "MQTT connection %u ends: %s", socket->record->number, info.ended);
+    socket->record->ended_ms = swarm_now_ms(socket->io.s);
     if (socket->import) {
-        const struct backend *backend = broker_connection_backend(socket->broker);
+        const struct backend *backend = broker_connection_backend(socket->io.broker);
         backend->channel_close(backend->self, socket->import);
         session_destroy(socket->importer);
     }
-    session_abandon(socket->session);
-    session_destroy(socket->session);
-    broker_connection_close(socket->broker);
-    buf_close(&socket->input);
+    client_socket_close(&socket->io);
     mem_free(socket);
-}
-
-static void may_stall(struct sim_socket *socket)
-{
-    struct swarm *s = socket->s;
-    if (s->phase != PHASE_LOAD || random_below(s->random, STALL_EVERY_MS)) return;
-    *(random_percent(s->random, 50) ? &socket->writes_from_ms : &socket->reads_from_ms) = swarm_soon_ms(s, STALL_MS);
-}
-
-static void write_input(struct sim_socket *socket, uint64_t now_ms)
-{
-    struct buf *input = &socket->input;
-    if (session_has_backlog(socket->session)) session_resume(socket->session, now_ms);
-    if (session_has_backlog(socket->session) || !input->size || now_ms < socket->writes_from_ms) return;
-    size_t size =
-        random_percent(socket->s->random, 10) ? 1 + random_below(socket->s->random, input->size) : input->size;
-    buf_consume(input, session_input(socket->session, input->data, size, now_ms));
 }
 
 bool sim_socket_tick(struct sim_socket *socket, void (*receive)(void *owner, const struct packet_seen *packet),
                      void *owner)
 {
-    struct world *w = socket->s->w;
-    struct session *session = socket->session;
+    struct world *w = socket->io.s->w;
     struct packet_seen packet;
-    if (!node_alive(w->nodes[socket->node])) return true;
-    if (socket->blocked != filling_blocks(w)) {
-        socket->blocked = !socket->blocked;
-        session_block(session, socket->blocked ? "low on disk" : NULL);
-    }
-    may_stall(socket);
-    write_input(socket, w->now_ms);
-    if (session_deadline_ms(session) <= w->now_ms) session_tick(session, w->now_ms);
-    session_turn_end(session, w->now_ms);
-    if (w->now_ms < socket->reads_from_ms) return true;
-
-    struct buf *output = session_output(session);
+    const struct buf *output = client_socket_exchange(&socket->io);
+    if (!output) return true;
     size_t used = 0;
     for (size_t size; used < output->size; used += size) {
         size = packets_read(slice_of(output->data + used, output->size - used), socket->record->version, &packet);
@@ -116,11 +74,5 @@ bool sim_socket_tick(struct sim_socket *socket, void (*receive)(void *owner, con
         }
         receive(owner, &packet);
     }
-    if (used) {
-        buf_consume(output, used);
-        session_written(session, w->now_ms);
-        session_drained(session, w->now_ms);
-        broker_connection_drained(socket->broker);
-    }
-    return session_state(session) != SESSION_CLOSED;
+    return client_socket_consume(&socket->io, used);
 }

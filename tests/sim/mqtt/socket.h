@@ -1,24 +1,16 @@
-/* The connection of an MQTT client to a real session on a random node. Each direction stalls now and then, and loses
- * what is on its way when the connection breaks. */
+/* The connection of an MQTT client. */
 #ifndef WARREN_TESTS_SIM_MQTT_SOCKET_H
 #define WARREN_TESTS_SIM_MQTT_SOCKET_H
 
 #include "node/protocols/mqtt/session/session.h"
 #include "tests/sim/mqtt/packets.h"
-#include "tests/sim/swarm/swarm.h"
+#include "tests/sim/swarm/socket.h"
 
 struct sim_socket {
-    struct swarm *s;
+    struct client_socket io;
     struct transcript_connection *record; /* The owner sets it before the first tick. */
-    uint8_t node;
-    uint16_t shard;
-    struct broker_connection *broker;
-    struct session *session;
-    struct session *importer; /* This and `import` are NULL except after sim_socket_import(). */
+    struct session *importer;             /* This and `import` are NULL except after sim_socket_import(). */
     struct backend_channel *import;
-    struct buf input; /* that the session has not taken yet */
-    uint64_t writes_from_ms, reads_from_ms;
-    bool blocked;
 };
 
 /* Returns NULL if the node that it has drawn accepts no clients. `settings` must outlive the socket. */

@@ -56,7 +56,7 @@ static void publish(struct device *d)
     struct transcript_message *m = traffic_draw_message(d, d->socket->record);
     uint16_t id = m->qos ? take_id(d) : 0;
     if (id) d->flights[d->flight_count++] = (struct flight){.message = m, .id = id};
-    packets_put_publish(&d->socket->input, d->plan.version, m, id, false);
+    packets_put_publish(&d->socket->io.input, d->plan.version, m, id, false);
     world_say(d->s->w, "MQTT connection %u publishes message %u to %s with QoS %u, ID %u%s", number_of(d), m->id,
               topic_text(m->topic), m->qos, id, m->retain ? ", retained" : "");
 }
@@ -66,11 +66,11 @@ void traffic_resume(struct device *d)
 {
     for (struct flight *f = d->flights; f < d->flights + d->flight_count; f++) {
         if (f->is_released) {
-            packets_put_ack(&d->socket->input, MQTT_PUBREL, f->id);
+            packets_put_ack(&d->socket->io.input, MQTT_PUBREL, f->id);
             continue;
         }
         f->message->last_connection = d->socket->record;
-        packets_put_publish(&d->socket->input, d->plan.version, f->message, f->id, true);
+        packets_put_publish(&d->socket->io.input, d->plan.version, f->message, f->id, true);
     }
 }
 
@@ -96,7 +96,7 @@ static void on_publish_ack(struct device *d, const struct packet_seen *p)
     if (p->type != MQTT_PUBCOMP && p->reason >= MQTT_ERROR) f->message->refused = true;
     else if (p->type != MQTT_PUBCOMP) f->message->acked_ms = swarm_now_ms(d->s);
     f->is_released = p->type == MQTT_PUBREC && !f->message->refused;
-    if (f->is_released) packets_put_ack(&d->socket->input, MQTT_PUBREL, f->id);
+    if (f->is_released) packets_put_ack(&d->socket->io.input, MQTT_PUBREL, f->id);
     else end_flight(d, f);
 }
 
@@ -136,14 +136,14 @@ static void on_publish(struct device *d, const struct packet_seen *p)
               is_held ? ", and ignores it" : "");
     if (p->payload.size && (!is_held || is_back_after_fork(d, p))) record_delivery(d, p);
     if (p->qos == 2) d->held[p->id / 8] |= (uint8_t)(1 << p->id % 8);
-    if (p->qos) packets_put_ack(&d->socket->input, p->qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, p->id);
+    if (p->qos) packets_put_ack(&d->socket->io.input, p->qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, p->id);
 }
 
 static void on_pubrel(struct device *d, uint16_t id)
 {
     world_say(d->s->w, "MQTT connection %u receives PUBREL for ID %u", number_of(d), id);
     d->held[id / 8] &= (uint8_t) ~(1 << id % 8);
-    packets_put_ack(&d->socket->input, MQTT_PUBCOMP, id);
+    packets_put_ack(&d->socket->io.input, MQTT_PUBCOMP, id);
 }
 
 /* --- Subscriptions --- */
@@ -160,7 +160,7 @@ static void note_leaving(struct device *d, bool is_acked)
 
 static void send_request(struct device *d, enum filter filter)
 {
-    struct buf *out = &d->socket->input;
+    struct buf *out = &d->socket->io.input;
     bool subscribes = d->wanted >> filter & 1;
     d->request_id = take_id(d);
     d->request_filter = filter;

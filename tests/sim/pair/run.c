@@ -5,6 +5,7 @@
 #include <stdarg.h>
 
 #include "router/members.h"
+#include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 
@@ -278,6 +279,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
                  r->archive_restores, r->archive_periods, tally.confirmed, tally.excused);
     else snprintf(text, text_size, "%s", r->finding);
     if (passed) fleet_summarize(r->clients.fleet, text, text_size);
+    if (passed) workload_summarize(r->clients.kafka, text, text_size);
     if (!passed) print_finding(r, &finding);
     destroy(r);
     return passed;

@@ -1,6 +1,7 @@
 /* Runs the cluster of each site with its own faults, and moves the clients from one to another. */
 #include <inttypes.h>
 
+#include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/pair/run.h"
 
@@ -193,6 +194,7 @@ void sites_move_clients(struct run *r, struct sim_site *to, const struct cut_tim
                   site_letter(to->id), fork->from_ms, fork->until_ms);
         model_note_fork(&clients->history, *fork);
         fleet_note_fork(clients->fleet, *fork);
+        workload_note_fork(clients->kafka, *fork);
         backups_note_fork(r->backups, *fork);
         leave_stray_publisher(from);
     } else {

@@ -1,5 +1,6 @@
 /* All clients of a run together. They use the cluster in `s->w`, which the pair simulator (../pair) changes. */
 #include "node/protocols/common/session.h"
+#include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/discards.h"
@@ -20,6 +21,7 @@ void clients_create(struct swarm *s)
     if (plan->exclusive_queues) s->exclusive = temporary_create(s, true);
     if (plan->non_durable_queues) s->non_durable = temporary_create(s, false);
     if (s->w->options.mqtt) s->fleet = fleet_create(s);
+    if (s->w->options.kafka) s->kafka = workload_create(s);
 }
 
 void clients_stop(struct swarm *s)
@@ -35,6 +37,8 @@ void clients_stop(struct swarm *s)
     temporary_destroy(s->non_durable);
     fleet_destroy(s->fleet);
     s->fleet = NULL;
+    workload_destroy(s->kafka);
+    s->kafka = NULL;
     while (!list_empty(&s->connections)) connection_drop(LIST_ITEM(s->connections.next, struct connection, link));
 }
 
@@ -59,6 +63,7 @@ void clients_tick(struct swarm *s)
     temporary_tick(s->exclusive);
     temporary_tick(s->non_durable);
     fleet_tick(s->fleet);
+    workload_tick(s->kafka);
 }
 
 void clients_turn_end(struct swarm *s, const struct sim_shard *shard)
@@ -68,6 +73,7 @@ void clients_turn_end(struct swarm *s, const struct sim_shard *shard)
         if (c->node == shard->node->id && c->shard == shard->id) session_turn_end(c->session, swarm_now_ms(s));
     }
     fleet_turn_end(s->fleet, shard);
+    workload_turn_end(s->kafka, shard);
 }
 
 void clients_node_gone(struct swarm *s, uint8_t node)
@@ -79,6 +85,7 @@ void clients_node_gone(struct swarm *s, uint8_t node)
         if (c->node == node) connection_node_gone(c);
     }
     fleet_node_gone(s->fleet, node);
+    workload_node_gone(s->kafka, node);
 }
 
 const char *clients_unfinished(const struct swarm *s)
@@ -98,5 +105,6 @@ const char *clients_unfinished(const struct swarm *s)
     if (!temporary_is_done(s->exclusive)) return "an exclusive queue outlives its connection";
     if (!temporary_is_done(s->non_durable)) return "a non-durable queue is not deleted";
     if (health_backlog(s)) return "messages are never delivered or forwarded";
-    return fleet_unfinished(s->fleet);
+    const char *reason = workload_unfinished(s->kafka);
+    return reason ? reason : fleet_unfinished(s->fleet);
 }

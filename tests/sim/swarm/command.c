@@ -15,7 +15,7 @@ enum { CPU_LIMIT_S = 300 /* a seed that needs more is in an endless loop */, EXI
 
 static void run_in_child(const struct sim_options *options, bool brief)
 {
-    char text[600];
+    char text[1000];
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, CPU_LIMIT_S + 1});
     FILE *result = fdopen(dup(STDOUT_FILENO), "w");
@@ -57,6 +57,7 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
         if (one.stomp) printf(" --stomp");
         if (one.amqp10) printf(" --amqp10");
         if (one.mqtt) printf(" --mqtt");
+        if (one.kafka) printf(" --kafka");
         if (one.witness) printf(" --witness");
         if (one.scenario) printf(" --scenario %s", one.scenario);
         if (one.wipes) printf(" --wipes %u", one.wipes);
@@ -87,7 +88,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
         {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
         {"run", required_argument, NULL, 'r'},   {"keep-going", no_argument, NULL, 'k'},
         {"help", no_argument, NULL, 'h'},        {"amqp10", no_argument, NULL, 'a'},
-        {"mqtt", no_argument, NULL, 'm'},        {0}};
+        {"mqtt", no_argument, NULL, 'm'},        {"kafka", no_argument, NULL, 'K'}, {0}};
     struct sim_options options = {.swarm = true, .run_ms = run_ms};
     uint64_t first = 1, last = 20;
     bool forever = false, keep_going = false;
@@ -100,6 +101,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
         if (option == 'h') return fputs(help, stdout) < 0;
         options.amqp10 |= option == 'a';
         options.mqtt |= option == 'm';
+        options.kafka |= option == 'K';
         forever |= option == 'f';
         keep_going |= option == 'k';
         options.verbose += option == 'v';

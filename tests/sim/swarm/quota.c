@@ -17,12 +17,10 @@ static void check_blocked(struct swarm *s)
 }
 
 /* Streams never shrink, so the publishers can only finish without the quota. */
-void swarm_quota_tick(struct swarm *s)
+static void set_quota(struct swarm *s, struct slice vhost)
 {
-    if (!s->plan.quota_bytes || swarm_now_ms(s) % RETRY_MS) return;
-    check_blocked(s);
     struct sim_node *n = s->w->nodes[1 + swarm_now_ms(s) / RETRY_MS % s->w->node_count];
-    struct slice vhost = slice_str(plan_vhost_name(0)), name = slice_str(VHOST_QUOTA_LIMIT), none = {0};
+    struct slice name = slice_str(VHOST_QUOTA_LIMIT), none = {0};
     bool is_wanted = s->phase == PHASE_LOAD;
     if (!node_alive(n) || !node_site_serves(n) || is_wanted == (vhost_quota(node_topology(n), vhost) >= 0)) return;
     struct buf value = {0};
@@ -32,4 +30,12 @@ void swarm_quota_tick(struct swarm *s)
                                     : registry_clear_command(REGISTRY_VHOST_LIMIT, vhost, name, none);
     broker_change(node_broker(n), &c, NULL, NULL);
     buf_close(&value);
+}
+
+void swarm_quota_tick(struct swarm *s)
+{
+    if (!s->plan.quota_bytes || swarm_now_ms(s) % RETRY_MS) return;
+    check_blocked(s);
+    set_quota(s, slice_str(plan_vhost_name(0)));
+    if (s->kafka) set_quota(s, slice_str("/"));
 }

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "router/members.h"
+#include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
@@ -204,6 +205,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u entries with all copies, %u in degraded mode",
                  s->full_confirms, s->degraded_confirms);
     if (passed) fleet_summarize(s->fleet, text, text_size);
+    if (passed) workload_summarize(s->kafka, text, text_size);
     if (!passed) fleet_print(s->fleet, stdout);
     if (!passed) health_print(s, stdout);
     if (finding.other) history_print_message(finding.other, stdout);

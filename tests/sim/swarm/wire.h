@@ -8,7 +8,8 @@
 /* These append frames to `out`. */
 void wire_put_queue_declare(struct buf *out, uint16_t channel, const struct plan *plan, unsigned queue);
 void wire_put_exchange_declare(struct buf *out, uint16_t channel, enum exchange_kind exchange);
-void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchange, unsigned queue, const char *selector);
+void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchange, unsigned queue,
+                   const char *selector);
 void wire_put_message(struct buf *out, uint16_t channel, const struct message *message, uint32_t frame_max);
 void wire_put_empty_content(struct buf *out, uint16_t channel);
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *half_message);

@@ -1,0 +1,113 @@
+/* What the Kafka clients have learned, and the checks of each response against that. A finding fails the run at once.
+ *
+ * A response must agree with everything that any client had seen before the request's `sent_ms`. Times that have not
+ * come are NEVER. The models own what their functions return. Zero a model and set `s` to begin. */
+#ifndef WARREN_TESTS_SIM_KAFKA_MODEL_H
+#define WARREN_TESTS_SIM_KAFKA_MODEL_H
+
+#include "tests/sim/pair/model.h"
+#include "tests/sim/swarm/swarm.h"
+
+enum { SIM_PARTITIONS_MAX = 4, SIM_CONSUMER_GROUPS_MAX = 2 };
+
+/* --- model_log.c --- */
+
+struct sent_record {
+    uint32_t id, size;
+    unsigned partition;
+    int64_t producer_id; /* NONE unless the producer is idempotent. */
+    int64_t timestamp;
+    unsigned attempts; /* without those that were certainly refused */
+    unsigned copies;   /* the offsets at which it has been seen */
+};
+
+/* The history of an offset that only rises. */
+struct watermark {
+    struct watermark_step {
+        int64_t offset;
+        uint64_t at_ms;
+    } * steps;
+    size_t count, capacity;
+};
+
+struct partition_model {
+    struct offset_slot {
+        struct sent_record *record; /* NULL until a client has seen it */
+        uint64_t seen_ms;
+    } * slots;
+    size_t count, capacity;
+    struct watermark start, end;
+    struct watermark deletable; /* Clients have asked to delete the records below it. */
+};
+
+struct log_model {
+    struct swarm *s;
+    struct partition_model partitions[SIM_PARTITIONS_MAX];
+    struct sent_record **records; /* by ID */
+    size_t record_count, record_capacity;
+    int64_t *producer_ids;
+    size_t producer_count, producer_capacity;
+};
+
+void log_model_close(struct log_model *m);
+struct sent_record *log_model_add_record(struct log_model *m);
+/* Returns the highest end of the partition that any client knows. */
+int64_t log_model_end(const struct log_model *m, unsigned partition);
+
+void log_model_note_producer_id(struct log_model *m, int64_t id);
+/* The broker has acknowledged or returned the record at this offset. */
+void log_model_note_record(struct log_model *m, struct sent_record *record, int64_t offset);
+void log_model_note_refusal(struct log_model *m, struct sent_record *record);
+void log_model_note_deletion(struct log_model *m, unsigned partition, int64_t offset);
+/* For a value that may be outdated, `sent_ms` is 0. */
+void log_model_note_start(struct log_model *m, unsigned partition, int64_t offset, uint64_t sent_ms);
+void log_model_note_end(struct log_model *m, unsigned partition, int64_t offset, uint64_t sent_ms);
+void log_model_note_out_of_range(struct log_model *m, unsigned partition, int64_t offset, uint64_t sent_ms);
+/* `offset` is NONE if the search has found no record. */
+void log_model_note_search(struct log_model *m, unsigned partition, int64_t timestamp, int64_t offset,
+                           uint64_t sent_ms);
+void log_model_note_fork(struct log_model *m, struct cut_time cut);
+
+/* --- model_groups.c --- */
+
+/* The result of a successful JoinGroup. */
+struct member_identity {
+    struct buf member_id;
+    const char *instance_id; /* NULL for a dynamic member. Equal IDs have the same address. */
+    int32_t generation;
+    uint64_t joined_ms; /* NEVER if a fork has undone it */
+    uint64_t stale_ms;  /* From then on, it was certainly invalid. */
+    struct member_identity *previous;
+};
+
+struct sent_commit {
+    uint32_t number; /* Its metadata, which tells commits of the same offset apart. */
+    unsigned partition;
+    int64_t offset;
+    int32_t generation;
+    bool is_stale, is_refused;
+    uint64_t sent_ms, applied_ms; /* It took effect between these. */
+    struct sent_commit *previous;
+};
+
+struct group_model {
+    struct swarm *s;
+    const char *name;
+    struct member_identity *identities; /* newest first */
+    struct sent_commit *commits;        /* newest first */
+};
+
+void group_model_close(struct group_model *g);
+const struct member_identity *group_model_note_join(struct group_model *g, struct slice member_id,
+                                                    const char *instance_id, int32_t generation, uint64_t sent_ms);
+void group_model_note_leave(struct group_model *g, struct slice member_id);
+struct sent_commit *group_model_add_commit(struct group_model *g, const struct member_identity *identity,
+                                           unsigned partition, int64_t offset);
+/* Records a definite outcome. */
+void group_model_note_outcome(struct group_model *g, struct sent_commit *commit, bool is_applied);
+/* Checks the result of OffsetFetch. `number` is 0 without metadata. */
+void group_model_note_offset(struct group_model *g, unsigned partition, int64_t offset, uint32_t number,
+                             uint64_t sent_ms);
+void group_model_note_fork(struct group_model *g, struct cut_time cut);
+
+#endif

@@ -1,0 +1,161 @@
+#include "tests/sim/kafka/reads.h"
+
+#include <inttypes.h>
+
+#include "node/protocols/kafka/codec/batch.h"
+
+enum { FETCH_BYTES = 1 << 20, FETCH_WAIT_MS = 200 };
+
+static unsigned partition_of(const struct kafka_client *c, int32_t index)
+{
+    CHECK((unsigned)index < c->k->partition_count);
+    return (unsigned)index;
+}
+
+static int32_t draw_byte_limit(struct swarm *s)
+{
+    return s->phase == PHASE_LOAD ? (int32_t)DRAW(s->random, 1, 2000, 20000, FETCH_BYTES) : FETCH_BYTES;
+}
+
+void reads_fetch(struct kafka_client *c, unsigned partitions, const int64_t *positions)
+{
+    struct kafka_fetch_partition items[SIM_PARTITIONS_MAX];
+    struct kafka_fetch_topic topic = {slice_str(SIM_TOPIC), {items}};
+    for (unsigned i = 0; i < c->k->partition_count; i++) {
+        if (!(partitions >> i & 1)) continue;
+        if (positions[i] == NONE) {
+            reads_list_offsets(c, 1u << i, LIST_START);
+            return;
+        }
+        items[topic.partitions.count++] =
+            (struct kafka_fetch_partition){(int32_t)i, NONE, positions[i], NONE, draw_byte_limit(c->s)};
+    }
+    struct kafka_fetch_request request = {.replica_id = NONE, .session_epoch = NONE, .topics = {&topic, 1}};
+    request.max_wait_ms = (int32_t)DRAW(c->s->random, 0, FETCH_WAIT_MS, FETCH_WAIT_MS);
+    request.min_bytes = (int32_t)DRAW(c->s->random, 1, 1, 3000);
+    request.max_bytes = draw_byte_limit(c->s);
+    struct sent_request *sent = kafka_client_send(c, KAFKA_API_FETCH, 10 /* for zstd */, &request);
+    memcpy(sent->asked, positions, sizeof sent->asked);
+}
+
+static void check_record(struct kafka_client *c, unsigned partition, const struct kafka_record *record)
+{
+    struct log_model *log = &c->k->log;
+    struct reader value = reader_of(record->value);
+    uint32_t id = reader_be32(&value);
+    if (!kafka_client_expect(c, id < log->record_count, "a record that nobody has sent")) return;
+    struct sent_record *sent = log->records[id];
+    struct buf expected = {0};
+    workload_put_value(&expected, sent);
+    bool is_same = sent->partition == partition && sent->timestamp == record->timestamp &&
+                   slice_equal(buf_slice(&expected), record->value);
+    if (kafka_client_expect(c, is_same, "a changed record")) log_model_note_record(log, sent, record->offset);
+    c->k->counters[COUNT_FETCHED]++;
+    buf_close(&expected);
+}
+
+/* Returns the position after the batches. */
+static int64_t check_batches(struct kafka_client *c, unsigned partition, struct slice bytes, int64_t position)
+{
+    struct reader r = reader_of(bytes);
+    struct buf scratch = {0};
+    for (struct kafka_batch batch; kafka_batch_next(&r, &batch); position = batch.base_offset + batch.count) {
+        struct kafka_records records;
+        const char *reason;
+        bool is_valid = !kafka_batch_validate(batch.bytes, FETCH_BYTES, &scratch, &(struct kafka_batch){0}, &reason) &&
+                        kafka_records_open(&records, &batch, &scratch);
+        if (!kafka_client_expect(c, is_valid, "a damaged batch")) break;
+        kafka_client_expect(c, batch.base_offset <= position && position < batch.base_offset + batch.count,
+                            "a batch that lacks the next offset");
+        for (struct kafka_record record; kafka_records_next(&records, &record);) check_record(c, partition, &record);
+    }
+    kafka_client_expect(c, !r.failed, "an incomplete batch");
+    buf_close(&scratch);
+    return position;
+}
+
+void reads_on_fetched(struct kafka_client *c, const struct sent_request *request,
+                      const struct kafka_fetch_response *response, int64_t *positions)
+{
+    if (!kafka_client_accept(c, response->error)) return;
+    CHECK(response->topics.count == 1);
+    for (uint32_t i = 0; i < response->topics.items->partitions.count; i++) {
+        const struct kafka_fetch_partition_result *result = &response->topics.items->partitions.items[i];
+        unsigned p = partition_of(c, result->index);
+        KAFKA_TRACE(c, "has fetched %zu bytes at %" PRId64 " from partition %u, with error %d and end %" PRId64,
+                    result->records.size, request->asked[p], p, result->error, result->high_watermark);
+        if (result->error == KAFKA_OFFSET_OUT_OF_RANGE) {
+            log_model_note_out_of_range(&c->k->log, p, request->asked[p], request->sent_ms);
+            c->k->counters[COUNT_OUT_OF_RANGE]++;
+            positions[p] = NONE;
+        } else if (kafka_client_accept(c, result->error)) {
+            log_model_note_start(&c->k->log, p, result->log_start_offset, 0);
+            log_model_note_end(&c->k->log, p, result->high_watermark, 0);
+            if (!result->records.size) continue;
+            positions[p] = check_batches(c, p, result->records, request->asked[p]);
+            kafka_client_expect(c, positions[p] <= result->high_watermark, "records above the high watermark");
+        }
+    }
+}
+
+void reads_list_offsets(struct kafka_client *c, unsigned partitions, int64_t timestamp)
+{
+    struct kafka_list_offsets_partition items[SIM_PARTITIONS_MAX];
+    struct kafka_list_offsets_topic topic = {slice_str(SIM_TOPIC), {items}};
+    for (unsigned i = 0; i < c->k->partition_count; i++)
+        if (partitions >> i & 1)
+            items[topic.partitions.count++] = (struct kafka_list_offsets_partition){(int32_t)i, NONE, timestamp};
+    struct kafka_list_offsets_request request = {.replica_id = NONE, .topics = {&topic, 1}};
+    kafka_client_send(c, KAFKA_API_LIST_OFFSETS, 1, &request)->asked[0] = timestamp;
+}
+
+bool reads_on_listed(struct kafka_client *c, const struct sent_request *request,
+                     const struct kafka_list_offsets_response *response, int64_t *positions)
+{
+    int64_t timestamp = request->asked[0];
+    CHECK(response->topics.count == 1);
+    for (uint32_t i = 0; i < response->topics.items->partitions.count; i++) {
+        const struct kafka_list_offsets_partition_result *result = &response->topics.items->partitions.items[i];
+        unsigned p = partition_of(c, result->index);
+        if (!kafka_client_accept(c, result->error)) return false;
+        KAFKA_TRACE(c, "has offset %" PRId64 " for time %" PRId64 " in partition %u", result->offset, timestamp, p);
+        if (timestamp == LIST_START) log_model_note_start(&c->k->log, p, result->offset, request->sent_ms);
+        else if (timestamp == LIST_END) log_model_note_end(&c->k->log, p, result->offset, request->sent_ms);
+        else log_model_note_search(&c->k->log, p, timestamp, result->offset, request->sent_ms);
+        positions[p] = result->offset;
+        c->k->counters[COUNT_LISTED]++;
+    }
+    return true;
+}
+
+void reads_fetch_offsets(struct kafka_client *c, const struct group_model *group)
+{
+    int32_t indexes[SIM_PARTITIONS_MAX];
+    for (int32_t i = 0; i < SIM_PARTITIONS_MAX; i++) indexes[i] = i;
+    struct kafka_topic_partitions topic = {slice_str(SIM_TOPIC), {indexes, c->k->partition_count}};
+    struct kafka_offset_fetch_request request = {slice_str(group->name), {&topic, 1}};
+    kafka_client_send(c, KAFKA_API_OFFSET_FETCH, 1, &request);
+}
+
+bool reads_on_offsets(struct kafka_client *c, const struct sent_request *request,
+                      const struct kafka_offset_fetch_response *response, struct group_model *group, int64_t *positions)
+{
+    if (!kafka_client_accept(c, response->error)) return false;
+    CHECK(response->topics.count == 1);
+    CHECK(response->topics.items->partitions.count == c->k->partition_count);
+    for (unsigned i = 0; i < c->k->partition_count; i++) {
+        const struct kafka_offset_fetch_partition_result *result = &response->topics.items->partitions.items[i];
+        unsigned p = partition_of(c, result->index);
+        if (!kafka_client_accept(c, result->error)) return false;
+        uint32_t number = 0;
+        for (size_t at = 0; at < result->metadata.size; at++) number = number * 10 + result->metadata.data[at] - '0';
+        KAFKA_TRACE(c, "reads commit %u of %s for partition %u", number, group->name, p);
+        group_model_note_offset(group, p, result->offset, number, request->sent_ms);
+        positions[p] = result->offset;
+        if (result->offset == NONE) continue;
+        /* A cut that has a commit must also have the records that were read before it. */
+        log_model_note_end(&c->k->log, p, result->offset, 0);
+        c->k->counters[COUNT_OFFSET_READS]++;
+    }
+    return true;
+}

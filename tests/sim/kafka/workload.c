@@ -1,0 +1,94 @@
+#include "tests/sim/kafka/workload.h"
+
+#include "tests/sim/kafka/client.h"
+
+enum { AUDITORS = 2 };
+
+struct workload *workload_create(struct swarm *s)
+{
+    struct workload *k = mem_zalloc(sizeof *k);
+    k->s = k->log.s = s;
+    k->settings = (struct kafka_settings){.vhost = "/",
+                                          .anonymous_user = "guest",
+                                          .anonymous_password = "guest",
+                                          .default_partitions = 1,
+                                          .request_size_max = 1 << 20,
+                                          .initial_rebalance_delay_ms = (uint32_t)DRAW(s->random, 0, 300)};
+    k->partition_count = 1 + (unsigned)random_below(s->random, SIM_PARTITIONS_MAX);
+    k->group_count = 1 + (unsigned)random_below(s->random, SIM_CONSUMER_GROUPS_MAX);
+    k->deletes_records = random_percent(s->random, 35);
+    for (unsigned i = 0; i < k->group_count; i++) k->groups[i] = (struct group_model){.s = s, .name = i ? "g1" : "g0"};
+    for (unsigned i = 0; i < AUDITORS; i++) workload_add_auditor(k);
+    for (int64_t i = DRAW(s->random, 1, 2, 3); i; i--)
+        workload_add_producer(k, i == 1 || random_percent(s->random, 50));
+    for (int64_t i = DRAW(s->random, 2, 3, 4); i; i--) workload_add_member(k, &k->groups[i % k->group_count]);
+    return k;
+}
+
+void workload_destroy(struct workload *k)
+{
+    if (!k) return;
+    for (unsigned i = 0; i < k->client_count; i++) {
+        kafka_client_disconnect(k->clients[i]);
+        mem_free(k->clients[i]);
+    }
+    for (unsigned i = 0; i < k->group_count; i++) group_model_close(&k->groups[i]);
+    log_model_close(&k->log);
+    mem_free(k);
+}
+
+void workload_tick(struct workload *k)
+{
+    for (unsigned i = 0; k && k->s->phase != PHASE_SETUP && i < k->client_count; i++) kafka_client_tick(k->clients[i]);
+}
+
+void workload_turn_end(struct workload *k, const struct sim_shard *shard)
+{
+    for (unsigned i = 0; k && i < k->client_count; i++) client_socket_turn_end(&k->clients[i]->socket, shard);
+}
+
+void workload_node_gone(struct workload *k, uint8_t node)
+{
+    for (unsigned i = 0; k && i < k->client_count; i++)
+        if (k->clients[i]->socket.node == node) kafka_client_disconnect(k->clients[i]);
+}
+
+const char *workload_unfinished(const struct workload *k)
+{
+    const char *reason = NULL;
+    for (unsigned i = 0; k && !reason && i < k->client_count; i++)
+        reason = k->clients[i]->role->unfinished(k->clients[i]);
+    return reason;
+}
+
+void workload_note_fork(struct workload *k, struct cut_time cut)
+{
+    if (!k) return;
+    k->has_topic = false;
+    log_model_note_fork(&k->log, cut);
+    for (unsigned i = 0; i < k->group_count; i++) group_model_note_fork(&k->groups[i], cut);
+    for (unsigned i = 0; i < k->client_count; i++)
+        if (k->clients[i]->role->note_fork) k->clients[i]->role->note_fork(k->clients[i]);
+}
+
+void workload_summarize(const struct workload *k, char *text, size_t text_size)
+{
+    static const char *const names[WORKLOAD_COUNTERS] = {
+        [COUNT_ACKNOWLEDGED] = "records acknowledged",
+        [COUNT_DEDUPLICATED] = "batches deduplicated",
+        [COUNT_SEQUENCE_ERRORS] = "sequence errors",
+        [COUNT_PRODUCER_IDS] = "producer IDs",
+        [COUNT_FETCHED] = "records fetched",
+        [COUNT_OUT_OF_RANGE] = "out of range",
+        [COUNT_LISTED] = "offsets listed",
+        [COUNT_DELETIONS] = "deletions",
+        [COUNT_JOINS] = "joins",
+        [COUNT_COMMITS] = "commits",
+        [COUNT_STALE_COMMITS] = "stale commits refused",
+        [COUNT_OFFSET_READS] = "commits read",
+    };
+    for (unsigned i = 0; k && i < WORKLOAD_COUNTERS; i++) {
+        size_t size = strlen(text);
+        snprintf(text + size, text_size - size, "%s %u %s", i ? "," : "; Kafka:", k->counters[i], names[i]);
+    }
+}
