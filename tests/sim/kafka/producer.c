@@ -4,7 +4,7 @@
 #include "node/protocols/kafka/codec/batch.h"
 #include "tests/sim/kafka/client.h"
 
-enum { RESTART_GAP_MS = 6000, TIMESTAMP_JITTER_MS = 500, SEQUENCE_BACKOFF_MS = 20 };
+enum { RESTART_GAP_MS = 6000, TIMESTAMP_JITTER_MS = 500, SEQUENCE_BACKOFF_MS = 20, SKIP_PERCENT = 5 };
 
 struct open_batch {
     uint32_t first_id, count;
@@ -113,7 +113,9 @@ static struct open_batch *next_to_send(const struct kafka_client *c, struct batc
 {
     for (struct open_batch *batch = window->batches; batch < window->batches + window->count; batch++) {
         bool is_in_flight = c->pending_count && batch->correlation_id >= c->pending[0].header.correlation_id;
-        if (!batch->is_acknowledged && !is_in_flight) return batch;
+        if (batch->is_acknowledged || is_in_flight) continue;
+        /* A skipped batch looks to the broker like one that is stuck on an earlier connection. */
+        if (c->s->phase != PHASE_LOAD || !random_percent(c->s->random, SKIP_PERCENT)) return batch;
     }
     return NULL;
 }
