@@ -15,7 +15,7 @@ enum {
 
 enum member_step { JOINING, SYNCING, READING_OFFSETS, CONSUMING };
 
-struct kafka_member {
+struct sim_member {
     struct kafka_client c;
     struct group_model *group;
     const char *instance_id; /* NULL for a dynamic member */
@@ -44,7 +44,7 @@ static void copy_id(char *to, struct slice id)
     snprintf(to, MEMBER_ID_BYTES, "%.*s", (int)id.size, (const char *)id.data);
 }
 
-static void forget_id(struct kafka_member *m)
+static void forget_id(struct sim_member *m)
 {
     m->id[0] = 0;
     m->step = JOINING;
@@ -56,7 +56,7 @@ static bool demands_rejoin(int error)
            error == KAFKA_UNKNOWN_MEMBER_ID || error == KAFKA_FENCED_INSTANCE_ID;
 }
 
-static bool accept_result(struct kafka_member *m, int error)
+static bool accept_result(struct sim_member *m, int error)
 {
     if (!demands_rejoin(error)) return kafka_client_accept(&m->c, error);
     KAFKA_TRACE(&m->c, "rejoins after error %d", error);
@@ -67,7 +67,7 @@ static bool accept_result(struct kafka_member *m, int error)
 
 /* --- Rebalancing --- */
 
-static void join(struct kafka_member *m)
+static void join(struct sim_member *m)
 {
     static const char subscription[] = "\0\0\0\0\0\1\0\6" SIM_TOPIC "\0\0\0\0";
     struct kafka_join_group_protocol protocol = {slice_str("swarm"), slice_of(subscription, sizeof subscription - 1)};
@@ -81,7 +81,7 @@ static void join(struct kafka_member *m)
     kafka_client_send(&m->c, KAFKA_API_JOIN_GROUP, m->instance_id ? 5 : 0, &request);
 }
 
-static void on_joined(struct kafka_member *m, uint64_t sent_ms, const struct kafka_join_group_response *response)
+static void on_joined(struct sim_member *m, uint64_t sent_ms, const struct kafka_join_group_response *response)
 {
     if (response->error != KAFKA_MEMBER_ID_REQUIRED && !accept_result(m, response->error)) return;
     copy_id(m->id, response->member_id);
@@ -96,7 +96,7 @@ static void on_joined(struct kafka_member *m, uint64_t sent_ms, const struct kaf
 }
 
 /* An assignment is opaque to the broker. Here it has the generation and one bit for each partition. */
-static void sync_group(struct kafka_member *m)
+static void sync_group(struct sim_member *m)
 {
     uint32_t shares[SIM_PARTITIONS_MAX][2] = {0}, generation = (uint32_t)m->identity->generation;
     struct kafka_sync_group_assignment assignments[SIM_PARTITIONS_MAX];
@@ -115,7 +115,7 @@ static void sync_group(struct kafka_member *m)
     kafka_client_send(&m->c, KAFKA_API_SYNC_GROUP, m->instance_id ? 3 : 0, &request);
 }
 
-static void on_synced(struct kafka_member *m, const struct kafka_sync_group_response *response)
+static void on_synced(struct sim_member *m, const struct kafka_sync_group_response *response)
 {
     if (!accept_result(m, response->error)) return;
     m->assigned = 0;
@@ -126,7 +126,7 @@ static void on_synced(struct kafka_member *m, const struct kafka_sync_group_resp
     m->assigned = reader_le32(&r);
 }
 
-static void heartbeat(struct kafka_member *m)
+static void heartbeat(struct sim_member *m)
 {
     struct kafka_heartbeat_request request = {slice_str(m->group->name), m->identity->generation, slice_str(m->id),
                                               nullable(m->instance_id)};
@@ -134,7 +134,7 @@ static void heartbeat(struct kafka_member *m)
     m->heartbeat_ms = swarm_soon_ms(m->c.s, HEARTBEAT_GAP_MS);
 }
 
-static void leave(struct kafka_member *m)
+static void leave(struct sim_member *m)
 {
     struct kafka_leave_group_member self = {slice_str(m->id), nullable(m->instance_id)};
     struct kafka_leave_group_request request = {slice_str(m->group->name), self.member_id, {&self, 1}};
@@ -142,13 +142,13 @@ static void leave(struct kafka_member *m)
     forget_id(m);
 }
 
-static void on_left(struct kafka_member *m, const struct kafka_leave_group_response *response)
+static void on_left(struct sim_member *m, const struct kafka_leave_group_response *response)
 {
     int error = !response->error && response->members.count ? response->members.items->error : response->error;
     if (accept_result(m, error)) group_model_note_leave(m->group, buf_slice(&m->identity->member_id));
 }
 
-static void suffer_mishap(struct kafka_member *m)
+static void suffer_mishap(struct sim_member *m)
 {
     struct swarm *s = m->c.s;
     m->mishap_ms = swarm_soon_ms(s, m->mishap_gap_ms);
@@ -160,7 +160,7 @@ static void suffer_mishap(struct kafka_member *m)
 
 /* --- Committing --- */
 
-static void commit(struct kafka_member *m, const struct member_identity *identity, unsigned partition, int64_t offset)
+static void commit(struct sim_member *m, const struct member_identity *identity, unsigned partition, int64_t offset)
 {
     char number[sizeof "4294967295"];
     m->commit = group_model_add_commit(m->group, identity, partition, offset);
@@ -180,7 +180,7 @@ static void commit(struct kafka_member *m, const struct member_identity *identit
 }
 
 /* Acts for a process that has not noticed the latest rebalances. */
-static void commit_as_old_member(struct kafka_member *m)
+static void commit_as_old_member(struct sim_member *m)
 {
     struct swarm *s = m->c.s;
     const struct member_identity *identity = m->group->identities;
@@ -190,7 +190,7 @@ static void commit_as_old_member(struct kafka_member *m)
     m->old_commit_ms = swarm_soon_ms(s, OLD_COMMIT_GAP_MS);
 }
 
-static void commit_position(struct kafka_member *m)
+static void commit_position(struct sim_member *m)
 {
     for (unsigned i = 0; i < m->c.k->partition_count; i++) {
         if (!(m->assigned >> i & 1) || m->positions[i] == NONE || m->positions[i] == m->committed[i]) continue;
@@ -200,7 +200,7 @@ static void commit_position(struct kafka_member *m)
     m->commit_ms = swarm_soon_ms(m->c.s, COMMIT_GAP_MS);
 }
 
-static void on_committed(struct kafka_member *m, const struct kafka_offset_commit_response *response)
+static void on_committed(struct sim_member *m, const struct kafka_offset_commit_response *response)
 {
     CHECK(response->topics.count == 1);
     CHECK(response->topics.items->partitions.count == 1);
@@ -217,7 +217,7 @@ static void on_committed(struct kafka_member *m, const struct kafka_offset_commi
 
 static void act(struct kafka_client *c)
 {
-    struct kafka_member *m = (struct kafka_member *)c;
+    struct sim_member *m = (struct sim_member *)c;
     uint64_t now_ms = swarm_now_ms(c->s);
     bool has_load = c->s->phase == PHASE_LOAD;
     if (!c->k->has_topic) return;
@@ -233,7 +233,7 @@ static void act(struct kafka_client *c)
 
 static void receive(struct kafka_client *c, const struct sent_request *request, const union kafka_response_body *body)
 {
-    struct kafka_member *m = (struct kafka_member *)c;
+    struct sim_member *m = (struct sim_member *)c;
     int key = request->header.key;
     if (key == KAFKA_API_FETCH) c->resume_ms = swarm_soon_ms(c->s, FETCH_GAP_MS);
     if (key == KAFKA_API_JOIN_GROUP) on_joined(m, request->sent_ms, &body->join_group);
@@ -252,16 +252,16 @@ static void receive(struct kafka_client *c, const struct sent_request *request, 
 /* Its positions may lie beyond the cut, so it continues from the committed offsets. */
 static void note_fork(struct kafka_client *c)
 {
-    ((struct kafka_member *)c)->step = JOINING;
+    ((struct sim_member *)c)->step = JOINING;
 }
 
 static const char *unfinished(const struct kafka_client *c)
 {
-    const struct kafka_member *m = (const struct kafka_member *)c;
+    const struct sim_member *m = (const struct sim_member *)c;
     unsigned assigned = 0;
     for (unsigned i = 0; i < c->k->client_count; i++) {
         if (c->k->clients[i]->role != c->role) continue;
-        const struct kafka_member *peer = (const struct kafka_member *)c->k->clients[i];
+        const struct sim_member *peer = (const struct sim_member *)c->k->clients[i];
         if (peer->group != m->group) continue;
         if (peer->step != CONSUMING || assigned & peer->assigned) return "a Kafka group does not become stable";
         assigned |= peer->assigned;
@@ -277,7 +277,7 @@ static const char *unfinished(const struct kafka_client *c)
 void workload_add_member(struct workload *k, struct group_model *group)
 {
     static const struct client_role role = {act, receive, note_fork, unfinished};
-    struct kafka_member *m = kafka_client_add(k, &role, sizeof *m);
+    struct sim_member *m = kafka_client_add(k, &role, sizeof *m);
     m->group = group;
     snprintf(m->name, sizeof m->name, "static-%u", m->c.number);
     if (random_percent(k->s->random, 40)) m->instance_id = m->name;

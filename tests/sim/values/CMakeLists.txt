@@ -4,7 +4,7 @@ file(GLOB sources CONFIGURE_DEPENDS *.c)
 set(shared application.c host.c loop.c model.c scenario.c scenario_print.c server.c sites.c syscalls.c tcp.c)
 list(TRANSFORM shared PREPEND ../links/)
 # Other simulators compile these files too. With two entries for one file, clang-tidy 14 misreads va_start.
-add_library(value_sim_shared OBJECT ${shared} ../mqtt/packets.c ../mqtt/socket.c ../mqtt/transcript.c)
+add_library(value_sim_shared OBJECT ${shared} ../mqtt/packets.c ../mqtt/socket.c ../mqtt/transcript.c ../swarm/socket.c)
 set_target_properties(value_sim_shared PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 target_link_libraries(value_sim_shared sim_cluster node_sites_links_runner node_http node_protocols_mqtt_session)
 add_executable(warren-value-sim ${sources} $<TARGET_OBJECTS:value_sim_shared>)

@@ -51,7 +51,7 @@ bool devices_visit(struct fuzzer *f, unsigned device)
     struct sim_socket *socket = f->run.failed ? NULL : sim_socket_open(&f->run.sites->cluster, &settings);
     if (!socket) return false;
     socket->record = &connection;
-    put_packets(&socket->input, &connection, (uint16_t)(UINT16_MAX - random_below(&f->run.random, 100)));
+    put_packets(&socket->io.input, &connection, (uint16_t)(UINT16_MAX - random_below(&f->run.random, 100)));
     for (unsigned ms = 0; ms < VISIT_MAX_MS && !is_complete && !f->run.failed; ms++) {
         if (!sim_socket_tick(socket, on_packet, &visit)) break;
         is_complete = visit.has_pubrec && visit.has_delivery_at_qos_2;
