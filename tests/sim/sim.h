@@ -150,7 +150,8 @@ void watch_machine(struct sim_group *g, struct machine *machine); /* of a group 
 bool node_has_lost_state(const struct sim_node *n, uint32_t group);
 
 /* --- node.c --- */
-enum { SIM_CHECKPOINT_EXECUTOR = 1, SIM_EXECUTORS = 5 }; /* of a shard: log, checkpoints, reads, runs, scrubbing */
+/* The executors of a shard: log, checkpoints, reads, runs, scrubbing. */
+enum { SIM_CHECKPOINT_EXECUTOR = 1, SIM_READ_EXECUTOR = 2, SIM_EXECUTORS = 5 };
 
 struct sim_shard {
     struct sim_node *node;

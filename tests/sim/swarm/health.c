@@ -11,7 +11,7 @@
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/swarm.h"
 
-enum { LONG_DISK_QUEUE = 100 }; /* jobs */
+enum { LONG_DISK_QUEUE = 100, LONG_READ_QUEUE = 10 }; /* jobs */
 
 static bool has_fault(const struct sim_node *n)
 {
@@ -75,15 +75,29 @@ uint64_t health_waiting_chunks(const struct swarm *s)
     return count;
 }
 
+static bool has_jobs(const struct swarm *s, unsigned executor, size_t count)
+{
+    for (uint8_t node = 1; node <= s->w->node_count; node++) {
+        const struct sim_node *n = s->w->nodes[node];
+        for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++)
+            if (jobs_count(n->shards[shard].executors[executor]) >= count) return true;
+    }
+    return false;
+}
+
+static void note_condition(struct swarm *s, struct event **event, enum event_kind kind, bool holds)
+{
+    if (holds && !*event) *event = history_begin(&s->history, kind, 0);
+    if (holds || !*event) return;
+    history_end(&s->history, *event);
+    *event = NULL;
+}
+
 static void note_backpressure(struct swarm *s)
 {
     bool wait = health_waiting_chunks(s) > 0;
-    if (wait && s->commands_waited && !s->backpressure)
-        s->backpressure = history_begin(&s->history, EVENT_BACKPRESSURE, 0);
-    if (!wait && s->backpressure) {
-        history_end(&s->history, s->backpressure);
-        s->backpressure = NULL;
-    }
+    note_condition(s, &s->backpressure, EVENT_BACKPRESSURE, wait && s->commands_waited);
+    note_condition(s, &s->read_backlog, EVENT_READ_BACKLOG, has_jobs(s, SIM_READ_EXECUTOR, LONG_READ_QUEUE));
     s->commands_waited = wait;
 }
 
@@ -146,12 +160,7 @@ const char *health_unfinished(const struct swarm *s)
 
 bool health_disk_is_behind(const struct swarm *s)
 {
-    for (uint8_t node = 1; node <= s->w->node_count; node++) {
-        const struct sim_node *n = s->w->nodes[node];
-        for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++)
-            if (jobs_count(n->shards[shard].executors[SIM_CHECKPOINT_EXECUTOR]) >= LONG_DISK_QUEUE) return true;
-    }
-    return false;
+    return has_jobs(s, SIM_CHECKPOINT_EXECUTOR, LONG_DISK_QUEUE);
 }
 
 static struct queue_machine *leading_machine(const struct swarm *s, uint32_t group)

@@ -72,7 +72,7 @@ struct delivery *history_add_delivery(struct history *h, struct message *message
 static bool concerns_queue(enum event_kind kind)
 {
     return kind != EVENT_EXCHANGE_MISSING && kind != EVENT_VHOST_DELETE && kind != EVENT_FAULT &&
-           kind != EVENT_BACKPRESSURE && kind != EVENT_OLD_LEVEL;
+           kind != EVENT_BACKPRESSURE && kind != EVENT_READ_BACKLOG && kind != EVENT_OLD_LEVEL;
 }
 
 static struct event *first_event(const struct history *h, enum event_kind kind, unsigned subject)
@@ -197,6 +197,8 @@ bool history_was_calm(const struct history *h, uint64_t from_ms, uint64_t until_
 
 uint64_t history_sent_after_ms(const struct history *h, uint64_t at_ms)
 {
+    const struct event *backlog = history_next(h, NULL, EVENT_READ_BACKLOG, 0, at_ms, at_ms);
+    if (backlog) at_ms = backlog->from_ms;
     for (size_t i = h->period_count; i-- > 0;) {
         uint64_t calm_ms = h->periods[i].until_ms < at_ms ? h->periods[i].until_ms : at_ms;
         if (calm_ms >= h->periods[i].from_ms + RECOVERY_MS) return calm_ms - TAKES_EFFECT_MS;

@@ -29,6 +29,7 @@ enum event_kind {
     EVENT_BLOCKED,      /* such a client has also published, and its connection, which is the object, is blocked */
     EVENT_FAULT,
     EVENT_BACKPRESSURE, /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
+    EVENT_READ_BACKLOG, /* many reads wait for a disk, so deliveries can reach their consumers late */
     EVENT_OLD_LEVEL,    /* the cluster works at the feature level of an earlier release */
 };
 
