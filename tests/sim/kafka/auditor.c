@@ -2,6 +2,7 @@
 #include "tests/sim/kafka/reads.h"
 
 enum { PROBE_GAP_MS = 80, DELETE_PERCENT = 5, ALL_PARTITIONS = (1 << SIM_PARTITIONS_MAX) - 1 };
+enum { AMBUSH_PERCENT = 3, FROZEN_MS = 1800, ISOLATED_MS = 400 };
 enum { STEP_LIST_ENDS = SIM_CONSUMER_GROUPS_MAX, STEP_LIST_STARTS, STEP_READ }; /* The first steps read the commits. */
 
 struct auditor {
@@ -64,6 +65,17 @@ static void fetch_offsets(struct auditor *a, uint64_t group)
     reads_fetch_offsets(&a->c, a->group);
 }
 
+/* A former leader can give outdated answers only until it notices that it was replaced. */
+static bool starts_ambush(struct kafka_client *c)
+{
+    uint64_t thaw_ms = swarm_now_ms(c->s) + FROZEN_MS;
+    if (!c->s->history.healthy || !random_percent(c->s->random, AMBUSH_PERCENT)) return false;
+    if (!faults_leave_behind(c->s->faults, c->socket.node, thaw_ms, thaw_ms + ISOLATED_MS)) return false;
+    c->resume_ms = thaw_ms;
+    c->move_ms = thaw_ms + (uint64_t)2 * ISOLATED_MS;
+    return true;
+}
+
 static void probe(struct auditor *a)
 {
     struct kafka_client *c = &a->c;
@@ -79,9 +91,9 @@ static void probe(struct auditor *a)
         unsigned partitions = random_percent(random, 50) ? ALL_PARTITIONS : 1u << partition;
         reads_list_offsets(c, partitions, DRAW(random, LIST_START, LIST_END, LIST_END, timestamp));
     } else {
-        a->positions[partition] = draw_offset(c, partition);
+        for (unsigned i = 0; i < c->k->partition_count; i++) a->positions[i] = draw_offset(c, i);
         a->positions[partition] += DRAW(random, 0, 0, 0, 0, 20);
-        reads_fetch(c, 1u << partition, a->positions);
+        reads_fetch(c, ALL_PARTITIONS, a->positions);
     }
 }
 
@@ -104,7 +116,7 @@ static void audit(struct auditor *a)
 static void act(struct kafka_client *c)
 {
     if (!c->k->has_topic) create_topic(c);
-    else if (c->s->phase == PHASE_LOAD) probe((struct auditor *)c);
+    else if (c->s->phase == PHASE_LOAD && !starts_ambush(c)) probe((struct auditor *)c);
     else if (c->s->phase == PHASE_READ) audit((struct auditor *)c);
 }
 

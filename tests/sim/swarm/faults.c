@@ -487,6 +487,18 @@ void faults_isolate_briefly(struct faults *f, uint8_t node)
     f->heal_ms = swarm_soon_ms(f->s, 200);
 }
 
+bool faults_leave_behind(struct faults *f, uint8_t node, uint64_t thaw_ms, uint64_t heal_ms)
+{
+    const bool *drawn = f->s->plan.faults;
+    if (f->heal_ms || !(drawn[FAULT_FREEZE] || drawn[FAULT_STALE_LEADER])) return false;
+    faults_isolate_briefly(f, node);
+    if (!f->heal_ms) return false;
+    record(f, FAULT_FREEZE);
+    f->w->nodes[node]->paused_until_ms = thaw_ms;
+    f->heal_ms = heal_ms;
+    return true;
+}
+
 static void inject_any(struct faults *f)
 {
     unsigned count = 0;

@@ -166,6 +166,8 @@ void faults_tick(struct faults *f);
 void faults_inject(struct faults *f, enum fault fault);
 /* Delays everything to and from the node, unless a partition is under way. */
 void faults_isolate_briefly(struct faults *f, uint8_t node);
+/* Freezes and isolates the node, so that it wakes up with outdated beliefs. Returns false if that is not allowed now. */
+bool faults_leave_behind(struct faults *f, uint8_t node, uint64_t thaw_ms, uint64_t heal_ms);
 /* A wrong clock after an outage can lengthen a delay by the clock's error or by the downtime
  * (docs/internals/decisions/0024-two-clocks.md). Lets that much time pass in an outage with correct clocks. Returns
  * false if the time has passed already. */
