@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import socket
 import subprocess
 from collections.abc import Iterator
 from typing import Any
@@ -25,6 +26,7 @@ from test_disk import flip_bit
 from test_standby import Site, pair, prepared_site, wait_caught_up
 
 PARTIAL = 3
+API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
 RETENTION = {"retention.ms": "123456789"}
 # Only Kafka's own format has binary keys, null values and repeated headers.
 RECORDS = [{"key": [None, b"", b"\xff\0"][at % 3], "value": None if at == 5 else b"%d" % at * 200, "timestamp": 1_700_000_000_123 - at,
@@ -171,6 +173,10 @@ def test_switchover() -> None:
     """After a switchover, the new primary has the topic, the records and the offsets"""
     with paired_sites() as (a, b):
         fill(a.made.kafka)
+        b.wait(role="standby")
+        with socket.create_connection((b.first.host, b.first.kafka_port), kit.PATIENCE) as connection:
+            connection.sendall(API_VERSIONS)
+            assert connection.recv(1) == b"", "a standby must not look like a usable broker"
         a.ctl("standby", "switchover")
         b.wait_healthy()
         check_contents(b.made.kafka)

@@ -128,6 +128,13 @@ static bool needs_login(int16_t key)
     return key != KAFKA_API_API_VERSIONS && key != KAFKA_API_SASL_HANDSHAKE && key != KAFKA_API_SASL_AUTHENTICATE;
 }
 
+/* A client would stay with a standby that answers ApiVersions, and would take its refusal for a wrong password. */
+static const char *reason_to_refuse(const struct kafka_session *s)
+{
+    const struct backend *backend = s->principal.backend;
+    return s->conn.phase == CONN_LOGIN && backend->refuses_clients ? backend->refuses_clients(backend->self) : NULL;
+}
+
 static enum conn_step take_frame(struct kafka_session *s, struct fifo *input)
 {
     struct slice frame = {0};
@@ -139,6 +146,8 @@ static enum conn_step take_frame(struct kafka_session *s, struct fifo *input)
     int16_t key =
         (int16_t)(s->core->sasl == KAFKA_SASL_AWAITS_TOKEN ? KAFKA_API_SASL_AUTHENTICATE : reader_be16(&start));
     if (start.failed) return result == KAFKA_FRAME_READY ? drop(s, "the request has no header") : CONN_NEEDS_INPUT;
+    const char *refusal = reason_to_refuse(s);
+    if (refusal) return drop(s, refusal);
     if (s->core->sasl && needs_login(key)) return drop(s, "SaslHandshake must be followed by SaslAuthenticate");
     if (s->conn.phase == CONN_LOGIN && needs_login(key)) {
         s->core->logs_in_without_sasl = true;
