@@ -5,6 +5,7 @@ import contextlib
 import struct
 
 import kafka.admin
+import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions
 from kafka.protocol.admin import DescribeConfigsRequest
 
@@ -92,6 +93,7 @@ def test_concurrent_creation() -> None:
         assert {seen for _, _, seen in results} == {results[0][1]}
 
 
+@pytest.mark.long   # kafka-python has fixed timeouts of two seconds, which a busy machine can miss.
 def test_admin_clients() -> None:
     """The administration clients of kafka-python and librdkafka see each other's changes"""
     with kafka_cluster() as cluster, contextlib.closing(kafka.admin.KafkaAdminClient(bootstrap_servers=cluster.kafka)) as python:
