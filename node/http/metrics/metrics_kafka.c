@@ -66,7 +66,7 @@ bool scrape_kafka(struct scrape *s, struct exposition *e)
     if (!has_partitions && !scrape_has(s, figures[MEMBERS].families)) return false;
     json_t *groups = led_groups(s->http, has_partitions);
     size_t count = has_partitions ? FIGURES : PARTITION_LAG;
-    while (json_array_size(groups) && scrape_figure(s, &own, figures, sizeof *figures, count)) {
+    while (scrape_figure(s, &own, figures, sizeof *figures, count)) {
         for (size_t i = 0; i < json_array_size(groups); i++) {
             const json_t *group = json_array_get(groups, i);
             if (scrape_has_vhost(s, slice_json(json_object_get(group, "vhost"))))
