@@ -16,6 +16,7 @@ PRINTER = ("tests/manual/setting_tables.c", "router/setting_table.c", "base/chec
 UNDOCUMENTED = {
     "x-half", "x-half-",    # prefixes
     "x-opt-mqtt-client-id", "x-reply-to-topic",     # the protocol pages describe them
+    "x-kafka-topic",                                # the row of x-kafka-partitions describes it
     "x-queue-name",     # a header of STOMP frames, which docs/use/stomp.md describes
     "x-cc", "x-first-death-", "x-last-death-", "x-opt-delivery-time",   # annotations, which the protocol pages describe
     "x-browse", "x-jms", "x-no-local-id", "x-opt-delivery-delay", "x-opt-jms-msg-type", "x-subscription-selector",
