@@ -221,6 +221,7 @@ static void act(struct kafka_client *c)
     uint64_t now_ms = swarm_now_ms(c->s);
     bool has_load = c->s->phase == PHASE_LOAD;
     if (!c->k->has_topic) return;
+    CHECK(m->identity || m->step == JOINING);
     if (has_load && m->identity && now_ms >= m->old_commit_ms) commit_as_old_member(m);
     else if (m->step == JOINING) join(m);
     else if (has_load && now_ms >= m->mishap_ms) suffer_mishap(m);
