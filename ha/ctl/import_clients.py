@@ -139,7 +139,10 @@ class Clients:
                 self.api.put(path_of("stream", *stream, "tracking", "offsets", name), {"offset": new, "create": True})
 
     def _commit(self, path: str, name: str, offsets: list[Line]) -> None:
-        group = self.api.find(path) or {}
+        if path.endswith("/"):      # Old clients commit under an empty name, whose path is that of the list.
+            group: Line = next((one for one in self.api.find(f"{path[:-1]}?details=true") or [] if not one["name"]), {})
+        else:
+            group = self.api.find(path) or {}
         current = {entry["stream"]: entry["offset"] for entry in group.get("offsets", [])}
         higher = [entry for entry in offsets if entry["offset"] > current.get(entry["stream"], -1)]
         if higher and group.get("members"):

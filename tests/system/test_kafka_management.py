@@ -80,6 +80,7 @@ def test_groups() -> None:
         entry = {"topic": "orders", "partition": 1, "offset": 3}
         api.put(f"{GROUPS}/billing/offsets", {"offsets": [entry]}, expect=409)
         api.delete(f"{GROUPS}/billing", expect=409)
+        api.put(f"{GROUPS}/%FF/offsets", {"offsets": [entry]}, expect=400)
         for key, value in ("partition", 2), ("partition", 1 << 32), ("offset", -1), ("offset", "3"), ("metadata", "x" * 5000):
             api.put(f"{GROUPS}/{name(IDLE)}/offsets", {"offsets": [{**entry, "partition": 0}, {**entry, key: value}]}, expect=400)
         api.put(f"{GROUPS}/{name(IDLE)}/offsets", {"offsets": [entry]}, expect=204)

@@ -90,12 +90,14 @@ def test_deleted_topic() -> None:
         node, folder = cluster.nodes[0], cluster.dir / "backup"
         fill(cluster.kafka)
         delete_records(cluster.kafka, 3)
+        Api(node).put("/kafka/groups/%2F//offsets", {"offsets": [{"topic": "orders", "partition": 0, "offset": 9}]}, expect=204)
         backup_kit.back_up(node, folder)
         admin = AdminClient(kafka_kit.configuration(cluster.kafka))
         admin.delete_topics(["orders"], operation_timeout=kit.PATIENCE)["orders"].result()
         assert "created the topic 'orders'" in ctl(node, "restore", folder, "--queue", "orders-0")
         create_topic(cluster.kafka, "orders", 2, RETENTION)
         ctl(node, "restore", folder, "--queue", "orders-1")
+        assert {group["name"]: group["lag"] for group in Api(node).get("/kafka/groups")} == {"": 1, "billing": 3}
         check_contents(cluster.kafka, deleted=3)
         ctl(node, "restore", folder, "--queue", "orders-0", "--to", "copy")
         assert fields(read(cluster.kafka, "copy", 7)) == RECORDS[3:]

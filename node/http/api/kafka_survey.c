@@ -195,7 +195,7 @@ json_t *kafka_survey_here(struct http *h, const json_t *task)
     for (struct reader r = reader_of(buf_slice(&v.stream_ids)); reader_left(&r);)
         log_use_of(&v.streams, reader_varint(&r));
     log_uses_find_ends(&v.streams, h);
-    for (struct reader r = reader_of(buf_slice(&v.copy)); reader_left(&r);) {
+    for (struct reader r = reader_of(buf_slice(&v.copy)); r.at && reader_left(&r);) {
         switch ((enum copied)reader_u8(&r)) {
         case COPIED_RAFT_GROUP:
             items = json_array();

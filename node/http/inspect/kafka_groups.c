@@ -1,4 +1,5 @@
 /* The routes under /api/kafka/groups. As in Kafka's protocol, a group has the permissions of a queue of its name. */
+#include "base/utf8.h"
 #include "node/http/api/guards.h"
 #include "node/http/api/kafka_survey.h"
 #include "node/http/inspect/inspect_internal.h"
@@ -150,7 +151,10 @@ void api_kafka_offsets_put(struct request *r, struct answer *a)
     const json_t *offsets = json_object_get(r->body, "offsets");
     size_t count = json_array_size(offsets), valid = 0;
     while (valid < count && is_valid_offset(json_array_get(offsets, valid))) valid++;
-    if (!count || count > KAFKA_TOPIC_PARTITIONS_MAX)
+    struct slice name = r->captures[1];
+    if (!utf8_is_valid(name) || (name.size && memchr(name.data, 0, name.size)))
+        answer_bad(a, "the name of a consumer group must be UTF-8 text without zero bytes");
+    else if (!count || count > KAFKA_TOPIC_PARTITIONS_MAX)
         answer_bad(a, "'offsets' must be a list of 1 to %d objects", KAFKA_TOPIC_PARTITIONS_MAX);
     else if (valid < count)
         answer_bad(a,
