@@ -112,6 +112,15 @@ static struct delivery *record_delivery(struct consumer *c, const struct receive
     return d;
 }
 
+/* A damaged message can arrive from the cache before the queue takes it back (docs/operate/damage.md). */
+static bool fills_prefetch(const struct consumer *c)
+{
+    size_t count = c->held_count;
+    for (size_t i = 0; i < c->held_count && count >= c->prefetch; i++)
+        count -= c->held[i].delivery && c->held[i].delivery->message->is_damaged;
+    return count >= c->prefetch;
+}
+
 static void on_message(void *owner, const struct received *r)
 {
     struct consumer *c = owner;
@@ -120,7 +129,7 @@ static void on_message(void *owner, const struct received *r)
     c->heard_ms = swarm_now_ms(c->s);
     c->polling = false;
     if (c->mode == CONSUME_WITHOUT_ACKS) return;
-    if (c->mode == CONSUME && c->held_count >= c->prefetch)
+    if (c->mode == CONSUME && fills_prefetch(c))
         world_fail(c->s->w, "connection %u received more than its prefetch of %u", c->connection.number, c->prefetch);
     c->held = mem_grow(c->held, &c->held_capacity, c->held_count + 1, sizeof *c->held);
     c->held[c->held_count++] = (struct held){r->tag, swarm_soon_ms(c->s, c->hold_ms), c->mode >= READ_SOME ? NULL : d};

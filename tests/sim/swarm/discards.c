@@ -149,6 +149,7 @@ static void damage_any(struct discards *d)
         if (engine_of(d, node)) damage_copy(d, node, places[node]);
     d->event = history_begin(&s->history, EVENT_PURGE, queue);
     d->event->only_id = message->id;
+    history_message(&s->history, message->id)->is_damaged = true;
     s->is_discarding = true;
     d->next_ms = swarm_soon_ms(s, OPERATOR_DELAY_MS);
 }

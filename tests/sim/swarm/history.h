@@ -89,6 +89,7 @@ struct message {
     bool mandatory;
     bool is_relayed; /* It is the copy that a consumer has made of another message. */
     bool is_rolled_back;
+    bool is_damaged;                /* on every replica */
     const struct message *replaces; /* Its transaction acks this message, which has the same deduplication key. */
 
     unsigned attempts, connection;  /* of the last attempt */
