@@ -2,15 +2,19 @@
 #include "node/queue/machine/queues/private.h"
 
 /* The deliveries end as if they had never been sent. The leader then tells the port to skip them (node/queue/leader/load.c). */
-static void take_back(struct queue_machine *m, struct machine_port *port, const struct content_range *range,
+static void take_back(struct queue_machine *m, struct machine_port *port, const struct command_discard *c,
                       uint8_t outcome, struct effects *effects)
 {
     const struct unacked_item *item;
     uint64_t unacked = port->unacked;
     for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
         uint64_t number = (uint64_t)item->level << CONTENT_PRIORITY_SHIFT | item->number;
-        if (item->queue == range->owner && content_range_has(range, number))
-            settle_range(m, port, dseq, dseq, outcome, effects);
+        if (item->queue != c->range.owner || !content_range_has(&c->range, number)) continue;
+        /* The consumer may have received an intact copy, and a repair brings the message back. */
+        struct queue *q = c->set_aside_ms ? queue_find(m, item->queue) : NULL;
+        struct slot *slot = q ? queue_slot(m, q, item->level, item->number) : NULL;
+        if (slot) slot->redelivered = true;
+        settle_range(m, port, dseq, dseq, outcome, effects);
     }
     CHECK(port->unacked <= unacked);
     if (port->unacked == unacked) return;
@@ -37,7 +41,7 @@ static void set_aside_deliveries(struct queue_machine *m, const struct command_d
 {
     m->queueing->deliver_at_ms = machine_clock_wall_ms(&m->clock, m->now_ms) + c->set_aside_ms;
     LIST_FOR(&m->ports.order, link)
-        take_back(m, LIST_ITEM(link, struct machine_port, base.link), &c->range, SETTLE_RELEASE, effects);
+        take_back(m, LIST_ITEM(link, struct machine_port, base.link), c, SETTLE_RELEASE, effects);
     m->queueing->deliver_at_ms = 0;
 }
 
@@ -55,7 +59,7 @@ uint64_t queues_discard(struct queue_machine *m, const struct command_discard *c
         return 0;
     }
     LIST_FOR(&m->ports.order, link)
-        take_back(m, LIST_ITEM(link, struct machine_port, base.link), range, SETTLE_UNSEEN, effects);
+        take_back(m, LIST_ITEM(link, struct machine_port, base.link), c, SETTLE_UNSEEN, effects);
     retry_between(m, q, level, number, end);
     if (number < l->first_page * PAGE_SLOTS) number = l->first_page * PAGE_SLOTS;
     for (; number < end; number++) {

@@ -99,6 +99,8 @@ static void a_message_that_is_set_aside_returns_unless_that_is_renewed(void **st
     pass(b, 600);
     counts(b, QUEUE, 1, 1);
     assert_int_equal(removed(b, QUEUE, REMOVED_DAMAGED), 0);
+    ack(b, 1, 2);
+    hears(b, "1:deliver c1 #3 lost again");
 }
 
 static void a_message_is_discarded_from_a_page_on_disk(void **state)
