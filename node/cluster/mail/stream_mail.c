@@ -44,6 +44,8 @@ void stream_mail_add_result(struct mail *m, const struct stream_result *result)
                        .number = result->reached,
                        .a = result->first,
                        .b = result->next,
+                       .queue = result->fork_id,
+                       .dseq = result->fork_offset,
                        .content = result->range};
     mail_add_effect(m, &e);
 }
@@ -51,6 +53,12 @@ void stream_mail_add_result(struct mail *m, const struct stream_result *result)
 struct stream_result stream_mail_result(const struct mail *m, size_t i)
 {
     const struct effect *e = &m->effects.items[i];
-    return (struct stream_result){
-        .id = e->consumer, .status = e->code, .reached = e->number, .first = e->a, .next = e->b, .range = e->content};
+    return (struct stream_result){.id = e->consumer,
+                                  .status = e->code,
+                                  .reached = e->number,
+                                  .first = e->a,
+                                  .next = e->b,
+                                  .range = e->content,
+                                  .fork_id = e->queue,
+                                  .fork_offset = e->dseq};
 }

@@ -39,6 +39,8 @@ struct stream_result {
     uint64_t first, next; /* The stream's oldest offset, and that of its next message. */
     uint64_t reached;     /* Where a read or search continues. It also advances over gaps, which have no range. */
     struct part range;    /* See run_piece_open(). Without a blob, there is none. */
+    uint64_t fork_id;     /* The stream's last fork (fork_point.h), or 0, ... */
+    uint64_t fork_offset; /* ... and its `next` at that time. */
 };
 
 struct stream_query {

@@ -1,7 +1,9 @@
 #include "node/queue/leader/query_reads.h"
 
 #include "node/cluster/mail/stream_mail.h"
+#include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/partition_command.h"
+#include "node/queue/machine/promotion.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
 
@@ -71,6 +73,8 @@ static struct stream_result look_up(const struct host *h, const struct stream_qu
 {
     struct stream_result result = {.id = item->id, .reached = item->offset};
     if (!queue_machine_log(h->queues, item->stream, &result.first, &result.next)) result.status = STREAM_MISSING;
+    result.fork_id = queue_machine_fork_id(h->queues);
+    if (result.fork_id) result.fork_offset = queue_machine_fork_offset(h->queues, item->stream);
     return result;
 }
 

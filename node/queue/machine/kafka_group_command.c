@@ -99,6 +99,7 @@ void kafka_group_offset_put(struct buf *b, const struct kafka_group_offset *offs
     buf_put_varint(b, offset->stream);
     buf_put_varint(b, (uint64_t)offset->offset);
     buf_put_counted(b, offset->metadata);
+    buf_put_varint(b, offset->history);
 }
 
 bool kafka_group_offset_next(struct reader *r, struct kafka_group_offset *offset)
@@ -109,6 +110,7 @@ bool kafka_group_offset_next(struct reader *r, struct kafka_group_offset *offset
     offset->stream = reader_varint(r);
     offset->offset = (int64_t)reader_varint(r);
     offset->metadata = read_at_most(r, KAFKA_OFFSET_METADATA_MAX);
+    offset->history = reader_varint(r);
     return !r->failed;
 }
 

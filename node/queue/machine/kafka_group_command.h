@@ -84,12 +84,23 @@ struct command_kafka_group {
     struct slice data;
 };
 
+/* A forced recovery can take back records that a group has read, and give their offsets to new ones. So an offset says
+ * to which history of its stream it belongs: that is the stream's fork ID (fork_point.h), shifted above these flags. */
+enum {
+    KAFKA_HISTORY_KNOWN = 1,     /* Without this, the offset counts in any history. */
+    KAFKA_HISTORY_INHERITS = 2,  /* In a commit: the stream did not reply, so the stored offset's history is kept. */
+    KAFKA_HISTORY_PROMOTED = 4,  /* A failover or restore has followed, so later commits must not inherit it. */
+    KAFKA_HISTORY_RECOVERED = 8, /* A forced recovery has followed, so the offset must not be used unchecked. */
+    KAFKA_HISTORY_SHIFT = 4,
+};
+
 struct kafka_group_offset {
     struct slice topic;
     uint32_t partition;
     uint64_t stream; /* The offset counts only while the partition is the stream with this ID. */
     int64_t offset;  /* the next one to read */
     struct slice metadata;
+    uint64_t history;
 };
 
 struct kafka_group_member {

@@ -32,5 +32,7 @@ bool kafka_group_next_offset(const struct kafka_group *g, struct sorted_cursor *
 
 /* Returns the ID of the next stream for which a group has an offset, in any order, or 0. `cursor` starts at 0. */
 uint64_t queue_machine_next_kafka_stream(const struct queue_machine *m, size_t *cursor);
+/* Returns the ID of the Raft group's last fork (fork_point.h), or 0. */
+uint64_t queue_machine_fork_id(const struct queue_machine *m);
 
 #endif

@@ -8,6 +8,14 @@
 #include "node/protocols/kafka/session/session_internal.h"
 #include "node/queue/machine/kafka_group_command.h"
 
+/* A partition in a request about offsets. */
+struct kafka_offset_item {
+    struct kafka_group_offset value;
+    int16_t error;     /* With an error, the partition is not in the command. */
+    bool needs_check;  /* Its stream's leader has yet to confirm the stream. */
+    bool is_outranked; /* The stored offset is for a stream that this node has not heard of. */
+};
+
 /* The state of a request, in its arena. */
 struct kafka_group_work {
     struct kafka_session *session;
@@ -26,6 +34,8 @@ struct kafka_group_work {
     uint32_t resolved;
     uint64_t last_stream; /* the highest ID that this node knew before it resolved them */
     struct buf listed;    /* group_admin.c */
+    uint32_t open_checks; /* group_streams.c: the queries without a reply */
+    uint64_t check_until_ms;
     union kafka_response_body response;
 };
 
@@ -46,6 +56,10 @@ enum kafka_progress kafka_group_repeat(struct kafka_group_work *w);
 /* Checks the name of a group, and the permission that a queue of this name would need. Sets `error` unless it waits. */
 enum rule_result kafka_group_authorize(struct kafka_session *s, enum auth_permission permission, struct slice name,
                                        int16_t *error);
+
+/* Asks the leaders of the partitions that need a check. Offsets to commit get their history, and fetched ones return to
+ * where a fork has cut theirs off. Call it until it returns KAFKA_DONE. It gives up on a leader that is silent. */
+enum kafka_progress kafka_group_check_streams(struct kafka_group_work *w);
 
 /* Returns an instance ID as responses have it. */
 static inline struct slice kafka_null_if_empty(struct slice text)

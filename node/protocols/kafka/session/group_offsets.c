@@ -3,11 +3,6 @@
 
 enum { PARTITIONS_PER_STEP = 64 };
 
-struct kafka_offset_item {
-    struct kafka_group_offset value;
-    int16_t error; /* With an error, the partition is not in the command. */
-};
-
 static void list_partitions(struct kafka_group_work *w, const struct kafka_topic_partitions *topics, uint32_t count)
 {
     uint32_t total = 0;
@@ -33,6 +28,7 @@ static enum rule_result resolve(struct kafka_group_work *w, struct kafka_offset_
     if (!error && item->value.metadata.size > KAFKA_OFFSET_METADATA_MAX) error = KAFKA_OFFSET_METADATA_TOO_LARGE;
     if (!error) item->value.stream = stream->id;
     item->error = error;
+    item->needs_check = !error;
     return result;
 }
 
@@ -48,6 +44,7 @@ static enum kafka_progress resolve_all(struct kafka_group_work *w)
 static enum kafka_progress prepare(struct kafka_group_work *w)
 {
     enum kafka_progress progress = resolve_all(w);
+    if (progress == KAFKA_DONE && w->command.op == KAFKA_GROUP_OP_COMMIT) progress = kafka_group_check_streams(w);
     if (progress != KAFKA_DONE) return progress;
     for (uint32_t i = 0; i < w->partitions.count; i++)
         if (!w->partitions.items[i].error) kafka_group_offset_put(&w->data, &w->partitions.items[i].value);
@@ -168,7 +165,7 @@ static enum kafka_progress respond_with_offsets(struct kafka_group_work *w)
             const struct kafka_offset_item *item = &w->partitions.items[i++];
             topic->partitions.items[p] = (struct kafka_offset_fetch_partition_result){
                 .index = (int32_t)item->value.partition,
-                .offset = item->value.offset,
+                .offset = w->error ? -1 : item->value.offset,
                 .leader_epoch = -1,
                 .metadata = item->value.metadata.size ? item->value.metadata : slice_str(""),
                 .error = error_of(w, item)};
@@ -178,7 +175,7 @@ static enum kafka_progress respond_with_offsets(struct kafka_group_work *w)
 }
 
 /* A partition without an offset makes a consumer reset its position. So if the offset is for a stream that this node
- * has not heard of yet, the client has to ask again. */
+ * has not heard of yet, the client has to ask again, unless a forced recovery has lost that stream. */
 static void take_stored(struct kafka_group_work *w, struct kafka_offset_item *item)
 {
     struct kafka_group_offset stored;
@@ -188,18 +185,21 @@ static void take_stored(struct kafka_group_work *w, struct kafka_offset_item *it
         return;
     w->reply = next;
     if (stored.stream == item->value.stream) item->value = stored;
-    else if (stored.stream > w->last_stream) w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    else item->is_outranked = stored.stream > w->last_stream;
+    item->needs_check = stored.stream == item->value.stream || item->is_outranked;
 }
 
 static enum kafka_progress finish_fetch(struct kafka_group_work *w)
 {
-    for (uint32_t i = 0; i < w->partitions.count; i++) {
+    for (uint32_t i = 0; i < w->partitions.count && !w->check_until_ms; i++) {
         struct kafka_offset_item *item = &w->partitions.items[i];
         item->value.offset = -1;
+        item->needs_check = false;
         if (!item->error) take_stored(w, item);
         if (item->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) item->error = KAFKA_OK; /* As in Kafka. */
     }
-    return respond_with_offsets(w);
+    enum kafka_progress progress = kafka_group_check_streams(w);
+    return progress == KAFKA_DONE ? respond_with_offsets(w) : progress;
 }
 
 static void list_stored(struct kafka_group_work *w)
@@ -217,6 +217,7 @@ static enum kafka_progress finish_fetch_all(struct kafka_group_work *w)
     uint32_t kept = 0;
     if (reader_left(&w->reply)) list_stored(w);
     enum kafka_progress progress = resolve_all(w);
+    if (progress == KAFKA_DONE) progress = kafka_group_check_streams(w);
     if (progress != KAFKA_DONE) return progress;
     for (uint32_t i = 0; i < w->partitions.count && !w->error; i++)
         if (!w->partitions.items[i].error) w->partitions.items[kept++] = w->partitions.items[i];

@@ -35,6 +35,11 @@ bool kafka_group_next_offset(const struct kafka_group *g, struct sorted_cursor *
     return next;
 }
 
+uint64_t queue_machine_fork_id(const struct queue_machine *m)
+{
+    return m->fork.id;
+}
+
 uint64_t queue_machine_next_kafka_stream(const struct queue_machine *m, size_t *cursor)
 {
     uint64_t stream;

@@ -30,6 +30,7 @@ void kafka_offset_store(struct queue_machine *m, struct kafka_group *g, const st
     CHECK(value->stream);
     if (offset && offset->value.stream == value->stream && slice_equal(offset->value.metadata, value->metadata)) {
         offset->value.offset = value->offset;
+        offset->value.history = value->history;
         return;
     }
     if (offset) kafka_offset_destroy(m, g, offset);
@@ -82,6 +83,13 @@ static int64_t growth_of(const struct kafka_group *g, struct slice offsets)
     return sum;
 }
 
+static uint64_t inherited_history(const struct kafka_group *g, const struct kafka_group_offset *value)
+{
+    const struct kafka_offset *old = find(g, value);
+    if (!old || old->value.stream != value->stream || (old->value.history & KAFKA_HISTORY_PROMOTED)) return 0;
+    return old->value.history;
+}
+
 int kafka_op_commit(struct kafka_call *call, struct buf *text)
 {
     (void)text;
@@ -92,8 +100,10 @@ int kafka_op_commit(struct kafka_call *call, struct buf *text)
     if (!call->group) call->group = kafka_group_create(call->machine, c->vhost, c->vhost_id, c->name);
     struct kafka_group *g = call->group;
     if (!g || !kafka_group_fits(g, KAFKA_OF_OFFSETS, growth_of(g, c->data))) return CONSUMER_GROUP_OFFSETS_FULL;
-    for (struct reader r = reader_of(c->data); kafka_group_offset_next(&r, &value);)
+    for (struct reader r = reader_of(c->data); kafka_group_offset_next(&r, &value);) {
+        if (value.history & KAFKA_HISTORY_INHERITS) value.history = inherited_history(g, &value);
         kafka_offset_store(call->machine, g, &value);
+    }
     g->used_ms = call->machine->now_ms;
     return CONSUMER_GROUP_OK;
 }

@@ -151,8 +151,11 @@ static void remove_members(const struct kafka_call *call)
 
 static void promote(struct queue_machine *m, const struct promotion *p)
 {
-    (void)p;
     for_each_group(m, remove_members);
+    for (size_t i = 0; p->is_fork && i < m->kafka->group_count; i++) {
+        KAFKA_FOR(kafka_offset, offset, &m->kafka->timers[i]->offsets)
+            offset->value.history |= p->is_recovery ? KAFKA_HISTORY_RECOVERED : KAFKA_HISTORY_PROMOTED;
+    }
 }
 
 static void list_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg)
