@@ -127,7 +127,7 @@ function(warren_room path)
     endif()
 endfunction()
 
-warren_room(base LINK PkgConfig::XXHASH Threads::Threads m)
+warren_room(base LINK PkgConfig::XXHASH PkgConfig::ISAL Threads::Threads m)
 # The commit is that of the last configuration, which follows the branch: its journal changes with each commit.
 execute_process(COMMAND git rev-parse --short=10 HEAD WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     OUTPUT_VARIABLE WARREN_COMMIT OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)

@@ -39,7 +39,8 @@ class Backup:
         limit = time.monotonic() + SILENCE_MAX
         while True:
             try:
-                return BaseCopy(self.api, self.skips_lost_groups, self.folder.index)
+                # Further attempts read from the leaders, because a damaged replica gives up its leadership.
+                return BaseCopy(self.api, self.skips_lost_groups, self.folder.index, keeps_sources=not self.base_copies)
             except (Unreachable, Refused) as error:
                 if not self.base_copies or time.monotonic() > limit or (isinstance(error, Refused) and error.status not in (401, 503)):
                     raise

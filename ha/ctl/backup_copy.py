@@ -7,9 +7,8 @@ import operator
 import os
 import threading
 import typing
-import zlib
 
-from . import backup_folder
+from . import backup_folder, checksum
 from .backup_folder import Folder, Index, Stored
 from .backup_manifest import Segment, segments_of
 from .backup_source import BaseCopy, Incomplete
@@ -60,9 +59,8 @@ class Copier:
         files = {group: [{"file": 0, **manifest._asdict()}] for group, manifest in zip(groups, manifests)}
         for segment, copy in zip(segments, copies):
             files[segment.group] += [{"file": part.number, **file._asdict()} for part, file in zip(segment.parts, copy)]
-        lost = self.base.facts.get("lost_groups")
         return {"format": backup_folder.FORMAT, **{key: self.base.facts[key] for key in INDEX_KEYS},
-                **({"lost_groups": lost} if lost else {}),
+                **{key: self.base.facts[key] for key in ("lost_groups", "sources") if self.base.facts.get(key)},
                 "groups": [{"group": group, "files": files[group]} for group in groups]}
 
     def _each(self, pool: concurrent.futures.Executor, work: typing.Callable[[Item], Result], items: list[Item]) -> list[Result]:
@@ -127,7 +125,7 @@ class Copier:
             opened.seek(file.size)
             for block in self._read(group, number, file.size, end):
                 opened.write(block)
-                crc = zlib.crc32(block, crc)
+                crc = checksum.crc32(block, crc)
                 self._count(len(block), len(block))
             opened.flush()
             os.fsync(opened.fileno())

@@ -11,6 +11,7 @@ import time
 import typing
 import zlib
 
+from . import checksum
 from .outcome import DATA, TEMPORARY, Failure
 
 FORMAT = 1
@@ -87,7 +88,7 @@ def is_intact(folder: pathlib.Path, file: Stored) -> bool:
     try:
         with open(folder / file.path, "rb", buffering=0) as opened:
             while left and (count := opened.readinto(block[:left])):
-                crc, left = zlib.crc32(block[:count], crc), left - count
+                crc, left = checksum.crc32(block[:count], crc), left - count
     except OSError:
         return False
     return not left and crc == file.crc32

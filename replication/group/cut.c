@@ -58,7 +58,8 @@ bool group_checkpoint_at_entry(struct group *g, void (*done)(void *arg, bool dur
 bool cut_holds_machine(struct group *g)
 {
     if (!g->cut.awaits_checkpoint) return false;
-    bool may_become_durable = core_state(g->core) == CORE_LEADER && !log_waits_for_room(g->params.log);
+    bool may_become_durable = (core_state(g->core) == CORE_LEADER || g->write_count) && !core_installing(g->core) &&
+                              !log_waits_for_room(g->params.log);
     if (g->applied > core_last_stored(g->core) && may_become_durable) return true;
     g->cut.awaits_checkpoint = false;
     if (!g->checkpoint_running) group_checkpoint(g);

@@ -1,7 +1,6 @@
 #include "replication/store/copy_check.h"
 
-#include <zlib.h>
-
+#include "base/crc32.h"
 #include "base/hash.h"
 #include "replication/store/store_internal.h"
 
@@ -56,7 +55,7 @@ static bool add_index(struct copy_check *c, struct manifest_run run, struct slic
 
 static void add_to_crc(uint32_t *crc, struct slice bytes)
 {
-    *crc = (uint32_t)crc32_z(*crc, bytes.data, bytes.size);
+    *crc = crc32_add(*crc, bytes.data, bytes.size);
 }
 
 static bool add_batches(struct copy_check *c, struct manifest_run run, struct slice rest)

@@ -1,8 +1,8 @@
 #include "replication/store/file_scan.h"
 
 #include <inttypes.h>
-#include <zlib.h>
 
+#include "base/crc32.h"
 #include "base/hash.h"
 #include "replication/store/store_internal.h"
 
@@ -55,7 +55,7 @@ static struct slice scan_next(struct scan *s, uint64_t wanted)
             err_set(&s->result->err, ERR_CORRUPT, "the file was truncated while it was being read");
             return (struct slice){0};
         }
-        s->crc = (uint32_t)crc32(s->crc, s->block, (uInt)size);
+        s->crc = crc32_add(s->crc, s->block, size);
         s->rest = slice_of(s->block, size);
     }
     struct slice piece = slice_of(s->rest.data, wanted < s->rest.size ? (size_t)wanted : s->rest.size);
@@ -141,7 +141,7 @@ static uint32_t scan_crc(struct scan *s, uint32_t size)
 {
     uint32_t crc = 0;
     for (struct slice piece; (piece = scan_next(s, size)).size; size -= (uint32_t)piece.size)
-        crc = (uint32_t)crc32(crc, piece.data, (uInt)piece.size);
+        crc = crc32_add(crc, piece.data, piece.size);
     return crc;
 }
 

@@ -2,8 +2,8 @@
 #include "replication/store/patch.h"
 
 #include <sys/uio.h>
-#include <zlib.h>
 
+#include "base/crc32.h"
 #include "replication/store/damage.h"
 #include "replication/store/store_internal.h"
 
@@ -75,8 +75,8 @@ struct part store_item_gap(const struct content_item *item)
                             .size = item->extent.size,
                             .messages = item->extent.messages,
                             .flags = RUN_DISCARDED,
-                            .crc = (uint32_t)crc32(0, blob->data, item->extent.size)};
-    line.check = (uint32_t)crc32(0, (const uint8_t *)&line, sizeof line);
+                            .crc = crc32_add(0, blob->data, item->extent.size)};
+    line.check = crc32_add(0, (const uint8_t *)&line, sizeof line);
     memcpy(blob->data, &line, sizeof line);
     CHECK(run_line_matches(&line, blob->data + sizeof line));
     return (struct part){blob, 0, blob->size};

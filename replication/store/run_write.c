@@ -1,8 +1,8 @@
 /* What was appended to runs goes into their files: one job at a time takes all that there is. */
 #include <limits.h>
 #include <sys/uio.h>
-#include <zlib.h>
 
+#include "base/crc32.h"
 #include "replication/store/store_internal.h"
 
 /* --- on the executor --- */
@@ -41,10 +41,10 @@ static void seal_line(struct run_line *line, const struct run_buffer *b, size_t 
     for (uint32_t i = 0; i < count; i++) {
         struct slice bytes = run_buffer_part(b, part + i);
         size_t size = line->extra ? line->size : bytes.size; /* what has an extra has one part */
-        line->crc = (uint32_t)crc32(line->crc, bytes.data, (uInt)size);
-        if (line->extra) line->extra_crc = (uint32_t)crc32(0, bytes.data + size, (uInt)line->extra);
+        line->crc = crc32_add(line->crc, bytes.data, size);
+        if (line->extra) line->extra_crc = crc32_add(0, bytes.data + size, line->extra);
     }
-    line->check = (uint32_t)crc32(0, (const uint8_t *)line, sizeof *line);
+    line->check = crc32_add(0, (const uint8_t *)line, sizeof *line);
 }
 
 static int write_parts(struct run *r, struct err *err)

@@ -1,8 +1,8 @@
 #include "replication/store/scrub.h"
 
 #include <stdio.h>
-#include <zlib.h>
 
+#include "base/crc32.h"
 #include "replication/store/store_internal.h"
 
 enum {
@@ -198,7 +198,7 @@ static void add_to_crc(struct file_check *check, struct slice *rest, uint64_t to
 {
     if (check->at >= to) return;
     size_t size = to - check->at < rest->size ? (size_t)(to - check->at) : rest->size;
-    *crc = (uint32_t)crc32(*crc, rest->data, (uInt)size);
+    *crc = crc32_add(*crc, rest->data, size);
     *rest = slice_of(rest->data + size, rest->size - size);
     check->at += size;
 }

@@ -1,8 +1,7 @@
 /* Verifies whole segments and stream segments against their checksums. These functions block, and run on any thread. */
 #include "replication/store/verify.h"
 
-#include <zlib.h>
-
+#include "base/crc32.h"
 #include "replication/store/store_internal.h"
 
 enum { VERIFY_LINES = 256 /* index records that are read at once */ };
@@ -155,11 +154,11 @@ bool run_line_is_intact(const struct run_line *line)
 {
     struct run_line zeroed = *line;
     zeroed.check = 0;
-    return crc32(0, (const uint8_t *)&zeroed, sizeof zeroed) == line->check;
+    return crc32_add(0, (const uint8_t *)&zeroed, sizeof zeroed) == line->check;
 }
 
 bool run_line_matches(const struct run_line *line, const uint8_t *data)
 {
-    return crc32(0, data, line->size) == line->crc &&
-           (!line->extra || crc32(0, data + line->size, line->extra) == line->extra_crc);
+    return crc32_add(0, data, line->size) == line->crc &&
+           (!line->extra || crc32_add(0, data + line->size, line->extra) == line->extra_crc);
 }

@@ -100,6 +100,9 @@ static json_t *beginning_json(const struct beginning *b)
     for (uint32_t group = 0; group < b->base.group_count; group++)
         if (b->base.nodes[group]) json_array_append_new(groups, json_number(group));
     json_put(o, "groups", groups);
+    buf_clear(&text);
+    base64_encode(&text, slice_of(b->base.nodes, b->base.group_count));
+    json_put(o, "sources", json_slice(buf_slice(&text)));
     json_put(o, "lost_groups", lost_groups_json(&b->base));
     json_put(o, "lacks_previous", json_boolean(b->lacks_previous));
     json_put(o, "read_max", json_number(BACKUP_READ_MAX));
@@ -120,16 +123,30 @@ static bool query_number(struct request *r, const char *name, uint64_t max, uint
     return false;
 }
 
+/* Returns false if it has answered. */
+static bool query_sources(struct request *r, uint8_t sources[static SITE_GROUPS_MAX], struct answer *a)
+{
+    const char *text = request_query(r, "sources");
+    struct buf nodes = {0};
+    bool good = !text || (base64_decode(&nodes, slice_str(text)) && nodes.size <= SITE_GROUPS_MAX);
+    if (!good) answer_bad(a, "'sources' must be the value from the index of a backup");
+    else if (nodes.size) memcpy(sources, nodes.data, nodes.size);
+    buf_close(&nodes);
+    return good;
+}
+
 void api_backup_begin(struct request *r, struct answer *a)
 {
     uint64_t timeline, cut;
     if (!query_number(r, "previous_timeline", UINT32_MAX, &timeline, a) ||
         !query_number(r, "previous_cut", UINT64_MAX, &cut, a))
         return;
+    const char *skips = request_query(r, "skip_lost_groups");
+    struct backup_options options = {skips && !strcmp(skips, "true"), (uint32_t)timeline, cut};
+    if (!query_sources(r, options.sources, a)) return;
     struct shard *shard = node_shard(r->http->params.node, 0);
     struct beginning *b = completion_create(sizeof *b, 1, NULL);
-    const char *skips = request_query(r, "skip_lost_groups");
-    b->options = (struct backup_options){skips && !strcmp(skips, "true"), (uint32_t)timeline, cut};
+    b->options = options;
     b->configured_name = r->http->params.cluster_name;
     MHD_set_connection_option(r->connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned)BACKUP_BEGIN_TIMEOUT_S);
     shard_call_any(shard, begin, b);

@@ -2,8 +2,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/uio.h>
-#include <zlib.h>
 
+#include "base/crc32.h"
 #include "base/mem.h"
 #include "node/sites/backup/index.h"
 #include "node/sites/replay/player.h"
@@ -106,7 +106,7 @@ static int list_file(const struct player *p, struct base_file file, struct scann
     uint8_t *bytes = mem_alloc(READ_SIZE);
     for (size_t got = 1; !code && got && size < file.size; size += got) {
         code = fs->pread(opened, bytes, file.size - size < READ_SIZE ? file.size - size : READ_SIZE, size, &got, err);
-        if (!code) scanned->crc32 = (uint32_t)crc32_z(scanned->crc32, bytes, got);
+        if (!code) scanned->crc32 = crc32_add(scanned->crc32, bytes, got);
     }
     if (!code) code = fs->sync(opened, err);
     mem_free(bytes);

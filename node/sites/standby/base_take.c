@@ -1,5 +1,5 @@
-/* The coordinator takes a base copy for a backup or a standby: a cut at which every group's leader writes a checkpoint and
- * keeps it. One is taken at a time, and other requests are repeated until it is their turn. */
+/* The coordinator takes a base copy for a backup or a standby: a cut at which one replica of every group writes a
+ * checkpoint and keeps it. One is taken at a time, and other requests are repeated until it is their turn. */
 #include <stdio.h>
 
 #include "node/sites/standby/coordinator.h"
@@ -13,7 +13,7 @@ enum {
 
 bool base_take_is_wanted(const struct coordinator *c)
 {
-    return c->order.request.token && !c->order.base.cut;
+    return c->order.request.token && !c->order.base.cut && base_sources_are_ready(&c->order.sources, c->standby);
 }
 
 /* Spare groups without queues are left to standby_existing_spares(). */
@@ -91,6 +91,7 @@ void base_take_begin(struct coordinator *c, const struct marker *marker)
         order->open += order->is_included[group];
         order->terms[group] = s->broker->leaders[group].term;
     }
+    base_sources_announce(&order->sources, c->standby, id_of_base(&order->base));
 }
 
 /* All groups have just taken part in a cut, so the history allows for every forced recovery. */
@@ -113,6 +114,7 @@ static void take_pinned(struct coordinator *c, const struct message *m)
     }
     if (!is_pinned) {
         release_checkpoints(c);
+        base_sources_retry(&order->sources, c->standby, m);
         return;
     }
     if (order->base.nodes[m->group] || !order->is_included[m->group]) return;
@@ -161,6 +163,7 @@ static void take_request(struct coordinator *c, const struct message *m)
         order->is_for_standby = is_for_standby;
         order->skips_lost_groups = reader_left(&r) && reader_u8(&r) && !is_for_standby;
         order->replaces = reader_left(&r) ? base_id_decode(&r) : (struct base_id){0};
+        base_sources_init(&order->sources, c->standby, part_slice(part_rest(m->body, &r)));
         order->until_ms = now_ms + ORDER_TIMEOUT_MS;
     }
     order->request = *m;
@@ -170,6 +173,7 @@ static void take_request(struct coordinator *c, const struct message *m)
 void base_take_receive(struct coordinator *c, const struct message *m)
 {
     if (m->type == MESSAGE_PINNED) take_pinned(c, m);
+    else if (m->type == MESSAGE_SOURCE_READY) base_sources_receive(&c->order.sources, m);
     else take_request(c, m);
 }
 
@@ -199,9 +203,13 @@ void base_take_turn(struct coordinator *c)
         end_order(c,
                   "no checkpoint of all Raft groups could be taken in 100 s; check that every group has a leader, that "
                   "the disks have free space, and that fewer than four other backups are running");
-    } else if (order->base.cut && (lost_a_leader(c) || order->base.timeline != site_of(c->standby)->timeline)) {
+    } else if (!order->base.cut) {
+        base_sources_prepare(&order->sources, c->standby);
+    } else if (lost_a_leader(c) || order->base.timeline != site_of(c->standby)->timeline ||
+               base_sources_expire(&order->sources, c->standby, &order->base)) {
         release_checkpoints(c);
-    } else if (order->base.cut && now_ms >= order->keep_at_ms) {
+        base_sources_retry(&order->sources, c->standby, NULL);
+    } else if (now_ms >= order->keep_at_ms) {
         order->keep_at_ms = now_ms + KEEP_EVERY_MS;
         read_tell_holders(c->standby, ADDRESS_OF_LEADER, &order->base, READ_KEEP);
     }

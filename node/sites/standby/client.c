@@ -191,6 +191,9 @@ void standby_backup_begin(struct standby *s, struct backup_options options, stan
     buf_put_le64(&c->body, 0); /* no standby */
     buf_put_u8(&c->body, options.skips_lost_groups);
     base_id_encode((struct base_id){options.previous_timeline, options.previous_cut}, &c->body);
+    uint32_t count = s->group_count;
+    while (count && !options.sources[count - 1]) count--;
+    buf_put(&c->body, options.sources, count);
 }
 
 void standby_backup_keep(struct standby *s, const struct site_base *base)

@@ -234,6 +234,7 @@ void coordinator_receive(struct standby *s, const struct message *m)
         return;
     case MESSAGE_BASE:
     case MESSAGE_PINNED:
+    case MESSAGE_SOURCE_READY:
         base_take_receive(c, m);
         return;
     case MESSAGE_BASE_REPLY:

@@ -3,7 +3,7 @@
 #ifndef WARREN_NODE_STANDBY_COORDINATOR_H
 #define WARREN_NODE_STANDBY_COORDINATOR_H
 
-#include "node/sites/standby/standby_internal.h"
+#include "node/sites/standby/base_source.h"
 
 enum { SAMPLES_MAX = 16, BASE_RESULTS_MAX = 4, PEER_VALID_MS = 3000 };
 
@@ -56,6 +56,7 @@ struct base_order {
     uint32_t open;         /* groups that have not pinned their checkpoint */
     uint64_t terms[SITE_GROUPS_MAX];
     bool is_included[SITE_GROUPS_MAX];
+    struct base_sources sources;
 };
 struct base_result {
     uint64_t token;

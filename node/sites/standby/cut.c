@@ -45,7 +45,8 @@ static void send_marks(struct coordinator *c, const struct marker *marker, bool 
         struct draft draft = message_begin(MESSAGE_MARK, group, cut->round, true);
         marker_encode(marker, &draft.bytes);
         buf_put_le32(&draft.bytes, site_of(c->standby)->timeline);
-        buf_put_u8(&draft.bytes, is_base);
+        uint8_t purpose = c->order.sources.groups[group].node ? MARK_SOURCE_PINS : MARK_LEADER_PINS;
+        buf_put_u8(&draft.bytes, is_base ? purpose : MARK_ONLY);
         message_send(c->standby, ADDRESS_OF_LEADER, &draft);
     }
     cut->stage = CUT_IDLE;

@@ -37,6 +37,8 @@ enum message_type {
     MESSAGE_ARCHIVE_FETCH_REPLY,
     MESSAGE_ARCHIVE_VIEW,
     MESSAGE_ARCHIVE_VIEW_REPLY,
+    MESSAGE_SOURCE,
+    MESSAGE_SOURCE_READY,
 };
 
 enum { CONNECTION_RESTORE = 2 /* stands for the program that reads a backup: standby_restore_watch() */ };

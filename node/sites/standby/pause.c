@@ -10,7 +10,7 @@ enum {
     LARGE_CHUNKS_WAIT_MS = 300,
 };
 
-static uint8_t prepare_for_base(struct standby_group *g, uint8_t flags)
+uint8_t pause_prepare_for_base(struct standby_group *g, uint8_t flags)
 {
     uint64_t now_ms = now_of(g->standby);
     bool is_free = !g->id || group_postpone_checkpoints(g->group, now_ms + CHECKPOINTS_WAIT_MS);
@@ -32,7 +32,7 @@ void pause_begin(struct standby_group *g, const struct message *m)
     has_news |= g->outrun.term == status.term && status.applied_index <= g->outrun.index;
     struct draft reply = message_begin_reply(m);
     buf_put_u8(&reply.bytes,
-               (has_news ? PAUSED_HAS_NEWS : 0) | (flags & PAUSE_FOR_BASE ? prepare_for_base(g, flags) : 0));
+               (has_news ? PAUSED_HAS_NEWS : 0) | (flags & PAUSE_FOR_BASE ? pause_prepare_for_base(g, flags) : 0));
     buf_put_le64(&reply.bytes, g->pause.marker_cut);
     buf_put_le64(&reply.bytes, standby_wall_ms(g->standby));
     message_send(g->standby, m->from, &reply);
@@ -56,12 +56,13 @@ void pause_end(struct standby_group *g, const struct message *m)
     struct marker marker;
     marker_decode(&marker, &r);
     struct base_id id = {reader_le32(&r), marker.cut};
-    bool is_base = reader_u8(&r), is_marked = false;
+    uint8_t purpose = reader_u8(&r);
+    bool is_base = purpose != MARK_ONLY, is_marked = false;
     if (r.failed) return;
     marker.is_recorded = standby_is_at_version_1(g->standby);
     marker.timeline = id.timeline;
     if (g->group && m->token == g->pause.round) {
-        if (is_base) g->pause.wanted_pin = id;
+        if (purpose == MARK_LEADER_PINS) g->pause.wanted_pin = id;
         is_marked = marker.cut && propose_marker(g, &marker);
         g->pause.round = 0;
         group_pause_entries(g->group, 0);

@@ -60,7 +60,10 @@ static void fill(struct standby_group *g, struct pin *pin, struct base_id id, st
 static void on_checkpoint(void *arg, bool durable)
 {
     struct standby_group *g = arg;
-    struct pin *pin = durable ? free_pin(g) : NULL;
+    struct store_manifest stored = {0};
+    if (durable) store_manifest(g->store, &stored);
+    /* A follower may have installed a snapshot while it waited for its disk. */
+    struct pin *pin = stored.index == g->pause.pinning_index ? free_pin(g) : NULL;
     struct manifest manifest;
     if (pin) {
         pin->source = transfer_source_open(g->store);
@@ -90,8 +93,12 @@ void pin_begin(struct standby_group *g, const struct entry *marker, struct base_
         return;
     }
     store_name_identities(g->store);
-    if (group_checkpoint_at_entry(g->group, on_checkpoint, g)) g->pause.pinning = id;
-    else pin_report(g, id, false);
+    if (!group_checkpoint_at_entry(g->group, on_checkpoint, g)) {
+        pin_report(g, id, false);
+        return;
+    }
+    g->pause.pinning = id;
+    g->pause.pinning_index = marker->index;
 }
 
 /* --- reads --- */

@@ -1,4 +1,5 @@
 /* The lifecycle and the turn of a shard's standby module, and the delivery of its messages. */
+#include "node/sites/standby/base_source.h"
 #include "node/sites/standby/standby_internal.h"
 
 enum {
@@ -236,6 +237,9 @@ static void deliver_to_group(struct standby_group *g, const struct message *m)
     case MESSAGE_MARK:
         pause_end(g, m);
         return;
+    case MESSAGE_SOURCE:
+        base_source_serve(g, m);
+        return;
     case MESSAGE_FETCH:
         ship_request(g, m);
         return;
@@ -257,9 +261,9 @@ static void deliver(struct standby *s, const struct message *m)
 {
     bool for_group = m->type == MESSAGE_PAUSE || m->type == MESSAGE_MARK || m->type == MESSAGE_FETCH ||
                      m->type == MESSAGE_FETCH_REPLY || m->type == MESSAGE_FETCH_ON || m->type == MESSAGE_READ ||
-                     m->type == MESSAGE_READ_REPLY || m->type == MESSAGE_RECOVERY_REPLY;
+                     m->type == MESSAGE_READ_REPLY || m->type == MESSAGE_RECOVERY_REPLY || m->type == MESSAGE_SOURCE;
     if (client_receive(s, m)) return;
-    if (m->type >= MESSAGE_ARCHIVE_FETCH) archive_receive(s, m);
+    if (m->type >= MESSAGE_ARCHIVE_FETCH && m->type <= MESSAGE_ARCHIVE_VIEW_REPLY) archive_receive(s, m);
     else if (for_group && s->groups[m->group]) deliver_to_group(s->groups[m->group], m);
     else if (m->type == MESSAGE_VIEW_REPLY) view_receive(s, m);
     else if (!for_group) coordinator_receive(s, m);

@@ -131,6 +131,7 @@ struct backup_options {
     bool skips_lost_groups;
     uint32_t previous_timeline; /* with `previous_cut`: the backup that the new one is to replace; 0 for none */
     uint64_t previous_cut;
+    uint8_t sources[SITE_GROUPS_MAX]; /* by group: the node whose replica is preferred; 0 for the leader */
 };
 
 /* Takes a cut, and keeps a checkpoint of every group at it. Works in the roles ALONE, PRIMARY, DEMOTED and FENCED. `base`

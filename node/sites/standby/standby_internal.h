@@ -38,8 +38,9 @@ struct pin {
 struct pause {
     uint64_t round;
     uint64_t marker_cut, marker_index; /* of the last one that this replica has applied; 0: none */
-    struct base_id wanted_pin;         /* at the marker that this leader has proposed */
+    struct base_id wanted_pin;         /* at a marker that is on its way */
     struct base_id pinning;            /* whose checkpoint is being written */
+    uint64_t pinning_index;            /* of its marker */
 };
 
 /* A request of the standby or the archive that waits for the next marker (ship.c). */
@@ -238,6 +239,9 @@ uint64_t standby_submit(struct standby_group *g, struct buf *entry);
 /* pause.c */
 enum { PAUSE_FOR_BASE = 1, PAUSE_DRAINS_CHUNKS = 2 };
 enum { PAUSED_HAS_NEWS = 1, PAUSED_IS_CHECKPOINTING = 2, PAUSED_CANNOT_PIN = 4 };
+enum { MARK_ONLY, MARK_LEADER_PINS, MARK_SOURCE_PINS };
+/* Postpones what would prevent a checkpoint at a marker. Returns the PAUSED_ flags of what still prevents it. */
+uint8_t pause_prepare_for_base(struct standby_group *g, uint8_t flags);
 void pause_begin(struct standby_group *g, const struct message *m);
 void pause_end(struct standby_group *g, const struct message *m);
 void pause_marked(struct standby_group *g, const struct entry *e, const struct marker *marker);

@@ -1,6 +1,7 @@
 /* Takes backups into memory as warrenctl does, one request at a time and through any node, and supplies one to a restore. */
 #include <inttypes.h>
 
+#include "base/hash.h"
 #include "replication/store/base_folder.h"
 #include "tests/sim/pair/run.h"
 
@@ -163,6 +164,8 @@ static void begin(struct backups *b, struct sim_node *n)
     bool tries_unshared = b->source->id == RESTORED_SITE && random_percent(&r->random, 50);
     const struct site_base *previous = tries_unshared ? &b->unshared : &b->complete.base;
     b->options = (struct backup_options){.previous_timeline = previous->timeline, .previous_cut = previous->cut};
+    for (uint32_t group = 1; group < previous->group_count; group++) /* Some of these nodes have no replica. */
+        b->options.sources[group] = (uint8_t)(hash_u64(previous->cut + group) % 4);
     standby_backup_begin(node_standby(n), b->options, on_base, b);
 }
 
