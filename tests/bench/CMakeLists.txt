@@ -9,6 +9,14 @@ add_executable(warren-crowd crowd/crowd.c connection.c tls.c)
 target_link_libraries(warren-crowd node_protocols_amqp_codec PkgConfig::SSL PkgConfig::CRYPTO)
 set_target_properties(warren-crowd PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
+# build/warren-nats-load: the clients for the comparison with NATS JetStream.
+find_library(NATS_LIBRARY nats)
+if(NATS_LIBRARY)
+    add_executable(warren-nats-load nats/main.c)
+    target_link_libraries(warren-nats-load base ${NATS_LIBRARY})
+    set_target_properties(warren-nats-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+endif()
+
 # build/warren-floor: the system calls of a confirm and nothing else, as a yardstick for processor time.
 add_executable(warren-floor floor/floor.c)
 target_link_libraries(warren-floor base)

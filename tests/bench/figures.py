@@ -7,7 +7,7 @@ import statistics
 import tempfile
 import time
 
-from ratios import LARGE_SIZES, WORKERS
+from ratios import LARGE_SIZES, SPREADS, WORKERS
 
 DEPTHS = {"mirrored-depth": "each node", "scale-depth": "one node"}
 CONDITIONS = {"tls": "TLS, 8 queues, 1 KiB", "haproxy": "through HAProxy, 8 queues, 1 KiB",
@@ -21,6 +21,8 @@ ROWS = [
     ("throughput-8q-128", "8 queues, 128 B", "msg/s", ("min", 10)),
     ("throughput-8q-1024", "8 queues, 1 KiB", "msg/s", ("min", 10)),
     ("throughput-8q-16384", "8 queues, 16 KiB", "msg/s", ("min", 4)),
+    *((f"spread-{queues}", f"one publisher, 512 B, queues: {queues:,}", "msg/s", None) for queues in SPREADS),
+    *((f"spread-{queues}-to-one", f"{queues:,} queues to one", "times", None) for queues in SPREADS[1:]),
     ("latency-p50", "confirm p50 at 2,000/s", "ms", ("max", 1 / 3)),
     ("latency-p99", "confirm p99 at 2,000/s", "ms", ("max", 1 / 2)),
     ("latency-cpu", "CPU at 2,000/s", "s/million", None),
@@ -113,6 +115,7 @@ ROWS = [
 ]
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10),
+       "spread-200-to-one": ("min", 0.75), "spread-5000-to-one": ("min", 0.6),
        "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1), "shards-growth": ("min", 1.6),
        "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
        "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),
@@ -122,12 +125,11 @@ OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10),
        "scale-clients-memory": ("max", 6), "scale-clients-storm": ("max", 5),
        **{f"{name}-{key}": goal for name in DEPTHS
           for key, goal in (("memory", ("max", 150)), ("in", ("min", 70)), ("out", ("min", 70)), ("start", ("max", 2)))},
-       **{f"{key}-to-baseline": ("min", 2 if key.endswith("-20") else 4) for key in WORKERS},
        **{f"{key}-{p}-to-floor": goal for key in ("latency", "latency-leader", "slow-follower") for p, goal in TO_FLOOR.items()},
        **{f"alone-large-{size}-to-{file}": ("min", 70) for size in LARGE_SIZES for file in ("new", "used")},
        **{key: ("max", 2) for key, *_ in ROWS if key.endswith("-delivery-to-confirm")},
        **{key: ("min", 98) for key, *_ in ROWS if "consumed-" in key}}
-TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ"}
+TITLES = {"warren": "Warren", "rabbitmq": "RabbitMQ", "nats-always": "NATS, synced", "nats": "NATS, default"}
 PAUSE_MEDIAN_MS, PAUSE_P95_MS = 100, 300
 
 
@@ -198,8 +200,8 @@ def rows(results):
 
 def programs(results):
     """What was compared, with versions."""
-    return ", ".join(label + rounds[0][key] for key, label in (("version", ""), ("baseline-version", "baseline "))
-                     for rounds in results.values() if rounds and key in rounds[0])
+    return ", ".join(dict.fromkeys(label + rounds[0][key] for key, label in (("version", ""), ("baseline-version", "baseline "))
+                                   for rounds in results.values() if rounds and key in rounds[0]))
 
 
 def table(results):

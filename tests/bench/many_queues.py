@@ -1,4 +1,4 @@
-"""20,000 queues: how long one connection takes to declare them, and what they cost a node that has nothing to do."""
+"""Many queues: their throughput, how long one connection takes to declare them, and what they cost an idle node."""
 
 import time
 import typing
@@ -6,10 +6,17 @@ import typing
 import brokers  # also the way to ha/lib
 import amqp
 import measures
+import ratios
 
 QUEUES = 20_000
 CHANNELS = 20
 IDLE_S = 10.0
+
+
+def spread(bench: typing.Any, seconds: float) -> dict[str, float]:
+    """One publisher sends to all queues in turn, and one consumer reads them all."""
+    return {f"spread-{queues}": min(measures.steady(measures.full_load(bench, bench.system.uris(), 1, 512, seconds, "--queues", queues)))
+            for queues in ratios.SPREADS}
 
 
 def declare(system: typing.Any, prefix: str, channels: int) -> float:

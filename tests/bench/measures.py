@@ -127,9 +127,14 @@ def steady(result):
     return [sum(n[key] for n in counted) / (counted[-1]["at_s"] - first) for key in ("confirmed", "received")]
 
 
+def window_for(queues, size):
+    """Returns the number of unconfirmed messages of each publisher at full load."""
+    return 100 if queues > 1 else 1000 if size <= 4096 else LARGE_WINDOWS.get(size, 200)
+
+
 def full_load(bench, uris, queues, size, seconds, *arguments):
     """Runs a publisher and a consumer for each queue at full speed, and returns the load generator's summary."""
-    window = 100 if queues > 1 else 1000 if size <= 4096 else LARGE_WINDOWS.get(size, 200)
+    window = window_for(queues, size)
     return bench.run(uris, f"t{queues}q-{size}-%d", size, "--producers", queues, "--consumers", queues, "--queues", queues,
                      "--confirm", window, "--time", seconds + WARM_UP_S, "--interval", 0.25, "--delete", *arguments)
 

@@ -7,6 +7,7 @@ import alone
 import conditions
 import delays
 import host
+import jetstream
 import many_queues
 import measures
 import ratios
@@ -17,8 +18,8 @@ import work_queues
 Figures = typing.Iterator[dict[str, typing.Any]]
 STOLEN_MAX = 3.0    # percent of the processors' time
 # What --only page stands for: the generated tables of docs/reference/performance.md.
-PAGE = ["throughput", "latency", "scattered", "memory-idle", "memory-backlog", "memory-load", "pause", "workers", "alone-workers",
-        "slow-follower", "large", "alone-large", "tls", "haproxy", "connections", "slow-cluster"]
+PAGE = ["throughput", "latency", "scattered", "memory-idle", "memory-backlog", "memory-load", "pause", "workers", "spread",
+        "large-1048576", "tls", "haproxy", "connections", "slow-cluster"]
 
 
 def attempt(bench: typing.Any, measure: typing.Callable[..., dict[str, typing.Any]], *arguments: typing.Any) -> Figures:
@@ -136,6 +137,17 @@ class Plan:
             yield from attempt(bench, measures.backlog_memory, bench)
         if ours:
             yield from self.of_conditions(bench)
+
+    def of_spread(self, bench: typing.Any) -> Figures:
+        """Measures only Warren, because RabbitMQ needs minutes to declare 5,000 quorum queues."""
+        if self.wants("spread"):
+            yield from self.speed(bench, many_queues.spread, bench, self.seconds)
+
+    def of_jetstream(self, bench: typing.Any) -> Figures:
+        """Measures the throughput of NATS."""
+        for queues, size in measures.THROUGHPUTS:
+            if self.wants(f"throughput-{queues}q-{size}"):
+                yield from self.speed(bench, jetstream.throughput, bench, queues, size, self.seconds)
 
     def of_large_messages(self, bench: typing.Any) -> Figures:
         """Measures the sizes that of_cluster() leaves out, because they would inflate the figures for memory."""

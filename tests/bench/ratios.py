@@ -3,6 +3,7 @@
 from typing import Any
 
 LARGE_SIZES = {16384: "16 KiB", 131072: "128 KiB", 1048576: "1 MiB"}
+SPREADS = (1, 200, 5000)    # queues that share one publisher
 COPIES = {"alone-": 1, "": 3}   # By the prefix of a figure's name. All copies are written to the same disk.
 WORKERS = {"workers-1": "1 worker", "workers-1-follower": "1 worker at a follower", "workers-20": "20 workers",
            "alone-workers-1": "one node: 1 worker", "alone-workers-20": "one node: 20 workers"}
@@ -14,6 +15,8 @@ def derive(found: dict[str, Any]) -> None:
         if dividend in found and found.get(divisor):
             found[name] = factor * found[dividend] / found[divisor]
 
+    for queues in SPREADS:
+        divide(f"spread-{queues}-to-one", f"spread-{queues}", "spread-1")
     for name in WORKERS:
         divide(f"{name}-to-baseline", name, f"baseline-{name}")
     for name, floor in (("latency", "floor"), ("latency-leader", "floor"), ("slow-follower", "floor"), ("alone-latency", "alone-floor")):
