@@ -123,13 +123,11 @@ void log_trim(struct log *l, uint32_t group, uint64_t snapshot_index, uint64_t s
     t->state.snapshot_index = snapshot_index;
     t->state.snapshot_term = snapshot_term;
     trail_count_bytes(l, t);
-    l->flush_wanted = true; /* goes with the next flush; the files go when that is durable */
 }
 
 void log_flush(struct log *l)
 {
-    if (l->writing) l->flush_wanted |= l->flushes[l->filling].count > 0;
-    else flush_start(l);
+    if (!l->writing) flush_start(l);
 }
 
 uint64_t log_durable(const struct log *l)

@@ -36,6 +36,9 @@ struct log_params {
     void (*no_room)(void *arg, const struct err *err);
     void *arg;
     bool reserve; /* the next file is made ahead, so that a full disk does not stop the log at once */
+    /* The owner calls log_flush() soon after each completed write. The records that waited for that write, and those
+     * that the owner appends in response to it, then share one sync. */
+    bool owner_flushes;
 };
 
 /* What recovery found of a group. */
@@ -73,7 +76,8 @@ uint64_t log_forget_group(struct log *log, uint32_t group);
 int log_copy_group(struct log *from, struct log *to, uint32_t group, struct err *err);
 uint64_t log_copy_bytes(const struct log *log, uint32_t group); /* that its entries take in another log */
 
-/* Starts writing what was appended, if the writer is free (else it starts by itself when it is). */
+/* Starts writing what was appended, if the writer is free (else it starts by itself when it is, but see
+ * `owner_flushes`). */
 void log_flush(struct log *log);
 uint64_t log_durable(const struct log *log); /* every position <= this is on stable storage */
 uint64_t log_end(const struct log *log);     /* behind the last durable record: less, from a start until the next flush */

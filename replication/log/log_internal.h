@@ -134,7 +134,7 @@ struct log {
     uint64_t claim;          /* as `durable`, but never in the gap that a restart leaves */
     struct flush flushes[2]; /* one fills while the other is written */
     unsigned filling;
-    bool writing, flush_wanted, broken;
+    bool writing, broken;
     struct flush *waiting; /* it found no room on the disk; NULL: none, or it is being tried again */
     bool stuck;            /* none has gone through since */
     bool tight;

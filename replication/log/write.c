@@ -129,7 +129,8 @@ static void done(struct job *job)
     cache_evict(l);
     files_drop(l);
     room_ahead(l);
-    if (l->flush_wanted || l->flushes[l->filling].count) flush_start(l);
+    /* With a large backlog, the disk is the bottleneck and must not wait. */
+    if (!l->params.owner_flushes || l->next_lsn - l->durable >= LOG_WRITE_BYTES) flush_start(l);
     if (l->durable_cb) l->durable_cb(l->durable_arg);
 }
 
@@ -137,7 +138,6 @@ static void done(struct job *job)
 void flush_start(struct log *l)
 {
     struct flush *f = &l->flushes[l->filling];
-    l->flush_wanted = false;
     if (!f->count || l->broken || l->waiting) return;
     f->log = l;
     f->end_lsn = l->next_lsn;

@@ -72,6 +72,7 @@ static int open_log(struct engine *e, struct err *err)
         .failed = on_log_failed,
         .no_room = on_no_room,
         .reserve = true,
+        .owner_flushes = true,
         .arg = e,
     };
     int code = log_open(&e->log, &params, err);
