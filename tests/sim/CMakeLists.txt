@@ -58,10 +58,10 @@ sim_seeds(seeds 1 50 250 warren-sim)
 sim_seeds(shards 1 20 100 warren-sim --shards 3)
 sim_seeds(shards-change 1 20 100 warren-sim --shards 0)
 sim_seeds(shards-membership 1 8 40 warren-sim --shards 3 --membership)
-sim_seeds(shards-replicas 1 8 40 warren-sim --shards 3 --replicas)
+sim_seeds(shards-replicas 1 8 40 warren-sim --shards 3 --replicas --settle 80000) # Replicas move one at a time.
 sim_seeds(shards-features 1 12 60 warren-sim --shards 3 --features)
 sim_seeds(membership 1 20 100 warren-sim --membership)
-sim_seeds(replicas 1 16 80 warren-sim --replicas)
+sim_seeds(replicas 1 16 80 warren-sim --replicas --settle 80000) # Replicas move one at a time.
 sim_seeds(features 1 30 150 warren-sim --features)
 sim_seeds(features-calm 1 4 20 warren-sim --features --calm)
 sim_seeds(features-membership 1 10 50 warren-sim --features --membership)
