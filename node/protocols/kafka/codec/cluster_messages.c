@@ -22,9 +22,15 @@ static LAYOUT(api_versions_response,
     {INTEGER(throttle_ms), .from = 1});
 #undef STRUCT
 
+#define STRUCT struct slice
+static LAYOUT(metadata_name,
+    {UNUSED_BYTES(16), .from = 10}, /* The topic's ID. */
+    {.type = FIELD_STRING, .size = sizeof(STRUCT)});
+#undef STRUCT
+
 #define STRUCT struct kafka_metadata_request
 static LAYOUT(metadata_request,
-    {STRINGS(topics), .is_nullable = true},
+    {ARRAY(topics, metadata_name), .is_nullable = true},
     {BOOL(allow_auto_create), .from = 4, .otherwise = true},
     {BOOL(include_cluster_operations), .from = 8},
     {BOOL(include_topic_operations), .from = 8});
@@ -53,6 +59,7 @@ static LAYOUT(metadata_partition,
 static LAYOUT(metadata_topic,
     {INTEGER(error)},
     {STRING(name)},
+    {UNUSED_BYTES(16), .from = 10}, /* Zero says that the topic has no ID. */
     {BOOL(is_internal), .from = 1},
     {ARRAY(partitions, metadata_partition)},
     {INTEGER(authorized_operations), .from = 8, .otherwise = KAFKA_OPERATIONS_OMITTED});
@@ -95,9 +102,10 @@ static LAYOUT(sasl_authenticate_response,
 /* clang-format on */
 
 const struct kafka_api kafka_cluster_apis[] = {
-    {KAFKA_API_METADATA, 0, 8, "Metadata", &metadata_request, &metadata_response},
-    {KAFKA_API_SASL_HANDSHAKE, 0, 1, "SaslHandshake", &sasl_handshake_request, &sasl_handshake_response},
-    {KAFKA_API_API_VERSIONS, 0, 3, "ApiVersions", &api_versions_request, &api_versions_response},
-    {KAFKA_API_SASL_AUTHENTICATE, 0, 1, "SaslAuthenticate", &sasl_authenticate_request, &sasl_authenticate_response},
+    {KAFKA_API_METADATA, 0, 8, 10, 9, "Metadata", &metadata_request, &metadata_response},
+    {KAFKA_API_SASL_HANDSHAKE, 0, 1, 1, 2, "SaslHandshake", &sasl_handshake_request, &sasl_handshake_response},
+    {KAFKA_API_API_VERSIONS, 0, 3, 3, 3, "ApiVersions", &api_versions_request, &api_versions_response},
+    {KAFKA_API_SASL_AUTHENTICATE, 0, 1, 2, 2, "SaslAuthenticate", &sasl_authenticate_request,
+     &sasl_authenticate_response},
     {0},
 };

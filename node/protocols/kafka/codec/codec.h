@@ -43,6 +43,8 @@ enum kafka_api_key {
     KAFKA_API_DELETE_GROUPS = 42,
     KAFKA_API_INCREMENTAL_ALTER_CONFIGS = 44,
     KAFKA_API_OFFSET_DELETE = 47,
+    KAFKA_API_CONSUMER_GROUP_HEARTBEAT = 68,
+    KAFKA_API_SHARE_GROUP_HEARTBEAT = 76,
     KAFKA_API_KEYS /* Every supported key is lower. */
 };
 
@@ -73,6 +75,7 @@ union kafka_request_body {
     struct kafka_delete_groups_request delete_groups;
     struct kafka_alter_configs_request incremental_alter_configs;
     struct kafka_offset_delete_request offset_delete;
+    struct slice refused_group; /* Only the group ID of the two newer heartbeats is decoded. */
 };
 
 union kafka_response_body {
@@ -102,6 +105,7 @@ union kafka_response_body {
     struct kafka_delete_groups_response delete_groups;
     struct kafka_alter_configs_response incremental_alter_configs;
     struct kafka_offset_delete_response offset_delete;
+    struct kafka_refused_group_response refused_group;
 };
 
 struct kafka_request_header {
@@ -112,7 +116,9 @@ struct kafka_request_header {
 
 /* A kind of request, with the versions that the codec knows. */
 struct kafka_api {
-    int16_t key, min_version, max_version;
+    int16_t key, min_version, max_version; /* The range that ApiVersions advertises. */
+    int16_t last_version;                  /* The highest that is accepted from clients that ignore that range. */
+    int16_t flexible_version;              /* The first with the flexible encoding. It may be beyond the last. */
     const char *name;
     const struct kafka_layout *request, *response;
 };

@@ -2,7 +2,7 @@
 #include "base/reader.h"
 #include "node/protocols/kafka/codec/layout.h"
 
-enum { ITEM_BYTES_MIN = 2 /* An empty string is the shortest item of any array. */ };
+enum { STRUCT_BYTES_MIN = 2 /* of an item of an array */ };
 
 struct decoder {
     struct reader input;
@@ -42,7 +42,7 @@ static kafka_any_array read_array(struct decoder *d, const struct kafka_field *f
     kafka_any_array array = {.is_null = length < 0 && field->is_nullable};
     if (length <= 0) return array;
     size_t count = (size_t)length;
-    bool is_present = count <= reader_left(&d->input) / ITEM_BYTES_MIN;
+    bool is_present = count <= reader_left(&d->input) / (kafka_layout_is_scalar(field->item) ? 1 : STRUCT_BYTES_MIN);
     if (!is_present || count > d->items_left) {
         d->has_too_many_items = is_present;
         reader_fail(&d->input);
@@ -74,6 +74,8 @@ static void read_field(struct decoder *d, const struct kafka_field *field, void 
     } else if (is_sent && field->type == FIELD_ARRAY) {
         kafka_any_array array = read_array(d, field);
         memcpy(to, &array, sizeof array);
+    } else if (is_sent && field->type == FIELD_UNUSED) {
+        reader_bytes(&d->input, field->size);
     } else if (is_sent) {
         size_t prefix_size = field->type == FIELD_STRING ? sizeof(int16_t) : sizeof(int32_t);
         *(struct slice *)to = read_bytes(d, prefix_size, field->is_nullable);
@@ -83,7 +85,7 @@ static void read_field(struct decoder *d, const struct kafka_field *field, void 
 static void read_struct(struct decoder *d, const struct kafka_layout *layout, uint8_t *to)
 {
     for (size_t i = 0; i < layout->count; i++) read_field(d, &layout->fields[i], to + layout->fields[i].at);
-    skip_tagged_fields(d);
+    if (!kafka_layout_is_scalar(layout)) skip_tagged_fields(d);
 }
 
 enum kafka_frame_result kafka_frame_next(struct slice input, size_t size_max, struct slice *frame)
@@ -109,7 +111,7 @@ enum kafka_decode_result kafka_request_decode(struct slice frame, struct kafka_a
     if (!api) return KAFKA_DECODE_UNKNOWN_KEY;
     if (!kafka_api_has_version(api, d.version)) return KAFKA_DECODE_UNKNOWN_VERSION;
     if (!body) return KAFKA_DECODED;
-    d.is_flexible = kafka_is_flexible(api->key, d.version);
+    d.is_flexible = kafka_is_flexible(api, d.version);
     skip_tagged_fields(&d);
     read_struct(&d, api->request, (uint8_t *)body);
     if (d.has_too_many_items) return KAFKA_DECODE_TOO_MANY_ITEMS;
@@ -123,9 +125,10 @@ enum kafka_decode_result kafka_response_decode(struct slice frame, struct kafka_
     const struct kafka_api *api = kafka_api_find(header->key);
     struct decoder d = {.input = reader_of(frame), .arena = arena, .items_left = INT32_MAX};
     d.version = kafka_response_version(api, header->version);
-    d.is_flexible = kafka_is_flexible(header->key, d.version);
+    d.is_flexible = kafka_is_flexible(api, d.version);
     memset(body, 0, sizeof *body);
     if ((int32_t)reader_be32(&d.input) != header->correlation_id) return KAFKA_DECODE_MALFORMED;
+    if (api->key != KAFKA_API_API_VERSIONS) skip_tagged_fields(&d);
     read_struct(&d, api->response, (uint8_t *)body);
     return d.input.failed || reader_left(&d.input) ? KAFKA_DECODE_MALFORMED : KAFKA_DECODED;
 }

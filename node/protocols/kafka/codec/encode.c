@@ -39,12 +39,18 @@ static void put_array(const struct encoder *e, const struct kafka_field *field, 
     for (size_t i = 0; i < array.count; i++) put_struct(e, field->item, array.items + i * field->item->size);
 }
 
+static void put_unused(const struct encoder *e, const struct kafka_field *field)
+{
+    for (size_t i = 0; i < field->size; i++) buf_put_u8(e->out, (uint8_t)field->otherwise);
+}
+
 static void put_field(const struct encoder *e, const struct kafka_field *field, const void *from)
 {
     if (field->type == FIELD_ARRAY) put_array(e, field, from);
     else if (field->type == FIELD_STRING)
         put_bytes(e, sizeof(int16_t), *(const struct slice *)from, field->is_nullable);
     else if (field->type == FIELD_BYTES) put_bytes(e, sizeof(int32_t), *(const struct slice *)from, field->is_nullable);
+    else if (field->type == FIELD_UNUSED) put_unused(e, field);
     else put_integer(e->out, from, field->size);
 }
 
@@ -57,7 +63,7 @@ static void put_struct(const struct encoder *e, const struct kafka_layout *layou
 {
     for (const struct kafka_field *field = layout->fields; field < layout->fields + layout->count; field++)
         if (kafka_field_is_in(field, e->version)) put_field(e, field, from + field->at);
-    put_no_tagged_fields(e);
+    if (!kafka_layout_is_scalar(layout)) put_no_tagged_fields(e);
 }
 
 static size_t begin_frame(struct buf *out)
@@ -76,9 +82,10 @@ void kafka_response_encode(struct buf *out, const struct kafka_request_header *h
 {
     const struct kafka_api *api = kafka_api_find(header->key);
     int16_t version = kafka_response_version(api, header->version);
-    struct encoder e = {out, version, kafka_is_flexible(header->key, version)};
+    struct encoder e = {out, version, kafka_is_flexible(api, version)};
     size_t start = begin_frame(out);
     buf_put_be32(out, (uint32_t)header->correlation_id);
+    if (api->key != KAFKA_API_API_VERSIONS) put_no_tagged_fields(&e);
     put_struct(&e, api->response, body);
     end_frame(out, start);
 }
@@ -93,7 +100,7 @@ void kafka_request_encode(struct buf *out, const struct kafka_request_header *he
     buf_put_be16(out, (uint16_t)header->version);
     buf_put_be32(out, (uint32_t)header->correlation_id);
     put_bytes(&e, sizeof(int16_t), header->client_id, true);
-    e.is_flexible = kafka_is_flexible(header->key, header->version);
+    e.is_flexible = kafka_is_flexible(api, header->version);
     put_no_tagged_fields(&e);
     put_struct(&e, api->request, body);
     end_frame(out, start);

@@ -162,7 +162,8 @@ static LAYOUT(offset_commit_response,
 #define STRUCT struct kafka_offset_fetch_request
 static LAYOUT(offset_fetch_request,
     {STRING(group_id)},
-    {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true});
+    {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true},
+    {UNUSED_BYTES(1), .from = 7}); /* Whether to wait for transactions. */
 #undef STRUCT
 
 #define STRUCT struct kafka_offset_fetch_partition_result
@@ -222,13 +223,16 @@ static LAYOUT(describe_groups_response,
 
 #define STRUCT struct kafka_list_groups_request
 static LAYOUT(list_groups_request,
-    {STRINGS(states), .from = 4});
+    {STRINGS(states), .from = 4},
+    {STRINGS(types), .from = 5});
 #undef STRUCT
 
 #define STRUCT struct kafka_listed_group
 static LAYOUT(listed_group,
     {STRING(group_id)},
-    {STRING(protocol_type)});
+    {STRING(protocol_type)},
+    {STRING(state), .from = 4},
+    {STRING(type), .from = 5});
 #undef STRUCT
 
 #define STRUCT struct kafka_list_groups_response
@@ -262,19 +266,31 @@ static LAYOUT(offset_delete_response,
     {ARRAY(topics, topic_errors)});
 #undef STRUCT
 
+#define STRUCT struct kafka_refused_group_response
+static LAYOUT(refused_group_response,
+    {INTEGER(throttle_ms)},
+    {INTEGER(error)},
+    {STRING(error_message), .is_nullable = true},
+    {UNUSED_BYTES(9)},                   /* A null member ID, the epoch and the interval. */
+    {UNUSED_BYTES(1), .otherwise = -1}); /* A null assignment. */
+#undef STRUCT
+
 /* clang-format on */
 
 const struct kafka_api kafka_group_apis[] = {
-    {KAFKA_API_OFFSET_COMMIT, 1, 7, "OffsetCommit", &offset_commit_request, &offset_commit_response},
-    {KAFKA_API_OFFSET_FETCH, 1, 5, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
-    {KAFKA_API_FIND_COORDINATOR, 0, 2, "FindCoordinator", &find_coordinator_request, &find_coordinator_response},
-    {KAFKA_API_JOIN_GROUP, 0, 5, "JoinGroup", &join_group_request, &join_group_response},
-    {KAFKA_API_HEARTBEAT, 0, 3, "Heartbeat", &heartbeat_request, &heartbeat_response},
-    {KAFKA_API_LEAVE_GROUP, 0, 3, "LeaveGroup", &leave_group_request, &leave_group_response},
-    {KAFKA_API_SYNC_GROUP, 0, 3, "SyncGroup", &sync_group_request, &sync_group_response},
-    {KAFKA_API_DESCRIBE_GROUPS, 0, 4, "DescribeGroups", &describe_groups_request, &describe_groups_response},
-    {KAFKA_API_LIST_GROUPS, 0, 2, "ListGroups", &list_groups_request, &list_groups_response},
-    {KAFKA_API_DELETE_GROUPS, 0, 1, "DeleteGroups", &delete_groups_request, &delete_groups_response},
-    {KAFKA_API_OFFSET_DELETE, 0, 0, "OffsetDelete", &offset_delete_request, &offset_delete_response},
+    {KAFKA_API_OFFSET_COMMIT, 1, 7, 8, 8, "OffsetCommit", &offset_commit_request, &offset_commit_response},
+    {KAFKA_API_OFFSET_FETCH, 1, 5, 7, 6, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
+    {KAFKA_API_FIND_COORDINATOR, 0, 2, 3, 3, "FindCoordinator", &find_coordinator_request, &find_coordinator_response},
+    {KAFKA_API_JOIN_GROUP, 0, 5, 6, 6, "JoinGroup", &join_group_request, &join_group_response},
+    {KAFKA_API_HEARTBEAT, 0, 3, 4, 4, "Heartbeat", &heartbeat_request, &heartbeat_response},
+    {KAFKA_API_LEAVE_GROUP, 0, 3, 4, 4, "LeaveGroup", &leave_group_request, &leave_group_response},
+    {KAFKA_API_SYNC_GROUP, 0, 3, 4, 4, "SyncGroup", &sync_group_request, &sync_group_response},
+    {KAFKA_API_DESCRIBE_GROUPS, 0, 4, 5, 5, "DescribeGroups", &describe_groups_request, &describe_groups_response},
+    {KAFKA_API_LIST_GROUPS, 0, 5, 5, 3, "ListGroups", &list_groups_request, &list_groups_response},
+    {KAFKA_API_DELETE_GROUPS, 0, 1, 2, 2, "DeleteGroups", &delete_groups_request, &delete_groups_response},
+    {KAFKA_API_OFFSET_DELETE, 0, 0, 0, 1, "OffsetDelete", &offset_delete_request, &offset_delete_response},
+    {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 0, 1, 1, 0, "ConsumerGroupHeartbeat", &kafka_layout_string,
+     &refused_group_response},
+    {KAFKA_API_SHARE_GROUP_HEARTBEAT, 0, 1, 1, 0, "ShareGroupHeartbeat", &kafka_layout_string, &refused_group_response},
     {0},
 };

@@ -194,12 +194,15 @@ struct kafka_describe_groups_response {
 };
 
 struct kafka_list_groups_request {
-    kafka_slices states; /* From version 4. */
+    kafka_slices states; /* From version 4. Empty means all. */
+    kafka_slices types;  /* From version 5. Empty means all. */
 };
 
 struct kafka_listed_group {
     struct slice group_id;
     struct slice protocol_type;
+    struct slice state; /* From version 4. */
+    struct slice type;  /* From version 5. */
 };
 
 struct kafka_list_groups_response {
@@ -226,6 +229,13 @@ struct kafka_offset_delete_response {
     int16_t error;
     int32_t throttle_ms;
     KAFKA_ARRAY(struct kafka_topic_errors) topics;
+};
+
+/* The response to ConsumerGroupHeartbeat and ShareGroupHeartbeat. */
+struct kafka_refused_group_response {
+    int32_t throttle_ms;
+    int16_t error;
+    struct slice error_message; /* May be null. */
 };
 
 #endif

@@ -4,7 +4,7 @@
 
 #include "node/protocols/kafka/codec/codec.h"
 
-enum kafka_field_type { FIELD_BOOL, FIELD_INTEGER, FIELD_STRING, FIELD_BYTES, FIELD_ARRAY };
+enum kafka_field_type { FIELD_BOOL, FIELD_INTEGER, FIELD_STRING, FIELD_BYTES, FIELD_ARRAY, FIELD_UNUSED };
 
 struct kafka_field {
     enum kafka_field_type type;
@@ -30,6 +30,8 @@ typedef KAFKA_ARRAY(uint8_t) kafka_any_array;
 #define STRING(member) MEMBER(FIELD_STRING, member)
 #define BYTES(member) MEMBER(FIELD_BYTES, member)
 #define ARRAY(member, layout) MEMBER(FIELD_ARRAY, member), .item = &(layout)
+/* A field without a member. The decoder skips it, and the encoder sets each of its bytes to `otherwise`. */
+#define UNUSED_BYTES(count) .type = FIELD_UNUSED, .size = (count)
 #define STRINGS(member) ARRAY(member, kafka_layout_string)
 #define INT32S(member) ARRAY(member, kafka_layout_int32)
 #define FIELDS(...) ((const struct kafka_field[]){__VA_ARGS__})
@@ -49,13 +51,19 @@ static inline bool kafka_field_is_in(const struct kafka_field *field, int16_t ve
 
 static inline bool kafka_api_has_version(const struct kafka_api *api, int16_t version)
 {
-    return version >= api->min_version && version <= api->max_version;
+    return version >= api->min_version && version <= api->last_version;
 }
 
 /* Flexible versions have varints as lengths, and tagged fields at the end of each struct. */
-static inline bool kafka_is_flexible(int16_t key, int16_t version)
+static inline bool kafka_is_flexible(const struct kafka_api *api, int16_t version)
 {
-    return key == KAFKA_API_API_VERSIONS && version >= 3;
+    return version >= api->flexible_version;
+}
+
+/* The items of STRINGS() and INT32S() are not structs on the wire, so they have no tagged fields. */
+static inline bool kafka_layout_is_scalar(const struct kafka_layout *layout)
+{
+    return layout == &kafka_layout_string || layout == &kafka_layout_int32;
 }
 
 /* Returns the version of the response to a request in `version`. */

@@ -34,7 +34,9 @@ static LAYOUT(create_topics_request,
 static LAYOUT(create_topics_result,
     {STRING(name)},
     {INTEGER(error)},
-    {STRING(error_message), .from = 1, .is_nullable = true});
+    {STRING(error_message), .from = 1, .is_nullable = true},
+    {UNUSED_BYTES(6), .from = 5, .otherwise = -1}, /* The numbers of partitions and replicas are not reported. */
+    {UNUSED_BYTES(1), .from = 5, .otherwise = 1}); /* An empty array in place of the configuration. */
 #undef STRUCT
 
 #define STRUCT struct kafka_create_topics_response
@@ -192,12 +194,13 @@ static LAYOUT(alter_configs_response,
 /* clang-format on */
 
 const struct kafka_api kafka_topic_apis[] = {
-    {KAFKA_API_CREATE_TOPICS, 0, 4, "CreateTopics", &create_topics_request, &create_topics_response},
-    {KAFKA_API_DELETE_TOPICS, 0, 3, "DeleteTopics", &delete_topics_request, &delete_topics_response},
-    {KAFKA_API_DESCRIBE_CONFIGS, 0, 3, "DescribeConfigs", &describe_configs_request, &describe_configs_response},
-    {KAFKA_API_ALTER_CONFIGS, 0, 1, "AlterConfigs", &alter_configs_request, &alter_configs_response},
-    {KAFKA_API_CREATE_PARTITIONS, 0, 1, "CreatePartitions", &create_partitions_request, &create_partitions_response},
-    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 0, 0, "IncrementalAlterConfigs", &incremental_alter_configs_request,
+    {KAFKA_API_CREATE_TOPICS, 0, 4, 5, 5, "CreateTopics", &create_topics_request, &create_topics_response},
+    {KAFKA_API_DELETE_TOPICS, 0, 3, 4, 4, "DeleteTopics", &delete_topics_request, &delete_topics_response},
+    {KAFKA_API_DESCRIBE_CONFIGS, 0, 3, 4, 4, "DescribeConfigs", &describe_configs_request, &describe_configs_response},
+    {KAFKA_API_ALTER_CONFIGS, 0, 1, 2, 2, "AlterConfigs", &alter_configs_request, &alter_configs_response},
+    {KAFKA_API_CREATE_PARTITIONS, 0, 1, 2, 2, "CreatePartitions", &create_partitions_request,
+     &create_partitions_response},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 0, 0, 1, 1, "IncrementalAlterConfigs", &incremental_alter_configs_request,
      &alter_configs_response},
     {0},
 };

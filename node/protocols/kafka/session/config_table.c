@@ -26,6 +26,9 @@ const struct kafka_config_row kafka_config_table[] = {
 
     /* These tune Kafka's storage and replication. They are stored, and have no effect. */
     {"compression.type", "producer", KAFKA_CONFIG_STRING, .choices = "producer uncompressed gzip snappy lz4 zstd"},
+    {"compression.gzip.level", "-1", KAFKA_CONFIG_INT, -1},
+    {"compression.lz4.level", "9", KAFKA_CONFIG_INT, 1},
+    {"compression.zstd.level", "3", KAFKA_CONFIG_INT, INT32_MIN},
     {"delete.retention.ms", "86400000", KAFKA_CONFIG_LONG},
     {"file.delete.delay.ms", "60000", KAFKA_CONFIG_LONG},
     {"flush.messages", "1", KAFKA_CONFIG_LONG, 1},
@@ -42,6 +45,8 @@ const struct kafka_config_row kafka_config_table[] = {
     {"min.compaction.lag.ms", "0", KAFKA_CONFIG_LONG},
     {"min.insync.replicas", "1", KAFKA_CONFIG_INT, 1},
     {"preallocate", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
+    {"remote.log.copy.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
+    {"remote.log.delete.on.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"segment.index.bytes", "10485760", KAFKA_CONFIG_INT, 4},
     {"segment.jitter.ms", "0", KAFKA_CONFIG_LONG},
     {"segment.ms", "604800000", KAFKA_CONFIG_LONG, 1},

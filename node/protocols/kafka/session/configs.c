@@ -8,7 +8,7 @@
 
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
 enum { SOURCE_TOPIC = 1, SOURCE_BROKER_FILE = 4, SOURCE_DEFAULT = 5 };
-enum { ENTRIES_MAX = 32 /* of one resource */ };
+enum { ENTRIES_MAX = 40 /* of one resource */ };
 
 /* Returns a new object with the configuration of the job's topic, whose first partition must exist. */
 static json_t *read_config(const struct kafka_session *s, const struct kafka_job *job)

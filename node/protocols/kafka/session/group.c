@@ -173,13 +173,27 @@ static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafk
     return kafka_respond(s, r, &response);
 }
 
+/* --- Newer group protocols --- */
+
+/* If such a request were not advertised, librdkafka would silently keep looking for another coordinator. */
+static enum kafka_progress refuse_protocol(struct kafka_session *s, struct kafka_request *r)
+{
+    const char *reason = r->key == KAFKA_API_SHARE_GROUP_HEARTBEAT
+                             ? "Warren does not support share groups; use a consumer group"
+                             : "Warren supports only group.protocol=classic";
+    struct kafka_refused_group_response response = {.error = KAFKA_UNSUPPORTED_VERSION,
+                                                    .error_message = slice_str(reason)};
+    return kafka_respond(s, r, &response);
+}
+
 static const struct kafka_route routes[] = {
     {KAFKA_API_FIND_COORDINATOR, find_coordinator},     {KAFKA_API_JOIN_GROUP, kafka_join_group},
     {KAFKA_API_SYNC_GROUP, kafka_sync_group},           {KAFKA_API_HEARTBEAT, kafka_heartbeat},
     {KAFKA_API_LEAVE_GROUP, kafka_leave_group},         {KAFKA_API_OFFSET_COMMIT, kafka_offset_commit},
     {KAFKA_API_OFFSET_FETCH, kafka_offset_fetch},       {KAFKA_API_OFFSET_DELETE, kafka_offset_delete},
     {KAFKA_API_DESCRIBE_GROUPS, kafka_describe_groups}, {KAFKA_API_LIST_GROUPS, kafka_list_groups},
-    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},     {0},
+    {KAFKA_API_DELETE_GROUPS, kafka_delete_groups},     {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, refuse_protocol},
+    {KAFKA_API_SHARE_GROUP_HEARTBEAT, refuse_protocol}, {0},
 };
 
 const struct kafka_family kafka_groups_family = {

@@ -1,10 +1,14 @@
 /* DescribeGroups, DeleteGroups and ListGroups, which take one round for each consumer group or Raft group. */
+#include <strings.h>
+
 #include "node/protocols/kafka/session/brokers.h"
 #include "node/protocols/kafka/session/group.h"
 #include "router/replicas.h"
 
 /* The bits of `authorized_operations`. */
 enum { MAY_READ = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };
+
+enum { FILTER_ITEMS_MAX = 64 /* of ListGroups, which compares each with every group */ };
 
 static enum kafka_progress end_round(struct kafka_group_work *w, uint32_t rounds)
 {
@@ -91,6 +95,25 @@ static void begin_list(struct kafka_group_work *w)
     if (w->error && kafka_is_cut_off(w->session)) w->error = KAFKA_NOT_COORDINATOR;
 }
 
+static bool passes_filter(const kafka_slices *filter, struct slice value)
+{
+    for (uint32_t i = 0; i < filter->count; i++) {
+        struct slice item = filter->items[i];
+        if (item.size == value.size && strncasecmp((const char *)item.data, (const char *)value.data, item.size) == 0)
+            return true;
+    }
+    return !filter->count;
+}
+
+static void list_if_wanted(struct kafka_group_work *w, const struct kafka_group_summary *summary)
+{
+    const struct kafka_list_groups_request *request = &w->request->body.list_groups;
+    struct kafka_listed_group group = {summary->name, summary->protocol_type,
+                                       slice_str(kafka_group_state_name(summary->state)), slice_str("classic")};
+    if (passes_filter(&request->states, group.state) && passes_filter(&request->types, group.type))
+        buf_put(&w->listed, &group, sizeof group);
+}
+
 static enum kafka_progress list_next_group(struct kafka_group_work *w)
 {
     struct kafka_group_summary summary;
@@ -99,8 +122,7 @@ static enum kafka_progress list_next_group(struct kafka_group_work *w)
     if (kafka_group_summary_next(&next, &summary) &&
         kafka_group_authorize(w->session, AUTH_READ, summary.name, &error) == RULE_WAIT)
         return kafka_wait_for_rule(w->session);
-    struct kafka_listed_group group = {summary.name, summary.protocol_type};
-    if (!error) buf_put(&w->listed, &group, sizeof group);
+    if (!error) list_if_wanted(w, &summary);
     if (error == KAFKA_NOT_COORDINATOR) w->error = error;
     w->reply = next;
     return KAFKA_AGAIN;
@@ -121,5 +143,7 @@ static enum kafka_progress finish_list(struct kafka_group_work *w)
 
 enum kafka_progress kafka_list_groups(struct kafka_session *s, struct kafka_request *r)
 {
+    if (r->body.list_groups.states.count + r->body.list_groups.types.count > FILTER_ITEMS_MAX)
+        return kafka_respond(s, r, &(struct kafka_list_groups_response){.error = KAFKA_INVALID_REQUEST});
     return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_list, NULL, finish_list});
 }

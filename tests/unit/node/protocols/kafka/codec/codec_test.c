@@ -27,7 +27,7 @@ static void fill(struct kafka_arena *arena, const struct kafka_layout *layout, u
             memcpy(to + f->at, &array, sizeof array);
         } else if (f->type == FIELD_STRING || f->type == FIELD_BYTES) {
             memcpy(to + f->at, &text, sizeof text);
-        } else {
+        } else if (f->type != FIELD_UNUSED) {
             to[f->at] = f->type == FIELD_BOOL ? 1 : (uint8_t)(f->at + 1);
         }
     }
@@ -67,7 +67,7 @@ static void every_version_makes_a_round_trip(void **state)
     for (int key = 0; key < KAFKA_API_KEYS; key++) {
         const struct kafka_api *api = kafka_api_find((int16_t)key);
         if (!api) continue;
-        for (int16_t version = api->min_version; version <= api->max_version; version++) check_version(api, version);
+        for (int16_t version = api->min_version; version <= api->last_version; version++) check_version(api, version);
     }
 }
 
@@ -91,6 +91,27 @@ static void api_versions_is_flexible_and_falls_back(void **state)
     kafka_response_encode(&out, &header, &response);
     assert_true(slice_equal(frame_of(&out), LITERAL("\0\0\0\1\0\0\0\0\0\1\0\22\0\0\0\3")));
     buf_close(&out);
+}
+
+static void only_structs_and_headers_have_tagged_fields(void **state)
+{
+    (void)state;
+    struct kafka_arena arena = {0};
+    struct kafka_request_header header;
+    union kafka_request_body request;
+    struct buf out = {0};
+    struct slice metadata_10 = LITERAL("\0\3\0\12\0\0\0\1\0\0\0\2sixteen bytes ID\2t\0\1\0\0\0");
+    assert_int_equal(kafka_request_decode(metadata_10, &arena, &header, &request), KAFKA_DECODED);
+    assert_true(slice_is(request.metadata.topics.items[0], "t"));
+    assert_true(request.metadata.allow_auto_create);
+
+    struct slice delete_groups_2 = LITERAL("\0\52\0\2\0\0\0\1\0\0\0\4\1\1\2g\0");
+    assert_int_equal(kafka_request_decode(delete_groups_2, &arena, &header, &request), KAFKA_DECODED);
+    assert_true(slice_is(request.delete_groups.groups.items[2], "g"));
+    kafka_response_encode(&out, &header, &(struct kafka_delete_groups_response){0});
+    assert_true(slice_equal(frame_of(&out), LITERAL("\0\0\0\1\0\0\0\0\0\1\0")));
+    buf_close(&out);
+    kafka_arena_close(&arena);
 }
 
 static void null_and_defaults_are_decoded(void **state)
@@ -133,6 +154,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_version_makes_a_round_trip),
         cmocka_unit_test(api_versions_is_flexible_and_falls_back),
+        cmocka_unit_test(only_structs_and_headers_have_tagged_fields),
         cmocka_unit_test(null_and_defaults_are_decoded),
         cmocka_unit_test(excessive_sizes_are_refused_before_allocating),
     };
