@@ -102,8 +102,10 @@ static bool is_selected(struct walk *w, const struct selector *selector)
 {
     struct selector_message message;
     w->route->depends_on_headers = w->route->depends_on_properties = true;
+    if (*w->steps_left < 0) return true;
     selector_message_init(&message, w->query->properties, w->query->envelope);
-    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL, w->steps_left);
+    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL, w->steps_left) ||
+           *w->steps_left < 0;
 }
 
 static void take(struct walk *w, struct binding_record *b)
@@ -236,7 +238,7 @@ static void visit(struct walk *w, struct exchange_record *x)
 
 bool route_find(struct topology *t, const struct route_query *query, struct route *route)
 {
-    return route_find_within(t, query, route, &(int64_t){INT64_MAX});
+    return route_find_within(t, query, route, &(int64_t){ROUTE_SELECTOR_STEPS_MAX});
 }
 
 bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)

@@ -10,7 +10,8 @@ enum { ROUTE_SELECTOR_STEPS_MAX = 10000000 }; /* for one message; some tens of m
     "the selectors of the bindings exceed the work limit for one message; use fewer conditions or shorter headers"
 
 /* Like route_find(), but subtracts the selectors' steps (base/sql.h) from `*steps_left`. If that becomes negative, the
- * route is unknown. The caller must then refuse the message or keep it, and must not use `route`. */
+ * remaining selectors count as matches. Use such a route only for a message that can neither be refused nor wait.
+ * route_find() does so, with ROUTE_SELECTOR_STEPS_MAX. */
 bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left);
 
 #endif

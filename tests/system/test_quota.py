@@ -184,6 +184,31 @@ def test_nothing_multiplies_far_above_it() -> None:
             assert kit.bodies_of(kit.consume(connection, queue, 1)) == [BODY]
 
 
+def test_no_copies_far_above_it() -> None:
+    """Far above the quota, new bindings get no history and deliveries are not traced, until there is room again"""
+    def count_copies(key: str) -> int:
+        connection.call(1, "queue.bind", queue="copies", exchange="recent", routing_key=key)
+        assert kit.get(connection, "full")
+        return int(kit.declare(connection, "copies", passive=True).fields["message_count"])
+
+    with serving(PROTOCOLS[0]) as (_, node), kit.connected(node) as connection:
+        Api(node).put("/vhosts/%2F", {"tracing": True}, expect=204)
+        connection.call(1, "exchange.declare", exchange="recent", type="x-recent-history")
+        for queue in "full", "copies":
+            kit.declare(connection, queue)
+        connection.call(1, "queue.bind", queue="copies", exchange="amq.rabbitmq.trace", routing_key="deliver.full")
+        connection.call(1, "queue.bind", queue="target", exchange="recent")
+        kit.publish(connection, "", [b"past"], exchange="recent")
+        kit.publish(connection, "full", [BODY] * 30)
+        set_quota(node, 1)
+        kit.wait_for("all is counted", lambda: quota(node).get("used_bytes", 0) >= 30 * len(BODY))
+        assert [count_copies(key) for key in "abc"] == [0, 0, 0]
+        set_quota(node, 10**9)
+        kit.publish(connection, "full", [b"unblocked"])
+        count_copies("d")
+        assert set(kit.bodies_of(kit.consume(connection, "copies", 2))) == {b"past", BODY}
+
+
 def test_shovels(node: typing.Any) -> None:
     """A shovel into a full vhost waits until another shovel has emptied it"""
     def shovel(queue: str, source: str, target: str) -> None:

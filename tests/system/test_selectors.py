@@ -5,7 +5,10 @@ from typing import Any
 import pytest
 
 import kit
+import mqtt_kit
 from http_api import Api
+from protocol_clients import PROTOCOLS
+from test_protocols import serving
 
 SMALL = {"cluster.groups": 2}
 
@@ -78,6 +81,40 @@ def test_work_limit_of_bindings() -> None:
         assert Api(node)("POST", "/exchanges/%2F/amq.fanout/route", {"headers": {"text": large}}).status == 400
         with pytest.raises(kit.amqp.ChannelClosed, match="exceed the work limit"):
             kit.publish(connection, "", [b""], exchange="amq.fanout", headers={"text": large})
+
+
+def test_work_limit_of_wills_and_the_firehose() -> None:
+    """Beyond the work limit of routing, a will is not lost, and a firehose copy is left out"""
+    def bind(exchange: str, header: str, pattern: str) -> None:
+        selector = " OR ".join([f"{header} LIKE '%<%'"] * 200 + [f"{header} LIKE '{pattern}'"])
+        connection.call(1, "queue.bind", queue="target", exchange=exchange, routing_key="#", arguments={"x-selector": selector})
+
+    with serving(PROTOCOLS[0]) as (_, node), kit.connected(node) as connection:
+        for pattern in "a", "b", "x%":
+            bind("amq.topic", "text", pattern)
+            bind("amq.rabbitmq.trace", "exchange_name", pattern)
+        mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone", user_properties=[("text", "x" * 40_000)])).abort()
+        assert kit.wait_for("the will", lambda: kit.get(connection, "target")).body == b"gone"
+        kit.wait_for("the log event", lambda: "routing_too_costly" in kit.read_log(node))
+        Api(node).put("/vhosts/%2F", {"tracing": True}, expect=204)
+        kit.declare(connection, "traced")
+        for exchange in "x" * 250, "x":
+            connection.call(1, "exchange.declare", exchange=exchange, type="fanout")
+            connection.call(1, "queue.bind", queue="traced", exchange=exchange)
+            kit.publish(connection, "", [exchange.encode()], exchange=exchange)
+        assert kit.wait_for("a copy", lambda: kit.get(connection, "target")).body == b"x"
+
+
+@pytest.mark.long
+def test_limit_of_consumers() -> None:
+    """A queue with 4,096 selectors refuses another one, but not a plain consumer"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "replies")
+        for number in range(4096):
+            select(connection, "replies", f"id = {number}")
+        connection.call(1, "basic.consume", queue="replies")
+        with pytest.raises(kit.amqp.ChannelClosed, match="too many consumers with selectors"):
+            select(connection, "replies", "id = -1")
 
 
 @pytest.mark.long

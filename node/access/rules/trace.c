@@ -4,6 +4,10 @@
  * Copies are a debugging aid. They are not confirmed, and may be lost if their node fails. */
 #include "node/access/rules/publish_internal.h"
 #include "node/queue/message/table.h"
+#include "router/route_limit.h"
+
+/* A shard makes the copies of a whole batch of deliveries without a pause. A copy that needs more steps is left out. */
+enum { COPY_SELECTOR_STEPS_MAX = ROUTE_SELECTOR_STEPS_MAX / 100 };
 
 static const char trace_exchange[] = "amq.rabbitmq.trace";
 
@@ -74,7 +78,8 @@ static void send_copy(struct publisher *publisher, const char *what, struct slic
     struct publish copy = {.vhost = query.vhost,
                            .content = {query.exchange, query.routing_key, query.properties, body},
                            .ttl_ms = UINT64_MAX};
-    if (route_find(topology, &query, &route) && route.count)
+    int64_t steps_left = COPY_SELECTOR_STEPS_MAX;
+    if (route_find_within(topology, &query, &route, &steps_left) && steps_left >= 0 && route.count)
         p->backend->publish(p->backend->self, publisher->channel, &route, &copy, 0);
     route_close(&route);
     buf_close(headers);

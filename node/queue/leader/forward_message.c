@@ -181,7 +181,7 @@ static bool also_follows_bindings(const struct topology *t, const struct forward
            mqtt_details_read(m->death.content.mqtt, &details) && details.retain && owner_exists(t, m);
 }
 
-/* Only those that keep no order may wait. MQTT messages have passed the limits when they were published. */
+/* Only those that keep no order may wait. */
 static bool may_wait(const struct forward_message *m)
 {
     uint8_t kind = m->record->code;
@@ -189,13 +189,18 @@ static bool may_wait(const struct forward_message *m)
            pending_kind_of(kind)->if_missing == IF_MISSING_AWAIT_EXCHANGE;
 }
 
-/* Returns false if the message has to wait until the bindings are simpler. */
-static bool route_by_bindings(struct topology *t, struct forward_message *m, struct route *route)
+/* Returns false if the message has to wait until the bindings are simpler. One that cannot wait passes the selectors that
+ * are beyond the work limit, because it may have been confirmed. */
+static bool route_by_bindings(struct host *h, struct forward_message *m, struct route *route)
 {
-    int64_t steps_max = may_wait(m) ? ROUTE_SELECTOR_STEPS_MAX : INT64_MAX, steps_left = steps_max;
-    death_route(t, &m->death, route, &steps_left);
-    m->routing_steps += steps_max - steps_left;
-    return steps_left >= 0;
+    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
+    death_route(h->broker->params.topology, &m->death, route, &steps_left);
+    m->routing_steps += ROUTE_SELECTOR_STEPS_MAX - steps_left;
+    if (steps_left >= 0) return true;
+    broker_note(h->broker, 1, "queue routing_too_costly group=%u vhost=\"%.*s\" exchange=\"%.*s\"", h->id,
+                (int)m->death.vhost.size, (const char *)m->death.vhost.data, (int)m->death.exchange.size,
+                (const char *)m->death.exchange.data);
+    return !may_wait(m);
 }
 
 static bool makes_copies(const struct broker *b, const struct route *route)
@@ -224,7 +229,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->a)) {
-        if (also_follows_bindings(t, m)) route_by_bindings(t, m, route);
+        if (also_follows_bindings(t, m)) route_by_bindings(h, m, route);
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
@@ -232,12 +237,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
-    if (!route_by_bindings(t, m, route)) {
-        broker_note(h->broker, 1, "queue routing_too_costly group=%u vhost=\"%.*s\" exchange=\"%.*s\"", h->id,
-                    (int)m->death.vhost.size, (const char *)m->death.vhost.data, (int)m->death.exchange.size,
-                    (const char *)m->death.exchange.data);
-        return FORWARD_WAY_LATER;
-    }
+    if (!route_by_bindings(h, m, route)) return FORWARD_WAY_LATER;
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);

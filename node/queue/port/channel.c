@@ -9,6 +9,7 @@
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/recreation.h"
+#include "router/vhost_quota.h"
 
 #include "base/check.h"
 #include "node/queue/machine/link_port.h"
@@ -305,11 +306,19 @@ static unsigned publish_unpacked(struct publishing *publishing, const struct rou
     return publish_shares(route, &m, true, publish_share, publishing);
 }
 
+/* A consumer that requeues a message causes a firehose copy each time, although its vhost's publishers are blocked. */
+static bool evades_quota(const struct broker_connection *c, const struct publish *m)
+{
+    return c->is_over_quota && slice_is(m->content.exchange, "amq.rabbitmq.trace") &&
+           vhost_quota_is_far_above(quota_blocks_connection(c));
+}
+
 static unsigned backend_publish(void *self, struct backend_channel *c, const struct route *route,
                                 const struct publish *m, uint64_t tag)
 {
     struct publishing publishing = {c, tag};
     struct message_origin origin;
+    if (!tag && evades_quota(c->connection, m)) return 0;
     if (c->connection->exemptions & EXEMPT_FROM_READDRESSING && message_origin_unpack(m->content.properties, &origin))
         return publish_unpacked(&publishing, route, m, &origin);
     if (m->marks && !m->half && (c->link_id || c->connection->exemptions)) return publish_exempt(&publishing, route, m);

@@ -7,8 +7,10 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "node/queue/port/quota.h"
 #include "router/custody.h"
 #include "router/policy.h"
+#include "router/vhost_quota.h"
 
 struct question *question_new(struct broker *b, struct backend_channel *c, uint8_t kind)
 {
@@ -287,7 +289,7 @@ static void configure_queue(struct question *q, struct broker *b, const struct e
     question_on(q, p);
 }
 
-/* A new binding: the exchange's home group sends what it kept. False: it keeps nothing. */
+/* A new binding: the exchange's home group sends what it kept. False: there is nothing to send, or no room for it. */
 static bool bind_history(struct question *q, struct broker *b)
 {
     struct topology *t = b->params.topology;
@@ -297,6 +299,7 @@ static bool bind_history(struct question *q, struct broker *b)
     const struct queue_record *queue = command.to_exchange ? NULL : topology_queue(t, command.vhost, command.name);
     struct command_history bind = {.vhost = command.vhost, .exchange = command.source, .destination = command.name};
     if (!queue && !command.to_exchange) return false;
+    if (vhost_quota_is_far_above(quota_blocks_vhost(b, command.vhost))) return false;
     if (queue) bind.queue = queue->id;
     topology_exchange_id(t, command.vhost, command.source, &bind.owner);
     uint32_t group = topology_home_group(t, command.vhost, command.source);

@@ -25,10 +25,14 @@ void choose_active(struct queue *q)
     q->active = list_empty(&q->consumers) ? NULL : LIST_ITEM(q->consumers.next, struct consumer, queue_link);
 }
 
+static const char too_many_selectors[] =
+    "PRECONDITION_FAILED - the queue has too many consumers with selectors; spread them over several queues";
+
 static uint8_t refusal(const struct queue *q, const struct command_attach *a)
 {
     bool alone = a->flags & ATTACH_EXCLUSIVE;
     if (q->exclusive || (alone && (q->consumer_count || q->settings.single_active_consumer))) return REPLY_EXCLUSIVE;
+    if (a->selector.size && q->selections && q->selections->consumers >= SELECTION_CONSUMERS_MAX) return REPLY_IN_USE;
     return REPLY_OK;
 }
 
@@ -62,7 +66,8 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
         if (machine_has(m, SINCE_SELECTORS)) selection = selection_open(q, a.selector);
         if (!selection) code = REPLY_INVALID;
     }
-    port_table_reply(&port->base, command->number, code, 0, 0, (struct slice){0}, effects);
+    struct slice reason = code == REPLY_IN_USE ? slice_str(too_many_selectors) : (struct slice){0};
+    port_table_reply(&port->base, command->number, code, 0, 0, reason, effects);
     if (code) return;
     struct consumer *c = mem_zalloc(sizeof *c);
     group_owner_init(&c->groups, c);

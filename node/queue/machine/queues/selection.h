@@ -17,6 +17,9 @@ enum {
     SELECTION_LOOKAHEAD = 256,    /* matches that are passed over because others hold their message groups */
 };
 
+/* Each arrival and delivery can visit all of a queue's consumers that have selectors. Replicas must agree on this. */
+enum { SELECTION_CONSUMERS_MAX = 4096 };
+
 /* Limits on selector_work() for arrivals. Each message has an allowance, and the messages of an entry share a reserve.
  * Scans do the rest, between which the shard serves others. */
 enum { SELECTION_MESSAGE_WORK = 1024, SELECTION_BYTE_WORK = 4, SELECTION_ENTRY_WORK = 1 << 21 };
