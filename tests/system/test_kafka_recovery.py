@@ -21,8 +21,11 @@ import test_archive
 from backup_kit import ctl
 from http_api import Api
 from kafka_kit import commit, committed, consumer, create_topic, kafka_cluster, produce, read, take
+from kafka_requests import Connection
 from test_clients import environment
 from test_disk import flip_bit
+from test_recover import wait_for_saved_cluster_id
+from test_recreation import force, group_of
 from test_standby import Site, pair, prepared_site, wait_caught_up
 
 PARTIAL = 3
@@ -32,6 +35,7 @@ RETENTION = {"retention.ms": "123456789"}
 RECORDS = [{"key": [None, b"", b"\xff\0"][at % 3], "value": None if at == 5 else b"%d" % at * 200, "timestamp": 1_700_000_000_123 - at,
             "headers": [("twice", b"a"), ("twice", b"\xfe"), ("null", None)]} for at in range(10)]
 OFFSETS = {0: 7, 1: 0}
+GROUPS = [f"group{number}" for number in range(4)]  # They are not all in the Raft group of one stream.
 
 
 def fill(address: str) -> None:
@@ -227,3 +231,43 @@ def test_failback() -> None:
         ctl(b.first, "standby", "import", a.made.dir / "missed.jsonl")
         assert committed(b.made.kafka, "billing", "orders", 2) == {0: 11, 1: 0}
         assert read(b.made.kafka, "orders", 1, offset=11)[0].value() == b"unread"
+
+
+@pytest.mark.long
+def test_forced_recovery() -> None:
+    """A group that has read records which a forced recovery loses does not skip those that get their offsets"""
+    with kafka_cluster(3) as cluster:
+        survivor, *others = cluster.nodes
+        create_topic(survivor.kafka, "orders")
+        produce(survivor.kafka, "orders", [b"kept"] * 2)
+        raft_group = group_of(survivor, "orders-0")
+        wait_for_saved_cluster_id(cluster)
+        for group in GROUPS:
+            commit(survivor.kafka, group, "orders", {0: 2})
+        commit(survivor.kafka, "slow", "orders", {0: 1})
+        kit.wait_for("the survivor has everything", lambda: kit.has_all(survivor, "orders-0"))
+        kit.terminate(survivor)
+        produce(others[0].kafka, "orders", [b"lost"] * 3)
+        for group in GROUPS:
+            commit(others[0].kafka, group, "orders", {0: 5})
+        kit.terminate(*others)
+        assert force(survivor, "--groups", str(raft_group)).returncode == 0
+        kit.start(cluster, *cluster.nodes)
+        assert produce(survivor.kafka, "orders", kit.numbered(6))[0] == 2
+        assert [committed(survivor.kafka, group, "orders")[0] for group in [*GROUPS, "slow"]] == [2, 2, 2, 2, 1]
+        for group in GROUPS:
+            commit(survivor.kafka, group, "orders", {0: 7})
+            assert committed(survivor.kafka, group, "orders") == {0: 7}
+
+
+def test_restore_with_altered_retention() -> None:
+    """A restored partition has the topic's last retention, because its first one would delete records"""
+    with kafka_cluster() as cluster, Connection(cluster.kafka) as admin:
+        node, bodies = cluster.nodes[0], [bytes([number]) * 500_000 for number in range(8)]
+        assert admin.create("orders", config={"retention.bytes": "1000", "segment.bytes": "1000"}) == admin.alter("orders") == 0
+        produce(cluster.kafka, "orders", bodies)
+        backup_kit.back_up(node, cluster.dir / "backup")
+        assert admin.delete("orders") == 0
+        ctl(node, "restore", cluster.dir / "backup", "--queue", "orders-0")
+        assert admin.create("orders") == 0
+        assert [one.value() for one in read(cluster.kafka, "orders", len(bodies))] == bodies

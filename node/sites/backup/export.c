@@ -4,6 +4,7 @@
 #include "node/queue/machine/promotion.h"
 #include "node/queue/machine/walk.h"
 #include "node/sites/backup/export_internal.h"
+#include "router/kafka_topic.h"
 
 static int write_line(struct exporter *e, json_t *line, const struct slice *body, struct err *err)
 {
@@ -17,7 +18,12 @@ static int write_line(struct exporter *e, json_t *line, const struct slice *body
 static int describe_queue(struct exporter *e, const struct queue_record *queue, struct err *err)
 {
     if (map_u64_set(&e->described, queue->id, (void *)queue)) return 0;
-    return write_line(e, export_line_queue(queue), NULL, err);
+    json_t *line = export_line_queue(queue);
+    /* A topic's original retention could delete the records that its altered one has kept. */
+    struct slice config = kafka_topic_config(e->backup->topology, queue);
+    if (queue->is_log && config.size)
+        json_put(json_object_get(line, "arguments"), KAFKA_CONFIG_ARGUMENT, json_slice(config));
+    return write_line(e, line, NULL, err);
 }
 
 int export_write_message(struct exporter *e, const struct queue_record *queue, json_t *line,
