@@ -9,7 +9,7 @@
 #include "router/queue_arguments.h"
 #include "router/topology_internal.h"
 
-enum { NUMBER_SIZE = 12 };
+enum { NUMBER_SIZE = 12, SEARCHED_BINDINGS_MAX = 1024 /* Other protocols create no larger super streams. */ };
 
 bool kafka_topic_name_is_valid(struct slice name)
 {
@@ -109,7 +109,9 @@ const struct queue_record *kafka_topic_partition(const struct topology *t, struc
     if (oldest) return &oldest->to_queue->base;
     /* Only the super streams of other protocols can have other binding keys. */
     if (small_argument(x->base.arguments, KAFKA_PARTITIONS_ARGUMENT, KAFKA_TOPIC_PARTITIONS_MAX) > 0) return NULL;
+    unsigned searched = 0;
     LIST_FOR(&x->from, link) {
+        if (partition >= SEARCHED_BINDINGS_MAX || searched++ == SEARCHED_BINDINGS_MAX) break;
         b = LIST_ITEM(link, struct binding_record, source_link);
         if (partition_of(b) == partition) return &b->to_queue->base;
     }

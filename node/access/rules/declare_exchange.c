@@ -4,6 +4,7 @@
 #include "node/access/rules/declare_internal.h"
 #include "node/access/rules/forwarding.h"
 #include "node/queue/message/table.h"
+#include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/selector.h"
 
@@ -133,6 +134,16 @@ static enum rule_result check_selector(const struct principal *p, struct slice a
     return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);
 }
 
+/* Otherwise a consumer could add its own stream to a Kafka topic, and divert or block the producers. */
+static enum rule_result check_kafka_partition(struct principal *p, const struct binding *b, struct refusal *refusal)
+{
+    struct amqp_value value;
+    if (!amqp_table_find(b->arguments, PARTITION_ORDER_ARGUMENT, &value)) return RULE_DONE;
+    const struct exchange *x = topology_exchange(access_topology(p), access_vhost(p), b->source);
+    if (!x || !amqp_table_find(x->arguments, KAFKA_PARTITIONS_ARGUMENT, &value)) return RULE_DONE;
+    return access_check(p, AUTH_CONFIGURE, RESOURCE_EXCHANGE, b->source, refusal);
+}
+
 enum rule_result declare_binding(struct principal *p, const struct binding *request, bool unbind,
                                  struct declare_plan *plan, struct refusal *refusal)
 {
@@ -148,6 +159,7 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     c->routing_key = request->routing_key;
     c->arguments = request->arguments;
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
+    if (result == RULE_DONE) result = check_kafka_partition(p, &stripped, refusal);
     if (result == RULE_DONE && !unbind) result = check_selector(p, c->arguments, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;

@@ -93,7 +93,7 @@ static struct slice content_of(const struct host *h, const struct replayer *r, c
 
 /* Those of the line that are wanted. Returns the offset behind the last that was looked at. */
 static uint64_t choose_of_line(const struct host *h, struct replayer *r, const struct run_piece *p,
-                               const struct run_line *line, struct buf *contents)
+                               const struct run_line *line, struct buf *contents, size_t *decompressed)
 {
     struct buf scratch[3] = {0};
     struct log_line_reader rest;
@@ -114,6 +114,7 @@ static uint64_t choose_of_line(const struct host *h, struct replayer *r, const s
     }
     r->looked += end > begin ? end - begin : 0;
     r->compressed += end > begin + seen ? end - begin - seen : 0;
+    *decompressed += rest.plain.size;
     log_line_close(&rest);
     buf_close(&scratch[0]);
     buf_close(&scratch[1]);
@@ -126,12 +127,13 @@ static uint64_t choose(const struct host *h, struct replayer *r, struct buf *con
 {
     struct run_piece p;
     uint64_t at = r->piece->end;
+    size_t decompressed = 0;
     r->copies = 0;
     if (!run_piece_open(r->piece->part, &p)) return at;
-    for (uint32_t i = 0; i < p.lines && contents->size < REPLAY_COPY_BYTES; i++) {
+    for (uint32_t i = 0; i < p.lines && contents->size + decompressed < REPLAY_COPY_BYTES; i++) {
         struct run_line line = run_piece_line(&p, i);
         if (line.first >= r->end.offset) break;
-        at = choose_of_line(h, r, &p, &line, contents);
+        at = choose_of_line(h, r, &p, &line, contents, &decompressed);
     }
     return at < r->end.offset ? at : r->end.offset;
 }

@@ -14,6 +14,9 @@ enum {
     PARTITION_RESULTS_MAX = 65536,     /* results that are kept for one port */
     PARTITION_RECENT_BATCHES = 5,      /* of each producer, whose retries are recognised */
     PARTITION_PRODUCERS_MAX = 1 << 17, /* pairs of a producer and a stream in one Raft group */
+    /* One tenant must not lock the others out, so streams with few producers can use a reserve of further pairs. */
+    PARTITION_FEW_PRODUCERS = 256,
+    PARTITION_PRODUCERS_WITH_RESERVE = 2 * PARTITION_PRODUCERS_MAX,
     /* A producer may be forgotten to make space when it has been idle for this long. Clients give up a batch sooner. */
     PARTITION_PRODUCER_PROTECTED_MS = 15 * 60 * 1000,
     PARTITION_PRODUCER_EXPIRY_MS = 7 * 24 * 3600 * 1000,

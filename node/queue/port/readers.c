@@ -3,6 +3,7 @@
  *
  * Where it begins the group's leader says at once, by mail. Only if that does not do, the question becomes a command
  * (SEEK), which is answered whatever happens, and costs an entry of the log. */
+#include "node/protocols/common/range_limit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_counts.h"
@@ -216,10 +217,13 @@ static void take_piece(struct log_reader *r, const struct mail *m)
     struct broker_connection *connection = r->channel->connection;
     r->asked = false;
     r->offset = m->a;
+    struct blob *shorter = range_limit(m->part, &r->offset);
+    struct part range = shorter ? (struct part){shorter, 0, shorter->size} : m->part;
     r->ms = 0;
     r->wanted--;
     ask_soon(r);
-    session_piece(connection->session, r->channel->number, r->id, m->part, m->term); /* may end the reader */
+    session_piece(connection->session, r->channel->number, r->id, range, m->term); /* may end the reader */
+    blob_unref(shorter);
     connection_touched(connection);
 }
 

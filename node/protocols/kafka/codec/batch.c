@@ -14,6 +14,9 @@ enum {
     VARINT32_BYTES_MAX = 5
 };
 
+/* Millions of empty headers compress to a few bytes, and the readers of other protocols have to look at each one. */
+enum { HEADERS_PER_BATCH = 16384, HEADERS_PER_STORED_BYTE = 64 };
+
 static uint32_t be32_at(const uint8_t *bytes, size_t at)
 {
     struct reader r = reader_of(slice_of(bytes + at, sizeof(uint32_t)));
@@ -174,8 +177,12 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
         return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch's uncompressed size is too large");
     if (result != KAFKA_DECOMPRESSED) return refuse(KAFKA_INVALID_RECORD, reason, "the batch cannot be decompressed");
     batch->max_timestamp = KAFKA_NO_TIMESTAMP;
-    while (kafka_records_next(&reader, &record))
+    for (size_t headers = 0; kafka_records_next(&reader, &record);) {
         if (record.timestamp > batch->max_timestamp) batch->max_timestamp = record.timestamp;
+        headers += record.header_count;
+        if (headers > HEADERS_PER_BATCH + HEADERS_PER_STORED_BYTE * records.size)
+            return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch has too many headers for its compressed size");
+    }
     if (reader.rest.failed || reader_left(&reader.rest))
         return refuse(KAFKA_INVALID_RECORD, reason,
                       "a record is malformed, or does not match the batch's count and offsets");

@@ -1,6 +1,7 @@
 #include "node/protocols/kafka/codec/compression.h"
 
 #define ZLIB_CONST
+#define ZSTD_STATIC_LINKING_ONLY /* For ZSTD_decompressBound(), which the shared library exports too. */
 #include <lz4frame.h>
 #include <snappy-c.h>
 #include <zlib.h>
@@ -86,6 +87,12 @@ static enum kafka_decompress_result read_zstd(struct slice input, size_t size_ma
             return result_of(!ZSTD_isError(size), out, size_max);
         if (room > size_max) return KAFKA_DECOMPRESS_TOO_LARGE;
     }
+}
+
+uint32_t kafka_zstd_bound(struct slice input)
+{
+    unsigned long long size = ZSTD_decompressBound(input.data, input.size);
+    return size < UINT32_MAX ? (uint32_t)size : UINT32_MAX;
 }
 
 static enum kafka_decompress_result read_snappy_block(struct slice block, size_t size_max, struct buf *out)

@@ -16,4 +16,7 @@ void kafka_compress(enum kafka_compression format, struct slice input, struct bu
 /* Whether `input` is in snappy's own framing, which stream clients use, but Kafka's clients cannot read. */
 bool kafka_is_snappy_stream(struct slice input);
 
+/* Returns at least the decompressed size of valid zstd frames, from their headers alone. */
+uint32_t kafka_zstd_bound(struct slice input);
+
 #endif

@@ -112,6 +112,7 @@ static bool take_batches(struct fetch *f)
         struct read_partition *p = read_plan_next_batch(&f->plan, &batch);
         if (!p) return true;
         bytes += take_batch(f, p, &batch);
+        if (batch.flags & RUN_PACKED) break; /* Even a small result may have taken long to decompress. */
     }
     return false;
 }

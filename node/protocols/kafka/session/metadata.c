@@ -144,14 +144,29 @@ static void describe_partition(struct kafka_session *s, struct kafka_request *r,
     partition->in_sync_replicas = *replicas;
 }
 
+/* One binding with a high number makes thousands of missing partitions, so a response lists only `*gaps_left` of them. */
+static bool gaps_fit(const struct principal *p, struct slice topic, uint32_t partitions, uint32_t *gaps_left)
+{
+    for (int32_t i = 0; i < (int32_t)partitions; i++) {
+        if (kafka_topic_partition(access_topology(p), access_vhost(p), topic, i)) continue;
+        if (!*gaps_left) return false;
+        --*gaps_left;
+    }
+    return true;
+}
+
 static void describe_topic(struct kafka_session *s, struct kafka_request *r, const struct kafka_brokers *brokers,
-                           struct kafka_metadata_topic *topic)
+                           struct kafka_metadata_topic *topic, uint32_t *gaps_left)
 {
     const struct topology *t = access_topology(&s->principal);
     struct slice vhost = access_vhost(&s->principal);
     struct kafka_topic found;
     if (!kafka_topic_find(t, vhost, topic->name, &found)) {
         topic->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+        return;
+    }
+    if (!gaps_fit(&s->principal, topic->name, found.partitions, gaps_left)) {
+        topic->error = KAFKA_LEADER_NOT_AVAILABLE;
         return;
     }
     KAFKA_ALLOC(&r->arena, topic->partitions, found.partitions);
@@ -169,6 +184,7 @@ static enum kafka_progress respond(struct kafka_session *s, struct kafka_request
     struct kafka_metadata_response response = listing->response;
     struct kafka_brokers brokers;
     struct cluster_identity identity;
+    uint32_t gaps_left = KAFKA_TOPIC_PARTITIONS_MAX;
     kafka_brokers_list(s, &brokers);
     cluster_identity_read(access_topology(&s->principal), CLUSTER_NAME_DEFAULT, &identity);
     response.brokers.items = brokers.items;
@@ -180,7 +196,7 @@ static enum kafka_progress respond(struct kafka_session *s, struct kafka_request
     response.topics.count = 0;
     for (uint32_t i = 0; i < listing->response.topics.count; i++) {
         struct kafka_metadata_topic topic = listing->response.topics.items[i];
-        if (!topic.error) describe_topic(s, r, &brokers, &topic);
+        if (!topic.error) describe_topic(s, r, &brokers, &topic, &gaps_left);
         if (!topic.error || !listing->has_all_topics) response.topics.items[response.topics.count++] = topic;
     }
     return kafka_respond(s, r, &response);

@@ -118,11 +118,14 @@ enum kafka_progress kafka_produce(struct kafka_session *s, struct kafka_request 
 {
     const struct kafka_produce_request *request = &r->body.produce;
     struct kafka_write_set *set = r->state ? r->state : begin(r);
+    /* A topic's bindings and configuration can make even an empty batch slow. */
+    uint64_t (*clock_ms)(void) = s->principal.settings->work_clock_ms;
+    uint64_t until_ms = clock_ms ? clock_ms() + CONN_BUDGET_MS : 0;
     for (size_t work = 0; set->topic < request->topics.count; set->topic++, set->partition = 0) {
         const struct kafka_produce_topic *topic = &request->topics.items[set->topic];
         for (; set->partition < topic->partitions.count; set->partition++, work += PARTITION_BYTES) {
             if (!kafka_is_open(s) || kafka_writes_are_full(s)) return KAFKA_WAITS;
-            if (work >= STEP_BYTES) return KAFKA_AGAIN;
+            if (work >= STEP_BYTES || (work && clock_ms && clock_ms() >= until_ms)) return KAFKA_AGAIN;
             const struct kafka_produce_partition *p = &topic->partitions.items[set->partition];
             const struct queue_record *stream = NULL;
             const char *reason = NULL;

@@ -1,6 +1,8 @@
 #include "node/protocols/kafka/session/read_plan.h"
 
-enum { LOOKUPS_PER_STEP = 256 };
+#include "base/map.h"
+
+enum { LOOKUPS_PER_STEP = 256, REPEATS_MAX = 256 /* of partitions that a request has named already */ };
 
 static size_t arrived_count(const struct read_plan *plan)
 {
@@ -31,6 +33,20 @@ void *read_plan_create(struct kafka_session *s, struct kafka_request *r, size_t 
     return plan;
 }
 
+/* A leader looks at every waiting item after each append, so a vhost must not have many more items than streams. */
+static void refuse_repeats(struct read_plan *plan)
+{
+    struct map_u64 seen = {0};
+    unsigned repeats = 0;
+    if (plan->count <= REPEATS_MAX) return;
+    for (struct read_partition *p = plan->partitions; p < plan->partitions + plan->count; p++) {
+        if (p->error) continue;
+        if (!map_u64_get(&seen, p->stream)) map_u64_set(&seen, p->stream, p);
+        else if (++repeats > REPEATS_MAX) p->error = KAFKA_INVALID_REQUEST;
+    }
+    map_u64_close(&seen);
+}
+
 enum kafka_progress read_plan_resolve(struct read_plan *plan, enum kafka_use use)
 {
     for (unsigned n = 0; plan->resolved < plan->count; plan->resolved++) {
@@ -44,7 +60,9 @@ enum kafka_progress read_plan_resolve(struct read_plan *plan, enum kafka_use use
         p->group = stream->group;
         if (p->group >= plan->group_count) plan->group_count = p->group + 1;
     }
-    if (!plan->groups && plan->group_count) plan->groups = mem_zalloc(plan->group_count * sizeof *plan->groups);
+    if (plan->groups || !plan->group_count) return KAFKA_DONE;
+    refuse_repeats(plan);
+    plan->groups = mem_zalloc(plan->group_count * sizeof *plan->groups);
     return KAFKA_DONE;
 }
 

@@ -1,4 +1,5 @@
 /* Kafka's idempotent producers: the epoch and the last batches of each producer in each stream (decision 0044). */
+#include "base/hash.h"
 #include "node/queue/machine/streams/private.h"
 
 enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100 };
@@ -18,17 +19,23 @@ struct producer {
     struct recent_batch recent[PARTITION_RECENT_BATCHES]; /* the newest first */
 };
 
+/* A client can choose its IDs, and must not be able to make them collide in the map. */
+static uint64_t key_of(uint64_t id)
+{
+    return (id ^ hash_secret() >> 1) + 1;
+}
+
 static struct producer *find(const struct queue *q, uint64_t id)
 {
-    return map_u64_get(&stream_of(q)->producers, id + 1);
+    return map_u64_get(&stream_of(q)->producers, key_of(id));
 }
 
 static struct producer *create(struct queue_machine *m, struct queue *q, uint64_t id)
 {
-    CHECK(m->streams->producer_count < PARTITION_PRODUCERS_MAX);
+    CHECK(m->streams->producer_count < PARTITION_PRODUCERS_WITH_RESERVE);
     struct producer *p = mem_alloc(sizeof *p);
     *p = (struct producer){.queue = q, .id = id};
-    map_u64_set(&stream_of(q)->producers, id + 1, p);
+    map_u64_set(&stream_of(q)->producers, key_of(id), p);
     list_append(&m->streams->producers, &p->link);
     m->streams->producer_count++;
     return p;
@@ -48,16 +55,23 @@ static bool forget_oldest(struct queue_machine *m, uint64_t idle_ms)
     if (!m->streams->producer_count) return false;
     struct producer *p = LIST_ITEM(m->streams->producers.next, struct producer, link);
     if (m->now_ms < p->used_ms + idle_ms) return false;
-    map_u64_remove(&stream_of(p->queue)->producers, p->id + 1);
+    map_u64_remove(&stream_of(p->queue)->producers, key_of(p->id));
     destroy(m, p);
     return true;
 }
 
 /* A producer that may still retry is never forgotten, because its retry would be stored again. */
-static bool make_space(struct queue_machine *m)
+static bool make_space(struct queue_machine *m, const struct queue *q)
 {
     for (unsigned i = 0; i < EXPIRED_PER_BATCH && forget_oldest(m, PARTITION_PRODUCER_EXPIRY_MS);) i++;
-    return m->streams->producer_count < PARTITION_PRODUCERS_MAX || forget_oldest(m, PARTITION_PRODUCER_PROTECTED_MS);
+    /* Forgetting more than one frees the reserve again. */
+    for (unsigned i = 0; i < EXPIRED_PER_BATCH; i++) {
+        if (m->streams->producer_count < PARTITION_PRODUCERS_MAX) return true;
+        if (forget_oldest(m, PARTITION_PRODUCER_PROTECTED_MS)) continue;
+        return i || (stream_of(q)->producers.count < PARTITION_FEW_PRODUCERS &&
+                     m->streams->producer_count < PARTITION_PRODUCERS_WITH_RESERVE);
+    }
+    return true;
 }
 
 static uint32_t sequence_after(const struct recent_batch *batch)
@@ -96,7 +110,7 @@ enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *
     struct producer *p = find(q, (uint64_t)h->producer);
     if (!p) {
         if (is_paused) return PARTITION_PAUSED;
-        if (!make_space(m)) return PARTITION_TOO_MANY_PRODUCERS;
+        if (!make_space(m, q)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
         if (h->sequence) return PARTITION_UNKNOWN_PRODUCER;
         p = create(m, q, (uint64_t)h->producer);
@@ -157,7 +171,7 @@ static void restore_producer(struct queue_machine *m, struct reader *r)
 void idempotence_restore(struct queue_machine *m, struct reader *r)
 {
     uint64_t count = reader_varint(r);
-    if (count > PARTITION_PRODUCERS_MAX) reader_fail(r);
+    if (count > PARTITION_PRODUCERS_WITH_RESERVE) reader_fail(r);
     for (; count && !r->failed; count--) restore_producer(m, r);
 }
 

@@ -19,7 +19,7 @@ struct queue_stream {
     struct recall offsets;    /* that consumers have stored, by name; the least recently stored one first */
     struct list teams;        /* single-active-consumer groups (team.h) */
     uint64_t restart_offset;  /* the next offset after the last outage */
-    struct map_u64 producers; /* Kafka's idempotent producers, by their ID plus 1 */
+    struct map_u64 producers; /* Kafka's idempotent producers, by a key made from their ID */
 };
 
 struct streams_state {

@@ -13,7 +13,7 @@ struct batch {
     int64_t producer;
     uint16_t epoch;
     uint32_t sequence, records, bytes;
-    uint64_t ms;
+    uint64_t ms, stream;
     bool is_pipelined; /* The port lacks the earlier results. */
 };
 
@@ -44,7 +44,7 @@ static void flush(struct bench *b)
 /* Returns the batch's offset, the new start offset, or REFUSED(). */
 static int64_t apply(struct bench *b, struct command_partition c)
 {
-    c.queue = STREAM;
+    if (!c.queue) c.queue = STREAM;
     command_partition_encode(begin(b, 1), &c);
     end(b, 1);
     struct effect e = b->effects.items[0];
@@ -73,6 +73,7 @@ static int64_t produce(struct bench *b, struct batch batch)
     buf_put_be32(&out, batch.records);
     put_zeros(&out, batch.bytes);
     int64_t result = apply(b, (struct command_partition){.op = PARTITION_APPEND,
+                                                         .queue = batch.stream,
                                                          .acknowledged = batch.is_pipelined ? 0 : b->sent[1],
                                                          .value = batch.ms,
                                                          .batch = buf_slice(&out)});
@@ -205,6 +206,15 @@ static void a_full_table_forgets_only_idle_producers(void **state)
     assert_int_equal(send_as(b, 0, 0, 1, 1), MAX + 1);
     assert_int_equal(send_as(b, 1, 0, 1, 1), REFUSED(PARTITION_UNKNOWN_PRODUCER));
     assert_int_equal(send_as(b, 1, 1, 0, 1), MAX + 2);
+    for (int i = 4; i < MAX; i++) send_as(b, i, 0, 0, 1); /* Only producer 3 stays idle. */
+    struct queue_settings other = plain_settings();
+    other.is_log = true;
+    other.log_age_ms = other.log_run_bytes = QUEUE_NO_LIMIT;
+    configure(b, STREAM + 1, other);
+    for (int i = 0; i <= PARTITION_FEW_PRODUCERS; i++)
+        assert_int_equal(produce(b, (struct batch){i, .records = 1, .stream = STREAM + 1}),
+                         i < PARTITION_FEW_PRODUCERS ? i : REFUSED(PARTITION_TOO_MANY_PRODUCERS));
+    restart(b);
     bench_check(b);
 }
 

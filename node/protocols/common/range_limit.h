@@ -1,0 +1,12 @@
+/* Limits how much a reader has to decompress for one range of a stream. A reader with a filter can pass over a whole
+ * range in one turn of its shard, and 128 KiB of zstd batches can hold 4 GiB. Pure; any thread. */
+#ifndef WARREN_NODE_PROTOCOL_RANGE_LIMIT_H
+#define WARREN_NODE_PROTOCOL_RANGE_LIMIT_H
+
+#include "replication/store/run.h"
+
+/* Returns NULL if the range is within the limit. Otherwise it returns a new range with the first batches, which the
+ * caller unrefs, and sets `*end` to the offset after them. */
+struct blob *range_limit(struct part range, uint64_t *end);
+
+#endif
