@@ -5,6 +5,7 @@ import io
 import select
 import socket
 import struct
+import subprocess
 from typing import Any
 
 import confluent_kafka
@@ -17,6 +18,7 @@ import kit
 import stream_client
 import test_stream_protocol
 from http_api import Api
+from test_clients import environment
 from test_damaged_files import FILES, SMALL, damage
 from test_protocols import set_alarm
 from test_quota import set_quota, wait_until_reached
@@ -25,7 +27,7 @@ from test_repair import wait_until_repaired
 TOPIC, STREAM = "events", "events-0"
 PRODUCE, DELETE_RECORDS, INIT_PRODUCER_ID = 0, 21, 22
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, TIMED_OUT, TOO_LARGE, TRY_LATER, INVALID_ACKS, FORBIDDEN = 1, 2, 3, 7, 10, 19, 21, 29
-OUT_OF_SEQUENCE, OLD_EPOCH, NO_TRANSACTIONS, UNKNOWN_PRODUCER, INVALID_RECORD = 45, 47, 53, 59, 87
+OUT_OF_SEQUENCE, OLD_EPOCH, NO_TRANSACTIONS, INVALID_RECORD = 45, 47, 53, 87
 NULL = struct.pack(">h", -1)
 
 
@@ -175,7 +177,7 @@ def test_failover() -> None:
         first, second = kit.others(cluster, leader)
         client, other = Client(first), Client(second)
         _, producer = client.producer_id()
-        assert client.produce(batch(b"once", producer=producer, sequence=1)) == (UNKNOWN_PRODUCER, -1)
+        assert client.produce(batch(b"once", producer=producer, sequence=1)) == (TRY_LATER, -1)
         assert client.produce(batch(b"once", producer=producer)) == (0, 0)
         bodies = kit.numbered(600)
         for position, body in enumerate(bodies):
@@ -243,3 +245,29 @@ def test_order_after_refusals() -> None:
             producer.poll(0.01)
         assert producer.flush(kafka_kit.TIMEOUT) == 0
         assert values(node, len(bodies)) == bodies
+
+
+def test_unknown_producer() -> None:
+    """An unknown producer continues with the retry of its lowest sequence, which no later batch overtakes"""
+    with kafka_kit.kafka_cluster() as cluster, contextlib.closing(Client(cluster.nodes[0])) as client:
+        kafka_kit.create_topic(cluster.kafka, TOPIC)
+        results = [client.produce(batch(b"%d" % sequence, producer=1, sequence=sequence)) for sequence in (6, 5, 6, 5, 5, 7, 6)]
+        assert results == [(TRY_LATER, -1)] * 3 + [(0, 0), (0, 0), (OUT_OF_SEQUENCE, -1), (0, 1)]
+
+
+@pytest.mark.long
+def test_kafkajs_after_recreation() -> None:
+    """An idempotent producer that cannot raise its epoch continues in a topic that has been created again"""
+    script = """const kafka = new (require("kafkajs").Kafka)({brokers: [process.argv[1]], connectionTimeout: 30000});
+        const admin = kafka.admin(), producer = kafka.producer({idempotent: true}), topic = process.argv[2];
+        (async () => {
+            await Promise.all([admin.connect(), producer.connect()]);
+            await producer.send({topic, messages: [{value: "old"}]});
+            await admin.deleteTopics({topics: [topic]});
+            await admin.createTopics({topics: [{topic}]});
+            for (const value of "ab") await producer.send({topic, messages: [{value}]});
+            await Promise.all([admin.disconnect(), producer.disconnect()]);
+        })();"""
+    with kafka_kit.kafka_cluster() as cluster:
+        subprocess.run(["node", "-e", script, cluster.kafka, TOPIC], env=environment(), check=True)
+        assert values(cluster.nodes[0], 2) == [b"a", b"b"]

@@ -18,5 +18,6 @@ bool command_partition_decode(struct slice payload, struct command_partition *c)
     c->acknowledged = reader_le64(&r);
     c->value = reader_le64(&r);
     c->batch = reader_bytes(&r, reader_left(&r));
-    return !r.failed && c->op == (c->batch.size ? PARTITION_APPEND : PARTITION_TRIM);
+    if (r.failed) return false;
+    return c->batch.size ? c->op == PARTITION_APPEND || c->op == PARTITION_RESUME : c->op == PARTITION_TRIM;
 }

@@ -25,6 +25,7 @@ enum {
 enum partition_op {
     PARTITION_APPEND = 1, /* appends a record batch, unless its producer has sent it before */
     PARTITION_TRIM,       /* deletes the messages before an offset */
+    PARTITION_RESUME,     /* like APPEND, but an unknown producer may begin at any sequence */
 };
 
 #define PARTITION_END UINT64_MAX

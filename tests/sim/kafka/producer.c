@@ -111,11 +111,14 @@ static void put_attempt(struct kafka_producer *p, struct open_batch *batch, stru
 
 static struct open_batch *next_to_send(const struct kafka_client *c, struct batch_window *window)
 {
+    bool has_skipped = false;
     for (struct open_batch *batch = window->batches; batch < window->batches + window->count; batch++) {
         bool is_in_flight = c->pending_count && batch->correlation_id >= c->pending[0].header.correlation_id;
         if (batch->is_acknowledged || is_in_flight) continue;
+        if (has_skipped && batch->correlation_id) return NULL; /* Clients retry in order. */
         /* A skipped batch looks to the broker like one that is stuck on an earlier connection. */
         if (c->s->phase != PHASE_LOAD || !random_percent(c->s->random, SKIP_PERCENT)) return batch;
+        has_skipped = true;
     }
     return NULL;
 }
@@ -164,7 +167,7 @@ static void on_result(struct kafka_producer *p, struct open_batch *batch,
         if (!result->error) log_model_note_record(&k->log, record, result->base_offset + i);
         else if (result->error != KAFKA_REQUEST_TIMED_OUT) log_model_note_refusal(&k->log, record);
     }
-    if (result->error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER || result->error == KAFKA_UNKNOWN_PRODUCER_ID) {
+    if (result->error == KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER) {
         k->counters[COUNT_SEQUENCE_ERRORS]++;
         p->c.resume_ms = swarm_soon_ms(p->c.s, SEQUENCE_BACKOFF_MS);
         if (batch->was_oldest && kafka_client_expect(&p->c, p->may_be_forgotten && !batch->was_stored,

@@ -57,6 +57,6 @@ enum kafka_progress kafka_delete_records(struct kafka_session *s, struct kafka_r
     }
     /* The offset -1 becomes PARTITION_END, and other negative ones are out of range. */
     struct command_partition command = {.op = PARTITION_TRIM, .queue = stream->id, .value = (uint64_t)p->offset};
-    kafka_writes_send(s, set, stream->group, &command, 0);
+    kafka_writes_send(s, set, stream->group, &command, NULL);
     return KAFKA_AGAIN;
 }

@@ -110,7 +110,7 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
                                         .batch = with_true_timestamp(&batch, scratch)};
     s->stats.publish += batch.count;
     if (set->request->body.produce.acks) s->stats.publish_to_confirm += batch.count;
-    kafka_writes_send(s, set, stream->group, &command, batch.count);
+    kafka_writes_send(s, set, stream->group, &command, &batch);
     return work;
 }
 

@@ -16,7 +16,7 @@ static const struct {
     [PARTITION_PAUSED] = {KAFKA_NOT_ENOUGH_REPLICAS, "an operator has paused publishing to this partition"},
     [PARTITION_OUT_OF_SEQUENCE] = {KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER, NULL},
     [PARTITION_OLD_EPOCH] = {KAFKA_INVALID_PRODUCER_EPOCH, NULL},
-    [PARTITION_UNKNOWN_PRODUCER] = {KAFKA_UNKNOWN_PRODUCER_ID, NULL},
+    [PARTITION_UNKNOWN_PRODUCER] = {KAFKA_UNKNOWN_PRODUCER_ID, "the partition does not know this producer yet; retry"},
     [PARTITION_TOO_MANY_PRODUCERS] = {KAFKA_NOT_ENOUGH_REPLICAS,
                                       "too many idempotent producers were created recently; reuse producers"},
     [PARTITION_OUT_OF_RANGE] = {KAFKA_OFFSET_OUT_OF_RANGE, NULL},
@@ -43,15 +43,14 @@ static struct kafka_write *add(struct kafka_write_set *set)
     return &set->writes[set->count++];
 }
 
-/* If a producer's first batch has to be retried, the stream does not know the producer of the batches behind it either.
- * librdkafka can take that for a fatal error, so those batches are told to retry too. */
+/* Not every client recovers from UNKNOWN_PRODUCER_ID, so such a batch is told to retry (produce_resume.c). */
 static void set_error(struct kafka_session *s, struct kafka_write *w, int16_t error, const char *reason)
 {
     struct kafka_writes *all = kafka_writes_of(s);
     bool is_retried = error == KAFKA_NOT_ENOUGH_REPLICAS ||
                       (error >= KAFKA_UNKNOWN_TOPIC_OR_PARTITION && error <= KAFKA_REQUEST_TIMED_OUT);
     if (is_retried) all->retries_until_ms = s->conn.now_ms + RETRY_GRACE_MS;
-    if (error == KAFKA_UNKNOWN_PRODUCER_ID && s->conn.now_ms < all->retries_until_ms) error = KAFKA_NOT_ENOUGH_REPLICAS;
+    if (error == KAFKA_UNKNOWN_PRODUCER_ID) error = KAFKA_NOT_ENOUGH_REPLICAS;
     w->error = error;
     w->reason = reason;
 }
@@ -63,15 +62,22 @@ void kafka_writes_refuse(struct kafka_session *s, struct kafka_write_set *set, i
 }
 
 void kafka_writes_send(struct kafka_session *s, struct kafka_write_set *set, uint32_t group,
-                       const struct command_partition *command, uint32_t records)
+                       const struct command_partition *command, const struct kafka_batch *batch)
 {
     struct kafka_writes *all = kafka_writes_of(s);
     struct kafka_write *w = add(set);
+    struct command_partition sent = *command;
     w->tag = ++all->last_tag;
-    w->records = records;
+    if (!set->first_tag) set->first_tag = w->tag;
+    if (batch) {
+        w->records = batch->count;
+        w->batch =
+            (struct kafka_batch_id){command->queue, batch->producer_id, batch->base_sequence, batch->producer_epoch};
+        if (kafka_resume_allows(s, &w->batch)) sent.op = PARTITION_RESUME;
+    }
     map_u64_set(&all->by_tag, w->tag, w);
     set->outstanding++;
-    s->backend->partition(s->backend->self, kafka_channel(s, KAFKA_FAMILY_PRODUCE, 0), group, command, w->tag);
+    s->backend->partition(s->backend->self, kafka_channel(s, KAFKA_FAMILY_PRODUCE, 0), group, &sent, w->tag);
 }
 
 /* Responses keep the order of the requests, so only the oldest request can end. */
@@ -109,6 +115,7 @@ static void on_appended(struct kafka_session *s, uint64_t tag, const struct part
     struct kafka_write *w = map_u64_get(&kafka_writes_of(s)->by_tag, tag);
     if (!w || result->outcome >= PARTITION_OUTCOMES) return;
     set_error(s, w, outcomes[result->outcome].error, outcomes[result->outcome].reason);
+    kafka_resume_note(s, &w->batch, result->outcome);
     if (!w->error) w->offset = (int64_t)result->offset;
     if (result->outcome != PARTITION_NOT_FOUND) w->first = (int64_t)result->first;
 }
@@ -132,6 +139,7 @@ static uint64_t deadline_ms(const struct kafka_session *s)
 static void destroy(struct kafka_session *s)
 {
     map_u64_close(&kafka_writes_of(s)->by_tag);
+    kafka_resume_close(kafka_writes_of(s));
     buf_close(&kafka_writes_of(s)->scratch);
 }
 

@@ -84,7 +84,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
 {
     if (h->epoch < p->epoch) return PARTITION_OLD_EPOCH;
     uint8_t count = h->epoch == p->epoch ? p->count : 0;
-    if (!is_paused && h->sequence == (count ? sequence_after(&p->recent[0]) : 0)) {
+    if (!is_paused && (!p->count || h->sequence == (count ? sequence_after(&p->recent[0]) : 0))) {
         memmove(p->recent + 1, p->recent, sizeof p->recent - sizeof p->recent[0]);
         p->recent[0] = (struct recent_batch){*offset, h->sequence, h->records};
         p->count = count < PARTITION_RECENT_BATCHES ? count + 1 : count;
@@ -101,7 +101,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
 }
 
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         uint64_t *offset)
+                                         bool resumes, uint64_t *offset)
 {
     *offset = stream_of(q)->segments.next;
     bool is_paused = queue_current_settings(q)->publishes_paused;
@@ -112,7 +112,7 @@ enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *
         if (is_paused) return PARTITION_PAUSED;
         if (!make_space(m, q)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
-        if (h->sequence) return PARTITION_UNKNOWN_PRODUCER;
+        if (h->sequence && !resumes) return PARTITION_UNKNOWN_PRODUCER;
         p = create(m, q, (uint64_t)h->producer);
     }
     p->used_ms = m->now_ms;

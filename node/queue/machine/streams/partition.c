@@ -29,7 +29,7 @@ static enum partition_outcome append(struct queue_machine *m, struct queue *q, c
 {
     struct batch_header header;
     if (!batch_header_read(c->batch, &header)) return PARTITION_INVALID;
-    enum partition_outcome outcome = idempotence_admit(m, q, &header, offset);
+    enum partition_outcome outcome = idempotence_admit(m, q, &header, c->op == PARTITION_RESUME, offset);
     if (outcome != PARTITION_DONE) return outcome;
     if (*offset < stream_of(q)->segments.next) {
         ledger_discard_arrival(m, q, REMOVED_DUPLICATE, header.records);
@@ -58,7 +58,7 @@ void partition_apply(struct queue_machine *m, struct machine_port *port, const s
     struct partition_result result = {.outcome = is_valid ? PARTITION_NOT_FOUND : PARTITION_INVALID};
     if (q && queue_current_settings(q)->is_log) {
         CHECK(stream_of(q));
-        if (c.op == PARTITION_APPEND) result.outcome = (uint8_t)append(m, q, &c, chunk, &result.offset);
+        if (c.op != PARTITION_TRIM) result.outcome = (uint8_t)append(m, q, &c, chunk, &result.offset);
         else result.outcome = (uint8_t)trim(m, q, c.value);
         result.first = segment_list_first(&stream_of(q)->segments);
     }

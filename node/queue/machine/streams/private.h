@@ -105,7 +105,7 @@ bool partition_results_are_valid(const struct queue_machine *m);
 /* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
  * stream's end, the caller must append the batch; otherwise it is a duplicate. */
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         uint64_t *offset);
+                                         bool resumes, uint64_t *offset);
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream);
 void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void idempotence_restore(struct queue_machine *m, struct reader *r);
