@@ -306,6 +306,15 @@ static void ask_next_peer(struct group *g, struct repair *p)
     p->timeout_ms = g->now_ms + ANSWER_TIMEOUT_MS + g->damage.retry_ms + bytes / ANSWER_BYTES_PER_MS;
 }
 
+/* A lagging peer's report of damage has to count, because the damage may keep it from ever catching up. That it lacks
+ * the name proves nothing: it may have the message in its log, or under an earlier name. */
+static bool counts_from_lagging_peer(struct group *g, uint8_t peer, const struct content_item *item, uint8_t state,
+                                     struct slice bytes)
+{
+    if (state == COPY_INTACT) return store_item_proves(item, bytes);
+    return state != COPY_ABSENT && !(item->label & STORE_LABEL_NAME_SHIFTS) && !group_transfer_predates_damage(g, peer);
+}
+
 void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 {
     struct repair *p = g->damage.repair;
@@ -328,7 +337,8 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
         struct content_item *item = &batch_of(p)[i];
         struct slice bytes = reader_bytes(r, sizes[i]);
         if (r->failed) return;
-        if (is_behind && (states[i] != COPY_INTACT || !store_item_proves(item, bytes))) continue;
+        p->damaged_on[i] &= ~(UINT64_C(1) << (from & 63)); /* Only its latest answer counts. */
+        if (is_behind && !counts_from_lagging_peer(g, from, item, states[i], bytes)) continue;
         p->is_discarded[i] |= states[i] == COPY_DISCARDED;
         p->is_unreadable[i] |= states[i] == COPY_UNREADABLE;
         if (states[i] == COPY_DAMAGED || states[i] == COPY_DISCARDED || states[i] == COPY_UNREADABLE)

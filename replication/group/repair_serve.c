@@ -8,13 +8,14 @@ struct service {
     uint8_t node;
     uint64_t id;
     uint64_t applied; /* when the names were looked up */
+    bool awaits_copy; /* A snapshot had partly arrived then, and may have intact copies. */
     size_t count;
     struct content_item items[REPAIR_ITEMS_MAX];
 };
 
-static enum copy_state state_of(const struct content_item *item)
+static enum copy_state state_of(const struct service *s, const struct content_item *item)
 {
-    if (!item->exists) return COPY_ABSENT;
+    if (!item->exists || (s->awaits_copy && !item->is_intact)) return COPY_ABSENT;
     if (store_item_is_gap(item)) return COPY_DISCARDED;
     if (item->name.kind == CONTENT_STREAM_BATCH && item->label == STORE_LABEL_READ_ERROR) return COPY_UNREADABLE;
     return item->is_intact ? COPY_INTACT : COPY_DAMAGED;
@@ -42,7 +43,7 @@ static void answer(struct service *s, size_t count)
     buf_put_varint(&b, s->applied);
     buf_put_varint(&b, count);
     for (size_t i = 0; i < count; i++) {
-        enum copy_state state = state_of(&s->items[i]);
+        enum copy_state state = state_of(s, &s->items[i]);
         CHECK((state == COPY_INTACT || state == COPY_DISCARDED) == (s->items[i].bytes.blob != NULL));
         buf_put_u8(&b, (uint8_t)state);
         buf_put_varint(&b, s->items[i].bytes.size);
@@ -90,6 +91,7 @@ void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
         return;
     }
     g->damage.serving |= bit;
+    s->awaits_copy = (g->installs && g->installs->receiving) || group_lacks_space(g);
     m->ops->find_contents(m->self, s->items, count);
     store_read_items(g->params.store, s->items, count, true, on_read, s);
 }

@@ -18,6 +18,8 @@ struct manifest;
 
 /* store_read_items() gives a peer's stream batch this `label` if a read has failed. The batch may well be intact. */
 enum { STORE_LABEL_READ_ERROR = 1 };
+/* The state machine sets this bit in the label of an item whose name may mean another message at another log index. */
+#define STORE_LABEL_NAME_SHIFTS (UINT64_C(1) << 63)
 
 struct store_damage {
     const struct err *err; /* names the file and the position */

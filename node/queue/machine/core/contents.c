@@ -1,6 +1,7 @@
 /* Lists the messages that are stored in a segment, and finds messages by the names that all replicas share. */
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
+#include "replication/store/damage.h"
 
 const char *content_kind_name(uint8_t kind)
 {
@@ -32,7 +33,8 @@ static void list_message(void *arg, const struct visited_message *message)
     if (item.where.segment != l->segment) return;
     item.queue = message->pending ? message->pending->source : 0;
     item.label = hash_bytes(message->exchange.data, message->exchange.size, hash_slice(message->vhost));
-    if (item.name.kind == CONTENT_HISTORY) item.label = item.name.number;
+    item.label &= ~STORE_LABEL_NAME_SHIFTS;
+    if (item.name.kind == CONTENT_HISTORY) item.label = item.name.number | STORE_LABEL_NAME_SHIFTS;
     buf_put(l->items, &item, sizeof item);
 }
 
