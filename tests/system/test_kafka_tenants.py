@@ -32,6 +32,22 @@ def test_foreign_partition() -> None:
         assert len(client.metadata(["orders"]).topics[0][3]) == 1
 
 
+def test_hidden_topic() -> None:
+    """A user who may only write to a stream cannot hide that topic by making it a partition"""
+    with kafka_kit.kafka_cluster() as cluster, Connection(cluster.kafka) as client:
+        node = cluster.nodes[0]
+        Api(node).put("/queues/%2F/orders", {"durable": True, "arguments": STREAM})
+        Api(node).put("/users/bob", {"password": "secret", "tags": ""})
+        Api(node).put("/permissions/%2F/bob", {"configure": "^own$", "write": ".*", "read": "^own$"})
+        with pika.BlockingConnection(pika.URLParameters(f"amqp://bob:secret@{node.host}:{node.amqp_port}")) as connection:
+            channel = connection.channel()
+            channel.exchange_declare("own", durable=True, arguments={"x-super-stream": True})
+            channel.queue_bind("orders", "own", "0")
+            with pytest.raises(pika.exceptions.ChannelClosedByBroker, match="ACCESS_REFUSED"):
+                channel.queue_bind("orders", "own", "0", {ORDER: 0})
+        assert client.find("orders") == 0
+
+
 def test_amplification() -> None:
     """Repeated partitions, compressed headers and missing partitions are bounded"""
     with kafka_kit.kafka_cluster() as cluster, Connection(cluster.kafka) as client, kit.connected(cluster.nodes[0]) as connection:

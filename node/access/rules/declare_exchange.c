@@ -144,6 +144,14 @@ static enum rule_result check_kafka_partition(struct principal *p, const struct 
     return access_check(p, AUTH_CONFIGURE, RESOURCE_EXCHANGE, b->source, refusal);
 }
 
+/* A stream that becomes a partition is no longer a Kafka topic of its own. */
+static enum rule_result check_new_partition(struct principal *p, const struct binding *b, struct refusal *refusal)
+{
+    struct amqp_value value;
+    if (b->to_exchange || !amqp_table_find(b->arguments, PARTITION_ORDER_ARGUMENT, &value)) return RULE_DONE;
+    return access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, b->destination, refusal);
+}
+
 enum rule_result declare_binding(struct principal *p, const struct binding *request, bool unbind,
                                  struct declare_plan *plan, struct refusal *refusal)
 {
@@ -160,6 +168,7 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     c->arguments = request->arguments;
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
     if (result == RULE_DONE) result = check_kafka_partition(p, &stripped, refusal);
+    if (result == RULE_DONE && !unbind) result = check_new_partition(p, &stripped, refusal);
     if (result == RULE_DONE && !unbind) result = check_selector(p, c->arguments, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;

@@ -5,6 +5,12 @@
 
 #include "replication/store/run.h"
 
+enum { RANGE_SMALL_BYTES = 2 << 20 };
+
+/* Returns the size of the range plus that of its largest batch after decompression. Batches that cannot exceed
+ * RANGE_SMALL_BYTES may be left out. */
+uint64_t range_memory(struct part range);
+
 /* Returns NULL if the range is within the limit. Otherwise it returns a new range with the first batches, which the
  * caller unrefs, and sets `*end` to the offset after them. */
 struct blob *range_limit(struct part range, uint64_t *end);

@@ -1,6 +1,7 @@
 /* The broker's side of connections and channels: implements node/protocols/common/backend.h. */
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
 #include "node/queue/port/stream_queries.h"
 #include "replication/group/generation.h"
@@ -750,6 +751,7 @@ void broker_connection_close(struct broker_connection *c)
     backend_leave(c);
     partings_forget(c);
     leave(c);
+    read_budget_forget(c);
     list_remove(&c->link);
     list_remove(&c->watcher_link);
     mem_free(c);

@@ -1,6 +1,7 @@
 /* Carries requests about Kafka's consumer groups to their Raft groups. */
 #include "node/queue/machine/kafka_group_command.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/read_budget.h"
 
 void kafka_group_request_send(struct question *q, struct port *p)
 {
@@ -16,8 +17,14 @@ void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
     (void)self;
     struct port *p = channel_port(c, group);
     struct question *q = question_new(p->broker, c, QUESTION_KAFKA_GROUP);
+    q->only_reads = kafka_group_op_only_reads(command->op);
     command_kafka_group_put(&q->command, command);
     kafka_group_request_send(q, p);
+}
+
+bool kafka_group_request_admit_reply(const struct question *q, size_t bytes)
+{
+    return !q->only_reads || !q->channel || read_budget_admit_reply(q->channel->connection, bytes);
 }
 
 bool kafka_group_request_awaits_members(const struct question *q)

@@ -247,6 +247,7 @@ struct question {
     uint64_t deleted_messages;
     bool deletes_anyway;                                           /* a delete without if-unused and if-empty */
     bool dead_letters;                                             /* Its queue has a dead-letter exchange. */
+    bool only_reads;                                               /* A request about a Kafka group. */
     bool own_port;                                                 /* opened for it alone: no channel asked */
     bool opened_port;                                              /* The channel's port was opened only to ask it. */
     bool of_broker;                                                /* ports.refreshing is about this one */
@@ -303,6 +304,8 @@ void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
 void kafka_group_request_send(struct question *q, struct port *p);
 /* Returns true if the Raft group has applied the request, and replies when a rebalance has got far enough. */
 bool kafka_group_request_awaits_members(const struct question *q);
+/* Returns false if the request only reads, and the read budget has no room for its reply. */
+bool kafka_group_request_admit_reply(const struct question *q, size_t bytes);
 
 /* --- log_requests.c --- */
 void backend_partition(void *self, struct backend_channel *c, uint32_t group, const struct command_partition *command,
@@ -386,6 +389,7 @@ struct ports {
     struct map_u64 readers_by_key;
     struct retained_requests retained;
     struct stream_queries *stream_queries;
+    struct read_budget *read_budget;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */
     struct list owner_waits;  /* struct question */

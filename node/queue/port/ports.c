@@ -1,6 +1,7 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
 #include "node/queue/port/stream_queries.h"
 #include "router/members.h"
@@ -32,6 +33,7 @@ void ports_open(struct broker *b)
     list_init(&ports->owners_asked);
     list_init(&ports->owner_waits);
     stream_queries_open(b);
+    read_budget_open(b);
 }
 
 void ports_close(struct broker *b)
@@ -44,6 +46,7 @@ void ports_close(struct broker *b)
     owners_close(b);
     readers_close(b);
     stream_queries_close(b);
+    read_budget_close(b);
     read_counts_close(b);
     map_u64_close(&ports->by_id);
     auth_destroy(ports->auth);
@@ -63,6 +66,7 @@ void ports_tick(struct broker *b)
     questions_tick(b);
     orphans_tick(b);
     closing_ports_tick(b);
+    read_budget_tick(b);
     readers_tick(b);
     retained_requests_tick(b);
     stream_queries_tick(b);
@@ -81,6 +85,7 @@ void ports_flush(struct broker *b)
         port_flush(p);
         patience_rides(b);
     }
+    read_budget_flush(b);
     readers_flush(b);
     retained_requests_flush(b);
     stream_queries_flush(b);

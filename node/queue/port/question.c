@@ -477,6 +477,10 @@ void question_replied(struct question *q, const struct effect *e)
         if (q->channel) reader_found(q->channel, q->reader, e->code == REPLY_OK, e->a, e->b);
         break;
     case QUESTION_KAFKA_GROUP:
+        if (!kafka_group_request_admit_reply(q, e->text.size)) {
+            touch_and_answer(q, &(struct backend_reply){.reply_code = 541, .code = REPLY_INVALID});
+            return;
+        }
         if (e->code != REPLY_EMPTY) break;
         kafka_group_request_send(q, q->port); /* The result of a read was lost. */
         return;

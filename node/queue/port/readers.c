@@ -6,6 +6,7 @@
 #include "node/protocols/common/range_limit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
 #include "node/queue/port/stream_queries.h"
 #include "router/members.h"
@@ -29,6 +30,8 @@ struct log_reader {
     bool placed; /* the group has said where it begins */
     bool asked;
     bool wants_newest;
+    bool awaits_budget;
+    struct read_claim claim;
     bool deleted;           /* the queue is: its client has to hear of it */
     struct list link;       /* ports.readers */
     struct list dirty_link; /* ports.readers_dirty: it has to ask, or to hear */
@@ -43,7 +46,14 @@ static void ask_soon(struct log_reader *r)
 {
     struct ports *ports = r->channel->connection->broker->ports;
     list_remove(&r->dirty_link);
-    if (r->seeks || (r->placed && r->wanted)) list_append(&ports->readers_dirty, &r->dirty_link);
+    if (r->seeks || (r->placed && r->wanted && !r->awaits_budget)) list_append(&ports->readers_dirty, &r->dirty_link);
+}
+
+static void ask_again(void *arg)
+{
+    struct log_reader *r = arg;
+    r->awaits_budget = false;
+    ask_soon(r);
 }
 
 static void ask(struct broker *b, struct log_reader *r)
@@ -63,6 +73,7 @@ static void end(struct broker *b, struct log_reader *r)
     if (find(r->channel, r->id) == r) map_u64_remove(&r->channel->readers, r->id);
     list_remove(&r->link);
     list_remove(&r->dirty_link);
+    read_claim_release(&r->claim);
     mem_free(r);
 }
 
@@ -141,6 +152,7 @@ void backend_read(void *self, struct backend_channel *c, const struct backend_re
                              .bytes = what->bytes,
                              .queue = what->queue,
                              .wants_newest = what->wants_newest,
+                             .claim = {.ask_again = ask_again, .arg = r},
                              .from = what->from,
                              .value = what->value};
     r->key = port_id(b->params.node, b->epoch, (uint32_t)(++b->ports->token_counter << 6 | b->params.shard));
@@ -172,7 +184,9 @@ void backend_read_more(void *self, struct backend_channel *c, uint32_t id)
 {
     (void)self;
     struct log_reader *r = find(c, id);
-    if (r && !r->wanted++) ask_soon(r);
+    if (!r || r->wanted++) return;
+    read_claim_release(&r->claim);
+    ask_soon(r);
 }
 
 void backend_read_end(void *self, struct backend_channel *c, uint32_t id)
@@ -216,9 +230,15 @@ static void take_piece(struct log_reader *r, const struct mail *m)
 {
     struct broker_connection *connection = r->channel->connection;
     r->asked = false;
-    r->offset = m->a;
-    struct blob *shorter = range_limit(m->part, &r->offset);
+    uint64_t next = m->a;
+    struct blob *shorter = range_limit(m->part, &next);
     struct part range = shorter ? (struct part){shorter, 0, shorter->size} : m->part;
+    r->awaits_budget = !read_claim_admit(&r->claim, connection, range_memory(range));
+    if (r->awaits_budget) {
+        blob_unref(shorter);
+        return;
+    }
+    r->offset = next;
     r->ms = 0;
     r->wanted--;
     ask_soon(r);

@@ -1,6 +1,7 @@
 #include "node/queue/port/stream_queries.h"
 
 #include "node/cluster/mail/stream_mail.h"
+#include "node/queue/port/read_budget.h"
 
 enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000 };
 
@@ -19,7 +20,8 @@ struct query_slot {
     struct buf items;
     uint64_t port, barrier; /* The command that has to be applied before the query is posted. */
     uint64_t retry_at_ms;
-    struct list link; /* In no list: there is no query. */
+    struct read_claim claim;
+    struct list link; /* In no list: there is no query, or it waits for the read budget. */
 };
 
 void stream_queries_open(struct broker *b)
@@ -49,6 +51,12 @@ void stream_queries_close(struct broker *b)
     mem_free(b->ports->stream_queries);
 }
 
+static void ask_again(void *arg)
+{
+    struct query_slot *slot = arg;
+    move_to(&slot->channel->connection->broker->ports->stream_queries->queued, slot);
+}
+
 static struct query_slot *open_slot(struct broker *b, struct backend_channel *c, uint32_t group)
 {
     struct stream_queries *all = b->ports->stream_queries;
@@ -60,6 +68,7 @@ static struct query_slot *open_slot(struct broker *b, struct backend_channel *c,
         slot->key = port_id(b->params.node, b->epoch, ++all->counter * BROKER_SHARDS_MAX + b->params.shard);
     } while (map_u64_get(&all->by_key, slot->key));
     slot->channel = c;
+    slot->claim = (struct read_claim){.ask_again = ask_again, .arg = slot};
     list_init(&slot->link);
     map_u64_set(&all->by_key, slot->key, slot);
     return slot;
@@ -87,6 +96,7 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
     struct stream_queries *all = b->ports->stream_queries;
     struct query_slot *slot = open_slot(b, c, query->group);
     bool commits = query->kind == STREAM_QUERY_CURRENT_ENDS;
+    if (!query->count || slot->items.size) read_claim_release(&slot->claim);
     clear(slot);
     if (!query->count) return;
     buf_put(&slot->items, query->items, query->count * sizeof *query->items);
@@ -102,6 +112,7 @@ void stream_queries_close_channel(struct backend_channel *c)
     for (uint32_t group = 0; c->query_slots && group < b->params.group_count; group++) {
         struct query_slot *slot = c->query_slots[group];
         if (!slot) continue;
+        read_claim_release(&slot->claim);
         clear(slot);
         map_u64_remove(&b->ports->stream_queries->by_key, slot->key);
         mem_free(slot);
@@ -143,10 +154,24 @@ void stream_queries_flush(struct broker *b)
     while (!list_empty(&due)) post(b, LIST_ITEM(due.next, struct query_slot, link));
 }
 
+/* The query's own limit bounds everything but its largest range. */
+static bool admit(struct query_slot *slot, const struct mail *m)
+{
+    uint32_t largest = 0;
+    for (size_t i = 0; i < m->effects.count; i++) {
+        uint32_t size = stream_mail_result(m, i).range.size;
+        if (size > largest) largest = size;
+    }
+    if (read_claim_admit(&slot->claim, slot->channel->connection, largest)) return true;
+    list_remove(&slot->link);
+    slot->serial++;
+    return false;
+}
+
 void stream_queries_mail(struct broker *b, struct mail *m)
 {
     struct query_slot *slot = map_u64_get(&b->ports->stream_queries->by_key, m->port);
-    if (slot && slot->serial == m->b && !list_empty(&slot->link) && m->effects.count) {
+    if (slot && slot->serial == m->b && !list_empty(&slot->link) && m->effects.count && admit(slot, m)) {
         struct broker_connection *connection = slot->channel->connection;
         struct stream_result *results = mem_alloc(m->effects.count * sizeof *results);
         for (size_t i = 0; i < m->effects.count; i++) results[i] = stream_mail_result(m, i);

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/moments.h"
+#include "node/queue/port/read_budget.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -177,6 +178,7 @@ void alarm_look(struct shard *s)
     bool is_watched = node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED);
     engine_set_disk_free_limit(s->engine, is_watched ? node_limit_any(s->node, NODE_LIMIT_DISK) : 0);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
+    read_budget_set_watermark(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_MEMORY));
     standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;

@@ -245,6 +245,7 @@ static void deliver(struct amqp10_reader *r)
         if (!amqp10_link_send(link, buf_slice(&c->message), &d)) break;
         *(link->settle_mode == AMQP10_SEND_SETTLED ? &reads.deliver_no_ack : &reads.deliver) += 1;
     }
+    if (c->message.capacity > MEM_MAPPED_FROM) buf_close(&c->message);
     if (reads.deliver || reads.deliver_no_ack) c->backend->count_reads(c->backend->self, link->queue, &reads);
 }
 

@@ -37,9 +37,17 @@ static void next_piece(struct conn *c)
     if (!fifo_rest(&large->frames).size && !large->body.size) destroy_large(large);
 }
 
+/* Otherwise every connection would keep the memory of its largest delivery until it is trimmed. */
+static void free_if_large(struct buf *buffer)
+{
+    if (!buffer->size && buffer->capacity > MEM_MAPPED_FROM) buf_close(buffer);
+}
+
 struct buf *session_output(struct session *s)
 {
     struct conn *c = conn_of(s);
+    free_if_large(&c->front);
+    free_if_large(&c->output);
     if (c->large_bytes) {
         if (!c->front.size) next_piece(c);
     } else if (c->front.size) {

@@ -110,6 +110,7 @@ static void on_results(void *arg, uint32_t group, const struct stream_result *re
         if (result->status == STREAM_FOUND) note_ends(&plan->partitions[result->id], result, kind);
         if (result->status == STREAM_FOUND && kind != STREAM_QUERY_READ && kind != STREAM_QUERY_FIND_TIME) continue;
         if (result->range.blob) blob_ref(result->range.blob);
+        plan->groups[group].has_ranges |= result->range.blob != NULL;
         buf_put(&plan->arrived, result, sizeof *result);
     }
     plan->has_results = true;
@@ -165,7 +166,8 @@ uint64_t read_plan_awaited_until_ms(const struct read_plan *plan, uint32_t ends_
 void read_plan_cancel(struct read_plan *plan)
 {
     for (uint32_t i = 0; i < plan->group_count; i++) {
-        if (plan->groups[i].asked) send_query(plan->session, &(struct stream_query){.group = i});
+        if (plan->groups[i].asked || plan->groups[i].has_ranges)
+            send_query(plan->session, &(struct stream_query){.group = i});
         plan->groups[i].asked = 0;
     }
 }

@@ -32,6 +32,7 @@ struct read_partition {
 struct read_group {
     uint8_t asked; /* The enum stream_query_kind that has no reply yet, or 0. */
     uint64_t asked_ms;
+    bool has_ranges;  /* They count towards the read budget until a query without items is sent. */
     struct buf items; /* Of the next query. */
 };
 

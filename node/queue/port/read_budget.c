@@ -1,0 +1,177 @@
+#include "node/queue/port/read_budget.h"
+
+#include "node/protocols/common/range_limit.h"
+#include "node/queue/port/port_internal.h"
+
+enum {
+    WATERMARK_SHARE = 16,        /* With its conversions and the output, a result takes up to four times its size. */
+    BUDGET_BYTES_MIN = 32 << 20, /* of a shard */
+    HOLD_MS = 30000,             /* after which a connection has to make way */
+    CLOSE_EVERY_MS = 250,
+    CONNECTION_FORCED = 320,
+    REPLY_MS = 500, /* for a reply to reach the output */
+};
+
+struct read_budget {
+    struct list waiting, reserved, held; /* The oldest come first. */
+    uint64_t bytes, bytes_max;           /* Of the last two lists. */
+    uint64_t next_close_ms;
+    bool has_refused_reply; /* Since the last tick. */
+};
+
+struct read_hold {
+    struct list link;
+    const struct list *list; /* The one that it is in. */
+    struct broker_connection *connection;
+    struct read_claim *claim; /* NULL: Only the output is left. */
+    uint64_t bytes, since_ms, kept_until_ms;
+};
+
+static struct read_budget *budget_of(const struct broker_connection *c)
+{
+    return c->broker->ports->read_budget;
+}
+
+void read_budget_open(struct broker *b)
+{
+    struct read_budget *budget = b->ports->read_budget = mem_zalloc(sizeof *budget);
+    list_init(&budget->waiting);
+    list_init(&budget->reserved);
+    list_init(&budget->held);
+    budget->bytes_max = UINT64_MAX;
+}
+
+static void destroy_hold(struct read_budget *budget, struct read_hold *hold)
+{
+    if (hold->list != &budget->waiting) budget->bytes -= hold->bytes;
+    if (hold->claim) hold->claim->hold = NULL;
+    list_remove(&hold->link);
+    mem_free(hold);
+}
+
+void read_budget_close(struct broker *b)
+{
+    struct read_budget *budget = b->ports->read_budget;
+    LIST_FOR_SAFE(&budget->held, link) destroy_hold(budget, LIST_ITEM(link, struct read_hold, link));
+    mem_free(budget);
+}
+
+void read_budget_set_watermark(struct broker *b, uint64_t watermark)
+{
+    uint64_t share = watermark ? watermark / WATERMARK_SHARE / b->params.shard_count : UINT64_MAX;
+    b->ports->read_budget->bytes_max = share > BUDGET_BYTES_MIN ? share : BUDGET_BYTES_MIN;
+}
+
+static struct read_hold *add_hold(struct list *list, struct broker_connection *c, struct read_claim *claim,
+                                  uint64_t bytes)
+{
+    struct read_hold *hold = mem_alloc(sizeof *hold);
+    *hold = (struct read_hold){
+        .list = list, .connection = c, .claim = claim, .bytes = bytes, .since_ms = c->broker->now_ms};
+    list_append(list, &hold->link);
+    if (list != &budget_of(c)->waiting) budget_of(c)->bytes += bytes;
+    if (claim) claim->hold = hold;
+    return hold;
+}
+
+/* The last result may exceed the budget, so that one of any size gets through. */
+static bool has_room(const struct read_budget *budget)
+{
+    return budget->bytes < budget->bytes_max;
+}
+
+/* The node's own connections must not be closed. */
+static bool is_counted(const struct broker_connection *c, uint64_t bytes)
+{
+    return bytes > RANGE_SMALL_BYTES && !c->hidden;
+}
+
+bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uint64_t bytes)
+{
+    struct read_budget *budget = budget_of(c);
+    bool is_reserved = claim->hold && claim->hold->list == &budget->reserved;
+    if (is_reserved) read_claim_release(claim);
+    if (!is_counted(c, bytes)) return true;
+    read_claim_release(claim);
+    bool fits = is_reserved || (has_room(budget) && list_empty(&budget->waiting));
+    add_hold(fits ? &budget->held : &budget->waiting, c, claim, bytes);
+    return fits;
+}
+
+void read_claim_release(struct read_claim *claim)
+{
+    struct read_hold *hold = claim->hold;
+    if (!hold) return;
+    struct read_budget *budget = budget_of(hold->connection);
+    hold->claim = NULL;
+    claim->hold = NULL;
+    if (hold->list != &budget->held) destroy_hold(budget, hold);
+}
+
+bool read_budget_admit_reply(struct broker_connection *c, uint64_t bytes)
+{
+    struct read_budget *budget = budget_of(c);
+    if (!is_counted(c, bytes)) return true;
+    bool fits = has_room(budget);
+    if (fits) add_hold(&budget->held, c, NULL, bytes)->kept_until_ms = c->broker->now_ms + REPLY_MS;
+    else budget->has_refused_reply = true;
+    return fits;
+}
+
+void read_budget_forget(struct broker_connection *c)
+{
+    struct read_budget *budget = budget_of(c);
+    LIST_FOR_SAFE(&budget->held, link) {
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        if (hold->connection == c) destroy_hold(budget, hold);
+    }
+}
+
+void read_budget_flush(struct broker *b)
+{
+    struct read_budget *budget = b->ports->read_budget;
+    LIST_FOR_SAFE(&budget->held, link) {
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        if (!hold->claim && b->now_ms >= hold->kept_until_ms && session_wants_deliveries(hold->connection->session))
+            destroy_hold(budget, hold);
+    }
+    LIST_FOR_SAFE(&budget->waiting, link) {
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        if (!has_room(budget)) break;
+        list_remove(link);
+        list_append(&budget->reserved, link);
+        hold->list = &budget->reserved;
+        hold->since_ms = b->now_ms;
+        budget->bytes += hold->bytes;
+        hold->claim->ask_again(hold->claim->arg);
+    }
+}
+
+static void close_oldest(struct broker *b, struct read_budget *budget)
+{
+    LIST_FOR(&budget->held, link) {
+        const struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        struct broker_connection *c = hold->connection;
+        if (b->now_ms < hold->since_ms + HOLD_MS) return;
+        if (session_state(c->session) != SESSION_OPEN) continue;
+        budget->next_close_ms = b->now_ms + CLOSE_EVERY_MS;
+        session_close(c->session, CONNECTION_FORCED,
+                      "other clients need the memory of a large read; consume faster, or raise the memory watermark",
+                      b->now_ms);
+        connection_touched(c);
+        return;
+    }
+}
+
+void read_budget_tick(struct broker *b)
+{
+    struct read_budget *budget = b->ports->read_budget;
+    LIST_FOR_SAFE(&budget->reserved, link) { /* Retention or an outage can keep the result from coming again. */
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        if (b->now_ms >= hold->since_ms + HOLD_MS) destroy_hold(budget, hold);
+    }
+    read_budget_flush(b);
+    bool is_needed = budget->has_refused_reply || !list_empty(&budget->waiting);
+    budget->has_refused_reply = false;
+    if (is_needed && !has_room(budget) && b->now_ms >= budget->next_close_ms) close_oldest(b, budget);
+}

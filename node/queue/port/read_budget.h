@@ -1,0 +1,42 @@
+/* Bounds the memory that the clients of a shard hold for large reads. Small reads are not counted, and never wait.
+ *
+ * The size of a result is known only when it arrives. If it does not fit, its owner drops it, and asks again when room
+ * has been reserved. Room is free again when the owner has finished and the connection's output has drained. While
+ * others need room, connections that have held theirs for too long are closed.
+ *
+ * Thread: the shard's. */
+#ifndef WARREN_NODE_PORT_READ_BUDGET_H
+#define WARREN_NODE_PORT_READ_BUDGET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct broker;
+struct broker_connection;
+
+/* Part of a reader, which sets the last two members. It must be released before the connection closes. */
+struct read_claim {
+    struct read_hold *hold;
+    void (*ask_again)(void *arg);
+    void *arg;
+};
+
+void read_budget_open(struct broker *b);
+void read_budget_close(struct broker *b);
+/* Derives the budget from the node's memory watermark in bytes. 0 means that there is none. */
+void read_budget_set_watermark(struct broker *b, uint64_t watermark);
+/* Frees the room of finished reads, and reserves it for waiting ones in the order of their arrival. */
+void read_budget_flush(struct broker *b);
+/* Closes at most one connection that keeps others waiting. */
+void read_budget_tick(struct broker *b);
+/* Frees the room of a connection that is being destroyed. */
+void read_budget_forget(struct broker_connection *c);
+
+/* Returns true if the owner may use a result of this size. Otherwise `ask_again` is called later. */
+bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uint64_t bytes);
+/* The owner has finished with its results, or no longer waits. It may be repeated. */
+void read_claim_release(struct read_claim *claim);
+/* Admits a reply that goes to the output at once. After false, the client has to ask again. */
+bool read_budget_admit_reply(struct broker_connection *c, uint64_t bytes);
+
+#endif
