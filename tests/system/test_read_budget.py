@@ -34,7 +34,6 @@ def bounded_node() -> Iterator[tuple[Any, contextlib.ExitStack]]:
         before = peak_memory(cluster.nodes[0])
         yield cluster, clients
         growth = peak_memory(cluster.nodes[0]) - before
-        print("GROWTH", growth)
         assert growth < GROWTH_MAX_MIB
 
 
@@ -59,7 +58,8 @@ def ask_without_reading(cluster: Any, clients: contextlib.ExitStack, request: An
     return client
 
 
-@pytest.mark.parametrize("compression", ["zstd", *(pytest.param(name, marks=pytest.mark.long) for name in ("gzip", "lz4", "snappy", "none"))])
+@pytest.mark.parametrize("compression", [
+    "zstd", *(pytest.param(name, marks=pytest.mark.long) for name in ("gzip", "lz4", "snappy", "none"))])
 def test_consumers_take_turns(compression: str) -> None:
     """Consumers of a large batch wait for each other, and a reader of small messages does not wait"""
     with bounded_node() as (cluster, clients):
@@ -96,13 +96,39 @@ def test_unread_fetches() -> None:
 
 
 @pytest.mark.long
+def test_simultaneous_descriptions() -> None:
+    """Small descriptions take turns without an error"""
+    with bounded_node() as (cluster, clients):
+        request = DescribeGroupsRequest[0](["g"])
+        for client in [ask_without_reading(cluster, clients, request) for _ in range(READERS)]:
+            response = client.file.read(int.from_bytes(client.file.read(4), "big"))
+            assert request.RESPONSE_TYPE.decode(response[4:]).groups[0][:3] == (0, "g", "Dead")
+
+
+@pytest.mark.long
 def test_unread_descriptions() -> None:
     """Descriptions of a large group are refused with an error that clients retry, until earlier ones are gone"""
     with bounded_node() as (cluster, clients), Connection(cluster.kafka) as member:
         joined = member.ask(JoinGroupRequest[1]("g", 300_000, 300_000, "", "consumer", [("range", b"")]))
-        assert member.ask(SyncGroupRequest[0]("g", joined.generation_id, joined.member_id, [(joined.member_id, bytes(SIZE))])).error_code == 0
+        assignments = [(joined.member_id, bytes(SIZE))]
+        assert member.ask(SyncGroupRequest[0]("g", joined.generation_id, joined.member_id, assignments)).error_code == 0
         request = DescribeGroupsRequest[0](["g"] * 3)
         for client in [ask_without_reading(cluster, clients, request) for _ in range(READERS)]:
             client.socket.recv(1)
         clients.close()
         kit.wait_for("a description", lambda: [group[0] for group in member.ask(request).groups] == [0, NOT_COORDINATOR, NOT_COORDINATOR])
+
+
+@pytest.mark.long
+def test_unread_deliveries() -> None:
+    """AMQP connections that never read a large message are bounded, and leave their room when they close"""
+    with bounded_node() as (cluster, clients):
+        publisher = open_channel(cluster, clients)
+        publisher.confirm_delivery()
+        for body in bytes(SIZE), b"small":
+            publisher.basic_publish("", "in", body)
+        for _ in range(READERS):
+            open_channel(cluster, clients).basic_consume("in", lambda *_: None, arguments={"x-stream-offset": 0})
+        assert read_with_pika(cluster.nodes[0], 1, 1)[0][1] == b"small"
+        clients.close()
+        assert [len(body) for _, body in read_with_pika(cluster.nodes[0], 2)] == [SIZE, 5]

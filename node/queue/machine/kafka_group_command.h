@@ -113,6 +113,9 @@ struct kafka_group_summary {
     uint8_t state; /* enum kafka_group_state */
 };
 
+/* The reply code of a backend that has not sent the command, because too many like it are in progress. */
+enum { KAFKA_GROUP_REPLY_BUSY = 429 };
+
 /* Returns whether the operation changes nothing. Such a command has to be repeated if it gets REPLY_EMPTY. */
 static inline bool kafka_group_op_only_reads(uint8_t op)
 {

@@ -247,7 +247,7 @@ struct question {
     uint64_t deleted_messages;
     bool deletes_anyway;                                           /* a delete without if-unused and if-empty */
     bool dead_letters;                                             /* Its queue has a dead-letter exchange. */
-    bool only_reads;                                               /* A request about a Kafka group. */
+    uint8_t kafka_op;                                              /* Of a request about a Kafka group. */
     bool own_port;                                                 /* opened for it alone: no channel asked */
     bool opened_port;                                              /* The channel's port was opened only to ask it. */
     bool of_broker;                                                /* ports.refreshing is about this one */

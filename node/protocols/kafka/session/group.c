@@ -3,7 +3,8 @@
 
 #include "base/utf8.h"
 
-enum { STEP_BEGIN, STEP_AUTHORIZE, STEP_PREPARE, STEP_WAIT, STEP_FINISH };
+enum { STEP_BEGIN, STEP_AUTHORIZE, STEP_PREPARE, STEP_WAIT, STEP_BUSY, STEP_FINISH };
+enum { BUSY_RETRY_MS = 5, BUSY_TIMEOUT_MS = 10000 };
 enum { KEY_OF_GROUP, KEY_OF_TRANSACTION };
 enum { REPLIES_BYTES_MAX = 2 * KAFKA_GROUP_BYTES_MAX }; /* after which a request asks for no further group */
 
@@ -98,6 +99,11 @@ static void on_reply(struct kafka_session *s, uint16_t lane, const struct backen
     CHECK(w);
     state->waiting = NULL;
     w->request->step = STEP_FINISH;
+    if (reply->reply_code == KAFKA_GROUP_REPLY_BUSY && s->conn.now_ms < w->request->began_ms + BUSY_TIMEOUT_MS) {
+        w->request->step = STEP_BUSY;
+        w->request->wake_at_ms = s->conn.now_ms + BUSY_RETRY_MS;
+        return;
+    }
     if (reply->reply_code) {
         w->error = temporary_error(w->command.op);
         w->silent_group = w->raft_group;
@@ -120,6 +126,7 @@ enum kafka_progress kafka_group_serve(struct kafka_session *s, struct kafka_requ
         if (authorize(w) == RULE_WAIT) return kafka_wait_for_rule(s);
         r->step = STEP_PREPARE;
     }
+    if (r->step == STEP_BUSY && !r->wake_at_ms) r->step = STEP_PREPARE;
     if (r->step == STEP_PREPARE) {
         enum kafka_progress progress = steps->prepare && !w->error ? steps->prepare(w) : KAFKA_DONE;
         if (progress != KAFKA_DONE) return progress;
