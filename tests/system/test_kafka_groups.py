@@ -109,6 +109,13 @@ def settle(*clients: Any, partitions: int) -> None:
     kit.wait_for("equal shares", is_balanced, interval=0)
 
 
+def python_admin(address: str) -> Any:
+    """Returns None if a busy machine misses the library's fixed timeouts of two seconds."""
+    with contextlib.suppress(kafka.errors.NoBrokersAvailable, kafka.errors.NodeNotReadyError, kafka.errors.UnrecognizedBrokerVersion):
+        return kafka.KafkaAdminClient(bootstrap_servers=address)
+    return None
+
+
 def test_rebalances() -> None:
     """A cooperative rebalance revokes only what moves, and a restarted static member causes none"""
     with kafka_cluster(settings=NO_DELAY) as cluster:
@@ -132,7 +139,7 @@ def test_rebalances() -> None:
                     second.subscribe(["t"])
                     settle(first, second, partitions=4)
                     generations.add(cluster.nodes[0].get_json("/api/kafka/groups/%2F/static")["generation"])
-            with contextlib.closing(kafka.KafkaAdminClient(bootstrap_servers=cluster.kafka)) as admin:
+            with contextlib.closing(kit.wait_for("a connection", lambda: python_admin(cluster.kafka))) as admin:
                 group, = admin.describe_consumer_groups(["static"])
         assert len(generations) == 1
         assert (group.state, group.protocol) == ("Stable", "range")
