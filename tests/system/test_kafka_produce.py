@@ -255,6 +255,16 @@ def test_unknown_producer() -> None:
         assert results == [(TRY_LATER, -1)] * 3 + [(0, 0), (0, 0), (OUT_OF_SEQUENCE, -1), (0, 1)]
 
 
+def test_unknown_producer_beside_pause() -> None:
+    """Retries for a paused partition do not keep an unknown producer out of another one"""
+    with kafka_kit.kafka_cluster() as cluster, contextlib.closing(Client(cluster.nodes[0])) as client:
+        kafka_kit.create_topic(cluster.kafka, TOPIC, 2)
+        Api(cluster.nodes[0]).post(f"/queues/%2F/{STREAM}/actions", {"action": "pause", "what": "publishes"}, expect=204)
+        kit.wait_for("the stream is paused", lambda: client.produce(batch(b"a")) == (TRY_LATER, -1))
+        results = [client.produce(batch(b"b", producer=1, sequence=5), partition=partition) for partition in (1, 0, 1)]
+        assert results == [(TRY_LATER, -1), (TRY_LATER, -1), (0, 0)]
+
+
 @pytest.mark.long
 def test_kafkajs_after_recreation() -> None:
     """An idempotent producer that cannot raise its epoch continues in a topic that has been created again"""

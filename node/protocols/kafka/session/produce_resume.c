@@ -38,7 +38,8 @@ void kafka_resume_note(struct kafka_session *s, const struct kafka_batch_id *bat
     struct kafka_writes *all = kafka_writes_of(s);
     struct unknown_producer *p = all->unknown.count ? map_u64_get(&all->unknown, key_of(batch)) : NULL;
     if (p && outcome == PARTITION_DONE) mem_free(map_u64_remove(&all->unknown, key_of(batch)));
-    if (outcome != PARTITION_UNKNOWN_PRODUCER) return;
+    bool is_postponed = outcome == PARTITION_PAUSED || outcome == PARTITION_TOO_MANY_PRODUCERS;
+    if (outcome != PARTITION_UNKNOWN_PRODUCER && !(p && is_postponed)) return;
     if (p && is_same_sender(&p->lowest, batch) && p->lowest.sequence <= batch->sequence) return;
     if (!p && all->unknown.count == UNKNOWN_MAX) kafka_resume_close(all);
     if (!p) map_u64_set(&all->unknown, key_of(batch), p = mem_alloc(sizeof *p));

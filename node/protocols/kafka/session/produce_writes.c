@@ -47,8 +47,8 @@ static struct kafka_write *add(struct kafka_write_set *set)
 static void set_error(struct kafka_session *s, struct kafka_write *w, int16_t error, const char *reason)
 {
     struct kafka_writes *all = kafka_writes_of(s);
-    bool is_retried = error == KAFKA_NOT_ENOUGH_REPLICAS ||
-                      (error >= KAFKA_UNKNOWN_TOPIC_OR_PARTITION && error <= KAFKA_REQUEST_TIMED_OUT);
+    /* A stream's own refusals are tracked for each producer, so that a paused one does not hold up the others. */
+    bool is_retried = error >= KAFKA_UNKNOWN_TOPIC_OR_PARTITION && error <= KAFKA_REQUEST_TIMED_OUT;
     if (is_retried) all->retries_until_ms = s->conn.now_ms + RETRY_GRACE_MS;
     if (error == KAFKA_UNKNOWN_PRODUCER_ID) error = KAFKA_NOT_ENOUGH_REPLICAS;
     w->error = error;
