@@ -5,7 +5,7 @@ import pathlib
 import time
 
 from . import backup_check, backup_folder, backup_gaps, backup_objects, backup_store, backup_verify
-from .backup_copy import Copier
+from .backup_copy import UNREADABLE, Copier
 from .backup_folder import Folder, Index
 from .backup_source import BaseCopy, Incomplete
 from .call import Call
@@ -16,6 +16,7 @@ from .outcome import CONFIGURATION, DATA, TEMPORARY, BadUsage, Failure, Refused,
 from .progress import Progress
 
 BASE_COPIES_MAX = 8     # that one run begins
+SOURCE_TRIES_MAX = 3    # base copies that prefer the earlier replicas
 CHECKS_MAX = 3          # that may find damage before the run fails
 SILENCE_MAX = 60.0      # seconds for which the node may be away, once it has replied
 RETRY_INTERVAL = 0.5    # seconds
@@ -33,14 +34,16 @@ class Backup:
         self.silent = call.quiet or call.formatter == "json"
         self.base_copies = self.copied_bytes = 0
         self.damaged: set[str] = set()      # files that had to be copied again
+        self.suspects_damage = False
 
     def _begin(self, progress: Progress) -> BaseCopy:
         """A node that has replied before may be restarting, and gets some time to come back."""
         limit = time.monotonic() + SILENCE_MAX
+        # The leaders are the safer choice, because a damaged replica gives up its leadership.
+        sources = "" if self.suspects_damage or self.base_copies >= SOURCE_TRIES_MAX else self.folder.sources
         while True:
             try:
-                # Further attempts read from the leaders, because a damaged replica gives up its leadership.
-                return BaseCopy(self.api, self.skips_lost_groups, self.folder.index, keeps_sources=not self.base_copies)
+                return BaseCopy(self.api, self.skips_lost_groups, self.folder.index, sources)
             except (Unreachable, Refused) as error:
                 if not self.base_copies or time.monotonic() > limit or (isinstance(error, Refused) and error.status not in (401, 503)):
                     raise
@@ -52,6 +55,7 @@ class Backup:
         try:
             self.folder.claim(base.facts["cluster_id"], base.facts["timeline"], base.lacks_previous)
             self.folder.check_replaceable(base.facts.get("lost_groups", []), is_damaged=False)
+            self.folder.sources = self.folder.sources or base.facts.get("sources", "")
             return copier.run()
         finally:
             base.close()
@@ -70,6 +74,7 @@ class Backup:
                 if self.base_copies >= BASE_COPIES_MAX:
                     raise Failure(f"the backup was interrupted {self.base_copies} times, last because of this: {error.text}. Check the "
                                   f"nodes' logs, and repeat the command to continue. {previous(self.folder)}", TEMPORARY) from None
+                self.suspects_damage |= isinstance(error, Incomplete) or (isinstance(error, Refused) and error.status == UNREADABLE)
                 progress.show(f"beginning again ({error.text})")
 
     def propose(self) -> tuple[Index, pathlib.Path]:
@@ -97,6 +102,7 @@ class Backup:
                 self.folder.commit(index)
                 return index, check
             self.damaged.update(path for path in check.damage if "/manifest-" not in path)
+            self.suspects_damage = True
             self.folder.withdraw(check.damage)
         raise Failure("\n".join([
             f"the cluster has sent damaged data {CHECKS_MAX} times:", *check.lines(),

@@ -1,5 +1,6 @@
 """A backup folder: its index, its lock, and the journal of an unfinished run (docs/internals/formats/backup.md)."""
 
+import base64
 import contextlib
 import fcntl
 import json
@@ -158,6 +159,11 @@ def prepare(folder: pathlib.Path) -> None:
                           "an earlier backup of this cluster", DATA)
 
 
+def _valid_sources(text: str) -> str:
+    """Raises ValueError or TypeError if the text is not Base64."""
+    return base64.b64encode(base64.b64decode(text, validate=True)).decode()
+
+
 class Folder:
     """A prepared folder whose lock the caller holds. Threads may call create() and record() at the same time."""
 
@@ -168,6 +174,7 @@ class Folder:
         self.indexed = {file.path: file for file in files_of(self.index).values()} if self.index else {}
         self.index = self.index or replaces
         self.cluster_id: str | None = self.index["cluster_id"] if self.index else None
+        self.sources: str = self.index.get("sources", "") if self.index else ""     # the replicas that supplied the files
         self.complete = dict(self.indexed)      # by path: the files that this run can use again
         for damaged in self.index.get("damaged_files", []) if self.index else []:
             self.complete.pop(damaged, None)
@@ -181,6 +188,7 @@ class Folder:
             with contextlib.suppress(ValueError, TypeError, KeyError):
                 entry = json.loads(line)
                 self.cluster_id = self.cluster_id or str(entry["cluster_id"])
+                self.sources = self.sources or _valid_sources(entry.get("sources", ""))
                 for file in [Stored(str(name), int(size), int(crc)) for name, size, crc in entry["files"]]:
                     if STORED_PATH.fullmatch(file.path) and file.size >= self.indexed.get(file.path, file).size:
                         self.complete[file.path] = file
@@ -226,7 +234,7 @@ class Folder:
         """Notes that these files are complete and synced, so that a later run need not copy them."""
         with self._lock, open(self.path / JOURNAL, "a", opener=private) as journal:
             # The line break comes first, because a run that was interrupted may have left an incomplete line.
-            journal.write("\n" + json.dumps({"cluster_id": self.cluster_id, "files": files}))
+            journal.write("\n" + json.dumps({"cluster_id": self.cluster_id, "sources": self.sources, "files": files}))
             self.complete.update((file.path, file) for file in files)
 
     def delete_unused(self, wanted: typing.Container[str]) -> None:

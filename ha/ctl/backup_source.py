@@ -26,16 +26,16 @@ class Incomplete(Failure):
 class BaseCopy:
     """A checkpoint of every Raft group at one cut, which the cluster keeps until close(). Threads may call read()."""
 
-    def __init__(self, api: Api, skips_lost_groups: bool = False, previous: Index | None = None, keeps_sources: bool = False) -> None:
-        """`previous` is the backup that this copy is to replace. `keeps_sources` prefers the replicas that it was read from."""
+    def __init__(self, api: Api, skips_lost_groups: bool = False, previous: Index | None = None, sources: str = "") -> None:
+        """`previous` is the backup that this copy is to replace. `sources` names the preferred replicas, as in an index."""
         self._api, self._local = api, threading.local()
         self._opened: list[Api] = []
         api.timeout = BEGIN_TIMEOUT
         query = {"skip_lost_groups": "true"} if skips_lost_groups else {}
         if previous and previous["level"] >= LEVEL_OF_HISTORY:
             query.update(previous_timeline=previous["timeline"], previous_cut=previous["cut"])
-        if previous and keeps_sources and "sources" in previous:
-            query["sources"] = previous["sources"]
+        if sources:
+            query["sources"] = sources
         self.facts: dict[str, typing.Any] = api.post(f"/api/backup/begin?{urllib.parse.urlencode(query)}".rstrip("?"))
         # A cluster below that level has returned to disks from before its upgrade, and may not know the question.
         self.lacks_previous: bool = "previous_cut" in query and (self.facts["level"] < LEVEL_OF_HISTORY or self.facts["lacks_previous"])

@@ -1,10 +1,15 @@
 """An update of a backup reads from the replicas that supplied it before."""
 
+import json
+
+import pytest
+
 import backup_kit
 import kit
-from backup_kit import back_up
+from backup_kit import Relay, back_up
 from http_api import Api
 from test_backup import SMALL, check_queue, fill
+from test_damaged_files import damage, messages
 
 
 def test_update_after_a_rolling_restart():
@@ -31,4 +36,37 @@ def test_update_after_a_rolling_restart():
 
         Api(second)("POST", "/backup/begin?sources=*", expect=400)
         kit.kill(first)
+        assert back_up(second, folder)["verified"]
+
+
+@pytest.mark.long
+def test_interruptions_and_damage():
+    """Interruptions do not change the replicas that a backup reads, but damage does"""
+    bodies = messages(90, 100_000)
+    with backup_kit.cluster(3, SMALL) as source:
+        folder = source.dir / "backup"
+        first, second, gateway = source.nodes
+        fill(first, "orders", bodies[:60])
+        kit.lead(source, "orders", first)
+        verifier = source.dir / "warrend"      # It ends the run after the copying, when there is no index yet.
+        verifier.write_text("#!/bin/sh\nkill -9 $PPID\n")
+        verifier.chmod(0o700)
+        backup_kit.ctl(first, "backup", folder, code=-9, WARREN_BINARY=str(verifier))
+        kit.lead(source, "orders", second)
+        assert back_up(second, folder)["copied_bytes"] < 100_000
+
+        fill(second, "orders", bodies[60:80])
+        relay = Relay(gateway, lambda passed: passed > 100_000)
+        running = backup_kit.start(relay.port, "backup", folder, "--formatter", "json")
+        relay.wait_for_pause()
+        kit.kill(first)
+        kit.start(source, first)
+        relay.drops = True
+        relay.released.set()
+        update = json.loads(backup_kit.finish(running))
+        assert update["base_copies"] > 1 and update["copied_bytes"] < 50 * 100_000, update
+
+        damage(first, "groups/*/*.seg", b"message 00007")
+        for path in backup_kit.indexed(folder, ".seg"):
+            path.unlink()
         assert back_up(second, folder)["verified"]
