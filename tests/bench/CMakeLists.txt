@@ -28,6 +28,9 @@ target_link_libraries(warren-mqtt-load base)
 set_target_properties(warren-mqtt-load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 add_custom_target(load-generators DEPENDS warren-bench warren-crowd warren-floor warren-mqtt-load)
+if(NATS_LIBRARY)
+    add_dependencies(load-generators warren-nats-load)
+endif()
 
 # build/warren-kafka-load: the clients of tests/bench/kafka. It is built only if librdkafka is installed.
 pkg_check_modules(RDKAFKA QUIET IMPORTED_TARGET rdkafka)

@@ -1,5 +1,5 @@
 /* warren-nats-load: the load of warren-bench for NATS JetStream. Each queue is a work-queue stream with three replicas, one
- * publisher and one pull consumer. Prints the messages that were confirmed and consumed per second after the warm-up, and
+ * publisher and one push consumer. Prints the messages that were confirmed and consumed per second after the warm-up, and
  * fails unless every confirmed message arrives. */
 #include <nats/nats.h>
 #include <pthread.h>
@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum { REPLICAS = 3, FIRST_URL = 6, PREFETCH = 1000, FETCH_MS = 200, TIMEOUT_MS = 60000, POLL_MS = 10 };
+enum { REPLICAS = 3, FIRST_URL = 6, PREFETCH = 1000, RECEIVE_MS = 200, TIMEOUT_MS = 60000, POLL_MS = 10 };
 
 struct queue {
     char name[32];
@@ -28,7 +28,7 @@ static void require(natsStatus status, const char *action)
 {
     if (status == NATS_OK) return;
     const char *detail = nats_GetLastError(NULL);
-    fprintf(stderr, "cannot %s: %s\n", action, detail ? detail : natsStatus_GetText(status));
+    fprintf(stderr, "cannot %s: %s\n", action, detail && *detail ? detail : natsStatus_GetText(status));
     exit(1);
 }
 
@@ -51,6 +51,18 @@ static jsCtx *open_connection(const char *url)
     return js;
 }
 
+/* A new cluster reports that it is healthy before its leader knows that all servers can take a replica. */
+static void create_stream(jsCtx *js, jsStreamConfig *stream)
+{
+    natsStatus status;
+    for (int64_t end_ms = nats_Now() + TIMEOUT_MS;; nats_Sleep(POLL_MS)) {
+        jsErrCode code = 0;
+        status = js_AddStream(NULL, js, stream, NULL, &code);
+        if (code != JSClusterNoPeersErr || nats_Now() >= end_ms) break;
+    }
+    require(status, "create a stream");
+}
+
 static void open_queue(struct queue *q, const char *publisher_url, const char *consumer_url)
 {
     jsStreamConfig stream;
@@ -62,11 +74,12 @@ static void open_queue(struct queue *q, const char *publisher_url, const char *c
     stream.Storage = js_FileStorage;
     jsSubOptions_Init(&consumer);
     consumer.Stream = q->name;
+    consumer.Config.Durable = "worker";
     consumer.Config.MaxAckPending = PREFETCH;
     q->publisher = open_connection(publisher_url);
-    require(js_AddStream(NULL, q->publisher, &stream, NULL, NULL), "create a stream");
-    require(js_PullSubscribe(&q->consumer, open_connection(consumer_url), q->name, "worker", NULL, &consumer, NULL),
-            "subscribe");
+    create_stream(q->publisher, &stream);
+    /* This resembles basic.consume. A pull consumer is no faster, and overflows a buffer in libnats 3.4. */
+    require(js_SubscribeSync(&q->consumer, open_connection(consumer_url), q->name, NULL, &consumer, NULL), "subscribe");
 }
 
 static void *publish(void *arg)
@@ -87,16 +100,15 @@ static void *consume(void *arg)
 {
     const struct queue *q = arg;
     for (long next = 0; is_consuming;) {
-        natsMsgList batch = {0};
-        natsStatus status = natsSubscription_Fetch(&batch, q->consumer, PREFETCH / 2, FETCH_MS, NULL);
-        if (status != NATS_TIMEOUT) require(status, "fetch");
-        for (int i = 0; i < batch.Count; i++) {
-            bool is_next = memcmp(natsMsg_GetData(batch.Msgs[i]), &next, sizeof next) == 0;
-            next += is_next;
-            consumed += is_next;
-            require(natsMsg_Ack(batch.Msgs[i], NULL), "acknowledge");
-        }
-        natsMsgList_Destroy(&batch);
+        natsMsg *message;
+        natsStatus status = natsSubscription_NextMsg(&message, q->consumer, RECEIVE_MS);
+        if (status == NATS_TIMEOUT) continue;
+        require(status, "receive");
+        bool is_next = memcmp(natsMsg_GetData(message), &next, sizeof next) == 0;
+        next += is_next;
+        consumed += is_next;
+        require(natsMsg_Ack(message, NULL), "acknowledge");
+        natsMsg_Destroy(message);
     }
     return NULL;
 }
