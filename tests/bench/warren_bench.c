@@ -33,12 +33,14 @@ static double seconds_since(uint64_t ns)
 
 static bool wait_ready(struct run *run)
 {
+    enum { QUEUES_PER_S_MIN = 40 }; /* Each declaration and subscription waits for a sync. */
+    unsigned timeout_s = SETUP_TIMEOUT_S + run->options->queues / QUEUES_PER_S_MIN;
     unsigned want = run->options->producers + run->options->consumers;
     uint64_t started = bench_now_ns();
     while (atomic_load(&run->ready) < want && !atomic_load(&run->failed) && !interrupted) {
-        if (seconds_since(started) > SETUP_TIMEOUT_S) {
-            fprintf(stderr, "warren-bench: %u of %u connections are ready after %d s\n", atomic_load(&run->ready), want,
-                    SETUP_TIMEOUT_S);
+        if (seconds_since(started) > timeout_s) {
+            fprintf(stderr, "warren-bench: %u of %u connections are ready after %u s\n", atomic_load(&run->ready), want,
+                    timeout_s);
             return false;
         }
         pause_ms(STEP_MS);
