@@ -48,6 +48,15 @@ def test_hidden_topic() -> None:
         assert client.find("orders") == 0
 
 
+def test_partitions_without_kafka() -> None:
+    """Without a Kafka listener, binding a partition needs only the usual permissions"""
+    with kit.cluster(nodes=1) as cluster:
+        api = Api(cluster.nodes[0])
+        api.put("/queues/%2F/orders", {"durable": True, "arguments": STREAM})
+        api.put("/permissions/%2F/guest", {"configure": "^$", "write": ".*", "read": ".*"})
+        api("POST", "/bindings/%2F/e/amq.direct/q/orders", {"routing_key": "0", "arguments": {ORDER: 0}}, expect=201)
+
+
 def test_amplification() -> None:
     """Repeated partitions, compressed headers and missing partitions are bounded"""
     with kafka_kit.kafka_cluster() as cluster, Connection(cluster.kafka) as client, kit.connected(cluster.nodes[0]) as connection:

@@ -144,11 +144,12 @@ static enum rule_result check_kafka_partition(struct principal *p, const struct 
     return access_check(p, AUTH_CONFIGURE, RESOURCE_EXCHANGE, b->source, refusal);
 }
 
-/* A stream that becomes a partition is no longer a Kafka topic of its own. */
+/* A stream that becomes a partition is no longer a Kafka topic of its own. Without Kafka, RabbitMQ's rules apply. */
 static enum rule_result check_new_partition(struct principal *p, const struct binding *b, struct refusal *refusal)
 {
     struct amqp_value value;
-    if (b->to_exchange || !amqp_table_find(b->arguments, PARTITION_ORDER_ARGUMENT, &value)) return RULE_DONE;
+    if (!p->settings->serves_kafka || b->to_exchange) return RULE_DONE;
+    if (!amqp_table_find(b->arguments, PARTITION_ORDER_ARGUMENT, &value)) return RULE_DONE;
     return access_check(p, AUTH_CONFIGURE, RESOURCE_QUEUE, b->destination, refusal);
 }
 

@@ -40,6 +40,7 @@ struct session_settings {
     bool topics_outside;                 /* the HTTP server is asked about routing keys, too */
     const char *mechanisms;              /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
     bool strict_permissions;             /* Topic permissions also apply to forwarded messages. */
+    bool serves_kafka;                   /* The node has a Kafka listener. */
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */
     const char *default_queue_type; /* of a queue that names none, in a vhost that names none; NULL or "": none */
     const char *queue_defaults;     /* of new quorum queues, until the cluster has a value; NULL: those of 3.13 */

@@ -26,6 +26,13 @@ struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *con
         .tls = {*kafka->tls_host ? kafka->tls_host : kafka->host, (uint16_t)kafka->tls_port}};
 }
 
+bool kafka_has_listener(const struct config *c)
+{
+    for (int i = 0; i < CONFIG_LIST_MAX; i++)
+        if (*c->kafka.tcp[i] || *c->kafka.ssl[i]) return true;
+    return false;
+}
+
 static void put_address(struct buf *list, const char *key, const char (*listeners)[CONFIG_TEXT_MAX],
                         const struct kafka_advertised *advertised)
 {
