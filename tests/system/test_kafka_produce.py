@@ -106,6 +106,18 @@ def test_refusals() -> None:
         assert client.file.read() == b"", "a failure with acks=0 closes the connection"
 
 
+def test_reused_sequence() -> None:
+    """Other records under a used sequence are refused instead of acknowledged, also after a restart"""
+    with kafka_kit.kafka_cluster() as cluster:
+        node, = cluster.nodes
+        kafka_kit.create_topic(node.kafka, TOPIC)
+        assert Client(node).produce(batch(b"a", producer=1)) == (0, 0)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        assert Client(node).produce(batch(b"b", producer=1)) == (OUT_OF_SEQUENCE, -1)
+        assert Client(node).produce(batch(b"a", producer=1, gzip=True)) == (0, 0), "a retry with new timestamps"
+
+
 def test_without_acks() -> None:
     """With acks=0, nothing is answered, and records are stored even if the producer disconnects at once"""
     with kafka_kit.kafka_cluster() as cluster:

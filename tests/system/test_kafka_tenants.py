@@ -53,7 +53,7 @@ def test_partitions_without_kafka() -> None:
     with kit.cluster(nodes=1) as cluster:
         api = Api(cluster.nodes[0])
         api.put("/queues/%2F/orders", {"durable": True, "arguments": STREAM})
-        api.put("/permissions/%2F/guest", {"configure": "^$", "write": ".*", "read": ".*"})
+        api.put("/permissions/%2F/guest", {"configure": "^$", "write": ".*", "read": ".*"}, expect=204)
         api("POST", "/bindings/%2F/e/amq.direct/q/orders", {"routing_key": "0", "arguments": {ORDER: 0}}, expect=201)
 
 

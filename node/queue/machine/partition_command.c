@@ -2,11 +2,12 @@
 
 void command_partition_encode(struct chunk_writer *w, const struct command_partition *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_PARTITION, 1 + 3 * sizeof(uint64_t) + c->batch.size);
+    chunk_writer_begin_command(w, 0, COMMAND_PARTITION, 1 + 4 * sizeof(uint64_t) + c->batch.size);
     buf_put_u8(&w->bytes, c->op);
     buf_put_le64(&w->bytes, c->queue);
     buf_put_le64(&w->bytes, c->acknowledged);
     buf_put_le64(&w->bytes, c->value);
+    buf_put_le64(&w->bytes, c->content_hash);
     buf_put_slice(&w->bytes, c->batch);
 }
 
@@ -17,6 +18,7 @@ bool command_partition_decode(struct slice payload, struct command_partition *c)
     c->queue = reader_le64(&r);
     c->acknowledged = reader_le64(&r);
     c->value = reader_le64(&r);
+    c->content_hash = reader_le64(&r);
     c->batch = reader_bytes(&r, reader_left(&r));
     if (r.failed) return false;
     return c->batch.size ? c->op == PARTITION_APPEND || c->op == PARTITION_RESUME : c->op == PARTITION_TRIM;

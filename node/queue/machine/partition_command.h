@@ -36,6 +36,7 @@ struct command_partition {
     uint64_t acknowledged; /* The port has the results of its commands up to this number. The port sets it. */
     uint64_t value;        /* APPEND: the highest timestamp of the records. TRIM: the offset, or PARTITION_END. */
     struct slice batch;    /* APPEND: one validated Kafka record batch */
+    uint64_t content_hash; /* APPEND: A retry has the same one. */
 };
 
 enum partition_outcome {

@@ -2,6 +2,8 @@
 
 #include <isa-l/crc.h>
 
+#include "base/hash.h"
+
 enum {
     MAGIC = 2,
     /* Positions in the header. The length counts from the leader epoch, and the checksum from the attributes. */
@@ -164,6 +166,14 @@ static enum kafka_error validate_header(struct slice bytes, struct kafka_batch *
     return KAFKA_OK;
 }
 
+static uint64_t hash_record(const struct kafka_record *record, uint64_t hash)
+{
+    const struct slice fields[] = {record->key, record->value, record->headers};
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
+        hash = fields[i].data ? hash_bytes(fields[i].data, fields[i].size, hash) : hash_u64(hash);
+    return hash;
+}
+
 enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, struct buf *scratch,
                                       struct kafka_batch *batch, const char **reason)
 {
@@ -177,7 +187,9 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
         return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch's uncompressed size is too large");
     if (result != KAFKA_DECOMPRESSED) return refuse(KAFKA_INVALID_RECORD, reason, "the batch cannot be decompressed");
     batch->max_timestamp = KAFKA_NO_TIMESTAMP;
+    batch->content_hash = 0;
     for (size_t headers = 0; kafka_records_next(&reader, &record);) {
+        if (batch->producer_id >= 0) batch->content_hash = hash_record(&record, batch->content_hash);
         if (record.timestamp > batch->max_timestamp) batch->max_timestamp = record.timestamp;
         headers += record.header_count;
         if (headers > HEADERS_PER_BATCH + HEADERS_PER_STORED_BYTE * records.size)

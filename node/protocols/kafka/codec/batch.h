@@ -32,6 +32,8 @@ struct kafka_batch {
     int16_t producer_epoch;
     uint16_t attributes;
     uint32_t count; /* The number of records, which is at least 1. */
+    /* kafka_batch_validate() sets it if the producer is idempotent. It leaves out timestamps, which a retry may renew. */
+    uint64_t content_hash;
 };
 
 struct kafka_record {

@@ -107,6 +107,7 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
     struct command_partition command = {.op = PARTITION_APPEND,
                                         .queue = stream->id,
                                         .value = (uint64_t)batch.max_timestamp,
+                                        .content_hash = batch.content_hash,
                                         .batch = with_true_timestamp(&batch, scratch)};
     s->stats.publish += batch.count;
     if (set->request->body.produce.acks) s->stats.publish_to_confirm += batch.count;

@@ -5,7 +5,7 @@
 enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100 };
 
 struct recent_batch {
-    uint64_t offset;
+    uint64_t offset, content_hash;
     uint32_t sequence, records;
 };
 
@@ -86,7 +86,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
     uint8_t count = h->epoch == p->epoch ? p->count : 0;
     if (!is_paused && (!p->count || h->sequence == (count ? sequence_after(&p->recent[0]) : 0))) {
         memmove(p->recent + 1, p->recent, sizeof p->recent - sizeof p->recent[0]);
-        p->recent[0] = (struct recent_batch){*offset, h->sequence, h->records};
+        p->recent[0] = (struct recent_batch){*offset, h->content_hash, h->sequence, h->records};
         p->count = count < PARTITION_RECENT_BATCHES ? count + 1 : count;
         p->epoch = h->epoch;
         return PARTITION_DONE;
@@ -94,6 +94,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
     for (const struct recent_batch *batch = p->recent; batch < p->recent + count; batch++) {
         if (batch->sequence != h->sequence || batch->records != h->records) continue;
         CHECK(batch->offset < *offset);
+        if (batch->content_hash != h->content_hash) break; /* The client has reused the sequence for other records. */
         *offset = batch->offset;
         return PARTITION_DONE;
     }
@@ -143,6 +144,7 @@ void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fib
             buf_put_varint(b, batch->offset);
             buf_put_le32(b, batch->sequence);
             buf_put_le32(b, batch->records);
+            buf_put_le64(b, batch->content_hash);
         }
         fiber_worked(f, COST_PRODUCER);
     }
@@ -165,6 +167,7 @@ static void restore_producer(struct queue_machine *m, struct reader *r)
         p->recent[p->count].offset = reader_varint(r);
         p->recent[p->count].sequence = reader_le32(r);
         p->recent[p->count].records = reader_le32(r);
+        p->recent[p->count].content_hash = reader_le64(r);
     }
 }
 

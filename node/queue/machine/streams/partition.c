@@ -27,7 +27,7 @@ bool batch_header_read(struct slice batch, struct batch_header *h)
 static enum partition_outcome append(struct queue_machine *m, struct queue *q, const struct command_partition *c,
                                      struct part chunk, uint64_t *offset)
 {
-    struct batch_header header;
+    struct batch_header header = {.content_hash = c->content_hash};
     if (!batch_header_read(c->batch, &header)) return PARTITION_INVALID;
     enum partition_outcome outcome = idempotence_admit(m, q, &header, c->op == PARTITION_RESUME, offset);
     if (outcome != PARTITION_DONE) return outcome;

@@ -77,6 +77,7 @@ bool teams_check(const struct list *teams, struct err *err);
 
 /* What the machine needs from the header of a record batch. */
 struct batch_header {
+    uint64_t content_hash; /* from the command */
     int64_t producer; /* negative if it is not idempotent */
     uint16_t epoch;
     uint32_t sequence, records;
