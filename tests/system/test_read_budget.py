@@ -132,3 +132,17 @@ def test_unread_deliveries() -> None:
         assert read_with_pika(cluster.nodes[0], 1, 1)[0][1] == b"small"
         clients.close()
         assert [len(body) for _, body in read_with_pika(cluster.nodes[0], 2)] == [SIZE, 5]
+
+
+@pytest.mark.long
+def test_busy_consumers() -> None:
+    """A consumer that is closed leaves its room without replying, so that the newest one stays connected"""
+    with bounded_node() as (cluster, clients):
+        produce(cluster, 200, "zstd")
+        connections = [clients.enter_context(kit.connected(cluster.nodes[0], heartbeat=0)) for _ in range(3)]
+        for connection in connections:
+            connection.call(1, "basic.qos", prefetch_count=1)
+            connection.call(1, "basic.consume", queue="in", arguments={"x-stream-offset": 0})
+        deliveries = open_channel(cluster, clients).consume("in", arguments={"x-stream-offset": 0}, inactivity_timeout=120)
+        assert next(deliveries)[0]
+        connections[-1].call(1, "basic.qos", prefetch_count=1)

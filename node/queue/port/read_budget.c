@@ -127,12 +127,18 @@ void read_budget_forget(struct broker_connection *c)
     }
 }
 
+/* A closing session wants no deliveries, and may wait long for its client's reply. */
+static bool has_drained(struct session *s)
+{
+    return session_state(s) == SESSION_OPEN ? session_wants_deliveries(s) : !session_output(s)->size;
+}
+
 void read_budget_flush(struct broker *b)
 {
     struct read_budget *budget = b->ports->read_budget;
     LIST_FOR_SAFE(&budget->held, link) {
         struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
-        if (!hold->claim && b->now_ms >= hold->kept_until_ms && session_wants_deliveries(hold->connection->session))
+        if (!hold->claim && b->now_ms >= hold->kept_until_ms && has_drained(hold->connection->session))
             destroy_hold(budget, hold);
     }
     LIST_FOR_SAFE(&budget->waiting, link) {
