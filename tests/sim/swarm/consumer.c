@@ -315,6 +315,7 @@ static void settle(struct consumer *c, struct held held)
     d->is_modified = is_amqp10_return && amqp_method_number(&m) == AMQP_BASIC_NACK;
     d->outcome = outcome;
     d->settled_ms = swarm_now_ms(c->s);
+    d->is_settled_behind_get = c->polling;
     if (c->connection.is_transactional) return;
     if (outcome == ACKED && queue_of(c)->deduplicates && !c->acked_key && random_percent(c->s->random, 20)) {
         c->acked_key = d->message->dedup_key;
