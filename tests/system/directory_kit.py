@@ -1,6 +1,7 @@
 """A real OpenLDAP server on loopback, and the queries and expected decisions that the LDAP tests share."""
 
 import contextlib
+import os
 import pathlib
 import shutil
 import signal
@@ -99,6 +100,8 @@ class Directory:
 
     def hang(self, hanging: bool = True) -> None:
         self.process.send_signal(signal.SIGSTOP if hanging else signal.SIGCONT)
+        if hanging:     # Its threads go on answering until one of them has taken the signal.
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def remove_member(self, group: str, user: str) -> None:
         self.change(f"cn={group},{GROUPS}", f"modify\ndelete: member\nmember: cn={user},{PEOPLE}")

@@ -364,13 +364,15 @@ def test_index_with_a_gap_is_repaired():
 
 @contextlib.contextmanager
 def unreadable(paths):
-    """A read of a directory fails as one of a disk that is briefly out of reach."""
+    """A read of a directory fails as one of a disk that is briefly out of reach. The name must never be missing,
+    because that counts as a lost file."""
     for path in paths:
-        path.rename(f"{path}.away")
-        path.mkdir()
+        path.with_name(f"{path.name}.away").hardlink_to(path)
+        link = path.with_name(f"{path.name}.link")
+        link.symlink_to(".")
+        link.rename(path)
     yield
     for path in paths:
-        path.rmdir()
         path.with_name(f"{path.name}.away").rename(path)
 
 

@@ -11,6 +11,7 @@ from proton.utils import BlockingConnection, ConnectionClosed
 from proton_cases import Apply, Management, bodies, capabilities, connect, drain, equal, jms_client, receiver_of, refused
 
 QUEUE, TOPIC = capabilities("queue"), capabilities("topic")
+REFUSALS: list[Any] = []
 NO_LOCAL = Filter({symbol("no-local"): Described(ulong(0x468C00000003), "NoLocalFilter{}")})
 
 
@@ -144,13 +145,21 @@ def case_priorities_and_groups(c: Any) -> None:
     equal([bodies(drain(c, first, 1)), bodies(drain(c, second)), bodies(drain(c, first))], [["a"], ["b"], ["a"]])
 
 
+class RecordingConnection(BlockingConnection):
+    """Proton forgets the peer's fields if the refusal arrives before the constructor has returned."""
+
+    def on_connection_remote_close(self, event: Any) -> None:
+        REFUSALS.append((event.connection.remote_condition, event.connection.remote_properties))
+        super().on_connection_remote_close(event)
+
+
 def sole(port: str, client_id: str) -> Any:
     wanted = symbol("sole-connection-for-container")
     desired = Array(UNDESCRIBED, Data.SYMBOL, wanted) if port == sys.argv[1] else [wanted]
     container = Container()
     container.container_id = client_id
-    client = BlockingConnection(f"127.0.0.1:{port}", timeout=60, container=container, user="guest", password="guest",
-                                allowed_mechs="PLAIN", desired_capabilities=desired)
+    client = RecordingConnection(f"127.0.0.1:{port}", timeout=60, container=container, user="guest", password="guest",
+                                 allowed_mechs="PLAIN", desired_capabilities=desired)
     client.create_sender(None)
     return client
 
@@ -163,8 +172,9 @@ def case_client_ids(c: Any) -> None:
             sole(port, "billing")
             raise AssertionError("two connections have one client ID")
         except ConnectionClosed as error:
-            equal((error.condition, error.connection.remote_condition.info), ("amqp:invalid-field", {"invalid-field": "container-id"}))
-            assert error.connection.remote_properties["amqp:connection-establishment-failed"]
+            condition, properties = REFUSALS[-1]
+            equal((error.condition, condition.info), ("amqp:invalid-field", {"invalid-field": "container-id"}))
+            assert properties["amqp:connection-establishment-failed"]
     sole(sys.argv[2], "shipping").close()
     first.close()
     sole(sys.argv[2], "billing").close()
