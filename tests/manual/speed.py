@@ -58,10 +58,11 @@ def pause_p99(bench: Bench, system: str) -> str:
 
 def throughput_rows(bench: Bench) -> list[list[str]]:
     """Returns the throughput table, with its headings."""
-    rows = [["Queues", "Message size", *(f"{title} (messages/s)" for title in SYSTEMS.values())]]
+    rows = [["Queues", "Message size", *figures.TITLES.values()]]
     for queues in (1, 8):
         for size, label in ((128, "128 bytes"), (1024, "1 KiB"), (16384, "16 KiB")):
-            rows.append([str(queues), label, *(median_and_range(bench, system, f"throughput-{queues}q-{size}") for system in SYSTEMS)])
+            key = f"throughput-{queues}q-{size}"
+            rows.append([str(queues), label, *(median_and_range(bench, system, key) for system in figures.TITLES)])
     return rows
 
 
@@ -70,49 +71,25 @@ def latency_rows(bench: Bench) -> list[list[str]]:
     rows = [["Measurement", *(f"{title} {name} (ms)" for title in SYSTEMS.values() for name in ("median", "p99"))]]
     for key, label in (("latency", "Publish to confirm, 1 queue"), ("latency-end-to-end", "Publish to delivery, 1 queue"),
                        ("scattered", "Publish to confirm, 20 queues"),
-                       ("latency-leader", "Publish to confirm, 1 queue, clients at the leader"),
-                       ("slow-follower", "Publish to confirm, 1 queue, one slow follower"),
                        ("slow-cluster", "Publish to confirm, 1 queue, slow disks and network")):
         rows.append([label, *(median(bench, system, f"{key}-{name}") for system in SYSTEMS for name in ("p50", "p99"))])
     return rows
 
 
-def floor_rows(bench: Bench) -> list[list[str]]:
-    """Returns the table that compares Warren's confirm latency with warren-floor, with its headings."""
-    cases = (("floor-{}", "System calls alone (ms)"), ("latency-{}-to-floor", "Warren, as a multiple"),
-             ("latency-leader-{}-to-floor", "Warren with clients at the leader, as a multiple"),
-             ("slow-follower-{}-to-floor", "Warren with one slow follower, as a multiple"))
-    return [["Publish to confirm", "Median", "p99"],
-            *([label, *(median_and_range(bench, "warren", key.format(name)) for name in ("p50", "p99"))] for key, label in cases)]
-
-
-def workers_rows(bench: Bench) -> list[list[str]]:
-    """Returns the table of work queues, with its headings."""
-    cases = (("workers-1", "3", "1, at the leader"), ("workers-1-follower", "3", "1, at a follower"), ("workers-20", "3", "20"),
-             ("alone-workers-1", "1", "1"), ("alone-workers-20", "1", "20"))
-    return [["Nodes", "Workers", *(f"{title} (messages/s)" for title in SYSTEMS.values()), "Warren, as a multiple of the baseline"],
-            *([*labels, *(median_and_range(bench, system, key) for system in SYSTEMS), median(bench, "warren", f"{key}-to-baseline")]
-              for key, *labels in cases)]
-
-
-def large_rows(bench: Bench) -> list[list[str]]:
-    """Returns the table of large messages, with its headings."""
-    disk = [f"Warren, % of the disk's {median(bench, 'warren', f'write-{file}')} MB/s into a {file} file" for file in ("new", "used")]
-    rows = [["Nodes", "Message size", *(f"{title} (MB/s)" for title in SYSTEMS.values()), *disk,
-             "Warren median confirm (ms)", "Warren median delivery (ms)"]]
-    for prefix, nodes in ratios.COPIES.items():
-        for size, label in ratios.LARGE_SIZES.items():
-            key = f"{prefix}large-{size}"
-            rows.append([str(nodes), label, *(median_and_range(bench, system, key) for system in SYSTEMS),
-                         *(median(bench, "warren", f"{key}-{name}") for name in ("to-new", "to-used", "confirm", "delivery"))])
-    return rows
+def spread_rows(bench: Bench) -> list[list[str]]:
+    """Returns the table of many queues, with its headings."""
+    return [["Queues", "Warren (messages/s)", "Relative to one queue"],
+            *([f"{queues:,}", median_and_range(bench, "warren", f"spread-{queues}"), median(bench, "warren", f"spread-{queues}-to-one")]
+              for queues in ratios.SPREADS)]
 
 
 def conditions_rows(bench: Bench) -> list[list[str]]:
     """Returns the table of everyday conditions, with its headings."""
     cases = (("tls", "TLS, 8 queues, 1 KiB"), ("haproxy", "Through HAProxy, 8 queues, 1 KiB"),
              ("slow-cluster", "Slow disks and network, 8 queues, 1 KiB"),
-             ("connections", "A new connection for each message, 20 publishers, 128 bytes"))
+             ("connections", "A new connection for each message, 20 publishers, 128 bytes"),
+             ("throughput-1q-1048576", "Messages of 1 MiB, 1 queue"),
+             ("workers-1", "One worker with prefetch 1"), ("workers-20", "20 workers with prefetch 1"))
     return [["Condition", *(f"{title} (messages/s)" for title in SYSTEMS.values())],
             *([label, *(median_and_range(bench, system, key) for system in SYSTEMS)] for key, label in cases)]
 
@@ -139,6 +116,7 @@ class Table(NamedTuple):
     rows: Callable[[Bench], list[list[str]]]
     headline: str = ""      # the first words of the README's row
     headline_cell: Callable[[Bench, str], str] | None = None
+    systems: tuple[str, ...] = tuple(SYSTEMS)   # that must have the measurement
 
 
 TABLES = (
@@ -146,9 +124,7 @@ TABLES = (
           lambda bench, system: f"{median(bench, system, 'throughput-1q-128')} messages/s"),
     Table("latency", "latency-p50", latency_rows, "Confirm latency",
           lambda bench, system: f"{median(bench, system, 'latency-p50')} ms / {median(bench, system, 'latency-p99')} ms"),
-    Table("floor", "slow-follower-p50", floor_rows),
-    Table("workers", "workers-1", workers_rows),
-    Table("large", "large-1048576", large_rows),
+    Table("spread", "spread-1", spread_rows, systems=("warren",)),
     Table("conditions", "tls", conditions_rows),
     Table("failover", "pauses", failover_rows, "Pause",
           lambda bench, system: f"{median(bench, system, 'pauses')} ms / {pause_p99(bench, system)} ms"),
@@ -194,13 +170,13 @@ def replace_headline(page: str, bench: Bench, table: Table, cells: list[str]) ->
 
 def gaps(bench: Bench) -> list[str]:
     """Returns what is missing from some rounds, and would make a median stand for fewer runs than the page says."""
-    return bench["failed"] + [f"{system}: {key} is missing from a round" for system in SYSTEMS for key, *_ in figures.ROWS
+    return bench["failed"] + [f"{system}: {key} is missing from a round" for system in figures.TITLES for key, *_ in figures.ROWS
                               if 0 < len(samples(bench, system, key)) < bench["rounds"]]
 
 
 def updated(bench: Bench, page: str, front: str) -> tuple[str, str]:
     """Returns the performance page and the README with a run's figures. Raises ValueError if the run fills no table."""
-    tables = [table for table in TABLES if all(samples(bench, system, table.key) for system in SYSTEMS)]
+    tables = [table for table in TABLES if all(samples(bench, system, table.key) for system in table.systems)]
     if not tables:
         raise ValueError("the run has no table's measurements for both Warren and RabbitMQ")
     complete = len(tables) == len(TABLES)
