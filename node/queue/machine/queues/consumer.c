@@ -5,11 +5,15 @@
 
 struct consumer *consumer_find(struct machine_port *port, uint32_t id)
 {
-    LIST_FOR(&port->consumers, link) {
-        struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
-        if (c->id == id) return c;
-    }
-    return NULL;
+    if (list_empty(&port->consumers)) return NULL;
+    struct consumer *first = LIST_ITEM(port->consumers.next, struct consumer, port_link);
+    return first->id == id ? first : map_u64_get(&port->further_consumers, (uint64_t)id + 1);
+}
+
+void consumer_join_port(struct machine_port *port, struct consumer *c)
+{
+    if (!list_empty(&port->consumers)) map_u64_set(&port->further_consumers, (uint64_t)c->id + 1, c);
+    list_append(&port->consumers, &c->port_link);
 }
 
 void consumer_insert(struct queue *q, struct consumer *c)
@@ -81,7 +85,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
     c->oldest_ms = m->now_ms;
     c->tag = slice_of(mem_strndup((const char *)a.tag.data, a.tag.size), a.tag.size);
     if (selection) selection_start(m, selection, c);
-    list_append(&port->consumers, &c->port_link);
+    consumer_join_port(port, c);
     consumer_insert(q, c);
     capacity_block(m, q, false);
     q->consumer_count++;
@@ -143,6 +147,8 @@ void consumer_free(struct consumer *c)
 {
     list_remove(&c->queue_link);
     list_remove(&c->port_link);
+    map_u64_remove(&c->port->further_consumers, (uint64_t)c->id + 1);
+    if (!c->port->further_consumers.count) map_u64_close(&c->port->further_consumers);
     if (c->selection) selection_leave(c);
     group_owner_leave(&c->groups);
     mem_free((void *)c->tag.data);

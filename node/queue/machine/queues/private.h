@@ -124,6 +124,7 @@ struct machine_port {
     struct map_u64 chunks; /* dseq / UNACKED_CHUNK -> struct unacked_chunk */
     uint64_t oldest_chunk; /* no lower one exists */
     struct list consumers;
+    struct map_u64 further_consumers; /* ID + 1 -> struct consumer. It may lack the first, so most ports need none. */
     struct port_parts parts;
     uint32_t *window_sizes; /* ring by dseq: content sizes of what is not received */
     size_t window_capacity;
@@ -252,6 +253,8 @@ void consumer_free(struct consumer *c); /* out of its lists, nothing else */
 void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects);
 void consumer_keep_cancelled(struct machine_port *port, struct cancelled what);
 struct consumer *consumer_find(struct machine_port *port, uint32_t id);
+/* Appends the consumer, whose ID must be set, to the port's consumers. */
+void consumer_join_port(struct machine_port *port, struct consumer *c);
 void consumer_insert(struct queue *q, struct consumer *c);
 void choose_active(struct queue *q); /* the first of the highest priority */
 

@@ -43,7 +43,7 @@ static void restore_consumer(struct queue_machine *m, struct reader *r, struct m
     if (!c->queue) c->queue = queue_make(m, queue); /* its own record follows */
     group_owner_init(&c->groups, c);
     list_init(&c->queue_link);
-    list_append(&p->consumers, &c->port_link);
+    consumer_join_port(p, c);
 }
 
 static void restore_unacked(struct reader *r, struct machine_port *p)
