@@ -139,7 +139,7 @@ static bool parse_bearer(struct slice rest, struct attempt *a)
     return a->credentials.password.size && !rest.size;
 }
 
-/* The client is not told why, because the log's reason may say more about the user than a stranger should know. */
+/* Only the log gets the reason, because it may reveal facts about the user to an unauthenticated client. */
 static enum kafka_progress refuse_login(struct kafka_session *s, const struct kafka_request *r, const struct attempt *a)
 {
     struct kafka_request_header header = {.key = r->key, .version = r->version, .correlation_id = r->correlation_id};
