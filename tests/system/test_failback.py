@@ -39,8 +39,11 @@ def fork(a: Site, b: Site) -> None:
         kit.declare(connection, "full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
         declare_delayed_exchange(connection, "orders")
         publish_every_kind(connection, "before")
+        # The last cut can lack what wait_caught_up() writes to this parameter. These two changes make it differ in every run.
+        a.api.put("/global-parameters/marker", {"value": "before"}, expect=None)
         wait_caught_up(a, b)
         kit.terminate(*b.nodes)
+        a.api.put("/global-parameters/marker", {"value": "lost"}, expect=None)
         publish_every_kind(connection, "lost")
         kit.declare(connection, "only-a")
         kit.publish(connection, "only-a", [b"acked", b"lost new"])
@@ -239,7 +242,8 @@ def test_export_and_import() -> None:
         only_here = json.loads(extra.read_text())
         assert [[entry["name"] for entry in only_here[kind]] for kind in ("queues", "users")] == [["only-a"], ["only-a"]], only_here
         assert [binding["routing_key"] for binding in only_here["bindings"]] == ["lost"] and extra.name in said, only_here
-        assert set(only_here) == {"queues", "users", "bindings", "stream_positions"}, only_here
+        assert set(only_here) == {"queues", "users", "bindings", "differing", "stream_positions"}, only_here
+        assert only_here["differing"] == {"global_parameters": [{"name": "marker", "value": "lost"}]}, only_here
         assert [(entry["stream"], entry["offsets"]) for entry in only_here["stream_positions"]] == [("events", {"reader": 1})], only_here
         b.ctl("import_definitions", extra)
         assert b.api.get("/users/only-a")["tags"] == ["monitoring"], "the imported user"
