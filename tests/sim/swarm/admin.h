@@ -29,6 +29,8 @@ struct membership_changes {
 };
 /* Stops nodes and asks the cluster to forget them, lets nodes leave, and adds removed ones again. */
 void membership_changes_tick(struct swarm *s, struct membership_changes *changes);
+/* Returns the number of servers that are not leaving. */
+unsigned membership_count_servers(const struct topology *t);
 
 /* Returns whether a group without a leader may stay so, because it was empty when one of its nodes was forgotten. */
 bool membership_may_have_lost(const struct swarm *s, const struct topology *t, uint32_t group);

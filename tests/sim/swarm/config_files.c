@@ -5,9 +5,9 @@
 
 enum { LOOK_MS = 100, EDIT_GAP_MS = 2500, ODD_REPLACE_FAILED_AFTER_MS = 500 };
 
-static void edit_files(struct swarm *s, struct config_files *files)
+static void edit_files(struct swarm *s, struct config_files *files, bool allows_odd_file)
 {
-    files->must_apply = random_percent(s->random, 35);
+    files->must_apply = random_percent(s->random, 35) || !allows_odd_file;
     if (files->must_apply) {
         files->odd_node = 0;
         /* The checks of zones and of flipped bits count on the replicas that the run has begun with. */
@@ -72,10 +72,16 @@ void config_files_tick(struct swarm *s, struct config_files *files)
     files->ever_agreed |= 1U << files->replicas;
     if (!leader) return;
     check_leader(s, files, leader);
+    /* The file of a cluster's only server takes effect at its next start, as it does for any single node. */
+    bool allows_odd_file = membership_count_servers(node_topology(leader)) > 1;
+    if (files->odd_node && !allows_odd_file) {
+        edit_files(s, files, false);
+        return;
+    }
     if (edited && s->history.healthy) faults_restart(s->faults, edited);
     if (s->phase != PHASE_LOAD || !all_files_are_recorded(s, node_topology(leader))) return;
     if (swarm_now_ms(s) >= files->next_ms) {
-        edit_files(s, files);
+        edit_files(s, files, allows_odd_file);
     } else if (odd && odd != leader && !odd->witness && !odd->removed && s->history.healthy) {
         faults_record(s->faults, FAULT_LEADER_TRANSFER);
         group_transfer(node_group(leader, 0), odd->member, swarm_now_ms(s));

@@ -55,16 +55,21 @@ bool membership_may_have_lost(const struct swarm *s, const struct topology *t, u
     return false;
 }
 
+unsigned membership_count_servers(const struct topology *t)
+{
+    unsigned servers = 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct member *member = topology_member(t, node);
+        servers += member_counts(member) && !member->witness;
+    }
+    return servers;
+}
+
 static void leave(struct swarm *s, const struct sim_node *n)
 {
     const struct sim_node *leader = swarm_meta_leader(s);
-    unsigned servers = 0;
     if (!leader || !n->running || !s->history.healthy) return;
-    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        const struct member *member = topology_member(node_topology(leader), node);
-        servers += member_counts(member) && !member->witness;
-    }
-    if (servers < SERVERS_MIN) return;
+    if (membership_count_servers(node_topology(leader)) < SERVERS_MIN) return;
     faults_record(s->faults, FAULT_LEAVE);
     struct topology_command command = member_state_command(n->member, MEMBER_LEAVING);
     broker_change(node_broker(leader), &command, NULL, NULL);
