@@ -478,6 +478,8 @@ void sim_node_start(struct sim_node *n)
     if (refusal[0] && n->whole) tear_down(n);
     data_started(n, refusal[0] ? refusal : NULL);
     if (refusal[0]) return;
+    for (uint16_t i = 0; n->w->swarm && i < n->shard_count; i++)
+        swarm_bound_broker(n->w->swarm, engine_broker(n->shards[i].engine));
     if (n->tokens) engine_seal_token(n->shards[0].engine);
     n->running = true;
     world_say(n->w, "node %u started, epoch %u", n->id, n->epoch);

@@ -36,11 +36,11 @@ RECORDS: list[dict[str, Any]] = [
 
 
 @contextlib.contextmanager
-def serving() -> Iterator[Any]:
+def serving(more_settings: dict[str, Any] | None = None) -> Iterator[Any]:
     """Yields a node with all protocols and the stream "in"."""
     stomp_port = free_base_port()
     settings = {**mqtt_kit.listeners(), "stream.listeners.tcp.1": f"127.0.0.1:{free_base_port()}",
-                "stomp.listeners.tcp.1": f"127.0.0.1:{stomp_port}"}
+                "stomp.listeners.tcp.1": f"127.0.0.1:{stomp_port}", **(more_settings or {})}
     with kafka_kit.kafka_cluster(settings=settings) as cluster:
         mqtt_kit.add_addresses(cluster)
         node = cluster.nodes[0]

@@ -2,33 +2,39 @@
 
 import contextlib
 import struct
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import Any
 
 import pika
+import proton
+import proton.reactor
 import pytest
 from kafka.protocol.admin import DescribeGroupsRequest
 from kafka.protocol.fetch import FetchRequest
 from kafka.protocol.group import JoinGroupRequest, SyncGroupRequest
+from kafka.protocol.offset import OffsetRequest
 
 import kafka_kit
 import kit
+import stomp_kit
+import stream_client
 from kafka_requests import Connection
 from migrate_kit import STREAM
-from test_kafka_sharing import read_with_pika
+from test_kafka_sharing import amqp10_connection, read_with_pika, serving
 from test_large_messages import peak_memory
 
 SIZE, READERS, GROWTH_MAX_MIB = 12 << 20, 30, 250
 NOT_COORDINATOR = 16
+SETTINGS = {"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}
+BATCHES_IN_BUDGET = 3
 
 
 @contextlib.contextmanager
 def bounded_node() -> Iterator[tuple[Any, contextlib.ExitStack]]:
     """Yields a cluster with the stream "in" and a stack for clients, and checks the memory afterwards."""
-    settings = {"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}
     if kit.is_sanitized():
         pytest.skip("a sanitizer keeps freed memory")
-    with kafka_kit.kafka_cluster(settings=settings) as cluster, contextlib.ExitStack() as clients:
+    with kafka_kit.kafka_cluster(settings=SETTINGS) as cluster, contextlib.ExitStack() as clients:
         with kit.connected(cluster.nodes[0]) as connection:
             kit.declare(connection, "in", arguments=STREAM)
         before = peak_memory(cluster.nodes[0])
@@ -37,11 +43,13 @@ def bounded_node() -> Iterator[tuple[Any, contextlib.ExitStack]]:
         assert growth < GROWTH_MAX_MIB
 
 
-def produce(cluster: Any, records: int, compression: str) -> None:
-    """Stores a large batch and a small one."""
-    kafka_kit.produce(cluster.kafka, "in", [bytes(SIZE // records)] * records, compression_type=compression,
+def produce(cluster: Any, records: int, compression: str) -> list[bytes]:
+    """Stores a large batch and a small one, and returns their records."""
+    bodies = [bytes([number]) * (SIZE // records) for number in range(records)]
+    kafka_kit.produce(cluster.kafka, "in", bodies, compression_type=compression,
                       message_max_bytes=2 * SIZE, batch_size=2 * SIZE, linger_ms=1000)
     kafka_kit.produce(cluster.kafka, "in", [b"small"])
+    return [*bodies, b"small"]
 
 
 def open_channel(cluster: Any, clients: contextlib.ExitStack) -> Any:
@@ -134,15 +142,62 @@ def test_unread_deliveries() -> None:
         assert [len(body) for _, body in read_with_pika(cluster.nodes[0], 2)] == [SIZE, 5]
 
 
+def amqp_bodies(node: Any) -> Generator[bytes, None, None]:
+    with pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port)) as connection:
+        channel = connection.channel()
+        channel.basic_qos(prefetch_count=1)
+        for method, _, body in channel.consume("in", arguments={"x-stream-offset": 0}):
+            yield body
+            channel.basic_ack(method.delivery_tag)
+
+
+def amqp10_bodies(node: Any) -> Generator[bytes, None, None]:
+    with amqp10_connection(node) as connection:
+        name = proton.symbol("rabbitmq:stream-offset-spec")
+        receiver = connection.create_receiver("/queues/in", options=proton.reactor.Filter({name: proton.Described(name, "first")}))
+        while True:
+            yield receiver.receive().body
+
+
+def stomp_bodies(node: Any) -> Generator[bytes, None, None]:
+    with contextlib.closing(stomp_kit.logged_in(node)) as client:
+        client.send("SUBSCRIBE", {"id": 1, "destination": "/amq/queue/in", "ack": "client", "prefetch-count": 1, "x-stream-offset": "first"})
+        while True:
+            message = client.next()
+            yield message.body
+            client.send("ACK", {"id": message.headers["ack"]})
+
+
+def stream_bodies(node: Any) -> Generator[bytes, None, None]:
+    message = proton.Message()
+    with contextlib.closing(stream_client.Client(node.host, node.stream_port)) as client:
+        client.subscribe(1, "in", 0, credit=1)
+        while True:
+            for _, encoded in client.messages():
+                message.decode(encoded)
+                yield bytes(message.body)
+
+
+@pytest.mark.parametrize("read", [
+    amqp_bodies, *(pytest.param(read, marks=pytest.mark.long) for read in (amqp10_bodies, stomp_bodies, stream_bodies))])
+def test_busy_consumers(read: Any) -> None:
+    """Consumers without credit give their share back, stay connected, and continue in the middle of the batch"""
+    with serving(SETTINGS) as node, contextlib.ExitStack() as clients:
+        bodies = produce(node, 200, "zstd")
+        consumers = [clients.enter_context(contextlib.closing(read(node))) for _ in range(BATCHES_IN_BUDGET + 1)]
+        assert all(next(consumer) == bodies[0] for consumer in consumers)
+        for consumer in consumers:
+            assert all(next(consumer) == body for body in bodies[1:])
+        assert "other clients need the memory" not in kit.read_log(node)
+
+
 @pytest.mark.long
-def test_busy_consumers() -> None:
-    """A consumer that is closed leaves its room without replying, so that the newest one stays connected"""
-    with bounded_node() as (cluster, clients):
-        produce(cluster, 200, "zstd")
-        connections = [clients.enter_context(kit.connected(cluster.nodes[0], heartbeat=0)) for _ in range(3)]
-        for connection in connections:
-            connection.call(1, "basic.qos", prefetch_count=1)
-            connection.call(1, "basic.consume", queue="in", arguments={"x-stream-offset": 0})
-        deliveries = open_channel(cluster, clients).consume("in", arguments={"x-stream-offset": 0}, inactivity_timeout=120)
-        assert next(deliveries)[0]
-        connections[-1].call(1, "basic.qos", prefetch_count=1)
+def test_a_request_larger_than_the_budget() -> None:
+    """A Kafka request does not wait for the share that it holds itself"""
+    partitions, size = range(3), 17 << 20   # Each is in its own Raft group, and two use up the budget.
+    with kafka_kit.kafka_cluster(3, settings=SETTINGS) as cluster, Connection(cluster.nodes[0].kafka) as client:
+        kafka_kit.create_topic(cluster.kafka, "wide", len(partitions))
+        for partition in partitions:
+            kafka_kit.produce(cluster.kafka, "wide", [bytes(size)], partition, message_max_bytes=2 * size)
+        found = client.ask(OffsetRequest[1](-1, [("wide", [(partition, 1) for partition in partitions])])).topics[0][1]
+        assert [(error, offset) for _, error, _, offset in found] == [(0, 0)] * len(partitions)

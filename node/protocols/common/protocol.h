@@ -24,11 +24,12 @@ struct session_protocol {
     void (*confirm)(struct session *s, uint16_t channel, uint64_t tag, bool ok);
     bool (*reads_large)(const struct session *s);
 
-    /* For protocols that consume from queues (deliver, credit, is_holding) or read streams (piece, activate). */
+    /* For protocols that consume from queues (deliver, credit, is_holding) or read streams (the next three). */
     void (*deliver)(struct session *s, uint16_t channel, const struct session_delivery *delivery);
     void (*credit)(struct session *s, uint16_t channel, const struct session_credit *state);
     bool (*is_holding)(const struct session *s, uint16_t channel);
     void (*piece)(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
+    struct stream_reader *(*idle_reader)(struct session *s, uint16_t channel, uint32_t reader);
     void (*activate)(struct session *s, uint16_t channel, uint32_t reader, bool active);
     void (*appended)(struct session *s, uint64_t tag, const struct partition_result *result);
     bool (*wants_deliveries)(const struct session *s); /* NULL: always. */

@@ -31,6 +31,11 @@ void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct 
     if (s->protocol->piece) s->protocol->piece(s, channel, reader, piece, next);
 }
 
+struct stream_reader *session_idle_reader(struct session *s, uint16_t channel, uint32_t reader)
+{
+    return s->protocol->idle_reader ? s->protocol->idle_reader(s, channel, reader) : NULL;
+}
+
 void session_credit(struct session *s, uint16_t channel, const struct session_credit *state)
 {
     if (s->protocol->credit) s->protocol->credit(s, channel, state);

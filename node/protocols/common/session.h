@@ -15,6 +15,7 @@
 #include "node/protocols/common/backend.h"
 
 struct session;
+struct stream_reader;
 struct token_verifier;
 
 struct session_settings {
@@ -143,6 +144,8 @@ void session_credit(struct session *s, uint16_t channel, const struct session_cr
  * reference to the blob, which readers share. `next`: the log's next offset, or the offset of its newest batch for a
  * reader with `wants_newest`. */
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
+/* Returns the stream reader with this ID, or NULL if the session still works on one of its messages. */
+struct stream_reader *session_idle_reader(struct session *s, uint16_t channel, uint32_t reader);
 /* A reader that joined a team (backend.h) is the active one from here on, or is to stop: backend.part() says when it has.
  * Told again after a change of leader, whether it is news or not. */
 void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool active);

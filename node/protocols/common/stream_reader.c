@@ -79,6 +79,14 @@ bool stream_reader_peek(struct stream_reader *r, struct run_line *batch)
     return false;
 }
 
+void stream_reader_drop_range(struct stream_reader *r, uint64_t *offset)
+{
+    struct run_line batch;
+    if (stream_reader_peek(r, &batch)) *offset = batch.first > r->offset ? batch.first : r->offset;
+    r->is_in_batch = false;
+    free_range(r);
+}
+
 bool stream_reader_refill(struct stream_reader *r, bool wants_more)
 {
     struct run_line batch;

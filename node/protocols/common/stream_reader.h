@@ -32,6 +32,8 @@ void stream_reader_open(struct stream_reader *r, const struct publisher *publish
 void stream_reader_begin(struct stream_reader *r, const struct backend_reply *reply);
 /* Takes the range from session_piece(). */
 void stream_reader_receive(struct stream_reader *r, struct part range);
+/* Frees the range early. If it had unread messages, it sets `*offset` to where the next range has to begin. */
+void stream_reader_drop_range(struct stream_reader *r, uint64_t *offset);
 /* Frees the reader's memory. The owner calls the backend's read_end(), unless the channel closes. */
 void stream_reader_close(struct stream_reader *r);
 

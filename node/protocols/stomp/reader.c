@@ -57,11 +57,17 @@ void stomp_reader_close(struct stomp_subscription *sub)
     sub->reader = NULL;
 }
 
-void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next)
+struct stream_reader *stomp_idle_reader(struct session *session, uint16_t channel, uint32_t id)
 {
     const struct stomp_subscription *sub = map_u64_get(&stomp_of(session)->subscriptions, id);
+    return channel == STOMP_CHANNEL && sub ? sub->reader : NULL;
+}
+
+void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next)
+{
+    struct stream_reader *reader = stomp_idle_reader(session, channel, id);
     (void)next;
-    if (channel == STOMP_CHANNEL && sub && sub->reader) stream_reader_receive(sub->reader, piece);
+    if (reader) stream_reader_receive(reader, piece);
 }
 
 static void deliver(struct stomp_session *s, struct stomp_subscription *sub)

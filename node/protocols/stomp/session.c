@@ -100,6 +100,7 @@ static const struct conn_protocol protocol = {
     .session.confirm = confirm,
     .session.deliver = stomp_deliver,
     .session.piece = stomp_piece,
+    .session.idle_reader = stomp_idle_reader,
     .session.wants_deliveries = conn_wants_deliveries,
     .session.consumer_cancelled = stomp_consumer_cancelled,
     .session.cancel_consumers = stomp_cancel_consumers,

@@ -298,6 +298,7 @@ void stomp_browser_open(struct stomp_session *s, struct stomp_subscription *sub,
 /* Sends the empty MESSAGE that ends a browse, as ActiveMQ does. */
 void stomp_send_browser_end(struct stomp_session *s, const struct stomp_subscription *sub);
 void stomp_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next);
+struct stream_reader *stomp_idle_reader(struct session *session, uint16_t channel, uint32_t id);
 
 /* --- transaction.c --- */
 

@@ -119,6 +119,13 @@ static void piece(struct session *s, uint16_t channel, uint32_t reader, struct p
     else stream_piece(stream_of(s), (uint8_t)(reader - 1), part, newest);
 }
 
+static struct stream_reader *idle_reader(struct session *s, uint16_t channel, uint32_t reader)
+{
+    if (channel != STREAM_CHANNEL || !reader || reader == STREAM_PROBE_READER) return NULL;
+    struct stream_subscription *subscription = stream_of(s)->subscriptions[(uint8_t)(reader - 1)];
+    return subscription ? &subscription->reader : NULL;
+}
+
 static void activate(struct session *s, uint16_t channel, uint32_t reader, bool active)
 {
     if (channel == STREAM_CHANNEL) stream_activate(stream_of(s), reader, active);
@@ -193,6 +200,7 @@ const struct conn_protocol stream_protocol = {
     .session.reply = reply,
     .session.confirm = confirm,
     .session.piece = piece,
+    .session.idle_reader = idle_reader,
     .session.activate = activate,
     .session.consumer_cancelled = consumer_cancelled,
     .session.queues_deleted = queues_deleted,

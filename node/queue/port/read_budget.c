@@ -6,6 +6,7 @@
 enum {
     WATERMARK_SHARE = 16,        /* With its conversions and the output, a result takes up to four times its size. */
     BUDGET_BYTES_MIN = 32 << 20, /* of a shard */
+    DROP_MS = 250,               /* after which a consumer has to drop its result */
     HOLD_MS = 30000,             /* after which a connection has to make way */
     CLOSE_EVERY_MS = 250,
     CONNECTION_FORCED = 320,
@@ -15,7 +16,7 @@ enum {
 struct read_budget {
     struct list waiting, reserved, held; /* The oldest come first. */
     uint64_t bytes, bytes_max;           /* Of the last two lists. */
-    uint64_t next_close_ms;
+    uint64_t small_bytes, next_close_ms;
     bool has_refused_reply; /* Since the last tick. */
 };
 
@@ -38,7 +39,7 @@ void read_budget_open(struct broker *b)
     list_init(&budget->waiting);
     list_init(&budget->reserved);
     list_init(&budget->held);
-    budget->bytes_max = UINT64_MAX;
+    read_budget_set_bounds(b, RANGE_SMALL_BYTES, UINT64_MAX);
 }
 
 static void destroy_hold(struct read_budget *budget, struct read_hold *hold)
@@ -54,6 +55,12 @@ void read_budget_close(struct broker *b)
     struct read_budget *budget = b->ports->read_budget;
     LIST_FOR_SAFE(&budget->held, link) destroy_hold(budget, LIST_ITEM(link, struct read_hold, link));
     mem_free(budget);
+}
+
+void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max)
+{
+    b->ports->read_budget->small_bytes = small_bytes;
+    b->ports->read_budget->bytes_max = bytes_max;
 }
 
 void read_budget_set_watermark(struct broker *b, uint64_t watermark)
@@ -80,10 +87,19 @@ static bool has_room(const struct read_budget *budget)
     return budget->bytes < budget->bytes_max;
 }
 
+/* Requests could wait for the room that they hold themselves, so the oldest one may exceed the budget. Returns its
+ * connection, or NULL. */
+static const struct broker_connection *oldest_request(const struct read_budget *budget)
+{
+    if (list_empty(&budget->held)) return NULL;
+    const struct read_hold *hold = LIST_ITEM(budget->held.next, struct read_hold, link);
+    return hold->claim && hold->claim->is_part_of_request ? hold->connection : NULL;
+}
+
 /* The node's own connections must not be closed. */
 static bool is_counted(const struct broker_connection *c, uint64_t bytes)
 {
-    return bytes > RANGE_SMALL_BYTES && !c->hidden;
+    return bytes > budget_of(c)->small_bytes && !c->hidden;
 }
 
 bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uint64_t bytes)
@@ -93,7 +109,7 @@ bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uin
     if (is_reserved) read_claim_release(claim);
     if (!is_counted(c, bytes)) return true;
     read_claim_release(claim);
-    bool fits = is_reserved || (has_room(budget) && list_empty(&budget->waiting));
+    bool fits = is_reserved || c == oldest_request(budget) || (has_room(budget) && list_empty(&budget->waiting));
     add_hold(fits ? &budget->held : &budget->waiting, c, claim, bytes);
     return fits;
 }
@@ -111,7 +127,7 @@ void read_claim_release(struct read_claim *claim)
 bool read_budget_admit_reply(struct broker_connection *c, uint64_t bytes)
 {
     struct read_budget *budget = budget_of(c);
-    if (!is_counted(c, bytes)) return true;
+    if (bytes <= RANGE_SMALL_BYTES || c->hidden) return true;
     bool fits = has_room(budget);
     if (fits) add_hold(&budget->held, c, NULL, bytes)->kept_until_ms = c->broker->now_ms + REPLY_MS;
     else budget->has_refused_reply = true;
@@ -141,15 +157,28 @@ void read_budget_flush(struct broker *b)
         if (!hold->claim && b->now_ms >= hold->kept_until_ms && has_drained(hold->connection->session))
             destroy_hold(budget, hold);
     }
+    const struct broker_connection *oldest = oldest_request(budget);
     LIST_FOR_SAFE(&budget->waiting, link) {
         struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
-        if (!has_room(budget)) break;
+        if (!has_room(budget) && !oldest) break;
+        if (!has_room(budget) && hold->connection != oldest) continue;
         list_remove(link);
         list_append(&budget->reserved, link);
         hold->list = &budget->reserved;
         hold->since_ms = b->now_ms;
         budget->bytes += hold->bytes;
         hold->claim->ask_again(hold->claim->arg);
+    }
+}
+
+static void drop_idle_results(struct broker *b, struct read_budget *budget)
+{
+    LIST_FOR_SAFE(&budget->held, link) {
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        const struct read_claim *claim = hold->claim;
+        if (b->now_ms < hold->since_ms + DROP_MS) return;
+        if (claim && claim->drop && has_drained(hold->connection->session) && claim->drop(claim->arg))
+            destroy_hold(budget, hold);
     }
 }
 
@@ -179,5 +208,8 @@ void read_budget_tick(struct broker *b)
     read_budget_flush(b);
     bool is_needed = budget->has_refused_reply || !list_empty(&budget->waiting);
     budget->has_refused_reply = false;
-    if (is_needed && !has_room(budget) && b->now_ms >= budget->next_close_ms) close_oldest(b, budget);
+    if (!is_needed) return;
+    drop_idle_results(b, budget);
+    if (!has_room(budget) && b->now_ms >= budget->next_close_ms) close_oldest(b, budget);
+    read_budget_flush(b);
 }

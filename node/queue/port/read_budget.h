@@ -2,7 +2,7 @@
  *
  * The size of a result is known only when it arrives. If it does not fit, its owner drops it, and asks again when room
  * has been reserved. Room is free again when the owner has finished and the connection's output has drained. While
- * others need room, connections that have held theirs for too long are closed.
+ * others need room, consumers without credit drop their results, and connections that do not read are closed.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_PORT_READ_BUDGET_H
@@ -14,20 +14,24 @@
 struct broker;
 struct broker_connection;
 
-/* Part of a reader, which sets the last two members. It must be released before the connection closes. */
+/* Part of a reader, which sets all members but the first. It must be released before the connection closes. */
 struct read_claim {
     struct read_hold *hold;
     void (*ask_again)(void *arg);
+    bool (*drop)(void *arg); /* Frees the result early, or returns false. It may be NULL. */
     void *arg;
+    bool is_part_of_request; /* The connection keeps the results of such claims until all have arrived. */
 };
 
 void read_budget_open(struct broker *b);
 void read_budget_close(struct broker *b);
 /* Derives the budget from the node's memory watermark in bytes. 0 means that there is none. */
 void read_budget_set_watermark(struct broker *b, uint64_t watermark);
+/* For simulations, whose messages are small: counts every range above `small_bytes` towards `bytes_max`. */
+void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max);
 /* Frees the room of finished reads, and reserves it for waiting ones in the order of their arrival. */
 void read_budget_flush(struct broker *b);
-/* Closes at most one connection that keeps others waiting. */
+/* Takes room back from consumers that keep others waiting, and closes at most one connection. */
 void read_budget_tick(struct broker *b);
 /* Frees the room of a connection that is being destroyed. */
 void read_budget_forget(struct broker_connection *c);

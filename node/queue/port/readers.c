@@ -4,6 +4,7 @@
  * Where it begins the group's leader says at once, by mail. Only if that does not do, the question becomes a command
  * (SEEK), which is answered whatever happens, and costs an entry of the log. */
 #include "node/protocols/common/range_limit.h"
+#include "node/protocols/common/stream_reader.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
@@ -54,6 +55,16 @@ static void ask_again(void *arg)
     struct log_reader *r = arg;
     r->awaits_budget = false;
     ask_soon(r);
+}
+
+/* The consumer reads the rest of its range again when it has credit. */
+static bool drop_range(void *arg)
+{
+    struct log_reader *r = arg;
+    struct stream_reader *reader = session_idle_reader(r->channel->connection->session, r->channel->number, r->id);
+    if (!reader || r->wanted) return false;
+    stream_reader_drop_range(reader, &r->offset);
+    return true;
 }
 
 static void ask(struct broker *b, struct log_reader *r)
@@ -152,7 +163,7 @@ void backend_read(void *self, struct backend_channel *c, const struct backend_re
                              .bytes = what->bytes,
                              .queue = what->queue,
                              .wants_newest = what->wants_newest,
-                             .claim = {.ask_again = ask_again, .arg = r},
+                             .claim = {.ask_again = ask_again, .drop = drop_range, .arg = r},
                              .from = what->from,
                              .value = what->value};
     r->key = port_id(b->params.node, b->epoch, (uint32_t)(++b->ports->token_counter << 6 | b->params.shard));

@@ -68,7 +68,7 @@ static struct query_slot *open_slot(struct broker *b, struct backend_channel *c,
         slot->key = port_id(b->params.node, b->epoch, ++all->counter * BROKER_SHARDS_MAX + b->params.shard);
     } while (map_u64_get(&all->by_key, slot->key));
     slot->channel = c;
-    slot->claim = (struct read_claim){.ask_again = ask_again, .arg = slot};
+    slot->claim = (struct read_claim){.ask_again = ask_again, .arg = slot, .is_part_of_request = true};
     list_init(&slot->link);
     map_u64_set(&all->by_key, slot->key, slot);
     return slot;

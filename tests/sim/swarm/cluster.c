@@ -1,8 +1,14 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
+#include "node/queue/port/read_budget.h"
 #include "router/members.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
+
+void swarm_bound_broker(const struct swarm *s, struct broker *b)
+{
+    if (s->plan.bounds.read_budget_bytes) read_budget_set_bounds(b, 0, s->plan.bounds.read_budget_bytes);
+}
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params)
 {

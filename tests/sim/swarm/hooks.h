@@ -17,6 +17,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size);
 void swarm_print_plan(const struct sim_options *options);
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params);
+/* Applies the bounds that are not parameters of the engine. */
+void swarm_bound_broker(const struct swarm *s, struct broker *b);
 void swarm_group_params(const struct swarm *s, struct group_params *params);
 void swarm_note(struct swarm *s, uint8_t node, const char *line); /* A node has logged this line. */
 /* Records which entries the node has on its disk. Call it after its disk has finished work. */

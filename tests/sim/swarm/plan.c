@@ -374,6 +374,7 @@ void plan_draw_clients(struct plan *plan)
     plan->transactions = random_percent(&random, 35);
     plan->exclusive_queues = random_percent(&random, 20);
     plan->non_durable_queues = random_percent(&random, 20);
+    plan->bounds.read_budget_bytes = (uint32_t)DRAW(&random, 0, 0, 0, 1, 4 << 10);
 }
 
 unsigned plan_zone_of(const struct plan *plan, unsigned node)
@@ -465,6 +466,7 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->copies) fprintf(out, "  disks are copied\n");
     if (plan->has_binding_selectors) fprintf(out, "  bindings have selectors\n");
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);
+    if (b->read_budget_bytes) fprintf(out, "  read budget: %u bytes\n", b->read_budget_bytes);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
             plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,

@@ -138,7 +138,8 @@ struct bounds_plan {
     uint32_t piece_bytes, trailing_entries, idle_after_ms, disconnected_timeout_ms, publish_timeout_ms;
     uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
     uint64_t standby_wal_bytes, standby_staged_bytes;
-    uint32_t table_size; /* windows and tables of the queue machine */
+    uint32_t table_size;        /* windows and tables of the queue machine */
+    uint32_t read_budget_bytes; /* 0: Reads of streams never wait. */
 };
 
 /* Most seeds make a few related features and faults likely. Everything else is still drawn as usual. */

@@ -262,14 +262,20 @@ void channel_log_free(struct consumer *c)
 
 /* --- pieces --- */
 
-void amqp_session_piece(struct amqp_session *s, uint16_t number, uint32_t id, struct part piece, uint64_t next)
+struct stream_reader *amqp_session_reader(struct amqp_session *s, uint16_t number, uint32_t id)
 {
     struct channel *ch = session_channel(s, number);
     struct consumer *c = ch && ch->state == CHANNEL_OPEN ? channel_consumer_by_id(ch, id) : NULL;
+    return c && c->log ? &c->log->reader : NULL;
+}
+
+void amqp_session_piece(struct amqp_session *s, uint16_t number, uint32_t id, struct part piece, uint64_t next)
+{
+    struct stream_reader *reader = amqp_session_reader(s, number, id);
     (void)next;
-    if (!c || !c->log) return;
-    stream_reader_receive(&c->log->reader, piece);
-    session_mark_dirty(ch);
+    if (!reader) return;
+    stream_reader_receive(reader, piece);
+    session_mark_dirty(session_channel(s, number));
 }
 
 /* --- messages --- */

@@ -106,6 +106,11 @@ static void piece(struct session *s, uint16_t channel, uint32_t reader, struct p
     amqp_session_piece(amqp_of(s), channel, reader, bytes, next);
 }
 
+static struct stream_reader *idle_reader(struct session *s, uint16_t channel, uint32_t reader)
+{
+    return amqp_session_reader(amqp_of(s), channel, reader);
+}
+
 static bool is_holding(const struct session *s, uint16_t channel)
 {
     return amqp_session_is_holding(amqp_of(s), channel);
@@ -185,6 +190,7 @@ const struct conn_protocol amqp_protocol = {
     .session.confirm = confirm,
     .session.deliver = deliver,
     .session.piece = piece,
+    .session.idle_reader = idle_reader,
     .session.is_holding = is_holding,
     .session.consumer_cancelled = consumer_cancelled,
     .session.cancel_consumers = cancel_consumers,

@@ -96,6 +96,7 @@ void amqp_session_parted(struct amqp_session *s, uint16_t channel);
 void amqp_session_confirm(struct amqp_session *s, uint16_t channel, uint64_t tag, bool ok);
 void amqp_session_deliver(struct amqp_session *s, uint16_t channel, const struct session_delivery *delivery);
 void amqp_session_piece(struct amqp_session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
+struct stream_reader *amqp_session_reader(struct amqp_session *s, uint16_t channel, uint32_t reader); /* or NULL */
 bool amqp_session_is_holding(const struct amqp_session *s, uint16_t channel);
 void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t channel, uint32_t group, uint32_t consumer,
                                      uint64_t timeout_ms);

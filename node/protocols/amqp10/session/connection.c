@@ -162,6 +162,7 @@ const struct conn_protocol amqp10_protocol = {
     .session.credit = amqp10_credit,
     .session.is_holding = is_holding,
     .session.piece = amqp10_piece,
+    .session.idle_reader = amqp10_idle_reader,
     .session.wants_deliveries = amqp10_wants_deliveries,
     .session.consumer_cancelled = amqp10_consumer_cancelled,
     .session.cancel_consumers = amqp10_cancel_consumers,

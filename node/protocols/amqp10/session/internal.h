@@ -309,6 +309,7 @@ void amqp10_reader_close(struct amqp10_link *link);
 /* Delivers from the session's streams as far as credit, window and output allow. */
 void amqp10_readers_deliver(struct amqp10_session *s);
 void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next);
+struct stream_reader *amqp10_idle_reader(struct session *session, uint16_t channel, uint32_t id);
 
 /* --- transaction.c --- */
 

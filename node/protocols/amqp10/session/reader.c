@@ -189,12 +189,25 @@ void amqp10_reader_close(struct amqp10_link *link)
 
 /* --- Reading --- */
 
-void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next)
+static struct amqp10_reader *find_reader(struct session *session, uint16_t channel, uint32_t id)
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
     const struct amqp10_link *link = s ? map_u64_get(&s->consumers, id) : NULL;
+    return link ? link->reader : NULL;
+}
+
+void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct part piece, uint64_t next)
+{
+    struct amqp10_reader *r = find_reader(session, channel, id);
     (void)next;
-    if (link && link->reader) stream_reader_receive(&link->reader->stream, piece);
+    if (r) stream_reader_receive(&r->stream, piece);
+}
+
+/* A transfer that waits for the session's window is a copy, which has to keep counting towards the read budget. */
+struct stream_reader *amqp10_idle_reader(struct session *session, uint16_t channel, uint32_t id)
+{
+    struct amqp10_reader *r = find_reader(session, channel, id);
+    return r && !r->next_part && list_empty(&r->link->session->waiting) ? &r->stream : NULL;
 }
 
 /* Expressions can cost far more than the bytes that they look at, so each connection has a budget for them in a turn. */
