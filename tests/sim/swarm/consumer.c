@@ -8,6 +8,8 @@
 
 enum {
     DRAIN_PREFETCH = 500,
+    PAUSING_PREFETCH = 20,
+    PAUSE_MS = 700,
     POLL_GAP_MS = 30,
     READ_SILENCE_MS = 400, /* a final read is complete after this time without a message */
     REUSE_KEY_MS = 5,
@@ -38,7 +40,7 @@ struct consumer {
     bool has_seen_status_check;     /* in this subscription */
     unsigned hold_ms, reject_percent, requeue_percent;
     int64_t relay_target; /* a queue, or NONE */
-    uint64_t poll_ms, heard_ms;
+    uint64_t poll_ms, heard_ms, paused_until_ms;
     struct held *held;
     size_t held_count, held_capacity;
 
@@ -133,6 +135,7 @@ static void on_message(void *owner, const struct received *r)
         world_fail(c->s->w, "connection %u received more than its prefetch of %u", c->connection.number, c->prefetch);
     c->held = mem_grow(c->held, &c->held_capacity, c->held_count + 1, sizeof *c->held);
     c->held[c->held_count++] = (struct held){r->tag, swarm_soon_ms(c->s, c->hold_ms), c->mode >= READ_SOME ? NULL : d};
+    if (c->heard_ms < c->paused_until_ms) c->held[c->held_count - 1].due_ms = c->paused_until_ms;
 }
 
 static void on_closed(void *owner)
@@ -255,6 +258,11 @@ static void subscribe(struct consumer *c)
 
     qos.basic_qos.prefetch_count = c->phase == PHASE_LOAD ? (uint16_t)DRAW(c->s->random, 1, 5, 50) : DRAIN_PREFETCH;
     qos.basic_qos.global = c->phase == PHASE_LOAD && c->mode == CONSUME && random_percent(c->s->random, 10);
+    /* The model checks that this reader misses nothing, so it should have to give its share of the budget back. */
+    if (c->mode == READ_ALL && c->s->plan.bounds.read_budget_bytes) {
+        qos.basic_qos.prefetch_count = PAUSING_PREFETCH;
+        c->paused_until_ms = swarm_now_ms(c->s) + PAUSE_MS;
+    }
     c->prefetch = qos.basic_qos.prefetch_count;
     c->is_prefetch_global = qos.basic_qos.global;
     connection_send(&c->connection, OWNER_CHANNEL, &qos);
@@ -444,7 +452,9 @@ bool consumer_is_done(const struct consumer *c)
 {
     if (!wants_subscription(c)) return !c->subscription;
     if (!c->subscribed || c->phase == PHASE_LOAD || c->held_count) return false;
-    return c->mode != READ_ALL || swarm_now_ms(c->s) >= c->heard_ms + READ_SILENCE_MS;
+    /* A reader can also wait for the budget that the others hold during their pauses. */
+    uint64_t silence_ms = READ_SILENCE_MS + (c->paused_until_ms ? 3 * PAUSE_MS : 0);
+    return c->mode != READ_ALL || swarm_now_ms(c->s) >= c->heard_ms + silence_ms;
 }
 
 bool consumer_holds_lease(const struct consumer *c)
