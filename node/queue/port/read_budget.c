@@ -8,6 +8,7 @@ enum {
     BUDGET_BYTES_MIN = 32 << 20, /* of a shard */
     DROP_MS = 250,               /* after which a consumer has to drop its result */
     HOLD_MS = 30000,             /* after which a connection has to make way */
+    RESERVATION_MS = 500,        /* at first; it doubles for a reader whose result has not come in time */
     CLOSE_EVERY_MS = 250,
     CONNECTION_FORCED = 320,
     REPLY_MS = 500, /* for a reply to reach the output */
@@ -110,6 +111,7 @@ bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uin
     if (!is_counted(c, bytes)) return true;
     read_claim_release(claim);
     bool fits = is_reserved || c == oldest_request(budget) || (has_room(budget) && list_empty(&budget->waiting));
+    if (fits) claim->expired_reservations = 0;
     add_hold(fits ? &budget->held : &budget->waiting, c, claim, bytes);
     return fits;
 }
@@ -203,7 +205,10 @@ void read_budget_tick(struct broker *b)
     struct read_budget *budget = b->ports->read_budget;
     LIST_FOR_SAFE(&budget->reserved, link) { /* Retention or an outage can keep the result from coming again. */
         struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
-        if (b->now_ms >= hold->since_ms + HOLD_MS) destroy_hold(budget, hold);
+        uint64_t timeout_ms = (uint64_t)RESERVATION_MS << hold->claim->expired_reservations;
+        if (b->now_ms < hold->since_ms + timeout_ms) continue;
+        hold->claim->expired_reservations += timeout_ms < HOLD_MS;
+        destroy_hold(budget, hold);
     }
     read_budget_flush(b);
     bool is_needed = budget->has_refused_reply || !list_empty(&budget->waiting);

@@ -14,9 +14,10 @@
 struct broker;
 struct broker_connection;
 
-/* Part of a reader, which sets all members but the first. It must be released before the connection closes. */
+/* Part of a reader, which sets the last four members. It must be released before the connection closes. */
 struct read_claim {
     struct read_hold *hold;
+    unsigned expired_reservations;
     void (*ask_again)(void *arg);
     bool (*drop)(void *arg); /* Frees the result early, or returns false. It may be NULL. */
     void *arg;

@@ -453,7 +453,7 @@ bool consumer_is_done(const struct consumer *c)
     if (!wants_subscription(c)) return !c->subscription;
     if (!c->subscribed || c->phase == PHASE_LOAD || c->held_count) return false;
     /* A reader can also wait for the budget that the others hold during their pauses. */
-    uint64_t silence_ms = READ_SILENCE_MS + (c->paused_until_ms ? 3 * PAUSE_MS : 0);
+    uint64_t silence_ms = READ_SILENCE_MS + (c->paused_until_ms ? (c->s->plan.queue_count + 2) * PAUSE_MS : 0);
     return c->mode != READ_ALL || swarm_now_ms(c->s) >= c->heard_ms + silence_ms;
 }
 
