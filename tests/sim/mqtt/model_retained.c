@@ -66,12 +66,22 @@ static bool check_copy(const struct transcript *t, const struct transcript_deliv
     return true;
 }
 
+/* Returns when the copies for `s` have been read. That follows the backlog which the session had at SUBACK. */
+static uint64_t copies_read_by_ms(const struct transcript *t, const struct transcript_subscription *s)
+{
+    uint64_t ready_ms = s->acked_ms;
+    for (const struct transcript_delivery *d = t->deliveries; d; d = d->next)
+        if (d->connection == s->connection && !d->is_copy && d->message->sent_ms <= s->acked_ms)
+            ready_ms = later(ready_ms, d->at_ms);
+    return transcript_settled_ms(t, ready_ms);
+}
+
 /* Returns a message that shows that the topic had a retained message, with QoS 1 or 2, while `s` asked; or NULL. */
 static const struct transcript_message *find_proof(const struct transcript *t, const struct transcript_subscription *s,
                                                    enum topic topic)
 {
     const struct transcript_message *proof = NULL;
-    uint64_t read_by_ms = transcript_settled_ms(t, s->acked_ms);
+    uint64_t read_by_ms = copies_read_by_ms(t, s);
     for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms <= read_by_ms; i++) {
         const struct transcript_message *m = t->messages[i];
         if (!m->retain || m->topic != topic) continue;
@@ -93,7 +103,7 @@ static bool has_received(const struct transcript *t, const struct transcript_sub
 /* Returns whether a message of the topic may have taken the place of the copy, which a later connection can still read. */
 static bool may_be_superseded(const struct transcript *t, const struct transcript_subscription *s, enum topic topic)
 {
-    uint64_t read_by_ms = transcript_settled_ms(t, s->acked_ms);
+    uint64_t read_by_ms = copies_read_by_ms(t, s);
     if (s->connection->ended_ms <= read_by_ms) read_by_ms = NEVER;
     for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms <= read_by_ms; i++) {
         const struct transcript_message *m = t->messages[i];
