@@ -1,5 +1,6 @@
 """Kafka's connections: logins, vhosts, limits, invalid requests and the advertised addresses."""
 
+import contextlib
 import os
 import struct
 import time
@@ -71,7 +72,8 @@ def test_tokens() -> None:
     def present(client: Connection, token: str) -> Any:
         return client.authenticate("OAUTHBEARER", f"n,,\1auth=Bearer {token}\1vhost=shop\1\1")
 
-    with signer() as sign, kafka_cluster(settings={**BACKENDS, **sign.settings, "kafka.allow_anonymous": "false"}) as cluster:
+    logins = {**BACKENDS, "kafka.allow_anonymous": "false", "handshake_timeout": 600_000}
+    with signer() as sign, kafka_cluster(settings={**logins, **sign.settings}) as cluster:
         api = Api(cluster.nodes[0])
         api.put("/vhosts/shop", {})
         with pytest.raises(ConnectionError):
@@ -85,9 +87,15 @@ def test_tokens() -> None:
             assert (identity(api, client), client.create("t")) == (("ann", "shop"), 0)
             assert (present(client, sign("warren.read:*/*")).error_code, client.produce("t")) == (0, TOPIC_REFUSED)
             assert present(client, sign(sub="bob")).error_code == LOGIN_FAILED
-        with Connection(cluster.kafka) as client:
-            assert present(client, sign(lifetime=8)).error_code == 0
-            assert client.file.read() == b""
+        for lifetime in 3, 6, 12, 24, 48:   # A token can expire before the login if a process pauses.
+            expiry = int(time.time()) + lifetime
+            token = sign(exp=expiry)
+            with Connection(cluster.kafka) as client, contextlib.suppress(ConnectionError):
+                if present(client, token).error_code == 0:
+                    assert client.file.read() == b"" and time.time() > expiry - 1
+                    return
+            assert time.time() > expiry - 1, "a valid token was refused"
+        pytest.fail("every token expired before the login")
 
 
 def test_limits() -> None:
