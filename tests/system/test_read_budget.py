@@ -3,6 +3,7 @@
 import contextlib
 import struct
 from collections.abc import Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pika
@@ -189,6 +190,25 @@ def test_busy_consumers(read: Any) -> None:
         for consumer in consumers:
             assert all(next(consumer) == body for body in bodies[1:])
         assert "other clients need the memory" not in kit.read_log(node)
+
+
+@pytest.mark.long
+def test_a_retried_fetch_keeps_its_place() -> None:
+    """A Kafka consumer is served although slow consumers keep the wait for the budget longer than a fetch lasts"""
+    with bounded_node() as (cluster, clients), ThreadPoolExecutor() as pool:
+        produce(cluster, 200, "zstd")
+        kafka_kit.produce(cluster.kafka, "other", [bytes(SIZE)], message_max_bytes=2 * SIZE)
+        channel = open_channel(cluster, clients)
+
+        def on_message(_: Any, method: Any, *__: Any) -> None:
+            channel.connection.call_later(0.5, lambda: channel.basic_ack(method.delivery_tag))
+
+        for _ in range(3 * READERS):
+            channel.basic_consume("in", on_message, arguments={"x-stream-offset": 0})
+        reading = pool.submit(kafka_kit.read, cluster.kafka, "other", 1)
+        while not reading.done():
+            channel.connection.process_data_events(0.1)
+        assert len(reading.result()[0]) == SIZE
 
 
 @pytest.mark.long

@@ -17,7 +17,7 @@ enum {
 struct read_budget {
     struct list waiting, reserved, held; /* The oldest come first. */
     uint64_t bytes, bytes_max;           /* Of the last two lists. */
-    uint64_t small_bytes, next_close_ms;
+    uint64_t small_bytes, next_close_ms, last_ticket;
     bool has_refused_reply; /* Since the last tick. */
 };
 
@@ -103,6 +103,19 @@ static bool is_counted(const struct broker_connection *c, uint64_t bytes)
     return bytes > budget_of(c)->small_bytes && !c->hidden;
 }
 
+/* A Kafka request gives up after a few seconds. If its retry began at the end of a long line, it would never be served. */
+static void wait_in_line(struct read_claim *claim, struct broker_connection *c, uint64_t bytes)
+{
+    struct read_budget *budget = budget_of(c);
+    if (!claim->ticket) claim->ticket = ++budget->last_ticket;
+    struct list *ahead = budget->waiting.previous;
+    while (ahead != &budget->waiting && LIST_ITEM(ahead, struct read_hold, link)->claim->ticket > claim->ticket)
+        ahead = ahead->previous;
+    struct read_hold *hold = add_hold(&budget->waiting, c, claim, bytes);
+    list_remove(&hold->link);
+    list_insert_before(ahead->next, &hold->link);
+}
+
 bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uint64_t bytes)
 {
     struct read_budget *budget = budget_of(c);
@@ -111,8 +124,12 @@ bool read_claim_admit(struct read_claim *claim, struct broker_connection *c, uin
     if (!is_counted(c, bytes)) return true;
     read_claim_release(claim);
     bool fits = is_reserved || c == oldest_request(budget) || (has_room(budget) && list_empty(&budget->waiting));
-    if (fits) claim->expired_reservations = 0;
-    add_hold(fits ? &budget->held : &budget->waiting, c, claim, bytes);
+    if (fits) {
+        claim->ticket = claim->expired_reservations = 0;
+        add_hold(&budget->held, c, claim, bytes);
+    } else {
+        wait_in_line(claim, c, bytes);
+    }
     return fits;
 }
 

@@ -17,6 +17,7 @@ struct broker_connection;
 /* Part of a reader, which sets the last four members. It must be released before the connection closes. */
 struct read_claim {
     struct read_hold *hold;
+    uint64_t ticket; /* Its place among those that wait, or 0. It is kept until a large result is admitted. */
     unsigned expired_reservations;
     void (*ask_again)(void *arg);
     bool (*drop)(void *arg); /* Frees the result early, or returns false. It may be NULL. */
