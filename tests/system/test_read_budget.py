@@ -221,3 +221,46 @@ def test_a_request_larger_than_the_budget() -> None:
             kafka_kit.produce(cluster.kafka, "wide", [bytes(size)], partition, message_max_bytes=2 * size)
         found = client.ask(OffsetRequest[1](-1, [("wide", [(partition, 1) for partition in partitions])])).topics[0][1]
         assert [(error, offset) for _, error, _, offset in found] == [(0, 0)] * len(partitions)
+
+
+@pytest.mark.long
+def test_searches_through_another_node() -> None:
+    """A leader does not read a large batch for all waiting requests of another node at once"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    with kafka_kit.kafka_cluster(3, settings=SETTINGS) as cluster, contextlib.ExitStack() as clients:
+        leader, other = cluster.nodes[:2]
+        with kit.connected(leader) as connection:
+            kit.declare(connection, "in", arguments=STREAM)
+        produce(cluster, 1, "none")
+        kit.wait_for_preferred_leaders(cluster)
+        kit.lead(cluster, "in", leader)
+        before = peak_memory(leader)
+        request = OffsetRequest[1](-1, [("in", [(0, 1)])])
+        for client in [ask_without_reading(other, clients, request) for _ in range(10 * READERS)]:
+            client.socket.recv(1)
+        assert peak_memory(leader) - before < GROWTH_MAX_MIB
+
+
+@pytest.mark.long
+def test_consumers_on_a_node_without_a_replica() -> None:
+    """A large message for many waiting consumers does not overflow the link between the nodes"""
+    consumers = 100     # Their copies exceed the link's limit of 1 GiB.
+    with kafka_kit.kafka_cluster(3, settings={"shards": 1, "cluster.replicas": 1}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "in", arguments=STREAM)
+        leader = cluster.leader("in")
+        other = kit.others(cluster, leader)[0]
+        with pika.BlockingConnection(pika.ConnectionParameters(other.host, other.amqp_port)) as connection:
+            channel, sizes = connection.channel(), []
+            channel.basic_qos(prefetch_count=2)
+            for _ in range(consumers):
+                channel.basic_consume("in", lambda *delivery: sizes.append(len(delivery[-1])), arguments={"x-stream-offset": 0})
+            channel.basic_publish("", "in", bytes(SIZE))
+
+            def all_served() -> bool:
+                connection.process_data_events(0.1)
+                assert "the send queue is full" not in kit.read_log(leader)
+                return sizes == [SIZE] * consumers
+
+            kit.wait_for("every consumer's message", all_served, timeout=2 * kit.PATIENCE, interval=0)

@@ -33,6 +33,8 @@ struct reads {
     struct list pages; /* page_reply.h */
     struct map_u64 queries; /* query_reads.c, by their keys */
     struct list waiting_queries, reading_queries;
+    /* Other nodes' queries that are reading, and those that wait for their turn. */
+    struct list remote_queries, queued_queries;
 };
 
 /* Queues that the topology has and the machine may lack (births.c): a ring, by numbers that only rise. */

@@ -12,10 +12,11 @@ enum {
     READS_AT_ONCE = 16,   /* for one query */
     ITEM_RANGES_MAX = 32, /* A range has at most 64 batches, so small batches need several. */
     READING_MS = 100,     /* After so long, a query returns what it has read. */
+    REMOTE_QUERIES_AT_ONCE = 4,
 };
 
 struct query {
-    struct list link;  /* reads.waiting_queries or reads.reading_queries */
+    struct list link;  /* In one of the host's lists of queries. */
     struct host *host; /* NULL: It has been dropped, and its last read frees it. */
     struct mail *request, *reply;
     struct stream_mail_head head;
@@ -34,6 +35,7 @@ struct item_read {
 };
 
 static void read_on(struct query *q);
+static void serve_queued(struct host *h);
 
 static void drop(struct query *q)
 {
@@ -169,12 +171,14 @@ static void on_range(void *arg, struct part range, const struct err *err)
 {
     struct item_read *r = arg;
     struct query *q = r->query;
+    struct host *h = q->host;
     q->running--;
     if (q->host) take_range(q, r, range, err);
     blob_unref(range.blob);
     mem_free(r);
     if (q->host) read_on(q);
     else drop(q);
+    if (h) serve_queued(h);
 }
 
 /* The size of a range is known only afterwards, so reads overlap only as far as the earlier ones suggest that they fit. */
@@ -224,21 +228,46 @@ static void pass_to_leader(struct query *q)
     drop(q);
 }
 
+/* A link looks empty until the reads for it have finished, so a burst of queries could fill it without limit. */
+static bool may_start_remote(const struct host *h)
+{
+    unsigned count = 0;
+    LIST_FOR(&h->reads.remote_queries, link) count++;
+    return count < REMOTE_QUERIES_AT_ONCE;
+}
+
 static void serve(struct query *q)
 {
     struct host *h = q->host;
+    bool is_remote = port_id_node(q->request->port) != h->broker->params.node;
     if (!can_serve(q)) {
         pass_to_leader(q);
     } else if (q->head.kind != STREAM_QUERY_READ && q->head.kind != STREAM_QUERY_FIND_TIME) {
         add_ends(q);
         finish(q);
+    } else if (is_remote && !may_start_remote(h)) {
+        move_to(&h->reads.queued_queries, q);
     } else if (reads_have_room(h, q->request->port)) {
         q->next_item = 0;
         q->reads_until_ms = h->broker->now_ms + READING_MS;
-        move_to(&h->reads.reading_queries, q);
+        move_to(is_remote ? &h->reads.remote_queries : &h->reads.reading_queries, q);
         read_on(q);
     } else {
         finish(q);
+    }
+}
+
+static void serve_or_expire(struct query *q)
+{
+    if (q->host->broker->now_ms > q->asked_ms + QUERY_KEPT_MS) drop(q);
+    else serve(q);
+}
+
+static void serve_queued(struct host *h)
+{
+    LIST_FOR_SAFE(&h->reads.queued_queries, link) {
+        if (!may_start_remote(h)) return;
+        serve_or_expire(LIST_ITEM(link, struct query, link));
     }
 }
 
@@ -270,16 +299,15 @@ void query_reads_retry(struct host *h)
     struct list due;
     list_init(&due);
     LIST_FOR_SAFE(&h->reads.waiting_queries, link) move_to(&due, LIST_ITEM(link, struct query, link));
-    LIST_FOR_SAFE(&due, link) {
-        struct query *q = LIST_ITEM(link, struct query, link);
-        if (h->broker->now_ms > q->asked_ms + QUERY_KEPT_MS) drop(q);
-        else serve(q);
-    }
+    serve_queued(h);
+    LIST_FOR_SAFE(&due, link) serve_or_expire(LIST_ITEM(link, struct query, link));
 }
 
 void query_reads_close(struct host *h)
 {
     LIST_FOR_SAFE(&h->reads.waiting_queries, link) drop(LIST_ITEM(link, struct query, link));
     LIST_FOR_SAFE(&h->reads.reading_queries, link) drop(LIST_ITEM(link, struct query, link));
+    LIST_FOR_SAFE(&h->reads.remote_queries, link) drop(LIST_ITEM(link, struct query, link));
+    LIST_FOR_SAFE(&h->reads.queued_queries, link) drop(LIST_ITEM(link, struct query, link));
     map_u64_close(&h->reads.queries);
 }

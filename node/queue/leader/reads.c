@@ -11,6 +11,7 @@
 enum {
     READ_KEPT_MS = 15000, /* a reader that still wants it has asked again by then (node/queue/port/readers.c) */
     READ_LINK_BYTES_MAX = 4 << 20, /* that wait on the way to a node; then its readers wait */
+    READ_LINK_TOTAL_MAX = 64 << 20,
     PIECES_KEPT = 8,
     FETCHES_AT_ONCE = 2 /* keep the disk's thread busy; whoever begins at a time waits for no more */
 };
@@ -122,6 +123,15 @@ static void postpone(struct host *h, struct fetch *f)
     fetch_free(f);
 }
 
+/* Each reader's large replies have a way of their own, so only the link's total includes them. */
+static bool is_link_full(const struct host *h, uint64_t key)
+{
+    const struct broker_io *io = h->broker->io;
+    uint8_t node = port_id_node(key);
+    return node != h->broker->params.node && io->queued_total &&
+           io->queued_total(io->self, node) >= READ_LINK_TOTAL_MAX;
+}
+
 static void on_fetched(void *arg, struct part piece, const struct err *err)
 {
     struct fetch *f = arg;
@@ -145,7 +155,8 @@ static void on_fetched(void *arg, struct part piece, const struct err *err)
     while (!list_empty(&reads)) {
         struct read *r = LIST_ITEM(reads.next, struct read, link);
         list_remove(&r->link);
-        give(h, f, r);
+        if (is_link_full(h, r->key)) list_append(&h->reads.waiting, &r->link);
+        else give(h, f, r);
     }
     if (!f->piece.blob) fetch_free(f);
     go_on(h);
@@ -218,6 +229,7 @@ bool reads_have_room(struct host *h, uint64_t key)
 {
     struct broker *b = h->broker;
     uint8_t node = port_id_node(key);
+    if (is_link_full(h, key)) return false;
     return node == b->params.node || b->io->queued(b->io->self, node, h->id) < READ_LINK_BYTES_MAX;
 }
 
@@ -342,6 +354,8 @@ void reads_open(struct host *h)
     list_init(&h->reads.pages);
     list_init(&h->reads.waiting_queries);
     list_init(&h->reads.reading_queries);
+    list_init(&h->reads.remote_queries);
+    list_init(&h->reads.queued_queries);
     if (h->queues) runs_watch(h->store, on_written, h);
 }
 

@@ -193,6 +193,12 @@ static uint64_t io_queued(void *self, uint8_t node, uint32_t group)
     return e->io->queued_before(e->io->self, node, group, UINT64_MAX);
 }
 
+static uint64_t io_queued_total(void *self, uint8_t node)
+{
+    struct engine *e = self;
+    return e->io->queued_bytes(e->io->self, node);
+}
+
 static uint64_t io_queued_large(void *self, uint8_t node, uint64_t way)
 {
     struct engine *e = self;
@@ -278,12 +284,6 @@ static bool group_io_retires_replicas(void *self, uint8_t node)
     return !e->io->peer_level || e->io->peer_level(e->io->self, node) >= LEVEL_OF_VERSION_1;
 }
 
-static uint64_t group_io_congestion(void *self, uint8_t node)
-{
-    struct engine *e = self;
-    return e->io->queued_bytes(e->io->self, node);
-}
-
 static uint64_t group_io_position(void *self, uint32_t group, uint8_t node)
 {
     struct engine *e = self;
@@ -353,6 +353,7 @@ void carrier_open(struct engine *e)
         .reaches = io_reaches,
         .queued = io_queued,
         .queued_large = io_queued_large,
+        .queued_total = io_queued_total,
         .peer_epoch = io_peer_epoch,
         .epoch_gone = io_epoch_gone,
         .random_bytes = io_random_bytes,
@@ -367,7 +368,7 @@ void carrier_open(struct engine *e)
         .connected = io_connected,
         .drains = group_io_drains,
         .retires_replicas = group_io_retires_replicas,
-        .congestion = group_io_congestion,
+        .congestion = io_queued_total,
         .position = group_io_position,
         .waiting = group_io_waiting,
         .leading = group_io_leading,
