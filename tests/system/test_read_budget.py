@@ -162,7 +162,8 @@ def amqp10_bodies(node: Any) -> Generator[bytes, None, None]:
 
 def stomp_bodies(node: Any) -> Generator[bytes, None, None]:
     with contextlib.closing(stomp_kit.logged_in(node)) as client:
-        client.send("SUBSCRIBE", {"id": 1, "destination": "/amq/queue/in", "ack": "client", "prefetch-count": 1, "x-stream-offset": "first"})
+        client.send("SUBSCRIBE", {"id": 1, "destination": "/amq/queue/in", "ack": "client", "prefetch-count": 1,
+                                  "x-stream-offset": "first"})
         while True:
             message = client.next()
             yield message.body
