@@ -35,7 +35,7 @@ struct broker_io {
     /* Bytes of this way (mail_way()) that frames of other ways can pass there. */
     uint64_t (*queued_large)(void *self, uint8_t node, uint64_t way);
     uint64_t (*queued_total)(void *self, uint8_t node); /* Bytes of all ways. It may be NULL. */
-    uint32_t (*peer_epoch)(void *self, uint8_t node); /* 0: never seen */
+    uint32_t (*peer_epoch)(void *self, uint8_t node);   /* 0: never seen */
     void (*epoch_gone)(void *self,
                        uint32_t epoch); /* the cluster gave this node up: the node must take a newer epoch */
     void (*random_bytes)(void *self, void *bytes, size_t size);
