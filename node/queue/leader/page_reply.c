@@ -1,5 +1,7 @@
 #include "node/queue/leader/page_reply.h"
 
+enum { SMALL_PAGE_BYTES = 256 << 10, READING_BYTES_MAX = 256 << 20 /* of a shard, for one other node */ };
+
 struct page_reply *page_reply_create(struct host *h, const struct mail *request)
 {
     struct page_reply *p = mem_alloc(sizeof *p);
@@ -50,9 +52,26 @@ static void finish(void *arg)
     mem_free(p);
 }
 
+/* A link looks empty until the reads for it have finished, so a burst of large pages could overflow it. */
+static bool may_read(const struct page_reply *p)
+{
+    const struct broker *b = p->host->broker;
+    uint8_t node = port_id_node(p->reply->port);
+    if (node == b->params.node || p->bytes.size <= SMALL_PAGE_BYTES) return true;
+    uint64_t bytes = 0;
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
+        if (!b->hosts[group]) continue;
+        LIST_FOR(&b->hosts[group]->reads.pages, link) {
+            const struct page_reply *other = LIST_ITEM(link, struct page_reply, link);
+            if (other != p && port_id_node(other->reply->port) == node) bytes += other->bytes.size;
+        }
+    }
+    return bytes < READING_BYTES_MAX;
+}
+
 void page_reply_send(struct page_reply *p)
 {
-    if (p->read_count) store_read_uncached(p->host->store, p->reads, p->read_count, finish, p);
+    if (p->read_count && may_read(p)) store_read_uncached(p->host->store, p->reads, p->read_count, finish, p);
     else finish(p);
 }
 

@@ -20,7 +20,8 @@ struct page_reply {
 struct page_reply *page_reply_create(struct host *h, const struct mail *request);
 /* Says that the last bytes of the page are a gap for the content at `where`. */
 void page_reply_read_last(struct page_reply *p, struct location where);
-/* Fills the gaps, sends the page and frees it. A page with an unreadable content is dropped, and requested again. */
+/* Fills the gaps, sends the page and frees it. The page is dropped, and requested again, if a content is unreadable
+ * or too much is already being read for its node. */
 void page_reply_send(struct page_reply *p);
 /* Drops the host's pages that wait for the disk. */
 void page_replies_close(struct host *h);
