@@ -12,6 +12,8 @@ enum {
     READ_KEPT_MS = 15000, /* a reader that still wants it has asked again by then (node/queue/port/readers.c) */
     READ_LINK_BYTES_MAX = 4 << 20, /* that wait on the way to a node; then its readers wait */
     READ_LINK_TOTAL_MAX = 64 << 20,
+    SMALL_PIECE_BYTES = 2 << 20,
+    SMALL_PIECE_LINK_TOTAL_MAX = 256 << 20,
     PIECES_KEPT = 8,
     FETCHES_AT_ONCE = 2 /* keep the disk's thread busy; whoever begins at a time waits for no more */
 };
@@ -23,6 +25,7 @@ struct read {
     uint64_t key, serial;
     uint64_t queue, offset, ms;
     uint32_t bytes;
+    bool is_large;     /* Its piece is known to be. */
     bool wants_newest; /* in place of the log's next offset */
     uint64_t since_ms;
 };
@@ -123,13 +126,14 @@ static void postpone(struct host *h, struct fetch *f)
     fetch_free(f);
 }
 
-/* Each reader's large replies have a way of their own, so only the link's total includes them. */
-static bool is_link_full(const struct host *h, uint64_t key)
+/* Each reader's large replies have a way of their own, so only the link's total includes them. Small pieces have a
+ * higher limit, so that they do not wait for all the large ones. */
+static bool is_link_full(const struct host *h, uint64_t key, bool is_large)
 {
     const struct broker_io *io = h->broker->io;
     uint8_t node = port_id_node(key);
     return node != h->broker->params.node && io->queued_total &&
-           io->queued_total(io->self, node) >= READ_LINK_TOTAL_MAX;
+           io->queued_total(io->self, node) >= (is_large ? READ_LINK_TOTAL_MAX : SMALL_PIECE_LINK_TOTAL_MAX);
 }
 
 static void on_fetched(void *arg, struct part piece, const struct err *err)
@@ -155,7 +159,8 @@ static void on_fetched(void *arg, struct part piece, const struct err *err)
     while (!list_empty(&reads)) {
         struct read *r = LIST_ITEM(reads.next, struct read, link);
         list_remove(&r->link);
-        if (is_link_full(h, r->key)) list_append(&h->reads.waiting, &r->link);
+        r->is_large = piece.size > SMALL_PIECE_BYTES;
+        if (is_link_full(h, r->key, r->is_large)) list_append(&h->reads.waiting, &r->link);
         else give(h, f, r);
     }
     if (!f->piece.blob) fetch_free(f);
@@ -225,12 +230,17 @@ static void begin_fetch(struct host *h, struct read *r)
     go_on(h);
 }
 
-bool reads_have_room(struct host *h, uint64_t key)
+static bool has_room(struct host *h, uint64_t key, bool is_large)
 {
     struct broker *b = h->broker;
     uint8_t node = port_id_node(key);
-    if (is_link_full(h, key)) return false;
+    if (is_link_full(h, key, is_large)) return false;
     return node == b->params.node || b->io->queued(b->io->self, node, h->id) < READ_LINK_BYTES_MAX;
+}
+
+bool reads_have_room(struct host *h, uint64_t key)
+{
+    return has_room(h, key, true);
 }
 
 /* A replica with damaged files sends the readers of its node to the leader. Returns whether it has done so. */
@@ -266,7 +276,9 @@ static void serve(struct host *h, struct read *r)
     if (r->offset < first) r->offset = first;
     struct run *run = queue_machine_run(h->queues, r->queue, r->offset);
     struct fetch *f = find_fetch(h, r);
-    if (!run || run_written(run) <= r->offset || !reads_have_room(h, r->key)) list_append(&h->reads.waiting, &r->link);
+    if (f && f->ready) r->is_large = f->piece.size > SMALL_PIECE_BYTES;
+    if (!run || run_written(run) <= r->offset || !has_room(h, r->key, r->is_large))
+        list_append(&h->reads.waiting, &r->link);
     else if (f && f->ready) give(h, f, r);
     else if (f) list_append(&f->reads, &r->link);
     else begin_fetch(h, r);
