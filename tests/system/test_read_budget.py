@@ -265,3 +265,47 @@ def test_consumers_on_a_node_without_a_replica() -> None:
                 return sizes == [SIZE] * consumers
 
             kit.wait_for("every consumer's message", all_served, timeout=2 * kit.PATIENCE, interval=0)
+
+
+@pytest.mark.long
+def test_small_reads_pass_large_ones() -> None:
+    """A consumer of small messages on a node without a replica does not wait for all consumers of a large one"""
+    consumers = 1000
+    settings = {**SETTINGS, "cluster.replicas": 1}
+    with kafka_kit.kafka_cluster(2, settings=settings) as cluster, contextlib.ExitStack() as clients:
+        with kit.connected(cluster.nodes[1]) as connection:
+            for name in "in", "small":
+                kit.declare(connection, name, arguments=STREAM)
+        crowd, channel = open_channel(cluster, clients), open_channel(cluster, clients)
+        for _ in range(consumers):
+            crowd.basic_consume("in", lambda *_: None, arguments={"x-stream-offset": 0})
+        channel.confirm_delivery()
+        channel.basic_publish("", "in", bytes(SIZE))
+        deliveries = channel.consume("small", arguments={"x-stream-offset": 0}, inactivity_timeout=kit.seconds(9))
+        for _ in range(100):
+            channel.basic_publish("", "small", b"small")
+            method, _, body = next(deliveries)
+            assert body == b"small"
+            channel.basic_ack(method.delivery_tag)
+
+
+@pytest.mark.long
+def test_browsers_on_another_node() -> None:
+    """A leader does not read a large message for all queue browsers of another node at once"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    with kafka_kit.kafka_cluster(2, settings={"shards": 1, "cluster.replicas": 1}) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "in")
+            for size in [6 * SIZE] + [SIZE] * 10:   # The others push the first out of the cache.
+                kit.publish(connection, "in", [bytes(size)])
+        leader = cluster.leader("in")
+        other = kit.others(cluster, leader)[0]
+        before = peak_memory(leader)
+        with amqp10_connection(other) as client:
+            browsers = [client.create_receiver("/queues/in", name=str(number), credit=0, options=proton.reactor.Copy())
+                        for number in range(READERS)]
+            for browser in browsers:
+                browser.link.flow(1)
+            client.wait(lambda: sum(browser.fetcher.has_message for browser in browsers) >= 4, timeout=2 * kit.PATIENCE)
+        assert peak_memory(leader) - before < 3 * GROWTH_MAX_MIB
