@@ -82,6 +82,7 @@ static bool can_replace(struct answer *a, uint8_t former)
 {
     const struct member *m = topology_member(a->t, former);
     for (uint32_t group = 0; group < a->b->params.group_count; group++) {
+        if (!topology_group_is_there(a->t, group)) continue; /* It may be waiting for this very node. */
         bool is_unused = !topology_group_is_usual(a->t, group) && !topology_group_queues(a->t, group);
         bool may_forward = custody_holds_messages(a->t, group) && custody_nodes(a->t, group) >> former & 1;
         if ((is_unused && !may_forward) || has_healthy_majority_without(a, &a->reports[group], former)) continue;

@@ -127,7 +127,8 @@ struct placed witness_wanted_voters(const struct broker *b, uint32_t group, cons
 /* Returns a witness that the group has and does not want, or else `server`. */
 uint8_t witness_first_to_remove(const struct broker *b, const struct report *r, const struct placed *wanted,
                                 uint8_t server);
-/* Takes the witness out of a filled plan. `wants` is the plan's array, whose replica counts may be raised. */
+/* Takes the witness out of a filled plan. `wants` is the plan's array, whose replica counts may be raised,
+ * and whose new groups may be postponed. */
 void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, struct group_want *wants);
 /* Adds servers that are down to `founders`, the first placement of a spare group. */
 void witness_complete_founders(const struct broker *b, const struct placement_plan *plan, uint32_t group,

@@ -75,6 +75,21 @@ uint8_t witness_first_to_remove(const struct broker *b, const struct report *r, 
     return server;
 }
 
+/* Returns whether the founders that witness_complete_founders() would choose could elect a leader now. */
+static bool founders_have_majority(const struct placement_plan *plan, uint32_t group, uint8_t witness)
+{
+    uint32_t wanted = placement_wanted(plan, group);
+    uint32_t servers = 0;
+    uint32_t running = 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        if (!plan->eligible[node] || plan->wants[group].without >> node & 1) continue;
+        servers++;
+        running += plan->here[node];
+    }
+    uint32_t voters = (servers < wanted ? servers : wanted) + 1;
+    return running >= wanted || running + plan->here[witness] > voters / 2;
+}
+
 void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, struct group_want *wants)
 {
     uint32_t servers = 0;
@@ -82,11 +97,15 @@ void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, st
         if (broker_is_witness(b, node)) plan->eligible[node] = plan->meta[node] = false;
         servers += plan->eligible[node];
     }
-    if (!find_witness(b, member_counts)) return;
+    uint8_t witness = find_witness(b, member_counts);
+    if (!witness) return;
     for (uint32_t group = 1; group < plan->group_count; group++) {
         uint8_t count = wants[group].count;
         /* The witness breaks a tie, so it helps only a group with an even number of servers. */
         if (count > 1 && count % 2 && count < servers) wants[group].count++;
+        /* After a forced recovery, the absent nodes never return. A group that began on them would be lost at once. */
+        if (!topology_group_is_there(b->params.topology, group) && wants[group].born)
+            wants[group].born = founders_have_majority(plan, group, witness);
     }
 }
 

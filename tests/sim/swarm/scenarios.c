@@ -4,6 +4,7 @@
 #include "node/cluster/control/removal_check.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/port/port_internal.h"
+#include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, SLOW_WRITE_MS = 200, NODES = 5 };
@@ -258,6 +259,27 @@ static void late_forget(const struct script *script)
     if (knows_of_removal(asked, stopped)) world_fail(s->w, "one of a group's two voters was forgotten");
 }
 
+/* A stream needs a new Raft group while a forced server is alone. The lost nodes must still be able to rejoin. */
+static void stream_after_force(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct sim_node *survivor = s->w->nodes[1];
+    struct buf arguments = {0};
+    AWAIT(script, forced_recovery_inject(s, survivor));
+    AWAIT(script, meta_leader(s));
+    amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
+    struct topology_command command = {.type = TOPOLOGY_QUEUE_DECLARE,
+                                       .vhost = slice_str("/"),
+                                       .name = slice_str("new"),
+                                       .durable = true,
+                                       .arguments = buf_slice(&arguments)};
+    broker_change(node_broker(survivor), &command, NULL, NULL);
+    buf_close(&arguments);
+    AWAIT(script, topology_queue(node_topology(survivor), command.vhost, command.name));
+    uint32_t group = topology_queue(node_topology(survivor), command.vhost, command.name)->group;
+    AWAIT(script, wipes_are_repaired(s->wipes) && inspector_find_leader(s, group));
+}
+
 const struct scenario *scenario_find(const char *name)
 {
     static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
@@ -266,6 +288,7 @@ const struct scenario *scenario_find(const char *name)
                                                 {"last-leaver", last_leaver, false, 0},
                                                 {"drained-pair", drained_pair, false, 0},
                                                 {"late-forget", late_forget, false, 0},
+                                                {"stream-after-force", stream_after_force, true, 0},
                                                 {"old-move", old_move, false, LEVEL_NOW - LEVEL_OLDEST_PEER}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
