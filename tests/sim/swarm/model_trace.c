@@ -15,6 +15,8 @@ struct read_trace {
     unsigned queue;
     struct batch_request request;
     struct buf blocks; /* each counted */
+    uint64_t first_block;
+    bool has_newest;
 };
 
 struct traced_event {
@@ -48,13 +50,29 @@ static void list_traces(struct comparison *c, uint32_t group)
     }
 }
 
+/* Retention can remove later blocks while an earlier one is read, and the result would then have a gap. */
+static void restart_if_trimmed(struct broker *b, struct read_trace *t)
+{
+    const struct trace *trace = queue_machine_trace(broker_queues(b, t->request.group), t->request.source.queue);
+    uint64_t first_block = trace ? segment_list_first(&trace->stored) : UINT64_MAX;
+    bool has_newest = trace && trace->newest.records.size;
+    if (first_block == t->first_block && has_newest == t->has_newest) return;
+    t->first_block = first_block;
+    t->has_newest = has_newest;
+    t->request.from = 0;
+    buf_clear(&t->blocks);
+}
+
 static void read_blocks(struct swarm *s, void (*tick)(struct swarm *s), struct read_trace *t)
 {
     struct batch *batch = NULL;
     for (uint64_t ms = 0; t->request.from != UINT64_MAX && !s->w->failed; ms++, tick(s)) {
         struct broker *b = inspector_find_leader(s, t->request.group);
         if (ms == READ_MAX_MS) world_fail(s->w, "the trace of %s cannot be read", plan_queue_name(t->queue));
-        if (!batch && b) batch = batch_start_trace(b, &t->request);
+        if (!batch && b) {
+            restart_if_trimmed(b, t);
+            batch = batch_start_trace(b, &t->request);
+        }
         if (!batch || !batch_is_ready(batch)) continue;
         for (struct slice block; batch_next_block(batch, &block);) buf_put_counted(&t->blocks, block);
         if (!batch_progress(batch).unreadable) t->request.from = batch_end(batch);
