@@ -172,13 +172,25 @@ static bool can_wait(uint8_t kind)
            (pending_kind_has(kind, PENDING_MAY_RETRY) && pending_kind_of(kind)->origin != PENDING_FROM_MQTT);
 }
 
+/* A forwarded message gets a new name when it is set aside. A voter that needs a checkpoint would never learn it, because
+ * the damage stops the transfer, and could then no longer agree to a discard. */
+static bool has_voter_behind_checkpoint(const struct group_status *status)
+{
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct group_member *member = &status->members[i];
+        if (member->role != GROUP_VOTER || status->witness[i] || member->node == status->leader) continue;
+        if (status->match_index[i] < status->snapshot_index) return true;
+    }
+    return false;
+}
+
 bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool is_routed, uint64_t *noted)
 {
     enum { SET_ASIDE_MS = 10 * 60 * 1000 /* Each attempt changes the ID that the operator needs. */ };
     struct group_status status;
     if (*noted != record->number) group_verify_damage(h->group);
     *noted = record->number;
-    if (!can_wait(record->code) || !may_set_aside(h, &status)) return false;
+    if (!can_wait(record->code) || !may_set_aside(h, &status) || has_voter_behind_checkpoint(&status)) return false;
     if (!is_lost(h, &(struct content_range){CONTENT_FORWARDED, 0, record->number, 1})) return false;
     struct command_route command = {.topology_index = topology_index(h->broker->params.topology),
                                     .number = record->number,

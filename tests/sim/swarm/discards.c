@@ -6,7 +6,7 @@
 #include "tests/sim/swarm/wire.h"
 
 enum { GAP_MS = 300, STEP_MS = 20, OPERATOR_DELAY_MS = 2000 /* Often the message is set aside first. */ };
-enum { LAG_CHECK_MS = 10000 };
+enum { LAG_CHECK_MS = 10000, SET_ASIDE_MS = 10 * 60 * 1000 /* docs/reference/damage.md */ };
 
 struct flipped_bit {
     char path[STORE_PATH_MAX];
@@ -207,6 +207,7 @@ static void restore_if_refused(struct discards *d)
     if (!is_refused || !disk_flip(d->s->w->nodes[leader]->disk, bit->path, bit->offset)) return;
     world_say(d->s->w, "the operator puts the damaged file of node %u back", leader);
     d->lag_check_ms = NEVER;
+    d->s->retry_by_ms = swarm_now_ms(d->s) + SET_ASIDE_MS;
 }
 
 static void take_step(struct discards *d)
