@@ -5,6 +5,12 @@
  * fault, one with QoS 2 can be acknowledged before that. */
 static uint64_t stored_by_ms(const struct transcript *t, const struct transcript_message *m)
 {
+    if (m->qos == 2 && m->acked_ms != NEVER) {
+        uint64_t settled_ms = transcript_settled_ms(t, m->acked_ms);
+        uint64_t resumed_ms = 0;
+        FOR_EVENTS(e, t->history, EVENT_FORWARD_BACKOFF, 0, m->acked_ms, settled_ms) resumed_ms = e->until_ms;
+        if (resumed_ms) return later(settled_ms, resumed_ms);
+    }
     bool is_stored = m->qos < 2 || history_was_calm(t->history, m->sent_ms, m->acked_ms);
     return is_stored ? m->acked_ms : transcript_settled_ms(t, m->acked_ms);
 }
