@@ -75,8 +75,15 @@ uint8_t witness_first_to_remove(const struct broker *b, const struct report *r, 
     return server;
 }
 
+/* A node that has just joined learns of a new group only when it has a replica of the meta group. */
+static bool can_found(const struct broker *b, const struct placement_plan *plan, uint8_t node)
+{
+    return plan->here[node] && group_has_member(host_group(b->hosts[0]), node);
+}
+
 /* Returns whether the founders that witness_complete_founders() would choose could elect a leader now. */
-static bool founders_have_majority(const struct placement_plan *plan, uint32_t group, uint8_t witness)
+static bool founders_have_majority(const struct broker *b, const struct placement_plan *plan, uint32_t group,
+                                   uint8_t witness)
 {
     uint32_t wanted = placement_wanted(plan, group);
     uint32_t servers = 0;
@@ -84,10 +91,10 @@ static bool founders_have_majority(const struct placement_plan *plan, uint32_t g
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         if (!plan->eligible[node] || plan->wants[group].without >> node & 1) continue;
         servers++;
-        running += plan->here[node];
+        running += can_found(b, plan, node);
     }
     uint32_t voters = (servers < wanted ? servers : wanted) + 1;
-    return running >= wanted || running + plan->here[witness] > voters / 2;
+    return running >= wanted || running + can_found(b, plan, witness) > voters / 2;
 }
 
 void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, struct group_want *wants)
@@ -105,7 +112,7 @@ void witness_adjust_plan(const struct broker *b, struct placement_plan *plan, st
         if (count > 1 && count % 2 && count < servers) wants[group].count++;
         /* After a forced recovery, the absent nodes never return. A group that began on them would be lost at once. */
         if (!topology_group_is_there(b->params.topology, group) && wants[group].born)
-            wants[group].born = founders_have_majority(plan, group, witness);
+            wants[group].born = founders_have_majority(b, plan, group, witness);
     }
 }
 
