@@ -179,7 +179,7 @@ def live(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path) -> None:
         operator = Operator(folder, rack, made)
         operator.secure()
         deploy(operator)
-        upgrade(operator, operator.role, with_version("0.9.8", made, folder))
+        upgrade(operator, operator.role, with_version("98.0.0", made, folder))
         replace(operator, operator.role, "c")
         restore(operator)
         for server in rack.servers:
@@ -201,7 +201,7 @@ def live_by_script(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path)
         operator = Operator(folder, rack, made)
         must(operator.script("up"), changes=True)
         must(operator.script("up"), changes=False)
-        upgrade(operator, operator.script, with_version("0.9.8", made, folder))
+        upgrade(operator, operator.script, with_version("98.0.0", made, folder))
         replace(operator, operator.script, "c")
         replace(operator, operator.script, "b")
         must(operator.script("save", "/var/backups/monday"), changes=True)
@@ -234,11 +234,11 @@ def test_life_of_a_pair() -> None:
 
         deploy(operator)
         must(operator.role("up"), changes=False)
-        upgrade(operator, operator.role, with_version("0.9.8", made, folder))
+        upgrade(operator, operator.role, with_version("98.0.0", made, folder))
         assert started_first() is second, "the role has not upgraded the standby first"
         ctl(first, "standby switchover")
         check_messages()
-        upgrade(operator, operator.script, with_version("0.9.9", made, folder))
+        upgrade(operator, operator.script, with_version("99.0.0", made, folder))
         assert started_first() is first, "the script has not upgraded the standby first"
         second.lose_disk()
         rack.boot(second)

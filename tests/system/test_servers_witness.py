@@ -92,7 +92,7 @@ def test_master_and_backup():
         for count, name in enumerate("bc", 1):
             with powered_off(operator, name):
                 add_message(operator, count)
-        upgrade(operator, operator.script, with_version("0.9.8", operator.package, folder))
+        upgrade(operator, operator.script, with_version("98.0.0", operator.package, folder))
         replace(operator, operator.script, "b")
         replace(operator, operator.role, "a")
         must(operator.script("save", "/var/backups/monday"), changes=True)
@@ -125,7 +125,7 @@ def test_two_data_centres():
         for count, names in enumerate(("ab", "cd"), 1):
             with powered_off(operator, names):
                 add_message(operator, count)
-        upgrade(operator, operator.role, with_version("0.9.8", operator.package, operator.inventory.parent))
+        upgrade(operator, operator.role, with_version("98.0.0", operator.package, operator.inventory.parent))
         add_message(operator, 3)
         output(operator, "a", "sed -i 1d /etc/keepalived/keepalived.conf")
         check_refused(operator, "keepalived.conf has local changes")
