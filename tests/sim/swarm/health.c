@@ -227,7 +227,7 @@ uint64_t health_postponed(const struct swarm *s)
     for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
         const struct queue_machine *machine = leading_machine(s, group);
         struct queue_stat q;
-        if (machine) postponed += queue_machine_postponed(machine);
+        if (machine) postponed += queue_machine_postponed(machine) + queue_machine_halves(machine);
         for (uint64_t cursor = 0; machine && queue_machine_next(machine, &cursor, &q);) postponed += q.delayed;
     }
     return postponed;
