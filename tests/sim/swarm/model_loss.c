@@ -289,7 +289,7 @@ static bool may_be_trimmed(const struct search *s, struct place place, uint64_t 
         /* docs/use/retention.md: max-age removes messages "whether or not anyone has read them". That can happen in the
          * middle of the last read, so an older message in that read proves nothing. */
         if (too_old) return true;
-        if (too_large) return !older_message_remains(s, place);
+        if (too_large && !older_message_remains(s, place)) return true;
     }
     return false;
 }
