@@ -88,8 +88,12 @@ static bool has_jobs(const struct swarm *s, unsigned executor, size_t count)
 static bool forwarding_backs_off(const struct swarm *s)
 {
     for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
-        const struct broker *b = inspector_find_leader(s, group);
-        if (b && forward_send_is_repeating(b->hosts[group])) return true;
+        struct group_status status;
+        uint8_t leader = world_leader_of(s->w, group, &status);
+        if (!leader) continue;
+        const struct sim_node *n = s->w->nodes[leader];
+        const struct host *h = engine_broker(n->shards[group % n->shard_count].engine)->hosts[group];
+        if (h && forward_send_is_repeating(h)) return true;
     }
     return false;
 }
