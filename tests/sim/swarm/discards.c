@@ -210,6 +210,20 @@ static void restore_if_refused(struct discards *d)
     d->s->retry_by_ms = swarm_now_ms(d->s) + SET_ASIDE_MS;
 }
 
+/* A failed sync that was armed earlier can restart a node, which then forgets the damage until it reads the message. */
+static bool may_have_forgotten_damage(struct discards *d)
+{
+    for (uint8_t node = 1; node <= d->s->w->node_count; node++) {
+        struct content_item item = {.name = d->name};
+        if (!node_alive(d->s->w->nodes[node])) return true;
+        if (!engine_of(d, node)) continue;
+        machine_find_contents(node_queues(d->s->w->nodes[node], d->group), &item, 1);
+        blob_unref(item.bytes.blob);
+        if (item.exists && !item.bytes.blob && !read_message(d, node, item.where)) return true;
+    }
+    return false;
+}
+
 static void take_step(struct discards *d)
 {
     bool is_damaged = false;
@@ -223,7 +237,7 @@ static void take_step(struct discards *d)
         if (state == DISCARD_DONE) world_say(d->s->w, "the operator has discarded the damaged message");
         if (state >= DISCARD_DONE) memset(d->requests, 0, sizeof d->requests);
     }
-    if (is_damaged) return;
+    if (is_damaged || may_have_forgotten_damage(d)) return;
     memset(d->requests, 0, sizeof d->requests);
     history_end(&d->s->history, d->event);
     d->event = NULL;
