@@ -260,12 +260,20 @@ bool checkpoint_goes_first(struct group *g, const struct entry *e)
     return false;
 }
 
+/* A survey can find dead bytes after the last entry, and a checkpoint then needs a new one. */
+static void reclaim(struct group *g)
+{
+    if (store_gives_back(g->params.store)) group_request_checkpoint(g);
+    else group_checkpoint(g);
+}
+
 void checkpoint_policy(struct group *g)
 {
     if (g->checkpoint_running || g->now_ms < g->checkpoint_again_ms) return;
     bool for_damage = damage_wants_checkpoint(g);
     if (for_damage && g->applied == g->snapshot_index) checkpoint_barrier(g);
     if (for_damage || g->checkpoint_missed || log_is_long(g) ||
-        replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX || much_is_dead(g))
+        replay_work(g) - g->replay_work > GROUP_REPLAY_WORK_MAX)
         group_checkpoint(g);
+    else if (much_is_dead(g)) reclaim(g);
 }

@@ -113,6 +113,7 @@ void group_close(struct group *g)
     batch_drop(g);
     pieces_forget(g);
     snapshot_close(g);
+    group_survey_cancel(g);
     core_close(g->core);
     for (size_t i = 0; i < g->held_count; i++) buf_close(&g->held[i].head);
     mem_free(g->held);
@@ -180,6 +181,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
     degraded_turn(g);
     flow_turn(g);
     push_commit(g);
+    group_survey_turn(g);
     checkpoint_policy(g);
     snapshot_turn(g);
     rest_begin(g);
@@ -301,6 +303,7 @@ uint64_t group_deadline_ms(const struct group *g)
     if (g->takeover.wanted && g->takeover.at_ms < at) at = g->takeover.at_ms;
     if (g->resume_at_ms && g->resume_at_ms < at) at = g->resume_at_ms;
     if (machine_at < at) at = machine_at;
+    if (g->survey.running && g->survey.next_ms < at) at = g->survey.next_ms;
     if (snapshot_at < at) at = snapshot_at;
     if (flow_at < at) at = flow_at;
     if (repair_deadline_ms(g) < at) at = repair_deadline_ms(g);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "replication/group/message.h"
 #include "replication/group/raft_core.h"
+#include "replication/store/patch.h"
 #include "replication/store/run.h"
 #include "replication/sys/throttle.h"
 
@@ -184,6 +185,14 @@ struct group_degraded {
     uint64_t mark_ms, mark_index;         /* The log ended there at that time. */
 };
 
+/* survey.c */
+struct group_survey {
+    struct survey *running; /* or NULL */
+    uint32_t segment;
+    struct content_name cursor;
+    uint64_t next_ms;
+};
+
 struct group {
     struct group_params params;
     struct raft_core *core;
@@ -262,6 +271,7 @@ struct group {
     uint64_t small_bytes;      /* of the machine, when the foreground was told last */
     uint64_t replay_work;      /* of the machine when the last checkpoint began */
     uint64_t consumed_bytes;   /* likewise */
+    struct group_survey survey;
     struct installs *installs; /* snapshot_internal.h */
 };
 
@@ -457,5 +467,9 @@ void snapshot_logged(struct group *g,
 uint64_t snapshot_deadline_ms(const struct group *g); /* UINT64_MAX: nothing to do by time */
 bool snapshot_installing(
     const struct group *g); /* the new checkpoint is durable or becoming so: entries are refused until it is applied */
+
+/* survey.c */
+void group_survey_turn(struct group *g);
+void group_survey_cancel(struct group *g);
 
 #endif

@@ -253,6 +253,7 @@ static void finish_install(struct group *g)
     struct store_manifest m;
     struct err err;
     compare_release_machine(g);
+    group_survey_cancel(g);
     store_install(g->params.store);
     g->damage.installs++;
     installs(g)->pause_ms = 0;

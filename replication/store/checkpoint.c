@@ -17,7 +17,7 @@ enum item_kind { ITEM_HELD, ITEM_MOVE };
 
 struct item { /* one for each message: it is kept small */
     struct location where;
-    uint8_t kind;
+    uint32_t kind : 1, references : 31;
     union {
         const uint8_t *data;  /* held: borrowed from a blob in `held` */
         struct location from; /* move */
@@ -25,10 +25,18 @@ struct item { /* one for each message: it is kept small */
 };
 _Static_assert(sizeof(struct item) == 32, "no bytes between what it has");
 
+/* A sequence of new segments, with their records in the order of the files. */
+struct output {
+    struct pile items;    /* struct item */
+    struct segment *open; /* NULL: the next record begins a new one */
+};
+
 struct checkpoint {
     struct job job;
     struct store *store;
-    struct pile items; /* struct item */
+    struct output common, separate;
+    struct output *unshared, *last;       /* where unshared contents go, and where the last content went */
+    struct map_u64 by_address, by_source; /* struct item: the held and the moved records that can be shared */
     struct pile held;  /* struct blob *: that the items lie in; neighbours that are the same are held once */
     struct blob *held_last;
     struct pile sources; /* struct segment *: that contents are copied from */
@@ -38,7 +46,7 @@ struct checkpoint {
     struct buf runs, unsynced;                          /* the same of runs; numbers of those to be synced */
     struct fiber *fiber;
     struct manifest head;
-    bool fresh_segment, cold;
+    bool cold;
     store_checkpoint_cb done;
     void *arg;
     /* the writer's own */
@@ -62,7 +70,7 @@ bool store_checkpoint_running(const struct store *store)
 static bool is_mostly_dead(const struct segment *s)
 {
     if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
-    return s->live * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT;
+    return segment_needed_bytes(s) * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT;
 }
 
 bool store_gives_back(const struct store *store)
@@ -71,8 +79,16 @@ bool store_gives_back(const struct store *store)
     size_t at = 0;
     const struct segment *s;
     while ((s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->current && is_mostly_dead(s)) bytes += s->size - s->live;
+        if (s->current && is_mostly_dead(s)) bytes += s->size - segment_needed_bytes(s);
     return bytes > store->manifest_bytes.size;
+}
+
+/* A shared record is copied once, but each of its references takes memory and time. */
+static uint64_t evacuation_cost(const struct segment *s)
+{
+    enum { REFERENCES_PER_COPY = 8 };
+    uint64_t copied = segment_needed_bytes(s);
+    return copied + (s->live - copied) / REFERENCES_PER_COPY;
 }
 
 static void choose_evacuated(struct store *store)
@@ -84,7 +100,7 @@ static void choose_evacuated(struct store *store)
         if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
         s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live &&
                         is_mostly_dead(s) && moved < STORE_EVACUATE_BYTES_MAX;
-        if (s->evacuating) moved += s->live;
+        if (s->evacuating) moved += evacuation_cost(s);
     }
 }
 
@@ -99,6 +115,7 @@ struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, u
     CHECK(!store->running);
     struct checkpoint *c = mem_zalloc(sizeof *c);
     c->store = store;
+    c->unshared = c->last = &c->common;
     buf_put_slice(&c->configuration, configuration);
     size_t last = store->manifest.machine.size;
     reserve_manifest(&c->machine, last + last / 4); /* it seldom grows more */
@@ -130,31 +147,35 @@ struct fiber *checkpoint_fiber(const struct checkpoint *c)
 
 void checkpoint_new_segment(struct checkpoint *c)
 {
-    c->fresh_segment = true;
+    c->separate.open = NULL;
+    c->unshared = &c->separate;
+}
+
+void checkpoint_use_common_segment(struct checkpoint *c)
+{
+    c->unshared = c->last = &c->common;
 }
 
 /* --- places --- */
 
-static struct segment *segment_for(struct checkpoint *c, uint32_t size)
+static struct segment *segment_for(struct checkpoint *c, struct output *out, uint32_t size)
 {
-    struct segment *last = c->segment_count ? c->segments[c->segment_count - 1] : NULL;
-    bool fits = last && !c->fresh_segment && (uint64_t)last->size + RECORD_HEADER_SIZE + size <= STORE_SEGMENT_SIZE_MAX;
-    if (fits) return last;
-    c->fresh_segment = false;
+    if (out->open && (uint64_t)out->open->size + RECORD_HEADER_SIZE + size <= STORE_SEGMENT_SIZE_MAX) return out->open;
     c->segments = mem_grow(c->segments, &c->segment_capacity, c->segment_count + 1, sizeof(struct segment *));
     struct segment *s = segment_add(c->store, c->store->lineage, c->store->next_segment++, 0, 0);
     s->writing = true;
     s->size = SEGMENT_HEADER_SIZE;
     c->store->disk += SEGMENT_HEADER_SIZE;
-    c->segments[c->segment_count++] = s;
+    c->segments[c->segment_count++] = out->open = s;
     return s;
 }
 
-static struct item *place(struct checkpoint *c, uint32_t size, uint8_t kind)
+static struct item *place(struct checkpoint *c, struct output *out, uint32_t size, uint8_t kind)
 {
-    struct segment *s = segment_for(c, size);
-    struct item *item = pile_add(&c->items, sizeof *item);
-    *item = (struct item){.kind = kind, .where = {s->id, s->size + RECORD_HEADER_SIZE, size}};
+    struct segment *s = segment_for(c, out, size);
+    struct item *item = pile_add(&out->items, sizeof *item);
+    c->last = out;
+    *item = (struct item){.kind = kind, .references = 1, .where = {s->id, s->size + RECORD_HEADER_SIZE, size}};
     s->size += RECORD_HEADER_SIZE + size;
     c->store->disk += RECORD_HEADER_SIZE + size;
     return item;
@@ -167,28 +188,57 @@ static void hold(struct checkpoint *c, struct blob *blob)
     *(struct blob **)pile_add(&c->held, sizeof blob) = blob;
 }
 
-static struct location place_held(struct checkpoint *c, struct part bytes)
+static struct item *place_held(struct checkpoint *c, struct output *out, struct part bytes)
 {
-    struct item *item = place(c, bytes.size, ITEM_HELD);
+    struct item *item = place(c, out, bytes.size, ITEM_HELD);
     item->data = bytes.blob->data + bytes.offset;
     hold(c, bytes.blob);
-    return item->where;
+    return item;
+}
+
+/* Adds a reference to the record with this key. Returns NULL if there is none yet. */
+static struct item *share(struct checkpoint *c, const struct map_u64 *records, uint64_t key, uint32_t size)
+{
+    struct item *item = map_u64_get(records, key);
+    if (!item || item->where.size != size) return NULL;
+    struct segment_sharing *sharing = &segment_find(c->store, item->where.segment)->sharing;
+    if (++item->references > sharing->references_max) sharing->references_max = item->references;
+    return item;
 }
 
 struct location checkpoint_add(struct checkpoint *c, struct part content)
 {
-    struct location where = place_held(c, content);
+    struct location where = place_held(c, c->unshared, content)->where;
     store_retain(c->store, where);
     c->store->figures.writes++;
     return where;
+}
+
+struct location checkpoint_add_shared(struct checkpoint *c, struct part content)
+{
+    uint64_t address = (uintptr_t)(content.blob->data + content.offset); /* The blob is held, so it is not reused. */
+    struct item *item = share(c, &c->by_address, address, content.size);
+    if (!item) {
+        item = place_held(c, &c->common, content);
+        map_u64_set(&c->by_address, address, item);
+        c->store->figures.writes++;
+    }
+    store_retain(c->store, item->where);
+    return item->where;
 }
 
 struct location checkpoint_move(struct checkpoint *c, struct location from)
 {
     struct segment *old = segment_find(c->store, from.segment);
     CHECK(old);
-    struct item *item = place(c, from.size, ITEM_MOVE);
-    item->from = from;
+    bool is_shared = old->sharing.references_max > 1;
+    uint64_t source = (uint64_t)from.segment << 32 | from.offset;
+    struct item *item = is_shared ? share(c, &c->by_source, source, from.size) : NULL;
+    if (!item) {
+        item = place(c, is_shared ? &c->common : c->unshared, from.size, ITEM_MOVE);
+        item->from = from;
+        if (is_shared) map_u64_set(&c->by_source, source, item);
+    }
     store_retain(c->store, item->where);
     if (!old->moved) { /* The writer reads the file even if the machine releases everything in it. */
         old->users++;
@@ -201,7 +251,7 @@ struct location checkpoint_move(struct checkpoint *c, struct location from)
 struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes)
 {
     struct blob *copy = blob_copy(bytes.data, bytes.size);
-    struct location where = place_held(c, (struct part){copy, 0, copy->size});
+    struct location where = place_held(c, c->last, (struct part){copy, 0, copy->size})->where;
     blob_unref(copy);
     c->store->figures.index_writes++;
     return where;
@@ -298,17 +348,18 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
     return c->pending.size >= WRITE_SIZE ? write_pending(c) : 0;
 }
 
-static int write_items(struct checkpoint *c)
+static int write_items(struct checkpoint *c, const struct pile *items)
 {
     struct buf scratch = {0};
     uint32_t segment = 0;
     size_t next = 0;
     int code = 0;
-    for (size_t i = 0; i < c->items.count && !code; i++) {
-        const struct item *item = pile_at(&c->items, i);
+    for (size_t i = 0; i < items->count && !code; i++) {
+        const struct item *item = pile_at(items, i);
         if (item->where.segment != segment) {
             segment = item->where.segment;
-            code = begin_segment(c, c->segments[next++]);
+            while (c->segments[next]->id != segment) next++;
+            code = begin_segment(c, c->segments[next]);
         }
         if (!code) code = write_item(c, item, &scratch);
     }
@@ -316,6 +367,7 @@ static int write_items(struct checkpoint *c)
     else if (c->out) c->store->params.fs->close(c->out);
     c->out = NULL;
     if (c->from_file) c->store->params.fs->close(c->from_file);
+    c->from_file = NULL;
     buf_close(&scratch);
     return code;
 }
@@ -327,7 +379,8 @@ static void run_checkpoint(struct job *job)
     reserve_manifest(&c->manifest, c->machine.size);
     manifest_encode(&c->head, &c->manifest); /* it may be long: not on the loop */
     buf_close(&c->machine);                  /* a deep queue's is some megabytes */
-    int code = write_items(c);
+    int code = write_items(c, &c->common.items);
+    if (!code) code = write_items(c, &c->separate.items);
     struct reader unsynced = reader_of(buf_slice(&c->unsynced));
     while (!code && reader_left(&unsynced)) code = run_sync(c->store, reader_le64(&unsynced), &c->run_lost, &c->err);
     if (!code && (c->segment_count || c->unsynced.size)) code = fs->sync_dir(fs, c->store->directory, &c->err);
@@ -358,10 +411,7 @@ static void keep_named_segments(struct checkpoint *c)
 /* No later manifest can name a segment of a failed checkpoint, whatever the machine does. */
 static void discard_new_segments(struct checkpoint *c)
 {
-    for (size_t i = 0; i < c->segment_count; i++) {
-        c->store->live -= c->segments[i]->live;
-        c->segments[i]->live = 0;
-    }
+    for (size_t i = 0; i < c->segment_count; i++) c->segments[i]->live = 0;
 }
 
 /* What a manifest names stays while the manifest is being written. */
@@ -379,7 +429,8 @@ static void checkpoint_free(struct checkpoint *c)
 {
     for (size_t i = 0; i < c->held.count; i++) blob_unref(*(struct blob **)pile_at(&c->held, i));
     pile_close(&c->held);
-    pile_close(&c->items);
+    pile_close(&c->common.items);
+    pile_close(&c->separate.items);
     pile_close(&c->sources);
     mem_free(c->segments);
     buf_close(&c->machine);
@@ -454,6 +505,8 @@ void store_checkpoint_run(struct store *store, struct checkpoint *c, store_check
     CHECK(store->running == c);
     c->done = done;
     c->arg = arg;
+    map_u64_close(&c->by_address);
+    map_u64_close(&c->by_source);
     fill_head(c);
     pin_named_segments(c, true);
     c->job = (struct job){.run = run_checkpoint, .done = on_written};

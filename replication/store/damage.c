@@ -37,7 +37,7 @@ uint64_t store_damaged_dead_bytes(const struct store *store)
     uint64_t bytes = 0;
     const struct segment *s;
     for (size_t at = 0; store->damage.files && (s = map_u64_next(&store->segments, &at, NULL));)
-        if (s->damaged && s->live) bytes += s->size - s->live;
+        if (s->damaged && s->live) bytes += s->size - segment_needed_bytes(s);
     return bytes;
 }
 

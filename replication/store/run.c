@@ -58,7 +58,7 @@ struct run *run_restore(struct store *store, uint64_t number)
     struct run *r = map_u64_get(&store->runs.by_number, number);
     if (!r || !r->current || r->live) return NULL;
     r->live = true;
-    store->live += r->size;
+    store->live_run_bytes += r->size;
     store->disk += r->size;
     return r;
 }
@@ -140,7 +140,7 @@ static void add(struct run *r, const struct run_line *line)
     r->size += (uint32_t)size;
     r->next += line->messages;
     r->store->disk += size;
-    r->store->live += size;
+    r->store->live_run_bytes += size;
     if (list_empty(&r->dirty_link)) list_append(&runs->dirty, &r->dirty_link);
 }
 
@@ -271,7 +271,7 @@ void run_drop(struct run *r)
     struct store *store = r->store;
     if (store->counts_closed || !r->live) return; /* or a checkpoint was installed, which says what stays */
     r->live = false;
-    store->live -= r->size;
+    store->live_run_bytes -= r->size;
     store->disk -= r->size;
     settle(r);
 }

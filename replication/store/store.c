@@ -162,7 +162,9 @@ void store_retain_bytes(struct store *store, uint32_t segment, uint64_t bytes)
     struct segment *s = segment_find(store, segment);
     if (!s) return; /* restore checks its locations with store_has() */
     s->live += bytes;
-    store->live += bytes;
+    if (!store->holder || s->sharing.last_holder == store->holder) return;
+    s->sharing.last_holder = store->holder;
+    s->sharing.references_max++;
 }
 
 void store_release_bytes(struct store *store, uint32_t segment, uint64_t bytes)
@@ -171,7 +173,6 @@ void store_release_bytes(struct store *store, uint32_t segment, uint64_t bytes)
     if (!s) return; /* of a family that an installed snapshot replaced */
     if (bytes > s->live) bytes = s->live;
     s->live -= bytes;
-    store->live -= bytes;
     if (!s->live) segment_drop_if_unused(store, s);
 }
 
@@ -201,9 +202,12 @@ void store_forget_counts(struct store *store)
 {
     size_t at = 0;
     struct segment *s;
-    while ((s = map_u64_next(&store->segments, &at, NULL))) s->live = 0;
+    while ((s = map_u64_next(&store->segments, &at, NULL))) {
+        s->live = 0;
+        s->sharing = (struct segment_sharing){0};
+    }
     runs_forget_live(store);
-    store->live = 0;
+    store->live_run_bytes = 0;
 }
 
 bool store_evacuating(const struct store *store, uint32_t segment)
@@ -408,7 +412,10 @@ uint64_t store_disk_bytes(const struct store *store)
 
 uint64_t store_live_bytes(const struct store *store)
 {
-    return store->live;
+    uint64_t bytes = store->live_run_bytes;
+    const struct segment *s;
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));) bytes += segment_needed_bytes(s);
+    return bytes;
 }
 
 void store_figures(const struct store *store, struct store_figures *figures)
@@ -416,6 +423,6 @@ void store_figures(const struct store *store, struct store_figures *figures)
     *figures = store->figures;
     figures->segments = store->segments.count;
     figures->disk_bytes = store->disk;
-    figures->live_bytes = store->live;
+    figures->live_bytes = store_live_bytes(store);
     figures->damaged_files = store->damage.files;
 }

@@ -134,11 +134,16 @@ struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, u
  * segment, which the new manifest does not need for it; the caller releases `from` once the checkpoint is durable. */
 struct location checkpoint_add(struct checkpoint *c, struct part content);
 struct location checkpoint_move(struct checkpoint *c, struct location from);
+/* Like checkpoint_add(), but all calls with the same bytes of the same blob get one record, in the common files.
+ * checkpoint_move() keeps such a record shared. */
+struct location checkpoint_add_shared(struct checkpoint *c, struct part content);
 /* Adds raw bytes (a page index) to the same files; they are read by store_read_now. Not counted. The bytes are copied.
  */
 struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes);
-/* Following contents go to a file of their own from here (a deep queue begins or ends). */
+/* From here on, contents that are not shared go to new files of their own, as for a deep queue. */
 void checkpoint_new_segment(struct checkpoint *c);
+/* From here on, they go to the common files again. */
+void checkpoint_use_common_segment(struct checkpoint *c);
 void checkpoint_set_cold(struct checkpoint *c);        /* nobody will read its contents soon (FS_COLD) */
 struct buf *checkpoint_manifest(struct checkpoint *c); /* the machine appends its part here */
 /* Who fills it does so piece by piece (base/fiber.h); NULL: in one go. */

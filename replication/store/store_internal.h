@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/pile.h"
 #include "replication/store/damage.h"
 #include "replication/store/manifest.h"
 #include "replication/store/run_internal.h"
@@ -20,19 +21,27 @@ enum {
     STORE_EVACUATE_BYTES_MAX = 64 << 20, /* by one checkpoint: it needs as much room before it gives some back */
 };
 
+/* See sharing.h. */
+struct segment_sharing {
+    uint32_t references_max; /* No record has more references. */
+    uint64_t last_holder;
+    uint64_t surveyed_bytes, surveyed_live; /* the result of the last survey, and `live` at that time; 0: none */
+};
+
 /* A segment file that exists. */
 struct segment {
     uint64_t key; /* lineage << 32 | id */
     uint32_t id;
     uint32_t size; /* bytes of the file */
     uint64_t identity;
-    uint64_t live;  /* bytes that the machine still wants, record headers not counted */
+    uint64_t live;  /* bytes of all references that the machine has, record headers not counted */
     uint64_t moved; /* of those, the bytes that the running checkpoint copies to another segment */
     uint32_t users; /* reads under way and transfers: it may not be unlinked */
     unsigned spare; /* an interrupted transfer brought it: it stays for so many calls of store_shrink() */
     bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
+    struct segment_sharing sharing;
     enum file_damage damaged;
     struct file *file; /* open for reading, or NULL */
     bool read;         /* since the last store_shrink() */
@@ -84,7 +93,8 @@ struct store {
     uint32_t next_segment;
     uint32_t manifest_version; /* of the next manifest */
     uint64_t identities;       /* given out since the store was opened */
-    uint64_t live, disk;
+    uint64_t disk, live_run_bytes;
+    uint64_t holder, holders;  /* sharing.h: the one that is being restored or 0, and how many there have been */
     bool cramped;              /* the last checkpoint found no room on the disk */
     bool in_doubt;             /* a failed checkpoint has left a manifest that a restart may find */
     bool counts_closed;        /* the machine goes, its messages stay */
@@ -119,6 +129,9 @@ bool manifest_adopt(struct store *store, struct buf *bytes, struct err *err);
  * after a crash, and the files of both must stay. */
 int manifest_write(const struct store *store, struct slice manifest, bool *in_doubt, struct err *err);
 void segment_remove_file(struct store *store, const struct segment *s); /* on the executor; it must not be open */
+
+/* sharing.c: an upper bound of the bytes that the machine needs, with each record counted once. */
+uint64_t segment_needed_bytes(const struct segment *s);
 
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "replication/store/read_scattered.h"
+#include "replication/store/sharing.h"
 
 enum {
     LOAD_AHEAD_MAX = 4 << 20,   /* waiting for a link, or being read for it; more deliveries only follow as it drains */
@@ -114,7 +115,7 @@ static bool is_elsewhere(const struct effect *e)
 static bool is_scattered(const struct host *h, const struct effect *e)
 {
     const struct queue_settings *settings = queue_machine_settings(h->queues, e->queue);
-    return settings && settings->fair_key.size;
+    return (settings && settings->fair_key.size) || store_is_shared(h->store, e->location.segment);
 }
 
 static bool find_cached(struct host *h, struct effect *e)

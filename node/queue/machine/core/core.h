@@ -64,6 +64,7 @@ struct queue_machine {
     uint64_t discard_request, discarded;              /* See queue_machine_discarded(). */
     struct queue_machine_figures figures;
     bool writes_spans;
+    bool fans_out; /* The message that is being enqueued has several targets in this group. */
 };
 
 /* Returns whether the group's state is new enough for a change of behaviour or format. */

@@ -1,5 +1,6 @@
 /* Checkpoints, restores and digests. All three take the blocks of the parts in the same order. */
 #include "node/queue/machine/core/private.h"
+#include "replication/store/sharing.h"
 
 static const struct state_block *block_at(enum block_id id)
 {
@@ -76,6 +77,7 @@ static bool restore_blocks(struct queue_machine *m, struct reader *r)
         if (block->section) reader_u8(r);
         block->restore(m, r);
     }
+    store_end_holders(m->store);
     return !r->failed && !reader_left(r);
 }
 

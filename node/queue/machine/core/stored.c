@@ -29,12 +29,13 @@ struct stored stored_copy(struct queue_machine *m, const struct stored *s)
     return *s;
 }
 
-bool stored_place(struct queue_machine *m, struct checkpoint *c, const struct stored *s, struct location *where)
+bool stored_place(struct queue_machine *m, struct checkpoint *c, const struct stored *s, bool is_shared,
+                  struct location *where)
 {
     if (!s->where.segment) {
         CHECK(s->blob);
         m->saving_weight += s->size + MESSAGE_OVERHEAD;
-        *where = checkpoint_add(c, stored_part(s));
+        *where = is_shared ? checkpoint_add_shared(c, stored_part(s)) : checkpoint_add(c, stored_part(s));
         return true;
     }
     bool moves = store_evacuating(m->store, s->where.segment);
@@ -70,7 +71,7 @@ void kept_message_encode(struct queue_machine *m, struct checkpoint *c, struct k
     CHECK(!kept->is_pinned);
     CHECK(!kept->is_released);
     fiber_worked(checkpoint_fiber(c), COST_ENCODE);
-    kept->is_pinned = stored_place(m, c, &kept->content, &pin.after);
+    kept->is_pinned = stored_place(m, c, &kept->content, true, &pin.after);
     if (kept->is_pinned) *(struct pinned_message *)pile_add(&m->pinned, sizeof pin) = pin;
     location_encode(checkpoint_manifest(c), pin.after);
 }

@@ -33,8 +33,10 @@ struct part stored_part(const struct stored *s);
 struct stored stored_copy(struct queue_machine *m, const struct stored *s);
 /* Releases one reference. */
 void stored_drop(struct stored *s, struct store *store);
-/* Sets the location that the manifest has to name. Returns true if it is a new one, which needs stored_settle(). */
-bool stored_place(struct queue_machine *m, struct checkpoint *c, const struct stored *s, struct location *where);
+/* Sets the location that the manifest has to name. Returns true if it is a new one, which needs stored_settle().
+ * `is_shared` says that other messages may refer to the same bytes in memory. */
+bool stored_place(struct queue_machine *m, struct checkpoint *c, const struct stored *s, bool is_shared,
+                  struct location *where);
 /* Ends a checkpoint for one content. `s` is NULL if the message has been removed since. */
 void stored_settle(struct queue_machine *m, struct stored *s, struct location after, bool durable);
 /* Reads a location from a manifest, and takes a reference to it. Fails `r` if the store does not have it. */

@@ -74,6 +74,7 @@ void inbox_receive(struct queue_machine *m, const struct command *command, struc
     struct command_forward c;
     if (!command_forward_decode(command->payload, &c)) return;
     struct reader targets = reader_of(c.targets);
+    m->fans_out = c.targets.size > sizeof(uint64_t);
     while (reader_left(&targets)) receive(m, reader_le64(&targets), &c, chunk, effects);
 }
 

@@ -16,10 +16,10 @@ enum {
 /* --- contents --- */
 
 /* Returns the location that the manifest has to name. If that is a new one, the slot's page is pinned. */
-static struct location place_content(struct queue_machine *m, struct checkpoint *c, const struct stored *s,
+static struct location place_content(struct queue_machine *m, struct checkpoint *c, const struct slot *s,
                                      struct pinned_slot owner)
 {
-    if (!stored_place(m, c, s, &owner.after)) return owner.after;
+    if (!stored_place(m, c, &s->content, s->is_shared, &owner.after)) return owner.after;
     *(struct pinned_slot *)pile_add(&m->queueing->pinned, sizeof owner) = owner;
     owner.page->pending++;
     return owner.after;
@@ -42,7 +42,7 @@ static void place_page(struct queue_machine *m, struct checkpoint *c, struct que
     CHECK(!p->pending);
     for (uint16_t i = 0; p->slots && i < p->count; i++) {
         struct pinned_slot owner = {.page = p, .offset = (uint16_t)(p->base + i)};
-        if (p->slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &p->slots[i].content, owner);
+        if (p->slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &p->slots[i], owner);
     }
     q->counts.written += p->pending;
     fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + p->pending * COST_CONTENT);
@@ -176,7 +176,7 @@ static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct 
         buf_put_u8(b, q->levels[i] != NULL);
         if (q->levels[i]) encode_level(m, c, q, q->levels[i]);
     }
-    if (deep) checkpoint_new_segment(c);
+    if (deep) checkpoint_use_common_segment(c);
 }
 
 static void encode_queue(struct queue_machine *m, struct checkpoint *checkpoint, struct queue *q)

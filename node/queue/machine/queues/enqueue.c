@@ -169,6 +169,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     if (q->settings.rules) priority_note_arrival(q, level_of(q, c));
     struct slot *slot = level_append(l, &number);
     slot->content = *content;
+    slot->is_shared = m->fans_out;
     blob_ref(content->blob);
     level_memory_add(l, slot);
     level_set_expiry(l, number, slot, expiry(m, q, c->ttl_ms));
@@ -358,6 +359,7 @@ void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, co
     if (!machine_has(m, SINCE_FORWARDED_KEYS))
         c.flags &= (uint8_t) ~(ENQUEUE_JUDGED | ENQUEUE_WITH_ACKS); /* as older replicas do */
     bool refused = false;
+    m->fans_out = c.queue_count > 1 || c.marks.store_count;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     bool is_fenced = parsed.mqtt.size && !mqtt_note_arrival(m, parsed.mqtt);
     if (is_fenced || ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||

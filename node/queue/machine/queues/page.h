@@ -34,6 +34,7 @@ struct slot {
     uint32_t delivery_count;
     uint8_t state;
     bool redelivered;
+    bool is_shared; /* The content arrived for other queues too. This is local to the replica. */
     bool seen; /* machine_check()'s own: held by a port */
 };
 

@@ -1,6 +1,7 @@
 /* Reads ports and queues from a manifest. Any value that does not fit the others fails the reader. */
 #include "node/queue/machine/queues/checkpoint_codec.h"
 #include "node/queue/machine/queues/private.h"
+#include "replication/store/sharing.h"
 
 /* --- ports --- */
 
@@ -282,6 +283,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
         return;
     }
     *last = id;
+    store_begin_holder(m->store);
     struct queue *q = queue_find(m, id);
     if (!q) q = queue_make(m, id);
     queue_set(m, q, &settings);
@@ -316,4 +318,5 @@ void queues_restore(struct queue_machine *m, struct reader *r)
     uint64_t last = 0, queues = reader_varint(r);
     for (uint64_t n = queues; n && !r->failed; n--) restore_queue(m, r, &last);
     if (queues != m->queue_count) reader_fail(r); /* consumers of queues that are not here */
+    store_begin_holder(m->store); /* for all messages outside queues */
 }
