@@ -16,12 +16,25 @@ struct fiber;      /* base/fiber.h */
 struct buf;
 struct content_item; /* replication/store/patch.h */
 struct content_name;
+struct delta; /* replication/store/delta.h */
 struct effects;    /* the machine's own kind; the group only passes it on */
 
 enum machine_listing {
     LISTING_CONTINUES,
     LISTING_SKIPS_PAGE, /* It continues, but an index was unreadable, so some contents are left out. */
     LISTING_ENDS,
+};
+
+enum relocation_result {
+    RELOCATION_CONTINUES,
+    RELOCATION_WAITS, /* for a reply or a write, unless the delta has failed */
+    RELOCATION_ENDS,
+};
+
+/* Replaces the locations in another replica's manifest, in short steps. */
+struct relocation {
+    enum relocation_result (*step)(struct relocation *self);
+    void (*destroy)(struct relocation *self);
 };
 
 struct machine_ops {
@@ -70,6 +83,10 @@ struct machine_ops {
     enum machine_listing (*list_contents)(void *machine, uint32_t segment, struct content_name *cursor,
                                           struct buf *items);
     void (*find_contents)(void *machine, struct content_item *items, size_t count);
+
+    /* Begins to fill a delta, of whose remote state `manifest` is a part. Returns NULL if it cannot use that state. The
+     * machine must not be restored before the relocation is destroyed. NULL if the machine stores no contents. */
+    struct relocation *(*relocate)(void *machine, struct slice manifest, struct delta *delta);
 };
 
 struct machine {

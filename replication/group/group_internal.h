@@ -185,6 +185,13 @@ struct group_degraded {
     uint64_t mark_ms, mark_index;         /* The log ended there at that time. */
 };
 
+/* snapshot_plan.c: a ring with the last applied entry of each recent term. */
+enum { GROUP_APPLIED_TERMS = 16 };
+struct applied_terms {
+    struct group_floor last[GROUP_APPLIED_TERMS];
+    unsigned newest;
+};
+
 /* survey.c */
 struct group_survey {
     struct survey *running; /* or NULL */
@@ -272,6 +279,7 @@ struct group {
     uint64_t replay_work;      /* of the machine when the last checkpoint began */
     uint64_t consumed_bytes;   /* likewise */
     struct group_survey survey;
+    struct applied_terms applied_terms;
     struct installs *installs; /* snapshot_internal.h */
 };
 
@@ -457,6 +465,7 @@ uint64_t catch_up_bytes(const struct group *g, bool urgent);
 void snapshot_offer(struct group *g, uint8_t node);
 void snapshot_ask_for_barrier(struct group *g, uint8_t leader);
 void snapshot_receive(struct group *g, uint8_t from, struct slice bytes);
+void snapshot_note_applied(struct group *g, const struct entry *e);
 void snapshot_turn(struct group *g);
 void snapshot_close(struct group *g);
 bool snapshot_idle(const struct group *g);

@@ -4,6 +4,7 @@
  *
  *     u8 version (1) | u8 type | varint transfer | ...
  *     OFFER  varint index, varint term, varint manifest size  leader -> follower
+ *            [varint index, varint term] of some committed entries, which version 1.0 ignores
  *     READ   varint segment, varint offset, varint size  follower -> leader; segment 0 is the manifest
  *     DATA   the same, then the bytes                    leader -> follower
  *     GONE                                             leader -> follower: this transfer is not known
@@ -124,7 +125,7 @@ uint64_t snapshot_deadline_ms(const struct group *g)
 {
     uint64_t at = UINT64_MAX;
     if (!g->installs) return at;
-    if (g->installs->receiving) at = g->now_ms + TRANSFER_LOOK_MS;
+    if (g->installs->receiving) at = g->now_ms + (g->installs->in.has_work ? 1 : TRANSFER_LOOK_MS);
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++) {
         const struct outgoing *o = &g->installs->out[i];
         if (o->source && o->waiting_count && o->may_send_ms < at) at = o->may_send_ms;
@@ -157,7 +158,7 @@ bool group_brings_up_replica(const struct group *g)
 bool snapshot_idle(const struct group *g)
 {
     if (!g->installs) return true;
-    if (g->installs->receiving && g->installs->in.sink && !transfer_sink_idle(g->installs->in.sink)) return false;
+    if (g->installs->receiving && !incoming_idle(&g->installs->in)) return false;
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++)
         if (g->installs->out[i].source && !transfer_source_idle(g->installs->out[i].source)) return false;
     return true;

@@ -9,12 +9,18 @@ static void say_done(struct group *g, uint8_t to, uint64_t id)
     transfer_send(g, to, &b, NULL);
 }
 
+bool incoming_idle(const struct incoming *in)
+{
+    return (!in->sink || transfer_sink_idle(in->sink)) && (!in->delta || delta_idle(in->delta));
+}
+
 void incoming_close(struct group *g)
 {
     struct incoming *in = &installs(g)->in;
     in->abandoned = true;
-    if (in->sink && !transfer_sink_idle(in->sink)) return;
+    if (!incoming_idle(in)) return;
     if (in->sink) transfer_sink_close(in->sink);
+    transfer_plan_close(in);
     buf_close(&in->manifest);
     for (uint32_t i = 0; i < in->queue_count; i++) buf_close(&in->queue[i].bytes);
     *in = (struct incoming){0};
@@ -24,6 +30,7 @@ void incoming_close(struct group *g)
 static bool next_range(struct incoming *in, struct transfer_range *range)
 {
     if (in->stage == FETCHING_SEGMENTS) return transfer_sink_next(in->sink, range);
+    if (in->stage == PLANNING) return delta_next_request(in->delta, range);
     if (in->asked == in->manifest_size) return false;
     uint64_t size = in->manifest_size - in->asked;
     if (size > TRANSFER_READ_SIZE) size = TRANSFER_READ_SIZE;
@@ -88,6 +95,8 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     if (installs(g)->receiving) {
         bool same = in->id == id && in->node == from;
         if (same || in->stage >= MAKING_DURABLE || in->abandoned) return;
+        /* What a former leader still sends is not fetched again from the new one. */
+        if (in->delta && in->node != from && g->now_ms < in->data_ms + TRANSFER_STALL_MS) return;
         incoming_close(g);
         if (installs(g)->receiving) return; /* a write is under way: the next offer finds it closed */
     }
@@ -97,6 +106,7 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
     ask(g);
+    transfer_plan_commit_own_log(g, r);
 }
 
 bool group_lacks_space(const struct group *g)
@@ -105,7 +115,7 @@ bool group_lacks_space(const struct group *g)
 }
 
 /* A newer one may be smaller: what consumers have taken since is not in it. */
-static void want_a_newer_one(struct group *g, const struct err *err)
+static void want_a_newer_one(struct group *g, const struct err *err, uint32_t rejected_file)
 {
     struct incoming *in = &installs(g)->in;
     note(g, 0, "transfer_write_failed error=\"%s\"", err->text);
@@ -117,7 +127,6 @@ static void want_a_newer_one(struct group *g, const struct err *err)
     }
     installs(g)->again_ms = g->now_ms + pause_ms;
     struct buf done = transfer_head(TRANSFER_DONE, in->id);
-    uint32_t rejected_file = transfer_sink_rejected_file(in->sink);
     if (rejected_file) buf_put_varint(&done, rejected_file);
     transfer_send(g, in->node, &done, NULL);
     in->abandoned = true;
@@ -127,7 +136,7 @@ static void on_written(void *arg, const struct err *err)
 {
     struct group *g = arg;
     installs(g)->in.data_ms = g->now_ms;
-    if (err) want_a_newer_one(g, err);
+    if (err) want_a_newer_one(g, err, transfer_sink_rejected_file(installs(g)->in.sink));
     incoming_turn(g);
 }
 
@@ -151,7 +160,7 @@ static bool needs_empty_store(struct group *g)
     return !machine->ops->shares_history(machine->self, m.machine);
 }
 
-static void open_sink(struct group *g)
+static void open_sink(struct group *g, struct slice manifest)
 {
     struct incoming *in = &installs(g)->in;
     struct err err;
@@ -161,16 +170,36 @@ static void open_sink(struct group *g)
         incoming_close(g);
         return;
     }
-    if (transfer_sink_open(&in->sink, g->params.store, buf_slice(&in->manifest), &err)) {
+    if (transfer_sink_open(&in->sink, g->params.store, manifest, &err)) {
         note(g, 0, "transfer_manifest_damaged from=%u error=\"%s\"", in->node, err.text);
         incoming_close(g);
         return;
     }
+    if (in->delta) transfer_sink_use_delta(in->sink, in->delta);
     /* A new replica is not worth blocking all publishers. An existing one frees its old files, and its vote may be needed. */
     if (!g->applied && !g->member_count && !g->params.rebuilds && g->params.id) transfer_sink_avoid_alarm(in->sink);
     uint64_t kept = transfer_sink_kept_bytes(in->sink);
     if (kept) note(g, 2, "transfer_continues from=%u bytes_here=%llu", in->node, (unsigned long long)kept);
     in->stage = FETCHING_SEGMENTS;
+}
+
+/* It may close the transfer. */
+static void plan_turn(struct group *g)
+{
+    struct incoming *in = &installs(g)->in;
+    struct buf manifest = {0};
+    uint32_t rejected_file;
+    const struct err *err = delta_error(in->delta, &rejected_file);
+    if (!err) {
+        if (transfer_plan_continue(g, &manifest)) open_sink(g, buf_slice(&manifest));
+        buf_close(&manifest);
+    } else if (err->code != ERR_REFUSED) {
+        want_a_newer_one(g, err, rejected_file);
+    } else if (delta_idle(in->delta)) {
+        note(g, 1, "transfer_copies_all from=%u reason=\"%s\"", in->node, err->text);
+        transfer_plan_close(in);
+        open_sink(g, buf_slice(&in->manifest));
+    }
 }
 
 void incoming_data(struct group *g, uint64_t id, struct reader *r)
@@ -187,7 +216,9 @@ void incoming_data(struct group *g, uint64_t id, struct reader *r)
     struct slice bytes = reader_bytes(r, reader_left(r));
     if (in->stage == FETCHING_MANIFEST && !range.segment && range.offset == in->manifest.size) {
         buf_put_slice(&in->manifest, bytes);
-        if (in->manifest.size == in->manifest_size) open_sink(g);
+        if (in->manifest.size == in->manifest_size) in->stage = SAVING_OWN_LOG;
+    } else if (in->stage == PLANNING) {
+        delta_receive(in->delta, range, bytes);
     } else if (in->stage == FETCHING_SEGMENTS && range.segment && in->queue_count < TRANSFER_WINDOW) {
         struct received *q = &in->queue[in->queue_count++];
         *q = (struct received){.range = range};
@@ -213,7 +244,7 @@ static void on_durable_manifest(void *arg, const struct err *err)
     struct group *g = arg;
     struct incoming *in = &installs(g)->in;
     if (err && err->code == ERR_NO_SPACE && !transfer_sink_in_doubt(in->sink)) {
-        want_a_newer_one(g, err);
+        want_a_newer_one(g, err, 0);
         incoming_close(g);
         return;
     }
@@ -225,6 +256,7 @@ static void on_durable_manifest(void *arg, const struct err *err)
     }
     transfer_sink_close(in->sink);
     in->sink = NULL;
+    transfer_plan_close(in);
     in->stage = TELLING_CORE;
     if (!g->params.rebuilds) return;
     say_done(g, in->node, in->id);
@@ -278,7 +310,7 @@ static void finish_install(struct group *g)
 void incoming_turn(struct group *g)
 {
     struct incoming *in = &installs(g)->in;
-    if (in->abandoned || (in->stage <= FETCHING_SEGMENTS && (g->dropped || is_pointless(g)))) {
+    if (in->abandoned || (in->stage <= FETCHING_SEGMENTS && (g->dropped || (in->delta && g->damage.is_broken) || is_pointless(g)))) {
         incoming_close(g);
         return;
     }
@@ -287,7 +319,14 @@ void incoming_turn(struct group *g)
         in->outstanding = 0;
         in->asked = in->manifest.size;
         if (in->sink && transfer_sink_idle(in->sink) && !in->queue_count) transfer_sink_rewind(in->sink);
+        if (in->stage == PLANNING) delta_repeat_requests(in->delta);
     }
+    if (in->stage == SAVING_OWN_LOG && !transfer_plan_awaits_own_log(g)) {
+        if (transfer_plan_open(g)) in->stage = PLANNING;
+        else open_sink(g, buf_slice(&in->manifest));
+    }
+    if (in->stage == PLANNING) plan_turn(g);
+    if (!installs(g)->receiving || in->abandoned) return;
     if (in->stage == FETCHING_SEGMENTS) {
         write_next(g);
         bool may_finish = transfer_sink_complete(in->sink) && core_state(g->core) == CORE_FOLLOWER &&

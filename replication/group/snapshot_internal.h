@@ -3,7 +3,7 @@
 #define WARREN_REPLICATION_GROUP_SNAPSHOT_INTERNAL_H
 
 #include "replication/group/group_internal.h"
-#include "replication/store/transfer.h"
+#include "replication/store/delta.h"
 
 enum {
     TRANSFER_VERSION = 1,
@@ -50,7 +50,7 @@ struct received {
     struct buf bytes;
 };
 
-enum incoming_stage { FETCHING_MANIFEST, FETCHING_SEGMENTS, MAKING_DURABLE, TELLING_CORE };
+enum incoming_stage { FETCHING_MANIFEST, SAVING_OWN_LOG, PLANNING, FETCHING_SEGMENTS, MAKING_DURABLE, TELLING_CORE };
 
 /* The one on its way in. */
 struct incoming {
@@ -59,6 +59,9 @@ struct incoming {
     enum incoming_stage stage;
     uint64_t manifest_size, asked; /* of the manifest */
     struct buf manifest;
+    struct delta *delta;           /* NULL: whole files are copied */
+    struct relocation *relocation; /* which fills the delta; NULL after its end */
+    bool has_work;                 /* Its next step waits for nothing. */
     struct transfer_sink *sink;
     uint32_t outstanding;
     uint64_t heard_ms;
@@ -97,6 +100,19 @@ void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected
 void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r);
 void incoming_data(struct group *g, uint64_t id, struct reader *r);
 void incoming_turn(struct group *g);
+bool incoming_idle(const struct incoming *in);
 void incoming_close(struct group *g);
+
+/* snapshot_plan.c */
+/* Appends some committed entries to an offer. The follower reads them, and commits as much of its log as they prove. */
+void transfer_plan_put_committed(const struct group *g, struct buf *offer);
+void transfer_plan_commit_own_log(struct group *g, struct reader *offer);
+/* Returns true while the follower stores the messages of these entries. */
+bool transfer_plan_awaits_own_log(struct group *g);
+/* Returns false if whole files are to be copied. */
+bool transfer_plan_open(struct group *g);
+/* Does one step. Returns true after the last, and appends the manifest for the sink. */
+bool transfer_plan_continue(struct group *g, struct buf *manifest);
+void transfer_plan_close(struct incoming *in); /* The delta must be idle. */
 
 #endif

@@ -51,6 +51,7 @@ void snapshot_offer(struct group *g, uint8_t node)
     buf_put_varint(&b, o->index);
     buf_put_varint(&b, o->term);
     buf_put_varint(&b, transfer_source_manifest(o->source).size);
+    transfer_plan_put_committed(g, &b);
     transfer_send(g, node, &b, NULL);
 }
 

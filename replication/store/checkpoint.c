@@ -259,6 +259,21 @@ struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes)
 
 /* --- writing, on the executor --- */
 
+void segment_put_header(struct buf *b, uint32_t id)
+{
+    buf_put(b, segment_magic, sizeof segment_magic);
+    buf_put_le32(b, 1); /* format version */
+    buf_put_le32(b, id);
+    buf_put_le32(b, 0);
+}
+
+void segment_put_record_header(struct buf *b, struct location where, struct slice content)
+{
+    CHECK(where.size == content.size);
+    buf_put_le32(b, where.size);
+    buf_put_le64(b, record_checksum(where.segment, where.offset, content));
+}
+
 /* What is gathered, and what follows it. */
 static int write_with(struct checkpoint *c, struct slice more)
 {
@@ -292,10 +307,7 @@ static int begin_segment(struct checkpoint *c, const struct segment *s)
     int how = FS_CREATE | FS_TRUNCATE | FS_BULK | (c->cold ? FS_COLD : 0);
     if (!code) code = c->store->params.fs->open(c->store->params.fs, path, how, &c->out, &c->err);
     c->written = 0;
-    buf_put(&c->pending, segment_magic, sizeof segment_magic);
-    buf_put_le32(&c->pending, 1); /* format version */
-    buf_put_le32(&c->pending, s->id);
-    buf_put_le32(&c->pending, 0);
+    segment_put_header(&c->pending, s->id);
     return code;
 }
 
@@ -341,8 +353,7 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
         }
         content.data = scratch->data + RECORD_HEADER_SIZE;
     }
-    buf_put_le32(&c->pending, item->where.size);
-    buf_put_le64(&c->pending, record_checksum(item->where.segment, item->where.offset, content));
+    segment_put_record_header(&c->pending, item->where, content);
     if (content.size >= WRITE_SIZE) return write_with(c, content);
     buf_put_slice(&c->pending, content);
     return c->pending.size >= WRITE_SIZE ? write_pending(c) : 0;

@@ -26,7 +26,22 @@ struct segment *segment_find(const struct store *store, uint32_t id)
     return map_u64_get(&store->segments, key_of(store->lineage, id));
 }
 
-static uint64_t new_identity(struct store *store)
+static bool is_identical(const struct segment *s, struct manifest_segment wanted)
+{
+    return s->identity == wanted.identity && s->size == wanted.size && !s->writing && !s->damaged;
+}
+
+/* A segment keeps its ID on every replica, and only a transfer's spare ones are in a later lineage. */
+struct segment *segment_find_identical(const struct store *store, struct manifest_segment wanted)
+{
+    for (uint32_t lineage = store->lineage; lineage <= store->newest_lineage; lineage++) {
+        struct segment *s = map_u64_get(&store->segments, key_of(lineage, wanted.id));
+        if (s && is_identical(s, wanted)) return s;
+    }
+    return NULL;
+}
+
+uint64_t segment_new_identity(struct store *store)
 {
     uint64_t seed[2] = {store->params.random, ++store->identities};
     uint64_t identity = hash_bytes(seed, sizeof seed, 0);
@@ -36,11 +51,12 @@ static uint64_t new_identity(struct store *store)
 struct segment *segment_add(struct store *store, uint32_t lineage, uint32_t id, uint32_t size, uint64_t identity)
 {
     struct segment *s = mem_zalloc(sizeof *s);
-    s->identity = identity ? identity : new_identity(store);
+    s->identity = identity ? identity : segment_new_identity(store);
     s->key = key_of(lineage, id);
     s->id = id;
     s->size = size;
     map_u64_set(&store->segments, s->key, s);
+    if (lineage > store->newest_lineage) store->newest_lineage = lineage;
     store->disk += size;
     return s;
 }
@@ -132,6 +148,7 @@ int segment_open(struct store *store, struct segment *s, struct err *err)
 {
     s->read = true;
     if (s->file) return 0;
+    if (!store->params.fs) return (int)err_set(err, ERR_NOT_FOUND, "segment %u is on another node", s->id);
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
     return store->params.fs->open(store->params.fs, path, FS_READ_ONLY | FS_BULK, &s->file, err);
@@ -376,6 +393,21 @@ int store_open(struct store **out, const struct store_params *params, struct err
     if (code) free_store(store);
     else *out = store;
     return code;
+}
+
+struct store *store_open_without_files(const struct manifest *m)
+{
+    struct store *store = mem_zalloc(sizeof *store);
+    store->prefix = "";
+    store->counts_closed = true;
+    list_init(&store->blocks);
+    runs_init(&store->runs);
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        struct manifest_segment named = manifest_segment(m, i);
+        segment_add(store, store->lineage, named.id, named.size, named.identity);
+    }
+    runs_adopt(store, m);
+    return store;
 }
 
 bool store_idle(const struct store *store)

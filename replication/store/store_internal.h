@@ -90,6 +90,7 @@ struct store {
     const char *prefix;      /* of the names of its files */
     struct map_u64 segments; /* key -> struct segment */
     uint32_t lineage;        /* which family of segments locations speak of; an installed snapshot begins a new one */
+    uint32_t newest_lineage; /* that any segment has had */
     uint32_t next_segment;
     uint32_t manifest_version; /* of the next manifest */
     uint64_t identities;       /* given out since the store was opened */
@@ -119,6 +120,11 @@ void segment_path(const struct store *store, const struct segment *s, char path[
 struct segment *segment_find(const struct store *store, uint32_t id); /* of the current lineage */
 /* identity 0: it gets a new one. */
 struct segment *segment_add(struct store *store, uint32_t lineage, uint32_t id, uint32_t size, uint64_t identity);
+uint64_t segment_new_identity(struct store *store);
+/* Returns an intact segment, of any lineage, with the same bytes as one of another manifest, or NULL. */
+struct segment *segment_find_identical(const struct store *store, struct manifest_segment wanted);
+/* Opens a store that knows the files of `m`, but neither reads nor deletes any. */
+struct store *store_open_without_files(const struct manifest *m);
 void segment_drop_if_unused(struct store *store, struct segment *s);
 void segments_drop_unused(struct store *store);
 void segments_drop_spare(struct store *store);
@@ -136,6 +142,8 @@ uint64_t segment_needed_bytes(const struct segment *s);
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
+void segment_put_header(struct buf *b, uint32_t id);
+void segment_put_record_header(struct buf *b, struct location where, struct slice content);
 
 /* damage.c: `mark` is the `damaged` field of a segment or a run. */
 void damage_mark(struct store *store, enum file_damage *mark, const struct err *err, bool blocks_reader);

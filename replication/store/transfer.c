@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <sys/uio.h>
 
+#include "replication/store/delta.h"
+#include "replication/store/excerpt.h"
 #include "replication/store/store_internal.h"
 
 /* --- source --- */
@@ -207,6 +209,7 @@ void transfer_source_close(struct transfer_source *s)
 struct incoming {
     struct segment segment; /* for its path: not in the store's table yet; a run's file (run_internal.h) has id and size */
     struct segment *same;   /* of our own, with the same bytes: it gets another name, and nothing is fetched; pinned */
+    struct excerpt *excerpt; /* It is made of parts of another file; NULL: it is a copy. */
     struct file *file;
     uint32_t written;
     struct run_position
@@ -229,12 +232,12 @@ struct transfer_sink {
     uint32_t ask_file; /* first file with bytes to ask for */
     uint32_t ask_offset;
     bool busy, finished;
+    bool is_delta;
     uint64_t kept_bytes;
     bool avoids_alarm;
     uint64_t reserved_bytes; /* that the running write must leave free */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
     struct buf bytes; /* being written */
-    uint32_t bytes_offset;
     struct err err;
     transfer_sink_cb done;
     void *arg;
@@ -255,15 +258,6 @@ static uint32_t free_lineage(const struct store *store)
     return highest + 1;
 }
 
-static struct segment *same_segment(const struct store *store, struct manifest_segment wanted)
-{
-    size_t at = 0;
-    struct segment *s;
-    while (wanted.identity && (s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->identity == wanted.identity && s->size == wanted.size && !s->writing && !s->damaged) return s;
-    return NULL;
-}
-
 int transfer_sink_open(struct transfer_sink **out, struct store *store, struct slice bytes, struct err *err)
 {
     struct manifest m;
@@ -279,7 +273,7 @@ int transfer_sink_open(struct transfer_sink **out, struct store *store, struct s
     for (uint32_t i = 0; i < m.segment_count; i++) {
         struct manifest_segment s = manifest_segment(&m, i);
         sink->files[i].segment = (struct segment){.key = (uint64_t)m.lineage << 32 | s.id, .id = s.id, .size = s.size};
-        struct segment *same = same_segment(store, s);
+        struct segment *same = segment_find_identical(store, s);
         if (!same) continue;
         same->users++;
         sink->files[i].same = same;
@@ -293,10 +287,21 @@ int transfer_sink_open(struct transfer_sink **out, struct store *store, struct s
         in->written = run_file_begin(store, &sink->head, RUN_FILE | i);
         sink->kept_bytes += in->written;
     }
-    sink->ask_offset = sink->files[0].written;
+    transfer_sink_rewind(sink);
     segments_drop_spare(store); /* those that this transfer needs are pinned */
     *out = sink;
     return 0;
+}
+
+void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *delta)
+{
+    sink->is_delta = true;
+    for (struct incoming *in = sink->files; in < sink->files + sink->head.segment_count; in++) {
+        in->excerpt = delta_excerpt(delta, in->segment.id);
+        CHECK(!in->excerpt != !in->same);
+        if (in->excerpt) in->written = SEGMENT_HEADER_SIZE; /* The header is written with the first record. */
+    }
+    transfer_sink_rewind(sink);
 }
 
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink)
@@ -321,6 +326,13 @@ static bool is_asked_for(const struct transfer_sink *sink)
     return in->same || sink->ask_offset >= in->segment.size;
 }
 
+static struct transfer_range source_range(const struct incoming *in, uint32_t offset)
+{
+    uint32_t rest = in->segment.size - offset;
+    if (in->excerpt) return excerpt_range(in->excerpt, offset);
+    return (struct transfer_range){in->segment.id, offset, rest < TRANSFER_READ_SIZE ? rest : TRANSFER_READ_SIZE};
+}
+
 bool transfer_sink_next(struct transfer_sink *sink, struct transfer_range *range)
 {
     while (sink->ask_file < sink->file_count && is_asked_for(sink)) {
@@ -328,11 +340,8 @@ bool transfer_sink_next(struct transfer_sink *sink, struct transfer_range *range
         sink->ask_offset = sink->files[sink->ask_file].written;
     }
     if (sink->ask_file == sink->file_count) return false;
-    const struct segment *s = &sink->files[sink->ask_file].segment;
-    uint32_t size = s->size - sink->ask_offset;
-    if (size > TRANSFER_READ_SIZE) size = TRANSFER_READ_SIZE;
-    *range = (struct transfer_range){s->id, sink->ask_offset, size};
-    sink->ask_offset += size;
+    *range = source_range(&sink->files[sink->ask_file], sink->ask_offset);
+    sink->ask_offset += range->size;
     return true;
 }
 
@@ -360,6 +369,12 @@ bool transfer_sink_idle(const struct transfer_sink *sink)
     return !sink->busy;
 }
 
+static void reject(struct transfer_sink *sink, uint32_t file)
+{
+    sink->rejected_file = file;
+    err_wrap(&sink->err, "the sending node's copy is damaged");
+}
+
 /* What the source sent may have been damaged on its disk: that must not spread. The next transfer fetches it again. */
 static void verify_received(struct transfer_sink *sink, struct incoming *in)
 {
@@ -369,9 +384,7 @@ static void verify_received(struct transfer_sink *sink, struct incoming *in)
     } else if ((in->segment.id & 1) == RUN_FILE_DATA) { /* The index came before. */
         if (run_verify_from(sink->store, &run, in->own, &sink->err) == ERR_CORRUPT) in[-1].written = in->written = 0;
     }
-    if (sink->err.code != ERR_CORRUPT) return;
-    sink->rejected_file = in->segment.id;
-    err_wrap(&sink->err, "the sending node's copy is damaged");
+    if (sink->err.code == ERR_CORRUPT) reject(sink, in->segment.id);
 }
 
 uint32_t transfer_sink_rejected_file(const struct transfer_sink *sink)
@@ -408,12 +421,17 @@ static void run_write(struct job *job)
     path_of(sink, in, path);
     int how = is_of_run(in) ? FS_CREATE : FS_CREATE | FS_TRUNCATE | FS_BULK; /* there is more of a run than before */
     if (!in->file && fs->open(fs, path, how, &in->file, &sink->err)) return;
+    uint32_t received = (uint32_t)sink->bytes.size, offset = in->written;
+    if (in->excerpt && excerpt_convert(in->excerpt, &sink->bytes, &offset, &sink->err)) {
+        reject(sink, excerpt_source(in->excerpt));
+        return;
+    }
     struct iovec part = {sink->bytes.data, sink->bytes.size};
-    if (fs->pwritev(in->file, &part, 1, sink->bytes_offset, &sink->err)) return;
-    in->written += (uint32_t)sink->bytes.size;
+    if (part.iov_len && fs->pwritev(in->file, &part, 1, offset, &sink->err)) return;
+    in->written += received;
     if (in->written < in->segment.size) return;
     if (!fs->sync(in->file, &sink->err)) {
-        verify_received(sink, in);
+        if (!in->excerpt) verify_received(sink, in);
     } else if (is_of_run(in)) {
         sink->run_lost = true;
         in->written = 0;
@@ -475,9 +493,8 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
     skip_written(sink);
     if (sink->at_file == sink->file_count || sink->busy) return;
     struct incoming *in = &sink->files[sink->at_file];
-    if (range.segment != in->segment.id || range.offset != in->written || !range.size ||
-        range.size > in->segment.size - in->written)
-        return;
+    struct transfer_range next = source_range(in, in->written);
+    if (range.segment != next.segment || range.offset != next.offset || !range.size || range.size > next.size) return;
     if (is_of_run(in)) in->dropped |= !bytes.size || run_file_is_gone(sink->store, &sink->head, in->segment.id | RUN_FILE_DATA);
     if (in->dropped) {
         sink->skipped = range.size;
@@ -486,7 +503,6 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
     if (in->dropped || bytes.size != range.size) return;
     buf_clear(&sink->bytes);
     buf_put_slice(&sink->bytes, bytes);
-    sink->bytes_offset = range.offset;
     const struct store_disk *disk = sink->store->params.disk;
     sink->reserved_bytes = sink->avoids_alarm && disk ? disk->free_limit : 0;
     submit(sink, run_write, done, arg);
@@ -569,7 +585,7 @@ static void close_segment(struct transfer_sink *sink, uint32_t i, bool has_file)
     struct incoming *in = &sink->files[i];
     uint64_t identity = manifest_segment(&sink->head, i).identity;
     bool abandoned = !sink->finished && !sink->in_doubt;
-    bool keeps = abandoned && !sink->err.code && identity && in->written == in->segment.size;
+    bool keeps = abandoned && !sink->is_delta && !sink->err.code && identity && in->written == in->segment.size;
     if (keeps && !in->same) {
         segment_add(store, sink->head.lineage, in->segment.id, in->segment.size, identity)->spare = STORE_SPARE_SHRINKS;
     } else if (abandoned && (in->written || has_file) && !store->counts_closed) { /* else the next start deletes it */

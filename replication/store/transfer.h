@@ -11,6 +11,7 @@
 
 enum { TRANSFER_READ_SIZE = 256 << 10 /* bytes of one range */, TRANSFER_MANIFEST_MAX = 1 << 30 };
 
+struct delta;
 struct transfer_source;
 struct transfer_sink;
 
@@ -43,6 +44,8 @@ void transfer_source_close(struct transfer_source *s); /* idle */
 
 /* `manifest` as the source has it. ERR_CORRUPT, ERR_VERSION. */
 int transfer_sink_open(struct transfer_sink **sink, struct store *store, struct slice manifest, struct err *err);
+/* Call it right after the open if `delta` has just made the manifest. The delta must outlive the sink. */
+void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *delta);
 uint64_t transfer_sink_index(const struct transfer_sink *sink); /* of the checkpoint */
 /* Of segments that this store has already: they are not asked for. */
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);

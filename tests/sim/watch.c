@@ -132,6 +132,12 @@ static bool watched_shares_history(void *self, struct slice manifest)
     return !g->inner.ops->shares_history || g->inner.ops->shares_history(g->inner.self, manifest);
 }
 
+static struct relocation *watched_relocate(void *self, struct slice manifest, struct delta *delta)
+{
+    struct sim_group *g = self;
+    return g->inner.ops->relocate ? g->inner.ops->relocate(g->inner.self, manifest, delta) : NULL;
+}
+
 static const struct machine_ops watched = {.apply = watched_apply,
                                            .checkpoint = watched_checkpoint,
                                            .checkpoint_done = watched_checkpoint_done,
@@ -146,6 +152,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .small_bytes = watched_small_bytes,
                                            .consumed_bytes = watched_consumed_bytes,
                                            .shares_history = watched_shares_history,
+                                           .relocate = watched_relocate,
                                            .list_contents = watched_list,
                                            .find_contents = watched_find};
 

@@ -232,6 +232,13 @@ static bool shares_history(void *self, struct slice state)
     return reader_varint(&own) == ((struct site_machine *)self)->adopted_step;
 }
 
+static struct relocation *relocate(void *self, struct slice state, struct delta *delta)
+{
+    struct site_machine *m = self;
+    if (!shares_history(self, state)) return NULL;
+    return m->inner.ops->relocate(m->inner.self, site_machine_inner_state(state), delta);
+}
+
 /* --- digests and checks --- */
 
 static uint64_t digest_slowly(void *self, struct fiber *f)
@@ -346,6 +353,7 @@ struct machine site_machine_as_machine(struct site_machine *m)
                                                  .consumed_bytes = consumed_bytes,
                                                  .has_readers = has_readers,
                                                  .shares_history = shares_history,
+                                                 .relocate = relocate,
                                                  .list_contents = list_contents,
                                                  .find_contents = find_contents};
     return (struct machine){m->meta ? &meta_ops : &queue_ops, m};

@@ -58,20 +58,20 @@ void content_item_fill(struct content_item *item, const struct stored *content)
     if (content->blob) item->bytes = (struct part){blob_ref(content->blob), content->offset, content->size};
 }
 
-static uint64_t key_of(struct content_name name)
+uint64_t content_name_hash(struct content_name name)
 {
     return hash_u64(name.number ^ hash_u64(name.owner ^ name.kind)) | 1;
 }
 
-static bool is_same_name(struct content_name a, struct content_name b)
+bool content_name_equal(struct content_name a, struct content_name b)
 {
     return a.kind == b.kind && a.owner == b.owner && a.number == b.number;
 }
 
 static void find_message(void *arg, const struct visited_message *message)
 {
-    struct content_item *item = map_u64_get(arg, key_of(message->name));
-    if (item && !item->exists && is_same_name(item->name, message->name)) content_item_fill(item, &message->content);
+    struct content_item *item = map_u64_get(arg, content_name_hash(message->name));
+    if (item && !item->exists && content_name_equal(item->name, message->name)) content_item_fill(item, &message->content);
 }
 
 void machine_find_contents(void *self, struct content_item *items, size_t count)
@@ -81,7 +81,7 @@ void machine_find_contents(void *self, struct content_item *items, size_t count)
         if (item->name.kind == CONTENT_STREAM_BATCH) continue;
         CHECK(!item->bytes.blob);
         item->exists = item->is_intact = false;
-        if (item->name.kind != CONTENT_QUEUED) map_u64_set(&wanted, key_of(item->name), item);
+        if (item->name.kind != CONTENT_QUEUED) map_u64_set(&wanted, content_name_hash(item->name), item);
     }
     queues_find_contents(self, items, count);
     if (wanted.count) parts_visit_messages(self, find_message, &wanted);
@@ -90,8 +90,8 @@ void machine_find_contents(void *self, struct content_item *items, size_t count)
 
 static void find_origin(void *arg, const struct visited_message *message)
 {
-    struct content_origin *wanted = map_u64_get(arg, key_of(message->name));
-    if (wanted && is_same_name(wanted->name, message->name))
+    struct content_origin *wanted = map_u64_get(arg, content_name_hash(message->name));
+    if (wanted && content_name_equal(wanted->name, message->name))
         *wanted = (struct content_origin){message->name, message->vhost, message->exchange};
 }
 
@@ -99,7 +99,7 @@ void machine_find_origins(const struct queue_machine *m, struct content_origin *
 {
     struct map_u64 records = {0};
     for (size_t i = 0; i < count; i++)
-        if (origins[i].name.kind > CONTENT_QUEUED) map_u64_set(&records, key_of(origins[i].name), &origins[i]);
+        if (origins[i].name.kind > CONTENT_QUEUED) map_u64_set(&records, content_name_hash(origins[i].name), &origins[i]);
     if (records.count) parts_visit_messages(m, find_origin, &records);
     map_u64_close(&records);
 }

@@ -63,6 +63,7 @@ struct queue_machine {
     uint64_t lowest_new_queue;                        /* See queue_machine_take_lowest_new(). */
     uint64_t discard_request, discarded;              /* See queue_machine_discarded(). */
     struct queue_machine_figures figures;
+    struct pile *located_pieces; /* See core/relocation.h; NULL in an ordinary machine. */
     bool writes_spans;
     bool fans_out; /* The message that is being enqueued has several targets in this group. */
 };

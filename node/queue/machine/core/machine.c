@@ -1,5 +1,6 @@
 /* Creates the machine, and hands entries and commands to its parts. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/kafka/kafka.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
@@ -163,6 +164,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .small_bytes = machine_small_bytes,
                                            .consumed_bytes = machine_consumed_bytes,
                                            .has_readers = machine_has_readers,
+                                           .relocate = machine_relocate,
                                            .list_contents = machine_list_contents,
                                            .find_contents = machine_find_contents};
     return (struct machine){&ops, m};

@@ -81,16 +81,23 @@ static bool restore_blocks(struct queue_machine *m, struct reader *r)
     return !r->failed && !reader_left(r);
 }
 
-static int restore(struct queue_machine *m, struct slice manifest, struct err *err)
+int machine_decode(struct queue_machine *m, struct slice manifest, struct err *err)
 {
     struct reader r = reader_of(manifest);
-    struct err broken;
     CHECK(m->version == MACHINE_VERSION_FIRST);
     m->version = reader_u8(&r);
     if (m->version < MACHINE_VERSION_FIRST || m->version > MACHINE_VERSION_NEWEST)
         return (int)err_set(err, ERR_VERSION, "queue checkpoint: this version of Warren does not support its format");
     if (!restore_blocks(m, &r))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the queue state in the manifest is damaged");
+    return 0;
+}
+
+static int restore(struct queue_machine *m, struct slice manifest, struct err *err)
+{
+    struct err broken;
+    int code = machine_decode(m, manifest, err);
+    if (code) return code;
     ledger_derive_accepted(m);
     if (!parts_check(m, &broken))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the manifest is inconsistent: %s", broken.text);

@@ -12,6 +12,12 @@ uint64_t machine_digest(void *self);
 uint64_t machine_digest_slowly(void *self, struct fiber *f);
 bool machine_check(void *self, struct err *err);
 
+/* The first half of a restore, into a pristine machine. It reads no segment, and derives and checks nothing. */
+int machine_decode(struct queue_machine *m, struct slice manifest, struct err *err);
+
+uint64_t content_name_hash(struct content_name name);
+bool content_name_equal(struct content_name a, struct content_name b);
+
 /* Checks that the state is consistent. Unlike machine_check(), it accepts a missed delivery, which is no reason to refuse
  * a checkpoint. */
 bool parts_check(struct queue_machine *m, struct err *err);

@@ -1,5 +1,6 @@
 /* References to contents, and their way into segments. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/core/relocation.h"
 
 enum { COST_ENCODE = 100, COST_SETTLE = 250 }; /* ns, for the fiber */
 
@@ -80,7 +81,9 @@ void kept_message_restore(struct queue_machine *m, struct reader *r, struct kept
 {
     CHECK(!kept->content.blob);
     CHECK(!kept->content.where.segment);
+    const uint8_t *start = r->at;
     kept->content.where = restore_location(m, r);
+    relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start))});
     kept->content.size = kept->content.where.size;
 }
 

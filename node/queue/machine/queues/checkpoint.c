@@ -124,9 +124,8 @@ static uint64_t count_live_pages(const struct level *l)
 }
 
 /* Encodes a span if one can begin at `p`. Returns how many pages it has, or 0. */
-static uint32_t encode_span(struct queue_machine *m, struct checkpoint *c, struct page *p)
+static uint32_t encode_span(struct queue_machine *m, struct page *p, struct buf *b, struct fiber *f)
 {
-    struct buf *b = checkpoint_manifest(c);
     uint32_t count = bound_or(m->bounds.span_pages, SPAN_PAGES);
     if (!m->writes_spans || p->number % count) return 0;
     bool is_new = !p->span;
@@ -139,14 +138,16 @@ static uint32_t encode_span(struct queue_machine *m, struct checkpoint *c, struc
     buf_put_u8(b, PAGE_SPAN);
     buf_put_varint(b, count);
     buf_put_slice(b, buf_slice(&p->span->encoded));
-    fiber_worked(checkpoint_fiber(c), is_new ? count * COST_PAGE : COST_SPAN);
+    fiber_worked(f, is_new ? count * COST_PAGE : COST_SPAN);
     return count;
 }
 
-static void encode_level(struct queue_machine *m, struct checkpoint *c, struct queue *q, const struct level *l)
+/* Without a checkpoint, all contents stay where they are, and `q` is not used. */
+static void encode_level(struct queue_machine *m, struct checkpoint *c, struct queue *q, const struct level *l,
+                         struct buf *b)
 {
     CHECK(l->scanned <= l->next);
-    struct buf *b = checkpoint_manifest(c);
+    struct fiber *f = c ? checkpoint_fiber(c) : NULL;
     struct location places[PAGE_SLOTS];
     uint64_t window = l->front / PAGE_SLOTS + PAGE_HEAD_WINDOW;
     buf_put_varint(b, l->next);
@@ -154,15 +155,22 @@ static void encode_level(struct queue_machine *m, struct checkpoint *c, struct q
     for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++) {
         struct page *p = level_page(l, i * PAGE_SLOTS);
         if (!has_live(p)) continue;
-        uint32_t in_span = encode_span(m, c, p);
+        uint32_t in_span = encode_span(m, p, b, f);
         if (in_span) {
             i += in_span - 1;
             continue;
         }
-        place_page(m, c, q, p, i > window, places);
+        if (c) place_page(m, c, q, p, i > window, places);
+        for (uint16_t s = 0; !c && s < p->count; s++) places[s] = p->slots[s].content.where;
         encode_page(b, p, i, places);
-        fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT);
+        fiber_worked(f, COST_PAGE + p->count * COST_SLOT);
     }
+}
+
+void queues_encode_stored_level(struct queue_machine *m, const struct level *l, struct buf *b)
+{
+    CHECK(!l->memory);
+    encode_level(m, NULL, NULL, l, b);
 }
 
 static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct queue *q)
@@ -174,7 +182,7 @@ static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct 
     buf_put_varint(b, q->level_count);
     for (unsigned i = 0; i < q->level_count; i++) {
         buf_put_u8(b, q->levels[i] != NULL);
-        if (q->levels[i]) encode_level(m, c, q, q->levels[i]);
+        if (q->levels[i]) encode_level(m, c, q, q->levels[i], b);
     }
     if (deep) checkpoint_use_common_segment(c);
 }

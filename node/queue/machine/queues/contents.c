@@ -32,11 +32,9 @@ static bool list_page(struct queue_machine *m, uint32_t segment, const struct pa
                       struct buf *items)
 {
     CHECK(name.number % PAGE_SLOTS == 0);
-    struct location locations[PAGE_SLOTS] = {0};
+    struct location locations[PAGE_SLOTS];
     if (p->paged_out && !page_uses(p, segment)) return true;
-    if (p->paged_out && !page_read_locations(p, m->store, locations)) return false;
-    for (uint16_t i = 0; p->slots && i < p->count; i++)
-        if (p->slots[i].state != SLOT_GONE) locations[p->base + i] = p->slots[i].content.where;
+    if (!page_locations(p, m->store, locations)) return false;
     for (unsigned i = 0; i < PAGE_SLOTS; i++, name.number++) {
         struct content_item item = {.name = name, .where = locations[i], .exists = true, .queue = name.owner};
         if (item.where.segment == segment) buf_put(items, &item, sizeof item);

@@ -157,6 +157,14 @@ bool page_try_in(struct page *p, struct store *store, struct err *err);
 /* Like page_try_in(), but only fills the slots, so `p` can be a copy. The level, the span and the store are unchanged. */
 bool page_read_slots(struct page *p, struct store *store, struct err *err);
 bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS]);
+/* The same for any page, by offset. A message that is gone or only in memory has segment 0. */
+bool page_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS]);
+/* Fills the slots of a page that is out from the bytes of its index. Returns whether they agree with its totals. */
+bool page_decode_index(struct page *p, const struct store *store, const uint8_t *bytes);
+/* Keeps these slots in memory, and drops the index. */
+void page_note_in(struct page *p, struct store *store);
+/* Appends the index for these locations of the slots, and notes their segments. Returns false if those are too many. */
+bool page_encode_index(struct page *p, const struct location *places, struct buf *b);
 /* Reads the index of a page that is out. Returns false only if it is certain that no message has the tag. */
 bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag);
 /* For who takes pages in order: another thread fetches the next indexes from the disk, so that page_in() need not wait. */

@@ -33,29 +33,35 @@ static bool note_segments(struct page *p, const struct location *places)
     return true;
 }
 
-void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
+bool page_encode_index(struct page *p, const struct location *places, struct buf *b)
 {
-    if (p->index.segment || !page_may_go_out(p)) return;
-    if (!note_segments(p, places)) {
-        page_drop_index(p, store);
-        return;
-    }
-    struct buf b = {0};
+    if (!note_segments(p, places)) return false;
     for (unsigned offset = 0; offset < PAGE_SLOTS; offset++) {
         static const uint8_t hole[PAGE_INDEX_SIZE_MAX / PAGE_SLOTS];
         if (page_is_hole(p, offset)) {
-            buf_put(&b, hole, page_index_size(p) / PAGE_SLOTS);
+            buf_put(b, hole, page_index_size(p) / PAGE_SLOTS);
             continue;
         }
         unsigned i = offset - p->base;
         struct location w = places[i];
-        buf_put_le32(&b, w.segment);
-        buf_put_le32(&b, w.offset);
-        buf_put_le32(&b, w.size);
-        buf_put_le32(&b, p->slots[i].content.body);
-        if (p->expiring) buf_put_le64(&b, p->slots[i].expires_ms);
-        if (p->keyed) buf_put_le64(&b, p->keys ? p->keys[offset] : 0);
-        if (p->tagged) buf_put_le32(&b, p->tags ? p->tags[offset] : 0);
+        buf_put_le32(b, w.segment);
+        buf_put_le32(b, w.offset);
+        buf_put_le32(b, w.size);
+        buf_put_le32(b, p->slots[i].content.body);
+        if (p->expiring) buf_put_le64(b, p->slots[i].expires_ms);
+        if (p->keyed) buf_put_le64(b, p->keys ? p->keys[offset] : 0);
+        if (p->tagged) buf_put_le32(b, p->tags ? p->tags[offset] : 0);
+    }
+    return true;
+}
+
+void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
+{
+    struct buf b = {0};
+    if (p->index.segment || !page_may_go_out(p)) return;
+    if (!page_encode_index(p, places, &b)) {
+        page_drop_index(p, store);
+        return;
     }
     p->index = checkpoint_add_raw(c, buf_slice(&b));
     store_retain_bytes(store, p->index.segment, p->index.size);
@@ -96,7 +102,7 @@ static void allocate_slots(struct page *p)
     p->count = p->capacity = PAGE_SLOTS;
 }
 
-static void note_paged_in(struct page *p, struct store *store)
+void page_note_in(struct page *p, struct store *store)
 {
     CHECK(p->slots);
     CHECK(p->level->slots_out >= p->live);
@@ -121,6 +127,15 @@ bool page_read_locations(const struct page *p, struct store *store, struct locat
     return true;
 }
 
+bool page_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS])
+{
+    if (p->paged_out) return page_read_locations(p, store, locations);
+    memset(locations, 0, PAGE_SLOTS * sizeof *locations);
+    for (uint16_t i = 0; p->slots && i < p->count; i++)
+        if (p->slots[i].state != SLOT_GONE) locations[p->base + i] = p->slots[i].content.where;
+    return true;
+}
+
 bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag)
 {
     uint8_t bytes[PAGE_INDEX_SIZE_MAX];
@@ -135,8 +150,7 @@ bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag)
     return false;
 }
 
-/* Returns whether the slots agree with what the page knows without its index. */
-static bool decode_slots(struct page *p, const struct store *store, const uint8_t *bytes)
+bool page_decode_index(struct page *p, const struct store *store, const uint8_t *bytes)
 {
     CHECK(p->paged_out && p->index.size == page_index_size(p));
     allocate_slots(p);
@@ -170,7 +184,7 @@ bool page_read_slots(struct page *p, struct store *store, struct err *err)
     uint8_t bytes[PAGE_INDEX_SIZE_MAX];
     CHECK(p->index.size <= sizeof bytes);
     if (store_read_now(store, p->index.segment, p->index.offset, bytes, p->index.size, err)) return false;
-    if (!decode_slots(p, store, bytes)) {
+    if (!page_decode_index(p, store, bytes)) {
         err_set(err, ERR_CORRUPT, "segment %u: the index at offset %u belongs to another page", p->index.segment,
                 p->index.offset);
         page_free_slots(p);
@@ -182,7 +196,7 @@ bool page_read_slots(struct page *p, struct store *store, struct err *err)
 bool page_try_in(struct page *p, struct store *store, struct err *err)
 {
     if (!page_read_slots(p, store, err)) return false;
-    note_paged_in(p, store);
+    page_note_in(p, store);
     return true;
 }
 
@@ -192,12 +206,12 @@ static bool salvage(struct page *p, struct store *store)
     CHECK(p->index.size <= sizeof bytes);
     enum salvage found = store_salvage_now(store, p->index, bytes);
     if (found == SALVAGE_UNREADABLE) return false;
-    bool is_consistent = decode_slots(p, store, bytes);
+    bool is_consistent = page_decode_index(p, store, bytes);
     if (!(found == SALVAGE_EXACT && is_consistent) && !page_salvage_slots(p, store)) {
         page_free_slots(p);
         return false;
     }
-    note_paged_in(p, store);
+    page_note_in(p, store);
     return true;
 }
 
@@ -215,7 +229,7 @@ void page_in(struct page *p, struct store *store)
         p->slots[i].content.body = (uint32_t)(p->bytes / p->live + (made < p->bytes % p->live));
         p->slots[i].expires_ms = made++ < p->expiring ? p->earliest_ms : 0;
     }
-    note_paged_in(p, store);
+    page_note_in(p, store);
     CHECK(!p->paged_out);
 }
 

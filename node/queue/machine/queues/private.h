@@ -356,6 +356,8 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
                   struct effects *effects);
 void queues_encode(struct queue_machine *m, struct checkpoint *c);
 void queues_checkpoint_done(struct queue_machine *m, bool durable, struct fiber *f);
+/* Encodes one priority of a queue whose contents are all in segments. */
+void queues_encode_stored_level(struct queue_machine *m, const struct level *l, struct buf *b);
 void queues_restore(struct queue_machine *m, struct reader *r);
 void queues_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);
 bool queues_check(struct queue_machine *m, struct err *err);

@@ -1,4 +1,5 @@
 /* Reads ports and queues from a manifest. Any value that does not fit the others fails the reader. */
+#include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
 #include "node/queue/machine/queues/private.h"
 #include "replication/store/sharing.h"
@@ -298,8 +299,12 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
     gate_restore(q, r);
     uint64_t levels = reader_varint(r);
     if (levels > UINT8_MAX + 1u) reader_fail(r); /* there may be more than priorities: these were reduced */
-    for (uint64_t i = 0; i < levels && !r->failed; i++)
-        if (reader_u8(r)) restore_level(m, r, q, queue_level(q, (uint8_t)i));
+    for (uint64_t i = 0; i < levels && !r->failed; i++) {
+        if (!reader_u8(r)) continue;
+        const uint8_t *start = r->at;
+        restore_level(m, r, q, queue_level(q, (uint8_t)i));
+        relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), id, (uint8_t)i});
+    }
     fair_restore(q, r);
     if (reader_u8(r)) q->dedup = dedup_decode(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_delayed(r, q);

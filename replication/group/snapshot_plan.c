@@ -1,0 +1,114 @@
+/* Before a follower fetches the files of a checkpoint, it finds out which of their records it has already
+ * (docs/internals/decisions/0046-delta-transfers.md). */
+#include "base/check.h"
+#include "replication/group/snapshot_internal.h"
+
+enum { OWN_LOG_TIMEOUT_MS = 5000 }; /* After so long, what is only in this replica's log is fetched again. */
+
+/* --- the replica's own log --- */
+
+void snapshot_note_applied(struct group *g, const struct entry *e)
+{
+    struct applied_terms *t = &g->applied_terms;
+    if (t->last[t->newest].term != e->term) t->newest = (t->newest + 1) % GROUP_APPLIED_TERMS;
+    t->last[t->newest] = (struct group_floor){.term = e->term, .index = e->index};
+}
+
+void transfer_plan_put_committed(const struct group *g, struct buf *offer)
+{
+    for (unsigned i = 0; i < GROUP_APPLIED_TERMS; i++) {
+        if (!g->applied_terms.last[i].index) continue;
+        buf_put_varint(offer, g->applied_terms.last[i].index);
+        buf_put_varint(offer, g->applied_terms.last[i].term);
+    }
+}
+
+/* A term has one leader, so its entries before a committed one are committed too. Returns the last that is here, or 0. */
+static uint64_t last_committed_here(const struct group *g, uint64_t index, uint64_t term)
+{
+    uint64_t low = g->commit, high = index < core_last_stored(g->core) ? index : core_last_stored(g->core);
+    while (low < high) {
+        uint64_t middle = high - (high - low) / 2;
+        if (log_entry_term(g->params.log, g->params.id, middle) <= term) low = middle;
+        else high = middle - 1;
+    }
+    return low > g->commit && log_entry_term(g->params.log, g->params.id, low) == term ? low : 0;
+}
+
+/* The core gets the heartbeat that the leader would have sent if its log still reached back so far. */
+void transfer_plan_commit_own_log(struct group *g, struct reader *offer)
+{
+    const struct incoming *in = &installs(g)->in;
+    if (g->params.rebuilds || !g->params.machine.ops->relocate || witness_is(g, g->params.node)) return;
+    uint64_t commit = last_committed_here(g, in->index, in->term);
+    for (unsigned i = 0; i < GROUP_APPLIED_TERMS && reader_left(offer); i++) {
+        uint64_t index = reader_varint(offer), term = reader_varint(offer);
+        uint64_t here = offer->failed ? 0 : last_committed_here(g, index, term);
+        if (here > commit) commit = here;
+    }
+    if (!commit) return;
+    struct core_message heartbeat = {.type = CORE_APPEND_ENTRIES,
+                                     .peer = in->node,
+                                     .term = core_term(g->core),
+                                     .prev_index = commit,
+                                     .prev_term = log_entry_term(g->params.log, g->params.id, commit),
+                                     .commit = commit};
+    core_receive(g->core, &heartbeat, g->now_ms);
+}
+
+/* Only messages in segments can be reused, so the replica first takes a checkpoint of its own. */
+bool transfer_plan_awaits_own_log(struct group *g)
+{
+    if (g->params.rebuilds || !g->params.machine.ops->relocate || witness_is(g, g->params.node)) return false;
+    if (g->now_ms > installs(g)->in.data_ms + OWN_LOG_TIMEOUT_MS) return false;
+    if (g->applied < g->commit || !runs_idle(g->params.store)) return true;
+    if (g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
+    return g->checkpoint_running;
+}
+
+/* --- the delta --- */
+
+static void wake(void *arg)
+{
+    struct group *g = arg;
+    installs(g)->in.data_ms = g->now_ms;
+    group_wake(g);
+}
+
+bool transfer_plan_open(struct group *g)
+{
+    const struct machine *m = &g->params.machine;
+    struct incoming *in = &installs(g)->in;
+    CHECK(!in->delta);
+    if (g->params.rebuilds || !m->ops->relocate) return false;
+    in->delta = delta_open(g->params.store, buf_slice(&in->manifest), wake, g);
+    if (in->delta) in->relocation = m->ops->relocate(m->self, delta_remote_state(in->delta), in->delta);
+    if (!in->relocation) transfer_plan_close(in);
+    return in->delta;
+}
+
+static void end_relocation(struct incoming *in)
+{
+    if (in->relocation) in->relocation->destroy(in->relocation);
+    in->relocation = NULL;
+    in->has_work = false;
+}
+
+void transfer_plan_close(struct incoming *in)
+{
+    end_relocation(in);
+    if (in->delta) delta_close(in->delta);
+    in->delta = NULL;
+}
+
+bool transfer_plan_continue(struct group *g, struct buf *manifest)
+{
+    struct incoming *in = &installs(g)->in;
+    if (in->relocation) {
+        enum relocation_result result = stall_is_stalled(g) ? RELOCATION_WAITS : in->relocation->step(in->relocation);
+        in->has_work = result == RELOCATION_CONTINUES;
+        if (result != RELOCATION_ENDS) return false;
+        end_relocation(in);
+    }
+    return delta_finish(in->delta, manifest);
+}
