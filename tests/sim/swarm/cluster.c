@@ -41,6 +41,7 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
     witness_note_line(s, s->w->nodes[node], line);
+    if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
     bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP] && !s->plan.discards;
     if (is_false_damage || strstr(line, "state_differs"))
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);
@@ -108,6 +109,7 @@ void cluster_close(struct swarm *s)
     faults_destroy(s->faults);
     wipes_destroy(s->wipes);
     copies_destroy(s->copies);
+    catch_up_close(&s->catch_ups);
     net_close(w);
     agreement_destroy(w->agreement);
     leaders_close(&w->leaders);

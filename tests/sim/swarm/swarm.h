@@ -40,6 +40,7 @@ struct swarm {
     struct fleet *fleet;                       /* the MQTT clients; NULL without --mqtt */
     struct workload *kafka;                    /* the Kafka clients; NULL without --kafka */
     struct copies *copies;
+    struct map_u64 catch_ups; /* catch_up.c */
     struct faults *faults;
     struct wipes *wipes;
     uint64_t last_index[SIM_GROUPS], term[SIM_GROUPS]; /* of each leader at the last health check */
@@ -193,5 +194,10 @@ bool health_is_forwarding(const struct swarm *s, uint32_t group);
 uint64_t health_backlog(const struct swarm *s);
 uint64_t health_postponed(const struct swarm *s); /* the part of the backlog that waits for a delay to end */
 void health_print(const struct swarm *s, FILE *out);
+
+/* --- catch_up.c --- */
+/* Takes each log line of a node, and fails the run if a transfer has fetched too much. */
+void catch_up_note(struct map_u64 *replicas, struct sim_node *n, const char *line);
+void catch_up_close(struct map_u64 *replicas);
 
 #endif

@@ -1,0 +1,135 @@
+/* Checks that a checkpoint transfer costs what the replica has missed: messages and stream data that it had stored when
+ * the transfer began are not fetched again. */
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "node/queue/machine/contents.h"
+#include "replication/group/group_internal.h"
+#include "replication/store/store_internal.h"
+#include "tests/sim/swarm/swarm.h"
+
+struct stored_before {
+    struct map_u64 names; /* a set */
+    struct buf runs;      /* as in a manifest */
+    uint32_t run_count;
+    uint64_t kept_bytes; /* that the transfer does not fetch */
+    bool is_valid;
+};
+
+static uint64_t key_of(struct content_name name)
+{
+    return hash_u64(hash_u64(hash_u64(name.kind) + name.owner) + name.number);
+}
+
+/* Appends the struct content_item of all messages in segments. */
+static void list_stored(const struct group *g, struct buf *all)
+{
+    const struct machine *m = &g->params.machine;
+    const struct manifest *manifest = &g->params.store->manifest;
+    for (uint32_t i = 0; i < manifest->segment_count; i++) {
+        struct content_name cursor = {0};
+        for (bool ended = false; !ended;) {
+            struct buf items = {0};
+            ended = m->ops->list_contents(m->self, manifest_segment(manifest, i).id, &cursor, &items) == LISTING_ENDS;
+            buf_put_slice(all, buf_slice(&items));
+            buf_close(&items);
+        }
+    }
+}
+
+static void record(struct stored_before *before, const struct group *g)
+{
+    struct buf all = {0};
+    list_stored(g, &all);
+    map_u64_close(&before->names);
+    const struct content_item *items = (const struct content_item *)all.data;
+    for (size_t i = 0; i < all.size / sizeof *items; i++)
+        if (items[i].name.kind != CONTENT_HISTORY) map_u64_set(&before->names, key_of(items[i].name), before);
+    buf_set(&before->runs, g->params.store->manifest.runs);
+    before->run_count = g->params.store->manifest.run_count;
+    before->kept_bytes = 0;
+    before->is_valid = !store_damaged_files(g->params.store);
+    buf_close(&all);
+}
+
+static uint64_t bytes_of(struct manifest_run run)
+{
+    return run.size + RUN_HEAD_SIZE + (uint64_t)run.lines * RUN_LINE_SIZE;
+}
+
+struct cost {
+    uint64_t files, missed, reusable; /* bytes */
+};
+
+static struct cost stream_cost(const struct stored_before *before, const struct manifest *now)
+{
+    struct manifest old = {.run_count = before->run_count, .runs = buf_slice(&before->runs)};
+    struct cost cost = {0};
+    for (uint32_t i = 0; i < now->run_count; i++) {
+        struct manifest_run run = manifest_run(now, i);
+        cost.files += bytes_of(run);
+        for (uint32_t j = 0; j < old.run_count; j++)
+            if (manifest_run(&old, j).number == run.number) cost.reusable += bytes_of(manifest_run(&old, j));
+    }
+    cost.missed = cost.files - cost.reusable;
+    return cost;
+}
+
+static struct cost queue_cost(const struct stored_before *before, const struct group *g)
+{
+    const struct manifest *now = &g->params.store->manifest;
+    struct cost cost = {.missed = (uint64_t)now->segment_count * SEGMENT_HEADER_SIZE};
+    struct map_u64 counted = {0};
+    struct buf all = {0};
+    list_stored(g, &all);
+    const struct content_item *items = (const struct content_item *)all.data;
+    for (size_t i = 0; i < all.size / sizeof *items; i++) {
+        struct location where = items[i].where;
+        if (map_u64_set(&counted, (uint64_t)where.segment << 32 | where.offset, &cost)) continue;
+        if (map_u64_get(&before->names, key_of(items[i].name))) cost.reusable += where.size;
+        else cost.missed += RECORD_HEADER_SIZE + where.size;
+    }
+    for (uint32_t i = 0; i < now->segment_count; i++) cost.files += manifest_segment(now, i).size;
+    map_u64_close(&counted);
+    buf_close(&all);
+    return cost;
+}
+
+/* A replica that has hardly any of the queued messages copies whole files. */
+static void judge(struct sim_node *n, const struct stored_before *before, const struct group *g)
+{
+    struct cost queues = queue_cost(before, g), streams = stream_cost(before, &g->params.store->manifest);
+    uint64_t fetched = queues.files + streams.files - before->kept_bytes;
+    uint64_t allowed = streams.missed + (queues.reusable <= queues.files / 8 ? queues.files : 2 * queues.missed);
+    if (fetched > allowed)
+        world_fail(n->w, "node %u fetched %llu bytes of group %u, but had missed only %llu", n->id,
+                   (unsigned long long)fetched, g->params.id, (unsigned long long)queues.missed + streams.missed);
+}
+
+void catch_up_note(struct map_u64 *replicas, struct sim_node *n, const char *line)
+{
+    static const char prefix[] = "group=", kept[] = "bytes_here=";
+    if (!strstr(line, "transfer_") && !strstr(line, "damage")) return;
+    const char *number = strstr(line, prefix);
+    uint32_t id = number ? (uint32_t)strtoul(number + strlen(prefix), NULL, 10) : 0;
+    const struct group *g = id ? node_group(n, id) : NULL;
+    if (!g || !node_queues(n, id) || g->params.rebuilds) return;
+    uint64_t key = (uint64_t)id << 8 | n->id;
+    if (!map_u64_get(replicas, key)) map_u64_set(replicas, key, mem_zalloc(sizeof(struct stored_before)));
+    struct stored_before *before = map_u64_get(replicas, key);
+    if (store_damaged_files(g->params.store)) before->is_valid = false;
+    if (strstr(line, "transfer_begins")) record(before, g);
+    if (strstr(line, kept)) before->kept_bytes = strtoull(strstr(line, kept) + strlen(kept), NULL, 10);
+    if (strstr(line, "transfer_installed") && before->is_valid) judge(n, before, g);
+}
+
+void catch_up_close(struct map_u64 *replicas)
+{
+    struct stored_before *before;
+    for (size_t at = 0; (before = map_u64_next(replicas, &at, NULL));) {
+        map_u64_close(&before->names);
+        buf_close(&before->runs);
+        mem_free(before);
+    }
+    map_u64_close(replicas);
+}

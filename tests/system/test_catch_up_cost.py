@@ -1,0 +1,59 @@
+"""A node that returns fetches what it has missed, and not its backlog."""
+
+import pytest
+
+import kit
+
+SETTINGS = {"wal.file_size": "1MiB", "wal.size": "8MiB", "checkpoint.log_bytes": "2MiB", "cluster.groups": 1}
+SIZE, BACKLOG, MISSED = 50000, 1200, 300
+
+
+def bodies(first, count):
+    return [b"%*d" % (SIZE, number) for number in range(first, first + count)]
+
+
+def stored(node):
+    """The sizes of the files with messages. A file that a transfer keeps has the same inode, under another name."""
+    sizes = {}
+    for path in [*node.dir.glob("data/groups/*/seg-*"), *node.dir.glob("data/groups/*/run-*")]:
+        try:
+            status = path.stat()
+            sizes[status.st_ino, status.st_mtime_ns] = status.st_size
+        except FileNotFoundError:
+            pass
+    return sizes
+
+
+@pytest.mark.parametrize("kind", ["fanout", "delayed"])
+def test_only_missed_messages_are_written(kind):
+    """A returning node keeps its files, also after a change of leader, and a fan-out takes one copy"""
+    queues = [f"subscriber-{number}" for number in range(20)]
+    with kit.cluster(settings=SETTINGS) as cluster:
+        with kit.connected(cluster.nodes[0]) as client:
+            client.call(1, "exchange.declare", exchange="fanout", type="fanout", durable=True)
+            client.call(1, "exchange.declare", exchange="delayed", type="x-delayed-message", durable=True,
+                        arguments={"x-delayed-type": "fanout"})
+            for queue in queues:
+                kit.declare(client, queue)
+                client.call(1, "queue.bind", queue=queue, exchange="fanout")
+            kit.publish(client, "", bodies(0, BACKLOG), exchange=kind, window=10, headers={"x-delay": 3600000})
+        leader = cluster.leader(queues[0])
+        away, other = kit.others(cluster, leader)
+        kit.wait_for("the backlog on all nodes", lambda: kit.has_all(away, queues[0]))
+        kit.kill(away)
+        before = stored(away)
+        assert 0.8 < sum(before.values()) / (BACKLOG * SIZE) < 1.1, "copies of the backlog"
+        installs = kit.read_log(away).count("transfer_installed")
+        with kit.connected(leader) as client:
+            kit.publish(client, "", bodies(BACKLOG, MISSED), exchange="fanout", window=10)
+            kit.consume(client, queues[0], 100)
+        kit.lead(cluster, queues[0], other)
+        kit.start(cluster, away)
+        kit.wait_for("a transfer", lambda: kit.read_log(away).count("transfer_installed") > installs)
+        assert sum(size for file, size in stored(away).items() if file not in before) < 2 * MISSED * SIZE, "bytes written"
+
+        kit.lead(cluster, queues[0], away)
+        first = 100 + (0 if kind == "fanout" else BACKLOG)
+        expected = bodies(first, BACKLOG + MISSED - first)
+        with kit.connected(away) as client:
+            assert [event.body for event in kit.consume(client, queues[0], len(expected))] == expected
