@@ -66,7 +66,11 @@ int file_open_for_write(struct log *l, struct log_file *f, struct err *err)
     int code = f->file ? 0 : fs->open(fs, path, FS_CREATE, &f->file, err); /* open: it found no room before */
     uint64_t size = 0;
     if (!code) code = fs->size(f->file, &size, err);
-    if (!code && size < f->size) code = fs->allocate(f->file, f->size, err);
+    if (!code && size < f->size) {
+        code = fs->allocate(f->file, f->size, err);
+        f->grows = code == ERR_NO_SPACE && l->params.reserve; /* A few bytes are enough to record acks and purges. */
+        if (f->grows) code = 0;
+    }
     if (!code && size > f->size) code = fs->truncate(f->file, f->size, err);
     if (!code) code = fs->sync_dir(fs, l->directory, err);
     return code;

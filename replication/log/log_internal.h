@@ -73,6 +73,7 @@ struct log_file {
     uint64_t recycled;   /* the free file that becomes this one; 0: a new one */
     struct file *file;   /* NULL until the writer opened it */
     bool recyclable;
+    bool grows; /* The writer found no space to allocate it, so it is only as long as what has been written. */
     bool ended; /* recovered: only read */
 };
 

@@ -87,7 +87,8 @@ int flush_write(struct flush *f)
     }
     if (!code) code = write_bytes(f, file, offset);
     if (!code) code = sync_file(f, file);
-    if (!code && (first || opened)) code = mark_move(f->log, (struct log_mark){f->end_lsn, file->size}, &f->err);
+    if (!code && (first || opened))
+        code = mark_move(f->log, (struct log_mark){f->end_lsn, file->grows ? 0 : file->size}, &f->err);
     if (!code && first) f->log->torn.pending = false;
     return code;
 }

@@ -66,11 +66,21 @@ bool store_checkpoint_running(const struct store *store)
     return store->running != NULL;
 }
 
+static uint64_t spare_bytes(const struct store *store)
+{
+    return store->params.disk ? store->params.disk->spare_bytes : 0;
+}
+
 /* A damaged segment stays as it is until it is patched: moving its messages would fail the checkpoint. */
-static bool is_mostly_dead(const struct segment *s)
+static bool is_mostly_dead(const struct store *store, const struct segment *s)
 {
     if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
-    return segment_needed_bytes(s) * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT;
+    uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store);
+    if (spare && needed > spare) return false;
+    /* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
+    uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
+    return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT ||
+           (spare && needed * 100 < useful * STORE_EVACUATE_SHORT_PERCENT);
 }
 
 bool store_gives_back(const struct store *store)
@@ -79,7 +89,7 @@ bool store_gives_back(const struct store *store)
     size_t at = 0;
     const struct segment *s;
     while ((s = map_u64_next(&store->segments, &at, NULL)))
-        if (s->current && is_mostly_dead(s)) bytes += s->size - segment_needed_bytes(s);
+        if (s->current && is_mostly_dead(store, s)) bytes += s->size - segment_needed_bytes(s);
     return bytes > store->manifest_bytes.size;
 }
 
@@ -99,7 +109,8 @@ static void choose_evacuated(struct store *store)
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
         s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live &&
-                        is_mostly_dead(s) && moved < STORE_EVACUATE_BYTES_MAX;
+                        is_mostly_dead(store, s) && moved < STORE_EVACUATE_BYTES_MAX &&
+                        (!moved || !spare_bytes(store) || moved + segment_needed_bytes(s) <= spare_bytes(store));
         if (s->evacuating) moved += evacuation_cost(s);
     }
 }
@@ -177,6 +188,7 @@ static struct item *place(struct checkpoint *c, struct output *out, uint32_t siz
     c->last = out;
     *item = (struct item){.kind = kind, .references = 1, .where = {s->id, s->size + RECORD_HEADER_SIZE, size}};
     s->size += RECORD_HEADER_SIZE + size;
+    s->payload_bytes += size;
     c->store->disk += RECORD_HEADER_SIZE + size;
     return item;
 }

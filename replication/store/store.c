@@ -442,6 +442,11 @@ uint64_t store_disk_bytes(const struct store *store)
     return store->disk;
 }
 
+uint64_t store_unwritten_bytes(const struct store *store)
+{
+    return store->runs.unwritten;
+}
+
 uint64_t store_live_bytes(const struct store *store)
 {
     uint64_t bytes = store->live_run_bytes;

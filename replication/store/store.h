@@ -39,6 +39,7 @@ struct location {
 /* What the stores of a shard and their owner tell each other about the disk. Only the shard's thread uses it. */
 struct store_disk {
     uint64_t free_limit;     /* Below so many free bytes, the node blocks all publishers. */
+    uint64_t spare_bytes;    /* While the disk is short, what a compaction may use; otherwise 0. */
     bool transfer_was_short; /* A store sets this when a transfer lacks space, and the owner clears it. */
 };
 
@@ -156,6 +157,7 @@ void store_checkpoint_run(struct store *store, struct checkpoint *c, store_check
 
 /* --- figures --- */
 uint64_t store_disk_bytes(const struct store *store); /* of segment files */
+uint64_t store_unwritten_bytes(const struct store *store); /* of streams */
 uint64_t store_live_bytes(const struct store *store);
 /* The next checkpoint makes more room than its manifest takes: most of some segments is dead. */
 bool store_gives_back(const struct store *store);

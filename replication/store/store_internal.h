@@ -18,6 +18,7 @@ enum {
     STORE_PATH_MAX = 512,
     STORE_DIRECTORY_MAX = STORE_PATH_MAX - 64,
     STORE_EVACUATE_PERCENT = 30,         /* a segment with fewer live bytes than that is rewritten */
+    STORE_EVACUATE_SHORT_PERCENT = 60,   /* the same while the disk is short */
     STORE_EVACUATE_BYTES_MAX = 64 << 20, /* by one checkpoint: it needs as much room before it gives some back */
 };
 
@@ -33,6 +34,7 @@ struct segment {
     uint64_t key; /* lineage << 32 | id */
     uint32_t id;
     uint32_t size; /* bytes of the file */
+    uint32_t payload_bytes; /* of all its records; 0 unless a checkpoint of this process wrote it */
     uint64_t identity;
     uint64_t live;  /* bytes of all references that the machine has, record headers not counted */
     uint64_t moved; /* of those, the bytes that the running checkpoint copies to another segment */

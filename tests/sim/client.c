@@ -52,7 +52,6 @@ struct course_client {
     uint64_t next_tag;
     unsigned window;           /* publishes without a confirm */
     uint64_t open[WINDOW_MAX]; /* message ids by tag % window; 0: free */
-    size_t open_bytes[WINDOW_MAX];
     unsigned open_count;
     uint64_t again[WINDOW_MAX];
     unsigned again_count;
@@ -232,8 +231,6 @@ static void publish(struct course_client *c, uint64_t id, unsigned queue)
     buf_close(&properties);
     buf_close(&body);
     c->open[++c->next_tag % c->window] = id;
-    c->open_bytes[c->next_tag % c->window] = more;
-    c->w->published_bytes += more;
     c->open_count++;
 }
 
@@ -328,8 +325,6 @@ static void confirmed(struct course_client *c, uint64_t tag, bool multiple, bool
         else ledger_nacked(c->w->ledger, *id), c->again[c->again_count++] = *id;
         *id = 0;
         c->open_count--;
-        c->w->answered_bytes += c->open_bytes[t % c->window];
-        c->open_bytes[t % c->window] = 0;
     }
 }
 

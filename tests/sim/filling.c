@@ -3,6 +3,7 @@
  * with every third seed another program takes all that is left of one disk, or of all. */
 #include "node/queue/port/connections.h"
 #include "node/runtime/engine/disk_room.h"
+#include "node/runtime/engine/engine_internal.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
 
@@ -14,9 +15,7 @@ enum {
     TOLD_AFTER_MS = 5,      /* other nodes hear of an alarm */
     OTHERS_ONE_IN = 3000,   /* milliseconds, about, that another program takes a disk's room */
     OTHERS_MS = 2500,
-    STUCK_MS = 5000 /* a log that has waited for so long will not get room from the product */
 };
-static const char reserve[] = "/reserve";
 
 void filling_setup(struct world *w)
 {
@@ -25,51 +24,66 @@ void filling_setup(struct world *w)
     for (uint8_t node = 1; node <= w->node_count; node++) {
         bool is_long = w->options.seed % 2 && node != 1 + w->options.seed / 2 % w->node_count;
         w->nodes[node]->disk_bytes = (uint64_t)(is_long ? LONG_DISK : SHORT_DISK) + shards * DISK_PER_SHARD;
+        w->nodes[node]->disk_limit = w->nodes[node]->disk_bytes / LIMIT_SHARE;
     }
-}
-
-void filling_release(struct sim_node *n)
-{
-    struct fs *fs = disk_fs(n->disk);
-    if (n->reserve_bytes && !n->ghost) fs->unlink(fs, reserve, NULL);
-    n->reserve_bytes = 0;
+    w->checks_overdraft = w->options.calm && w->options.seed % 3;
 }
 
 void filling_no_room(struct sim_node *n)
 {
-    filling_release(n);
     n->look_at_ms = 0;
 }
 
-static void make_reserve(struct sim_node *n, uint64_t bytes)
+void filling_start(struct sim_node *n)
 {
-    struct fs *fs = disk_fs(n->disk);
-    struct file *file;
-    if (fs->open(fs, reserve, FS_CREATE, &file, NULL)) return;
-    n->reserve_bytes = bytes;
-    int code = fs->allocate(file, bytes, NULL);
-    fs->close(file);
-    if (code) filling_release(n);
+    n->disk_ceiling = UINT64_MAX;
+    n->look_at_ms = 0;
+    fs_reserved_init(&n->fs, disk_fs(n->disk), fs_reserve_open(disk_fs(n->disk), ""));
+}
+
+static struct disk_room measure(struct sim_node *n)
+{
+    const struct engine_params *params = &n->shards[0].engine->params;
+    struct disk_room room = {.limit = n->disk_limit,
+                             .log_file_size = params->log_file_size,
+                             .checkpoint_log_bytes = params->checkpoint_log_bytes,
+                             .shard_count = n->shard_count,
+                             .was_low = n->room.low};
+    for (uint16_t s = 0; s < n->shard_count; s++) {
+        struct engine_disk_usage usage = engine_disk_usage(n->shards[s].engine);
+        room.unsaved_bytes += usage.unsaved_bytes;
+        room.stored_bytes += usage.stored_bytes;
+        room.transfer_waits |= engine_transfer_waits_for_space(n->shards[s].engine);
+    }
+    disk_fs(n->disk)->free_bytes(disk_fs(n->disk), "/", &room.free_bytes, NULL);
+    return room;
+}
+
+uint64_t filling_grantable(void *shard)
+{
+    struct sim_node *n = ((struct sim_shard *)shard)->node;
+    struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
+    return disk_room_grantable(&room, &n->disk_ceiling);
+}
+
+/* The bound of docs/reference/damage.md. It holds while no fault has kept a node from following the others. */
+static void check_overdraft(struct sim_node *n, const struct disk_room *room)
+{
+    uint64_t allowed = room->limit / 4 + room->shard_count * room->log_file_size;
+    if (n->w->checks_overdraft && room->free_bytes + allowed < room->limit)
+        world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
+                   (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
 }
 
 static void look(struct sim_node *n)
 {
     struct world *w = n->w;
-    struct disk_room room = {.limit = n->disk_bytes / LIMIT_SHARE,
-                             .log_file_size = SIM_LOG_FILE_SIZE,
-                             .checkpoint_log_bytes = SIM_CHECKPOINT_LOG_BYTES,
-                             .shard_count = n->shard_count,
-                             .was_low = n->room.low};
-    uint64_t bytes;
-    for (uint16_t s = 0; s < n->shard_count; s++) room.unsaved_bytes += log_unsaved_bytes(engine_log(n->shards[s].engine));
-    for (uint16_t s = 0; s < n->shard_count; s++)
-        room.transfer_waits |= engine_transfer_waits_for_space(n->shards[s].engine);
-    disk_fs(n->disk)->free_bytes(disk_fs(n->disk), "/", &room.free_bytes, NULL);
+    struct disk_room room = measure(n);
     n->room = disk_room_judge(&room);
     n->look_at_ms = w->now_ms + n->room.look_ms;
-    enum disk_room_step step = disk_room_reserve(&room, n->reserve_bytes, &bytes);
-    if (step == RESERVE_GOES) filling_release(n);
-    if (step == RESERVE_IS_MADE) make_reserve(n, bytes);
+    check_overdraft(n, &room);
+    uint64_t held = fs_reserve_bytes(n->fs.reserve), bytes = disk_room_reserve(&room, held);
+    if (bytes != held) fs_reserve_resize(n->fs.reserve, bytes);
     if (n->room.low != room.was_low) {
         world_say(w, "the disk of node %u is %s: %llu bytes free, %llu unsaved", n->id, n->room.low ? "low" : "fine again",
                   (unsigned long long)room.free_bytes, (unsigned long long)room.unsaved_bytes);
@@ -90,6 +104,7 @@ void filling_turn(struct sim_shard *s)
         if (other->running && (!bound || other->room.unanswered_bytes < bound)) bound = other->room.unanswered_bytes;
     }
     engine_save_room(s->engine, n->room.near || filling_blocks(n->w));
+    engine_set_disk_spare(s->engine, n->room.spare_bytes);
     broker_bound_unanswered(engine_broker(s->engine), bound);
 }
 
@@ -114,22 +129,6 @@ bool filling_is_drained(const struct world *w)
             if (stat.ready || stat.unacked) return false;
     }
     return true;
-}
-
-/* What was on its way when another program took the disk goes to the log before any ack. For that the product has one file made
- * ahead; where it was more, it promises only to go on when there is room (docs/operate/recovery.md), and the program gives up. */
-void filling_tick(struct world *w)
-{
-    for (uint8_t node = 1; node <= w->node_count && w->others_stay_from_ms != UINT64_MAX; node++) {
-        struct sim_node *n = w->nodes[node];
-        bool waits = false;
-        for (uint16_t s = 0; n->running && s < n->shard_count; s++) waits |= log_waits_for_room(engine_log(n->shards[s].engine));
-        if (!waits || !n->full_until_ms) n->log_had_room_ms = w->now_ms;
-        uint64_t came = w->published_bytes - n->answered_when_full;
-        if (w->now_ms < n->log_had_room_ms + STUCK_MS || came <= SIM_LOG_FILE_SIZE) continue;
-        world_say(w, "%llu bytes came to the full disk of node %u: other programs give up", (unsigned long long)came, node);
-        w->others_stay_from_ms = UINT64_MAX;
-    }
 }
 
 /* Another program. */

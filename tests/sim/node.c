@@ -274,6 +274,7 @@ static void fill_io(struct sim_shard *s)
                                .note = io_note,
                                .fail = io_fail,
                                .no_room = io_no_room,
+                               .disk_grantable = filling_grantable,
                                .send = io_send,
                                .send_to_site = io_send_to_site,
                                .applied_source = io_applied_source,
@@ -390,7 +391,7 @@ static void create_engine(struct sim_shard *s)
     n->foreground = (struct foreground){.now_ns = world_now_ns, .self = w};
     struct engine_params params = {
         .io = &s->io,
-        .fs = disk_fs(n->disk),
+        .fs = &n->fs.fs,
         .log_executor = s->executors[0],
         .store_executor = s->executors[1],
         .read_executor = s->executors[2],
@@ -454,6 +455,7 @@ static void tear_down(struct sim_node *n)
         s->engine = NULL;
         for (int e = 0; e < SIM_EXECUTORS; e++) jobs_destroy(s->executors[e]);
     }
+    fs_reserve_close(n->fs.reserve);
 }
 
 void sim_node_start(struct sim_node *n)
@@ -467,11 +469,11 @@ void sim_node_start(struct sim_node *n)
     set_clocks(n->w);
     n->started_ms = n->w->now_ms;
     planted_in_disk(n);
-    filling_release(n);
     if (!n->full_until_ms) disk_set_size(n->disk, n->disk_bytes); /* it may be a copy from a day when it was full */
     copies_load_tokens(n);
     shards_choose(n);
     upgrade_started(n);
+    filling_start(n);
     for (uint16_t i = 0; i < n->shard_count; i++) create_engine(&n->shards[i]);
     for (uint16_t i = 0; i < n->shard_count; i++)
         if (engine_open(n->shards[i].engine, &err)) snprintf(refusal, sizeof refusal, "%s", err.text);

@@ -19,6 +19,7 @@
 #include "replication/cluster/placement.h"
 #include "replication/link/past.h"
 #include "replication/sys/throttle.h"
+#include "replication/sys/fs_reserve.h"
 #include "tests/sim/disk.h"
 
 enum {
@@ -190,9 +191,8 @@ struct sim_node {
     uint64_t stop_at_ms;    /* it is stopping gracefully and exits by this time; 0: it is not */
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
-    uint64_t reserve_bytes, look_at_ms, low_told_ms;
-    uint64_t answered_when_full;  /* world.answered_bytes, when another program took the disk */
-    uint64_t log_had_room_ms;     /* when no log of it was last seen waiting */
+    uint64_t disk_limit, disk_ceiling, look_at_ms, low_told_ms;
+    struct fs_reserved fs;        /* while it runs */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
     struct disk *copy;            /* of some starts ago; or NULL */
@@ -412,10 +412,10 @@ bool planted_skips(struct sim_shard *s, uint8_t type, struct slice head, const s
 /* --- filling.c --- */
 void filling_setup(struct world *w);
 void filling_turn(struct sim_shard *s);
-void filling_release(struct sim_node *n);   /* the reserve goes */
+void filling_start(struct sim_node *n);     /* opens its reserve */
+uint64_t filling_grantable(void *shard);    /* engine_io.disk_grantable */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
-void filling_tick(struct world *w);
 void filling_fates(struct world *w);
 bool filling_is_drained(const struct world *w); /* or disks do not fill */
 
@@ -479,7 +479,7 @@ struct world {
     uint64_t groups_from_ms; /* what is published from here on belongs to its message group */
     uint64_t
         others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
-    uint64_t published_bytes, answered_bytes; /* of all publishers */
+    bool checks_overdraft;   /* filling.c */
     bool failed;
     char why[512];
     unsigned alarms, crashes, transfers, elections, changes, dropped;

@@ -68,7 +68,7 @@ static void pause_node(struct world *w, uint8_t node)
 /* Nothing may grow any more, but for a little. */
 void world_fill_disk(struct world *w, uint8_t node, uint64_t left, uint64_t for_ms)
 {
-    if (!w->nodes[node]->full_until_ms) w->nodes[node]->answered_when_full = w->answered_bytes;
+    w->checks_overdraft = false;
     w->nodes[node]->full_until_ms = w->now_ms + 1 + for_ms;
     disk_leave_room(w->nodes[node]->disk, left);
     world_say(w, "the disk of node %u is full until %llu", node, (unsigned long long)w->nodes[node]->full_until_ms);
@@ -280,7 +280,6 @@ static void start_what_is_due(struct world *w)
 static void tick(struct world *w)
 {
     w->now_ms++;
-    filling_tick(w);
     drain_disks(w, false);
     upgrade_tick(w);
     start_what_is_due(w);

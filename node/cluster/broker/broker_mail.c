@@ -1,5 +1,6 @@
 /* Mail that came by ring or link, to the room that it is for. */
 #include "node/cluster/broker/broker_internal.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
 #include "replication/group/generation.h"
 
@@ -88,6 +89,10 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         if (m->group) quota_heard(b, m, from_sibling);
         else census_heard(b, m, from_sibling);
         break;
+    case MAIL_DISK_REQUEST:
+    case MAIL_DISK_GRANT:
+        disk_credit_mail(b, m);
+        return;
     case MAIL_OWNER:
     case MAIL_OWNER_IS:
         owners_mail(b, m);

@@ -10,6 +10,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/publish.h"
 #include "node/queue/port/reach.h"
 #include "router/members.h"
@@ -18,6 +19,7 @@ enum {
     BACKOFF_MIN_MS = 10, /* after a refusal; doubles while the target takes nothing */
     BACKOFF_MAX_MS = 1000,
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
+    SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
     SILENCES_MAX = 3,            /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,          /* a deleted queue whose group has had no leader for this long is not asked any more */
     SHARE_MISSES_MAX = 32,       /* other lanes that are compared in vain before a batch goes without the rest */
@@ -36,6 +38,7 @@ struct sending_lane {
     uint64_t first;     /* the next message; not in LANE_IDLE */
     uint64_t batch_end; /* the last message of the last batch; 0 if that was empty */
     uint64_t batch_bytes;
+    uint64_t disk_cost;  /* of the batch in flight, with the lanes that share it */
     uint64_t unreadable; /* the last message that could not be read */
     uint32_t batch_max;  /* messages; shrinks while the target refuses */
     bool repeats;        /* the last batch got no reply, so only its first message is sent again */
@@ -51,6 +54,7 @@ struct forward_peer {
     struct leader leader;         /* that they were sent to */
     uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
     unsigned silences;
+    uint64_t space_retry_ms; /* No batch is made before, because the last one lacked disk space. */
     struct content_reader reader;
 };
 
@@ -94,6 +98,8 @@ static void leave_peer(struct host *h, struct sending_lane *lane)
     if (lane->state == LANE_IN_FLIGHT) {
         CHECK(peer_of(h, lane)->bytes >= lane->batch_bytes);
         peer_of(h, lane)->bytes -= lane->batch_bytes;
+        disk_credit_settle(h->broker, lane->disk_cost);
+        lane->disk_cost = 0;
     }
     list_remove(&lane->peer_link);
 }
@@ -298,18 +304,46 @@ static bool may_share(const struct host *h, const struct sending_lane *sent, con
            queue_machine_lanes_agree(h->queues, sent->target, other->target, first - 1, sent->batch_end);
 }
 
-static void launch_equal_lanes(struct host *h, const struct sending_lane *sent, struct buf *targets)
+/* Launches the lane and its equals, unless the disk space for all their copies cannot be reserved. */
+static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, const struct batch *batch,
+                                    struct buf *targets)
 {
+    uint64_t bytes = batch->commands.bytes.size, count = batch->commands.count;
+    uint64_t cost = DISK_COST_WRITES * bytes + count * QUEUED_INDEX_BYTES;
+    struct buf equal = {0};
     unsigned misses = 0;
-    LIST_FOR_SAFE(&peer_of(h, sent)->ready, link) {
+    lane->batch_end = batch->number;
+    LIST_FOR(&peer_of(h, lane)->ready, link) {
         struct sending_lane *other = LIST_ITEM(link, struct sending_lane, peer_link);
-        if (may_share(h, sent, other)) launch(h, other, sent->batch_end, 0, targets);
-        else if (++misses == SHARE_MISSES_MAX) return;
+        if (other != lane && may_share(h, lane, other)) {
+            buf_put_le64(&equal, other->target);
+            cost += disk_cost_in_queue(h->broker, other->target, count, bytes);
+        } else if (other != lane && ++misses == SHARE_MISSES_MAX) {
+            break;
+        }
     }
+    bool fits = disk_credit_charge(h->broker, cost);
+    if (fits) {
+        launch(h, lane, batch->number, bytes, targets);
+        lane->disk_cost = cost;
+    }
+    for (struct reader r = reader_of(buf_slice(&equal)); fits && reader_left(&r);)
+        launch(h, map_u64_get(&h->forwarding.sending.lanes, reader_le64(&r)), batch->number, 0, targets);
+    buf_close(&equal);
+    return fits;
 }
 
-/* Returns false if the lane's contents are being read. A deleted target gets an empty batch: it is only asked what
- * it had taken. */
+/* The next attempt is smaller. If a single message does not fit, the group's other lanes get their turn. */
+static void wait_for_space(struct host *h, struct sending_lane *lane, const struct batch *batch)
+{
+    uint64_t pause_ms = BACKOFF_MIN_MS + batch->commands.bytes.size / SPACE_RETRY_BYTES_PER_MS;
+    peer_of(h, lane)->space_retry_ms = h->broker->now_ms + pause_ms;
+    lane->batch_max = (batch->commands.count + 1) / 2;
+    if (batch->commands.count == 1) make_ready(h, lane);
+}
+
+/* Returns false if the lane's contents are being read, or lack disk space. A deleted target gets an empty batch: it is
+ * only asked what it had taken. */
 static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_writer *chunk)
 {
     struct batch batch = {.commands.flags = CHUNK_SPARSE};
@@ -324,8 +358,11 @@ static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_w
         if (!batch.number) return batch.is_unreadable;
     }
     struct buf targets = {0};
-    launch(h, lane, batch.number, batch.commands.bytes.size, &targets);
-    launch_equal_lanes(h, lane, &targets);
+    if (!launch_with_equal_lanes(h, lane, &batch, &targets)) {
+        wait_for_space(h, lane, &batch);
+        chunk_writer_close(&batch.commands);
+        return false;
+    }
     if (chunk_writer_empty(chunk)) chunk_writer_begin(chunk, 0, 0, 0);
     uint32_t source = queue_machine_forward_source(h->queues);
     command_forward_encode(chunk,
@@ -352,6 +389,7 @@ static void send_to_group(struct host *h, uint32_t group)
         peer->silences = 0;
         send_again(h, peer);
     }
+    if (b->now_ms < peer->space_retry_ms) return;
     while (peer->leader.node && !list_empty(&peer->ready) && peer->bytes < forward_bytes_max(h))
         if (!send_batch(h, LIST_ITEM(peer->ready.next, struct sending_lane, peer_link), &chunk)) break;
     if (!chunk_writer_empty(&chunk)) {
@@ -367,11 +405,13 @@ void forward_send_turn(struct host *h)
     struct broker *b = h->broker;
     struct forward_sending *s = &h->forwarding.sending;
     if (!s->lanes.count) return;
-    while (forward_send_deadline_ms(h) <= b->now_ms) {
+    while (s->waiting_count && s->waiting[0]->at_ms <= b->now_ms) {
         struct sending_lane *lane = s->waiting[0];
         heap_remove(&waiting_order, s->waiting, &s->waiting_count, 0);
         make_ready(h, lane);
     }
+    for (uint32_t group = 1; group < b->params.group_count; group++)
+        if (s->peers[group].space_retry_ms <= b->now_ms) s->peers[group].space_retry_ms = 0;
     if (topology_is_behind(h)) return;
     for (uint32_t group = 1; group < b->params.group_count; group++) send_to_group(h, group);
 }
@@ -381,7 +421,11 @@ void forward_send_turn(struct host *h)
 uint64_t forward_send_deadline_ms(const struct host *h)
 {
     const struct forward_sending *s = &h->forwarding.sending;
-    return s->waiting_count ? s->waiting[0]->at_ms : UINT64_MAX;
+    uint64_t at_ms = s->waiting_count ? s->waiting[0]->at_ms : UINT64_MAX;
+    for (uint32_t group = 1; s->lanes.count && group < h->broker->params.group_count; group++)
+        if (s->peers[group].space_retry_ms && s->peers[group].space_retry_ms < at_ms)
+            at_ms = s->peers[group].space_retry_ms;
+    return at_ms;
 }
 
 /* A reply goes astray when the target's node does not know yet who leads this group. The target may also be slow and
@@ -458,7 +502,11 @@ bool forward_send_is_repeating(const struct host *h)
 void forward_send_stop(struct host *h)
 {
     struct forward_sending *s = &h->forwarding.sending;
-    while (s->lanes.count) destroy_lane(s, LIST_ITEM(s->lane_order.next, struct sending_lane, order_link));
+    while (s->lanes.count) {
+        struct sending_lane *lane = LIST_ITEM(s->lane_order.next, struct sending_lane, order_link);
+        disk_credit_settle(h->broker, lane->disk_cost);
+        destroy_lane(s, lane);
+    }
     for (uint32_t group = 0; s->peers && group < h->broker->params.group_count; group++)
         content_reader_close(&s->peers[group].reader);
     map_u64_close(&s->lanes);

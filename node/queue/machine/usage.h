@@ -20,4 +20,9 @@ const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t
 /* Returns true if a consumer with a selector could take a message, and has found none in the queue. */
 bool queue_machine_has_idle_selector(const struct queue_machine *m, uint64_t queue);
 
+/* The most that a queued message takes in a page index or a manifest. */
+enum { QUEUED_INDEX_BYTES = 48 };
+/* Returns the bytes of index entries that the running checkpoint and the next one add, at most. */
+uint64_t queue_machine_unsaved_index_bytes(const struct queue_machine *m);
+
 #endif

@@ -1,5 +1,6 @@
 /* The broker's side of connections and channels: implements node/protocols/common/backend.h. */
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
@@ -230,7 +231,6 @@ static bool publish_in_place(struct port *p, uint8_t flags, const struct publish
                              uint64_t tag)
 {
     struct chunk_writer head = {0};
-    if (!m->space || !share->only || share->of_log) return false;
     command_enqueue_head_encode(&head, 0, flags, m->priority, m->ttl_ms, share->queues, share->queue_count, share->marks,
                                 &m->content);
     bool done = port_write_in_place(p, buf_slice(&head.bytes), m->space, tag);
@@ -261,6 +261,19 @@ static uint8_t flags_for_delay_with_acks(const struct backend_channel *c, const 
     return 0;
 }
 
+/* For a single queue, DISK_COST_WRITES covers the body. A small message is charged as if each queue had a copy. */
+static void charge_share(struct port *p, const struct publish *m, const struct publish_share *share)
+{
+    enum { LOOKUP_FROM_BYTES = 256 };
+    uint64_t bytes = m->content.body.size + m->content.properties.size;
+    if (p->broker->ports->quotas) quota_charge(p->channel->connection, share->queue_count, bytes);
+    if (share->queue_count < 2) p->admission.cost += QUEUED_INDEX_BYTES;
+    else if (bytes < LOOKUP_FROM_BYTES) p->admission.cost += share->queue_count * (QUEUED_INDEX_BYTES + bytes);
+    else
+        for (uint32_t i = 0; i < share->queue_count; i++)
+            p->admission.cost += disk_cost_in_queue(p->broker, share->queues[i], 1, bytes);
+}
+
 static void publish_share(void *arg, const struct publish *m, const struct publish_share *share)
 {
     struct publishing *publishing = arg;
@@ -269,7 +282,10 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     uint8_t flags = publish_flags(m, share);
     if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(c, share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
-    if (publish_in_place(p, flags, m, share, publishing->tag)) return;
+    bool may_be_in_place = m->space && share->only && !share->of_log;
+    if (may_be_in_place) port_send_now(p);
+    charge_share(p, m, share);
+    if (may_be_in_place && publish_in_place(p, flags, m, share, publishing->tag)) return;
     if (share->of_log) port_append(p, share->queues[0], &m->content);
     else
         command_enqueue_marked_encode(port_write(p), 0, flags, m->priority, m->ttl_ms, share->queues,
@@ -336,6 +352,8 @@ static void backend_append(void *self, struct backend_channel *c, uint32_t group
     (void)self;
     struct port *p = channel_port(c, group);
     command_append_encode(port_write(p), batch);
+    p->admission.cost += QUEUED_INDEX_BYTES;
+    quota_charge(c->connection, 1, batch->entries.size);
     if (tag) port_tag(p, tag);
     port_written(p);
 }
@@ -777,7 +795,7 @@ bool broker_connection_congested(const struct broker_connection *c)
     const struct ports *ports = c->broker->ports;
     uint64_t max = unanswered_max(c->broker);
     uint64_t left_behind = ports->sent_bytes - ports->unanswered_bytes;
-    if (c->unanswered_bytes > BROKER_CONNECTION_BYTES_MAX) return true;
+    if (c->unanswered_bytes > BROKER_CONNECTION_BYTES_MAX || c->broker->now_ms < c->quota_pause_ms) return true;
     if (ports->sent_bytes <= max || !c->unanswered_bytes) return false;
     return left_behind >= max || c->unanswered_bytes > (max - left_behind) / ports->unanswered_connections;
 }

@@ -1,7 +1,9 @@
 /* What a log keeps by name, and who reads it together, for sessions. */
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/partition_command.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/quota.h"
 
 void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                     struct slice name)
@@ -57,6 +59,10 @@ void backend_partition(void *self, struct backend_channel *c, uint32_t group, co
     struct command_partition sent = *command;
     sent.acknowledged = p->applied;
     command_partition_encode(port_write(p), &sent);
+    if (command->batch.size) {
+        p->admission.cost += QUEUED_INDEX_BYTES;
+        quota_charge(c->connection, 1, command->batch.size);
+    }
     port_tag(p, tag);
     port_written(p);
 }

@@ -36,6 +36,8 @@ static struct port *port_open_as(struct broker *b, uint64_t id, uint32_t group, 
     list_init(&p->closing_link);
     list_init(&p->group_link);
     list_init(&p->pace.link);
+    list_init(&p->admission.held);
+    list_init(&p->admission.link);
     list_append(&b->ports->of_group[group], &p->group_link);
     port_hello_soon(p);
     return p;
@@ -254,7 +256,7 @@ void port_send_now(struct port *p)
 
 bool port_write_in_place(struct port *p, struct slice head, struct blob *space, uint64_t tag)
 {
-    if (p->writer_open) finish_chunk(p);
+    CHECK(!p->writer_open);
     if (!chunk_writer_enqueue_in_place(open_writer(p, 0), p->received, head, space)) return false;
     p->last_number += 2;
     if (tag) port_tag(p, tag);
@@ -268,7 +270,7 @@ static void send_chunk(struct port *p, struct blob *blob)
     p->writer_open = p->patient = false;
     p->received_told = p->received;
     p->received_bytes_told = p->received_bytes;
-    port_sent_add(p, blob);
+    admission_add(p, blob);
     if (p->state == PORT_SYNCED) pace_post(p);
 }
 

@@ -33,6 +33,16 @@ enum port_state {
 struct sent_chunk {
     struct blob *blob;
     uint64_t last; /* number of its last command */
+    uint64_t disk_cost;
+};
+
+/* admission.c */
+struct port_admission {
+    uint64_t cost;        /* on disk of the open chunk, besides its own bytes; 0 if it stores no message */
+    struct list held;     /* the chunks that follow those in `sent` */
+    struct list link;     /* ports.awaiting_space, while it holds any */
+    uint64_t last_number; /* of the last command that is not held */
+    uint64_t since_ms;    /* when the first held chunk began to wait */
 };
 struct port_tag {
     uint64_t number;
@@ -88,6 +98,7 @@ struct port {
     uint64_t sent_bytes;
     uint64_t heard_up_to, silent_since_ms; /* port_look_at_silence() */
     struct port_pace pace;
+    struct port_admission admission;
     struct port_tag *tags; /* ring of publishes that wait for a confirm */
     size_t tag_head, tag_count, tag_capacity;
     uint64_t *refused;
@@ -130,7 +141,8 @@ size_t port_batch_size(const struct port *p); /* bytes that are not in the write
 void port_close_batch(struct port *p);
 
 /* port_sent.c */
-void port_sent_add(struct port *p, struct blob *chunk); /* moves; its last command is the port's last */
+void port_sent_add(struct port *p, struct sent_chunk chunk); /* moves; its cost has been charged */
+void port_count_bytes(struct port *p, int64_t bytes);         /* It has so many more, or fewer, in chunks. */
 void port_sent_applied(struct port *p, uint64_t number);
 void port_sent_close(struct port *p);
 
@@ -151,6 +163,7 @@ struct broker_connection {
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */
     bool is_over_quota;
+    uint64_t quota_pause_ms; /* See quota_charge(). */
     struct list watcher_link; /* ports.deletion_watchers */
     uint64_t token;
     uint64_t unanswered_bytes;
@@ -397,6 +410,9 @@ struct ports {
     struct auth *auth;
     struct guesses *guesses;
     struct census census;
+    struct disk_credit *disk_credit;
+    struct list awaiting_space;                /* admission.c: ports */
+    uint64_t credit_version, space_warning_ms; /* at their last attempt; the earliest time of the next warning */
     struct quotas *quotas; /* quota.c; may be NULL */
     struct port_events events;
     uint64_t logins[2]; /* refused, taken */
@@ -421,5 +437,12 @@ void backend_refused(void *self, uint16_t code);
 
 /* orphans.c */
 void orphans_tick(struct broker *b);
+
+/* --- admission.c --- */
+void admission_add(struct port *p, struct blob *chunk); /* moves; its last command is the port's last */
+void admission_close(struct port *p);                   /* drops the held chunks */
+void admission_turn(struct broker *b);
+bool admission_has_work(const struct broker *b);
+void admission_tick(struct broker *b);
 
 #endif

@@ -1,11 +1,12 @@
 /* What a port wrote and its group has not applied: kept in a ring, so that it can go again. It counts for the client's
  * connection, which is not read while it has too much of it, and for the shard, whose bound its clients share. */
 #include "base/circular.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 
 enum { SENT_CAPACITY_MIN = 4 };
 
-static void count(struct port *p, int64_t bytes)
+void port_count_bytes(struct port *p, int64_t bytes)
 {
     struct broker *b = p->broker;
     struct broker_connection *c = p->channel ? p->channel->connection : NULL;
@@ -30,12 +31,12 @@ static void grow(struct port *p)
                             p->sent_head + p->sent_count);
 }
 
-void port_sent_add(struct port *p, struct blob *chunk)
+void port_sent_add(struct port *p, struct sent_chunk chunk)
 {
     if (p->sent_count == p->sent_capacity) grow(p);
     if (!p->sent_count) reach_waits(p->broker, p->group);
-    p->sent[(p->sent_head + p->sent_count++) & (p->sent_capacity - 1)] = (struct sent_chunk){chunk, p->last_number};
-    count(p, chunk->size);
+    p->sent[(p->sent_head + p->sent_count++) & (p->sent_capacity - 1)] = chunk;
+    port_count_bytes(p, chunk.blob->size);
 }
 
 void port_sent_applied(struct port *p, uint64_t number)
@@ -43,10 +44,11 @@ void port_sent_applied(struct port *p, uint64_t number)
     bool waited = p->sent_count > 0;
     while (p->sent_count && p->sent[p->sent_head].last <= number) {
         struct blob *chunk = p->sent[p->sent_head].blob;
+        disk_credit_settle(p->broker, p->sent[p->sent_head].disk_cost);
         p->sent_head = (p->sent_head + 1) & (p->sent_capacity - 1);
         p->sent_count--;
         pace_answered(p, chunk->size);
-        count(p, -(int64_t)chunk->size);
+        port_count_bytes(p, -(int64_t)chunk->size);
         blob_unref(chunk);
     }
     pace_resume(p);
@@ -56,8 +58,11 @@ void port_sent_applied(struct port *p, uint64_t number)
 void port_sent_close(struct port *p)
 {
     pace_forget(p);
+    admission_close(p);
+    for (size_t i = 0; i < p->sent_count; i++)
+        disk_credit_settle(p->broker, p->sent[(p->sent_head + i) & (p->sent_capacity - 1)].disk_cost);
     if (p->sent_count) reach_waits_no_more(p->broker, p->group);
-    count(p, -(int64_t)p->sent_bytes);
+    port_count_bytes(p, -(int64_t)p->sent_bytes);
     for (; p->sent_count; p->sent_count--) {
         blob_unref(p->sent[p->sent_head].blob);
         p->sent_head = (p->sent_head + 1) & (p->sent_capacity - 1);

@@ -1,5 +1,6 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
@@ -18,6 +19,8 @@ void ports_open(struct broker *b)
     for (uint32_t g = 0; g < b->params.group_count; g++) list_init(&ports->of_group[g]);
     ports->reach = mem_zalloc(b->params.group_count * sizeof *ports->reach);
     pace_open(b);
+    disk_credit_open(b);
+    list_init(&ports->awaiting_space);
     census_init(&ports->census);
     list_init(&ports->dirty);
     list_init(&ports->patient);
@@ -56,6 +59,7 @@ void ports_close(struct broker *b)
     census_close(&ports->census);
     quota_close(b);
     pace_close(b);
+    disk_credit_close(b);
     mem_free(ports->reach);
     mem_free(ports->of_group);
     mem_free(ports);
@@ -66,6 +70,8 @@ void ports_tick(struct broker *b)
     questions_tick(b);
     orphans_tick(b);
     closing_ports_tick(b);
+    disk_credit_tick(b);
+    admission_tick(b);
     read_budget_tick(b);
     readers_tick(b);
     retained_requests_tick(b);
@@ -89,6 +95,8 @@ void ports_flush(struct broker *b)
     readers_flush(b);
     retained_requests_flush(b);
     stream_queries_flush(b);
+    admission_turn(b);
+    disk_credit_flush(b);
     pace_turn(b);
 }
 
@@ -97,7 +105,7 @@ bool ports_have_work(const struct broker *b)
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->readers_dirty) || ports->readers_look ||
            !list_empty(&ports->owners_asked) || pace_has_work(b) || retained_requests_have_work(b) ||
-           stream_queries_have_work(b);
+           stream_queries_have_work(b) || admission_has_work(b);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

@@ -9,6 +9,8 @@ enum {
     MEASURE_MS = 100,
     WORK_PER_MS = 200, /* So many visited queues and messages delay the next measurement by a millisecond. */
     REPEAT_MS = 2000,
+    UNMEASURED_MS = 3 * MEASURE_MS, /* A publish shows in the reports within this time. */
+    BURST_BYTES = 1 << 20,          /* by which the publishes of a shard may exceed the quota meanwhile */
     REPORT_VALID_MS = 300000,      /* A report outlasts elections, but not a group that is no longer used. */
     FAR_ABOVE_BYTES_MIN = 1 << 20, /* "Far above" is twice the quota, and at least this much more. */
     LOG_AGAIN_MS = 10000,          /* A vhost whose consumers keep working crosses its quota many times per second. */
@@ -19,6 +21,7 @@ struct vhost_usage {
     struct quota_usage usage;
     const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
     uint64_t log_at_ms;
+    uint64_t charged[2], charged_ms; /* by this shard: in the period that began then, and in the one before */
     uint64_t *measured; /* by group; only during measure() */
     struct list link;
 };
@@ -103,6 +106,22 @@ bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue)
     struct queue_settings settings;
     const struct queue_record *q = topology_queue_by_id(b->params.topology, queue);
     return q && !q->is_log && policy_queue_arguments(b->params.topology, q, &settings) && settings.keeps;
+}
+
+void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
+{
+    const struct quotas *q = c->broker->ports->quotas;
+    struct vhost_usage *v = q && q->limited_count ? map_str_get(&q->by_name, buf_slice(&c->vhost)) : NULL;
+    uint64_t now_ms = c->broker->now_ms;
+    if (!v || v->usage.limit_bytes < 0 || v->usage.is_reached) return;
+    if (now_ms >= v->charged_ms + MEASURE_MS) {
+        v->charged[1] = now_ms < v->charged_ms + UNMEASURED_MS ? v->charged[0] : 0;
+        v->charged[0] = 0;
+        v->charged_ms = now_ms;
+    }
+    v->charged[0] += (queues ? queues : 1) * bytes;
+    if (v->usage.used_bytes + v->charged[0] + v->charged[1] > (uint64_t)v->usage.limit_bytes + BURST_BYTES)
+        c->quota_pause_ms = now_ms + UNMEASURED_MS;
 }
 
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg))

@@ -23,11 +23,16 @@ static uint64_t beyond_limit(const struct disk_room *r)
     return less(less(r->free_bytes, r->unsaved_bytes), r->limit);
 }
 
+static uint64_t overdraft(const struct disk_room *r)
+{
+    return least(r->limit / 4, DISK_ROOM_OVERDRAFT_MAX);
+}
+
 /* Each log may take its next file at any moment. */
 static uint64_t unanswered_for(const struct disk_room *r)
 {
     uint64_t room = less(less(r->free_bytes, r->unsaved_bytes), r->shard_count * r->log_file_size);
-    uint64_t share = room / UNANSWERED_SHARE;
+    uint64_t share = least(room, beyond_limit(r) + overdraft(r)) / UNANSWERED_SHARE;
     return share < DISK_ROOM_UNANSWERED_MIN ? DISK_ROOM_UNANSWERED_MIN : share;
 }
 
@@ -38,26 +43,34 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
+    if (a.near) a.spare_bytes = 1 + least(beyond + overdraft(r), less(r->free_bytes, r->unsaved_bytes)) / r->shard_count;
     a.unanswered_bytes = unanswered_for(r);
     if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
         a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
     return a;
 }
 
-/* What it gives back must not end the alarm: else publishers would take it. */
-static uint64_t wanted(const struct disk_room *r)
+/* Messages in flight and dead letters continue below the limit, also if another program or a raised limit has put the disk
+ * there, until the node itself has added the overdraft. */
+uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)
+{
+    uint64_t beyond = beyond_limit(r), usage = r->stored_bytes + r->unsaved_bytes;
+    if (!r->limit) return UINT64_MAX >> 8;
+    *ceiling = beyond ? usage + beyond : least(*ceiling, usage);
+    if (beyond) return beyond + overdraft(r);
+    return least(less(*ceiling + overdraft(r), usage), less(r->free_bytes, r->unsaved_bytes) / 2);
+}
+
+/* A node that is short of space, or whose replica waits for it, keeps only enough for manifests. */
+uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
 {
     uint64_t bytes = DISK_ROOM_RESERVE_CHECKPOINTS * (r->checkpoint_log_bytes + r->log_file_size);
     if (r->limit) bytes = least(bytes, r->limit / 3 * 2);
-    return least(bytes, r->free_bytes / RESERVE_SHARE);
-}
-
-enum disk_room_step disk_room_reserve(const struct disk_room *r, uint64_t held, uint64_t *bytes)
-{
-    *bytes = wanted(r);
-    if (r->transfer_waits) return held ? RESERVE_GOES : RESERVE_STAYS;
-    if (held) return r->free_bytes < held / 2 ? RESERVE_GOES : RESERVE_STAYS;
-    return *bytes >= DISK_ROOM_RESERVE_MIN && beyond_limit(r) >= 2 * *bytes ? RESERVE_IS_MADE : RESERVE_STAYS;
+    uint64_t smallest = bytes / 4;
+    if (r->transfer_waits) return least(held, smallest);
+    bytes = least(bytes, (r->free_bytes + held) / RESERVE_SHARE);
+    if (beyond_limit(r) < 2 * less(bytes, held)) bytes = held ? 0 : least(bytes, smallest);
+    return bytes >= held + DISK_ROOM_RESERVE_MIN ? bytes : held;
 }
 
 uint8_t disk_room_exponent(uint64_t bytes)

@@ -17,13 +17,15 @@ enum {
     DISK_ROOM_LOOK_MS = 1000,
     DISK_ROOM_LOOK_MS_MIN = 10,
     DISK_ROOM_UNANSWERED_MIN = 512 << 10, /* bytes that may always be under way: acks and deletes make room */
+    DISK_ROOM_OVERDRAFT_MAX = 32 << 20,   /* bytes that are granted below the limit, or a quarter of the limit */
     DISK_ROOM_RESERVE_MIN = 64 << 10,     /* bytes; less is not worth a file */
     DISK_ROOM_RESERVE_CHECKPOINTS = 2,    /* the reserve is for so many, each of as much log as begins one and of a log file */
 };
 
 struct disk_room {
     uint64_t free_bytes;           /* as the file system says */
-    uint64_t unsaved_bytes;        /* of all logs */
+    uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
+    uint64_t stored_bytes;         /* of its checkpoints and streams */
     uint64_t limit;                /* 0: no alarm */
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
@@ -37,13 +39,17 @@ struct disk_room_answer {
     bool near;                 /* logs are kept short */
     unsigned look_ms;          /* until the next look */
     uint64_t unanswered_bytes; /* that clients may have under way through each node, for this disk's sake */
+    uint64_t spare_bytes;      /* that each shard may use for a compaction; 0: the disk is not near its limit */
 };
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);
 
-enum disk_room_step { RESERVE_STAYS, RESERVE_IS_MADE, RESERVE_GOES };
-/* `held`: bytes of the reserve, 0: there is none. RESERVE_IS_MADE: *bytes says how large. */
-enum disk_room_step disk_room_reserve(const struct disk_room *r, uint64_t held, uint64_t *bytes);
+/* Returns how many bytes the node can promise (node/queue/port/disk_credit.h). `ceiling` carries the node's own usage at
+ * the limit from call to call, and begins as UINT64_MAX. */
+uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling);
+
+/* Returns the size that the reserve should get, which has `held` bytes. */
+uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held);
 
 /* Between nodes the bound is an exponent of two: it changes seldom, and fits into a byte. */
 uint8_t disk_room_exponent(uint64_t bytes); /* of the largest power that is not above; 0 of 0: no bound */

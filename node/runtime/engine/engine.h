@@ -43,7 +43,8 @@ struct engine_io {
     /* What is in memory is worth no more than what is on disk: the process ends with this code of sysexits.h. In the
      * simulator it returns, and nothing that follows counts. */
     void (*fail)(void *self, int code);
-    void (*no_room)(void *self); /* the disk is full, and the log waits: what was put by for that day may go */
+    void (*no_room)(void *self); /* the disk is full, and the log waits */
+    uint64_t (*disk_grantable)(void *self); /* On shard 0: disk_room_grantable() as of now. It may be NULL. */
     /* --- links to the shards of other nodes that have the same groups: node/runtime/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
                  uint32_t part_count);                         /* `way`: see replication/link/link.h */
@@ -126,6 +127,12 @@ uint64_t engine_look_at_clock(struct engine *e); /* between turns */
 void engine_save_room(struct engine *e, bool save);
 /* Sets the free disk space, in bytes, that filling a new replica must leave. */
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes);
+void engine_set_disk_spare(struct engine *e, uint64_t bytes); /* as in struct disk_room_answer */
+/* The shard's share of the fields of struct disk_room with these names. */
+struct engine_disk_usage {
+    uint64_t unsaved_bytes, stored_bytes;
+};
+struct engine_disk_usage engine_disk_usage(const struct engine *e);
 /* Returns whether an existing replica has recently lacked the disk space for a snapshot transfer. Call it regularly. */
 bool engine_transfer_waits_for_space(struct engine *e);
 /* Starts checkpoints to move messages out of memory. Call it once a second while this node has a memory alarm. */

@@ -6,6 +6,7 @@
  * That is where batches come from: per turn at most one entry per group, one sync per shard, one
  * write per connection. */
 #include "base/moments.h"
+#include "node/queue/machine/usage.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/log/move.h"
 #include "router/members.h"
@@ -16,6 +17,7 @@ enum {
     OVERFLOW_LOOK_MS = 1,    /* between two tries to push mail into a sibling's full ring */
     LOG_RETRY_MS = 100,      /* what found no room on the disk is tried again */
     LOG_FILES_SAVING = 2,    /* that a log should have, while room is to be saved */
+    EARLY_CHECKPOINT_PART = 32, /* of checkpoint_log_bytes, while this node's disk is short */
     WORK_PER_TURN = 4000000, /* struct engine_params */
     HAND_OVER_MS = 200,      /* a node that stops asks others to take its leaderships so often */
     STUCK_MS = 1000,         /* ... and one whose log waits for room on the disk for so long */
@@ -50,6 +52,10 @@ static void relieve_log(struct engine *e)
     uint64_t limit = e->params.log_bytes_max, few = LOG_FILES_SAVING * e->params.log_file_size;
     if (e->saves_room && few < limit) limit = few;
     log_tighten(e->log, e->saves_room);
+    /* Until a checkpoint, even consumed messages count as unsaved, and could keep an alarm on. */
+    for (uint32_t g = 1; e->disk.spare_bytes && g < e->params.placement->group_count; g++)
+        if (engine_group(e, g) && log_group_bytes(e->log, g) > e->params.checkpoint_log_bytes / EARLY_CHECKPOINT_PART)
+            group_request_checkpoint(engine_group(e, g));
     if (log_total_bytes(e->log) <= limit) return;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         if (log_group_reach(e->log, g) <= limit / 2) continue;
@@ -105,6 +111,29 @@ void engine_save_room(struct engine *e, bool save)
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
 {
     e->disk.free_limit = bytes;
+}
+
+void engine_set_disk_spare(struct engine *e, uint64_t bytes)
+{
+    e->disk.spare_bytes = bytes;
+}
+
+/* A shard writes one manifest at a time, beside the old one. */
+struct engine_disk_usage engine_disk_usage(const struct engine *e)
+{
+    struct engine_disk_usage usage = {log_unsaved_bytes(e->log)};
+    uint64_t largest_manifest = 0;
+    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
+        struct store_manifest manifest;
+        if (!e->groups[g].store) continue;
+        store_manifest(e->groups[g].store, &manifest);
+        if (manifest.machine.size > largest_manifest) largest_manifest = manifest.machine.size;
+        usage.stored_bytes += store_disk_bytes(e->groups[g].store) + manifest.machine.size;
+        usage.unsaved_bytes += store_unwritten_bytes(e->groups[g].store);
+        if (e->groups[g].queues) usage.unsaved_bytes += queue_machine_unsaved_index_bytes(e->groups[g].queues);
+    }
+    usage.unsaved_bytes += largest_manifest;
+    return usage;
 }
 
 bool engine_transfer_waits_for_space(struct engine *e)

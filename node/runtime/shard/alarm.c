@@ -17,12 +17,38 @@ enum {
     CLEAR_BYTES = 32 << 20, /* so much memory below its limit must be free again: no flicker */
 };
 
-static uint64_t unsaved_bytes(const struct shard *s)
+static void publish_usage(struct shard *s)
 {
-    uint64_t sum = 0;
-    for (uint16_t i = 0; i < s->settings->shard_count; i++)
-        sum += atomic_load_explicit(&node_shard(s->node, i)->unsaved_bytes, memory_order_relaxed);
-    return sum;
+    struct engine_disk_usage usage = engine_disk_usage(s->engine);
+    atomic_store_explicit(&s->unsaved_bytes, usage.unsaved_bytes, memory_order_relaxed);
+    atomic_store_explicit(&s->stored_bytes, usage.stored_bytes, memory_order_relaxed);
+    s->usage_ms = shard_now_ms(s);
+}
+
+/* Returns false if the file system does not report its free space. */
+static bool measure_disk(struct shard *s, struct disk_room *room)
+{
+    *room = (struct disk_room){.limit = node_limit_any(s->node, NODE_LIMIT_DISK),
+                               .log_file_size = s->settings->log_file_size,
+                               .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
+                               .shard_count = s->settings->shard_count};
+    publish_usage(s);
+    for (uint16_t i = 0; i < room->shard_count; i++) {
+        struct shard *each = node_shard(s->node, i);
+        room->unsaved_bytes += atomic_load_explicit(&each->unsaved_bytes, memory_order_relaxed);
+        room->stored_bytes += atomic_load_explicit(&each->stored_bytes, memory_order_relaxed);
+        room->transfer_waits |= atomic_load_explicit(&each->transfer_waits, memory_order_relaxed);
+    }
+    return !fs_posix()->free_bytes(fs_posix(), s->settings->data_dir, &room->free_bytes, NULL);
+}
+
+uint64_t alarm_disk_grantable(void *shard)
+{
+    struct shard *s = shard;
+    struct disk_room room;
+    if (!measure_disk(s, &room) || s->settings->witness || !node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED))
+        room.limit = 0;
+    return disk_room_grantable(&room, &s->disk_ceiling);
 }
 
 /* What clients of this node may have under way goes to every disk: the shortest one counts. */
@@ -39,23 +65,16 @@ static void bound_unanswered(struct shard *s, uint64_t bytes)
 /* Also says when to look again, whether logs have to be short, and how much clients may have under way. */
 static bool disk_is_low(struct shard *s, bool was_low)
 {
-    uint64_t free_bytes, limit = node_limit_any(s->node, NODE_LIMIT_DISK);
+    struct disk_room room;
     s->alarm_at_ms = shard_now_ms(s) + DISK_ROOM_LOOK_MS;
-    if (fs_posix()->free_bytes(fs_posix(), s->settings->data_dir, &free_bytes, NULL)) return false;
-    struct disk_room room = {.free_bytes = free_bytes,
-                             .unsaved_bytes = unsaved_bytes(s),
-                             .limit = limit,
-                             .log_file_size = s->settings->log_file_size,
-                             .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
-                             .shard_count = s->settings->shard_count,
-                             .was_low = was_low};
-    for (uint16_t i = 0; i < room.shard_count; i++)
-        room.transfer_waits |= atomic_load_explicit(&node_shard(s->node, i)->transfer_waits, memory_order_relaxed);
+    if (!measure_disk(s, &room)) return false;
+    room.was_low = was_low;
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);
     bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
+    atomic_store_explicit(&s->spare_bytes, answer.spare_bytes, memory_order_relaxed);
     s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
     return answer.low;
 }
@@ -170,7 +189,8 @@ static const char *action_for(const struct shard *s, uint8_t bits)
 
 void alarm_look(struct shard *s)
 {
-    atomic_store_explicit(&s->unsaved_bytes, log_unsaved_bytes(engine_log(s->engine)), memory_order_relaxed);
+    if (s->usage_ms != shard_now_ms(s)) publish_usage(s);
+    engine_set_disk_spare(s->engine, atomic_load_explicit(&node_shard(s->node, 0)->spare_bytes, memory_order_relaxed));
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
     if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */

@@ -48,6 +48,7 @@ struct node {
     struct node_restart restart;
     atomic_ullong limits[NODE_LIMIT_COUNT];
     struct foreground foreground;
+    struct fs_reserve *disk_reserve;
     uint64_t started_ms, up_since_ms; /* wall clock; and one that nobody sets */
 };
 
@@ -65,7 +66,9 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     n->up_since_ms = uv_hrtime() / 1000000;
     int code = fs_make_folders(fs_posix(), settings->data_dir, err);
     if (code) err_wrap(err, "data_dir");
-    room_release(settings); /* the start writes, too */
+    enum { START_BYTES = 64 << 10 }; /* for the small files that are written before the shards open */
+    n->disk_reserve = fs_reserve_open(fs_posix(), settings->data_dir);
+    fs_reserve_release(n->disk_reserve, START_BYTES);
     if (!code) code = identity_check(&n->settings, err);
     if (!code && n->settings.witness && n->settings.placement.node_count == 1)
         code = (int)err_set(err, ERR_REFUSED, "a witness cannot be a cluster by itself; set cluster.peers or cluster.join");
@@ -74,6 +77,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     if (!code) code = spread_at_start(&n->settings, settings->shard_count, err);
     if (code) {
         tokens_destroy(n->settings.tokens);
+        fs_reserve_close(n->disk_reserve);
         mem_free(n);
         return code;
     }
@@ -123,6 +127,11 @@ void node_removed(struct shard *s, bool is_in_meta_group)
     if (!n->exit_at_ms || (is_in_meta_group && shard_now_ms(s) < n->exit_at_ms)) return;
     n->exit_at_ms = 0;
     kill(getpid(), SIGTERM);
+}
+
+struct fs_reserve *node_disk_reserve(struct node *n)
+{
+    return n->disk_reserve;
 }
 
 struct foreground *node_foreground(struct node *n)
@@ -261,6 +270,7 @@ void node_close(struct node *n)
 {
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_close(n->shards[i]);
     mem_free(n->shards);
+    fs_reserve_close(n->disk_reserve);
     tokens_destroy(n->settings.tokens);
     pthread_mutex_destroy(&n->epoch_lock);
     mem_free(n);

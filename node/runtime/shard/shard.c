@@ -50,7 +50,9 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     s->read_executor = executor_uv_open(&s->loop, "read");
     s->run_executor = executor_uv_open(&s->loop, "runs");
     fs_posix_throttled(&s->throttled_fs, node_foreground(s->node));
-    fs_counted_init(&s->fs, &s->throttled_fs);
+    fs_reserved_init(&s->reserved_fs, &s->throttled_fs, node_disk_reserve(s->node));
+    fs_counted_init(&s->fs, &s->reserved_fs.fs);
+    s->disk_ceiling = UINT64_MAX;
     shard_world(s, &s->engine_io);
     fill_membership(s);
     s->engine = engine_create(&(struct engine_params){

@@ -18,6 +18,7 @@
 #include "node/runtime/shard/shed.h"
 #include "replication/link/link.h"
 #include "replication/sys/fs_counted.h"
+#include "replication/sys/fs_reserve.h"
 #include "replication/sys/throttle.h"
 #include "replication/sys/wake.h"
 
@@ -43,10 +44,9 @@ struct call {
 /* Shard 0's: what room.c keeps on the disk. */
 struct reserve {
     struct job job;
-    const struct node_settings *settings;
+    struct fs_reserve *file;
     uint64_t bytes;
-    int code;
-    bool making, held;
+    bool resizing;
 };
 
 /* Shard 0's: thrift.c */
@@ -128,7 +128,11 @@ struct shard {
     uint64_t busy_at_ns, busy_used_ns;
     bool links_closed;
     atomic_bool transfer_waits;  /* see engine_transfer_waits_for_space() */
-    atomic_ullong unsaved_bytes; /* of the log, that checkpoints may have to write to segments */
+    atomic_ullong unsaved_bytes, stored_bytes; /* engine_disk_usage() ... */
+    uint64_t usage_ms;                         /* ... at this time */
+    atomic_ullong spare_bytes;                 /* shard 0: of the last struct disk_room_answer */
+    uint64_t disk_ceiling;                     /* shard 0: see disk_room_grantable() */
+    struct fs_reserved reserved_fs;
     uint64_t alarm_at_ms;        /* the next look at disk and memory; shard 0 */
     atomic_bool alarm_hurried;   /* ... unless a log has found no room */
     struct reserve reserve;
@@ -224,7 +228,7 @@ void thrift_second(struct shard *s);
 void standing_second(struct shard *s);
 
 /* room.c */
-void room_release(const struct node_settings *settings); /* any thread */
+struct fs_reserve *node_disk_reserve(struct node *n);
 struct disk_room; /* node/runtime/engine/disk_room.h */
 void room_look(struct shard *s, const struct disk_room *room);
 
@@ -233,6 +237,7 @@ uint64_t resident_bytes(void); /* of this process; 0: unknown */
 /* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
 uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first); /* a log has found no room: shard 0 looks at once */
+uint64_t alarm_disk_grantable(void *shard); /* engine_io.disk_grantable */
 void alarm_look(struct shard *s); /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits); /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

@@ -34,7 +34,6 @@ uint64_t shard_clock_ms(void)
 static void io_no_room(void *self)
 {
     struct shard *s = self;
-    room_release(s->settings);
     alarm_hurry_any(node_shard(s->node, 0));
 }
 
@@ -236,6 +235,7 @@ void shard_world(struct shard *s, struct engine_io *io)
         .begin = io_begin,
         .second = io_second,
         .no_room = io_no_room,
+        .disk_grantable = alarm_disk_grantable,
         .step_ended = io_step_ended,
         .sessions = io_sessions,
         .write = io_write,

@@ -47,6 +47,16 @@ void swarm_note(struct swarm *s, uint8_t node, const char *line)
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);
 }
 
+/* An empty node needs the limit, the reserve, what ends an alarm, and a few files of each log. */
+static void give_small_disk(struct sim_node *n, const struct plan *plan)
+{
+    enum { LIMIT_IN_FILES = 2, FILES_PER_LOG = 4, LIMIT_MIN = 256 << 10 };
+    uint64_t new_files = (plan->shards ? plan->shards : SIM_SHARDS_MAX) * plan->bounds.wal_file_bytes;
+    n->disk_limit = LIMIT_MIN + LIMIT_IN_FILES * new_files;
+    n->disk_bytes = 2 * n->disk_limit + FILES_PER_LOG * new_files + plan->disk_spare_bytes;
+    n->w->checks_overdraft = true;
+}
+
 static void create_cluster(struct swarm *s)
 {
     struct world *w = s->w;
@@ -82,6 +92,7 @@ static void create_cluster(struct swarm *s)
         w->nodes[node]->upgrade_ms = NEVER;
         w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;
         w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;
+        if (plan->disk_spare_bytes && node != plan->witness) give_small_disk(w->nodes[node], plan);
     }
 }
 

@@ -1,7 +1,7 @@
-/* Draws delivery rates, max-unacked, retry schedules and quotas, without changing what else a seed draws. */
+/* Draws delivery rates, max-unacked, retry schedules, quotas and small disks, each from a random source of its own. */
 #include "tests/sim/swarm/plan.h"
 
-enum { LIMITS_PERCENT = 25, QUOTA_PERCENT = 15 /* of the seeds */ };
+enum { LIMITS_PERCENT = 25, QUOTA_PERCENT = 15, SMALL_DISKS_PERCENT = 60 /* of the seeds */ };
 
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random)
 {
@@ -26,4 +26,17 @@ void plan_draw_quota(struct plan *plan)
     struct random random = {plan->seed * UINT64_C(0x71756f7461)};
     if (!plan->levels_behind && random_percent(&random, QUOTA_PERCENT))
         plan->quota_bytes = (unsigned)DRAW(&random, 2000, 20000, 200000);
+}
+
+/* Streams, replays and traces keep their data, so they would rightly block the publishers until the end. */
+void plan_draw_small_disks(struct plan *plan)
+{
+    struct random random = {plan->seed * UINT64_C(0x6469736b73)};
+    bool keeps_data = plan->uses[USE_STREAM_PROTOCOL] || plan->uses[USE_REPLAY] || plan->tracing == TRACING_COMPLETE;
+    for (unsigned q = 0; q < plan->queue_count; q++) keeps_data |= plan->queues[q].is_stream;
+    if (keeps_data || plan->discards || plan->burst == PLAN_FLOOD || !random_percent(&random, SMALL_DISKS_PERCENT)) return;
+    plan->disk_spare_bytes = (unsigned)DRAW(&random, 100 << 10, 400 << 10);
+    plan->body_bytes = 8000;
+    plan->uses[USE_FANOUT] = true;
+    for (unsigned q = 0; q < plan->queue_count; q++) plan->fanout[plan->queues[q].vhost] |= 1U << q;
 }

@@ -164,6 +164,7 @@ struct plan {
     bool discards; /* Messages are damaged on every replica, and an operator discards them. */
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];
+    unsigned disk_spare_bytes;        /* for messages on each disk, roughly; 0: the disks have no end */
     unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
     unsigned publish_gap_ms, body_bytes, burst;
     unsigned operation_gap_ms, move_gap_ms, fault_gap_ms;
@@ -196,6 +197,8 @@ void plan_draw_clients(struct plan *plan);
 /* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
 void plan_draw_limits(struct plan *plan);
 void plan_draw_quota(struct plan *plan);
+/* May also widen the fan-outs to all queues. */
+void plan_draw_small_disks(struct plan *plan);
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random);
 /* The same for the selectors of consumers and bindings. */
 void plan_draw_selectors(struct plan *plan);

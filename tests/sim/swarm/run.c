@@ -159,6 +159,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);
+    if (!options->wipes && !options->scenario && !options->mqtt && !options->kafka) plan_draw_small_disks(plan);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 
@@ -205,6 +206,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (passed && s->plan.witness)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u entries with all copies, %u in degraded mode",
                  s->full_confirms, s->degraded_confirms);
+    if (passed && s->plan.disk_spare_bytes)
+        snprintf(text + strlen(text), text_size - strlen(text), "; %u disk alarms", (unsigned)w->alarms);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);
     if (!passed) fleet_print(s->fleet, stdout);

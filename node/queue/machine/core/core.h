@@ -58,6 +58,7 @@ struct queue_machine {
     uint64_t entry_selector_work;           /* what that entry has used of SELECTION_ENTRY_WORK */
     struct pile pinned;                     /* the kept messages that the running checkpoint stores */
     uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */
+    uint64_t saving_count, unsaved_count;   /* queued messages before that checkpoint, and all that none has stored */
     uint64_t deliveries, small_bytes, consumed_bytes; /* See struct machine_ops. */
     uint64_t awaited, delivered_weight;               /* See queue_machine_traffic(). */
     uint64_t lowest_new_queue;                        /* See queue_machine_take_lowest_new(). */

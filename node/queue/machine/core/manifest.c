@@ -1,5 +1,6 @@
 /* Checkpoints, restores and digests. All three take the blocks of the parts in the same order. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/usage.h"
 #include "replication/store/sharing.h"
 
 static const struct state_block *block_at(enum block_id id)
@@ -25,6 +26,7 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     bool exists = true;
     CHECK(!m->pinned.count);
     m->unsaved_weight = 0;
+    m->saving_count = m->unsaved_count;
     buf_put_u8(b, m->version);
     for (enum block_id id = 0; id < BLOCK_COUNT; id++) {
         const struct state_block *block = block_at(id);
@@ -44,6 +46,15 @@ void machine_checkpoint_done(void *self, bool durable, struct fiber *f)
     }
     CHECK(!m->pinned.count);
     m->saving_weight = 0;
+    if (durable) m->unsaved_count -= m->saving_count;
+}
+
+uint64_t queue_machine_unsaved_index_bytes(const struct queue_machine *m)
+{
+    uint64_t stored = m->ledger.accepted;
+    for (size_t i = 0; m->unsaved_count && i < sizeof m->ledger.removed / sizeof *m->ledger.removed; i++)
+        stored -= m->ledger.removed[i];
+    return QUEUED_INDEX_BYTES * (m->unsaved_count < stored ? m->unsaved_count : stored);
 }
 
 bool queue_machine_outruns_checkpoint(const struct queue_machine *m)

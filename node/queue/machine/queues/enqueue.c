@@ -185,6 +185,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     q->counts.enqueued++;
     ledger_accept(m, q, 1);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
+    m->unsaved_count++;
     if (q->consumer_count) m->awaited += traffic_weight(content);
     if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
     if (slot->expires_ms) {

@@ -97,26 +97,31 @@ static void what_is_under_way_fits_on_the_shortest_disk(void **state)
     }
 }
 
-/* The reserve goes when the disk is full. If that ended the alarm, publishers would take it. */
-static void what_the_reserve_gives_back_does_not_end_the_alarm(void **state)
+static void the_reserve_is_not_given_to_another_program(void **state)
 {
     (void)state;
-    for (uint64_t limit = MIB; limit <= 16 * GIB; limit *= 2)
-        for (uint64_t size = 64 * MIB; size <= 1024 * GIB; size *= 2) {
-            struct disk_room r = usual(size, 0);
-            uint64_t held, bytes;
-            r.limit = limit;
-            if (disk_room_reserve(&r, 0, &held) != RESERVE_IS_MADE) continue;
-            assert_true(held <= size / 8);
-            r.free_bytes = held / 2;
-            assert_int_equal(disk_room_reserve(&r, held, &bytes), RESERVE_STAYS);
-            r.free_bytes--;
-            assert_int_equal(disk_room_reserve(&r, held, &bytes), RESERVE_GOES);
-            r.free_bytes += held;
-            r.was_low = true;
-            assert_true(disk_room_judge(&r).low);
-            assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_STAYS); /* it is not made again from its own room */
-        }
+    struct disk_room r = usual(GIB, 0);
+    uint64_t held = disk_room_reserve(&r, 0);
+    r.free_bytes = 0;
+    assert_int_equal(disk_room_reserve(&r, held), held);
+    r.transfer_waits = true;
+    assert_int_equal(disk_room_reserve(&r, held), held / 4);
+}
+
+static void below_the_limit_only_the_overdraft_is_granted(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(GIB, 0);
+    uint64_t ceiling = UINT64_MAX;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), GIB - r.limit + r.limit / 4);
+    r.limit = 2 * GIB;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), DISK_ROOM_OVERDRAFT_MAX);
+    r.stored_bytes = DISK_ROOM_OVERDRAFT_MAX;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
+    r.stored_bytes -= MIB;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), MIB);
+    r.free_bytes = 0;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
 }
 
 /* Usual settings on a disk of some size: what begins a checkpoint fits into it, or the next file of the log. */
@@ -124,12 +129,11 @@ static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **st
 {
     (void)state;
     struct disk_room r = usual(GIB, 0);
-    uint64_t bytes;
-    assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_IS_MADE);
+    uint64_t bytes = disk_room_reserve(&r, 0);
     assert_true(bytes >= r.checkpoint_log_bytes && bytes >= r.log_file_size);
     r = usual(400 * 1024, 0);
     r.limit = 0;
-    assert_int_equal(disk_room_reserve(&r, 0, &bytes), RESERVE_STAYS); /* not worth a file */
+    assert_int_equal(disk_room_reserve(&r, 0), 0); /* not worth a file */
 }
 
 static void bounds_travel_as_exponents(void **state)
@@ -149,7 +153,8 @@ int main(void)
         cmocka_unit_test(who_wants_no_alarm_has_none),
         cmocka_unit_test(it_is_looked_at_more_often_the_less_room_there_is),
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
-        cmocka_unit_test(what_the_reserve_gives_back_does_not_end_the_alarm),
+        cmocka_unit_test(the_reserve_is_not_given_to_another_program),
+        cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
     };

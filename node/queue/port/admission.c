@@ -1,0 +1,115 @@
+/* Holds a port's chunks back until their disk space is reserved (disk_credit.h). A held chunk has never been sent. */
+#include "node/queue/port/disk_credit.h"
+#include "node/queue/port/port_internal.h"
+
+enum { LONG_WAIT_MS = 10000 };
+
+struct held_chunk {
+    struct list link;
+    struct sent_chunk chunk;
+};
+
+static struct held_chunk *first_held(const struct port *p)
+{
+    return list_empty(&p->admission.held) ? NULL : LIST_ITEM(p->admission.held.next, struct held_chunk, link);
+}
+
+static struct sent_chunk take_first(struct port *p)
+{
+    struct held_chunk *held = first_held(p);
+    struct sent_chunk chunk = held->chunk;
+    list_remove(&held->link);
+    mem_free(held);
+    port_count_bytes(p, -(int64_t)chunk.blob->size);
+    if (list_empty(&p->admission.held)) list_remove(&p->admission.link);
+    return chunk;
+}
+
+static void admit(struct port *p, struct sent_chunk chunk)
+{
+    p->admission.last_number = chunk.last;
+    p->admission.since_ms = p->broker->now_ms;
+    port_sent_add(p, chunk);
+}
+
+void admission_add(struct port *p, struct blob *blob)
+{
+    struct port_admission *a = &p->admission;
+    struct sent_chunk chunk = {blob, p->last_number, a->cost ? a->cost + (uint64_t)DISK_COST_WRITES * blob->size : 0};
+    a->cost = 0;
+    if (list_empty(&a->held)) {
+        if (disk_credit_charge(p->broker, chunk.disk_cost)) {
+            admit(p, chunk);
+            return;
+        }
+        a->since_ms = p->broker->now_ms;
+        list_append(&p->broker->ports->awaiting_space, &a->link);
+    }
+    struct held_chunk *held = mem_alloc(sizeof *held);
+    held->chunk = chunk;
+    list_init(&held->link);
+    list_append(&a->held, &held->link);
+    port_count_bytes(p, blob->size);
+}
+
+bool admission_has_work(const struct broker *b)
+{
+    return !list_empty(&b->ports->awaiting_space) && b->ports->credit_version != disk_credit_version(b);
+}
+
+/* The ports take turns with one chunk each. */
+void admission_turn(struct broker *b)
+{
+    struct list *waiting = &b->ports->awaiting_space;
+    if (!admission_has_work(b)) return;
+    b->ports->credit_version = disk_credit_version(b);
+    for (struct list *before = waiting; before->next != waiting;) {
+        struct port *p = LIST_ITEM(before->next, struct port, admission.link);
+        if (!disk_credit_charge(b, first_held(p)->chunk.disk_cost)) {
+            before = before->next;
+            continue;
+        }
+        list_remove(&p->admission.link);
+        list_append(waiting, &p->admission.link);
+        admit(p, take_first(p));
+        pace_resume(p);
+    }
+}
+
+void admission_close(struct port *p)
+{
+    while (!list_empty(&p->admission.held)) blob_unref(take_first(p).blob);
+}
+
+/* Nothing of it was confirmed. The port's close must get through, because it requeues the channel's deliveries. */
+static void abandon(struct port *p)
+{
+    port_send_now(p);
+    broker_note(p->broker, 1,
+                "disk publishes_dropped group=%u node=%u action=\"a client closed its channel while unconfirmed "
+                "messages waited for disk space; free space on that node\"",
+                p->group, disk_credit_shortest_node(p->broker));
+    admission_close(p);
+    p->last_number = p->admission.last_number;
+    p->orderly.kind = 0;
+    port_close(p);
+}
+
+static struct port *find_long_wait(const struct broker *b, bool is_closing)
+{
+    LIST_FOR(&b->ports->awaiting_space, link) {
+        struct port *p = LIST_ITEM(link, struct port, admission.link);
+        if (p->closing == is_closing && b->now_ms - p->admission.since_ms >= LONG_WAIT_MS) return p;
+    }
+    return NULL;
+}
+
+void admission_tick(struct broker *b)
+{
+    struct port *p;
+    while ((p = find_long_wait(b, true))) abandon(p);
+    if (b->now_ms < b->ports->space_warning_ms || !(p = find_long_wait(b, false))) return;
+    b->ports->space_warning_ms = b->now_ms + LONG_WAIT_MS;
+    broker_note(b, 1, "disk publish_waits group=%u node=%u bytes=%llu action=\"free disk space on that node\"",
+                p->group, disk_credit_shortest_node(b), (unsigned long long)first_held(p)->chunk.disk_cost);
+}

@@ -1,0 +1,203 @@
+#include "node/queue/port/disk_credit.h"
+
+#include "node/queue/port/disk_grants.h"
+#include "node/queue/port/port_internal.h"
+#include "node/queue/port/quota.h"
+
+enum {
+    RENEW_MS = 5000,
+    SMALL_GRANT_BYTES = 64 << 20,
+    SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
+    SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
+    YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
+};
+
+struct grant {
+    uint64_t limit;     /* for `charged` */
+    uint64_t bytes;     /* that were left when it arrived */
+    uint64_t asked_ms;  /* of the last request */
+    uint64_t asked_for; /* the sum of `charged`, `settled` and `wanted` at that time */
+    unsigned requests; /* in a row for the same */
+    bool is_awaited;
+    bool binds; /* The node replies. One of version 1.0 never does. */
+};
+
+struct disk_credit {
+    uint64_t charged, settled; /* since the start */
+    uint64_t wanted;           /* the smallest charge that was refused in this version, or 0 */
+    uint64_t limit, renew_at;  /* the lowest of all grants that bind */
+    uint64_t version;
+    uint8_t shortest_node;
+    struct grant grants[BROKER_NODES_MAX];
+    struct disk_grants given;
+};
+
+void disk_credit_open(struct broker *b)
+{
+    struct disk_credit *c = b->ports->disk_credit = mem_zalloc(sizeof *c);
+    c->grants[b->params.node].binds = true;
+    if (!b->io->disk_grantable) c->limit = c->renew_at = UINT64_MAX;
+}
+
+void disk_credit_close(struct broker *b)
+{
+    disk_grants_close(&b->ports->disk_credit->given);
+    mem_free(b->ports->disk_credit);
+}
+
+bool disk_credit_charge(struct broker *b, uint64_t bytes)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    bool fits = !bytes || c->charged + bytes <= c->limit;
+    if (fits) c->charged += bytes;
+    else if (!c->wanted || bytes < c->wanted) c->wanted = bytes;
+    return fits;
+}
+
+void disk_credit_settle(struct broker *b, uint64_t bytes)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    c->settled += bytes;
+    CHECK(c->settled <= c->charged);
+}
+
+uint64_t disk_credit_version(const struct broker *b)
+{
+    return b->ports->disk_credit->version;
+}
+
+uint8_t disk_credit_shortest_node(const struct broker *b)
+{
+    return b->ports->disk_credit->shortest_node;
+}
+
+uint64_t disk_cost_in_queue(const struct broker *b, uint64_t queue, uint64_t messages, uint64_t bytes)
+{
+    const struct queue_record *q = topology_queue_by_id(b->params.topology, queue);
+    bool has_own_copy = (q && q->is_log) || quota_queue_keeps_copies(b, queue);
+    return messages * QUEUED_INDEX_BYTES + (has_own_copy ? bytes : 0);
+}
+
+/* --- grants --- */
+
+static uint64_t renewal_point(const struct grant *g)
+{
+    return g->limit - g->bytes / 2;
+}
+
+static void combine_grants(struct disk_credit *c)
+{
+    uint64_t before = c->limit;
+    c->limit = c->renew_at = UINT64_MAX;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
+        const struct grant *g = &c->grants[node];
+        if (g->binds && renewal_point(g) < c->renew_at) c->renew_at = renewal_point(g);
+        if (!g->binds || g->limit >= c->limit) continue;
+        c->limit = g->limit;
+        c->shortest_node = (uint8_t)node;
+    }
+    if (c->limit <= before) return;
+    c->wanted = 0;
+    c->version++;
+}
+
+/* Closes `fields`. */
+static void send_fields(struct broker *b, uint8_t type, uint8_t node, uint16_t shard, struct buf *fields)
+{
+    struct mail *m = mail_create(type);
+    m->port = shard;
+    m->part = (struct part){blob_copy(fields->data, fields->size), 0, (uint32_t)fields->size};
+    buf_close(fields);
+    if (node == b->params.node) disk_credit_mail(b, m);
+    else broker_send_mail(b, node, m);
+}
+
+static void request(struct broker *b, uint8_t node)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    struct grant *g = &c->grants[node];
+    struct buf fields = {0};
+    g->requests = c->wanted && g->asked_for == c->charged + c->settled + c->wanted ? g->requests + 1 : 1;
+    g->is_awaited = true;
+    g->asked_ms = b->now_ms;
+    g->asked_for = c->charged + c->settled + c->wanted;
+    buf_put_u8(&fields, b->params.node);
+    buf_put_le16(&fields, b->params.shard);
+    buf_put_varint(&fields, c->charged);
+    buf_put_varint(&fields, c->charged - c->settled);
+    buf_put_varint(&fields, g->requests % YIELD_EVERY ? c->wanted : 0);
+    send_fields(b, MAIL_DISK_REQUEST, node, 0, &fields);
+}
+
+static void take_request(struct broker *b, uint8_t node, struct reader *r)
+{
+    struct disk_request asked = {node, reader_le16(r)};
+    uint64_t charged = reader_varint(r);
+    struct buf fields = {0};
+    asked.unsettled = reader_varint(r);
+    asked.wanted = reader_varint(r);
+    if (r->failed || b->params.shard) return;
+    uint64_t grantable = b->io->disk_grantable(b->io->self);
+    buf_put_u8(&fields, b->params.node);
+    buf_put_varint(&fields, charged + disk_grants_give(&b->ports->disk_credit->given, asked, grantable, b->now_ms));
+    send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
+}
+
+static void take_grant(struct disk_credit *c, uint8_t node, struct reader *r)
+{
+    struct grant *g = &c->grants[node];
+    uint64_t limit = reader_varint(r);
+    if (r->failed) return;
+    g->limit = limit;
+    g->bytes = limit > c->charged ? limit - c->charged : 0;
+    g->is_awaited = false;
+    g->binds = true;
+    combine_grants(c);
+}
+
+void disk_credit_mail(struct broker *b, struct mail *m)
+{
+    if (m->port != b->params.shard && m->port < b->params.shard_count) {
+        b->io->post(b->io->self, (uint16_t)m->port, m);
+        return;
+    }
+    struct reader r = reader_of(m->part.blob ? part_slice(m->part) : slice_str(""));
+    uint8_t node = reader_u8(&r);
+    if (node && node < BROKER_NODES_MAX && m->port == b->params.shard && b->io->disk_grantable) {
+        if (m->type == MAIL_DISK_REQUEST) take_request(b, node, &r);
+        else take_grant(b->ports->disk_credit, node, &r);
+    }
+    mail_destroy(m);
+}
+
+void disk_credit_flush(struct broker *b)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    for (uint8_t node = 1; node < BROKER_NODES_MAX && c->charged + c->wanted > c->renew_at; node++) {
+        const struct grant *g = &c->grants[node];
+        bool has_changed = g->asked_for != c->charged + c->settled + c->wanted;
+        if (g->binds && !g->is_awaited && has_changed && c->charged + c->wanted > renewal_point(g)) request(b, node);
+    }
+}
+
+void disk_credit_tick(struct broker *b)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    if (!b->io->disk_grantable) return;
+    for (uint8_t node = 1; node < BROKER_NODES_MAX; node++) {
+        struct grant *g = &c->grants[node];
+        uint64_t age_ms = g->asked_ms ? b->now_ms - g->asked_ms : UINT64_MAX;
+        if (node != b->params.node && !b->io->connected(b->io->self, node)) {
+            *g = (struct grant){0};
+        } else if (g->is_awaited) {
+            if (age_ms < SILENCE_MS || node == b->params.node) continue;
+            g->binds = false;
+            request(b, node);
+        } else if (c->wanted || age_ms >= (g->bytes < SMALL_GRANT_BYTES ? SMALL_RENEW_MS : RENEW_MS)) {
+            request(b, node);
+        }
+    }
+    combine_grants(c);
+    c->wanted = 0; /* Whoever still waits asks again. */
+    c->version++;
+}

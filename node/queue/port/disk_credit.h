@@ -1,0 +1,37 @@
+/* Reserves disk space on every node before messages are sent to a Raft group
+ * (docs/internals/decisions/0047-disk-credit.md).
+ *
+ * Each shard holds a grant from each node, and renews it before it runs out. A cost is charged against all grants, and
+ * settled when the group has applied the messages, because the nodes then see it on their own disks.
+ *
+ * Thread: the shard's. Shard 0 grants for its node. */
+#ifndef WARREN_NODE_QUEUE_PORT_DISK_CREDIT_H
+#define WARREN_NODE_QUEUE_PORT_DISK_CREDIT_H
+
+#include "node/cluster/mail/post.h"
+#include "node/queue/machine/usage.h"
+
+enum { DISK_COST_WRITES = 2 }; /* A message is written to the log, and then to a segment. */
+
+void disk_credit_open(struct broker *b);
+void disk_credit_close(struct broker *b);
+
+/* Charges `bytes` and returns true, or returns false and asks the nodes for them. */
+bool disk_credit_charge(struct broker *b, uint64_t bytes);
+void disk_credit_settle(struct broker *b, uint64_t bytes);
+/* Changes whenever a refused charge is worth another attempt. */
+uint64_t disk_credit_version(const struct broker *b);
+/* Returns the node with the smallest grant. */
+uint8_t disk_credit_shortest_node(const struct broker *b);
+
+/* Returns what a queue adds to the cost of messages that its Raft group stores anyway. */
+uint64_t disk_cost_in_queue(const struct broker *b, uint64_t queue, uint64_t messages, uint64_t bytes);
+
+/* These renew the grants that run low, and those that are old. */
+void disk_credit_flush(struct broker *b);
+void disk_credit_tick(struct broker *b);
+
+/* Takes over a MAIL_DISK_REQUEST or a MAIL_DISK_GRANT. */
+void disk_credit_mail(struct broker *b, struct mail *m);
+
+#endif

@@ -1,0 +1,279 @@
+#include "replication/sys/fs_reserve.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/uio.h>
+
+#include "base/buf.h"
+#include "base/mem.h"
+
+enum {
+    BLOCK_BYTES = 4096, /* A write can need one block more than its size. */
+    METADATA_PART = 4,
+    ATTEMPTS_MAX = 4, /* Another program can be faster, and some file systems free blocks late. */
+};
+
+struct fs_reserve {
+    struct fs *fs;
+    char *directory;
+    struct buf path;
+    pthread_mutex_t lock;
+    atomic_ullong bytes, target;
+};
+
+/* --- the placeholder --- */
+
+struct fs_reserve *fs_reserve_open(struct fs *fs, const char *directory)
+{
+    struct fs_reserve *r = mem_zalloc(sizeof *r);
+    struct file *file;
+    uint64_t bytes = 0;
+    r->fs = fs;
+    r->directory = mem_strdup(directory);
+    buf_printf(&r->path, "%s/reserve", directory);
+    buf_put_u8(&r->path, 0);
+    pthread_mutex_init(&r->lock, NULL);
+    if (!fs->open(fs, (const char *)r->path.data, FS_READ_ONLY, &file, NULL)) {
+        fs->size(file, &bytes, NULL);
+        fs->close(file);
+    }
+    r->bytes = r->target = bytes;
+    return r;
+}
+
+void fs_reserve_close(struct fs_reserve *r)
+{
+    pthread_mutex_destroy(&r->lock);
+    buf_close(&r->path);
+    mem_free(r->directory);
+    mem_free(r);
+}
+
+uint64_t fs_reserve_bytes(const struct fs_reserve *r)
+{
+    return r->bytes;
+}
+
+/* The caller holds the lock. An operator may have deleted the file. Returns whether it has become smaller. */
+static bool set_size(struct fs_reserve *r, uint64_t bytes)
+{
+    struct fs *fs = r->fs;
+    struct file *file;
+    uint64_t before = 0;
+    bool grows = bytes > r->bytes;
+    int code = fs->open(fs, (const char *)r->path.data, grows ? FS_CREATE : 0, &file, NULL);
+    if (code == ERR_NOT_FOUND) r->bytes = 0;
+    if (code) return false;
+    fs->size(file, &before, NULL);
+    bool has_changed = bytes < before ? !fs->truncate(file, bytes, NULL) : grows && !fs->allocate(file, bytes, NULL);
+    fs->close(file);
+    r->bytes = has_changed ? bytes : before;
+    return r->bytes < before;
+}
+
+static void refill(struct fs_reserve *r)
+{
+    uint64_t free_bytes = 0;
+    if (r->bytes >= r->target || pthread_mutex_trylock(&r->lock)) return;
+    r->fs->free_bytes(r->fs, r->directory, &free_bytes, NULL);
+    uint64_t missing = r->target > r->bytes ? r->target - r->bytes : 0;
+    if (free_bytes) set_size(r, r->bytes + (missing < free_bytes ? missing : free_bytes));
+    pthread_mutex_unlock(&r->lock);
+}
+
+void fs_reserve_resize(struct fs_reserve *r, uint64_t bytes)
+{
+    pthread_mutex_lock(&r->lock);
+    r->target = bytes;
+    if (bytes < r->bytes) set_size(r, bytes);
+    pthread_mutex_unlock(&r->lock);
+    refill(r);
+}
+
+static bool release(struct fs_reserve *r, uint64_t bytes, bool is_bulk)
+{
+    pthread_mutex_lock(&r->lock);
+    bool is_allowed = is_bulk ? r->bytes >= bytes + r->target / METADATA_PART : r->bytes > 0;
+    bool has_shrunk = is_allowed && set_size(r, r->bytes > bytes ? r->bytes - bytes : 0);
+    pthread_mutex_unlock(&r->lock);
+    return has_shrunk;
+}
+
+void fs_reserve_release(struct fs_reserve *r, uint64_t bytes)
+{
+    release(r, bytes, false);
+}
+
+/* --- the file system --- */
+
+struct file {
+    struct fs_reserved *owner;
+    struct file *inner;
+    bool is_bulk;
+};
+
+/* One operation. Its caller's error is set only by the last attempt. */
+struct attempts {
+    struct fs_reserve *reserve;
+    struct err *result;
+    uint64_t bytes;
+    bool is_bulk;
+    unsigned count;
+    int code;
+    struct err err;
+};
+
+static bool must_repeat(struct attempts *a, int code)
+{
+    a->code = code;
+    if (code == ERR_NO_SPACE && ++a->count < ATTEMPTS_MAX && release(a->reserve, a->bytes + BLOCK_BYTES, a->is_bulk))
+        return true;
+    if (code && a->result) *a->result = a->err;
+    if (code == ERR_NO_SPACE) refill(a->reserve);
+    return false;
+}
+
+static struct fs *inner_of(struct fs *fs)
+{
+    return ((struct fs_reserved *)fs->self)->inner;
+}
+
+static struct fs_reserve *reserve_of(struct fs *fs)
+{
+    return ((struct fs_reserved *)fs->self)->reserve;
+}
+
+static bool holds_messages(const char *path)
+{
+    static const char *const suffixes[] = {".wal", ".free", ".seg", ".data", ".index"};
+    const char *suffix = strrchr(path, '.');
+    for (size_t i = 0; suffix && i < sizeof suffixes / sizeof *suffixes; i++)
+        if (!strcmp(suffix, suffixes[i])) return true;
+    return false;
+}
+
+static int reserved_open(struct fs *fs, const char *path, int flags, struct file **out, struct err *err)
+{
+    struct attempts a = {reserve_of(fs), err, .is_bulk = holds_messages(path)};
+    struct file *inner = NULL;
+    while (must_repeat(&a, inner_of(fs)->open(inner_of(fs), path, flags, &inner, &a.err))) continue;
+    if (a.code) return a.code;
+    *out = mem_alloc(sizeof **out);
+    **out = (struct file){fs->self, inner, a.is_bulk};
+    return 0;
+}
+
+static void reserved_close(struct file *f)
+{
+    f->owner->inner->close(f->inner);
+    mem_free(f);
+}
+
+static int reserved_pread(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, struct err *err)
+{
+    return f->owner->inner->pread(f->inner, data, size, offset, got, err);
+}
+
+static int reserved_pwritev(struct file *f, const struct iovec *parts, int count, uint64_t offset, struct err *err)
+{
+    struct attempts a = {f->owner->reserve, err, .is_bulk = f->is_bulk};
+    for (int i = 0; i < count; i++) a.bytes += parts[i].iov_len;
+    while (must_repeat(&a, f->owner->inner->pwritev(f->inner, parts, count, offset, &a.err))) continue;
+    return a.code;
+}
+
+static int reserved_allocate(struct file *f, uint64_t size, struct err *err)
+{
+    return f->owner->inner->allocate(f->inner, size, err);
+}
+
+static int reserved_truncate(struct file *f, uint64_t size, struct err *err)
+{
+    int code = f->owner->inner->truncate(f->inner, size, err);
+    refill(f->owner->reserve);
+    return code;
+}
+
+static int reserved_sync(struct file *f, struct err *err)
+{
+    return f->owner->inner->sync(f->inner, err);
+}
+
+static int reserved_size(struct file *f, uint64_t *size, struct err *err)
+{
+    return f->owner->inner->size(f->inner, size, err);
+}
+
+static int reserved_mkdir(struct fs *fs, const char *path, struct err *err)
+{
+    struct attempts a = {reserve_of(fs), err};
+    while (must_repeat(&a, inner_of(fs)->mkdir(inner_of(fs), path, &a.err))) continue;
+    return a.code;
+}
+
+static int reserved_unlink(struct fs *fs, const char *path, struct err *err)
+{
+    int code = inner_of(fs)->unlink(inner_of(fs), path, err);
+    refill(reserve_of(fs));
+    return code;
+}
+
+/* A removal in steps would leave the space to the other program. */
+static int reserved_unlink_bulk(struct fs *fs, const char *path, struct err *err)
+{
+    const struct fs_reserve *r = reserve_of(fs);
+    return r->bytes < r->target ? reserved_unlink(fs, path, err) : fs_unlink_bulk(inner_of(fs), path, err);
+}
+
+static int reserved_rename(struct fs *fs, const char *from, const char *to, struct err *err)
+{
+    struct attempts a = {reserve_of(fs), err};
+    while (must_repeat(&a, inner_of(fs)->rename(inner_of(fs), from, to, &a.err))) continue;
+    refill(a.reserve);
+    return a.code;
+}
+
+static int reserved_link(struct fs *fs, const char *from, const char *to, struct err *err)
+{
+    struct attempts a = {reserve_of(fs), err};
+    while (must_repeat(&a, inner_of(fs)->link(inner_of(fs), from, to, &a.err))) continue;
+    return a.code;
+}
+
+static int reserved_sync_dir(struct fs *fs, const char *path, struct err *err)
+{
+    return inner_of(fs)->sync_dir(inner_of(fs), path, err);
+}
+
+static int reserved_list(struct fs *fs, const char *path, fs_list_cb each, void *arg, struct err *err)
+{
+    return inner_of(fs)->list(inner_of(fs), path, each, arg, err);
+}
+
+static int reserved_free_bytes(struct fs *fs, const char *path, uint64_t *free_bytes, struct err *err)
+{
+    return inner_of(fs)->free_bytes(inner_of(fs), path, free_bytes, err);
+}
+
+void fs_reserved_init(struct fs_reserved *f, struct fs *inner, struct fs_reserve *reserve)
+{
+    f->inner = inner;
+    f->reserve = reserve;
+    f->fs = (struct fs){.self = f,
+                        .open = reserved_open,
+                        .close = reserved_close,
+                        .pread = reserved_pread,
+                        .pwritev = reserved_pwritev,
+                        .allocate = reserved_allocate,
+                        .truncate = reserved_truncate,
+                        .sync = reserved_sync,
+                        .size = reserved_size,
+                        .mkdir = reserved_mkdir,
+                        .unlink = reserved_unlink,
+                        .unlink_bulk = reserved_unlink_bulk,
+                        .rename = reserved_rename,
+                        .link = reserved_link,
+                        .sync_dir = reserved_sync_dir,
+                        .list = reserved_list,
+                        .free_bytes = reserved_free_bytes};
+}

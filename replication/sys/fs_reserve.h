@@ -1,0 +1,33 @@
+/* Disk space that a node sets aside in a placeholder file, so that its queues can be emptied on a full disk.
+ *
+ * Whatever fills the disk takes any space that becomes free. The file therefore shrinks only when a write has just failed,
+ * and only by what that write needs, and it grows again as soon as the node deletes a file. Messages and log records
+ * cannot use its last quarter, because nothing can be deleted without writing a manifest.
+ *
+ * Thread: any. All functions but fs_reserve_bytes() and fs_reserved_init() block. */
+#ifndef WARREN_REPLICATION_SYS_FS_RESERVE_H
+#define WARREN_REPLICATION_SYS_FS_RESERVE_H
+
+#include "replication/sys/fs.h"
+
+struct fs_reserve;
+
+/* Takes over the file `reserve` in `directory`, if it exists. The file stays after the close. */
+struct fs_reserve *fs_reserve_open(struct fs *fs, const char *directory);
+void fs_reserve_close(struct fs_reserve *r);
+
+uint64_t fs_reserve_bytes(const struct fs_reserve *r);
+/* Sets the size that the file should have, and gives it as much of that as there is space for. */
+void fs_reserve_resize(struct fs_reserve *r, uint64_t bytes);
+/* Frees up to so many bytes for a write that does not go through a struct fs_reserved. */
+void fs_reserve_release(struct fs_reserve *r, uint64_t bytes);
+
+/* A file system whose operations draw on the reserve when they lack space. Only allocate() does not. */
+struct fs_reserved {
+    struct fs fs;
+    struct fs *inner;
+    struct fs_reserve *reserve;
+};
+void fs_reserved_init(struct fs_reserved *f, struct fs *inner, struct fs_reserve *reserve);
+
+#endif
