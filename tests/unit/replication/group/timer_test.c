@@ -141,11 +141,23 @@ static void a_leader_that_is_known_dead_is_not_waited_for(void **state)
     assert_true(ms_until_it_asks_for_votes(b) < 100);
 }
 
+static void a_candidate_that_is_left_alone_keeps_its_term(void **state)
+{
+    struct bench *b = *state;
+    lead(b, false);
+    uint64_t term = status(b).term + 1;
+    say(b, 2, (struct core_message){.type = CORE_APPEND_ENTRIES, .term = term});
+    group_node_dead(b->group, 2, b->now_ms);
+    for (unsigned ms = 0; ms < 20 * ELECTION_MS; ms++) turn(b);
+    assert_int_equal(status(b).term, term + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_leader_beats_once_a_second_when_all_are_idle_and_stays_one, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_that_is_not_idle_beats_as_usual, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_candidate_that_is_left_alone_keeps_its_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(one_member_that_does_not_agree_keeps_heartbeats_as_usual, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_end_of_idleness_brings_a_heartbeat_without_the_mark, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_idle_leader_that_nobody_answers_steps_down, set_up, tear_down),
