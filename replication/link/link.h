@@ -77,6 +77,8 @@ int link_open(struct links **links, const struct link_params *params, struct err
 void link_close(struct links *links);
 /* Dials (and dials again, every 50 ms rising to 1 s) until the link is up. With an empty address, it only accepts. */
 void link_add_peer(struct links *links, uint8_t node, const char *address);
+/* Gives an added peer a second address, which is dialled in turn with the first, unless it has one. */
+void link_add_address(struct links *l, uint8_t node, const char *address);
 /* Dials an address whose node is not known: whoever answers there becomes a peer. It is dialled only while no
  * peer is connected, or while link_set_seeking() is on. Addresses beyond LINK_SEEDS_MAX are ignored. */
 void link_join(struct links *links, const char *address);

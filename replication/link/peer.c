@@ -141,6 +141,14 @@ void link_add_peer(struct links *l, uint8_t node, const char *address)
     if (!p->up) loop_timer_start(p->timer, 0, 0);
 }
 
+void link_add_address(struct links *l, uint8_t node, const char *address)
+{
+    struct link_peer *p = l->peers[node];
+    CHECK(p);
+    if (!*p->address[1] && strcmp(p->address[0], address) != 0)
+        snprintf(p->address[1], sizeof p->address[1], "%s", address);
+}
+
 void link_peer_note(struct link_peer *p, int level, const char *format, ...)
 {
     char line[ERR_TEXT_SIZE];

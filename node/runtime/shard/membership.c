@@ -45,6 +45,7 @@ static void follow_member(struct shard *s, uint8_t node)
     }
     s->cut_removed_at_ms[node] = 0;
     if (!*link_peer_address(s->links, node) && (*m->address || m->has_moved)) link_add_peer(s->links, node, m->address);
+    else if (*m->address) link_add_address(s->links, node, m->address); /* cluster.peers may be outdated. */
     link_expect(s->links, node, m->data_id);
 }
 
