@@ -49,13 +49,21 @@ static uint64_t keep_if_near(const struct group *g, uint64_t from, uint64_t want
     return at <= wanted && at < from ? at : from;
 }
 
+/* A standby or an archive that is left behind copies everything again. Their owner bounds the bytes that they keep. */
+static uint64_t keep_for_site(const struct group *g, uint64_t from, uint64_t wanted)
+{
+    enum { SHARD_ENTRIES_MAX = 1 << 20 };
+    if (g->urgent || log_entry_count(g->params.log) >= SHARD_ENTRIES_MAX) return keep_if_near(g, from, wanted);
+    return wanted < from ? wanted : from;
+}
+
 static uint64_t keep_for_others(const struct group *g, uint64_t from, uint64_t first_index)
 {
     uint64_t for_replicas = keep_if_near(g, from, wanted_from(g, first_index));
     bool has_standby = g->cut.keep_index && g->cut.keep_index >= first_index;
-    uint64_t for_standby = has_standby ? keep_if_near(g, from, g->cut.keep_index) : from;
+    uint64_t for_standby = has_standby ? keep_for_site(g, from, g->cut.keep_index) : from;
     uint64_t archived = g->cut.archive_index > first_index ? g->cut.archive_index : first_index;
-    uint64_t for_archive = g->cut.archive_index ? keep_if_near(g, from, archived) : from;
+    uint64_t for_archive = g->cut.archive_index ? keep_for_site(g, from, archived) : from;
     uint64_t for_sites = for_standby < for_archive ? for_standby : for_archive;
     return for_sites < for_replicas ? for_sites : for_replicas;
 }

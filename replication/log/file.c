@@ -44,6 +44,7 @@ struct log_file *file_begin(struct log *l, uint64_t needed, struct record *heade
     header->size = (uint32_t)header->payload.size;
     f->data_start = file_data_start(header->size);
     f->size = l->params.file_size;
+    f->grows = l->avoids_allocation;
     f->recyclable = f->data_start + needed <= f->size;
     if (!f->recyclable) f->size = f->data_start + needed;
     else if (l->free_count) f->recycled = l->free_files[--l->free_count];
@@ -66,7 +67,8 @@ int file_open_for_write(struct log *l, struct log_file *f, struct err *err)
     int code = f->file ? 0 : fs->open(fs, path, FS_CREATE, &f->file, err); /* open: it found no room before */
     uint64_t size = 0;
     if (!code) code = fs->size(f->file, &size, err);
-    if (!code && size < f->size) {
+    if (size >= f->size) f->grows = false;
+    if (!code && size < f->size && !f->grows) {
         code = fs->allocate(f->file, f->size, err);
         f->grows = code == ERR_NO_SPACE && l->params.reserve; /* A few bytes are enough to record acks and purges. */
         if (f->grows) code = 0;

@@ -106,6 +106,8 @@ void log_retry(struct log *log);
 bool log_waits_for_room(const struct log *log);
 /* While the disk is short of room no free files are kept but the next one. */
 void log_tighten(struct log *log, bool tight);
+/* While this is set, a new file takes only the space that is written to it. */
+void log_avoid_allocation(struct log *log, bool avoids);
 /* Bytes of all groups after their last checkpoints: the next ones write so much to segments, at most. */
 uint64_t log_unsaved_bytes(const struct log *log);
 
@@ -114,6 +116,7 @@ uint64_t log_group_bytes(const struct log *log, uint32_t group); /* of entries a
 uint64_t log_total_bytes(const struct log *log);                 /* of files in use */
 uint64_t log_group_reach(const struct log *log,
                          uint32_t group); /* bytes of log from the group's oldest entry to the end; 0: it has none */
+uint64_t log_entry_count(const struct log *log); /* of all groups; each takes some memory */
 uint64_t log_sync_count(const struct log *log);
 
 #endif

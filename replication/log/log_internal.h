@@ -73,7 +73,7 @@ struct log_file {
     uint64_t recycled;   /* the free file that becomes this one; 0: a new one */
     struct file *file;   /* NULL until the writer opened it */
     bool recyclable;
-    bool grows; /* The writer found no space to allocate it, so it is only as long as what has been written. */
+    bool grows; /* There was no space to allocate it, so it is only as long as what has been written. */
     bool ended; /* recovered: only read */
 };
 
@@ -138,7 +138,7 @@ struct log {
     bool writing, broken;
     struct flush *waiting; /* it found no room on the disk; NULL: none, or it is being tried again */
     bool stuck;            /* none has gone through since */
-    bool tight;
+    bool tight, avoids_allocation;
     struct ahead ahead;
     struct log_mark mark; /* these two belong to the writer once the log is open */
     struct torn_end torn;

@@ -51,6 +51,7 @@ static void done(struct job *job)
 
 void room_ahead(struct log *l)
 {
+    if (l->avoids_allocation) return;
     if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken || !l->file_count) return;
     l->ahead = (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
     executor_submit(l->params.executor, &l->ahead.job);
@@ -83,7 +84,20 @@ void log_tighten(struct log *l, bool tight)
     while (tight && l->free_count > 1) file_remove_free(l);
 }
 
+void log_avoid_allocation(struct log *l, bool avoids)
+{
+    l->avoids_allocation = avoids;
+}
+
 uint64_t log_unsaved_bytes(const struct log *l)
 {
     return l->unsaved_bytes;
+}
+
+uint64_t log_entry_count(const struct log *l)
+{
+    uint64_t count = 0;
+    for (uint32_t g = 0; g < l->params.group_count; g++)
+        count += l->trails[g].state.last_index + 1 - l->trails[g].state.first_index;
+    return count;
 }

@@ -63,6 +63,7 @@ uint64_t filling_grantable(void *shard)
 {
     struct sim_node *n = ((struct sim_shard *)shard)->node;
     struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
+    if (disk_room_judge(&room).near) n->look_at_ms = 0;
     return disk_room_grantable(&room, &n->disk_ceiling);
 }
 

@@ -68,7 +68,7 @@ enum mail_type {
     MAIL_STREAM_QUERY,   /* port: the query's key; a: the newest term that the sender knows, b: a serial number */
     MAIL_STREAM_RESULTS, /* port, b: the same */
     /* between any shard and shard 0 of every node (node/queue/port/disk_credit.c); version 1.0 ignores the request */
-    MAIL_DISK_REQUEST = 64, /* port: the receiving shard; part: the fields */
+    MAIL_DISK_REQUEST = 61, /* port: the receiving shard; part: the fields */
     MAIL_DISK_GRANT,        /* the same */
 };
 #define READER_GONE UINT64_MAX /* the log is */

@@ -116,12 +116,13 @@ void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
 void engine_set_disk_spare(struct engine *e, uint64_t bytes)
 {
     e->disk.spare_bytes = bytes;
+    log_avoid_allocation(e->log, bytes && bytes < 2 * e->params.log_file_size);
 }
 
 /* A shard writes one manifest at a time, beside the old one. */
 struct engine_disk_usage engine_disk_usage(const struct engine *e)
 {
-    struct engine_disk_usage usage = {log_unsaved_bytes(e->log)};
+    struct engine_disk_usage usage = {log_unsaved_bytes(e->log), log_unsaved_bytes(e->log)};
     uint64_t largest_manifest = 0;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         struct store_manifest manifest;

@@ -48,6 +48,7 @@ uint64_t alarm_disk_grantable(void *shard)
     struct disk_room room;
     if (!measure_disk(s, &room) || s->settings->witness || !node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED))
         room.limit = 0;
+    if (disk_room_judge(&room).near) s->alarm_at_ms = 0;
     return disk_room_grantable(&room, &s->disk_ceiling);
 }
 

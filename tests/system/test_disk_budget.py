@@ -1,0 +1,143 @@
+"""Warren does not fill its own disk, and a disk that another program has filled drains."""
+
+import contextlib
+import os
+import shutil
+import threading
+
+import pytest
+
+import kit
+from backup_kit import ctl
+from test_disk import small_disk
+
+MIB = 1 << 20
+LIMIT, WAL_FILE = 8 * MIB, MIB
+SETTINGS = {"disk_free_limit.absolute": LIMIT, "wal.file_size": WAL_FILE, "wal.size": 8 * MIB, "checkpoint.log_bytes": MIB,
+            "cluster.groups": 2, "shards": 1}
+STREAM = {"x-queue-type": "stream"}
+
+
+@contextlib.contextmanager
+def with_small_disk(nodes):
+    """Only the last node has a small disk, and clients use the first."""
+    with kit.cluster(nodes=nodes, settings=SETTINGS) as cluster:
+        small = cluster.nodes[-1]
+        kit.terminate(small)
+        with small_disk(small, "48m"):
+            kit.start(cluster, small)
+            yield cluster, small
+
+
+@contextlib.contextmanager
+def repeating(action):
+    stop = threading.Event()
+
+    def repeat():
+        while not stop.wait(0.01):
+            action()
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+def free_bytes(node):
+    return shutil.disk_usage(node.dir / "data").free
+
+
+def declare_fan_out(client, count, arguments):
+    for number in range(count):
+        kit.declare(client, f"target-{number}", arguments=arguments)
+        client.call(1, "queue.bind", queue=f"target-{number}", exchange="amq.fanout")
+
+
+@pytest.mark.parametrize("way", ["published", "dead_lettered"])
+def test_fan_out_to_streams(way):
+    """2 MB for 40 streams stop near the limit of one node's disk, and the rest arrives when streams are deleted"""
+    count = 200
+    with with_small_disk(3) as (cluster, small), kit.connected(cluster.nodes[0]) as client, kit.connected(cluster.nodes[0]) as operator:
+        declare_fan_out(client, 40, STREAM)
+        kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout"})
+        publisher, seen = kit.Publisher(client), []
+
+        def publish_until(condition):
+            while publisher.tags[1] < count and len(publisher.unconfirmed) < 10:
+                publisher.send("source", bytes(10000), exchange="amq.fanout" if way == "published" else "")
+            while publisher.take(0):
+                pass
+            return condition()
+
+        with repeating(lambda: seen.append(free_bytes(small))):
+            kit.wait_for("the alarm", lambda: publish_until(lambda: free_bytes(small) < LIMIT + MIB and "alarm set" in kit.read_log(small)))
+            assert "has a disk alarm" in ctl(cluster.nodes[0], "recover", code=65)
+            for number in range(1, 40):
+                operator.call(1, "queue.delete", queue=f"target-{number}")
+            kit.wait_for("all replies", lambda: publish_until(lambda: len(publisher.confirmed) + len(publisher.nacked) == count))
+        kit.wait_for("all messages", lambda: kit.queue_facts(cluster.nodes[0], "target-0")["messages"] == count)
+        assert min(seen) >= LIMIT - LIMIT // 4 - WAL_FILE, "the least free space"
+
+
+def test_a_message_that_cannot_fit():
+    """It is not stored, other publishers continue, and it is dropped when its client leaves"""
+    with with_small_disk(1) as (_, node), kit.connected(node) as other:
+        kit.declare(other, "work")
+        client = kit.connect(node)
+        kit.Publisher(client).send("work", bytes(45 * MIB))
+        kit.wait_for("the warning", lambda: "disk publish_waits" in kit.read_log(node))
+        kit.publish(other, "work", [b"small"])
+        client.abort()
+        kit.wait_for("the message is dropped", lambda: "disk publishes_dropped" in kit.read_log(node))
+        assert kit.get(other, "work").body == b"small"
+        assert kit.get(other, "work") is None
+        assert "No space left" not in kit.read_log(node)
+
+
+def test_drains_while_another_program_takes_every_byte():
+    """The node restarts, records acks and deletes segments without any free space, and then accepts publishes again"""
+    bodies = [b"%*d" % (100000, number) for number in range(150)]
+    with with_small_disk(1) as (cluster, node), open(node.dir / "data" / "other.log", "wb", buffering=0) as other:
+        def fill():
+            with contextlib.suppress(OSError):
+                while True:
+                    other.write(bytes(MIB))
+
+        with kit.connected(node) as client:
+            kit.declare(client, "backlog")
+            kit.publish(client, "backlog", bodies, window=5)
+        fill()
+        before = other.tell()
+        with repeating(fill):
+            kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(node))
+            kit.kill(node)
+            kit.start(cluster, node)
+            with kit.connected(node) as client:
+                assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
+            kit.wait_for("the segments are deleted", lambda: not list(node.dir.glob("data/groups/*/*.seg")))
+        os.ftruncate(other.fileno(), before)
+        with kit.connected(node) as client:
+            kit.publish(client, "backlog", [b"again"])
+
+
+def test_a_fan_out_is_charged_to_the_quota(node):
+    """A burst for 50 queues stops soon after the quota of its vhost"""
+    ctl(node, "set_vhost_limits", '{"max-storage-bytes": 10000000}')
+    with kit.connected(node) as operator:
+        declare_fan_out(operator, 50, {})
+        client = kit.connect(node)
+        publisher = kit.Publisher(client)
+
+        def publish_until_blocked():
+            while publisher.take(0.2 if publisher.unconfirmed else 0) or not publisher.unconfirmed:
+                if not publisher.unconfirmed:
+                    publisher.send("", bytes(20000), exchange="amq.fanout")
+            return "quota_reached" in kit.read_log(node)
+
+        kit.wait_for("the quota is reached", publish_until_blocked)
+        assert 10 <= kit.declare(operator, "target-0", passive=True).fields["message_count"] <= 25
+        assert "has reached its storage quota" in ctl(node, "recover", code=65)
+        client.abort()
