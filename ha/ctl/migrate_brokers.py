@@ -78,7 +78,10 @@ class Broker:
         return [connection for connection in self.connections() if connection.get("user") != OWN_NAME]
 
     def definitions(self) -> Item:
-        return dict(self.api.get("/api/definitions"))
+        document = dict(self.api.get("/api/definitions"))
+        # RabbitMQ 4.3 exports this exchange of its own, which no client can declare.
+        document["exchanges"] = [exchange for exchange in document.get("exchanges", []) if exchange["name"] != "amq.rabbitmq.log"]
+        return document
 
     def cluster_id(self) -> typing.Any:
         return (self.api.find(path_of("global-parameters", "internal_cluster_id")) or {}).get("value")

@@ -4,6 +4,7 @@ import json
 
 import kit
 import pytest
+from backup_kit import ctl
 from http_api import Api
 from test_ctl import Tools
 
@@ -126,3 +127,11 @@ def test_a_cut_off_node_does_not_confirm_policies():
         kit.wait_for("the policy is imported", lambda: api("POST", "/definitions", document).status == 204)
         kit.kill(*cluster.nodes[1:])
         api.post("/definitions", document, 503)
+
+
+def test_the_log_exchange_of_rabbitmq_is_skipped(node):
+    """RabbitMQ 4.3 exports amq.rabbitmq.log, which must not stop an import"""
+    exchanges = [{"name": name, "vhost": "/", "type": "topic", "durable": True} for name in ("amq.rabbitmq.log", "orders")]
+    (node.dir / "export.json").write_text(json.dumps({"exchanges": exchanges}))
+    ctl(node, "import_definitions", node.dir / "export.json")
+    assert node.get_json("/api/exchanges/%2F/orders")["type"] == "topic"

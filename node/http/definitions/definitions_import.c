@@ -315,6 +315,7 @@ static void import_exchange(struct import *i, const json_t *o)
     struct buf arguments = {0};
     struct slice vhost = vhost_of(i, o), name = text_of(o, "name"), type = text_of(o, "type");
     if (!short_enough(i, "exchange", name) || !short_enough(i, "type", type) || is_there(i, vhost, name, false)) return;
+    if (slice_is(name, "amq.rabbitmq.log")) return; /* RabbitMQ 4.3 exports this exchange of its own. */
     if (!read_arguments(i, "exchange", name, o, &arguments)) return;
     struct change change = {.kind = CHANGE_DECLARE_EXCHANGE,
                             .exchange = {.name = name,
