@@ -3,7 +3,7 @@
 import os
 import time
 
-from . import facts
+from . import catching_up, facts
 from .commands import CTL, DIAGNOSTICS, command
 from .formatters import Message, Report, bright
 from .integrity_text import integrity_lines
@@ -41,7 +41,7 @@ def await_online_nodes(call):
 
 
 @command("await_settled", "[--timeout <timeout>]",
-         "Waits until all replica moves have finished after a membership change", "Cluster",
+         "Waits until all replica moves have finished, and all running nodes have caught up", "Cluster",
          default_timeout=AWAIT_TIMEOUT,
          banner=lambda call: f"Will wait for replicas to settle in the cluster of {call.node_or_url()} ...",
          examples=[("await_settled -t 3600",
@@ -63,7 +63,7 @@ def await_settled(call):
         if moves is None:
             return False, "the leader of the meta group has not replied yet"
         calm = calm + 1 if found["settled"] and not moves else 0
-        return calm >= CALM_LOOKS, f"Raft groups with pending moves: {moves}"
+        return calm >= CALM_LOOKS, "; ".join([f"Raft groups with pending moves: {moves}", *catching_up.describe(found)])
     call.wait(question, Progress("waiting for replicas", call.quiet))
 
 

@@ -4,7 +4,7 @@ import dataclasses
 import time
 import typing
 
-from . import damage, recover_findings, recover_offline, target
+from . import damage, recover_blocks, recover_findings, recover_offline, target
 from .api import Api, path_of
 from .call import POLL_INTERVAL, Call
 from .commands import OWN, command
@@ -30,11 +30,11 @@ def settled_plan(api: Api) -> Json:
         time.sleep(POLL_INTERVAL)
 
 
-def conclude(findings: list[Finding], healthy: str, retired: dict[str, list[str]]) -> Report:
+def conclude(findings: list[Finding], healthy: str, retired: dict[str, list[str]], *remarks: str) -> Report:
     """`retired` has the retired replicas of each node. They are no problem of the cluster, so they do not change the exit code."""
     data = {"result": "problems" if findings else "ok", "findings": [dataclasses.asdict(finding) for finding in findings],
             "retired": retired}
-    notes = [recover_findings.describe_retired(retired)] if retired else []
+    notes = [*remarks, recover_findings.describe_retired(retired)] if retired else [*remarks]
     if not findings:
         return Report("\n\n".join([healthy, *notes]), data)
     raise Failure("\n\n".join([*map(recover_findings.describe, findings), *notes, "Nothing was changed."]), DATA, bare=True, data=data)
@@ -109,9 +109,11 @@ def examine(call: Call) -> Report:
         raise Failure(f"{refused.text}\nTo examine this node's data, stop it and run warrenctl recover --offline.") from None
     if plan is None:
         return examine_stopped(call)
-    return conclude(recover_findings.of_cluster(plan, call.api.get(damage.PATH)),
+    has_majority = any(group["group"] == 0 for group in groups_in(plan, "working"))
+    blocks, remarks = (recover_blocks.of_cluster(call.api), recover_blocks.notes_on(call.api)) if has_majority else ([], [])
+    return conclude([*recover_findings.of_cluster(plan, call.api.get(damage.PATH)), *blocks],
                     f"Nothing needs recovery: all {len(plan['members'])} nodes are running, and every Raft group has a leader.",
-                    {recover_findings.name_of(plan, one["node"]): one["names"] for one in plan["retired"]})
+                    {recover_findings.name_of(plan, one["node"]): one["names"] for one in plan["retired"]}, *remarks)
 
 
 def lost_members(call: Call, plan: Json) -> list[Json]:

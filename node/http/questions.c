@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/http/api/archive.h"
+#include "node/http/api/catching_up.h"
 #include "node/http/api/families.h"
 #include "node/http/api/group_recreation.h"
 #include "node/http/api/holders.h"
@@ -74,6 +75,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "standby")) return standby_here(h);
     if (slice_is(word, "held messages")) return json_number(site_held_messages(h));
     if (slice_is(word, "moves")) return moves_here(h);
+    if (slice_is(word, "catching up")) return catching_up_here(h);
     if (slice_is(word, "group testimony")) return group_testimony_of_question(h, rest);
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {

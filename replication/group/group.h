@@ -259,6 +259,11 @@ uint64_t group_verify_damage(struct group *g);
 bool group_transfer_predates_damage(struct group *g, uint8_t node);
 /* Returns whether this replica cannot catch up, because a recent snapshot transfer has lacked disk space. */
 bool group_lacks_space(const struct group *g);
+/* Of the checkpoint that this replica is fetching. Both are 0 until it knows what it lacks. */
+struct group_transfer_progress {
+    uint64_t received_bytes, total_bytes;
+};
+struct group_transfer_progress group_transfer_progress(const struct group *g);
 /* Membership, one server and one step at a time; the change is made when group_status() shows it as committed.
  *   ERR_NOT_LEADER
  *   ERR_BUSY      not now: another change or a handover is under way, the new configuration has no majority in touch, a

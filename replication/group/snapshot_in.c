@@ -109,6 +109,13 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     transfer_plan_commit_own_log(g, r);
 }
 
+struct group_transfer_progress group_transfer_progress(const struct group *g)
+{
+    const struct transfer_sink *sink = g->installs ? g->installs->in.sink : NULL;
+    if (!sink) return (struct group_transfer_progress){0};
+    return (struct group_transfer_progress){transfer_sink_received_bytes(sink), transfer_sink_missing_bytes(sink)};
+}
+
 bool group_lacks_space(const struct group *g)
 {
     return g->installs && g->installs->pause_ms && g->now_ms < g->installs->again_ms + TRANSFER_PAUSE_MAX_MS;

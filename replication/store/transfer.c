@@ -233,7 +233,7 @@ struct transfer_sink {
     uint32_t ask_offset;
     bool busy, finished;
     bool is_delta;
-    uint64_t kept_bytes;
+    uint64_t kept_bytes, received_bytes;
     bool avoids_alarm;
     uint64_t reserved_bytes; /* that the running write must leave free */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
@@ -307,6 +307,16 @@ void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *del
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink)
 {
     return sink->kept_bytes;
+}
+
+uint64_t transfer_sink_missing_bytes(const struct transfer_sink *sink)
+{
+    return bytes_before(&sink->head, 0) - sink->kept_bytes;
+}
+
+uint64_t transfer_sink_received_bytes(const struct transfer_sink *sink)
+{
+    return sink->received_bytes;
 }
 
 static bool is_of_run(const struct incoming *in)
@@ -495,6 +505,7 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
     struct incoming *in = &sink->files[sink->at_file];
     struct transfer_range next = source_range(in, in->written);
     if (range.segment != next.segment || range.offset != next.offset || !range.size || range.size > next.size) return;
+    sink->received_bytes += range.size;
     if (is_of_run(in)) in->dropped |= !bytes.size || run_file_is_gone(sink->store, &sink->head, in->segment.id | RUN_FILE_DATA);
     if (in->dropped) {
         sink->skipped = range.size;

@@ -49,6 +49,9 @@ void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *del
 uint64_t transfer_sink_index(const struct transfer_sink *sink); /* of the checkpoint */
 /* Of segments that this store has already: they are not asked for. */
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);
+/* What the store lacked at the open, and how much of that has arrived. */
+uint64_t transfer_sink_missing_bytes(const struct transfer_sink *sink);
+uint64_t transfer_sink_received_bytes(const struct transfer_sink *sink);
 /* A write fails with ERR_NO_SPACE as soon as the rest of the transfer would not fit on the disk. After this call, it
  * must also leave the disk's `free_limit` free, and does not make the node give up its spare files. */
 void transfer_sink_avoid_alarm(struct transfer_sink *sink);

@@ -3,6 +3,7 @@
 import pytest
 
 import kit
+from backup_kit import ctl
 
 SETTINGS = {"wal.file_size": "1MiB", "wal.size": "8MiB", "checkpoint.log_bytes": "2MiB", "cluster.groups": 1}
 SIZE, BACKLOG, MISSED = 50000, 1200, 300
@@ -57,3 +58,24 @@ def test_only_missed_messages_are_written(kind):
         expected = bodies(first, BACKLOG + MISSED - first)
         with kit.connected(away) as client:
             assert [event.body for event in kit.consume(client, queues[0], len(expected))] == expected
+
+
+def test_the_cluster_is_not_settled_meanwhile():
+    """The API and warrenctl show the node that is behind, with its progress"""
+    with kit.cluster(settings={**SETTINGS, "cluster.transfer_rate": "100KiB"}) as cluster:
+        with kit.connected(cluster.nodes[0]) as client:
+            kit.declare(client, "orders")
+        leader = cluster.leader("orders")
+        away = kit.others(cluster, leader)[0]
+        kit.kill(away)
+        with kit.connected(leader) as client:
+            kit.publish(client, "orders", bodies(0, MISSED), window=10)
+        kit.wait_for("a checkpoint", lambda: sum(stored(leader).values()) > 0.8 * MISSED * SIZE)
+        kit.start(cluster, away)
+
+        def members_with_progress():
+            members = leader.get_json("/api/cluster/members")
+            return any(0 < one.get("received_bytes", 0) < one["total_bytes"] for one in members["catching_up"]) and members
+
+        assert kit.wait_for("progress", members_with_progress)["settled"] is False
+        kit.wait_for("recover shows it", lambda: f"{away.name} is catching up with 1 Raft group, and has received" in ctl(leader, "recover"))

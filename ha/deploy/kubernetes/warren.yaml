@@ -59,7 +59,7 @@ spec:
     metadata: {labels: {app: warren}}
     spec:
       serviceAccountName: warren
-      terminationGracePeriodSeconds: 604800 # Only a scale-down, which moves replicas, takes more than 5 minutes.
+      terminationGracePeriodSeconds: 604800 # A pod waits until its replicas have moved, or the others have caught up.
       securityContext: {runAsNonRoot: true, runAsUser: 999, fsGroup: 999, seccompProfile: {type: RuntimeDefault}}
       affinity:
         podAntiAffinity:

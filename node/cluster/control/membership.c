@@ -19,6 +19,12 @@ enum {
 };
 enum group_order { ORDER_ADD, ORDER_PROMOTE, ORDER_REMOVE, ORDER_HAND_OVER };
 
+/* A replica is behind if it lacks an entry that was committed one to two such periods ago, however few entries that are. */
+enum { BEHIND_AFTER_MS = 1000 };
+struct commit_samples {
+    uint64_t term, older, newer, next_ms;
+};
+
 struct membership {
     const struct membership_params *params;
     uint64_t next_ms, seed_ms, tell_ms, plan_ms, level_ms, assume_ms;
@@ -26,6 +32,7 @@ struct membership {
     uint64_t level_until_ms; /* 0: no leader is known yet */
     bool level_known;        /* broker_level_is_known() */
     struct report *reports;  /* by group; shard 0 */
+    struct commit_samples *commits; /* by group */
     struct wanted *wanted;
     struct failed_nodes failed;
     struct removal_checks removal_checks;
@@ -45,6 +52,7 @@ void membership_open(struct broker *b)
     b->membership->reports = mem_zalloc(b->params.group_count * sizeof *b->membership->reports);
     b->membership->custody_reports = mem_zalloc(b->params.group_count * sizeof *b->membership->custody_reports);
     b->membership->voter_changes = mem_zalloc(b->params.group_count * sizeof *b->membership->voter_changes);
+    b->membership->commits = mem_zalloc(b->params.group_count * sizeof *b->membership->commits);
     b->membership->wanted = wanted_open(b->params.group_count);
 }
 
@@ -55,6 +63,7 @@ void membership_close(struct broker *b)
     mem_free(b->membership->custody_reports);
     mem_free(b->membership->voter_changes);
     mem_free(b->membership->reports);
+    mem_free(b->membership->commits);
     wanted_close(b->membership->wanted);
     mem_free(b->membership);
 }
@@ -123,14 +132,23 @@ static void take_report(struct broker *b, struct mail *m)
     if (!in.failed) *r = new;
 }
 
+static uint64_t earlier_commit(struct commit_samples *c, const struct group_status *s, uint64_t now_ms)
+{
+    if (c->term != s->term) *c = (struct commit_samples){s->term};
+    if (now_ms >= c->next_ms) *c = (struct commit_samples){s->term, c->newer, s->commit_index, now_ms + BEHIND_AFTER_MS};
+    return c->older;
+}
+
 static void report(struct broker *b, uint32_t group)
 {
     struct group_status s;
     struct buf members = {0};
     group_status(host_group(b->hosts[group]), &s);
+    uint64_t expected = earlier_commit(&b->membership->commits[group], &s, b->now_ms);
     for (uint32_t i = 0; i < s.member_count; i++) {
         bool near =
             s.match_index[i] >= s.configuration_index && s.match_index[i] + GROUP_ENTRIES_IN_FLIGHT_MAX >= s.last_index;
+        near &= s.witness[i] || s.match_index[i] >= expected;
         buf_put_u8(&members, s.members[i].node);
         buf_put_u8(&members, s.members[i].role);
         buf_put_u8(&members, near);
@@ -532,8 +550,19 @@ uint32_t broker_wanted_replicas(const struct broker *b, uint32_t group)
     return b->membership ? wanted_replicas(b->membership->wanted, group) : 0;
 }
 
+uint64_t broker_nodes_behind(const struct broker *b, uint32_t group)
+{
+    const struct report *r = b->membership ? &b->membership->reports[group] : NULL;
+    uint64_t nodes = 0;
+    for (uint32_t i = 0; r && report_is_fresh(b, r) && i < r->count; i++)
+        if (!r->members[i].near) nodes |= UINT64_C(1) << (r->members[i].node % MEMBERS_MAX);
+    return nodes ? nodes & control_connected_nodes(b) & ~b->witnesses : 0;
+}
+
 bool broker_settled(const struct broker *b)
 {
+    for (uint32_t group = 0; group < b->params.group_count; group++)
+        if (broker_nodes_behind(b, group)) return false;
     return b->membership && b->membership->settled;
 }
 

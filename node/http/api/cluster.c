@@ -7,6 +7,7 @@
 #include "node/cluster/control/preferred_leader.h"
 #include "node/cluster/control/removal_check.h"
 #include "node/http/api/degraded.h"
+#include "node/http/api/catching_up.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/request/json_amqp.h"
@@ -65,6 +66,7 @@ static void look_at_moves(struct shard *s, void *arg)
     bool knows = broker_leader(b, 0) == shard_settings(s)->node;
     json_put(arg, "settled", knows ? json_boolean(broker_settled(b)) : json_null());
     json_put(arg, "moves_open", knows ? json_integer(broker_moves_open(b)) : json_null());
+    json_put(arg, "catching_up", catching_up_nodes(s));
 }
 
 json_t *moves_here(struct http *h)
@@ -103,6 +105,7 @@ void api_members_list(struct request *r, struct answer *a)
     json_t *o = json_object();
     shard_call_any(node_shard(r->http->params.node, 0), look_at_members, o);
     if (json_is_null(json_object_get(o, "moves_open"))) ask_for_moves(r->http, o);
+    catching_up_add_progress(r->http, json_object_get(o, "catching_up"));
     degraded_put(o, r->http);
     const json_t *members = json_object_get(o, "members");
     for (size_t i = 0; i < json_array_size(members); i++) {

@@ -48,6 +48,13 @@ function ofAvailability(nodes, {degraded, warnings = []}, leaderlessText) {
     return [isInWarning ? problem(...warnings) : problem(cause, ...warnings), ...queues];
 }
 
+function ofCatchingUp(node) {
+    const progress = node.total_bytes ? `; it has received ${bytes(node.received_bytes)} of ${bytes(node.total_bytes)}` : "";
+    const groups = `${node.groups.length} Raft group${node.groups.length > 1 ? "s" : ""}`;
+    const state = node.lacks_space ? `lacks the disk space to catch up with ${groups}` : `is catching up with ${groups}${progress}`;
+    return {level: node.lacks_space ? "bad" : "warn", text: `Node ${node.name} ${state}. Keep the other nodes running.`, href: nodeHref(node)};
+}
+
 function distinctWorstFirst(found) {
     const distinct = new Map(found.map(problem => [problem.text, problem]));
     return [...distinct.values()].sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
@@ -78,6 +85,7 @@ export async function troubles() {
         tryGet("cluster/members", {}),
     ]);
     const found = [...ofAvailability(nodes, cluster, health), ...siteTroubles(site), ...archiveTroubles(archive), ...nodes.flatMap(ofNode)];
+    found.push(...(cluster.catching_up ?? []).map(ofCatchingUp));
     for (const shovel of shovels)
         if (shovel.state === "terminated" || shovel.reason)
             found.push({

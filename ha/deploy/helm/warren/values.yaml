@@ -161,7 +161,7 @@ extraContainerPorts: []
 
 ## Pods
 
-# A pod that a scale-down removes needs this time to move its replicas. The default is a week; other stops take at most 5 minutes.
+# A pod that a scale-down removes needs this time to move its replicas, and any other to wait until it can be spared. The default is a week.
 terminationGracePeriodSeconds: 604800
 updateStrategy:
   type: RollingUpdate
