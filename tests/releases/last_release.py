@@ -6,10 +6,10 @@ import pathlib
 import subprocess
 import tempfile
 
-COMMIT, LEVEL = "89d7b1b4", 12
+COMMIT, LEVEL = "89d7b1b4", 12      # the last release with a lower feature level
+LATEST = "d3352f2d"
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "warren"
-BINARY = CACHE / f"warrend-{COMMIT}"
 # No optimisation, debug information or compiler cache: the result is built once.
 OPTIONS = ["-DCMAKE_BUILD_TYPE=None", "-DCMAKE_C_FLAGS=-O0 -w -pipe", "-DWARREN_TESTS=OFF", "-DWARREN_LTO=OFF", "-DCCACHE=OFF"]
 
@@ -18,14 +18,18 @@ def succeeds(*command: str) -> bool:
     return subprocess.run(command, cwd=ROOT, capture_output=True, check=False).returncode == 0
 
 
-def is_cached() -> bool:
+def path_of(commit: str) -> pathlib.Path:
+    return CACHE / f"warrend-{commit}"
+
+
+def is_cached(commit: str) -> bool:
     """A binary whose shared libraries have been replaced does not count."""
-    return BINARY.exists() and succeeds(str(BINARY), "--version")
+    return path_of(commit).exists() and succeeds(str(path_of(commit)), "--version")
 
 
-def is_available() -> bool:
+def is_available(commit: str = COMMIT) -> bool:
     """Returns False in a shallow clone or a source archive, unless the binary is cached."""
-    return is_cached() or succeeds("git", "cat-file", "-e", COMMIT)
+    return is_cached(commit) or succeeds("git", "cat-file", "-e", commit)
 
 
 def build(commit: str, target: pathlib.Path) -> None:
@@ -38,14 +42,14 @@ def build(commit: str, target: pathlib.Path) -> None:
         pathlib.Path(folder, "build", "warrend").replace(target)
 
 
-def binary() -> pathlib.Path:
+def binary(commit: str = COMMIT) -> pathlib.Path:
     """Returns the release's `warrend`, and builds it if necessary."""
     CACHE.mkdir(parents=True, exist_ok=True)
-    with BINARY.with_suffix(".lock").open("w") as lock:
+    with path_of(commit).with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not is_cached():
-            build(COMMIT, BINARY)
-    return BINARY
+        if not is_cached(commit):
+            build(commit, path_of(commit))
+    return path_of(commit)
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ def check_with_mqtt(node: Node) -> None:
     mqtt_state.check_state(node, mqtt_state.FIRST_PACKET_ID)
 
 
-CHECKS = {"caa49d8": contents.check, "df0d79b": backup_contents.check, "89d7b1b4": check_with_mqtt}
+CHECKS = {"caa49d8": contents.check, "df0d79b": backup_contents.check, "89d7b1b4": check_with_mqtt, "d3352f2d": check_with_mqtt}
 
 
 def unpack(name: str, folder: pathlib.Path) -> None:

@@ -116,6 +116,39 @@ def test_rolling_upgrade() -> None:
             reason in kit.read_log(second)[before:] for reason in ("feature level", "does not support")))
 
 
+@pytest.mark.limit(1200)
+@pytest.mark.heavy
+def test_rolling_upgrade_with_a_backlog() -> None:
+    """From the latest release and under load: nothing is lost, and each version catches up from the other's checkpoints"""
+    if not last_release.is_available(last_release.LATEST):
+        pytest.skip(f"the history of this checkout does not have {last_release.LATEST}")
+    old, new = str(last_release.binary(last_release.LATEST)), str(kit.binary())
+    settings = {"cluster.groups": 1, "checkpoint.log_bytes": "1MiB"}
+    bodies = [b"%*d" % (100000, number) for number in range(480)]
+    with places.prepared_cluster(binary=old, settings=settings) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        first, second, third = cluster.nodes
+        with kit.connected(first) as client:
+            for queue in ("left", "right"):
+                kit.declare(client, queue)
+                client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+            kit.publish(client, "", bodies[:120], exchange="amq.fanout", window=5)
+        with checked_traffic(cluster) as traffic:
+            for step, (node, program) in enumerate(((first, new), (second, new), (third, old)), 1):
+                kit.terminate(node)
+                with kit.connected(kit.others(cluster, node)[0]) as client:
+                    kit.publish(client, "", bodies[120 * step:120 * (step + 1)], exchange="amq.fanout", window=5)
+                cluster.binary = program
+                kit.start(cluster, node)
+                kit.wait_for("the node has caught up", lambda: kit.has_all(node, "left"))
+            restart(third, new, traffic)
+        check_nothing_is_damaged(cluster)
+        for node, queue in ((first, "left"), (third, "right")):
+            kit.lead(cluster, queue, node)
+            with kit.connected(node) as client:
+                assert [event.body for event in kit.consume(client, queue, len(bodies))] == bodies
+
+
 @pytest.mark.limit(600)
 def test_upgrade_of_a_pair() -> None:
     """Sites of both versions follow each other, and a backup of the release can be restored and updated"""
