@@ -1,6 +1,6 @@
 """Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 all suites: about 20 minutes on two idle cores in a new clone
+  tests/run                 all suites: 20 to 45 minutes on two idle cores in a new clone
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
   tests/run long            what the default run leaves out; run both before a release
