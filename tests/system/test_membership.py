@@ -395,3 +395,18 @@ def test_a_machine_is_used_again_after_a_reset():
         assert (data / "identity").read_text() != identity, "the new node has the old identity"
         with kit.connected(again) as connection:
             assert kit.bodies_of(kit.consume(connection, "kept", 100)) == kit.numbered(100), "messages"
+
+
+def test_all_addresses_change_in_turn():
+    """Every node moves to another address while cluster.peers still has the old ones"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        for node in cluster.nodes:
+            file, new = node.dir / "warren.conf", f"{node.host}:{node.link_port + 4}"
+            kit.terminate(node)
+            kept = [line for line in file.read_text().splitlines() if not line.startswith("cluster.listen")]
+            file.write_text("\n".join([*kept, f"cluster.listen = {new}\n"]))
+            node.write_config = lambda: None
+            kit.start(cluster, node)
+            for other in kit.others(cluster, node):
+                kit.wait_for("the new address is saved", lambda: new in (other.dir / "data" / "members").read_text())
+            kit.wait_for("all are connected", lambda: all(one["running"] for one in node.get_json("/api/cluster/members")["members"]))

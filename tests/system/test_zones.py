@@ -131,8 +131,8 @@ def test_leaders_follow_the_preference():
     with cluster_of({key: "warren@node3, warren@node2"}, {}, {key: "warren@node1"}) as cluster:
         first, second, third = cluster.nodes
         wait_for_leaders(third)
-        servers = re.findall(r"(?m)^\s*server (\S+)", ctl(first, "haproxy-config", "--mode", "warren"))
-        assert servers[:3] == ["node3", "node2", "node1"], "HAProxy's order"
+        kit.wait_for("HAProxy's order", lambda: re.findall(r"(?m)^\s*server (\S+)", ctl(first, "haproxy-config", "--mode", "warren"))[:3]
+                     == ["node3", "node2", "node1"])
         with kit.connected(first) as connection:
             kit.declare(connection, "orders")
         kit.lead(cluster, "orders", first)
