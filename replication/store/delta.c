@@ -98,7 +98,7 @@ struct location delta_fetch(struct delta *d, struct location remote)
     struct excerpt *e = map_u64_get(&d->excerpts_by_source, remote.segment);
     if (!e) {
         uint32_t id = d->store->next_segment++;
-        e = excerpt_create(remote.segment, id);
+        e = excerpt_create(remote.segment, segment_find(d->remote, remote.segment)->size, id);
         map_u64_set(&d->excerpts_by_source, remote.segment, e);
         map_u64_set(&d->excerpts_by_id, id, e);
     }

@@ -5,13 +5,16 @@
 /* Unwanted records between two wanted ones are copied too if that saves a request and adds at most a quarter. */
 enum { GAP_BYTES_MAX = 32 << 10, GAP_PART = 4 };
 
+/* A request takes about as long as so many bytes. Beyond that, scattered records are taken from a copy of all records. */
+enum { REQUEST_BYTES = 16 << 10, SCATTERED_EXTENTS_MIN = 1024 };
+
 /* Whole records that are adjacent in both files. */
 struct extent {
     uint32_t from, to, size;
 };
 
 struct excerpt {
-    uint32_t source, id, size;
+    uint32_t source, source_size, id, size;
     uint32_t gap_bytes;
     struct pile extents; /* struct extent, in the order of the new file */
     /* Most records are added in the order of the source, and need no memory of their own to be found again. */
@@ -21,10 +24,10 @@ struct excerpt {
     uint32_t converted;
 };
 
-struct excerpt *excerpt_create(uint32_t source, uint32_t id)
+struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id)
 {
     struct excerpt *e = mem_alloc(sizeof *e);
-    *e = (struct excerpt){source, id, SEGMENT_HEADER_SIZE};
+    *e = (struct excerpt){source, source_size, id, SEGMENT_HEADER_SIZE};
     segment_put_header(&e->incomplete, id);
     return e;
 }
@@ -91,14 +94,26 @@ static const struct extent *add_record(struct excerpt *e, uint32_t start, uint32
     return added;
 }
 
+static bool is_scattered(const struct excerpt *e)
+{
+    return e->extents.count >= SCATTERED_EXTENTS_MIN && e->extents.count > e->source_size / REQUEST_BYTES &&
+           e->size < e->source_size / GAP_PART;
+}
+
+static const struct extent *add_all_records(struct excerpt *e)
+{
+    pile_close(&e->rising);
+    return add_record(e, SEGMENT_HEADER_SIZE, e->source_size - SEGMENT_HEADER_SIZE);
+}
+
 struct location excerpt_add(struct excerpt *e, struct location remote)
 {
     CHECK(remote.segment == e->source);
     CHECK(remote.offset >= SEGMENT_HEADER_SIZE + RECORD_HEADER_SIZE);
     uint32_t start = remote.offset - RECORD_HEADER_SIZE;
-    const struct extent *x = find(&e->rising, start, true);
-    if (!x) x = map_u64_get(&e->unordered, start);
-    if (!x) x = add_record(e, start, RECORD_HEADER_SIZE + remote.size);
+    const struct extent *x = map_u64_get(&e->unordered, start);
+    if (!x) x = find(&e->rising, start, true);
+    if (!x) x = is_scattered(e) ? add_all_records(e) : add_record(e, start, RECORD_HEADER_SIZE + remote.size);
     return (struct location){e->id, x->to + (remote.offset - x->from), remote.size};
 }
 

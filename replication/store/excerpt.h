@@ -12,7 +12,7 @@
 struct excerpt;
 
 /* `source` is the other replica's segment, and `id` the new one. */
-struct excerpt *excerpt_create(uint32_t source, uint32_t id);
+struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id);
 void excerpt_destroy(struct excerpt *e);
 
 /* Adds a record unless the excerpt has it already, and returns its new location. */

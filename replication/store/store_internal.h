@@ -18,7 +18,7 @@ enum {
     STORE_PATH_MAX = 512,
     STORE_DIRECTORY_MAX = STORE_PATH_MAX - 64,
     STORE_EVACUATE_PERCENT = 30,         /* a segment with fewer live bytes than that is rewritten */
-    STORE_EVACUATE_SHORT_PERCENT = 60,   /* the same while the disk is short */
+    STORE_EVACUATE_EAGER_PERCENT = 55,   /* the same for a shared one, and while the disk is short */
     STORE_EVACUATE_BYTES_MAX = 64 << 20, /* by one checkpoint: it needs as much room before it gives some back */
 };
 

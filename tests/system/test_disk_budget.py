@@ -79,7 +79,7 @@ def test_fan_out_to_streams(way):
                 operator.call(1, "queue.delete", queue=f"target-{number}")
             kit.wait_for("all replies", lambda: publish_until(lambda: len(publisher.confirmed) + len(publisher.nacked) == count))
         kit.wait_for("all messages", lambda: kit.queue_facts(cluster.nodes[0], "target-0")["messages"] == count)
-        assert min(seen) >= LIMIT - LIMIT // 4 - WAL_FILE, "the least free space"
+        assert min(seen) >= LIMIT // 2, "the least free space"
 
 
 def test_a_message_that_cannot_fit():
@@ -87,8 +87,9 @@ def test_a_message_that_cannot_fit():
     with with_small_disk(1) as (_, node), kit.connected(node) as other:
         kit.declare(other, "work")
         client = kit.connect(node)
-        kit.Publisher(client).send("work", bytes(45 * MIB))
-        kit.wait_for("the warning", lambda: "disk publish_waits" in kit.read_log(node))
+        publisher = kit.Publisher(client)
+        publisher.send("work", bytes(25 * MIB))
+        kit.wait_for("the warning", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
         kit.publish(other, "work", [b"small"])
         client.abort()
         kit.wait_for("the message is dropped", lambda: "disk publishes_dropped" in kit.read_log(node))

@@ -189,7 +189,9 @@ struct chunk_writer *port_write_numbered(struct port *p, uint64_t number)
 
 void port_written(struct port *p)
 {
-    if (p->writer.bytes.size + port_batch_size(p) >= BROKER_CHUNK_SIZE_MAX) finish_chunk(p);
+    enum { CHUNK_COST_MAX = 4 << 20 }; /* A chunk is admitted whole, so it must fit on a short disk. */
+    if (p->writer.bytes.size + port_batch_size(p) >= BROKER_CHUNK_SIZE_MAX || p->admission.cost >= CHUNK_COST_MAX)
+        finish_chunk(p);
 }
 
 void port_tag(struct port *p, uint64_t tag)

@@ -25,7 +25,7 @@ enum {
 struct disk_room {
     uint64_t free_bytes;           /* as the file system says */
     uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
-    uint64_t stored_bytes;         /* of its checkpoints and streams, and of the entries after them */
+    uint64_t stored_bytes;         /* of its checkpoints, streams and logs */
     uint64_t limit;                /* 0: no alarm */
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */

@@ -2,6 +2,7 @@
 #include "tests/sim/swarm/plan.h"
 
 enum { LIMITS_PERCENT = 25, QUOTA_PERCENT = 15, SMALL_DISKS_PERCENT = 60 /* of the seeds */ };
+enum { SMALL_DISKS_BODY_BYTES = 8000 };
 
 void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s, struct random random)
 {
@@ -36,7 +37,11 @@ void plan_draw_small_disks(struct plan *plan)
     for (unsigned q = 0; q < plan->queue_count; q++) keeps_data |= plan->queues[q].is_stream;
     if (keeps_data || plan->discards || plan->burst == PLAN_FLOOD || !random_percent(&random, SMALL_DISKS_PERCENT)) return;
     plan->disk_spare_bytes = (unsigned)DRAW(&random, 100 << 10, 400 << 10);
-    plan->body_bytes = 8000;
     plan->uses[USE_FANOUT] = true;
-    for (unsigned q = 0; q < plan->queue_count; q++) plan->fanout[plan->queues[q].vhost] |= 1U << q;
+    for (unsigned q = 0; q < plan->queue_count; q++) {
+        int64_t *max_bytes = &plan->queues[q].arguments.max_bytes;
+        if (*max_bytes != NONE) *max_bytes = *max_bytes * SMALL_DISKS_BODY_BYTES / plan->body_bytes;
+        plan->fanout[plan->queues[q].vhost] |= 1U << q;
+    }
+    plan->body_bytes = SMALL_DISKS_BODY_BYTES;
 }

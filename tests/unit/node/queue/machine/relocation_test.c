@@ -9,7 +9,7 @@ struct catch_up {
     struct bench *leader, *follower;
     struct transfer_source *source;
     struct blob *range;
-    uint64_t received;
+    uint64_t received, requests;
     uint32_t damages_size; /* A range of at least this size arrives with a flipped bit; 0: none does. */
     struct err err;
     uint32_t rejected_file;
@@ -71,6 +71,7 @@ static void on_range(void *arg, struct transfer_range range, struct blob *bytes,
     blob_unref(c->range);
     c->range = bytes;
     c->received += range.size;
+    c->requests++;
     if (c->damages_size && range.size >= c->damages_size) bytes->data[range.size / 2] ^= 1;
 }
 
@@ -202,6 +203,20 @@ static void a_missed_fan_out_is_fetched_once(void **state)
     close_pair(&c);
 }
 
+static void scattered_records_take_few_requests(void **state)
+{
+    struct catch_up c = open_with_backlog(8, 3);
+    (void)state;
+    for (unsigned i = 0; i < 12000; i++) publish_many(c.leader, i % 2 ? 3 : 5, 1, 0);
+    checkpoint(c.leader);
+    remove_queue(c.leader, 1, 0);
+    declare(c.leader, 1);
+    assert_int_equal(catch_up(&c), 0);
+    assert_in_range(c.requests, 1, 1100);
+    expect_same_messages(&c);
+    close_pair(&c);
+}
+
 static void damage_does_not_spread(void **state)
 {
     enum { OF_INDEX = 1000, OF_CONTENTS = 50000 };
@@ -263,6 +278,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_backlog_and_its_indexes_are_not_fetched),
         cmocka_unit_test(a_missed_fan_out_is_fetched_once),
+        cmocka_unit_test(scattered_records_take_few_requests),
         cmocka_unit_test(damage_does_not_spread),
         cmocka_unit_test(another_queue_with_the_same_id_is_not_reused),
         cmocka_unit_test(repeated_absences_keep_every_message),
