@@ -16,8 +16,8 @@ struct fiber;      /* base/fiber.h */
 struct buf;
 struct content_item; /* replication/store/patch.h */
 struct content_name;
-struct delta; /* replication/store/delta.h */
-struct effects;    /* the machine's own kind; the group only passes it on */
+struct delta;   /* replication/store/delta.h */
+struct effects; /* the machine's own kind; the group only passes it on */
 
 enum machine_listing {
     LISTING_CONTINUES,
@@ -51,16 +51,16 @@ struct machine_ops {
     /* Replaces the whole state by a manifest's machine part; the store already holds its segments. */
     int (*restore)(void *machine, struct slice manifest, struct err *err);
 
-    uint64_t (*digest)(void *machine);                  /* of the logical state; equal on all replicas at an index */
+    uint64_t (*digest)(void *machine); /* of the logical state; equal on all replicas at an index */
     /* The same value. It may take long, and tells the fiber what it has done. While that pauses nothing is applied, but a
      * checkpoint may begin or end. NULL: digest() is quick. */
     uint64_t (*digest_slowly)(void *machine, struct fiber *f);
-    bool (*check)(void *machine, struct err *err);      /* all invariants; false: what is wrong */
-    uint64_t (*deadline_ms)(void *machine);             /* the leader must commit an entry at this time; UINT64_MAX: none */
+    bool (*check)(void *machine, struct err *err); /* all invariants; false: what is wrong */
+    uint64_t (*deadline_ms)(void *machine);        /* the leader must commit an entry at this time; UINT64_MAX: none */
     /* What an entry had that this program does not know, in a few words: it was not carried out, and the state is worth
      * nothing from there on. NULL: all was known. May itself be NULL. */
     const char *(*unknown)(void *machine);
-    uint64_t (*time_ms)(void *machine);                 /* of the last entry, as it counts; NULL: it counts no time */
+    uint64_t (*time_ms)(void *machine); /* of the last entry, as it counts; NULL: it counts no time */
     /* Whether the machine reads the wall time of entries (struct entry_wall). If so, its time may jump ahead of an
      * entry's when it adds downtime. NULL: it never does. */
     bool (*uses_wall_clock)(void *machine);

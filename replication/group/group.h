@@ -46,8 +46,8 @@ enum group_message_kind {
 
 /* What the owner knows about the node's disk. It calls group_wake() when `stalled` changes. */
 struct group_disk {
-    bool stalled;    /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
-    bool suspect;    /* The disk is stalled, or was a moment ago. */
+    bool stalled; /* The disk does not answer. A leader hands over, and a follower does not stand for election. */
+    bool suspect; /* The disk is stalled, or was a moment ago. */
 };
 
 /* What the owner knows for the sake of a witness (witness.c, degraded.c). The sets have a bit for each node. */
@@ -162,7 +162,7 @@ struct group_params {
     uint32_t heartbeat_ms;        /* 100 */
     bool
         commits_ride; /* nobody waits for what a follower applies: it hears of a commit with an entry that comes soon */
-    uint64_t checkpoint_log_bytes; /* log share that triggers a checkpoint */
+    uint64_t checkpoint_log_bytes;   /* log share that triggers a checkpoint */
     uint64_t checkpoint_defer_bytes; /* Consumed messages do not count while all groups' shares together are smaller. */
     uint64_t *
         work_left; /* ns by estimate: what the groups of a shard may do in this turn for checkpoints; NULL: 4 ms each */
@@ -174,12 +174,12 @@ struct group_params {
     /* Here the group says until when a turn would do nothing that cannot wait, unless one of its functions is called meanwhile;
      * 0: it does not rest. The owner has these of all its groups side by side, and so passes them by without touching them. */
     uint64_t *rests_until_ms;
-    uint64_t trailing_bytes;   /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
+    uint64_t trailing_bytes;         /* log kept behind a checkpoint, so that a brief absence needs no transfer; 0:
                                       GROUP_TRAILING_BYTES */
-    uint32_t trailing_entries; /* 0: GROUP_TRAILING_ENTRIES */
-    uint64_t unsynced_bytes;   /* of entries that a member is sent beyond what it has synced; 0: the product's */
-    uint64_t transfer_rate;    /* bytes per second to a lagging replica; 0: no limit */
-    uint32_t piece_bytes; /* of a large chunk in one entry; 0: the product's */
+    uint32_t trailing_entries;       /* 0: GROUP_TRAILING_ENTRIES */
+    uint64_t unsynced_bytes;         /* of entries that a member is sent beyond what it has synced; 0: the product's */
+    uint64_t transfer_rate;          /* bytes per second to a lagging replica; 0: no limit */
+    uint32_t piece_bytes;            /* of a large chunk in one entry; 0: the product's */
     struct foreground *foreground;   /* hears of small messages, and large chunks make way for them; may be NULL */
     struct bulk_memory *bulk_memory; /* in which pieces are joined; may be NULL */
     uint64_t compare_interval_ms;    /* compare.h; 0: only on request */

@@ -275,9 +275,9 @@ struct group {
     uint64_t checkpoint_index, checkpoint_term;
     uint64_t snapshot_index;
     uint64_t dead_check_at_ms;
-    uint64_t small_bytes;      /* of the machine, when the foreground was told last */
-    uint64_t replay_work;      /* of the machine when the last checkpoint began */
-    uint64_t consumed_bytes;   /* likewise */
+    uint64_t small_bytes;    /* of the machine, when the foreground was told last */
+    uint64_t replay_work;    /* of the machine when the last checkpoint began */
+    uint64_t consumed_bytes; /* likewise */
     struct group_survey survey;
     struct applied_terms applied_terms;
     struct installs *installs; /* snapshot_internal.h */

@@ -23,7 +23,7 @@ struct log_params {
     struct fs *fs;
     struct executor *executor;
     struct executor *remover; /* removes files, which takes tens of milliseconds; NULL: the caller's thread does */
-    const char *directory; /* of this shard's log */
+    const char *directory;    /* of this shard's log */
     uint32_t
         group_count; /* groups are numbered 0 .. group_count - 1 in whole cluster; those of other shards stay empty */
     uint64_t file_size;
@@ -80,7 +80,7 @@ uint64_t log_copy_bytes(const struct log *log, uint32_t group); /* that its entr
  * `owner_flushes`). */
 void log_flush(struct log *log);
 uint64_t log_durable(const struct log *log); /* every position <= this is on stable storage */
-uint64_t log_end(const struct log *log);     /* behind the last durable record: less, from a start until the next flush */
+uint64_t log_end(const struct log *log); /* behind the last durable record: less, from a start until the next flush */
 /* Called on the shard's thread whenever log_durable() grew. */
 void log_on_durable(struct log *log, void (*callback)(void *arg), void *arg);
 

@@ -53,7 +53,8 @@ void room_ahead(struct log *l)
 {
     if (l->avoids_allocation) return;
     if (!l->params.reserve || l->free_count || l->recyclings || l->ahead.running || l->broken || !l->file_count) return;
-    l->ahead = (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
+    l->ahead =
+        (struct ahead){.job = {.run = run, .done = done}, .log = l, .sequence = l->next_sequence++, .running = true};
     executor_submit(l->params.executor, &l->ahead.job);
 }
 

@@ -156,7 +156,7 @@ typedef void (*store_checkpoint_cb)(void *arg, const struct err *err); /* err NU
 void store_checkpoint_run(struct store *store, struct checkpoint *c, store_checkpoint_cb done, void *arg);
 
 /* --- figures --- */
-uint64_t store_disk_bytes(const struct store *store); /* of segment files */
+uint64_t store_disk_bytes(const struct store *store);      /* of segment files */
 uint64_t store_unwritten_bytes(const struct store *store); /* of streams */
 uint64_t store_live_bytes(const struct store *store);
 /* The next checkpoint makes more room than its manifest takes: most of some segments is dead. */

@@ -33,7 +33,7 @@ struct segment_sharing {
 struct segment {
     uint64_t key; /* lineage << 32 | id */
     uint32_t id;
-    uint32_t size; /* bytes of the file */
+    uint32_t size;          /* bytes of the file */
     uint32_t payload_bytes; /* of all its records; 0 unless a checkpoint of this process wrote it */
     uint64_t identity;
     uint64_t live;  /* bytes of all references that the machine has, record headers not counted */

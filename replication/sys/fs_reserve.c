@@ -9,9 +9,11 @@
 
 enum {
     BLOCK_BYTES = 4096, /* A write can need one block more than its size. */
-    METADATA_PART = 4,
-    ATTEMPTS_MAX = 4, /* Another program can be faster, and some file systems free blocks late. */
+    ATTEMPTS_MAX = 4,   /* Another program can be faster, and some file systems free blocks late. */
 };
+
+/* How many eighths of the reserve a kind of file must leave for the more urgent ones. */
+enum urgency { FOR_METADATA = 0, FOR_LOG = 1, FOR_MESSAGES = 4 };
 
 struct fs_reserve {
     struct fs *fs;
@@ -90,10 +92,10 @@ void fs_reserve_resize(struct fs_reserve *r, uint64_t bytes)
     refill(r);
 }
 
-static bool release(struct fs_reserve *r, uint64_t bytes, bool is_bulk)
+static bool release(struct fs_reserve *r, uint64_t bytes, enum urgency urgency)
 {
     pthread_mutex_lock(&r->lock);
-    bool is_allowed = is_bulk ? r->bytes >= bytes + r->target / METADATA_PART : r->bytes > 0;
+    bool is_allowed = urgency == FOR_METADATA ? r->bytes > 0 : r->bytes >= bytes + r->target / 8 * urgency;
     bool has_shrunk = is_allowed && set_size(r, r->bytes > bytes ? r->bytes - bytes : 0);
     pthread_mutex_unlock(&r->lock);
     return has_shrunk;
@@ -101,7 +103,7 @@ static bool release(struct fs_reserve *r, uint64_t bytes, bool is_bulk)
 
 void fs_reserve_release(struct fs_reserve *r, uint64_t bytes)
 {
-    release(r, bytes, false);
+    release(r, bytes, FOR_METADATA);
 }
 
 /* --- the file system --- */
@@ -109,7 +111,7 @@ void fs_reserve_release(struct fs_reserve *r, uint64_t bytes)
 struct file {
     struct fs_reserved *owner;
     struct file *inner;
-    bool is_bulk;
+    enum urgency urgency;
 };
 
 /* One operation. Its caller's error is set only by the last attempt. */
@@ -117,7 +119,7 @@ struct attempts {
     struct fs_reserve *reserve;
     struct err *result;
     uint64_t bytes;
-    bool is_bulk;
+    enum urgency urgency;
     unsigned count;
     int code;
     struct err err;
@@ -126,7 +128,7 @@ struct attempts {
 static bool must_repeat(struct attempts *a, int code)
 {
     a->code = code;
-    if (code == ERR_NO_SPACE && ++a->count < ATTEMPTS_MAX && release(a->reserve, a->bytes + BLOCK_BYTES, a->is_bulk))
+    if (code == ERR_NO_SPACE && ++a->count < ATTEMPTS_MAX && release(a->reserve, a->bytes + BLOCK_BYTES, a->urgency))
         return true;
     if (code && a->result) *a->result = a->err;
     if (code == ERR_NO_SPACE) refill(a->reserve);
@@ -143,23 +145,23 @@ static struct fs_reserve *reserve_of(struct fs *fs)
     return ((struct fs_reserved *)fs->self)->reserve;
 }
 
-static bool holds_messages(const char *path)
+static enum urgency urgency_of(const char *path)
 {
-    static const char *const suffixes[] = {".wal", ".free", ".seg", ".data", ".index"};
     const char *suffix = strrchr(path, '.');
-    for (size_t i = 0; suffix && i < sizeof suffixes / sizeof *suffixes; i++)
-        if (!strcmp(suffix, suffixes[i])) return true;
-    return false;
+    if (!suffix) return FOR_METADATA;
+    if (!strcmp(suffix, ".wal") || !strcmp(suffix, ".free")) return FOR_LOG;
+    bool holds_messages = !strcmp(suffix, ".seg") || !strcmp(suffix, ".data") || !strcmp(suffix, ".index");
+    return holds_messages ? FOR_MESSAGES : FOR_METADATA;
 }
 
 static int reserved_open(struct fs *fs, const char *path, int flags, struct file **out, struct err *err)
 {
-    struct attempts a = {reserve_of(fs), err, .is_bulk = holds_messages(path)};
+    struct attempts a = {reserve_of(fs), err, .urgency = urgency_of(path)};
     struct file *inner = NULL;
     while (must_repeat(&a, inner_of(fs)->open(inner_of(fs), path, flags, &inner, &a.err))) continue;
     if (a.code) return a.code;
     *out = mem_alloc(sizeof **out);
-    **out = (struct file){fs->self, inner, a.is_bulk};
+    **out = (struct file){fs->self, inner, a.urgency};
     return 0;
 }
 
@@ -176,7 +178,7 @@ static int reserved_pread(struct file *f, void *data, size_t size, uint64_t offs
 
 static int reserved_pwritev(struct file *f, const struct iovec *parts, int count, uint64_t offset, struct err *err)
 {
-    struct attempts a = {f->owner->reserve, err, .is_bulk = f->is_bulk};
+    struct attempts a = {f->owner->reserve, err, .urgency = f->urgency};
     for (int i = 0; i < count; i++) a.bytes += parts[i].iov_len;
     while (must_repeat(&a, f->owner->inner->pwritev(f->inner, parts, count, offset, &a.err))) continue;
     return a.code;

@@ -1,8 +1,8 @@
 /* Disk space that a node sets aside in a placeholder file, so that its queues can be emptied on a full disk.
  *
  * Whatever fills the disk takes any space that becomes free. The file therefore shrinks only when a write has just failed,
- * and only by what that write needs, and it grows again as soon as the node deletes a file. Messages and log records
- * cannot use its last quarter, because nothing can be deleted without writing a manifest.
+ * and only by what that write needs, and it grows again as soon as the node deletes a file. Segments can use only half of
+ * it, and the log must leave an eighth, because nothing can be deleted without a record in the log and a manifest.
  *
  * Thread: any. All functions but fs_reserve_bytes() and fs_reserved_init() block. */
 #ifndef WARREN_REPLICATION_SYS_FS_RESERVE_H

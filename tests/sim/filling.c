@@ -11,9 +11,9 @@ enum {
     SHORT_DISK = 2 << 20,
     LONG_DISK = 64 << 20,
     DISK_PER_SHARD = 1 << 20, /* besides: logs */
-    LIMIT_SHARE = 8,        /* of a disk: below it publishers wait */
-    TOLD_AFTER_MS = 5,      /* other nodes hear of an alarm */
-    OTHERS_ONE_IN = 3000,   /* milliseconds, about, that another program takes a disk's room */
+    LIMIT_SHARE = 8,          /* of a disk: below it publishers wait */
+    TOLD_AFTER_MS = 5,        /* other nodes hear of an alarm */
+    OTHERS_ONE_IN = 3000,     /* milliseconds, about, that another program takes a disk's room */
     OTHERS_MS = 2500,
 };
 
@@ -87,8 +87,9 @@ static void look(struct sim_node *n)
     uint64_t held = fs_reserve_bytes(n->fs.reserve), bytes = disk_room_reserve(&room, held);
     if (bytes != held) fs_reserve_resize(n->fs.reserve, bytes);
     if (n->room.low != room.was_low) {
-        world_say(w, "the disk of node %u is %s: %llu bytes free, %llu unsaved", n->id, n->room.low ? "low" : "fine again",
-                  (unsigned long long)room.free_bytes, (unsigned long long)room.unsaved_bytes);
+        world_say(w, "the disk of node %u is %s: %llu bytes free, %llu unsaved", n->id,
+                  n->room.low ? "low" : "fine again", (unsigned long long)room.free_bytes,
+                  (unsigned long long)room.unsaved_bytes);
         n->low_told_ms = w->now_ms + TOLD_AFTER_MS;
         w->alarms += n->room.low;
     }

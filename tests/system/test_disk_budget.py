@@ -4,6 +4,7 @@ import contextlib
 import os
 import shutil
 import threading
+import time
 
 import pytest
 
@@ -142,3 +143,25 @@ def test_a_fan_out_is_charged_to_the_quota(node):
         assert 10 <= kit.declare(operator, "target-0", passive=True).fields["message_count"] <= 25
         assert "has reached its storage quota" in ctl(node, "recover", code=65)
         client.abort()
+
+
+def test_a_start_without_leaders_does_not_copy_the_log():
+    """With a long log, no reserve and a few MiB, a node keeps those for the elections and the purges"""
+    settings = {**SETTINGS, "cluster.groups": 8, "wal.size": 64 * MIB, "checkpoint.log_bytes": 32 * MIB}
+    with kit.cluster(nodes=2, settings=settings) as cluster:
+        other, small = cluster.nodes
+        with kit.connected(other) as client:
+            declare_fan_out(client, 16, {})
+            kit.publish(client, "", [bytes(20000)] * 100, exchange="amq.fanout", window=5)
+        kit.kill(other, small)
+        (small.dir / "data" / "reserve").unlink(missing_ok=True)
+        with small_disk(small, "48m"):
+            (small.dir / "data" / "other.log").write_bytes(bytes(free_bytes(small) - MIB))
+            small.start()
+            kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(small))
+            time.sleep(2)   # The log's housekeeping runs once a second.
+            kit.start(cluster, other)
+            with kit.connected(other) as client:
+                for number in range(16):
+                    assert client.call(1, "queue.purge", queue=f"target-{number}").fields["message_count"] == 100
+                kit.publish(client, "target-0", [b"again"])

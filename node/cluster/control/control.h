@@ -43,7 +43,8 @@ uint8_t broker_preferred_leader(const struct broker *b, uint32_t group);
 /* Replicas that have to move before all is where placement wants it; 0 also where that is not known (shard 0 of the
  * meta leader knows). */
 uint32_t broker_moves_open(const struct broker *b);
-bool broker_settled(const struct broker *b); /* the leader of the meta group knows: nothing moves, nor will, or is behind */
+bool broker_settled(
+    const struct broker *b); /* the leader of the meta group knows: nothing moves, nor will, or is behind */
 /* On the same node: the connected nodes whose replicas of the group are behind, as bits. */
 uint64_t broker_nodes_behind(const struct broker *b, uint32_t group);
 /* Replicas that a group should have, be there nodes for them or not; on the leader of the meta group, else 0. */

@@ -101,23 +101,25 @@ struct broker {
     void (*take_for_standby)(void *standby, struct mail *m); /* MAIL_STANDBY; moves. NULL: it is dropped. */
     void *standby;
 
-    struct ports *ports;                       /* node/queue/port */
-    struct host **hosts;                       /* node/queue/leader: per group, NULL when not on this shard */
-    struct list awake;                         /* node/queue/leader: hosts that have something to do, or soon may */
-    uint64_t settings_version;                 /* node/queue/leader: policy_version() that all hosts know of */
-    bool refreshed;                            /* node/queue/leader: the topology was confirmed since the last turn */
-    uint64_t births_at_ms;                     /* node/queue/leader: new queues are proposed then; 0: there are none */
-    uint64_t births_latest_ms;                 /* ... and no later, however many follow */
-    uint64_t connects_refused_ms;              /* node/queue/leader: when clients last could not connect; 0: never */
-    uint64_t publishes_blocked_ms;             /* ... or could not publish */
-    uint64_t peer_stalled_until_ms;            /* node/queue/leader: another node's disk counts as stalled until then */
-    struct membership *membership;             /* node/cluster/control; NULL: no controller runs */
-    struct reading reading[BROKER_NODES_MAX];  /* node/queue/leader */
-    bool seeding;                              /* node/cluster/control: what a new cluster starts with is on its way */
-    uint64_t topology_done[BROKER_SHARDS_MAX]; /* node/cluster/broker: index this shard has applied; shard 0: all of them */
-    uint64_t topology_told;                    /* node/cluster/broker, shard 0: index told to the meta leader */
+    struct ports *ports;                      /* node/queue/port */
+    struct host **hosts;                      /* node/queue/leader: per group, NULL when not on this shard */
+    struct list awake;                        /* node/queue/leader: hosts that have something to do, or soon may */
+    uint64_t settings_version;                /* node/queue/leader: policy_version() that all hosts know of */
+    bool refreshed;                           /* node/queue/leader: the topology was confirmed since the last turn */
+    uint64_t births_at_ms;                    /* node/queue/leader: new queues are proposed then; 0: there are none */
+    uint64_t births_latest_ms;                /* ... and no later, however many follow */
+    uint64_t connects_refused_ms;             /* node/queue/leader: when clients last could not connect; 0: never */
+    uint64_t publishes_blocked_ms;            /* ... or could not publish */
+    uint64_t peer_stalled_until_ms;           /* node/queue/leader: another node's disk counts as stalled until then */
+    struct membership *membership;            /* node/cluster/control; NULL: no controller runs */
+    struct reading reading[BROKER_NODES_MAX]; /* node/queue/leader */
+    bool seeding;                             /* node/cluster/control: what a new cluster starts with is on its way */
+    uint64_t
+        topology_done[BROKER_SHARDS_MAX]; /* node/cluster/broker: index this shard has applied; shard 0: all of them */
+    uint64_t topology_told;               /* node/cluster/broker, shard 0: index told to the meta leader */
     uint8_t topology_told_to;
-    struct buf topology_commands; /* node/cluster/broker, shard 0: of the entry that is being applied, for the siblings */
+    struct buf
+        topology_commands; /* node/cluster/broker, shard 0: of the entry that is being applied, for the siblings */
     void (*observer)(struct broker *b, void *arg); /* node/cluster/broker: broker_observe() */
     void *observer_arg;
 };

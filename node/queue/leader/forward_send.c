@@ -20,12 +20,12 @@ enum {
     BACKOFF_MAX_MS = 1000,
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
-    SILENCES_MAX = 3,            /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
-    ABANDON_MS = 60000,          /* a deleted queue whose group has had no leader for this long is not asked any more */
-    SHARE_MISSES_MAX = 32,       /* other lanes that are compared in vain before a batch goes without the rest */
-    BATCH_ASSURED = 256,         /* messages that a batch may have, however many lanes there are */
-    BATCHES_SHARED = 16384,      /* further messages, which the lanes divide among themselves */
-    BATCH_OVERHEAD = 256         /* bytes that a batch counts for besides its contents */
+    SILENCES_MAX = 3,                    /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
+    ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
+    SHARE_MISSES_MAX = 32,  /* other lanes that are compared in vain before a batch goes without the rest */
+    BATCH_ASSURED = 256,    /* messages that a batch may have, however many lanes there are */
+    BATCHES_SHARED = 16384, /* further messages, which the lanes divide among themselves */
+    BATCH_OVERHEAD = 256    /* bytes that a batch counts for besides its contents */
 };
 
 enum lane_state { LANE_IDLE, LANE_READY, LANE_IN_FLIGHT, LANE_WAITING };

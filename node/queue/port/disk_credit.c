@@ -17,7 +17,7 @@ struct grant {
     uint64_t bytes;     /* that were left when it arrived */
     uint64_t asked_ms;  /* of the last request */
     uint64_t asked_for; /* the sum of `charged`, `settled` and `wanted` at that time */
-    unsigned requests; /* in a row for the same */
+    unsigned requests;  /* in a row for the same */
     bool is_awaited;
     bool binds; /* The node replies. One of version 1.0 never does. */
 };

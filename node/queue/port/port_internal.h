@@ -142,7 +142,7 @@ void port_close_batch(struct port *p);
 
 /* port_sent.c */
 void port_sent_add(struct port *p, struct sent_chunk chunk); /* moves; its cost has been charged */
-void port_count_bytes(struct port *p, int64_t bytes);         /* It has so many more, or fewer, in chunks. */
+void port_count_bytes(struct port *p, int64_t bytes);        /* It has so many more, or fewer, in chunks. */
 void port_sent_applied(struct port *p, uint64_t number);
 void port_sent_close(struct port *p);
 
@@ -163,7 +163,7 @@ struct broker_connection {
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */
     bool is_over_quota;
-    uint64_t quota_pause_ms; /* See quota_charge(). */
+    uint64_t quota_pause_ms;  /* See quota_charge(). */
     struct list watcher_link; /* ports.deletion_watchers */
     uint64_t token;
     uint64_t unanswered_bytes;
@@ -413,7 +413,7 @@ struct ports {
     struct disk_credit *disk_credit;
     struct list awaiting_space;                /* admission.c: ports */
     uint64_t credit_version, space_warning_ms; /* at their last attempt; the earliest time of the next warning */
-    struct quotas *quotas; /* quota.c; may be NULL */
+    struct quotas *quotas;                     /* quota.c; may be NULL */
     struct port_events events;
     uint64_t logins[2]; /* refused, taken */
     uint64_t refusals[BACKEND_CODES];

@@ -1,6 +1,6 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
-#include "node/queue/port/port_internal.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"

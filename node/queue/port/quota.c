@@ -11,9 +11,9 @@ enum {
     REPEAT_MS = 2000,
     UNMEASURED_MS = 3 * MEASURE_MS, /* A publish shows in the reports within this time. */
     BURST_BYTES = 1 << 20,          /* by which the publishes of a shard may exceed the quota meanwhile */
-    REPORT_VALID_MS = 300000,      /* A report outlasts elections, but not a group that is no longer used. */
-    FAR_ABOVE_BYTES_MIN = 1 << 20, /* "Far above" is twice the quota, and at least this much more. */
-    LOG_AGAIN_MS = 10000,          /* A vhost whose consumers keep working crosses its quota many times per second. */
+    REPORT_VALID_MS = 300000,       /* A report outlasts elections, but not a group that is no longer used. */
+    FAR_ABOVE_BYTES_MIN = 1 << 20,  /* "Far above" is twice the quota, and at least this much more. */
+    LOG_AGAIN_MS = 10000,           /* A vhost whose consumers keep working crosses its quota many times per second. */
 };
 
 struct vhost_usage {
@@ -22,7 +22,7 @@ struct vhost_usage {
     const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
     uint64_t log_at_ms;
     uint64_t charged[2], charged_ms; /* by this shard: in the period that began then, and in the one before */
-    uint64_t *measured; /* by group; only during measure() */
+    uint64_t *measured;              /* by group; only during measure() */
     struct list link;
 };
 

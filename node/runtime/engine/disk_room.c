@@ -43,7 +43,8 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
-    if (a.near) a.spare_bytes = 1 + least(beyond + overdraft(r), less(r->free_bytes, r->unsaved_bytes)) / r->shard_count;
+    if (a.near)
+        a.spare_bytes = 1 + least(beyond + overdraft(r), less(r->free_bytes, r->unsaved_bytes)) / r->shard_count;
     a.unanswered_bytes = unanswered_for(r);
     if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
         a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
@@ -61,13 +62,15 @@ uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)
     return least(less(*ceiling + overdraft(r), usage), less(r->free_bytes, r->unsaved_bytes) / 2);
 }
 
-/* A node that is short of space, or whose replica waits for it, keeps only enough for manifests. */
+/* A node that is short of space, or whose replica waits for it, keeps only a quarter. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held)
 {
     uint64_t bytes = DISK_ROOM_RESERVE_CHECKPOINTS * (r->checkpoint_log_bytes + r->log_file_size);
     if (r->limit) bytes = least(bytes, r->limit / 3 * 2);
     uint64_t smallest = bytes / 4;
     if (r->transfer_waits) return least(held, smallest);
+    /* A node that starts nearly full, and without a reserve, must not spend its last bytes on segments. */
+    if (!held && r->limit && r->free_bytes < smallest) return r->free_bytes / 8 * 7;
     bytes = least(bytes, (r->free_bytes + held) / RESERVE_SHARE);
     if (beyond_limit(r) < 2 * less(bytes, held)) bytes = held ? 0 : least(bytes, smallest);
     return bytes >= held + DISK_ROOM_RESERVE_MIN ? bytes : held;

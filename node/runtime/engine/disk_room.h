@@ -19,7 +19,8 @@ enum {
     DISK_ROOM_UNANSWERED_MIN = 512 << 10, /* bytes that may always be under way: acks and deletes make room */
     DISK_ROOM_OVERDRAFT_MAX = 32 << 20,   /* bytes that are granted below the limit, or a quarter of the limit */
     DISK_ROOM_RESERVE_MIN = 64 << 10,     /* bytes; less is not worth a file */
-    DISK_ROOM_RESERVE_CHECKPOINTS = 2,    /* the reserve is for so many, each of as much log as begins one and of a log file */
+    DISK_ROOM_RESERVE_CHECKPOINTS =
+        2, /* the reserve is for so many, each of as much log as begins one and of a log file */
 };
 
 struct disk_room {

@@ -43,7 +43,7 @@ struct engine_io {
     /* What is in memory is worth no more than what is on disk: the process ends with this code of sysexits.h. In the
      * simulator it returns, and nothing that follows counts. */
     void (*fail)(void *self, int code);
-    void (*no_room)(void *self); /* the disk is full, and the log waits */
+    void (*no_room)(void *self);            /* the disk is full, and the log waits */
     uint64_t (*disk_grantable)(void *self); /* On shard 0: disk_room_grantable() as of now. It may be NULL. */
     /* --- links to the shards of other nodes that have the same groups: node/runtime/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,

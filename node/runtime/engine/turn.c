@@ -14,15 +14,16 @@
 enum {
     TURN_ROUNDS_MAX = 4, /* what sessions ask while answering goes out in the same turn, up to so many times */
     LOG_SHRINK_MS = 10000,
-    OVERFLOW_LOOK_MS = 1,    /* between two tries to push mail into a sibling's full ring */
-    LOG_RETRY_MS = 100,      /* what found no room on the disk is tried again */
-    LOG_FILES_SAVING = 2,    /* that a log should have, while room is to be saved */
-    EARLY_CHECKPOINT_PART = 32, /* of checkpoint_log_bytes, while this node's disk is short */
-    WORK_PER_TURN = 4000000, /* struct engine_params */
-    HAND_OVER_MS = 200,      /* a node that stops asks others to take its leaderships so often */
-    STUCK_MS = 1000,         /* ... and one whose log waits for room on the disk for so long */
-    MOVE_GAIN_MIN = 4,       /* Entries are moved if they keep so many times their size of the log in use. */
-    MOVE_AGAIN_MS = 60000,   /* after an entry could not be read */
+    OVERFLOW_LOOK_MS = 1,        /* between two tries to push mail into a sibling's full ring */
+    LOG_RETRY_MS = 100,          /* what found no room on the disk is tried again */
+    LOG_FILES_SAVING = 2,        /* that a log should have, while room is to be saved */
+    EARLY_CHECKPOINT_PART = 32,  /* of checkpoint_log_bytes, while this node's disk is short */
+    WORK_PER_TURN = 4000000,     /* struct engine_params */
+    HAND_OVER_MS = 200,          /* a node that stops asks others to take its leaderships so often */
+    STUCK_MS = 1000,             /* ... and one whose log waits for room on the disk for so long */
+    MOVE_GAIN_MIN = 4,           /* Entries are moved if they keep so many times their size of the log in use. */
+    MOVE_SMALL_BYTES = 16 << 10, /* So much is moved even on a short disk. */
+    MOVE_AGAIN_MS = 60000,       /* after an entry could not be read */
 };
 
 static bool rests(const struct engine *e, uint32_t group)
@@ -36,8 +37,13 @@ static void move_stranded_entries(struct engine *e, uint32_t id)
     struct err err;
     if (engine_group(e, id) && broker_leader(e->broker, id)) return;
     if (topology_level(e->topology) < LEVEL_OF_VERSION_1 || log_waits_for_room(e->log) || e->stall.disk.suspect) return;
-    if (e->now_ms < e->move_again_ms || log_copy_bytes(e->log, id) > log_group_reach(e->log, id) / MOVE_GAIN_MIN)
-        return;
+    uint64_t bytes = log_copy_bytes(e->log, id);
+    if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
+    /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */
+    if (e->saves_room && bytes > MOVE_SMALL_BYTES) {
+        if (e->disk.spare_bytes && bytes > e->disk.spare_bytes / MOVE_GAIN_MIN) return;
+        e->move_again_ms = e->now_ms + STUCK_MS;
+    }
     if (!log_move_group(e->log, id, &err)) return;
     e->move_again_ms = e->now_ms + MOVE_AGAIN_MS;
     engine_note(e, LOG_ERROR,

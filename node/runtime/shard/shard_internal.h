@@ -87,7 +87,7 @@ struct shard {
     struct archive_lanes archive_lanes;
     struct executor *scrub_executor;
     char *formation;                        /* scrub.c, shard 0: the text of that file; NULL: there is none */
-    struct links *links; /* the line of this shard's number, with every node */
+    struct links *links;                    /* the line of this shard's number, with every node */
     struct links *further[LINK_SHARDS_MAX]; /* lines.c: by line / shard_count; [0] is NULL */
     struct site_link *site_link;            /* site.c: shard 0, once the cluster has been paired; otherwise NULL */
     unsigned further_open;
@@ -99,20 +99,20 @@ struct shard {
     struct outside_answers *outside_answers;
 
     struct list connections;
-    struct list dirty;                     /* connections with something to do at the end of the turn */
-    struct list congested;                 /* connections that are not read at present */
-    struct list paused;                    /* connections in the middle of a large body, beside small messages ... */
-    uint64_t resume_at_ms;                 /* ... which go on then */
-    struct list timed;                     /* connections with a near deadline that must be kept closely ... */
-    uint64_t timed_at_ms;                  /* ... none of which is before this */
+    struct list dirty;     /* connections with something to do at the end of the turn */
+    struct list congested; /* connections that are not read at present */
+    struct list paused;    /* connections in the middle of a large body, beside small messages ... */
+    uint64_t resume_at_ms; /* ... which go on then */
+    struct list timed;     /* connections with a near deadline that must be kept closely ... */
+    uint64_t timed_at_ms;  /* ... none of which is before this */
     struct net_linger linger;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
-    struct connection *walked; /* by shard_next_connection(), last; NULL: it is gone */
+    struct connection *walked;         /* by shard_next_connection(), last; NULL: it is gone */
     struct session_stats closed_stats; /* of connections that are gone */
     struct shard_traffic closed_traffic;
-    struct map_str closed_exchanges;   /* struct closed_exchange by vhost and name */
-    size_t closed_pairs;               /* that they have with queues */
+    struct map_str closed_exchanges; /* struct closed_exchange by vhost and name */
+    size_t closed_pairs;             /* that they have with queues */
     uint64_t waits[SHARD_WAITS];
     uint64_t connections_at_ms;
 
@@ -127,20 +127,21 @@ struct shard {
     atomic_ullong step_longest_ns;        /* of it and the one before */
     uint64_t busy_at_ns, busy_used_ns;
     bool links_closed;
-    atomic_bool transfer_waits;  /* see engine_transfer_waits_for_space() */
+    atomic_bool transfer_waits;                /* see engine_transfer_waits_for_space() */
     atomic_ullong unsaved_bytes, stored_bytes; /* engine_disk_usage() ... */
     uint64_t usage_ms;                         /* ... at this time */
     atomic_ullong spare_bytes;                 /* shard 0: of the last struct disk_room_answer */
     uint64_t disk_ceiling;                     /* shard 0: see disk_room_grantable() */
     struct fs_reserved reserved_fs;
-    uint64_t alarm_at_ms;        /* the next look at disk and memory; shard 0 */
-    atomic_bool alarm_hurried;   /* ... unless a log has found no room */
+    uint64_t alarm_at_ms;      /* the next look at disk and memory; shard 0 */
+    atomic_bool alarm_hurried; /* ... unless a log has found no room */
     struct reserve reserve;
     struct freeing freeing;
     struct thrift thrift;
     struct shed shed;
-    uint8_t alarms[64];       /* by node */
-    uint8_t disk_bounds[64];  /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */
+    uint8_t alarms[64]; /* by node */
+    uint8_t disk_bounds
+        [64]; /* by node; shard 0: clients may have 2^so many bytes under way for its disk's sake; 0: no bound */
     uint8_t disk_bound_told;  /* of this node, to the others */
     bool was_bare_pair;       /* redundancy.c has logged its warning. */
     uint8_t alarm_bits;       /* of all nodes */
@@ -148,18 +149,18 @@ struct shard {
     struct question_events questions;
     struct roster roster;
     bool roster_is_unsaved;
-    bool started_alone;           /* copied_data.c: as the only member, although the configuration names others */
-    uint64_t mark_outdated_at_ms; /* copied_data.c: the next attempt */
+    bool started_alone;                /* copied_data.c: as the only member, although the configuration names others */
+    uint64_t mark_outdated_at_ms;      /* copied_data.c: the next attempt */
     struct roster_write *roster_write; /* shard 0; NULL unless an executor is writing the file `members` */
-    struct inquiries *inquiries; /* shard 0; NULL until the first one comes */
-    uint64_t inquiry_refused_ms; /* when a refusal was last logged */
+    struct inquiries *inquiries;       /* shard 0; NULL until the first one comes */
+    uint64_t inquiry_refused_ms;       /* when a refusal was last logged */
     /* When the peer connection to a removed member is cut at the latest; 0 until its removal is seen. */
     uint64_t cut_removed_at_ms[64];
-    char *peer_names[64];       /* as told by each peer's hello; NULL: never met */
+    char *peer_names[64]; /* as told by each peer's hello; NULL: never met */
 };
 
 /* node.c */
-struct foreground *node_foreground(struct node *n); /* NULL: nothing is throttled */
+struct foreground *node_foreground(struct node *n);      /* NULL: nothing is throttled */
 int node_rewrite_epoch(struct node *n, struct err *err); /* blocks; from any shard */
 
 /* scrub.c */
@@ -236,10 +237,10 @@ void room_look(struct shard *s, const struct disk_room *room);
 uint64_t resident_bytes(void); /* of this process; 0: unknown */
 /* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
 uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
-void alarm_hurry_any(struct shard *first); /* a log has found no room: shard 0 looks at once */
-uint64_t alarm_disk_grantable(void *shard); /* engine_io.disk_grantable */
-void alarm_look(struct shard *s); /* in each turn; looks when it is time */
-void alarm_set(struct shard *s, uint8_t node, uint8_t bits); /* told by a sibling */
+void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */
+uint64_t alarm_disk_grantable(void *shard);                         /* engine_io.disk_grantable */
+void alarm_look(struct shard *s);                                   /* in each turn; looks when it is time */
+void alarm_set(struct shard *s, uint8_t node, uint8_t bits);        /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */
 void alarm_node_up(struct shard *s, uint8_t node);
 void alarm_node_down(struct shard *s, uint8_t node);

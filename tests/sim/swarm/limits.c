@@ -35,7 +35,8 @@ void plan_draw_small_disks(struct plan *plan)
     struct random random = {plan->seed * UINT64_C(0x6469736b73)};
     bool keeps_data = plan->uses[USE_STREAM_PROTOCOL] || plan->uses[USE_REPLAY] || plan->tracing == TRACING_COMPLETE;
     for (unsigned q = 0; q < plan->queue_count; q++) keeps_data |= plan->queues[q].is_stream;
-    if (keeps_data || plan->discards || plan->burst == PLAN_FLOOD || !random_percent(&random, SMALL_DISKS_PERCENT)) return;
+    if (keeps_data || plan->discards || plan->burst == PLAN_FLOOD || !random_percent(&random, SMALL_DISKS_PERCENT))
+        return;
     plan->disk_spare_bytes = (unsigned)DRAW(&random, 100 << 10, 400 << 10);
     plan->uses[USE_FANOUT] = true;
     for (unsigned q = 0; q < plan->queue_count; q++) {

@@ -71,7 +71,8 @@ bool content_name_equal(struct content_name a, struct content_name b)
 static void find_message(void *arg, const struct visited_message *message)
 {
     struct content_item *item = map_u64_get(arg, content_name_hash(message->name));
-    if (item && !item->exists && content_name_equal(item->name, message->name)) content_item_fill(item, &message->content);
+    if (item && !item->exists && content_name_equal(item->name, message->name))
+        content_item_fill(item, &message->content);
 }
 
 void machine_find_contents(void *self, struct content_item *items, size_t count)
@@ -99,7 +100,8 @@ void machine_find_origins(const struct queue_machine *m, struct content_origin *
 {
     struct map_u64 records = {0};
     for (size_t i = 0; i < count; i++)
-        if (origins[i].name.kind > CONTENT_QUEUED) map_u64_set(&records, content_name_hash(origins[i].name), &origins[i]);
+        if (origins[i].name.kind > CONTENT_QUEUED)
+            map_u64_set(&records, content_name_hash(origins[i].name), &origins[i]);
     if (records.count) parts_visit_messages(m, find_origin, &records);
     map_u64_close(&records);
 }

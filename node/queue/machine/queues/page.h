@@ -35,7 +35,7 @@ struct slot {
     uint8_t state;
     bool redelivered;
     bool is_shared; /* The content arrived for other queues too. This is local to the replica. */
-    bool seen; /* machine_check()'s own: held by a port */
+    bool seen;      /* machine_check()'s own: held by a port */
 };
 
 struct page {

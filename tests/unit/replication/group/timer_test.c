@@ -6,8 +6,10 @@ enum { SPAN_MS = 10 * GROUP_IDLE_MS, USUAL_MIN = SPAN_MS / 250, ELECTION_MS = 50
 static void answer(struct bench *b, uint8_t from, bool idle)
 {
     say(b, from,
-        (struct core_message){
-            .type = CORE_APPEND_ENTRIES_RESULT, .term = status(b).term, .last_log_index = status(b).last_index, .idle = idle});
+        (struct core_message){.type = CORE_APPEND_ENTRIES_RESULT,
+                              .term = status(b).term,
+                              .last_log_index = status(b).last_index,
+                              .idle = idle});
 }
 
 /* Each heartbeat is answered at once; the third member may be a program that does not know the mark. */
@@ -155,7 +157,8 @@ static void a_candidate_that_is_left_alone_keeps_its_term(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_leader_beats_once_a_second_when_all_are_idle_and_stays_one, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_leader_beats_once_a_second_when_all_are_idle_and_stays_one, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(a_leader_that_is_not_idle_beats_as_usual, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_candidate_that_is_left_alone_keeps_its_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(one_member_that_does_not_agree_keeps_heartbeats_as_usual, set_up, tear_down),

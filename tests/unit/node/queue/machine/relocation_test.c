@@ -103,7 +103,8 @@ static void plan(struct catch_up *c, struct delta *d, struct buf *manifest)
     struct relocation *r = c->follower->machine.ops->relocate(c->follower->queues, delta_remote_state(d), d);
     struct transfer_range range;
     const struct err *err;
-    while (!(err = delta_error(d, &c->rejected_file)) && (r->step(r) != RELOCATION_ENDS || !delta_finish(d, manifest))) {
+    while (!(err = delta_error(d, &c->rejected_file)) &&
+           (r->step(r) != RELOCATION_ENDS || !delta_finish(d, manifest))) {
         if (delta_next_request(d, &range)) delta_repeat_requests(d); /* The first request is lost. */
         while (delta_next_request(d, &range)) delta_receive(d, range, read_range(c, range));
         run_jobs(c->follower);
