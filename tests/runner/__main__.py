@@ -3,7 +3,8 @@
   tests/run                 all suites: 20 to 45 minutes on two idle cores in a new clone
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
-  tests/run long            what the default run leaves out; run both before a release
+  tests/run long            what the default run leaves out; run both before a release. In a tree without
+                            changes, it skips the stages that have passed on this commit, unless --again
   tests/run unit wire       only the named suites; they can also follow "quick" or "long"
   .ci/run                   what continuous integration runs: all suites, and a skipped test fails
                             unless tests/allowed_skips.txt lists it
@@ -31,14 +32,17 @@ To run a single test after it has been built:
 
 These have their own commands: tests/differential/run (compares Warren with RabbitMQ), tests/clients/run
 (clients in other languages), tests/links/run (shovels and federation under faults), tests/sim/soak
-(new seeds without end), tests/fuzz/run (fuzzing for hours) and tests/bench/run (benchmarks).
+(new seeds without end), tests/soak (real processes for hours), tests/fuzz/run (fuzzing for hours)
+and tests/bench/run (benchmarks).
 """
 
 import argparse
 import os
+import shutil
 import sys
 
-from . import plan, report, skips
+from . import plan, report, resume, skips
+from .commands import ROOT
 from .stages import Run
 
 
@@ -47,6 +51,7 @@ def main() -> int:
     parser.add_argument("suites", nargs="*", metavar="SUITE", help="the suites to run (default: all)")
     parser.add_argument("--no-setup", action="store_true", help="do not install missing packages")
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)) + 1, help="number of parallel jobs (default %(default)s)")
+    parser.add_argument("--again", action="store_true", help="long: also run the stages that have passed on this commit")
     options = parser.parse_intermixed_args()
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -58,7 +63,11 @@ def main() -> int:
             parser.error(f"the {mode} run has no test suite '{suite}'; choose from {', '.join(known)}")
     allowed = skips.read_allowed()
     plan.RESULTS.mkdir(parents=True, exist_ok=True)
-    run = Run([step for step in steps if step.suite in (options.suites or known)], options.jobs)
+    commit = resume.clean_commit(ROOT) if mode == "long" else None
+    record = resume.Record(plan.RESULTS / f"long-{commit}") if commit else None
+    if record and options.again:
+        shutil.rmtree(record.folder, ignore_errors=True)
+    run = Run([step for step in steps if step.suite in (options.suites or known)], options.jobs, record)
     try:
         run.run_all(overlap=mode != "long")     # The long searches are limited by elapsed time, so they need the CPU.
     finally:

@@ -1,19 +1,27 @@
 """Carries out the steps of a plan: builds what they need, runs them, and collects the result of each stage."""
 
+import contextlib
+import os
 import pathlib
 import re
 import tempfile
+import threading
 import time
+from collections.abc import Iterator
 
 from . import plan
 from .commands import ROOT, Commands
 from .results import Stage, Test, read_junit
+from .resume import Record
 
+PROGRESS_SECONDS = 60
+PROGRESS_WIDTH = 100
 PROGRESS_LINE = re.compile(r"\[\d+/\d+\] |-- | +Start +\d+: ")     # of ninja, CMake and ctest
 
 
 class Run:
-    def __init__(self, steps: list[plan.Step], jobs: int) -> None:
+    def __init__(self, steps: list[plan.Step], jobs: int, record: Record | None = None) -> None:
+        self.record = record
         self.steps = steps
         self.jobs = jobs
         self.commands = Commands()
@@ -36,10 +44,17 @@ class Run:
 
     def run_steps(self, steps: list[plan.Step], background: bool) -> None:
         for step in steps:
+            if self.record and (passed := self.record.find(step.name)):
+                print(f"\n== [{self.elapsed():4.0f} s] {step.name} has already passed on this commit", flush=True)
+                self.stages.append(passed)
+                continue
             self.build(step.preset, background)
             stage = self.run_stage(step.name, [step.command], background, plan.junit_path(step.name) if step.has_junit else None)
             if not stage.tests:
                 stage.tests.append(Test(step.name, "passed", "", stage.seconds, stage.cpu_seconds))
+            # After a failed build, the tests may have run older programs.
+            if self.record and not any(build.tests for build in self.stages if build.name == f"build ({step.preset})"):
+                self.record.keep_if_passed(stage)
 
     def build(self, preset: str, background: bool) -> None:
         """Builds the targets of all steps once. It continues after an error, so that one broken module does not hide other results."""
@@ -57,13 +72,32 @@ class Run:
                              "--", "-k" if uses_make else "-k0"])
         self.run_stage(f"build ({preset})", commands, background, None)
 
+    @contextlib.contextmanager
+    def showing_progress(self, name: str, output: int) -> Iterator[None]:
+        """Prints the last line of a stage's output file now and then."""
+        ended = threading.Event()
+
+        def show() -> None:
+            while not ended.wait(PROGRESS_SECONDS):
+                tail = os.pread(output, 4096, max(os.fstat(output).st_size - 4096, 0)).decode(errors="replace")
+                line = tail.strip().rpartition("\n")[2].strip()[:PROGRESS_WIDTH]
+                print(f"\n== [{self.elapsed():4.0f} s] {name} is running{': ' if line else ''}{line}", flush=True)
+
+        thread = threading.Thread(target=show)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+
     def run_stage(self, name: str, commands: list[list[str]], background: bool, junit: pathlib.Path | None) -> Stage:
         """Runs commands until one fails. The output of a stage in the background is printed at its end."""
         began, cpu_seconds, code = self.elapsed(), 0.0, 0
         print(f"\n== [{began:4.0f} s] {name}", flush=True)
         if junit:
             junit.unlink(missing_ok=True)
-        with tempfile.TemporaryFile("w+", errors="replace") as output:
+        with tempfile.TemporaryFile("w+", errors="replace") as output, self.showing_progress(name, output.fileno()):
             for command in commands:
                 # The node of the wire tests must reply in time, so it keeps its priority.
                 code, used = self.commands.run(command, output if background else None, low_priority=background and name != "wire")

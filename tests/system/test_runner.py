@@ -13,7 +13,8 @@ from processes import start_time
 
 RUNNER = pathlib.Path(__file__).resolve().parent.parent / "runner"
 sys.path.append(str(RUNNER.parent))
-from runner import lint, lint_cache, report, results, skips, stages
+from runner import lint, lint_cache, plan, report, results, resume, skips, stages
+from soaking import trends
 
 # The signal comes at the worst moment: the second command has started, but the runner has not recorded it yet.
 INTERRUPTED = """
@@ -107,3 +108,22 @@ def test_lint_cache_keeps_only_passes(tmp_path):
         check = lint.Check("linter", ["bash", "-c", f"echo {code} >>{tmp_path}/calls; exit {code}"], ["README.md"])
         assert lint.run_check(check, cache).outcome == outcome
     assert (tmp_path / "calls").read_text().split() == ["0", "1", "1"]
+
+
+def test_a_long_run_continues(tmp_path):
+    """A second run repeats only the stage that has failed, and still reports both"""
+    steps = [plan.Step(name, "quick", (), ["sh", "-c", f"echo {name} >>{tmp_path}/ran; {name}"], has_junit=False) for name in ("true", "false")]
+    for _ in range(2):
+        run = stages.Run(steps, 1, resume.Record(tmp_path / "record"))
+        run.built.add("quick")
+        run.run_steps(steps, background=True)
+        assert [test.outcome for stage in run.stages for test in stage.tests] == ["passed", "failed"]
+    assert (tmp_path / "ran").read_text().split() == ["true", "false", "false"]
+
+
+@pytest.mark.parametrize("shape, is_leak", [("steady", True), ("warm_up", False), ("step", False), ("noise", False)])
+def test_trends_of_the_soak(shape, is_leak):
+    """Only growth that continues counts as a leak"""
+    value = {"steady": lambda at: at // 5, "warm_up": lambda at: min(at, 25), "step": lambda at: 30 * (at > 70), "noise": lambda at: at % 7}[shape]
+    medians = trends.thirds([dict.fromkeys(trends.TOLERANCES, 50 + value(at)) for at in range(100)])
+    assert trends.is_rising("descriptors", medians["descriptors"]) == is_leak

@@ -1,0 +1,35 @@
+"""Remembers the stages of a long run that have passed on a commit, so that an interrupted run can continue."""
+
+import dataclasses
+import json
+import pathlib
+import subprocess
+
+from .results import Stage, Test
+
+
+def clean_commit(root: pathlib.Path) -> str | None:
+    """Returns None if the tree has changes or is no Git checkout. Its results then belong to no commit."""
+    commit, changes = (subprocess.run(["git", *words], cwd=root, capture_output=True, text=True, check=False)
+                       for words in (["rev-parse", "HEAD"], ["status", "--porcelain"]))
+    return None if commit.returncode or changes.returncode or changes.stdout else commit.stdout.strip()
+
+
+class Record:
+    """The passed stages in one folder, a file each."""
+
+    def __init__(self, folder: pathlib.Path) -> None:
+        self.folder = folder
+
+    def find(self, name: str) -> Stage | None:
+        """A file that an interruption has cut short counts as missing."""
+        try:
+            fields = json.loads((self.folder / f"{name}.json").read_text())
+        except (OSError, ValueError):
+            return None
+        return Stage(**{**fields, "tests": [Test(**test) for test in fields["tests"]]})
+
+    def keep_if_passed(self, stage: Stage) -> None:
+        if all(test.outcome != "failed" for test in stage.tests):
+            self.folder.mkdir(parents=True, exist_ok=True)
+            (self.folder / f"{stage.name}.json").write_text(json.dumps(dataclasses.asdict(stage)))
