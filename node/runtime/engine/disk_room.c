@@ -59,7 +59,11 @@ uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)
     if (!r->limit) return UINT64_MAX >> 8;
     *ceiling = beyond ? usage + beyond : least(*ceiling, usage);
     if (beyond) return beyond + overdraft(r);
-    return least(less(*ceiling + overdraft(r), usage), less(r->free_bytes, r->unsaved_bytes) / 2);
+    uint64_t left = less(r->free_bytes, r->unsaved_bytes);
+    uint64_t bytes = least(less(*ceiling + overdraft(r), usage), left / 2);
+    if (r->free_bytes < r->limit - 2 * overdraft(r)) return bytes;
+    /* The usage is too high while a checkpoint runs, and so is a ceiling from that time. The free space is exact. */
+    return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2));
 }
 
 /* A node that is short of space, or whose replica waits for it, keeps only a quarter. */

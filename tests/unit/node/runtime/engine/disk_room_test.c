@@ -124,6 +124,18 @@ static void below_the_limit_only_the_overdraft_is_granted(void **state)
     assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
 }
 
+static void a_running_checkpoint_does_not_widen_the_overdraft(void **state)
+{
+    (void)state;
+    struct disk_room r = usual(GIB, 0);
+    uint64_t ceiling = UINT64_MAX;
+    r.stored_bytes = GIB;
+    disk_room_grantable(&r, &ceiling);
+    r.free_bytes = r.limit;
+    r.unsaved_bytes = r.limit / 2;
+    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
+}
+
 /* Usual settings on a disk of some size: what begins a checkpoint fits into it, or the next file of the log. */
 static void the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log(void **state)
 {
@@ -155,6 +167,7 @@ int main(void)
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
+        cmocka_unit_test(a_running_checkpoint_does_not_widen_the_overdraft),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
     };
