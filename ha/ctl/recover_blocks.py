@@ -14,7 +14,8 @@ def of_node(node: Json) -> list[Finding]:
                                 [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
     if node.get("mem_alarm"):
         findings.append(Finding("memory_alarm", f"{name} has a memory alarm. {effect}",
-                                [Option("Give the node more memory, or close the connections that hold unacknowledged messages.", "nothing")]))
+                                [Option("Give the node more memory, or close the connections that hold unacknowledged messages.",
+                                        "nothing")]))
     if node.get("being_drained"):
         findings.append(Finding("drained", f"{name} is drained or stopping, and takes no new clients.",
                                 [Option("If its maintenance is over, run warrenctl revive on that node.", "nothing")]))
@@ -30,7 +31,8 @@ def of_cluster(api: Api) -> list[Finding]:
     for vhost in api.get("/api/vhosts"):
         if vhost.get("storage_quota", {}).get("reached"):
             findings.append(Finding("storage_quota", f"The vhost {escape.line(vhost['name'])} has reached its storage quota, so its "
-                                    "publishers are blocked.", [Option("Let consumers shorten its queues, or raise max-storage-bytes.", "nothing")]))
+                                    "publishers are blocked.",
+                                    [Option("Let consumers shorten its queues, or raise max-storage-bytes.", "nothing")]))
     return findings
 
 

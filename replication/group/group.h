@@ -137,7 +137,7 @@ struct group_io {
 
 /* For tests, which show what the Raft library does without each of our repairs. All false in the product. */
 struct group_faults {
-    bool repair_off[15]; /* [n]: repair Rn of README.md is off */
+    bool repair_off[16]; /* [n]: repair Rn of README.md is off */
 };
 
 struct group_params {

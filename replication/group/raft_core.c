@@ -65,7 +65,7 @@ void core_close(struct raft_core *c)
 void core_timeout(struct raft_core *c, uint64_t now_ms)
 {
     if (now_ms < core_deadline_ms(c)) return; /* early, a leader would take its peers for silent */
-    if (c->raft.state == RAFT_CANDIDATE) { /* R15 */
+    if (c->raft.state == RAFT_CANDIDATE && !c->faults->repair_off[15]) { /* R15 */
         c->raft.candidate_state.in_pre_vote = true;
         c->raft.candidate_state.disrupt_leader = false;
     }

@@ -165,7 +165,8 @@ void checkpoint_new_segment(struct checkpoint *c)
 
 void checkpoint_use_common_segment(struct checkpoint *c)
 {
-    c->unshared = c->last = &c->common;
+    if (c->store->has_old_layout) checkpoint_new_segment(c);
+    else c->unshared = c->last = &c->common;
 }
 
 /* --- places --- */
@@ -229,6 +230,7 @@ struct location checkpoint_add(struct checkpoint *c, struct part content)
 
 struct location checkpoint_add_shared(struct checkpoint *c, struct part content)
 {
+    if (c->store->has_old_layout) return checkpoint_add(c, content);
     uint64_t address = (uintptr_t)(content.blob->data + content.offset); /* The blob is held, so it is not reused. */
     struct item *item = share(c, &c->by_address, address, content.size);
     if (!item) {

@@ -181,7 +181,7 @@ void store_retain_bytes(struct store *store, uint32_t segment, uint64_t bytes)
     s->live += bytes;
     if (!store->holder || s->sharing.last_holder == store->holder) return;
     s->sharing.last_holder = store->holder;
-    s->sharing.references_max++;
+    if (!store->has_old_layout) s->sharing.references_max++;
 }
 
 void store_release_bytes(struct store *store, uint32_t segment, uint64_t bytes)

@@ -88,6 +88,7 @@ struct damage {
 
 struct store {
     struct store_params params;
+    bool has_old_layout; /* Tests set this to get the segments that version 1.0 wrote, without shared records. */
     char directory[STORE_DIRECTORY_MAX];
     const char *prefix;      /* of the names of its files */
     struct map_u64 segments; /* key -> struct segment */

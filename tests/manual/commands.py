@@ -75,7 +75,8 @@ def run(folder: pathlib.Path, script: str, *, changes: Mapping[str, str], patien
             raise PageFailed(f"the page has no {old!r} any more")
         script = script.replace(old, new)
     # A reader has only what the README's start has put on the path.
-    exports = [line for line in (ROOT / "README.md").read_text(encoding="utf-8").splitlines(keepends=True) if line.startswith("export PATH=")]
+    exports = [line for line in (ROOT / "README.md").read_text(encoding="utf-8").splitlines(keepends=True)
+               if line.startswith("export PATH=")]
     (folder / "script").write_text("".join(exports) + f'PATH="{folder}/bin:$PATH"\n' + script, encoding="utf-8")
     environment = {key: value for key, value in os.environ.items() if not key.startswith("WARREN_")}
     environment["SYS_PREFIX"] = str(folder)     # The tools must not find a node in this machine's /etc/warren.

@@ -1,6 +1,8 @@
 /* --full-disks: disks that fill. Publishers write until the product's sums (node/runtime/engine/disk_room.h) make them wait;
  * consumers settle nothing before that, and make room then. Disks are equal, or one is much shorter than the others; and
  * with every third seed another program takes all that is left of one disk, or of all. */
+#include <stdio.h>
+
 #include "node/queue/port/connections.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
@@ -77,6 +79,18 @@ static void check_overdraft(struct sim_node *n, const struct disk_room *room)
                    (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
 }
 
+/* A node never deletes the replicas that a forced recovery has replaced. Its operator does, to end an alarm. */
+static void delete_retired_replicas(struct sim_node *n)
+{
+    struct fs *fs = disk_fs(n->disk);
+    const char *name;
+    for (size_t i = 0; (name = disk_name(n->disk, "/retired/", i));) {
+        char path[256];
+        snprintf(path, sizeof path, "%s", name);
+        if (!disk_file_size(n->disk, path) || fs->unlink(fs, path, NULL)) i++;
+    }
+}
+
 static void look(struct sim_node *n)
 {
     struct world *w = n->w;
@@ -84,6 +98,7 @@ static void look(struct sim_node *n)
     n->room = disk_room_judge(&room);
     n->look_at_ms = w->now_ms + n->room.look_ms;
     check_overdraft(n, &room);
+    if (n->room.low && !n->ghost) delete_retired_replicas(n);
     uint64_t held = fs_reserve_bytes(n->fs.reserve), bytes = disk_room_reserve(&room, held);
     if (bytes != held) fs_reserve_resize(n->fs.reserve, bytes);
     if (n->room.low != room.was_low) {

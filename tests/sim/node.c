@@ -260,6 +260,8 @@ static void io_opens(void *self, struct group_params *params)
     params->unsynced_bytes = !n->w->options.trap && n->w->options.seed % 4 == 1 ? 8 * (uint64_t)piece_bytes(&n->w->options) : 0;
     params->piece_bytes = piece_bytes(&n->w->options);
     if (n->w->swarm) swarm_group_params(n->w->swarm, params);
+    /* This trap needs a candidate that raises its term alone, as one of version 1.0 does. */
+    params->faults.repair_off[15] = n->w->options.trap == TRAP_OLD_TERM;
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
     store_name_identities(params->store); /* also without a controller that raises the level */
     watch_machine(&n->groups[params->id], &params->machine);

@@ -78,4 +78,5 @@ def test_the_cluster_is_not_settled_meanwhile():
             return any(0 < one.get("received_bytes", 0) < one["total_bytes"] for one in members["catching_up"]) and members
 
         assert kit.wait_for("progress", members_with_progress)["settled"] is False
-        kit.wait_for("recover shows it", lambda: f"{away.name} is catching up with 1 Raft group, and has received" in ctl(leader, "recover"))
+        kit.wait_for("recover shows it",
+                     lambda: f"{away.name} is catching up with 1 Raft group, and has received" in ctl(leader, "recover"))

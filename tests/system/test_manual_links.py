@@ -16,7 +16,7 @@ from manual_pages import commands, own_network, run_pages, start_cluster
 from places import ROOT
 
 TLS_PORTS = ("listeners.ssl.default", "stream.listeners.ssl.default", "mqtt.listeners.ssl.default", "stomp.listeners.ssl.default",
-             "management.ssl.port")
+             "kafka.listeners.ssl.default", "management.ssl.port")
 
 
 @pytest.mark.limit(240)

@@ -184,7 +184,7 @@ void disk_credit_tick(struct broker *b)
 {
     struct disk_credit *c = b->ports->disk_credit;
     if (!b->io->disk_grantable) return;
-    for (uint8_t node = 1; node < BROKER_NODES_MAX; node++) {
+    for (uint8_t node = 1; node < (uint8_t)BROKER_NODES_MAX; node++) {
         struct grant *g = &c->grants[node];
         uint64_t age_ms = g->asked_ms ? b->now_ms - g->asked_ms : UINT64_MAX;
         if (node != b->params.node && !b->io->connected(b->io->self, node)) {

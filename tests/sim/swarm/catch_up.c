@@ -61,13 +61,16 @@ struct cost {
     uint64_t files, missed, reusable; /* bytes */
 };
 
-static struct cost stream_cost(const struct stored_before *before, const struct manifest *now)
+/* A file that retention has deleted meanwhile is neither reused nor fetched. */
+static struct cost stream_cost(const struct stored_before *before, const struct store *store)
 {
+    const struct manifest *now = &store->manifest;
     struct manifest old = {.run_count = before->run_count, .runs = buf_slice(&before->runs)};
     struct cost cost = {0};
     for (uint32_t i = 0; i < now->run_count; i++) {
         struct manifest_run run = manifest_run(now, i);
         cost.files += bytes_of(run);
+        if (run_file_is_gone(store, now, RUN_FILE | 2 * i | RUN_FILE_DATA)) continue;
         for (uint32_t j = 0; j < old.run_count; j++)
             if (manifest_run(&old, j).number == run.number) cost.reusable += bytes_of(manifest_run(&old, j));
     }
@@ -98,7 +101,7 @@ static struct cost queue_cost(const struct stored_before *before, const struct g
 /* A replica that has hardly any of the queued messages copies whole files. */
 static void judge(struct sim_node *n, const struct stored_before *before, const struct group *g)
 {
-    struct cost queues = queue_cost(before, g), streams = stream_cost(before, &g->params.store->manifest);
+    struct cost queues = queue_cost(before, g), streams = stream_cost(before, g->params.store);
     uint64_t fetched = queues.files + streams.files - before->kept_bytes;
     uint64_t allowed = streams.missed + (queues.reusable <= queues.files / 8 ? queues.files : 2 * queues.missed);
     if (fetched > allowed)

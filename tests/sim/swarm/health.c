@@ -6,6 +6,7 @@
 #include "node/queue/machine/core/core.h"
 #include "node/queue/machine/replay.h"
 #include "node/queue/machine/walk.h"
+#include "node/queue/port/port_internal.h"
 #include "replication/group/group_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/admin.h"
@@ -156,11 +157,22 @@ bool health_read_has_failed(const struct swarm *s)
     return false;
 }
 
+static bool publish_awaits_space(const struct swarm *s)
+{
+    for (uint8_t node = 1; node <= s->w->node_count; node++) {
+        const struct sim_node *n = s->w->nodes[node];
+        for (uint16_t shard = 0; n->running && shard < n->shard_count; shard++)
+            if (!list_empty(&engine_broker(n->shards[shard].engine)->ports->awaiting_space)) return true;
+    }
+    return false;
+}
+
 const char *health_unfinished(const struct swarm *s)
 {
     if (!wipes_are_repaired(s->wipes)) return "a wiped node does not get all its replicas back";
     if (!s->history.healthy) return "the cluster does not become healthy";
     if (s->phase == PHASE_SETUP) return NULL;
+    if (publish_awaits_space(s)) return "a publish does not get its disk space";
     if (s->is_discarding) return "a damaged message cannot be discarded";
     if (witness_is_degraded(s)) return "degraded mode does not end";
     if (health_replica_lags(s)) return "a replica does not catch up";

@@ -1,5 +1,6 @@
 /* The batches that a source's leader sends, with the test in the place of the target's group. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/port/port_internal.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
 enum { TARGET = 1, OTHER_TARGET = 2, SOURCE = 3, TARGET_GROUP = 1, GROUPS = 2 };
@@ -82,6 +83,7 @@ static int set_up_targets(void **state, uint64_t last_target)
     s->host = (struct host){.broker = &s->broker, .id = TARGET_GROUP, .queues = s->bench->queues, .leads = true};
     list_init(&s->broker.awake);
     list_init(&s->host.awake_link);
+    ports_open(&s->broker);
     forward_start(&s->host);
     *state = s;
     return 0;
@@ -101,6 +103,7 @@ static int tear_down(void **state)
 {
     struct source *s = *state;
     forward_stop(&s->host);
+    ports_close(&s->broker);
     chunk_writer_close(&s->host.system);
     effects_close(&s->host.answers);
     topology_destroy(s->broker.params.topology);

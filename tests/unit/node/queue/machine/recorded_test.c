@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "node/queue/machine/pending_kind.h"
+#include "replication/store/store_internal.h"
 #include "tests/unit/node/queue/machine/workload.h"
 
 enum { STEPS_PER_ROUND = 50, ROUNDS = 80, DEEP_QUEUE = 99, DEEP_MESSAGES = 11 * 1024 };
@@ -29,6 +30,7 @@ static const struct hashes recorded[] = {
 
 struct recording {
     struct workload workload;
+    bool has_old_layout;
     struct hashes hashes;
     uint32_t pending_kinds, versions; /* one bit for each that has occurred */
 };
@@ -54,8 +56,10 @@ static void record_step(struct recording *r)
     }
 }
 
-static void set_bounds(struct bench *b)
+static void set_bounds(const struct recording *r)
 {
+    struct bench *b = r->workload.bench;
+    b->store->has_old_layout = r->has_old_layout;
     queue_machine_set_bounds(b->queues, &(struct queue_bounds){.trace_block_bytes = 64, .span_pages = 2});
     queue_machine_allow_spans(b->queues);
 }
@@ -76,7 +80,7 @@ static void record_round(struct recording *r, bool restarts)
     if (!restarts) return;
     bench_close(b);
     bench_open(b);
-    set_bounds(b);
+    set_bounds(r);
     bench_restore(b);
 }
 
@@ -89,10 +93,10 @@ static void fill_deep_queue(struct bench *b)
     end(b, WORKLOAD_PORTS);
 }
 
-static struct recording record(uint64_t seed)
+static struct recording record(uint64_t seed, bool has_old_layout)
 {
-    struct recording r = {{bench_create(), {seed}}};
-    set_bounds(r.workload.bench);
+    struct recording r = {{bench_create(), {seed}}, has_old_layout};
+    set_bounds(&r);
     for (unsigned round = 0; round < ROUNDS; round++) {
         r.workload.level = round < 10 ? 4 : round < 16 ? 5 : round < 22 ? 6 : 12;
         if (round == ROUNDS - 3) fill_deep_queue(r.workload.bench);
@@ -107,7 +111,7 @@ static void entries_replay_as_in_the_last_release(void **state)
     uint32_t pending_kinds = 0;
     (void)state;
     for (size_t i = 0; i < sizeof recorded / sizeof *recorded; i++) {
-        struct recording r = record(i + 1);
+        struct recording r = record(i + 1, true);
         assert_int_equal(r.hashes.digests, recorded[i].digests);
         assert_int_equal(r.hashes.manifests, recorded[i].manifests);
         assert_int_equal(r.hashes.effects, recorded[i].effects);
@@ -117,12 +121,21 @@ static void entries_replay_as_in_the_last_release(void **state)
     assert_int_equal(pending_kinds, (2U << PENDING_MQTT_COPY) - 1);
 }
 
+/* Manifests and effects name the locations of records, which each replica chooses for itself. */
+static void shared_records_do_not_change_the_state(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof recorded / sizeof *recorded; i++)
+        assert_int_equal(record(i + 1, false).hashes.digests, recorded[i].digests);
+}
+
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(entries_replay_as_in_the_last_release)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(entries_replay_as_in_the_last_release),
+                                       cmocka_unit_test(shared_records_do_not_change_the_state)};
     if (argc < 2) return cmocka_run_group_tests(tests, NULL, NULL);
     for (uint64_t seed = 1; seed <= strtoull(argv[1], NULL, 10); seed++) {
-        struct hashes h = record(seed).hashes;
+        struct hashes h = record(seed, true).hashes;
         printf("{0x%016" PRIx64 ", 0x%016" PRIx64 ", 0x%016" PRIx64 "},\n", h.digests, h.manifests, h.effects);
     }
     return 0;

@@ -62,6 +62,8 @@ static int set_up(void **state)
     b->session.protocol = &protocol;
     b->broker.params = (struct broker_params){.node = NODE, .shard_count = 1, .group_count = GROUP + 1, .topology = t};
     b->broker.leaders = mem_zalloc((GROUP + 1) * sizeof *b->broker.leaders);
+    static struct broker_io io;
+    b->broker.io = &io;
     ports_open(&b->broker);
     b->connection = broker_connection_open(&b->broker);
     broker_connection_attach(b->connection, &b->session, NULL, NULL);

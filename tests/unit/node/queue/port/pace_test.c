@@ -72,7 +72,7 @@ static void write_chunk(struct bench *b, unsigned port, uint32_t size)
 {
     struct port *p = b->ports[port];
     p->last_number++;
-    port_sent_add(p, blob_create(size));
+    admission_add(p, blob_create(size));
     if (p->state == PORT_SYNCED) pace_post(p);
 }
 

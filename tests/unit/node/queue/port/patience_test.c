@@ -6,12 +6,14 @@
 
 #include <cmocka.h>
 
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 
 enum { PATIENCE_MS = 25 };
 
 struct bench {
     struct broker broker;
+    struct broker_io io;
     struct ports ports;
     struct port port;
 };
@@ -25,6 +27,9 @@ static struct port *begin(struct bench *b)
     list_init(&b->ports.patient);
     list_init(&b->port.dirty_link);
     list_init(&b->port.pace.link);
+    list_init(&b->port.admission.held);
+    b->broker.io = &b->io;
+    disk_credit_open(&b->broker);
     return &b->port;
 }
 
@@ -32,6 +37,7 @@ static void end(struct port *p)
 {
     list_remove(&p->dirty_link);
     chunk_writer_close(&p->writer);
+    disk_credit_close(p->broker);
 }
 
 static void an_ack_waits_a_moment(void **state)

@@ -15,6 +15,8 @@ static int set_up(void **state)
     struct broker *b = mem_zalloc(sizeof *b);
     b->params = (struct broker_params){.node = 1, .shard = SHARD, .shard_count = 4, .group_count = 2, .topology = topology_create(2)};
     b->leaders = mem_zalloc(2 * sizeof *b->leaders);
+    static struct broker_io io;
+    b->io = &io;
     ports_open(b);
     *state = b;
     return 0;
