@@ -112,7 +112,8 @@ def test_lint_cache_keeps_only_passes(tmp_path):
 
 def test_a_long_run_continues(tmp_path):
     """A second run repeats only the stage that has failed, and still reports both"""
-    steps = [plan.Step(name, "quick", (), ["sh", "-c", f"echo {name} >>{tmp_path}/ran; {name}"], has_junit=False) for name in ("true", "false")]
+    steps = [plan.Step(name, "quick", (), ["sh", "-c", f"echo {name} >>{tmp_path}/ran; {name}"], has_junit=False)
+             for name in ("true", "false")]
     for _ in range(2):
         run = stages.Run(steps, 1, resume.Record(tmp_path / "record"))
         run.built.add("quick")
@@ -124,6 +125,7 @@ def test_a_long_run_continues(tmp_path):
 @pytest.mark.parametrize("shape, is_leak", [("steady", True), ("warm_up", False), ("step", False), ("noise", False)])
 def test_trends_of_the_soak(shape, is_leak):
     """Only growth that continues counts as a leak"""
-    value = {"steady": lambda at: at // 5, "warm_up": lambda at: min(at, 25), "step": lambda at: 30 * (at > 70), "noise": lambda at: at % 7}[shape]
+    value = {"steady": lambda at: at // 5, "warm_up": lambda at: min(at, 25), "step": lambda at: 30 * (at > 70),
+             "noise": lambda at: at % 7}[shape]
     medians = trends.thirds([dict.fromkeys(trends.TOLERANCES, 50 + value(at)) for at in range(100)])
     assert trends.is_rising("descriptors", medians["descriptors"]) == is_leak
