@@ -1,5 +1,6 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
 #include "node/queue/port/read_budget.h"
+#include "node/queue/port/port_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
