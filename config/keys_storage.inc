@@ -1,0 +1,37 @@
+/* The keys of disk space, memory, the write-ahead log and scrubbing. */
+{"disk_free_limit.absolute", KEY_INTEGER, AT(disk_free_limit), "100MiB", 0, INT64_C(1) << 50,
+ "The free disk space threshold for data_dir, in bytes. Below it, the disk alarm blocks publishers on all nodes. 0 "
+ "disables the alarm. If this key is not set, the threshold is at least one WAL file per shard.",
+ .section = "Disk and memory"},
+{"disk_free_limit.relative", KEY_DECIMAL, AT(disk_free_relative), "0", 0, 100,
+ "The free disk space threshold as a multiple of total memory, from 0 to 100. With 0, disk_free_limit.absolute "
+ "applies.",
+ .example = "1.5"},
+{"vm_memory_high_watermark.absolute", KEY_INTEGER, AT(memory_high_watermark), "0", 0, INT64_C(1) << 50,
+ "The resident memory threshold, in bytes. Above it, the memory alarm blocks publishers on all nodes. With 0, "
+ "vm_memory_high_watermark.relative applies."},
+{"vm_memory_high_watermark.relative", KEY_DECIMAL, AT(memory_relative), "0.6", 0, 1,
+ "The resident memory threshold as a fraction of total memory, from 0 to 1. 0 disables this threshold. If both "
+ "thresholds are set, the one from the later file applies; within one file, this one applies."},
+{"total_memory_available_override_value", KEY_INTEGER, AT(memory_total), "0", 0, INT64_C(1) << 50,
+ "The total memory on which relative thresholds are based, in bytes. With 0, the node uses the physical memory or "
+ "the cgroup limit, whichever is lower."},
+{"wal.file_size", KEY_INTEGER, AT(wal_file_size), "64MiB", 1 << 20, 1 << 30,
+ "The size of one write-ahead log (WAL) file, in bytes. A node with several shards uses smaller files."},
+{"wal.size", KEY_INTEGER, AT(wal_size), "384MiB", 4 << 20, INT64_C(1) << 40,
+ "The total size of the WAL files of all shards, in bytes, above which even Raft groups with little traffic write "
+ "checkpoints so that old files can be deleted. Files kept for reuse can occupy the same amount again for up to a "
+ "minute."},
+{"wal.cache_size", KEY_INTEGER, AT(wal_cache_size), "16MiB", 1 << 20, 1 << 30,
+ "The memory that all shards together use to cache WAL entries for followers that are slightly behind, in bytes."},
+{"checkpoint.log_bytes", KEY_INTEGER, AT(checkpoint_log_bytes), "32MiB", 1 << 16, INT64_C(1) << 40,
+ "The amount of WAL data, in bytes, above which a Raft group writes a checkpoint. Unless you lower it, "
+ "consumed messages of 4 KiB or more can add up to 96 MiB for each shard."},
+{"scrub.interval_ms", KEY_INTEGER, AT(scrub_interval_ms), "604800000", 0, 31536000000,
+ "How often the node reads all its stored data to find damage, in milliseconds from the start of one pass to the "
+ "start of the next. The default is one week. With 0, passes start only with `warrenctl scrub`."},
+{"scrub.rate", KEY_INTEGER, AT(scrub_rate), "8MiB", 1 << 16, INT64_C(1) << 40,
+ "The most that scrubbing reads from the disk, in bytes per second for all shards together."},
+{"scrub.compare_interval_ms", KEY_INTEGER, AT(scrub_compare_interval_ms), "3600000", 0, 31536000000,
+ "How often the replicas of each Raft group that this node leads compare their state, in milliseconds. With 0, "
+ "they do so only for `warrenctl scrub`."},
