@@ -18,7 +18,7 @@ enum {
 };
 enum { MANAGEMENT_PORT = 15672, PROMETHEUS_PORT = 15692, STREAM_PORT = 5552 };
 
-/* ha/ctl/plugins.py has the same names, because the tool also works while no node runs. A test compares them. */
+/* ha/ctl/server/plugins.py has the same names, because it also works without a node. A test compares them. */
 static const struct plugin {
     const char *name;
     unsigned ports;

@@ -1,5 +1,5 @@
 """warrenctl: RabbitMQ's command line tools for Warren, over a node's management HTTP API.
 
-Read `commands.py` first (what a command is), then any family (`users.py`, `listing.py` ...), then `main.py` (how one
+Read `commands.py` first (what a command is), then any family (such as `access/users.py`), then `main.py` (how one
 runs).
 """

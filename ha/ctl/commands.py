@@ -10,95 +10,95 @@ import typing
 # Which module has which command: only that one is loaded to run it. A test holds this against the modules.
 FAMILIES = {
     "help": "autocomplete help version",
-    "nodes": "await_online_nodes await_settled await_startup ping status wait",
-    "joining": "force_reset join_cluster reset",
-    "standby": "standby",
-    "recover": "recover",
-    "support_bundle": "support_bundle",
-    "migrate": "migrate",
-    "service": "resume_listeners shutdown start_app stop stop_app suspend_listeners",
-    "limits": (
+    "node.nodes": "await_online_nodes await_settled await_startup ping status wait",
+    "cluster.joining": "force_reset join_cluster reset",
+    "standby.standby": "standby",
+    "recovery.recover": "recover",
+    "diagnostics.support_bundle": "support_bundle",
+    "migrate.migrate": "migrate",
+    "node.service": "resume_listeners shutdown start_app stop stop_app suspend_listeners",
+    "node.limits": (
         "activate_free_disk_space_monitoring deactivate_free_disk_space_monitoring set_disk_free_limit "
         "set_vm_memory_high_watermark"),
-    "logs": "consume_event_stream log_location log_tail log_tail_stream rotate_logs set_log_level",
-    "cluster": (
+    "node.logs": "consume_event_stream log_location log_tail log_tail_stream rotate_logs set_log_level",
+    "cluster.cluster": (
         "change_cluster_node_type cluster_status force_boot force_standalone_khepri_boot "
         "forget_cluster_node "
         "leave_cluster rename_cluster_node set_cluster_name update_cluster_nodes"),
-    "users": (
+    "access.users": (
         "add_user authenticate_user change_password clear_password clear_user_limits delete_user hash_password "
         "list_user_limits list_users set_user_limits set_user_tags"),
-    "tokens": "explain_token",
-    "access": (
+    "access.tokens": "explain_token",
+    "access.access": (
         "clear_permissions clear_topic_permissions list_permissions list_topic_permissions list_user_permissions "
         "list_user_topic_permissions set_permissions set_permissions_globally set_topic_permissions"),
-    "vhosts": (
+    "access.vhosts": (
         "add_vhost clear_vhost_limits delete_vhost disable_vhost_deletion_protection enable_vhost_deletion_protection "
         "list_vhost_limits list_vhosts reconcile_vhosts restart_vhost set_vhost_limits set_vhost_tags trace_off "
         "trace_on "
         "update_vhost_metadata"),
-    "listing": (
+    "queues.listing": (
         "list_bindings list_channels list_connections list_consumers list_exchanges list_half_messages "
         "list_queues list_unresponsive_queues"),
-    "queues": "cancel_sync_queue delete_queue move_messages pause_queue purge_queue replay_messages resume_queue sync_queue",
-    "message_browse": "browse_messages search_messages",
-    "message_actions": "delete_messages return_messages",
-    "message_files": "download_message export_messages import_messages",
-    "message_trace": "trace",
-    "ledger": "message_totals",
-    "integrity": "check_data_integrity scrub",
-    "zones": "check_zone_loss clear_preferred_leaders drain_zone revive_zone set_preferred_leaders",
-    "damage": "discard_damaged_messages list_damaged_messages list_damaged_replicas",
-    "parameters": (
+    "queues.queues": "cancel_sync_queue delete_queue move_messages pause_queue purge_queue replay_messages resume_queue sync_queue",
+    "messages.message_browse": "browse_messages search_messages",
+    "messages.message_actions": "delete_messages return_messages",
+    "messages.message_files": "download_message export_messages import_messages",
+    "messages.message_trace": "trace",
+    "messages.ledger": "message_totals",
+    "recovery.integrity": "check_data_integrity scrub",
+    "cluster.zones": "check_zone_loss clear_preferred_leaders drain_zone revive_zone set_preferred_leaders",
+    "recovery.damage": "discard_damaged_messages list_damaged_messages list_damaged_replicas",
+    "topology.parameters": (
         "clear_global_parameter clear_parameter list_global_parameters list_parameters set_global_parameter "
         "set_parameter"),
-    "policies": (
+    "topology.policies": (
         "clear_operator_policy clear_policy list_operator_policies list_policies list_policies_that_match "
         "remove_classic_queue_mirroring_from_policies set_operator_policy set_policy"),
-    "runtime": (
+    "node.runtime": (
         "close_all_connections close_all_user_connections close_connection force_gc list_node_auth_attempt_stats "
         "reset_node_auth_attempt_metrics reset_stats_db"),
-    "archive": "archive",
-    "backup": "backup",
-    "restore": "restore",
-    "definitions": "export_definitions import_definitions",
-    "crypto": "decode decrypt_conf_value encode encrypt_conf_value list_ciphers list_hashes",
-    "flags": (
+    "backup.archive": "archive",
+    "backup.backup": "backup",
+    "backup.restore": "restore",
+    "topology.definitions": "export_definitions import_definitions",
+    "server.crypto": "decode decrypt_conf_value encode encrypt_conf_value list_ciphers list_hashes",
+    "cluster.flags": (
         "check_if_any_deprecated_features_are_used check_if_cluster_has_classic_queue_mirroring_policy "
         "enable_feature_flag "
         "list_deprecated_features list_feature_flags"),
-    "links": "delete_shovel federation_status restart_federation_link restart_shovel shovel_status",
-    "checks": (
+    "topology.links": "delete_shovel federation_status restart_federation_link restart_shovel shovel_status",
+    "diagnostics.checks": (
         "alarms check_alarms check_certificate_expiration check_for_quorum_queues_without_an_elected_leader "
         "check_if_degraded check_if_metadata_store_is_initialized check_if_metadata_store_is_initialized_with_data "
         "check_if_node_is_in_service check_if_node_is_mirror_sync_critical check_if_node_is_quorum_critical "
         "check_local_alarms check_port_connectivity check_port_listener check_protocol_listener check_running "
         "check_virtual_hosts is_booting is_running listeners node_health_check"),
-    "diagnostics": (
+    "diagnostics.diagnostics": (
         "certificates cipher_suites command_line_arguments discover_peers environment "
         "erlang_cookie_hash erlang_cookie_sources erlang_version list_network_interfaces "
         "maybe_stuck memory_breakdown message_size_stats metadata_store_status observer os_env "
         "remote_shell report resolve_hostname resolver_info runtime_thread_stats schema_info server_version "
         "tls_versions"),
-    "replicas": (
+    "queues.replicas": (
         "add_member check_if_new_quorum_queue_replicas_have_finished_initial_sync delete_member force_checkpoint grow "
         "grow_to_count peek quorum_status rebalance reclaim_quorum_memory shrink transfer_leadership"),
-    "upgrade": (
+    "cluster.upgrade": (
         "await_online_quorum_plus_one await_online_synchronized_mirror drain has_reached_target_cluster_size "
         "post_upgrade "
         "revive"),
-    "explain": "explain placement",
-    "around": "drill haproxy-config upgrade",
-    "plugins": "directories disable enable is_enabled list set",
-    "streams": (
+    "diagnostics.explain": "explain placement",
+    "cluster.around": "drill haproxy-config upgrade",
+    "server.plugins": "directories disable enable is_enabled list set",
+    "queues.streams": (
         "add_replica add_super_stream coordinator_status delete_replica delete_super_stream list_stream_tracking "
         "reset_offset restart_stream set_stream_retention_policy stream_status"),
-    "stream_clients": (
+    "protocols.stream_clients": (
         "activate_stream_consumer list_stream_connections list_stream_consumer_groups list_stream_consumers "
         "list_stream_group_consumers list_stream_publishers"),
-    "mqtt_clients": "list_mqtt_connections",
-    "mqtt_state": "delete_retained_messages list_mqtt_sessions list_retained_messages",
-    "kafka_groups": "delete_kafka_group list_kafka_groups list_kafka_members list_kafka_offsets",
+    "protocols.mqtt_clients": "list_mqtt_connections",
+    "protocols.mqtt_state": "delete_retained_messages list_mqtt_sessions list_retained_messages",
+    "protocols.kafka_groups": "delete_kafka_group list_kafka_groups list_kafka_members list_kafka_offsets",
     "unsupported": (
         "disable_auth_attempt_source_tracking enable_auth_attempt_source_tracking eval eval_file exec hipe_compile"),
 }

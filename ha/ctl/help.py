@@ -1,8 +1,9 @@
 """Help, made from the command table."""
 
-from . import commands, options
-from .formatters import Message, bright
-from .outcome import USAGE, Failure
+from . import commands
+from .cli import options
+from .cli.formatters import Message, bright
+from .cli.outcome import USAGE, Failure
 
 # RabbitMQ's names print what RabbitMQ's tools print; ours may begin with a word to those who come for the first time.
 FIRST_STEPS = """\
@@ -84,7 +85,7 @@ def help_command(call):
                   switches={"nodes": bool},
                   details=[("--nodes", "show the Warren version of each node, and the version that it reports to clients")])
 def version_command(call):
-    from . import facts
+    from .client import facts
     from .version import tool_version
     if not call.option("nodes"):
         return Message(tool_version())

@@ -3,10 +3,12 @@
 import os
 import sys
 
-from . import commands, escape, formatters, local_nodes, options, target, values
-from .api import without_password
-from .call import Call
-from .outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
+from . import commands
+from .cli import escape, formatters, options, values
+from .cli.call import Call
+from .cli.outcome import OK, SOFTWARE, USAGE, BadUsage, Failure, TimedOut, Unreachable
+from .client import local_nodes, target
+from .client.api import without_password
 
 INTERRUPTED = 130
 
@@ -29,7 +31,7 @@ attempted to contact: {url}
 def main(argv):
     tool = os.path.basename(argv[0])
     if tool == "rabbitmq-server":
-        from . import server
+        from .server import server
         return server.main(argv[1:])
     if tool not in commands.TOOLS:
         tool = commands.OWN_NAME

@@ -1,8 +1,8 @@
 """Commands that have no meaning here, and what to do instead."""
 
+from .cli.formatters import Message
+from .cli.outcome import Failure
 from .commands import CTL, DIAGNOSTICS, command
-from .formatters import Message
-from .outcome import Failure
 
 
 def instead(name, usage, about, text, tools=(CTL,), section="Operations"):

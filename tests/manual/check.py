@@ -147,7 +147,8 @@ def faults_of_rooms() -> Iterator[str]:
     files = [pathlib.PurePath(name) for name in listed.stdout.splitlines() if (ROOT / name).exists()]
     names = {path.name for path in files}
     for folder in sorted({path.parent for path in files if path.parts[0] in rooms.LAYERS and path.suffix in SOURCES}):
-        if not (ROOT / folder / "README.md").exists():
+        is_subpackage = (ROOT / folder.parent / "__init__.py").exists()     # The README of its parent describes it.
+        if not is_subpackage and not (ROOT / folder / "README.md").exists():
             yield f"{folder} has no README.md"
     for page in (path for path in files if path.name == "README.md" and path.parts[0] in rooms.LAYERS):
         for name in re.findall(r"`([\w-]+\.(?:c|h|py|js))`", (ROOT / page).read_text(encoding="utf-8")):

@@ -12,7 +12,8 @@ from collections.abc import Iterable
 import described
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "ha"))
-from ctl import commands, options  # noqa: E402
+from ctl import commands  # noqa: E402
+from ctl.cli import options  # noqa: E402
 
 PAGE = "docs/reference/command-line.md"
 DESCRIPTIONS = "the help texts of the programs in ha"

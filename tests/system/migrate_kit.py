@@ -14,7 +14,7 @@ import stream_client
 from places import ROOT
 
 sys.path.append(str(ROOT / "ha"))
-from ctl.api import Api, path_of  # noqa: E402
+from ctl.client.api import Api, path_of  # noqa: E402
 
 __all__ = ["path_of"]
 

@@ -131,7 +131,7 @@ def test_vhosts():
 
 def test_listings():
     """queues, exchanges, bindings, connections, channels and consumers, with every column"""
-    from ctl import columns
+    from ctl.cli import columns
     with kit.cluster() as cluster:
         tools, api = Tools(cluster), Api(cluster.nodes[0])
         api.put("/queues/%2F/orders", {"durable": True, "arguments": {"x-max-length": 10}})

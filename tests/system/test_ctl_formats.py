@@ -13,10 +13,15 @@ import kit
 
 HA = pathlib.Path(kit.places.ROOT) / "ha"
 sys.path.insert(0, str(HA))
-from ctl import commands, crypto, definitions, formatters, help, options, service, users, values  # noqa: E402
-from ctl.api import path_of, split_url  # noqa: E402
-from ctl.call import Call  # noqa: E402
-from ctl.outcome import BadUsage, Failure, Refused  # noqa: E402
+from ctl import commands, help  # noqa: E402
+from ctl.access import users  # noqa: E402
+from ctl.cli import formatters, options, values  # noqa: E402
+from ctl.node import service  # noqa: E402
+from ctl.server import crypto  # noqa: E402
+from ctl.topology import definitions  # noqa: E402
+from ctl.client.api import path_of, split_url  # noqa: E402
+from ctl.cli.call import Call  # noqa: E402
+from ctl.cli.outcome import BadUsage, Failure, Refused  # noqa: E402
 
 START_BUDGET = 0.100     # seconds of processor time
 STARTS = 5               # as many starts of the interpreter alone, where the machine is a slow one

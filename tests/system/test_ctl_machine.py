@@ -13,7 +13,8 @@ import types
 import kit
 from own_machine import SMALL_NODE, Machine, listens, machine
 
-from ctl import layout, local_nodes, node_names, plugin_list, plugins
+from ctl.client import local_nodes, node_names
+from ctl.server import layout, plugin_list, plugins
 
 SERVICE, OTHER = 65534, 65533
 ASK = """

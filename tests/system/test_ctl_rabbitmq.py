@@ -354,5 +354,5 @@ def test_definitions():
 
 
 def identities(kind, text):
-    from ctl import definitions
+    from ctl.topology import definitions
     return sorted(definitions.identity(kind, entry) for entry in json.loads(text)[kind])

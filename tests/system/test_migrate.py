@@ -17,8 +17,8 @@ from migrate_kit import EVERYTHING, PASSWORD, QUORUM, STREAM, Side, pair, path_o
 from places import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "links"))
-from ctl.migrate_limits import stricter_settings  # noqa: E402
-from ctl.migrate_stream_client import CHUNK_HEADER, parse_chunk  # noqa: E402
+from ctl.migrate.migrate_limits import stricter_settings  # noqa: E402
+from ctl.migrate.migrate_stream_client import CHUNK_HEADER, parse_chunk  # noqa: E402
 from traffic import Sink, Stream, report  # noqa: E402
 
 ODD = "a/b c%2F\"é?#\t" + "x" * 230

@@ -114,7 +114,7 @@ def test_fresh_systems() -> None:
         assert strangers == [], "files that the service cannot write"
         assert (root / "etc/warren/warren.conf").stat().st_mode & 0o777 == 0o640, "mode of the configuration"
         assert (root / "usr/bin/rabbitmq-server").exists(), "the package has no rabbitmq-server"
-        subprocess.run(["chroot", root, "python3", "-m", "compileall", "-q", "/usr/share/warren/ha/ctl/api.py"], check=True)
+        subprocess.run(["chroot", root, "python3", "-m", "compileall", "-q", "/usr/share/warren/ha/ctl/client/api.py"], check=True)
         purged = subprocess.run(["chroot", root, "apt-get", "purge", "-y", "warren"], capture_output=True, text=True, check=False)
         assert "/var/lib/warren was not removed" in purged.stdout and (root / "var/lib/warren/identity").exists(), purged.stdout
         assert not (root / "usr/bin/rabbitmqctl").is_symlink(), "a tool without its package"

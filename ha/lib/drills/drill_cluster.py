@@ -18,7 +18,7 @@ from namespaces import Namespaces
 from ports import free_base_port
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent.parent))
-from ctl.target import answers, configured_url  # noqa: E402
+from ctl.client.target import answers, configured_url  # noqa: E402
 
 START_TIMEOUT = 60.0
 

@@ -27,8 +27,8 @@ import sites_drill
 import standby_drill
 from cluster_layout import new_layout
 from cluster_node import Problem
-from ctl.api import login_of
-from ctl.outcome import Failure
+from ctl.client.api import login_of
+from ctl.cli.outcome import Failure
 from drill_cluster import breaks_disks, has_fault, own_cluster, refuse_beside_a_service, running_cluster
 from drill_elsewhere import Elsewhere, Login, address_of, seen_from_outside
 from drill_outside import CannotBreak

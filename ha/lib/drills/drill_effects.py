@@ -9,8 +9,8 @@ import typing
 from cluster_node import Problem
 from drill_elsewhere import Elsewhere
 
-from ctl.api import Api, path_of
-from ctl.outcome import Failure
+from ctl.client.api import Api, path_of
+from ctl.cli.outcome import Failure
 
 POLL_INTERVAL = 0.2
 SILENCE = 1.0       # seconds without a reply or a confirm that count as an effect

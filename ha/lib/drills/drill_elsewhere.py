@@ -13,8 +13,8 @@ import typing
 from cluster_node import Problem
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent.parent))
-from ctl.api import Api, path_of  # noqa: E402
-from ctl.outcome import Failure, Refused  # noqa: E402
+from ctl.client.api import Api, path_of  # noqa: E402
+from ctl.cli.outcome import Failure, Refused  # noqa: E402
 
 API_TIMEOUT = 10.0
 LEADER_TIMEOUT = 30.0       # for a queue to get one after a fault

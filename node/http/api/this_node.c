@@ -1,6 +1,6 @@
 /* /api/this-node: which node answered, and whether a load balancer chose it.
  *
- * A command that changes one node asks this first (ha/ctl/one_node.py). The caller sees a proxy by comparing
+ * A command that changes one node asks this first (ha/ctl/client/one_node.py). The caller sees a proxy by comparing
  * `client_port` with its own port. A tunnel always leads to the same node; a proxy that checks the node's health
  * sends its requests elsewhere as soon as the node is drained or stopped. */
 #include <microhttpd.h>

@@ -3,7 +3,7 @@
  * It is an abstract Unix socket, so it needs no writable folder, has no path that could be too long, and disappears
  * with the process. Such a socket has no file mode: the server checks every peer with local_default_admits().
  *
- * Its name is `warren/RANDOM/AMQP_PORT/MANAGEMENT_PORT/NODE_NAME`, which ha/ctl/local_nodes.py finds in
+ * Its name is `warren/RANDOM/AMQP_PORT/MANAGEMENT_PORT/NODE_NAME`, which warrenctl finds in
  * /proc/net/unix. The random part keeps other users from taking the name first. A port that the node does not have
  * is 0, and a node name that does not fit is left out. */
 #ifndef WARREN_NODE_HTTP_SERVER_LOCAL_DEFAULT_H

@@ -1,0 +1,70 @@
+"""Chooses a moment of an archive, and replays the archive up to it into an ordinary backup folder."""
+
+import datetime
+import pathlib
+import re
+
+from ..cli.call import Call
+from ..cli.outcome import DATA, BadUsage, Failure
+from ..cli.values import utc_time
+from . import archive_text
+from .backup_store import Json, Store
+
+LATEST = "latest"
+NOTABLE_DISTANCE_MS = 2000      # between the requested time and the moment used
+# fromisoformat() alone reads "14.05" as 50 ms after 14:00, and "14-05" as 14:00 in another zone.
+TIME_FORM = re.compile(r"\d{4}-?\d\d-?\d\d([T ]\d\d:?\d\d(:?\d\d([.,]\d+)?)?([+-]\d\d(:?\d\d)?)?)?")
+
+
+def time_ms(text: str) -> int:
+    """Returns 0 for the word `latest`. A time without a zone is in UTC, as all times that the commands print."""
+    if text == LATEST:
+        return 0
+    normal = re.sub(r" (?=[+-])", "", text.strip().upper().removesuffix(" UTC").replace("Z", "+00:00"))
+    try:
+        parsed = datetime.datetime.fromisoformat(normal)
+        result = round(parsed.replace(tzinfo=parsed.tzinfo or datetime.timezone.utc).timestamp() * 1000)
+        if result > 0 and TIME_FORM.fullmatch(normal):
+            return result
+    except ValueError:
+        pass
+    raise BadUsage(f"'{text}' is not a time such as 2027-03-01T14:05:00Z or 2027-03-01T15:05:00+01:00, or the word '{LATEST}'.")
+
+
+def contents(call: Call, store: Store) -> Json:
+    """Lists the archive. With --queue or --period, only the moments of that queue or period remain."""
+    def is_wanted(moment: Json) -> bool:
+        is_of_queue = moment["event"] == "vhost.deleted" or (moment["event"].startswith("queue.") and moment["name"] == queue)
+        return (queue is None or (moment["vhost"] == call.vhost and is_of_queue)) and call.option("period") in (None, moment["period"])
+    queue, listed = call.option("queue"), store.read_archive("periods")
+    return {**listed, "moments": list(filter(is_wanted, listed["moments"]))}
+
+
+def offer(reason: str, listed: Json) -> Failure:
+    return Failure("\n".join([reason, *archive_text.contents_lines(listed)]), DATA, data={"result": "error", "message": reason, **listed})
+
+
+def _moment(call: Call, store: Store) -> Json:
+    listed = contents(call, store)
+    at_ms = time_ms(call.option("before")) or max((moment["at_ms"] for moment in listed["moments"]), default=0)
+    found: list[Json] = [moment for moment in listed["moments"] if moment["at_ms"] == at_ms]
+    if not found:
+        raise offer("the archive has no such purge or deletion; choose one that is listed, or a time with --at.", listed)
+    return min(found, key=lambda moment: int(moment["cut"]))
+
+
+def replay(call: Call, store: Store, folder: pathlib.Path) -> tuple[str, Json]:
+    """Returns a text that says which moment was used, and the same as data."""
+    if call.option("before"):
+        moment = _moment(call, store)
+        result = store.read_archive("restore", folder=str(folder), period=moment["period"], cut=moment["cut"],
+                                    position=moment.get("position") if call.option("queue") else None)
+        link = ", with all later changes until" if call.option("queue") and moment.get("position") else ", before"
+        detail = f"{link} {archive_text.event(moment)} at {utc_time(moment['at_ms'])}."
+    else:
+        at_ms = time_ms(call.option("at"))
+        result = store.read_archive("restore", folder=str(folder), period=call.option("period"), at_ms=at_ms)
+        detail = "."
+        if at_ms and (result["is_after_period"] or at_ms - result["taken_at_ms"] > NOTABLE_DISTANCE_MS):
+            detail += f" The archive has nothing between then and {utc_time(at_ms)}: the cluster was idle, or was not archived."
+    return f"The moment used is {utc_time(result['taken_at_ms'])}{detail}", result

@@ -1,0 +1,154 @@
+"""The object store of a backup or an archive. warrend sends the requests and does the encryption (node/sites/objects)."""
+
+import contextlib
+import json
+import os
+import pathlib
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import typing
+
+from ..cli import escape
+from ..cli.call import Call
+from ..cli.outcome import CONFIGURATION, DATA, TEMPORARY, BadUsage, Failure, TimedOut
+from ..cli.progress import Progress
+from . import backup_verify
+
+POLL_INTERVAL = 0.2     # seconds
+SWITCHES = {"key-file": str, "credentials-file": str, "work-dir": str}
+DETAILS = [("s3://<bucket>/<prefix>", "uses AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_CA_BUNDLE"),
+           ("--key-file <file>", "the encryption key, from 'openssl rand -hex 32'. Further lines hold earlier keys"),
+           ("--credentials-file <file>", "read the store's credentials from this AWS credentials file"),
+           ("--work-dir <folder>", "where to keep an unencrypted copy while the command runs (default: TMPDIR, or /var/tmp)")]
+
+Json = dict[str, typing.Any]
+
+
+class Damaged(Failure):
+    """An object is damaged or missing."""
+
+
+def is_url(location: str) -> bool:
+    return "://" in location
+
+
+def check_arguments(call: Call, location: str) -> None:
+    if is_url(location) and not location.startswith("s3://"):
+        raise BadUsage("the address of a store must have the form s3://BUCKET/PREFIX.")
+    for name in SWITCHES:
+        if call.option(name) == "":     # An unset shell variable must not turn the encryption off.
+            raise BadUsage(f"--{name} cannot be empty.")
+
+
+def _variable(*names: str) -> str:
+    return next(filter(None, (os.environ.get(name, "").strip() for name in names)), "")
+
+
+def _credentials(call: Call) -> Json:
+    if not call.option("credentials-file") and _variable("AWS_ACCESS_KEY_ID"):
+        return {name: _variable(f"AWS_{name.upper()}") for name in ("access_key_id", "secret_access_key", "session_token")}
+    return {"credentials_file": call.option("credentials-file") or _variable("AWS_SHARED_CREDENTIALS_FILE"),
+            "profile": _variable("AWS_PROFILE")}
+
+
+def destination(call: Call, location: str) -> Json:
+    """Returns the settings from the command line and the environment, in the form of PUT /api/archive."""
+    settings = {"folder": os.path.abspath(location)}
+    if is_url(location):
+        endpoint, region = _variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"), _variable("AWS_REGION", "AWS_DEFAULT_REGION")
+        if not endpoint and not region:
+            raise Failure("set AWS_ENDPOINT_URL to the address of the store, or AWS_REGION for Amazon S3", CONFIGURATION)
+        settings = {"url": location, "endpoint": endpoint or f"https://s3.{region}.amazonaws.com", "region": region,
+                    "ca_file": _variable("AWS_CA_BUNDLE"), **_credentials(call)}
+    settings["key_file"] = call.option("key-file")
+    return {name: os.path.abspath(value) if name.endswith("_file") else value for name, value in settings.items() if value}
+
+
+class Store:
+    def __init__(self, call: Call, location: str, warrend: "subprocess.Popen[bytes]") -> None:
+        self.location, self._warrend = location, warrend
+        self.silent = call.quiet or call.formatter == "json"
+        self._deadline = time.monotonic() + call.timeout if call.option("timeout") else None
+
+    def exchange(self, request: Json, content: bytes = b"", progress: Progress | None = None) -> tuple[typing.Any, bytes]:
+        """Returns the result of a request, and the bytes that follow it."""
+        warrend = self._warrend
+        assert warrend.stdin and warrend.stdout and warrend.stderr
+        with contextlib.suppress(BrokenPipeError):
+            warrend.stdin.writelines([json.dumps({**request, "size": len(content)}).encode(), b"\n", content])
+            warrend.stdin.flush()
+        while not select.select([warrend.stdout], [], [], self._time_to_wait())[0]:
+            if progress:
+                progress.show(self.location)
+        line = warrend.stdout.readline()
+        reply = json.loads(line) if line.endswith(b"\n") else {}
+        if "error" in reply:
+            kind = Damaged if reply["kind"] == "damage" else Failure
+            raise kind(escape.line(f"{self.location}: {reply['error']}"),
+                       {"temporary": TEMPORARY, "refused": CONFIGURATION}.get(reply["kind"], DATA))
+        if reply and len(content := warrend.stdout.read(reply["size"])) == reply["size"]:
+            return reply["result"], content
+        complaint = warrend.stderr.read()
+        raise backup_verify.warrend_failure(warrend.wait(), complaint)
+
+    def _time_to_wait(self) -> float:
+        if self._deadline and time.monotonic() > self._deadline:
+            raise TimedOut()
+        return POLL_INTERVAL
+
+    def put(self, name: str, content: bytes) -> None:
+        self.exchange({"action": "put", "name": name}, content)
+
+    def get(self, name: str) -> bytes:
+        return self.exchange({"action": "get", "name": name})[1]
+
+    def remove(self, name: str) -> None:
+        self.exchange({"action": "remove", "name": name})
+
+    def names(self, prefix: str) -> list[str]:
+        return sorted(self.exchange({"action": "list", "name": prefix})[0])
+
+    def read_archive(self, action: str, **options: object) -> Json:
+        """Runs "periods", "restore" or "verify" (node/sites/replay/replay.h)."""
+        progress = Progress("reading the archive", self.silent)
+        try:
+            return dict(self.exchange({"action": action, **options}, progress=progress)[0])
+        finally:
+            progress.end()
+
+
+@contextlib.contextmanager
+def opened(call: Call, location: str) -> typing.Iterator[Store]:
+    """The credentials go through a pipe, because other users can read a command line."""
+    settings = destination(call, location)
+    warrend = backup_verify.start_warrend(["--object-store"], source=subprocess.PIPE)
+    try:
+        store = Store(call, location, warrend)
+        store.exchange(settings)
+        yield store
+    finally:
+        warrend.kill()
+        warrend.communicate()
+
+
+@contextlib.contextmanager
+def workspace(call: Call, location: str) -> typing.Iterator[tuple[Store, pathlib.Path]]:
+    """Yields the store and a private, temporary folder. Errors name the location instead of that folder."""
+    parent = call.option("work-dir") or os.environ.get("TMPDIR") or "/var/tmp"
+    for number in (signal.SIGTERM, signal.SIGHUP):      # The unencrypted files must not stay behind.
+        if signal.getsignal(number) == signal.SIG_DFL:
+            signal.signal(number, lambda received, _: sys.exit(128 + received))
+    try:
+        with tempfile.TemporaryDirectory(prefix="warren-", dir=os.path.abspath(parent)) as path, opened(call, location) as store:
+            try:
+                yield store, pathlib.Path(path)
+            except Failure as failure:
+                if failure.code != TEMPORARY:
+                    failure.text = failure.text.replace(path, location)
+                raise
+    except OSError as error:
+        raise Failure(f"cannot keep a temporary copy in {parent}: {error.strerror}; choose another folder with --work-dir") from None

@@ -1,0 +1,1 @@
+"""Finds a node and calls its HTTP API."""

@@ -1,0 +1,1 @@
+"""Commands for membership, zones and upgrades."""

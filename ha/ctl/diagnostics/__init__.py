@@ -1,0 +1,1 @@
+"""Health checks, explanations and the support bundle."""

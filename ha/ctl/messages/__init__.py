@@ -1,0 +1,1 @@
+"""Commands that find, move, export and import messages."""

@@ -1,0 +1,190 @@
+"""The two brokers of a migration, as their management APIs and AMQP ports show them."""
+
+import contextlib
+import pathlib
+import ssl
+import sys
+import typing
+import urllib.parse
+
+from ..cli.outcome import Failure, Refused, TimedOut, Unreachable
+from ..client.api import Api, path_of, quote
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))     # Debian has another module named amqp.
+import amqp  # noqa: E402
+
+OWN_NAME = "warren-migration"   # of the migration's vhost on Warren, and of its user and operator policy on RabbitMQ
+ALL_PERMISSIONS = {"configure": ".*", "write": ".*", "read": ".*"}
+NOT_FOUND, NOT_ALLOWED = 404, 530   # AMQP reply codes
+QUEUE_COLUMNS = ("name,vhost,type,state,exclusive,auto_delete,arguments,effective_policy_definition,messages,messages_dlx,"
+                 "message_bytes,consumers,committed_offset,next_offset,policy,operator_policy,rabbitmq_defaults")
+
+Item = dict[str, typing.Any]
+Key = tuple[str, str]   # a vhost and a name in it
+
+
+def key_of(item: Item) -> Key:
+    return item["vhost"], item["name"]
+
+
+def named(key: Key) -> str:
+    return f"'{key[1]}' in vhost '{key[0]}'"
+
+
+def is_stream(queue: Item) -> bool:
+    return "stream" in (queue.get("type"), (queue.get("arguments") or {}).get("x-queue-type"))
+
+
+def is_temporary(queue: Item) -> bool:
+    """Such a queue belongs to a connection or a federation link. A shovel cannot read it, or would delete it by disconnecting."""
+    return bool(queue.get("exclusive") or queue.get("auto_delete") or "x-internal-purpose" in (queue.get("arguments") or {}))
+
+
+def length_of(queue: Item) -> int:
+    """Includes unacknowledged messages. RabbitMQ's figure can be several seconds old."""
+    return int(queue.get("messages") or 0)
+
+
+def setting_of(queue: Item, key: str) -> typing.Any:
+    """Returns a queue's setting from its argument or its policy, or None. Of two limits, the lower one applies."""
+    values: list[typing.Any] = [(queue.get("arguments") or {}).get(f"x-{key}"),
+                                (queue.get("effective_policy_definition") or {}).get(key)]
+    limits = [value for value in values if isinstance(value, int) and value >= 0]
+    if limits:
+        return min(limits)
+    return next((value for value in values if value is not None), None)
+
+
+class Broker:
+    """The part of a broker that is migrated. `vhosts` is None for all vhosts."""
+
+    def __init__(self, title: str, api: Api, vhosts: list[str] | None) -> None:
+        self.title, self.api, self.vhosts = title, api, vhosts
+
+    def covers(self, vhost: str | None) -> bool:
+        return vhost not in (None, OWN_NAME) and (self.vhosts is None or vhost in self.vhosts)
+
+    def listing(self, path: str) -> list[Item]:
+        return [item for item in self.api.find(path) or [] if self.covers(item.get("vhost"))]
+
+    def queues(self) -> dict[Key, Item]:
+        """In one request, because a queue can slip between the pages of a listing that changes."""
+        return {key_of(queue): queue for queue in self.api.get(f"/api/queues?columns={QUEUE_COLUMNS}") if self.covers(queue["vhost"])}
+
+    def connections(self) -> list[Item]:
+        return self.listing("/api/connections?columns=name,vhost,user,protocol,peer_host,client_properties")
+
+    def clients(self) -> list[Item]:
+        return [connection for connection in self.connections() if connection.get("user") != OWN_NAME]
+
+    def definitions(self) -> Item:
+        document = dict(self.api.get("/api/definitions"))
+        # RabbitMQ 4.3 exports this exchange of its own, which no client can declare.
+        document["exchanges"] = [exchange for exchange in document.get("exchanges", []) if exchange["name"] != "amq.rabbitmq.log"]
+        return document
+
+    def cluster_id(self) -> typing.Any:
+        return (self.api.find(path_of("global-parameters", "internal_cluster_id")) or {}).get("value")
+
+
+class SourceApi(Api):
+    """RabbitMQ's API. Its errors must not give the advice that applies to Warren's login."""
+
+    def exchange(self, method: str, path: str, body: typing.Any = None, headers: typing.Any = None) -> typing.Any:
+        try:
+            status, answer = super().exchange(method, path, body, headers)
+        except (Unreachable, TimedOut) as error:
+            why = str(getattr(error, "why", error.text)).replace("--ca-file", "--source-ca-file")
+            raise Failure(f"cannot reach RabbitMQ at {self.url}: {why}. Repeat the command when it is reachable") from None
+        if status == 401:
+            advice = ("Run warrenctl migrate start URL or rollback URL with an administrator's login to create that user again"
+                      if self.username == OWN_NAME else "Check --source-username and the password, and that the user is an administrator")
+            raise Refused(status, f"RabbitMQ at {self.url} refused user '{self.username}'. {advice}", method, path)
+        return status, answer
+
+
+class Rabbit(Broker):
+    """The broker that is migrated from. `addresses` are AMQP URLs without a login or a vhost."""
+
+    def __init__(self, api: Api, vhosts: list[str] | None, addresses: list[str], stream_port: int | None) -> None:
+        super().__init__("RabbitMQ", api, vhosts)
+        self.addresses, self.stream_port = addresses, stream_port
+        self.policies_seen: tuple[typing.Any, float] = None, 0.0    # its policies, and since when they are known to be unchanged
+
+    def connections(self) -> list[Item]:
+        """The usual listing lacks a new connection for seconds. The one without statistics is current, but has fewer details."""
+        current = self.listing("/api/connections?disable_stats=true")
+        return list({one["name"]: one for one in (*current, *super().connections())}.values())
+
+    def find_ports(self) -> None:
+        """Fills in the ports that the user has not given. They use TLS if the management API does, and RabbitMQ offers it."""
+        overview = self.api.get("/api/overview")
+        # The ports of the node that has replied come last, and replace those of its cluster's other nodes.
+        listeners = sorted(overview.get("listeners", []), key=lambda listener: bool(listener.get("node") == overview.get("node")))
+        ports = {listener["protocol"]: listener["port"] for listener in listeners}
+        if not self.addresses:
+            if not ports.keys() & {"amqp", "amqp/ssl"}:
+                raise Failure("RabbitMQ does not report its AMQP port; enable its statistics, or pass --amqp-url and, for streams, "
+                              "--stream-port")
+            uses_tls = "amqp/ssl" in ports and (self.api.url.startswith("https:") or "amqp" not in ports)
+            host = f"[{self.api.host}]" if ":" in self.api.host else self.api.host
+            self.addresses = [f"amqps://{host}:{ports['amqp/ssl']}" if uses_tls else f"amqp://{host}:{ports['amqp']}"]
+        self.stream_port = self.stream_port or ports.get("stream/ssl" if self.tls() else "stream")
+
+    def tls(self) -> ssl.SSLContext | None:
+        if not self.addresses[0].startswith("amqps:"):
+            return None
+        context = ssl.create_default_context(cafile=self.api.connection.ca_file)
+        if not self.api.connection.verify:
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        return context
+
+    def uris(self, vhost: str) -> list[str]:
+        """For a shovel. They contain the password."""
+        login = f"{quote(self.api.username)}:{quote(self.api.password)}"
+        return [f"{url.scheme}://{login}@{url.netloc}/{quote(vhost)}{'?' if url.query else ''}{url.query}"
+                for url in map(urllib.parse.urlsplit, self.addresses)]
+
+    def _connect(self, vhost: str) -> typing.Any:
+        for address in self.addresses:
+            url = urllib.parse.urlsplit(address)
+            try:
+                return amqp.Connection(url.hostname, url.port or (5671 if url.scheme == "amqps" else 5672), self.api.username,
+                                       self.api.password, vhost, name="warrenctl migrate", timeout=self.api.timeout, tls=self.tls())
+            except amqp.LOSSES as error:
+                last = error
+        raise last
+
+    def _unreachable(self, error: Exception) -> Failure:
+        return Failure(f"cannot use RabbitMQ's AMQP port at {', '.join(self.addresses)}: {error}. If it has another address, pass "
+                       "--amqp-url")
+
+    def check_amqp(self) -> None:
+        """Raises a Failure unless the port answers and accepts the login. The user needs no access to any vhost."""
+        try:
+            self._connect(OWN_NAME).close()
+        except amqp.LOSSES as error:
+            if getattr(error, "code", 0) != NOT_ALLOWED:
+                raise self._unreachable(error) from None
+
+    def count(self, keys: typing.Iterable[Key]) -> dict[Key, tuple[int, int]]:
+        """Returns the ready messages and the consumers of queues at this moment. A queue that is down or deleted is left out."""
+        names: dict[str, list[str]] = {}
+        for vhost, name in keys:
+            names.setdefault(vhost, []).append(name)
+        try:
+            return {key: counts for vhost in names for key, counts in self._count_in(vhost, names[vhost])}
+        except amqp.LOSSES as error:
+            raise self._unreachable(error) from None
+
+    def _count_in(self, vhost: str, names: list[str]) -> typing.Iterator[tuple[Key, tuple[int, int]]]:
+        with contextlib.closing(self._connect(vhost)) as connection:
+            connection.open_channel(1)
+            for name in names:
+                try:
+                    reply = connection.call(1, "queue.declare", queue=name, passive=True, timeout=self.api.timeout).fields
+                    yield (vhost, name), (reply["message_count"], reply["consumer_count"])
+                except amqp.ChannelClosed as closed:
+                    if closed.code != NOT_FOUND:
+                        raise
+                    connection.open_channel(1)

@@ -1,0 +1,272 @@
+"""Finds what would fail or behave differently after a migration. It changes nothing on either broker."""
+
+import collections
+import hashlib
+import typing
+
+from ..cli.call import Call
+from ..cli.outcome import Failure
+from ..client.api import path_of
+from ..server.plugins import BUILT_IN
+from ..topology import definitions
+from . import migrate_definitions, migrate_limits
+from .migrate_brokers import OWN_NAME, Broker, Item, Key, Rabbit, is_stream, is_temporary, key_of, length_of, named, setting_of
+from .migrate_state import Store
+from .migrate_stream_client import StreamRefused, reading
+
+LEVEL_NEEDED = 13
+NAMES_SHOWN = 10            # in one line of text; JSON has all of them
+MESSAGE_OVERHEAD = 200      # bytes for a message's properties and index entry, which RabbitMQ's figures leave out
+SAMPLE_CHUNKS = 20          # RabbitMQ does not report the size of a stream
+IGNORED_SETTINGS = ("queue-mode", "queue-version", "max-in-memory-length", "max-in-memory-bytes", "stream-filter-size-bytes",
+                    "ha-sync-mode", "ha-promote-on-failure", "ha-promote-on-shutdown", "shards-per-node")
+
+CONFLICT, RISK, NOTE = "conflict", "risk", "note"   # A conflict stops the migration, and so does a risk that is not accepted.
+RISK_KINDS = ("limits", "redelivery", "unsupported", "capacity", "clients", "links", "leftovers")    # the values of --accept
+
+
+class Finding(typing.NamedTuple):
+    severity: str
+    text: str
+    names: list[str] = []
+    kind: str | None = None     # one of RISK_KINDS
+
+    def fingerprints(self) -> set[str]:
+        """Returns one for each name, so that an accepted risk stays accepted when it concerns fewer queues."""
+        return {hashlib.sha256(repr((self.text, name)).encode()).hexdigest()[:16] for name in self.names or [""]}
+
+    def line(self) -> str:
+        more = f" and {len(self.names) - NAMES_SHOWN} more" if len(self.names) > NAMES_SHOWN else ""
+        label = f"{RISK} ({self.kind})" if self.severity == RISK else self.severity
+        return f"{label}: {self.text}" + (f": {', '.join(map(format, self.names[:NAMES_SHOWN]))}{more}" if self.names else "")
+
+
+def about(severity: str, text: str, names: typing.Iterable[str]) -> list[Finding]:
+    """Returns one finding, or none if there are no names."""
+    listed = sorted(set(names))
+    return [Finding(severity, text, listed)] if listed else []
+
+
+def risk(kind: str, text: str, names: typing.Iterable[str]) -> list[Finding]:
+    """Like about(), for a risk that --accept `kind` accepts."""
+    return [finding._replace(kind=kind) for finding in about(RISK, text, names)]
+
+
+def keys_where(queues: dict[Key, Item], test: typing.Callable[[Item], typing.Any]) -> list[str]:
+    return [named(key) for key, queue in queues.items() if test(queue)]
+
+
+def describe_client(client: Item) -> str:
+    properties = client.get("client_properties") or {}
+    what = properties.get("connection_name") or properties.get("product") or client.get("protocol") or "a client"
+    return f"{what} of user '{client.get('user')}' from {client.get('peer_host') or client['name']} in vhost '{client['vhost']}'"
+
+
+def grouped(clients: typing.Iterable[str]) -> list[str]:
+    """Returns one line for all clients with the same description."""
+    return [f"{count} x {text}" for text, count in collections.Counter(clients).items()]
+
+
+class Plan:
+    """What a migration from `source` to `target` would copy at this moment."""
+
+    def __init__(self, source: Broker, target: Broker) -> None:
+        self.queues, self.target_queues = migrate_limits.current_queues(source), migrate_limits.current_queues(target)
+        self.document, self.links = migrate_definitions.select(source, self.queues)
+        self.present = target.definitions()
+        kinds = definitions.ORDER if isinstance(source, Rabbit) else migrate_definitions.TOPOLOGY
+        self.missing = migrate_definitions.missing(self.document, self.present, kinds)
+        self.moved = {key_of(queue): self.queues[key_of(queue)] for queue in self.document["queues"]}
+        self.findings = [Finding(CONFLICT, text) for text in migrate_definitions.conflicts(self.document, self.present)]
+
+    def check_import(self, call: Call) -> bool:
+        """Asks Warren what it would refuse, and takes what it does not support out of the plan. Returns False after a refusal."""
+        try:
+            absent = definitions.check_whole(call, self.missing) if definitions.total_of(self.missing) else []
+        except Failure as failure:
+            if not failure.text.endswith("Nothing was imported"):
+                raise
+            self.findings += [Finding(CONFLICT, f"Warren refuses a definition: {line}") for line in failure.text.splitlines()[:-1]]
+            return False
+        self.findings += [Finding(RISK, f"{named(key_of(one))} is left out of the {one['kind']}: {one['reason']}", kind="unsupported")
+                          for one in absent]
+        self.missing = migrate_definitions.without(self.missing, {(one["vhost"], one["kind"][:-1], one["name"]) for one in absent})
+        for one in absent:
+            self.missing[one["kind"]] = [entry for entry in self.missing[one["kind"]]
+                                         if (entry.get("vhost"), entry.get("name")) != key_of(one)]
+        return True
+
+    def refuse_unless_safe(self, accepted: set[str], kinds: typing.Collection[str] = (), outcome: str = "Nothing was changed.") -> None:
+        """`accepted` has the fingerprints of the risks that were accepted earlier, and `kinds` the kinds that are accepted now."""
+        refuse([one for one in self.findings
+                if one.severity == CONFLICT or (one.severity == RISK and one.kind not in kinds and one.fingerprints() - accepted)], outcome)
+
+
+def refuse(findings: list[Finding], outcome: str) -> None:
+    if findings:
+        options = " ".join(sorted({f"--accept {finding.kind}" for finding in findings}))
+        hint = f" To accept the risks, add {options}." if all(finding.severity == RISK for finding in findings) else ""
+        raise Failure("\n".join([*(finding.line() for finding in findings), outcome + hint]),
+                      data={"result": "error", "findings": [finding._asdict() for finding in findings]})
+
+
+def check_pair(rabbit: Rabbit, warren: Broker) -> None:
+    """Raises a Failure if there can be no migration between the two."""
+    known = {vhost["name"] for vhost in rabbit.api.get("/api/vhosts?columns=name")}
+    for vhost in sorted(set(rabbit.vhosts or ()) - known):
+        raise Failure(f"RabbitMQ has no vhost '{vhost}'")
+    if rabbit.api.exchange("GET", "/api/cluster/members")[0] == 200:
+        raise Failure(f"{rabbit.api.url} is a Warren cluster; give RabbitMQ's management URL, and Warren's with --url")
+    if (warren.api.find("/api/cluster/members") or {}).get("level", 0) < LEVEL_NEEDED:
+        raise Failure(f"{warren.api.url} is not a Warren cluster of version 1.0 or later; upgrade all its nodes first")
+    rabbit.check_amqp()
+
+
+def check_names(rabbit: Rabbit, store: Store) -> None:
+    """Raises a Failure if the names that a new migration takes over, and deletes at its end, are in use."""
+    if rabbit.api.find(path_of("users", OWN_NAME)):
+        raise Failure(f"RabbitMQ already has the user '{OWN_NAME}'. If another Warren cluster is migrating from it, finish that migration "
+                      "first. Otherwise delete the user, and log in as another administrator")
+    if store.is_foreign():
+        raise Failure(f"Warren's vhost '{OWN_NAME}' has queues, but a migration needs that name for itself; delete the vhost first")
+
+
+def risks_to_warren(plan: Plan, rabbit: Rabbit, is_copied: typing.Callable[[Key], bool]) -> list[Finding]:
+    """What could lose messages on the way. `is_copied` tells whether this migration has begun to copy a stream."""
+    streams = {key: queue for key, queue in plan.moved.items() if is_stream(queue)}
+    return [
+        *about(CONFLICT, "streams need the stream protocol; run rabbitmq-plugins enable rabbitmq_stream on RabbitMQ",
+               [] if rabbit.stream_port else map(named, streams)),
+        *about(CONFLICT, "these streams already have messages in Warren, so their history cannot come first; delete them in Warren",
+               (named(key) for key in streams if plan.target_queues.get(key, {}).get("next_offset") and not is_copied(key))),
+        *risk("redelivery", "RabbitMQ counts a delivery whenever a shovel reconnects, and can discard messages of these queues at their "
+                            "delivery limit; remove the limit there (-1 in RabbitMQ 4), or set dead-letter-strategy at-least-once with "
+                            "overflow reject-publish",
+              keys_where(plan.moved, lambda queue: migrate_limits.loses_returned_messages(queue) and not migrate_limits.is_lifted(queue))),
+        *about(NOTE, "RabbitMQ's default delivery limit is lifted for these queues during the migration, and applies in Warren",
+               keys_where(plan.moved, migrate_limits.is_lifted))]
+
+
+def risks_of_import(plan: Plan, warren: Broker) -> list[Finding]:
+    """What the limits that Warren would have after the import could discard, of its own messages and of the moved ones."""
+    filled = {key: queue for key, queue in plan.target_queues.items() if queue.get("messages") != 0 or queue.get("messages_dlx")}
+    future = plan.target_queues
+    if any(plan.missing[kind] for kind in ("queues", "policies", "parameters")):
+        future = migrate_limits.after_import(warren, plan.missing, {
+            **{key_of(queue): plan.moved[key_of(queue)] for queue in plan.missing["queues"]},
+            **{key: queue for key, queue in plan.target_queues.items() if key in filled or key in plan.moved}})
+    changed = {key: queue for key, queue in future.items()
+               if key in filled and queue[migrate_limits.POLICY] != filled[key][migrate_limits.POLICY]}
+    return [*risk("limits", "a copied policy could discard messages that are already in Warren; consume them first, or narrow the policy",
+                  _stricter(filled, changed)),
+            *risks_of_limits(plan.moved, future, warren)]
+
+
+def risks_of_limits(moved: dict[Key, Item], there: dict[Key, Item], target: Broker) -> list[Finding]:
+    """What the target's queues, `there`, could discard of the moved messages."""
+    def overflows(queue: Item) -> bool:
+        """A shovel cannot make RabbitMQ wait where it would drop the oldest messages."""
+        other = known.get(key_of(queue))
+        return other is not None and not is_stream(queue) and length_of(queue) > 0 and migrate_limits.drops_head(other) and \
+            any((queue.get(column) or 0) + (other.get(column) or 0) > migrate_limits.limit_of(other, key)
+                for column, key in zip(("messages", "message_bytes"), migrate_limits.LENGTHS))
+
+    unknown = {key for key, queue in moved.items() if any(migrate_limits.POLICY not in side for side in (queue, there.get(key, queue)))}
+    known = {key: queue for key, queue in there.items() if key not in unknown}
+    return [*risk("limits", "RabbitMQ does not report the current policies of these queues; check that they are running, and that it "
+                            "collects statistics", map(named, unknown)),
+            *risk("limits", f"{target.title} could discard moved messages, because these settings are stricter there; change the policies",
+                  _stricter(moved, known)),
+            *risk("limits", "RabbitMQ would drop messages, because those of both brokers exceed the length limit; consume some first",
+                  keys_where(moved, overflows) if isinstance(target, Rabbit) else []),
+            *about(NOTE, "these queues have no delivery limit in Warren, and get RabbitMQ's default of 20; a policy there with "
+                         "delivery-limit -1 removes it",
+                   (named(key) for key in moved.keys() & known.keys() if migrate_limits.gains_default_limit(moved[key], known[key])))]
+
+
+def _stricter(old: dict[Key, Item], new: dict[Key, Item]) -> list[str]:
+    return [f"{setting} of {named(key)}" for key in old.keys() & new.keys()
+            for setting in migrate_limits.stricter_settings(old[key], new[key])]
+
+
+def order_notes(plan: Plan) -> list[Finding]:
+    def has_newer(queue: Item) -> bool:
+        return not is_stream(queue) and length_of(queue) > 0 and length_of(plan.target_queues.get(key_of(queue), {})) > 0
+
+    is_version_4 = not plan.document.get("rabbit_version", "3.").startswith("3.")
+    return [*about(NOTE, "the backlog arrives after the messages that the target already has", keys_where(plan.moved, has_newer)),
+            *about(NOTE, "newer messages with a higher priority overtake the backlog",
+                   keys_where(plan.moved, lambda queue: setting_of(queue, "max-priority") or
+                              (is_version_4 and queue.get("type") == "quorum"))),
+            *about(NOTE, "exclusive, auto-delete and federation queues are not moved; move their publishers and consumers together",
+                   keys_where(plan.queues, is_temporary))]
+
+
+def differences(plan: Plan, rabbit: Rabbit, warren: Broker) -> list[Finding]:
+    """What works, but not as it does on RabbitMQ."""
+    plugins = {name for node in rabbit.api.get("/api/nodes") for name in node.get("enabled_plugins", [])}
+    overview, clients = rabbit.api.get("/api/overview"), rabbit.clients()
+    listeners = {listener["protocol"] for listener in warren.api.get("/api/overview")["listeners"]}
+    users = {user["name"] for user in plan.document["users"]}
+    quorum = keys_where(plan.moved, lambda queue: queue.get("type") == "quorum" and key_of(queue) not in plan.target_queues)
+    ignored = [f"{key} of {named(key_of(queue))}" for queue in plan.moved.values() for key in IGNORED_SETTINGS if setting_of(queue, key)]
+    return [
+        *about(NOTE, "Warren does not have these plugins", plugins - BUILT_IN.keys()),
+        *about(NOTE, "configure these plugins in Warren, because their settings are not copied",
+               (name for name in plugins if name.startswith("rabbitmq_auth_") or name == "rabbitmq_event_exchange")),
+        *about(NOTE, "Warren has no listener for these protocols",
+               {listener["protocol"] for listener in overview.get("listeners", [])} - listeners - {"clustering", "http/prometheus"}),
+        *about(NOTE, "retained MQTT messages are not copied", plugins & {"rabbitmq_mqtt"}),
+        *about(NOTE, "a key can map to another queue of these hash exchanges, so messages with one key can overtake each other",
+               (named(key_of(one)) for one in plan.document["exchanges"] if one["type"] in ("x-consistent-hash", "x-modulus-hash"))),
+        *about(NOTE, "these arguments and policy keys have no effect in Warren", ignored),
+        *about(NOTE, "ha-mode sets the number of replicas in these policies, and a count of two becomes three",
+               (named(key_of(one)) for one in plan.document["policies"] if "ha-mode" in one["definition"])),
+        *about(NOTE, "these quorum queues keep RabbitMQ 4's defaults; set quorum_queue.rabbitmq_defaults to give them to new ones too",
+               quorum if int(overview["rabbitmq_version"].split(".")[0]) >= 4 else []),
+        *about(NOTE, "the TTL of a message starts again when it is moved",
+               keys_where(plan.moved, lambda queue: setting_of(queue, "message-ttl"))),
+        *about(NOTE, "these streams get other offsets; consumers that keep an offset outside the broker must start at a timestamp, and "
+                     "named publishers start at sequence 0", keys_where(plan.moved, is_stream)),
+        *about(NOTE, "these shovels and upstreams are created by migrate finish", (named(key_of(link)) for link in plan.links)),
+        *about(NOTE, "these users exist in Warren, and keep their passwords there",
+               users - {user["name"] for user in plan.missing["users"]}),
+        *about(NOTE, "these clients do not log in as internal users, so Warren needs their authentication backend",
+               (describe_client(client) for client in clients if client.get("user") not in users)),
+        *about(NOTE, "these clients have to move to Warren", grouped(map(describe_client, clients))),
+        *order_notes(plan)]
+
+
+def disk_bytes(plan: Plan, rabbit: Rabbit) -> tuple[int, list[Finding]]:
+    """Estimates the space for one replica of everything."""
+    total, unknown = 0, []
+    for key, queue in plan.moved.items():
+        if not is_stream(queue):
+            total += (queue.get("message_bytes") or 0) + length_of(queue) * MESSAGE_OVERHEAD
+        elif (size := _message_size(rabbit, key)) is None:
+            unknown.append(named(key))
+        else:
+            total += round(size * length_of(queue))
+    return total, about(NOTE, "the estimate of the disk space leaves out these streams, which this user cannot read", unknown)
+
+
+def _message_size(rabbit: Rabbit, key: Key) -> float | None:
+    if not rabbit.stream_port:
+        return None
+    try:
+        with reading(rabbit, key) as reader:
+            entries = [(len(entry), count) for chunk in reader.chunks(None, SAMPLE_CHUNKS) for entry, count in chunk.entries]
+    except Failure as failure:
+        if isinstance(failure.__cause__, StreamRefused):
+            return None
+        raise
+    return sum(size for size, _ in entries) / max(sum(count for _, count in entries), 1)
+
+
+def capacity_risks(plan: Plan, needed_bytes: int, rabbit: Rabbit, warren: Broker) -> list[Finding]:
+    return [*risk("capacity", "these nodes have less free disk space than one replica of the messages needs",
+                  (node["name"] for node in warren.api.get("/api/nodes")
+                   if node.get("disk_free") and node["disk_free"] - (node.get("disk_free_limit") or 0) < needed_bytes)),
+            *risk("capacity", "these nodes have too few file descriptors for one connection per queue; migrate fewer vhosts at a time",
+                  (node["name"] for node in rabbit.api.get("/api/nodes")
+                   if node.get("fd_total") and node["fd_total"] - node.get("fd_used", 0) < len(plan.moved)))]

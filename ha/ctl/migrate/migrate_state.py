@@ -1,0 +1,70 @@
+"""What a migration remembers. It is stored in Warren, so that any machine can repeat any step.
+
+The records and the shovels are parameters of one vhost, which the HTTP API reserves by its name. Only administrators can read
+the passwords in them, and deleting that vhost removes everything at once."""
+
+import hashlib
+import json
+import typing
+
+from ..cli.call import Call
+from ..client.api import path_of
+from ..topology import definitions
+from .migrate_brokers import OWN_NAME, Item
+
+COMPONENT = "migration"
+MAIN = "main"
+COPIED = "copied"       # begins the names of the records with the fingerprints of the copied definitions
+ACCEPTED = "accepted"   # the same for the accepted risks
+TO_WARREN, TO_RABBITMQ = "to-warren", "to-rabbitmq"
+READABLE_BYTES = 100    # of a name. Vhost and queue together can be longer than a parameter's name may be.
+
+
+def name_for(*parts: str) -> str:
+    """Returns a parameter name that is unique for `parts`, and begins with them."""
+    readable = " ".join(parts).encode()[:READABLE_BYTES].decode(errors="ignore")
+    return f"{''.join(c for c in readable if c.isprintable())} {hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]}"
+
+
+class Store:
+    def __init__(self, call: Call) -> None:
+        self.call = call
+
+    def create(self) -> None:
+        """An import gives the importing user no permissions in the new vhost."""
+        self.call.api.post("/api/definitions", {"vhosts": [{"name": OWN_NAME}]})
+
+    def is_foreign(self) -> bool:
+        """Returns True if somebody uses a vhost of this name for queues."""
+        return bool(self.call.api.find(path_of("queues", OWN_NAME)))
+
+    def destroy(self) -> None:
+        self.call.api.find_and_delete(path_of("vhosts", OWN_NAME))
+
+    def fingerprints(self, prefix: str) -> set[str]:
+        """`prefix` is COPIED or ACCEPTED."""
+        return {one for name, record in self.listing().items() if name.startswith(f"{prefix} ") for one in record["fingerprints"]}
+
+    def add_fingerprints(self, prefix: str, fingerprints: set[str]) -> None:
+        """Spreads them over records by their first two digits, because a parameter's size is limited."""
+        known = self.fingerprints(prefix)
+        records: dict[str, list[str]] = {one[:2]: [] for one in fingerprints - known}
+        for one in known | fingerprints:
+            records.get(one[:2], []).append(one)
+        self.write({f"{prefix} {digits}": {"fingerprints": sorted(listed)} for digits, listed in records.items()})
+
+    def read(self, name: str) -> typing.Any:
+        return (self.call.api.find(path_of("parameters", COMPONENT, OWN_NAME, name)) or {}).get("value")
+
+    def write(self, values: dict[str, Item], component: str = COMPONENT) -> None:
+        """Imports them, because an imported shovel has no owner and needs no permissions."""
+        if values:
+            definitions.send(self.call, {"parameters": [{"vhost": OWN_NAME, "component": component, "name": name, "value": value}
+                                                        for name, value in values.items()]})
+
+    def listing(self, component: str = COMPONENT) -> dict[str, Item]:
+        """The values have *** in place of passwords."""
+        return {item["name"]: item["value"] for item in self.call.api.find(path_of("parameters", component, OWN_NAME)) or []}
+
+    def delete(self, name: str, component: str) -> None:
+        self.call.api.find_and_delete(path_of("parameters", component, OWN_NAME, name))

@@ -1,0 +1,1 @@
+"""Commands for the clients of the stream protocol, MQTT and Kafka."""

@@ -1,0 +1,78 @@
+"""Kafka's consumer groups, with their members, offsets and lag."""
+
+from ..cli import columns
+from ..cli.call import Call
+from ..cli.formatters import Report, Rows
+from ..cli.outcome import DATA, Failure
+from ..client.api import path_of, quote
+from ..commands import OWN, command
+from ..queues.listing import SECTION, check_columns
+from .mqtt_state import Found, rows_of
+
+
+def partitions(member: Found, _: str) -> list[str]:
+    return [f"{one['topic']}:{one['partition']}" for one in member["assignment"] or []]
+
+
+GROUP_DEFAULT = ["name", "state", "member_count", "lag", "topics"]
+GROUP = {name: columns.field() for name in (*GROUP_DEFAULT, "generation", "protocol", "protocol_type", "node")}
+GROUP["topics"] = lambda group, _: list(group["topics"])
+OFFSET_DEFAULT = ["group", "topic", "partition", "offset", "end_offset", "lag", "member_id"]
+OFFSET = {name: columns.field() for name in (*OFFSET_DEFAULT, "stream", "metadata")}
+MEMBER_DEFAULT = ["group", "member_id", "client_id", "host", "assignment"]
+MEMBER = {name: columns.field() for name in (*MEMBER_DEFAULT, "instance_id")} | {"assignment": partitions}
+PARTS_USAGE = "[--vhost <vhost>] [--group <group>] [--no-table-headers] [<column> ...]"
+GROUP_HELP = ("--group", "list only this consumer group")
+
+
+def column_help(table: Found) -> tuple[str, str]:
+    return "<column>", "must be one of " + ", ".join(sorted(table))
+
+
+def missing(call: Call, name: str) -> Failure:
+    return Failure(f"there is no Kafka consumer group '{name}' in vhost '{call.vhost}'", DATA)
+
+
+def parts(call: Call, key: str) -> list[Found]:
+    """Returns the members or the offsets of the chosen groups."""
+    if not (name := call.option("group")):
+        groups = call.api.get(path_of("kafka", "groups", call.vhost) + "?details=true")
+    elif (groups := [call.api.find(path_of("kafka", "groups", call.vhost, name))]) == [None]:
+        raise missing(call, name)
+    return [{"group": group["name"], **part} for group in groups for part in group[key]]
+
+
+@command("list_kafka_groups", "[--vhost <vhost>] [--name <text>] [--no-table-headers] [<column> ...]",
+         "Lists Kafka consumer groups with their total lag", SECTION, OWN, words=(0, None), switches={"name": str},
+         check=lambda call: check_columns(call, GROUP), banner=lambda call: f"Listing Kafka consumer groups for vhost {call.vhost} ...",
+         details=[column_help(GROUP), ("--name", "list only names that contain this text")],
+         examples=[("list_kafka_groups name lag", "show how many records each group has not committed")])
+def list_kafka_groups(call: Call) -> Rows:
+    found = call.api.get(f"{path_of('kafka', 'groups', call.vhost)}?name={quote(call.option('name', ''))}")
+    return rows_of(call, GROUP, GROUP_DEFAULT, found)
+
+
+@command("list_kafka_offsets", PARTS_USAGE, "Lists the committed offset and the lag of Kafka consumer groups in each partition", SECTION,
+         OWN, words=(0, None), switches={"group": str}, check=lambda call: check_columns(call, OFFSET),
+         banner=lambda call: f"Listing Kafka offsets for vhost {call.vhost} ...", details=[column_help(OFFSET), GROUP_HELP],
+         examples=[("list_kafka_offsets --group billing", "find the partition in which a group has fallen behind")])
+def list_kafka_offsets(call: Call) -> Rows:
+    return rows_of(call, OFFSET, OFFSET_DEFAULT, parts(call, "offsets"))
+
+
+@command("list_kafka_members", PARTS_USAGE, "Lists the members of Kafka consumer groups with their partitions", SECTION, OWN,
+         words=(0, None), switches={"group": str}, check=lambda call: check_columns(call, MEMBER),
+         banner=lambda call: f"Listing Kafka group members for vhost {call.vhost} ...", details=[column_help(MEMBER), GROUP_HELP],
+         examples=[("list_kafka_members --group billing host assignment", "show which machine reads each partition")])
+def list_kafka_members(call: Call) -> Rows:
+    return rows_of(call, MEMBER, MEMBER_DEFAULT, parts(call, "members"))
+
+
+@command("delete_kafka_group", "[--vhost <vhost>] <group>", "Deletes a Kafka consumer group that has no members, with its offsets",
+         tools=OWN, words=(1, 1), details=[("<group>", "the group.id of its consumers")],
+         examples=[("delete_kafka_group old-reports", "remove the lag of a retired application from the metrics")])
+def delete_kafka_group(call: Call) -> Report:
+    name = call.words[0]
+    if not name or not call.api.find_and_delete(path_of("kafka", "groups", call.vhost, name)):
+        raise missing(call, name)
+    return Report("The consumer group and its offsets were deleted.", {"result": "ok"})

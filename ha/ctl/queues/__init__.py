@@ -1,0 +1,1 @@
+"""Commands that list and change queues, streams and their replicas."""

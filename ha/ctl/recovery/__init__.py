@@ -1,0 +1,1 @@
+"""Commands that find damaged data and recover from it."""

@@ -1,0 +1,43 @@
+"""What `warrenctl recover` tells about conditions that block clients although no data is lost."""
+
+from ..cli import escape
+from ..client.api import Api
+from ..cluster import catching_up
+from .recover_findings import Finding, Json, Option
+
+
+def of_node(node: Json) -> list[Finding]:
+    """`node` is an item of GET /api/nodes."""
+    name, findings = escape.line(node["name"]), []
+    effect = "The witness may fail." if node.get("witness") else "Publishers are blocked on all nodes."
+    if node.get("disk_free_alarm"):
+        findings.append(Finding("disk_alarm", f"{name} has a disk alarm. {effect}",
+                                [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
+    if node.get("mem_alarm"):
+        findings.append(Finding("memory_alarm", f"{name} has a memory alarm. {effect}",
+                                [Option("Give the node more memory, or close the connections that hold unacknowledged messages.",
+                                        "nothing")]))
+    if node.get("being_drained"):
+        findings.append(Finding("drained", f"{name} is drained or stopping, and takes no new clients.",
+                                [Option("If its maintenance is over, run warrenctl revive on that node.", "nothing")]))
+    elif node.get("listeners_suspended"):
+        findings.append(Finding("listeners_suspended", f"The listeners of {name} are suspended.",
+                                [Option("Run warrenctl resume_listeners on that node.", "nothing")]))
+    return findings
+
+
+def of_cluster(api: Api) -> list[Finding]:
+    """Asks a cluster whose meta group has a leader."""
+    findings = [finding for node in api.get("/api/nodes") if node.get("running") for finding in of_node(node)]
+    for vhost in api.get("/api/vhosts"):
+        if vhost.get("storage_quota", {}).get("reached"):
+            findings.append(Finding("storage_quota", f"The vhost {escape.line(vhost['name'])} has reached its storage quota, so its "
+                                    "publishers are blocked.",
+                                    [Option("Let consumers shorten its queues, or raise max-storage-bytes.", "nothing")]))
+    return findings
+
+
+def notes_on(api: Api) -> list[str]:
+    """Catching up needs no action, so it is no finding."""
+    return [f"{line}. Keep the other nodes running until warrenctl await_settled succeeds."
+            for line in catching_up.describe(api.get("/api/cluster/members"))]

@@ -1,0 +1,246 @@
+"""What `warrenctl recover` tells about a running cluster: each problem, the queues that it affects, and the options."""
+
+import dataclasses
+import shlex
+import typing
+
+from ..cli import escape
+from . import damage
+from .integrity_text import plural
+
+Json = dict[str, typing.Any]
+
+QUEUES_SHOWN = 20
+GROUP_CONTENTS = "delayed and half messages, MQTT sessions and retained messages"
+ALLOW_DEGRADED = "restart the remaining server with cluster.allow_degraded = true"
+FORCE = 'warrend --config FILE --force-lost-majority "confirmed messages may be lost"'
+
+
+@dataclasses.dataclass
+class Option:
+    """One way out. `command` is empty if the action is not a command of this tool."""
+    action: str
+    loses: str
+    command: str = ""
+
+
+@dataclasses.dataclass
+class Finding:
+    """One problem. `kind` is for programs."""
+    kind: str
+    problem: str
+    options: list[Option]
+    queues: list[Json] = dataclasses.field(default_factory=list)
+
+
+def describe(finding: Finding) -> str:
+    """Returns the text for people. The JSON form names all queues."""
+    lines = [f"Problem: {finding.problem}"]
+    if finding.queues:
+        lines.append(f"Affected queues ({len(finding.queues)}):")
+        lines += [f"  {escape.line(queue['name'])} in virtual host {escape.line(queue['vhost'])}"
+                  for queue in finding.queues[:QUEUES_SHOWN]]
+    if len(finding.queues) > QUEUES_SHOWN:
+        lines.append(f"  and {len(finding.queues) - QUEUES_SHOWN} more, which --formatter json lists")
+    for number, option in enumerate(finding.options, 1):
+        lines += [f"Option {number}: {option.action}", f"  Loses: {option.loses}"]
+        lines += [f"  Command: {option.command}"] if option.command else []
+    return "\n".join(lines)
+
+
+def recover_command(*words: object) -> str:
+    return shlex.join(["warrenctl", "recover", *map(str, words), "--force"])
+
+
+def groups_in(plan: Json, *states: str) -> list[Json]:
+    return [group for group in plan["groups"] if group["state"] in states]
+
+
+def queues_of(groups: list[Json]) -> list[Json]:
+    return [queue for group in groups for queue in group["queues"]]
+
+
+def absent_members(plan: Json) -> list[Json]:
+    return [member for member in plan["members"] if member["state"] == "unreachable"]
+
+
+def forbids_continuing(plan: Json) -> bool:
+    """Returns whether only cluster.allow_degraded keeps the running servers and the witness from electing a leader."""
+    servers = [member["state"] != "unreachable" for member in plan["members"] if not member["witness"]]
+    has_witness = any(member["witness"] and member["state"] == "running" for member in plan["members"])
+    return has_witness and not plan["allow_degraded"] and 2 * sum(servers) == len(servers)
+
+
+def word_for(member: Json, plan: Json) -> str:
+    """Returns the member's name, or its node ID if the name would be ambiguous."""
+    is_unique = sum(other["name"] == member["name"] for other in plan["members"]) == 1
+    return str(member["name"] if member["name"] and is_unique else member["id"])
+
+
+def name_of(plan: Json, node: int) -> str:
+    return next((word_for(member, plan) for member in plan["members"] if member["id"] == node), f"node {node}")
+
+
+def numbers_of(groups: list[Json]) -> str:
+    return f"Raft group{'s' if len(groups) > 1 else ''} {', '.join(str(group['group']) for group in groups)}"
+
+
+def describe_retired(retired: dict[str, list[str]]) -> str:
+    """Returns the text about the retired replicas of each node."""
+    return "\n".join(["These retired replicas may have messages that the cluster has lost:",
+                      *(f"  {node}: {escape.line(', '.join(sorted(names)))}" for node, names in retired.items()),
+                      "To get them back, run `warrend --export-replica DATA_DIR/retired/NAME > FILE` on that node, and then `warrenctl "
+                      "import_messages FILE`. Delete DATA_DIR/retired when you no longer need it."])
+
+
+def start_option(plan: Json) -> list[Option]:
+    names = ", ".join(word_for(member, plan) for member in absent_members(plan))
+    return [Option(f"Start or reconnect {names}. The cluster then recovers by itself.", "nothing")] if names else []
+
+
+def continue_option(plan: Json) -> Option:
+    """Returns the option that gives up the unreachable nodes."""
+    lost, forced = [word_for(member, plan) for member in absent_members(plan)], groups_in(plan, "no_majority")
+    survivors = sorted({group["survivor"] for group in forced})
+    action = f"If {', '.join(lost)} will never return, remove {'them' if len(lost) > 1 else 'it'} from the cluster." if lost else \
+        "Continue without the nodes that have been removed."
+    for node in survivors:
+        own = [group for group in forced if group["survivor"] == node]
+        action += f" {name_of(plan, node)} has the newest data of {numbers_of(own)}, and restarts to continue with it."
+    losses = ["messages, acknowledgements and definitions that had reached only the lost nodes"] if forced else []
+    if behind := [group for group in forced if group["survivor_is_behind"]]:
+        losses.append(f"it is known that the survivor lacks the latest changes of {numbers_of(behind)}")
+    if damaged := [group for group in plan["groups"] if any(one["damaged"] or one["differs"] for one in group["replicas"])]:
+        losses.append(f"what may be the last good copy of {numbers_of(damaged)}, whose running replicas are damaged or differ")
+    if gone := groups_in(plan, "lost"):
+        losses.append(f"all messages of {numbers_of(gone)}, of which no reachable node has a replica")
+    return Option(action, "; ".join(losses) or "nothing", recover_command("continue-without", *lost))
+
+
+def lost_definitions(plan: Json) -> Finding:
+    restore = Option("If no server will return, restore a backup to a new cluster; see docs/operate/backup.md.",
+                     "what was published after the backup")
+    return Finding("lost_definitions", "No reachable server has a usable replica of Raft group 0, which stores the definitions and the "
+                   "members.", [*start_option(plan), restore], queues_of(plan["groups"]))
+
+
+def lost_majority(plan: Json) -> list[Finding]:
+    groups = groups_in(plan, "no_majority")
+    if not groups:
+        return []
+    is_total = groups[0]["group"] == 0
+    problem = f"The majority of {numbers_of(groups)} is lost."
+    if is_total:
+        problem += " Group 0 stores the definitions and the members, so the cluster accepts no new clients."
+    return [Finding("lost_majority", problem, [*start_option(plan), continue_option(plan)],
+                    queues_of(plan["groups"] if is_total else groups))]
+
+
+def lost_groups(plan: Json) -> list[Finding]:
+    groups = [group for group in groups_in(plan, "lost") if group["group"]]
+    if not groups:
+        return []
+    first = "After continue-without, create" if absent_members(plan) or groups_in(plan, "no_majority") else "Create"
+    recreate = Option(f"{first} {numbers_of(groups)} again, empty. The queues keep their names, arguments and bindings.",
+                      f"all messages of these queues, and the {GROUP_CONTENTS} that were stored with them",
+                      recover_command("recreate", *(group["group"] for group in groups)))
+    removal = [continue_option(plan)] if absent_members(plan) and not groups_in(plan, "no_majority") else []
+    return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.",
+                    [*start_option(plan), *removal, recreate], queues_of(groups))]
+
+
+def undecided_groups(plan: Json) -> list[Finding]:
+    groups = groups_in(plan, "electing") if plan["groups"][0]["state"] != "no_majority" else []
+    if groups and forbids_continuing(plan):
+        allow = Option(f"To continue with fewer copies, {ALLOW_DEGRADED}. Then run this command again.", "nothing")
+        return [Finding("degraded_forbidden", "A server is unreachable, and cluster.allow_degraded is false, so the cluster has stopped.",
+                        [*start_option(plan), allow], queues_of(groups))]
+    wait = Option("Run this command again in a few seconds. If nothing changes, read /health/ready and the log of each node.", "nothing")
+    return [Finding("no_leader", f"There is no confirmed leader of {numbers_of(groups)}, although a majority may be running.",
+                    [*start_option(plan), wait], queues_of(groups))] if groups else []
+
+
+def missing_nodes(plan: Json) -> list[Finding]:
+    findings = [Finding("silent_node", f"{word_for(member, plan)} is connected, but has not described its replicas.",
+                        [Option("Run this command again. A node of an older version never replies.", "nothing")])
+                for member in plan["members"] if member["state"] == "silent"]
+    if absent_members(plan) and not groups_in(plan, "no_majority", "lost", "electing"):
+        names = ", ".join(word_for(member, plan) for member in absent_members(plan))
+        findings.append(Finding("node_down", f"The cluster works, but cannot reach {names}.", [*start_option(plan), continue_option(plan)]))
+    return findings
+
+
+def diverged_replicas(plan: Json) -> list[Finding]:
+    findings = []
+    for group in plan["groups"]:
+        names = [name_of(plan, replica["node"]) for replica in group["replicas"] if replica["differs"]]
+        if not names:
+            continue
+        if len(group["replicas"]) - sum(replica["witness"] for replica in group["replicas"]) == 2 and not absent_members(plan):
+            way = Option(f"Choose the node that you trust. Stop all nodes, run `{FORCE} --groups {group['group']}` on that one, and "
+                         "start it first.", "whatever only the other replica has; its files are kept")
+        else:
+            way = Option("A replica of a queue group is rebuilt as soon as a majority agrees. If it still differs then, stop its node and "
+                         "reset it there.", "nothing that the majority has", recover_command("reset", "--offline", "--url", "URL"))
+        findings.append(Finding("diverged_replica", f"The replica of Raft group {group['group']} on {', '.join(names)} differs from "
+                                "another one.", [*start_option(plan), way], group["queues"]))
+    return findings
+
+
+def short_disks(plan: Json) -> list[Finding]:
+    findings = []
+    for member in plan["members"]:
+        groups = [group for group in plan["groups"]
+                  if any(replica["node"] == member["id"] and replica.get("lacks_space") for replica in group["replicas"])]
+        if groups:
+            way = Option("Free space on that disk, or let consumers shorten the queues. The node's log event transfer_write_failed "
+                         "says how much it needs.", "nothing")
+            findings.append(Finding("no_space", f"{member['name']} lacks the disk space to catch up with {numbers_of(groups)}.",
+                                    [way], queues_of(groups)))
+    return findings
+
+
+def lagging_options(plan: Json, groups: list[Json]) -> list[Option]:
+    """If only damaged replicas are up to date, a lagging one may never catch up, while the repair waits for it."""
+    nodes = set()
+    for group in groups:
+        least = min(one["index"] for one in group["replicas"] if one["damaged"])
+        intact = [one for one in group["replicas"] if not one["damaged"] and not one["witness"]]
+        if all(one["index"] < least for one in intact):
+            nodes |= {name_of(plan, one["node"]) for one in intact}
+    return [Option(f"If {name} keeps logging transfer_write_failed because the sending node's copy is damaged, waiting does not help. "
+                   "Stop that node, keep its data, and remove it. Then run warrenctl recover until the damage is resolved, and only "
+                   "then reset and start the node.", f"the use of the older data on {name}, which may have the last good copy",
+                   recover_command("continue-without", name)) for name in sorted(nodes)]
+
+
+def damaged_data(plan: Json, found: Json) -> list[Finding]:
+    """`found` is the reply of GET /api/cluster/damaged-messages."""
+    findings, items = [], found["messages"]
+    restore = Option("Restore the queue from a backup with warrenctl restore --queue.", "what was published after the backup")
+    if items:
+        queues = {(item["vhost"], item["queue"]) for item in items if item["queue"] is not None}
+        discard = Option("Discard the damaged messages.", "; ".join(damage.consequence(item, items) for item in items),
+                         recover_command("discard", *(item["id"] for item in items)))
+        count = sum(item["messages"] for item in items) + found["unlisted_messages"]
+        findings.append(Finding("no_good_copy", f"No replica has a good copy of {plural(count, 'message')}.", [restore, discard],
+                                [{"vhost": vhost, "name": name} for vhost, name in sorted(queues)]))
+    for replica in found["replicas"]:
+        if replica["state"] == "no_good_copy":
+            findings.append(Finding("no_rebuild", f"The replica of Raft group {replica['group']} on {replica['node']} is damaged, and no "
+                                    "peer can replace it; see docs/operate/damage.md.", [*start_option(plan), restore],
+                                    replica["queues"]))
+    known = {item["group"] for item in (*items, *(one for one in found["replicas"] if one["state"] == "no_good_copy"))}
+    if groups := [group for group in plan["groups"] if group["group"] not in known and any(one["damaged"] for one in group["replicas"])]:
+        findings.append(Finding("repair_running", f"Files of {numbers_of(groups)} are damaged, and Warren is looking for good copies.",
+                                [*start_option(plan), Option("Wait for the repair, and run this command again.", "nothing"),
+                                 *lagging_options(plan, groups)], queues_of(groups)))
+    return findings
+
+
+def of_cluster(plan: Json, damaged: Json) -> list[Finding]:
+    """Returns all problems, the most urgent first. `plan` is the reply of GET /api/cluster/recovery."""
+    if any(group["group"] == 0 for group in groups_in(plan, "lost")):
+        return [lost_definitions(plan)]
+    return [*lost_majority(plan), *lost_groups(plan), *undecided_groups(plan), *damaged_data(plan, damaged), *diverged_replicas(plan),
+            *short_disks(plan), *missing_nodes(plan)]

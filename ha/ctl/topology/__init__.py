@@ -1,0 +1,1 @@
+"""Commands for definitions, policies, parameters, shovels and federation."""
