@@ -53,4 +53,5 @@ def binary(commit: str = COMMIT) -> pathlib.Path:
 
 
 if __name__ == "__main__":
-    print(binary())
+    for release in filter(is_available, (COMMIT, LATEST)):
+        print(binary(release))

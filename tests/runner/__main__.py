@@ -1,12 +1,15 @@
 """Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 all suites: 20 to 45 minutes on two idle cores in a new clone
+  tests/run                 the first stage: unit, wire, sim, and the system tests that cost little
+  tests/run extended        the second stage: lint, fuzz, the simulator's planted faults, and the system tests
+                            that are costly or need old releases, system images, containers, a browser,
+                            RabbitMQ or an object store
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
-  tests/run long            what the default run leaves out; run both before a release. In a tree without
-                            changes, it skips the stages that have passed on this commit, unless --again
-  tests/run unit wire       only the named suites; they can also follow "quick" or "long"
-  .ci/run                   what continuous integration runs: all suites, and a skipped test fails
+  tests/run long            what both stages leave out; run it before a release. In a tree without
+                            changes, it skips the steps that have passed on this commit, unless --again
+  tests/run unit wire       the named suites of both stages; they can also follow "extended", "quick" or "long"
+  .ci/run                   what continuous integration runs: both stages, and a skipped test fails
                             unless tests/allowed_skips.txt lists it
 
 Suites:
@@ -21,8 +24,8 @@ Suites:
   arm64         long only: the unit tests and a short swarm, cross-compiled, under QEMU
   instructions  long only: the instructions that the release build spends on a message
 
-A test that fails is not retried. build/test-results holds JUnit files, and timings.json with the
-elapsed time and the CPU time of every stage and test.
+A test that fails is not retried. build/test-results holds JUnit files, and timings-*.json with the
+elapsed time and the CPU time of every step and test.
 
 To run a single test after it has been built:
 
@@ -41,6 +44,8 @@ import os
 import shutil
 import sys
 
+from lib import cores
+
 from . import plan, report, resume, skips
 from .commands import ROOT
 from .stages import Run
@@ -50,13 +55,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="tests/run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("suites", nargs="*", metavar="SUITE", help="the suites to run (default: all)")
     parser.add_argument("--no-setup", action="store_true", help="do not install missing packages")
-    parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)) + 1, help="number of parallel jobs (default %(default)s)")
-    parser.add_argument("--again", action="store_true", help="long: also run the stages that have passed on this commit")
+    parser.add_argument("--jobs", type=int, default=cores.available() + 1, help="number of parallel jobs (default %(default)s)")
+    parser.add_argument("--again", action="store_true", help="long: also run the steps that have passed on this commit")
     options = parser.parse_intermixed_args()
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
-    mode = options.suites.pop(0) if options.suites[:1] in (["quick"], ["long"]) else "default"
+    mode = options.suites.pop(0) if options.suites[:1] in (["extended"], ["quick"], ["long"]) else "default"
     steps = plan.steps_of(mode, options.jobs)
+    if mode == "default" and options.suites:
+        steps += plan.steps_of("extended", options.jobs)
     known = sorted({step.suite for step in steps})
     for suite in options.suites:
         if suite not in known:
@@ -73,7 +80,9 @@ def main() -> int:
     finally:
         for stage in run.stages:
             skips.judge(stage.tests, allowed, in_ci=os.environ.get("CI", "") not in ("", "0", "false"))
-        report.write_timings(plan.RESULTS / "timings.json", run.stages, run.elapsed())
+        report.write_timings(plan.timings_path(mode), run.stages, run.elapsed())
+    if mode == "default" and not options.suites:
+        print("\nThis was the first stage. tests/run extended runs the linters, the fuzzers and the costly system tests.")
     return 0 if report.print_summary(run.stages, run.elapsed()) else 1
 
 

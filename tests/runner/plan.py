@@ -1,4 +1,4 @@
-"""What each suite builds and runs in the default, quick and long runs."""
+"""What each suite builds and runs in the default, extended, quick and long runs."""
 
 import dataclasses
 import pathlib
@@ -7,10 +7,12 @@ import sys
 from .commands import ROOT
 
 RESULTS = ROOT / "build" / "test-results"
-DIRECTORIES = {"quick": "build", "asan": "build/asan", "fuzz": "build/fuzz", "release": "build/release"}    # by CMake preset
+# The build directory of each CMake preset.
+DIRECTORIES = {"quick": "build", "asan": "build/asan", "tsan": "build/tsan", "fuzz": "build/fuzz", "release": "build/release"}
 TEST_TIMEOUT_SECONDS = 1800     # It ends a test that hangs, and is far above what a busy machine needs.
 OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which names the skipped cases.
 PROGRAMS = ("warrend", "load-generators")
+PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
 
 QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
                       "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"]
@@ -33,8 +35,12 @@ def junit_path(name: str) -> pathlib.Path:
     return RESULTS / f"{name}.xml"
 
 
+def timings_path(mode: str) -> pathlib.Path:
+    return RESULTS / f"timings-{mode}.json"
+
+
 def steps_of(mode: str, jobs: int) -> list[Step]:
-    """Returns the steps of the mode "default", "quick" or "long", in the order in which they run."""
+    """Returns the steps of the mode "default", "extended", "quick" or "long", in the order in which they run."""
     def ctest_command(name: str, directory: str, *options: str) -> list[str]:
         return ["ctest", "--test-dir", directory, *options, "-j", str(jobs), "--output-on-failure", "--timeout", str(TEST_TIMEOUT_SECONDS),
                 "--test-output-size-passed", str(OUTPUT_BYTES), "--output-junit", str(junit_path(name))]
@@ -49,25 +55,31 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
         return Step("lint", "asan", (), ["env", "--chdir=tests", sys.executable, "-m", "runner.lint", "--build", DIRECTORIES["asan"],
                                          "--jobs", str(jobs), "--junit", str(junit_path("lint")), *options])
 
-    def system(preset: str, *options: str) -> Step:
-        return Step("system", preset, PROGRAMS, ["tests/system/run", "--binary", str(ROOT / DIRECTORIES[preset] / "warrend"),
-                                                 "--junitxml", str(junit_path("system")), *options])
+    def system(name: str, preset: str, *options: str) -> Step:
+        return Step(name, preset, PROGRAMS, ["tests/system/run", "--binary", str(ROOT / DIRECTORIES[preset] / "warrend"),
+                                             "--junitxml", str(junit_path(name)), *options])
 
     return {
         "default": [
-            lint(),
             ctest("unit", "asan", "unit"),
             ctest("unit-unsanitized", "quick", "unit_base_mem", "-C", "unsanitized"),
             ctest("wire", "asan", "warrend"),
-            ctest("sim", "quick", "simulators"),
+            ctest("sim", "quick", "simulators", "-E", PLANTED_FAULTS),
+            system("system", "quick", "--stage=first"),
+        ],
+        "extended": [
+            lint(),
+            Step("sim-planted", "quick", ("simulators",), ctest_command("sim-planted", DIRECTORIES["quick"], "-R", PLANTED_FAULTS)),
             ctest("fuzz", "asan", "fuzzers"),
-            system("quick"),
+            # Otherwise the first test that needs a release would build it within its own time limit.
+            Step("system-old-releases", "quick", (), [sys.executable, "tests/releases/last_release.py"], has_junit=False),
+            system("system-extended", "quick", "--stage=extended"),
         ],
         "quick": [
             ctest("unit", "asan", "unit", "-E", "machine_property|cluster/layout|sys/tls|log/model"),
             ctest("wire", "asan", "warrend"),
             ctest("sim", "quick", "simulators", "-R", "^sim/(swarm|links)$"),
-            system("quick", *QUICK_SYSTEM_TESTS),
+            system("system-quick", "quick", *QUICK_SYSTEM_TESTS),
         ],
         "long": [
             ctest("unit-long", "asan", "unit", "-C", "long"),
@@ -81,7 +93,7 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             arm64("unit", "-L", "^unit$", "-E", "^unit/base/mem$"),     # It tests huge pages, which QEMU does not give.
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),
             Step("system-release", "release", (), ["ha/release", "--allow-changes", "--jobs", str(jobs)], has_junit=False),
-            system("release", "--long"),
+            system("system-long", "release", "--long"),
             Step("kubernetes", "release", ("warrend",), ["tests/kubernetes/run", "--binary", "build/release/warrend"], has_junit=False),
         ],
     }[mode]

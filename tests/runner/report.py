@@ -1,10 +1,12 @@
-"""Prints the summary of a run and records its timings."""
+"""Prints the summary of a run and records its timings. As a program, it prints one summary of the last runs of the named modes."""
 
 import dataclasses
 import json
 import operator
 import pathlib
+import sys
 
+from . import plan
 from .results import Stage, Test
 
 OUTCOMES = ("passed", "failed", "skipped")
@@ -27,7 +29,7 @@ def print_summary(stages: list[Stage], seconds: float) -> bool:
         print(f"\n== {title}\n  elapsed       CPU")
         for test in sorted(tests, key=operator.attrgetter(field), reverse=True)[:SLOWEST]:
             print(f"{test.seconds:7.1f} s {test.cpu_seconds:7.1f} s  {test.name}")
-    print("\n== summary, slowest stage first\n  elapsed       CPU")
+    print("\n== summary, slowest step first\n  elapsed       CPU")
     for stage in sorted(stages, key=lambda stage: stage.seconds, reverse=True):
         counts = "".join(f"{count(stage.tests, outcome):>5} {outcome}" for outcome in OUTCOMES if stage.tests)
         print(f"{stage.seconds:7.0f} s {stage.cpu_seconds:7.0f} s  {stage.name:<24}{counts}".rstrip())
@@ -38,3 +40,22 @@ def print_summary(stages: list[Stage], seconds: float) -> bool:
                 print(label, test.name + (f": {test.reason}" if test.reason else ""))
     print(", ".join(f"{count(tests, outcome)} {outcome}" for outcome in OUTCOMES), flush=True)
     return count(tests, "passed") > 0 and count(tests, "failed") == 0
+
+
+def print_combined(paths: dict[str, pathlib.Path]) -> bool:
+    """Returns whether the runs with these timings have all passed. A run that has left no timings has failed."""
+    stages, seconds = [], 0.0
+    print("\n== all runs\n  elapsed       CPU")
+    for mode, path in paths.items():
+        if not path.exists():
+            stages.append(Stage(mode, 0, 0, [Test(f"the {mode} run", "failed", "it has left no results")]))
+            continue
+        run = json.loads(path.read_text())
+        print(f"{run['seconds']:7.0f} s {sum(stage['cpu_seconds'] for stage in run['stages']):7.0f} s  the {mode} run")
+        stages += map(Stage.from_json, run["stages"])
+        seconds += run["seconds"]
+    return print_summary(stages, seconds)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if print_combined({mode: plan.timings_path(mode) for mode in sys.argv[1:]}) else 1)

@@ -3,6 +3,7 @@
 import dataclasses
 import pathlib
 import re
+import typing
 from xml.etree import ElementTree
 
 CPU_LINE = re.compile(r"^cpu_seconds ([\d.,]+) ([\d.,]+)$", re.MULTILINE)
@@ -25,6 +26,10 @@ class Stage:
     seconds: float
     cpu_seconds: float
     tests: list[Test]
+
+    @classmethod
+    def from_json(cls, fields: dict[str, typing.Any]) -> "Stage":
+        return cls(**{**fields, "tests": [Test(**test) for test in fields["tests"]]})
 
 
 def read_junit(path: pathlib.Path) -> list[Test]:

@@ -5,7 +5,7 @@ import json
 import pathlib
 import subprocess
 
-from .results import Stage, Test
+from .results import Stage
 
 
 def clean_commit(root: pathlib.Path) -> str | None:
@@ -27,7 +27,7 @@ class Record:
             fields = json.loads((self.folder / f"{name}.json").read_text())
         except (OSError, ValueError):
             return None
-        return Stage(**{**fields, "tests": [Test(**test) for test in fields["tests"]]})
+        return Stage.from_json(fields)
 
     def keep_if_passed(self, stage: Stage) -> None:
         if all(test.outcome != "failed" for test in stage.tests):

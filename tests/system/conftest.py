@@ -1,7 +1,6 @@
 """Options, test order, isolation and fixtures of the system tests. README.md describes them."""
 
 import contextlib
-import fcntl
 import inspect
 import os
 import pathlib
@@ -15,16 +14,25 @@ import pytest
 HERE = pathlib.Path(__file__).resolve().parent
 pytest.register_assert_rewrite(*(path.stem for path in HERE.glob("*.py") if not path.stem.startswith(("test_", "conftest"))))
 
+import admission
+import costs
 import isolation
 import kit
-import pacing
+import cores
 from processes import descendants, start_time
+
+COSTS = costs.read()
+COSTLY = costs.over_budget(COSTS)
+UNMEASURED_CORES = {"heavy": 1.0, "extended": 0.5, "long": 0.5}     # by marker, for a test that is not in the table
+USUAL_CORES = 0.2
+CPU_AT_START = pytest.StashKey[float]()
 
 
 def pytest_addoption(parser):
     group = parser.getgroup("warren")
     group.addoption("--binary", type=pathlib.Path, default=kit.binary(), help="the warrend to test")
     group.addoption("--long", action="store_true", help="run the long tests instead of the others")
+    group.addoption("--stage", choices=("first", "extended"), help="run only the tests of this stage")
     group.addoption("--prefix", action="append", default=[], help="run the tests whose name, AREA.NAME, starts with this")
     group.addoption("--list", action="store_true", help="print the names and titles of the tests")
 
@@ -54,6 +62,7 @@ def pytest_configure(config):
     os.chmod(shared.name, 0o755)
     os.environ.update(WARREN_BINARY=str(binary), SYSTEM_TEST_LOCKS=shared.name, PYTHONUNBUFFERED="1",
                       PATH=f"{shared.name}:{os.environ['PATH']}")
+    os.environ[kit.TIMED_VARIABLE] = "yes" if config.option.long else ""
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 
@@ -83,6 +92,19 @@ def limit_of(item):
     return item.get_closest_marker("limit", pytest.mark.limit(kit.LIMIT)).args[0]
 
 
+def stage_of(item):
+    return "extended" if name_of(item) in COSTLY or any(is_marked(item, marker) for marker in ("extended", "heavy", "alone")) else "first"
+
+
+def cores_of(item):
+    """Returns how many cores the test keeps busy on average."""
+    if is_marked(item, "alone"):
+        return cores.available()
+    if name_of(item) in COSTS:
+        return COSTS[name_of(item)].cores
+    return max((demand for marker, demand in UNMEASURED_CORES.items() if is_marked(item, marker)), default=USUAL_CORES)
+
+
 def pytest_ignore_collect(collection_path, config):
     """Saves the time to import the files in which no prefix can match."""
     area = f"{collection_path.stem.removeprefix('test_')}."
@@ -92,8 +114,8 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def in_running_order(items):
-    """Tests with high limits go first, and those that run alone go last. Heavy ones are spread out, so that few wait for another."""
-    items = sorted(items, key=limit_of, reverse=True)
+    """Slow tests go first, and those that run alone go last. Heavy ones are spread out, so that few wait for another."""
+    items = sorted(items, key=lambda item: COSTS[name_of(item)].seconds if name_of(item) in COSTS else limit_of(item), reverse=True)
     position = {}
     for heavy, share in ((True, 0.8), (False, 1.0)):
         group = [item for item in items if is_marked(item, "heavy") == heavy]
@@ -103,11 +125,16 @@ def in_running_order(items):
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
+    for item in items:
+        if config.option.long and is_marked(item, "timed"):
+            item.add_marker("long")
+            item.add_marker("alone")
     selected = set()
     for prefix in config.option.prefix or [""]:
         named = [item for item in items if name_of(item).startswith(prefix)]
         # What matches only long tests, or only others, selects them with or without --long.
         selected.update([item for item in named if config.option.lf or is_marked(item, "long") == config.option.long] or named)
+    selected = {item for item in selected if config.option.stage in (None, stage_of(item))}
     config.hook.pytest_deselected(items=[item for item in items if item not in selected])
     items[:] = in_running_order([item for item in items if item in selected])
 
@@ -123,20 +150,24 @@ def pytest_runtestloop(session):
 
 # Running a test
 
-@contextlib.contextmanager
-def locked(name, exclusive):
-    """A lock among the workers of this run."""
-    with open(pathlib.Path(os.environ["SYSTEM_TEST_LOCKS"], f"{name}.lock"), "w") as file:
-        fcntl.flock(file, fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH)
-        yield
+def cpu_seconds():
+    """Includes the descendants that have exited, and so the nodes of fixtures."""
+    return sum(os.times()[:4])
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item):
-    if worker := getattr(item.config, "workerinput", None):
-        pacing.wait_for_cpu(int(worker["workerid"].removeprefix("gw")))
-    with locked("heavy", True) if is_marked(item, "heavy") else contextlib.nullcontext(), locked("machine", is_marked(item, "alone")):
+    locks = pathlib.Path(os.environ["SYSTEM_TEST_LOCKS"])
+    with (admission.admitted(locks / "heavy", 1, 1) if is_marked(item, "heavy") else contextlib.nullcontext(),
+          admission.admitted(locks / "cores", cores_of(item), cores.available())):
+        item.stash[CPU_AT_START] = cpu_seconds()
         yield
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_teardown(item):
+    yield
+    item.user_properties.append(("cpu_seconds", round(cpu_seconds() - item.stash[CPU_AT_START], 2)))
 
 
 def pytest_pyfunc_call(pyfuncitem):
@@ -144,7 +175,6 @@ def pytest_pyfunc_call(pyfuncitem):
     item = pyfuncitem
     arguments = {name: item.funcargs[name] for name in inspect.signature(item.obj).parameters if name in item.funcargs}
     result = isolation.run(lambda: item.obj(**arguments), kit.seconds(limit_of(item)))
-    item.user_properties.append(("cpu_seconds", round(result.cpu_seconds, 2)))
     if result.outcome == "skipped":
         raise pytest.skip.Exception(result.text, _use_item_location=True)
     if result.outcome == "failed":

@@ -11,7 +11,6 @@ import gc
 import os
 import pathlib
 import pickle
-import resource
 import shutil
 import signal
 import sys
@@ -39,7 +38,6 @@ class Interrupted(BaseException):
 class Result:
     outcome: str    # passed, failed or skipped
     text: str = ""
-    cpu_seconds: float = 0.0
 
 
 def prctl(option, value):
@@ -152,8 +150,6 @@ def supervise(test, limit):
         result = Result("failed", f"the test exceeded its time limit of {limit:g} s\n{result.text}")
     elif leftovers and result.outcome != "failed":
         result = Result("failed", f"the test left processes running: {', '.join(leftovers)}")
-    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    result.cpu_seconds = usage.ru_utime + usage.ru_stime
     return result
 
 

@@ -17,6 +17,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "lib")]
 import places  # noqa: E402
 import amqp  # noqa: E402
+import cores  # noqa: E402
 from cluster_node import Problem  # noqa: E402
 from comparing import shorten  # noqa: E402
 
@@ -24,7 +25,7 @@ LIMIT = 120.0         # seconds that a test may take unless it says otherwise
 PATIENCE = 30.0       # seconds for a fact to come: many times what it takes, for the machine may be busy with other things
 LOG_TAIL = 25         # lines of each node's log that a failure shows
 READY_TIMEOUT = 60.0
-HEARTBEAT = 60        # of clients that may be left alone while a test looks elsewhere
+HEARTBEAT = 0         # A client sends heartbeats only while the test calls it, so a slow test would lose its idle connections.
 WINDOW = 500          # unconfirmed messages of publish() at most
 LOSSES = amqp.LOSSES
 # What a node prints when it is wrong itself. None of these belongs into the log of any test.
@@ -32,6 +33,8 @@ CRIES = ("CHECK failed", "ERROR: AddressSanitizer", "WARNING: ThreadSanitizer", 
 SANITIZER_SYMBOLS = (b"__asan_init", b"__tsan_init")
 SANITIZER_SLOWNESS, SANITIZER_SIZE = 4, 3
 BUSYNESS_MAX = 8.0
+TIMED_VARIABLE = "SYSTEM_TEST_TIMED"
+SHARED_MACHINE_SECONDS = 10.0   # the margin of check_duration()
 SANITIZER_QUARANTINE_MIB = 256   # what was freed stays for a while, to be recognized when it is used
 
 
@@ -48,12 +51,21 @@ def is_sanitized(program=None):
 
 def busyness():
     """How many times longer than alone things take here, by the processes that want each core: from 1 to BUSYNESS_MAX."""
-    return min(max(os.getloadavg()[0] / (os.cpu_count() or 1), 1.0), BUSYNESS_MAX)
+    return min(max(os.getloadavg()[0] / cores.available(), 1.0), BUSYNESS_MAX)
 
 
 def seconds(limit):
     """A limit of time, for this build."""
     return limit * SANITIZER_SLOWNESS if is_sanitized() else limit
+
+
+def check_duration(what: str, took: float, limit: float) -> None:
+    """Checks a duration that Warren promises, in a test with the marker `timed`.
+
+    The limit applies under --long, where the test runs alone. Beside other tests, a fixed margin is added.
+    """
+    allowed = seconds(limit) + (0 if os.environ.get(TIMED_VARIABLE) else SHARED_MACHINE_SECONDS)
+    assert took < allowed, f"{what} took {took:.1f} s, and the limit is {allowed:.1f} s"
 
 
 def mebibytes(limit):

@@ -8,6 +8,8 @@ import subprocess
 import urllib.parse
 import urllib.request
 
+import pytest
+
 import kit
 from amqp10_kit import Client
 from http_api import Api
@@ -96,6 +98,7 @@ def test_listings():
                     (4, ["/management", "listed"]), "the session"
 
 
+@pytest.mark.extended
 def test_browser():
     """The manual's page for browsers sends and receives a message in Chromium, and the metrics count it"""
     require_rhea()

@@ -85,6 +85,7 @@ def check_purge_is_undone(program: str) -> None:
             assert secret not in exposed + kit.read_log(node)
 
 
+@pytest.mark.extended
 def test_before_a_purge() -> None:
     """A queue comes back from MinIO as it was before a purge, and at an earlier time, while the cluster runs"""
     check_purge_is_undone("minio")

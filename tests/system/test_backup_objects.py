@@ -60,6 +60,7 @@ def check_round_trip(program: str) -> None:
         assert f"{name} is missing" in store.ctl(node, "backup", "verify", URL, code=DATA)
 
 
+@pytest.mark.extended
 def test_minio() -> None:
     """A backup in MinIO is updated, verified and restored, and is safe from other clusters"""
     check_round_trip("minio")

@@ -105,6 +105,7 @@ class Bystander:
 @pytest.mark.limit(240)
 @pytest.mark.parametrize("sizes, seconds", [pytest.param([200_000], 2, id="short"),
                                             pytest.param([200_000, 10_000], 6, id="full", marks=pytest.mark.long)])
+@pytest.mark.timed
 def test_publishers(sizes: list[int], seconds: float) -> None:
     """Many publishers send as fast as they can through a node that does not lead their queues: it goes on, no link is lost"""
     with kit.cluster(settings={"vm_memory_high_watermark.relative": 0}) as cluster:
@@ -123,7 +124,7 @@ def test_publishers(sizes: list[int], seconds: float) -> None:
             print(f"beside them: {bystander.count} small messages, {bystander.slowest:.2f} s at most; the node had "
                   f"{bystander.memory} MiB")
             assert bystander.memory < kit.mebibytes(MEMORY_MAX), f"the node had {bystander.memory} MiB"
-            assert bystander.slowest < BYSTANDER_MAX * kit.busyness(), "others waited for too long"
+            kit.check_duration("another client's publish", bystander.slowest, BYSTANDER_MAX)
             assert links_lost(cluster) - before == 0, "links that were lost"
             for queue in queues:
                 kit.declare(connection, queue, arguments={"x-max-length": 10})

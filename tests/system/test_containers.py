@@ -369,6 +369,7 @@ def test_compose():
                 service.terminate()
 
 
+@pytest.mark.extended
 def test_ipv6_alone():
     """Without IPv4 a cluster finds its members by names that have both, is ready, and passes the image's health check"""
     if os.geteuid() != 0 or not shutil.which("ip") or not shutil.which("curl"):

@@ -43,7 +43,7 @@ def test_clients_of_a_dead_node_come_back() -> None:
 def test_storm_of_ten_thousand() -> None:
     """10,000 clients of a dead node have a channel again within 5 seconds"""
     room_for(15_000)
-    storm(2, 15_000, limit=5 * kit.busyness())
+    storm(2, 15_000, limit=5)
 
 
 @pytest.mark.long
@@ -58,4 +58,4 @@ def test_fifty_thousand_clients() -> None:
         check_memory_and_health(found)
         sent = 3 * clients / crowds.PUBLISH_EVERY * crowds.RATE * found.seconds
         assert found.count > sent / 2, f"only {found.count} messages were confirmed"
-        assert found.checks.longest < kit.busyness(), f"a health check took {found.checks.longest:.1f} s"
+        assert found.checks.longest < 1, f"a health check took {found.checks.longest:.1f} s"

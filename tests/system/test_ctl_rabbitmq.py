@@ -249,7 +249,7 @@ def explain(line, theirs, ours):
 def set_up(both):
     """Something to list. Made with this tool, as far as it can make it."""
     import amqp
-    connection = amqp.Connection("127.0.0.1", both.node.port)
+    connection = amqp.Connection("127.0.0.1", both.node.port, heartbeat=kit.HEARTBEAT)
     connection.open_channel(1)
     connection.call(1, "queue.declare", "queue.declare-ok", queue="q1", durable=True, arguments={"x-max-length": 100})
     connection.call(1, "queue.declare", "queue.declare-ok", queue="q2", durable=True,
@@ -286,7 +286,6 @@ def compare(lines, kept):
 
 
 def compare_all(both, connection, line):
-    connection.poll(0)      # heartbeats
     theirs, ours = both.run(line)
     same = theirs[0] == ours[0] and all(comparable(a) == comparable(b) for a, b in zip(theirs[1:], ours[1:]))
     return "" if same else explain(line, theirs, ours)

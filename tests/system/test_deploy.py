@@ -98,6 +98,7 @@ def test_a_watchdog_sees_a_node_that_hangs():
 
 
 @pytest.mark.limit(240)
+@pytest.mark.extended
 def test_debian_package():
     """cpack builds a .deb; unpacked elsewhere its binary runs with its configuration; the unit is sound"""
     build = pathlib.Path(kit.binary()).resolve().parent

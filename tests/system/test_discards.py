@@ -6,6 +6,8 @@ import pathlib
 import re
 import subprocess
 
+import pytest
+
 import kit
 from http_api import Api
 from test_ctl import Tools
@@ -178,6 +180,7 @@ def test_every_reason_is_shown():
         check_metrics(cluster.nodes, queues, total)
 
 
+@pytest.mark.extended
 def test_the_page_shows_discards():
     """The queue's page and the overview show the balance and the reasons"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

@@ -67,12 +67,13 @@ def fail_over(pair, fault):
 
 
 @pytest.mark.limit(180)
+@pytest.mark.timed
 def test_moves_and_stays():
     """The address moves when HAProxy dies or hangs or its machine vanishes, and does not move back"""
     with running_pair() as pair:
         for fault in FAULTS:
             pause = fail_over(pair, fault)
-            assert pause < MOVE_LIMIT_S * kit.busyness(), f"{fault.__name__}: the move took {pause:.2f} s"
+            kit.check_duration(f"{fault.__name__}: the move", pause, MOVE_LIMIT_S)
 
 
 @pytest.mark.long

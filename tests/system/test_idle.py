@@ -29,6 +29,7 @@ def are_idle(nodes: list[Node]) -> bool:
 
 
 @pytest.mark.limit(180)
+@pytest.mark.timed
 def test_wakes_seldom_and_notices_a_hang() -> None:
     """Idle nodes wake up a few times a second; a client's heartbeats go on, and a leader that hangs is replaced"""
     with kit.cluster(settings={"shards": 1, "cluster.groups": 3}) as cluster:
@@ -45,4 +46,4 @@ def test_wakes_seldom_and_notices_a_hang() -> None:
             leader.process.send(signal.SIGCONT)
             assert kit.get(connection, queue).body == b"after a long time", "what the queue has"
         print(f"confirmed {took:.1f} s after the idle leader hung")
-        assert took < kit.seconds(TAKEOVER) * kit.busyness(), f"the first confirm took {took:.1f} s"
+        kit.check_duration("the first confirm", took, TAKEOVER)

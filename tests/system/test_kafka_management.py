@@ -131,6 +131,7 @@ def test_lag_of_remote_streams() -> None:
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_page() -> None:
     """The Kafka tab lists the groups, shows the members and offsets of one, and deletes another"""
     with kafka_cluster() as cluster, two_groups(cluster):

@@ -51,7 +51,7 @@ def serving(more_settings: dict[str, Any] | None = None) -> Iterator[Any]:
 
 
 def read_with_pika(node: Any, count: int, offset: int = 0, arguments: dict[str, Any] | None = None) -> list[Any]:
-    with pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port)) as connection:
+    with pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0)) as connection:
         channel = connection.channel()
         channel.basic_qos(prefetch_count=count)
         deliveries = channel.consume("in", arguments={"x-stream-offset": offset, **(arguments or {})}, inactivity_timeout=kit.PATIENCE)

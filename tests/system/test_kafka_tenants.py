@@ -23,7 +23,7 @@ def test_foreign_partition() -> None:
         assert client.create("orders") == 0
         Api(node).put("/users/bob", {"password": "secret", "tags": ""})
         Api(node).put("/permissions/%2F/bob", {"configure": "^own$", "write": "^own$", "read": ".*"})
-        with pika.BlockingConnection(pika.URLParameters(f"amqp://bob:secret@{node.host}:{node.amqp_port}")) as connection:
+        with pika.BlockingConnection(pika.URLParameters(f"amqp://bob:secret@{node.host}:{node.amqp_port}?heartbeat=0")) as connection:
             channel = connection.channel()
             channel.queue_declare("own", durable=True, arguments=STREAM)
             channel.queue_bind("own", "orders", "1")
@@ -39,7 +39,7 @@ def test_hidden_topic() -> None:
         Api(node).put("/queues/%2F/orders", {"durable": True, "arguments": STREAM})
         Api(node).put("/users/bob", {"password": "secret", "tags": ""})
         Api(node).put("/permissions/%2F/bob", {"configure": "^own$", "write": ".*", "read": "^own$"})
-        with pika.BlockingConnection(pika.URLParameters(f"amqp://bob:secret@{node.host}:{node.amqp_port}")) as connection:
+        with pika.BlockingConnection(pika.URLParameters(f"amqp://bob:secret@{node.host}:{node.amqp_port}?heartbeat=0")) as connection:
             channel = connection.channel()
             channel.exchange_declare("own", durable=True, arguments={"x-super-stream": True})
             channel.queue_bind("orders", "own", "0")

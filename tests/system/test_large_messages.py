@@ -251,7 +251,7 @@ def test_slow_line():
                 took = pass_through(node, queues.large, 12 * MIB, 60)
                 slowest = max(slowest, took)
                 # To the leader, then to two followers at once: three times a second at most, with room for a busy machine.
-                assert took < 12 * kit.busyness(), f"12 MiB took {took:.1f} s"
+                assert took < 12, f"12 MiB took {took:.1f} s"
                 print(f"12 MiB through {node.name}: {took:.1f} s")
         late = others.late(begin, math.inf)
         print(f"small ones beside: {late * 1000:.0f} ms")

@@ -243,6 +243,7 @@ def downstream(node):
 
 
 @pytest.mark.limit(240)
+@pytest.mark.timed
 def test_silent_cut():
     """packets between two clusters are dropped without a word, while messages come: both ends know it within two heartbeats, and
     what each owes; then everything arrives"""
@@ -263,7 +264,7 @@ def test_silent_cut():
                 for what, question in questions.items():
                     if what not in seen and question():
                         seen[what] = time.monotonic() - began
-                assert time.monotonic() - began < 2 * heartbeat + 5 * kit.busyness(), f"not seen in time, only {seen}"
+                kit.check_duration(f"detecting the cut (so far: {seen})", time.monotonic() - began, 2 * heartbeat + 5)
             print(", ".join(f"{what}: {after:.1f} s" for what, after in seen.items()))
             kit.publish(there, "", kit.numbered(count - sent), exchange="fed")
             kit.publish(here, "in", kit.numbered(count - sent))

@@ -28,6 +28,7 @@ def test_readme() -> None:
 
 
 @pytest.mark.limit(240)
+@pytest.mark.extended
 def test_contributing() -> None:
     """One test of each rung, as docs/internals/contributing.md tells a newcomer; and a drill"""
     build = pathlib.Path(kit.binary()).resolve().parent

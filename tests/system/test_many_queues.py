@@ -195,7 +195,7 @@ def some_in_each(count, each, resident_mib, start_limit):
         kit.wait_for("all queues are empty", lambda: node.get_json("/api/overview")["queue_totals"]["messages"] == 0)
         print(f"{count} queues with {each} messages each: resident {resident:.0f} MiB, started in {started:.1f} s")
         assert resident < kit.mebibytes(resident_mib), f"the node has grown to {resident:.0f} MiB"
-        assert started < kit.seconds(start_limit) * kit.busyness(), f"the start took {started:.1f} s"
+        assert started < kit.seconds(start_limit), f"the start took {started:.1f} s"
 
 
 @pytest.mark.long

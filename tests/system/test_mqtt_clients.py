@@ -160,6 +160,7 @@ def test_proxy_protocol():
                 assert peers() == {"plain": ("127.0.0.2", False), "tls": ("127.0.0.3", True), "web": ("127.0.0.4", False)}, "peers"
 
 
+@pytest.mark.extended
 def test_browser():
     """Chromium sends and receives a message over Web MQTT, and the management page shows its connection"""
     require_mqttjs()

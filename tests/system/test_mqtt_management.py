@@ -93,6 +93,7 @@ def test_api_and_ctl():
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_page():
     """The MQTT tab shows sessions, and pages, filters and deletes retained messages; a client ID finds its connection"""
     with mqtt_cluster() as cluster:

@@ -71,6 +71,7 @@ def test_rotation_and_outage():
 
 
 @pytest.mark.limit(240)
+@pytest.mark.extended
 def test_single_sign_on():
     """Chromium logs in through HAProxy, renews its token and logs out; the client secret stays on the nodes"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

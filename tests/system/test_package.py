@@ -68,6 +68,7 @@ def test_installs_below_its_prefix() -> None:
             assert licence in (prefix / f"share/doc/warren/copyright.{name}").read_text(), f"the notice of {library}"
 
 
+@pytest.mark.extended
 def test_part_of_another_project() -> None:
     """FetchContent takes Warren from a git URL into somebody's own project, whose settings it leaves alone"""
     folder = pathlib.Path(os.environ["TMPDIR"])

@@ -27,7 +27,7 @@ def traffic(node, with_audit):
     over = threading.Event()
 
     def publish():
-        with kit.connected(node, heartbeat=60, name="shop") as connection:
+        with kit.connected(node, name="shop") as connection:
             books = kit.Publisher(connection)
             began = time.monotonic()
             while not over.wait(0.05 * SLOWDOWN):
@@ -39,7 +39,7 @@ def traffic(node, with_audit):
                     books.settle(50)
 
     def consume():
-        with kit.connected(node, heartbeat=60, name="warehouse") as connection:
+        with kit.connected(node, name="warehouse") as connection:
             connection.call(1, "basic.qos", prefetch_count=20)
             connection.call(1, "basic.consume", queue="orders", consumer_tag="picker")
             while not over.is_set():
@@ -65,7 +65,7 @@ def test_an_operators_tour():
     """Log in, look at everything, add, publish, get, delete; a node that dies shows at once; nothing is loaded from elsewhere"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
         raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
-    with kit.cluster() as cluster, kit.connected(cluster.nodes[0], heartbeat=60) as connection:
+    with kit.cluster() as cluster, kit.connected(cluster.nodes[0]) as connection:
         kit.declare(connection, "orders")
         kit.declare(connection, "audit")    # nobody consumes it
         kit.publish(connection, "orders", [b"%d" % at for at in range(500)])
@@ -95,6 +95,7 @@ def test_an_operators_tour():
 
 
 @pytest.mark.limit(360)
+@pytest.mark.extended
 def test_a_log_queue():
     """Its ends, its readers and how far they are behind, resetting a stored offset, reading from an offset, and replay"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():
@@ -103,7 +104,7 @@ def test_a_log_queue():
     with kit.cluster(nodes=1, settings=set_up) as cluster:
         node, client = cluster.nodes[0], Client("127.0.0.1", base + 1)
         create(client, "log")
-        with kit.connected(node, heartbeat=60) as connection:
+        with kit.connected(node) as connection:
             kit.declare(connection, "again")
             kit.publish(connection, "log", kit.numbered(300, "message "))
             connection.call(1, "basic.qos", prefetch_count=10)
@@ -119,6 +120,7 @@ def test_a_log_queue():
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_health_needs_the_monitoring_tag():
     """The header says "healthy" only to a user who may see the nodes"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

@@ -16,6 +16,7 @@ def take(api, queue, mode="ack_requeue_false"):
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_dead_lettered_order():
     """An operator finds a dead-lettered order by its key, reads its history and sends it back"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -67,6 +68,7 @@ def test_browsing():
 
 
 @pytest.mark.limit(240)
+@pytest.mark.extended
 def test_cluster_and_vhosts():
     """The picture shows zones, a dead witness and links; the selected vhost filters lists and is remembered"""
     with cluster_of(*in_zones("east", "west", "office"), witness=3) as cluster:

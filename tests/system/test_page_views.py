@@ -25,6 +25,7 @@ def publish(api, queue, body, **properties):
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_messages():
     """Properties, dead-letter history, JSON with exact numbers, hex, and markup that stays text"""
     with kit.cluster(nodes=1) as cluster:
@@ -42,6 +43,7 @@ def test_messages():
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_actions():
     """Actions follow the queue type, tags and permissions; streams are no backlog, and hide none"""
     with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
@@ -67,6 +69,7 @@ def test_actions():
 
 
 @pytest.mark.limit(240)
+@pytest.mark.extended
 def test_outage():
     """A node's history outlasts its failure and its restart; the banner is one line, without duplicates"""
     with kit.cluster() as cluster:

@@ -55,7 +55,8 @@ def produce(cluster: Any, records: int, compression: str) -> list[bytes]:
 
 def open_channel(cluster: Any, clients: contextlib.ExitStack) -> Any:
     node = cluster.nodes[0]
-    channel = clients.enter_context(pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port))).channel()
+    parameters = pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0)
+    channel = clients.enter_context(pika.BlockingConnection(parameters)).channel()
     channel.basic_qos(prefetch_count=1)
     return channel
 
@@ -144,7 +145,7 @@ def test_unread_deliveries() -> None:
 
 
 def amqp_bodies(node: Any) -> Generator[bytes, None, None]:
-    with pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port)) as connection:
+    with pika.BlockingConnection(pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0)) as connection:
         channel = connection.channel()
         channel.basic_qos(prefetch_count=1)
         for method, _, body in channel.consume("in", arguments={"x-stream-offset": 0}):
@@ -252,7 +253,7 @@ def test_consumers_on_a_node_without_a_replica() -> None:
             kit.declare(connection, "in", arguments=STREAM)
         leader = cluster.leader("in")
         other = kit.others(cluster, leader)[0]
-        with pika.BlockingConnection(pika.ConnectionParameters(other.host, other.amqp_port)) as connection:
+        with pika.BlockingConnection(pika.ConnectionParameters(other.host, other.amqp_port, heartbeat=0)) as connection:
             channel, sizes = connection.channel(), []
             channel.basic_qos(prefetch_count=2)
             for _ in range(consumers):

@@ -1,5 +1,6 @@
 """tests/run: nothing passes by accident, and nothing is left running after an interruption."""
 
+import multiprocessing
 import pathlib
 import shutil
 import signal
@@ -8,7 +9,10 @@ import sys
 
 import pytest
 
+import admission
+import costs
 import kit
+import cores
 from processes import start_time
 
 RUNNER = pathlib.Path(__file__).resolve().parent.parent / "runner"
@@ -120,6 +124,52 @@ def test_a_long_run_continues(tmp_path):
         run.run_steps(steps, background=True)
         assert [test.outcome for stage in run.stages for test in stage.tests] == ["passed", "failed"]
     assert (tmp_path / "ran").read_text().split() == ["true", "false", "false"]
+
+
+def test_both_stages_must_pass(tmp_path):
+    """The summary of continuous integration fails if a stage has failed or has left no results"""
+    for outcome in "passed", "failed":
+        report.write_timings(tmp_path / outcome, [results.Stage("step", 1, 1, [results.Test("one", outcome)])], 1)
+    assert [report.print_combined({"default": tmp_path / first, "extended": tmp_path / "passed"})
+            for first in ("passed", "failed", "missing")] == [True, False, False]
+
+
+def test_the_budget_goes_to_the_cheapest_tests(tmp_path):
+    """The tests that do not fit into the first stage are those with the most CPU time"""
+    costs.write({"a.costly": costs.Cost(3, 3), "a.waits[a while]": costs.Cost(1, 60), "b.cheap": costs.Cost(2, 4)}, tmp_path / "table")
+    assert costs.over_budget(costs.read(tmp_path / "table"), 4) == {"a.costly"}
+
+
+def test_admission(tmp_path):
+    """Tests run together while they fit, a costly one waits for all that it needs, and a killed worker frees its share"""
+    def work(demand, running):
+        with admission.admitted(tmp_path / "slots", demand, 2):
+            running.set()
+            signal.pause()
+
+    def start(demand):
+        running = multiprocessing.Event()
+        worker = multiprocessing.Process(target=work, args=(demand, running))
+        worker.start()
+        return worker, running
+
+    fitting = [start(demand) for demand in (1.5, 0.25, 0)]
+    assert all(running.wait(kit.PATIENCE) for _, running in fitting)
+    costly, running = start(3)
+    for worker, _ in fitting:
+        assert not running.wait(0.2)
+        worker.kill()
+    assert running.wait(kit.PATIENCE)
+    costly.kill()
+
+
+def test_cpu_quotas(tmp_path):
+    """The quota of a control group or of its parents counts, with cgroup v1 and v2"""
+    for name, text in {"a/cpu.max": "150000 100000", "a/b/cpu.max": "max 100000", "cpu/cpu.cfs_quota_us": "50",
+                       "cpu/cpu.cfs_period_us": "100", "cpu/a/cpu.cfs_quota_us": "-1", "cpu/a/cpu.cfs_period_us": "100"}.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    assert [list(cores.quotas(line, tmp_path)) for line in ("0::/a/b", "1:cpu,cpuacct:/a", "3:cpuset:/a")] == [[1.5], [0.5], []]
 
 
 @pytest.mark.parametrize("shape, is_leak", [("steady", True), ("warm_up", False), ("step", False), ("noise", False)])

@@ -226,6 +226,7 @@ def test_divergent_meta_replica_is_reported():
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_page_shows_damage():
     """The node's page starts a pass, and the banner and the table of nodes show what it has found"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

@@ -158,6 +158,7 @@ def machines() -> tuple[pathlib.Path, pathlib.Path, pathlib.Path]:
 
 
 @pytest.mark.limit(1800)
+@pytest.mark.extended
 def test_first_deployment() -> None:
     """The role installs the package on three fresh Debian servers with systemd, TLS and HAProxy; the script agrees with the result"""
     folder, made, base = machines()

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 import faults
 import kit
 
@@ -23,8 +25,7 @@ def leaders(node):
 def within_pause(what, action):
     began = time.monotonic()
     result = action()
-    took, limit = time.monotonic() - began, kit.seconds(PAUSE_MAX_S) * kit.busyness()
-    assert took <= limit, f"{what} took {took:.1f} s, more than {limit:.1f} s"
+    kit.check_duration(what, time.monotonic() - began, PAUSE_MAX_S)
     return result
 
 
@@ -33,6 +34,7 @@ def declare_and_publish(connection, queue):
     kit.publish(connection, queue, [b"new"])
 
 
+@pytest.mark.timed
 def test_clients_continue_on_every_node():
     """The meta group's leader loses its disk: it hands over, reports it, and its own clients declare, publish and read streams"""
     with faults.cluster(settings=SETTINGS) as cluster:
@@ -64,6 +66,7 @@ def test_clients_continue_on_every_node():
             assert kit.get(near, "first").body == b"new", "the first message"
 
 
+@pytest.mark.timed
 def test_one_disk_stalls_after_another():
     """A leader hands over although the other nodes have only just recovered from stalls of their own"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
@@ -78,6 +81,7 @@ def test_one_disk_stalls_after_another():
             faults.of(victim).clear()
 
 
+@pytest.mark.timed
 def test_declares_continue_after_a_long_history():
     """A new leader of the meta group feeds the stalled node, however many entries came before its term"""
     with faults.cluster(settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as connection:
@@ -90,6 +94,7 @@ def test_declares_continue_after_a_long_history():
                 within_pause("a declare and publish", lambda: declare_and_publish(near, f"new-{number}"))
 
 
+@pytest.mark.timed
 def test_stream_readers_of_every_shard_continue():
     """Readers move to the leader also when their shard notices the stall before the shard that has the stream"""
     with faults.cluster(settings={**SETTINGS, "cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as writer:
@@ -126,6 +131,7 @@ def test_clients_continue_while_the_members_are_saved():
         kit.wait_for_saved_members(cluster)
 
 
+@pytest.mark.timed
 def test_deliveries_from_segments_continue():
     """A leader that cannot read its segments hands over, and the consumer gets every message"""
     with faults.cluster(settings={**SETTINGS, "checkpoint.log_bytes": 1 << 20}) as cluster:

@@ -153,6 +153,7 @@ def test_metrics() -> None:
 
 
 @pytest.mark.limit(180)
+@pytest.mark.extended
 def test_page() -> None:
     """The overview of both sites shows the RPO, and every view of the standby shows its role"""
     if not pathlib.Path("/usr/bin/chromedriver").exists():

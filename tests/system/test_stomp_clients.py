@@ -8,6 +8,8 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 import kit
 from places import ROOT
 from stomp_kit import stomp_cluster
@@ -70,6 +72,7 @@ def test_failover():
             wait_for_output(clients, b"done")
 
 
+@pytest.mark.extended
 def test_browser():
     """The manual's page for browsers sends and receives a message in Chromium"""
     require_stompjs()

@@ -172,6 +172,7 @@ ONE_NODE = {"listeners.tcp.more": f"127.0.0.1:{AMQP}", "stream.listeners.tcp.def
 
 
 @pytest.mark.limit(300)
+@pytest.mark.extended
 def test_javascript() -> None:
     """What the JavaScript client's own tests want of a server, without the slow ones"""
     with made_ready(1, ONE_NODE) as (cluster, place):

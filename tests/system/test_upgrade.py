@@ -24,6 +24,8 @@ import contents  # noqa: E402
 import last_release  # noqa: E402
 from forwarding_load import ForwardingLoad  # noqa: E402
 
+pytestmark = pytest.mark.extended
+
 PROMISES = ("duplicated_unflagged", "redelivered_on_open_channel", "reordered", "resurrected", "returned", "foreign")
 
 

@@ -121,6 +121,7 @@ def test_witness_serves_nobody():
         publish(a, *kit.numbered(1000))
 
 
+@pytest.mark.timed
 def test_stalled_witness():
     """A witness whose disk hangs delays no client, reports it, and does not count as a vote"""
     with faults.cluster(settings=SETTINGS, witness=3) as cluster, kit.connected(cluster.nodes[0]) as connection:
