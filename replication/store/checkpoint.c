@@ -80,7 +80,7 @@ static bool is_mostly_dead(const struct store *store, const struct segment *s)
     /* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
     uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
     bool is_eager = spare || s->sharing.references_max > 1;
-    return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT ||
+    return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT || segment_has_idle_waste(s) ||
            (is_eager && needed * 100 < useful * STORE_EVACUATE_EAGER_PERCENT);
 }
 

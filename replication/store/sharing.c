@@ -3,7 +3,8 @@
 #include "replication/store/store_internal.h"
 
 /* A survey is due when more than one part in so many of the estimate may be dead. */
-enum { UNCERTAIN_PART = 4 };
+enum { UNCERTAIN_PART = 4, IDLE_UNCERTAIN_PART = 16 };
+enum { IDLE_CHECKS = 4 };
 
 struct survey {
     struct store *store;
@@ -37,6 +38,25 @@ uint64_t segment_needed_bytes(const struct segment *s)
     return s->live < bound ? s->live : bound;
 }
 
+bool segment_has_idle_waste(const struct segment *s)
+{
+    uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
+    bool was_shared = s->sharing.references_max > 1 || s->sharing.surveyed_bytes;
+    return was_shared && s->sharing.idle_checks == IDLE_CHECKS &&
+           segment_needed_bytes(s) * 100 < useful * STORE_EVACUATE_IDLE_PERCENT;
+}
+
+uint64_t store_find_idle_waste(struct store *store)
+{
+    uint64_t bytes = 0;
+    struct segment *s;
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));) {
+        s->sharing.idle_checks += s->sharing.idle_checks < IDLE_CHECKS;
+        if (s->current && !s->damaged && segment_has_idle_waste(s)) bytes += s->size - segment_needed_bytes(s);
+    }
+    return bytes;
+}
+
 static uint64_t uncertain_bytes(const struct segment *s)
 {
     const struct segment_sharing *sharing = &s->sharing;
@@ -44,7 +64,8 @@ static uint64_t uncertain_bytes(const struct segment *s)
     uint64_t least = s->live / sharing->references_max, most = segment_needed_bytes(s);
     uint64_t released = sharing->surveyed_live > s->live ? sharing->surveyed_live - s->live : 0;
     if (sharing->surveyed_bytes > least + released) least = sharing->surveyed_bytes - released;
-    return most > least + most / UNCERTAIN_PART ? most - least : 0;
+    unsigned part = sharing->idle_checks == IDLE_CHECKS ? IDLE_UNCERTAIN_PART : UNCERTAIN_PART;
+    return most > least + most / part ? most - least : 0;
 }
 
 struct survey *survey_open(struct store *store, uint32_t *segment)

@@ -22,6 +22,10 @@ void store_end_holders(struct store *store);
 /* Returns whether records of this segment may have several references. */
 bool store_is_shared(const struct store *store, uint32_t segment);
 
+/* Returns the bytes that compacting the idle shared segments would free. Call it at regular intervals: a segment is idle
+ * when it has not changed for several calls. */
+uint64_t store_find_idle_waste(struct store *store);
+
 /* Begins the survey of the segment with the most uncertain estimate, and sets `segment`. Returns NULL if none needs one. */
 struct survey *survey_open(struct store *store, uint32_t *segment);
 /* Counts one reference to a record of that segment. */

@@ -190,6 +190,7 @@ void store_release_bytes(struct store *store, uint32_t segment, uint64_t bytes)
     if (!s) return; /* of a family that an installed snapshot replaced */
     if (bytes > s->live) bytes = s->live;
     s->live -= bytes;
+    s->sharing.idle_checks = 0;
     if (!s->live) segment_drop_if_unused(store, s);
 }
 

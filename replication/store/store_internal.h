@@ -19,12 +19,14 @@ enum {
     STORE_DIRECTORY_MAX = STORE_PATH_MAX - 64,
     STORE_EVACUATE_PERCENT = 30,         /* a segment with fewer live bytes than that is rewritten */
     STORE_EVACUATE_EAGER_PERCENT = 55,   /* the same for a shared one, and while the disk is short */
+    STORE_EVACUATE_IDLE_PERCENT = 80,    /* the same for a shared one that nobody consumes from */
     STORE_EVACUATE_BYTES_MAX = 64 << 20, /* by one checkpoint: it needs as much room before it gives some back */
 };
 
 /* See sharing.h. */
 struct segment_sharing {
     uint32_t references_max; /* No record has more references. */
+    uint32_t idle_checks;    /* calls of store_find_idle_waste() since a reference was last released */
     uint64_t last_holder;
     uint64_t surveyed_bytes, surveyed_live; /* the result of the last survey, and `live` at that time; 0: none */
 };
@@ -141,6 +143,8 @@ void segment_remove_file(struct store *store, const struct segment *s); /* on th
 
 /* sharing.c: an upper bound of the bytes that the machine needs, with each record counted once. */
 uint64_t segment_needed_bytes(const struct segment *s);
+/* Returns whether only slow subscribers still use a shared segment, and need much less than it holds. */
+bool segment_has_idle_waste(const struct segment *s);
 
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);

@@ -127,12 +127,30 @@ static void sharing_survives_a_failed_checkpoint(void **state)
     expect_messages(b, 2, 10);
 }
 
+static void slow_subscribers_keep_only_their_own_messages(void **state)
+{
+    struct bench *b = with_queues(state);
+    fan_out(b, 1, 2, 30);
+    fan_out(b, 1, 3, 70);
+    checkpoint(b);
+    ask_queue(b, 0, COMMAND_PURGE, 1);
+    ask_queue(b, 0, COMMAND_PURGE, 2);
+    assert_int_equal(store_find_idle_waste(b->store), 0); /* The last subscriber may be about to catch up. */
+    for (unsigned i = 0; i < 10; i++) store_find_idle_waste(b->store);
+    run_surveys(b);
+    assert_in_range(store_find_idle_waste(b->store), 30 * BODY_BYTES, 31 * RECORD_BYTES);
+    checkpoint(b);
+    assert_in_range(store_disk_bytes(b->store), 70 * BODY_BYTES, 70 * RECORD_BYTES);
+    expect_messages(b, 3, 70);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(the_last_queue_keeps_the_only_copy),
         BENCH_TEST(deep_queues_share_one_file),
         BENCH_TEST(quiet_queues_do_not_pin_the_space_of_busy_ones),
+        BENCH_TEST(slow_subscribers_keep_only_their_own_messages),
         BENCH_TEST(sharing_survives_a_failed_checkpoint),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
