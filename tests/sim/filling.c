@@ -70,13 +70,22 @@ uint64_t filling_grantable(void *shard)
     return disk_room_grantable(&room, &n->disk_ceiling);
 }
 
-/* The bound of docs/reference/damage.md. It does not cover a node that returns, so a run is checked until its first
- * restart (docs/operate/known-issues.md, "Disk space of a node that is behind"). */
+/* The bound of docs/reference/damage.md. It does not cover a node that returns, so the check pauses from a restart
+ * until filling_resume_check(). */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     if (n->w->checks_overdraft && room->free_bytes < room->limit / 2)
         world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
                    (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
+}
+
+void filling_resume_check(struct world *w)
+{
+    for (uint8_t node = 1; node <= w->node_count; node++)
+        if (w->nodes[node]->running && w->nodes[node]->disk_bytes &&
+            (w->nodes[node]->room.low || w->nodes[node]->full_until_ms))
+            return;
+    w->checks_overdraft = true;
 }
 
 /* A node never deletes the replicas that a forced recovery has replaced. Its operator does, to end an alarm. */
@@ -122,6 +131,7 @@ void filling_turn(struct sim_shard *s)
         if (other->running && (!bound || other->room.unanswered_bytes < bound)) bound = other->room.unanswered_bytes;
     }
     engine_save_room(s->engine, n->room.near || filling_blocks(n->w));
+    engine_set_disk_free_limit(s->engine, n->disk_limit);
     engine_set_disk_spare(s->engine, n->room.spare_bytes);
     broker_bound_unanswered(engine_broker(s->engine), bound);
 }

@@ -416,6 +416,7 @@ void filling_start(struct sim_node *n);     /* opens its reserve */
 uint64_t filling_grantable(void *shard);    /* engine_io.disk_grantable */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
+void filling_resume_check(struct world *w); /* The cluster is healthy, so no disk may fall far below its limit. */
 void filling_fates(struct world *w);
 bool filling_is_drained(const struct world *w); /* or disks do not fill */
 

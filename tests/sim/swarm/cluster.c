@@ -1,6 +1,5 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
 #include "node/queue/port/read_budget.h"
-#include "node/queue/port/port_internal.h"
 #include "router/members.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
@@ -39,24 +38,10 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
 }
 
 /* Replicas never differ, and nobody finds damage unless bits have flipped. */
-/* A chunk is admitted whole, and the smallest simulated disks cannot hold one even when all queues are empty. The operator
- * then adds space, as the warning asks. */
-static void enlarge_empty_disks(struct swarm *s)
-{
-    if (!s->plan.disk_spare_bytes || s->phase == PHASE_LOAD || !s->history.healthy || health_backlog(s)) return;
-    for (uint8_t node = 1; node <= s->w->node_count; node++) {
-        struct sim_node *n = s->w->nodes[node];
-        if (!n->disk_bytes || !n->running) continue;
-        n->disk_bytes += BROKER_CHUNK_SIZE_MAX;
-        disk_set_size(n->disk, n->disk_bytes);
-    }
-}
-
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
     witness_note_line(s, s->w->nodes[node], line);
     if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
-    if (strstr(line, "disk publish_waits")) enlarge_empty_disks(s);
     bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP] && !s->plan.discards;
     if (is_false_damage || strstr(line, "state_differs"))
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);

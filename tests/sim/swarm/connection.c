@@ -236,6 +236,10 @@ static bool on_method(struct connection *c, const struct amqp_method *m)
 
 static void on_content(struct connection *c)
 {
+    if (c->handlers->body) {
+        c->handlers->body(c->owner, c->incoming.tag, buf_slice(&c->body));
+        return;
+    }
     struct message *m = wire_read_body(&c->s->history, buf_slice(&c->body));
     c->incoming.message = m;
     if (!m) world_fail(c->s->w, "connection %u received a body that nobody has published", c->number);

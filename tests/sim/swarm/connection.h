@@ -23,6 +23,7 @@ struct received {
 struct connection_handlers {
     void (*method)(void *owner, const struct amqp_method *method);
     void (*message)(void *owner, const struct received *received);
+    void (*body)(void *owner, uint64_t tag, struct slice body); /* instead, for messages outside the history */
     void (*confirmed)(void *owner, struct message *message);
     void (*nacked)(void *owner, struct message *message);
     void (*closed)(void *owner);

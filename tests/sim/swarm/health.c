@@ -124,6 +124,7 @@ void health_check(struct swarm *s)
     for (uint32_t group = 0; group < s->w->placement.group_count; group++) healthy &= makes_progress(s, group);
     if (healthy != s->history.healthy) world_say(s->w, "the cluster is %s", healthy ? "healthy" : "not healthy");
     history_note_health(&s->history, healthy);
+    if (healthy) filling_resume_check(s->w);
 }
 
 bool health_replica_lags(const struct swarm *s)

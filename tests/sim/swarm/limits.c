@@ -1,5 +1,6 @@
 /* Draws delivery rates, max-unacked, retry schedules, quotas and small disks, each from a random source of its own. */
 #include "tests/sim/swarm/plan.h"
+#include "tests/sim/swarm/wide.h"
 
 enum { LIMITS_PERCENT = 25, QUOTA_PERCENT = 15, SMALL_DISKS_PERCENT = 60 /* of the seeds */ };
 enum { SMALL_DISKS_BODY_BYTES = 8000 };
@@ -45,4 +46,7 @@ void plan_draw_small_disks(struct plan *plan)
         plan->fanout[plan->queues[q].vhost] |= 1U << q;
     }
     plan->body_bytes = SMALL_DISKS_BODY_BYTES;
+    if (plan->uses[USE_VHOST_DELETE] || plan->seed % 3 == 0) return; /* recreation.c empties queues in these seeds. */
+    plan->wide_queues = (unsigned)DRAW(&random, 40, 40, 200);
+    plan->disk_spare_bytes += plan->groups * WIDE_MESSAGES * WIDE_BODY_BYTES + plan->wide_queues * WIDE_QUEUE_BYTES;
 }

@@ -466,6 +466,7 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->copies) fprintf(out, "  disks are copied\n");
     if (plan->has_binding_selectors) fprintf(out, "  bindings have selectors\n");
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);
+    if (plan->wide_queues) fprintf(out, "  a fan-out to %u queues\n", plan->wide_queues);
     if (plan->disk_spare_bytes) fprintf(out, "  small disks, with %u bytes to spare\n", plan->disk_spare_bytes);
     if (b->read_budget_bytes) fprintf(out, "  read budget: %u bytes\n", b->read_budget_bytes);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);

@@ -165,6 +165,7 @@ struct plan {
     unsigned vhosts, queue_count, publishers;
     struct queue_plan queues[PLAN_QUEUES_MAX];
     unsigned disk_spare_bytes;        /* for messages on each disk, roughly; 0: the disks have no end */
+    unsigned wide_queues;             /* behind the exchange of wide.h; 0: none */
     unsigned fanout[PLAN_VHOSTS_MAX]; /* one bit for each queue behind the vhost's fanout-like exchanges */
     unsigned publish_gap_ms, body_bytes, burst;
     unsigned operation_gap_ms, move_gap_ms, fault_gap_ms;

@@ -97,7 +97,7 @@ static void publish(struct temporary *t)
     m.basic_publish.routing_key = slice_str(t->queue.name);
     connection_send_empty(&t->connection, OWNER_CHANNEL, AMQP_TX_SELECT);
     connection_send(&t->connection, OWNER_CHANNEL, &m);
-    wire_put_empty_content(&t->connection.input, OWNER_CHANNEL);
+    wire_put_content(&t->connection.input, OWNER_CHANNEL, slice_str(""));
     connection_send_empty(&t->connection, OWNER_CHANNEL, AMQP_TX_COMMIT);
     t->queue.sent++;
 }

@@ -229,9 +229,10 @@ void wire_put_message(struct buf *out, uint16_t channel, const struct message *m
     buf_close(&body);
 }
 
-void wire_put_empty_content(struct buf *out, uint16_t channel)
+void wire_put_content(struct buf *out, uint16_t channel, struct slice body)
 {
-    put_content_header(out, channel, &(struct amqp_properties){0}, 0);
+    put_content_header(out, channel, &(struct amqp_properties){0}, body.size);
+    amqp_body_put(out, channel, body, 4096);
 }
 
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *m)

@@ -11,7 +11,7 @@ void wire_put_exchange_declare(struct buf *out, uint16_t channel, enum exchange_
 void wire_put_bind(struct buf *out, uint16_t channel, enum exchange_kind exchange, unsigned queue,
                    const char *selector);
 void wire_put_message(struct buf *out, uint16_t channel, const struct message *message, uint32_t frame_max);
-void wire_put_empty_content(struct buf *out, uint16_t channel);
+void wire_put_content(struct buf *out, uint16_t channel, struct slice body);
 void wire_put_decision(struct buf *out, uint16_t channel, const struct message *half_message);
 
 /* Appends the JSON value of the queue's policy. Returns false, and appends nothing, if the policy sets nothing. */
