@@ -234,7 +234,7 @@ struct transfer_sink {
     bool busy, finished;
     bool is_delta;
     uint64_t kept_bytes, received_bytes;
-    bool avoids_alarm;
+    bool avoids_alarm, bounds_overdraft;
     uint64_t reserved_bytes; /* that the running write must leave free */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
     struct buf bytes; /* being written */
@@ -407,6 +407,21 @@ void transfer_sink_avoid_alarm(struct transfer_sink *sink)
     sink->avoids_alarm = true;
 }
 
+void transfer_sink_bound_overdraft(struct transfer_sink *sink)
+{
+    sink->bounds_overdraft = bytes_before(&sink->head, 0) > store_disk_bytes(sink->store);
+}
+
+static uint64_t bytes_to_leave_free(const struct transfer_sink *sink)
+{
+    enum {
+        OVERDRAFT_MAX = 48 << 20
+    }; /* More than publishers get, so that an equal disk holds what the leader's does. */
+    uint64_t limit = sink->store->params.disk ? sink->store->params.disk->free_limit : 0, overdraft = limit / 8 * 3;
+    if (sink->avoids_alarm) return limit;
+    return sink->bounds_overdraft ? limit - (overdraft < OVERDRAFT_MAX ? overdraft : OVERDRAFT_MAX) : 0;
+}
+
 /* Each write checks this, because the transfers of other Raft groups use the same disk. */
 static int check_space(struct transfer_sink *sink)
 {
@@ -514,8 +529,7 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
     if (in->dropped || bytes.size != range.size) return;
     buf_clear(&sink->bytes);
     buf_put_slice(&sink->bytes, bytes);
-    const struct store_disk *disk = sink->store->params.disk;
-    sink->reserved_bytes = sink->avoids_alarm && disk ? disk->free_limit : 0;
+    sink->reserved_bytes = bytes_to_leave_free(sink);
     submit(sink, run_write, done, arg);
 }
 

@@ -55,6 +55,8 @@ uint64_t transfer_sink_received_bytes(const struct transfer_sink *sink);
 /* A write fails with ERR_NO_SPACE as soon as the rest of the transfer would not fit on the disk. After this call, it
  * must also leave the disk's `free_limit` free, and does not make the node give up its spare files. */
 void transfer_sink_avoid_alarm(struct transfer_sink *sink);
+/* After this call, a transfer that leaves the store larger may go only a little below `free_limit`. */
+void transfer_sink_bound_overdraft(struct transfer_sink *sink);
 /* The next range to ask for; false: everything was asked for. */
 bool transfer_sink_next(struct transfer_sink *sink, struct transfer_range *range);
 /* Asks again for what was asked for and has not come (the link broke). */

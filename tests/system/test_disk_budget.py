@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import signal
 import threading
 import time
 
@@ -20,9 +21,9 @@ STREAM = {"x-queue-type": "stream"}
 
 
 @contextlib.contextmanager
-def with_small_disk(nodes):
+def with_small_disk(nodes, settings=None):
     """Only the last node has a small disk, and clients use the first."""
-    with kit.cluster(nodes=nodes, settings=SETTINGS) as cluster:
+    with kit.cluster(nodes=nodes, settings={**SETTINGS, **(settings or {})}) as cluster:
         small = cluster.nodes[-1]
         kit.terminate(small)
         with small_disk(small, "48m"):
@@ -91,6 +92,7 @@ def test_a_message_that_cannot_fit():
         publisher = kit.Publisher(client)
         publisher.send("work", bytes(25 * MIB))
         kit.wait_for("the warning", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
+        assert f"does not fit on the disk of {node.name}" in ctl(node, "recover", code=65)
         kit.publish(other, "work", [b"small"])
         client.abort()
         kit.wait_for("the message is dropped", lambda: "disk publishes_dropped" in kit.read_log(node))
@@ -143,6 +145,46 @@ def test_a_fan_out_is_charged_to_the_quota(node):
         assert 10 <= kit.declare(operator, "target-0", passive=True).fields["message_count"] <= 25
         assert "has reached its storage quota" in ctl(node, "recover", code=65)
         client.abort()
+
+
+def test_a_burst_stops_at_the_quota(node):
+    """Messages that arrive in one read wait at the quota, and none is lost"""
+    ctl(node, "set_vhost_limits", '{"max-storage-bytes": 1000000}')
+    with kit.connected(node) as operator, kit.connected(node) as client:
+        declare_fan_out(operator, 200, {})
+        publisher = kit.Publisher(client)
+        os.kill(node.pid, signal.SIGSTOP)
+        try:
+            for _ in range(50):
+                publisher.send("", bytes(1000), exchange="amq.fanout")
+        finally:
+            os.kill(node.pid, signal.SIGCONT)
+        kit.wait_for("the quota is reached", lambda: "quota_reached" in kit.read_log(node))
+        assert kit.declare(operator, "target-0", passive=True).fields["message_count"] < 40
+        ctl(node, "clear_vhost_limits")
+        kit.wait_for("all confirms", lambda: not publisher.take(0.1) and len(publisher.confirmed) == 50)
+        assert kit.declare(operator, "target-199", passive=True).fields["message_count"] == 50
+
+
+def test_a_returning_node_keeps_its_limit():
+    """It stays behind while the others have a majority, and takes the space when its vote is needed"""
+    bodies = [b"%*d" % (100000, number) for number in range(220)]
+    with with_small_disk(3, {"disk_free_limit.absolute": 32 * MIB}) as (cluster, small):
+        first, second = cluster.nodes[:2]
+        with kit.connected(first) as client:
+            kit.declare(client, "backlog")
+            kit.lead(cluster, "backlog", first)
+            kit.kill(small)
+            kit.publish(client, "backlog", bodies, window=5)
+        (small.dir / "data" / "other.log").write_bytes(bytes(max(0, free_bytes(small) - 30 * MIB)))
+        kit.start(cluster, small)
+        kit.wait_for("the transfer waits",
+                     lambda: any(one.get("lacks_space") for one in first.get_json("/api/cluster/members")["catching_up"]))
+        assert free_bytes(small) >= 16 * MIB
+        kit.kill(second)
+        kit.wait_for("the transfer", lambda: "transfer_installed" in kit.read_log(small))
+        with kit.connected(first) as client:
+            assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
 
 
 def test_a_start_without_leaders_does_not_copy_the_log():

@@ -19,7 +19,9 @@
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/runtime/net/net.h"
+#include "router/members.h"
 
 static void put_alarms(struct shard *s, void *arg)
 {
@@ -28,6 +30,13 @@ static void put_alarms(struct shard *s, void *arg)
     json_put(o, "being_drained", json_boolean(shard_drains(s) || shard_stopping(s)));
     json_put(o, "mem_alarm", json_boolean(alarms & ALARM_MEMORY));
     json_put(o, "disk_free_alarm", json_boolean(alarms & ALARM_DISK));
+}
+
+static void put_disk_wait(struct shard *s, void *arg)
+{
+    uint8_t node = admission_blocking_node(shard_broker(s));
+    const char *name = node ? topology_member(broker_topology(shard_broker(s)), node)->name : NULL;
+    if (name) json_put(arg, "publishes_await_disk_of", json_slice(slice_str(name)));
 }
 
 static void put_machine(json_t *o, struct node *node)
@@ -172,6 +181,7 @@ json_t *node_here(struct http *h, const struct view *v)
     json_put(o, "running", json_true());
     json_put(o, "witness", json_boolean(settings->witness));
     json_put(o, "listeners_suspended", json_boolean(node_suspended_any(h->params.node)));
+    each_shard(h, put_disk_wait, o);
     program_put(o);
     json_put(o, "rabbitmq_version", json_string(h->params.version));
     erlang_put(o);

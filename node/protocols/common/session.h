@@ -165,6 +165,8 @@ void session_queues_deleted(struct session *s);
 /* An alarm: publishes of this connection wait from here on, and a client that can hear it is told when it publishes.
  * NULL: they go on. `reason` must stay until the next call. If it contains "memory", large frames are not read either. */
 void session_block(struct session *s, const char *reason);
+/* Keeps the frames after the current one as a backlog until that time, without telling the client. */
+void session_pause_input(struct session *s, uint64_t until_ms);
 /* The registry changed: a connection whose user or vhost is gone is closed with 320. */
 void session_registry_changed(struct session *s, uint64_t now_ms);
 /* Closes the connection from our side (320 on shutdown or when ports are gone; 541 when the broker cannot go on). */

@@ -104,6 +104,11 @@ static struct port *find_long_wait(const struct broker *b, bool is_closing)
     return NULL;
 }
 
+uint8_t admission_blocking_node(const struct broker *b)
+{
+    return find_long_wait(b, false) ? disk_credit_shortest_node(b) : 0;
+}
+
 void admission_tick(struct broker *b)
 {
     struct port *p;

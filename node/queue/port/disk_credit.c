@@ -10,6 +10,8 @@ enum {
     SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
     SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
     YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
+    CHUNK_COST_MIN = 16 << 10,
+    CHUNK_COST_MAX = 4 << 20,
 };
 
 struct grant {
@@ -36,6 +38,7 @@ void disk_credit_open(struct broker *b)
 {
     struct disk_credit *c = b->ports->disk_credit = mem_zalloc(sizeof *c);
     c->grants[b->params.node].binds = true;
+    b->ports->chunk_cost_max = CHUNK_COST_MAX;
     if (!b->io->disk_grantable) c->limit = c->renew_at = UINT64_MAX;
 }
 
@@ -85,17 +88,20 @@ static uint64_t renewal_point(const struct grant *g)
     return g->limit - g->bytes / 2;
 }
 
-static void combine_grants(struct disk_credit *c)
+static void combine_grants(struct ports *ports)
 {
-    uint64_t before = c->limit;
+    struct disk_credit *c = ports->disk_credit;
+    uint64_t before = c->limit, smallest = CHUNK_COST_MAX;
     c->limit = c->renew_at = UINT64_MAX;
     for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
         const struct grant *g = &c->grants[node];
         if (g->binds && renewal_point(g) < c->renew_at) c->renew_at = renewal_point(g);
+        if (g->binds && g->bytes < smallest) smallest = g->bytes;
         if (!g->binds || g->limit >= c->limit) continue;
         c->limit = g->limit;
         c->shortest_node = (uint8_t)node;
     }
+    ports->chunk_cost_max = smallest < CHUNK_COST_MIN ? CHUNK_COST_MIN : smallest;
     if (c->limit <= before) return;
     c->wanted = 0;
     c->version++;
@@ -143,8 +149,9 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
-static void take_grant(struct disk_credit *c, uint8_t node, struct reader *r)
+static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
 {
+    struct disk_credit *c = ports->disk_credit;
     struct grant *g = &c->grants[node];
     uint64_t limit = reader_varint(r);
     if (r->failed) return;
@@ -152,7 +159,7 @@ static void take_grant(struct disk_credit *c, uint8_t node, struct reader *r)
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
     g->binds = true;
-    combine_grants(c);
+    combine_grants(ports);
 }
 
 void disk_credit_mail(struct broker *b, struct mail *m)
@@ -165,7 +172,7 @@ void disk_credit_mail(struct broker *b, struct mail *m)
     uint8_t node = reader_u8(&r);
     if (node && node < BROKER_NODES_MAX && m->port == b->params.shard && b->io->disk_grantable) {
         if (m->type == MAIL_DISK_REQUEST) take_request(b, node, &r);
-        else take_grant(b->ports->disk_credit, node, &r);
+        else take_grant(b->ports, node, &r);
     }
     mail_destroy(m);
 }
@@ -197,7 +204,7 @@ void disk_credit_tick(struct broker *b)
             request(b, node);
         }
     }
-    combine_grants(c);
+    combine_grants(b->ports);
     c->wanted = 0; /* Whoever still waits asks again. */
     c->version++;
 }

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/circular.h"
 #include "node/queue/machine/port_table.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/port_trim.h"
 #include "router/members.h"
@@ -189,8 +190,8 @@ struct chunk_writer *port_write_numbered(struct port *p, uint64_t number)
 
 void port_written(struct port *p)
 {
-    enum { CHUNK_COST_MAX = 4 << 20 }; /* A chunk is admitted whole, so it must fit on a short disk. */
-    if (p->writer.bytes.size + port_batch_size(p) >= BROKER_CHUNK_SIZE_MAX || p->admission.cost >= CHUNK_COST_MAX)
+    uint64_t size = p->writer.bytes.size + port_batch_size(p), cost = p->admission.cost;
+    if (size >= BROKER_CHUNK_SIZE_MAX || (cost && cost + DISK_COST_WRITES * size >= p->broker->ports->chunk_cost_max))
         finish_chunk(p);
 }
 

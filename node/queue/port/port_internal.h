@@ -411,6 +411,7 @@ struct ports {
     struct guesses *guesses;
     struct census census;
     struct disk_credit *disk_credit;
+    uint64_t chunk_cost_max;                   /* A chunk is admitted whole, so it shrinks with the grants. */
     struct list awaiting_space;                /* admission.c: ports */
     uint64_t credit_version, space_warning_ms; /* at their last attempt; the earliest time of the next warning */
     struct quotas *quotas;                     /* quota.c; may be NULL */

@@ -40,6 +40,7 @@ struct quotas {
     uint64_t registry_version;
     uint64_t measure_at_ms, repeat_at_ms;
     uint64_t work;
+    unsigned shard_count; /* of the cluster; they divide what is left of a quota */
     bool has_news;
 };
 
@@ -50,6 +51,7 @@ static struct quotas *open_quotas(struct broker *b)
     list_init(&q->vhosts);
     q->reports = mem_zalloc(b->params.group_count * sizeof *q->reports);
     q->registry_version = UINT64_MAX;
+    q->shard_count = b->params.shard_count;
     return q;
 }
 
@@ -120,8 +122,11 @@ void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
         v->charged_ms = now_ms;
     }
     v->charged[0] += (queues ? queues : 1) * bytes;
-    if (v->usage.used_bytes + v->charged[0] + v->charged[1] > (uint64_t)v->usage.limit_bytes + BURST_BYTES)
-        c->quota_pause_ms = now_ms + UNMEASURED_MS;
+    uint64_t limit = (uint64_t)v->usage.limit_bytes,
+             left = limit > v->usage.used_bytes ? limit - v->usage.used_bytes : 0;
+    if (v->charged[0] + v->charged[1] <= left / q->shard_count + BURST_BYTES) return;
+    c->quota_pause_ms = now_ms + UNMEASURED_MS;
+    if (c->session) session_pause_input(c->session, c->quota_pause_ms);
 }
 
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg))
@@ -291,7 +296,10 @@ static void count_other(void *arg, struct slice vhost, uint64_t queue, uint64_t 
 static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*machine_of)(struct broker *, uint32_t))
 {
     const struct queue_record *record;
-    q->work = 0;
+    q->work = q->shard_count = 0;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++)
+        if (node == b->params.node || b->io->connected(b->io->self, (uint8_t)node))
+            q->shard_count += b->params.shard_count;
     for (uint64_t cursor = 0; (record = topology_next_queue(b->params.topology, &cursor)); q->work++) {
         const struct queue_machine *m = machine_of(b, record->group);
         if (!m || b->leaders[record->group].node != b->params.node) continue;

@@ -32,8 +32,8 @@ bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue);
 
 /* Has `changed` called, with the argument of broker_connection_attach(), when quota_blocks_connection() changes. */
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
-/* Charges a publish to its vhost before any measurement shows it. If that exceeds the quota, the connection is not read
- * until the next measurements have arrived. */
+/* Charges a publish to its vhost before any measurement shows it. If that exceeds the shard's share of the quota, the
+ * connection's next frame waits until the next measurements have arrived. */
 void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes);
 /* Applies the quota to a connection that has entered its vhost. */
 void quota_apply(struct broker_connection *c);

@@ -121,6 +121,8 @@ static void resume_backlog(struct connection *c)
 {
     if (session_has_backlog(c->session) && session_resume(c->session, shard_now_ms(c->shard))) touch(c);
     follow_backlog(c);
+    if (c->backlogged && list_empty(&c->congested_link) && broker_connection_congested(c->broker))
+        stop_reading(c, WAIT_UNANSWERED);
 }
 
 /* A reset or the end of TLS can overtake frames that wait. Returns true while they get more time. */
@@ -451,6 +453,7 @@ static void read_again(struct shard *s)
         if (broker_connection_congested(c->broker) || engine_is_congested(s->engine)) continue;
         list_remove(&c->congested_link);
         net_socket_read(c->socket, !c->backlogged);
+        if (c->backlogged) touch(c);
         net_socket_poke(c->socket);
     }
 }

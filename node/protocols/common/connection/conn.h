@@ -107,6 +107,7 @@ struct conn {
     uint64_t now_ms, received_ms, sent_ms;
     uint64_t beat_ms, silence_ms; /* The longest silence of the server, and of the client; 0: no limit. */
     uint64_t phase_ends_ms;       /* The deadline of every phase but CONN_RUNNING. */
+    uint64_t paused_until_ms;     /* See session_pause_input(). */
     uint64_t trim_at_ms;          /* 0: never. */
 
     struct buf last_frame;

@@ -31,15 +31,20 @@ static enum conn_step step(struct conn *c, struct fifo *input)
     return CONN_NEEDS_INPUT;
 }
 
-/* Returns the result of the last step, which is CONN_ADVANCED if the budget is used up. */
+static bool is_paused(const struct conn *c, const struct fifo *input)
+{
+    return c->now_ms < c->paused_until_ms && fifo_rest(input).size && !c->hung_up;
+}
+
+/* Returns the result of the last step, which is CONN_ADVANCED if the budget is used up or the input is paused. */
 static enum conn_step run(struct conn *c, struct fifo *input, bool *advanced)
 {
     uint64_t (*clock_ms)(void) = c->principal->settings->work_clock_ms;
     uint64_t until_ms = clock_ms ? clock_ms() + CONN_BUDGET_MS : 0;
     size_t taken = input->taken;
-    enum conn_step result;
+    enum conn_step result = CONN_ADVANCED;
     conn_wake(c);
-    while ((result = step(c, input)) == CONN_ADVANCED) {
+    while (!is_paused(c, input) && (result = step(c, input)) == CONN_ADVANCED) {
         *advanced = true;
         if (clock_ms && fifo_rest(input).size && clock_ms() >= until_ms) break;
     }
@@ -138,6 +143,11 @@ void session_block(struct session *s, const char *reason)
     if (!reason) c->stalled = session_has_backlog(s);
     c->blocked = false;
     if (conn_protocol_of(c)->alarm_changed) conn_protocol_of(c)->alarm_changed(c);
+}
+
+void session_pause_input(struct session *s, uint64_t until_ms)
+{
+    conn_of(s)->paused_until_ms = until_ms;
 }
 
 size_t conn_unfinished_bytes(const struct conn *c)
