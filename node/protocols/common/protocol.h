@@ -20,6 +20,12 @@ struct session_protocol {
     /* The rest may be NULL. A missing function ignores its event, returns false, or lists nothing. */
     void (*parted)(struct session *s, uint16_t channel);
 
+    /* For sessions with a socket, which get them from CONN_SESSION_FUNCTIONS. */
+    bool (*is_closing)(const struct session *s);
+    size_t (*output_bytes)(struct session *s);
+    void (*pause_input)(struct session *s, uint64_t until_ms);
+    bool (*drop_range)(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset);
+
     /* For protocols that publish. */
     void (*confirm)(struct session *s, uint16_t channel, uint64_t tag, bool ok);
     bool (*reads_large)(const struct session *s);

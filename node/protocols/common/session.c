@@ -31,9 +31,24 @@ void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct 
     if (s->protocol->piece) s->protocol->piece(s, channel, reader, piece, next);
 }
 
-struct stream_reader *session_idle_reader(struct session *s, uint16_t channel, uint32_t reader)
+bool session_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)
 {
-    return s->protocol->idle_reader ? s->protocol->idle_reader(s, channel, reader) : NULL;
+    return s->protocol->drop_range && s->protocol->drop_range(s, channel, reader, offset);
+}
+
+bool session_is_closing(const struct session *s)
+{
+    return s->protocol->is_closing && s->protocol->is_closing(s);
+}
+
+size_t session_output_bytes(struct session *s)
+{
+    return s->protocol->output_bytes ? s->protocol->output_bytes(s) : 0;
+}
+
+void session_pause_input(struct session *s, uint64_t until_ms)
+{
+    if (s->protocol->pause_input) s->protocol->pause_input(s, until_ms);
 }
 
 void session_credit(struct session *s, uint16_t channel, const struct session_credit *state)

@@ -103,6 +103,9 @@ uint64_t session_deadline_ms(const struct session *s); /* when session_tick() is
 void session_tick(struct session *s, uint64_t now_ms);
 
 enum session_state session_state(const struct session *s);
+/* These two also accept a session without a socket. */
+bool session_is_closing(const struct session *s);
+size_t session_output_bytes(struct session *s);
 bool session_reads_large(const struct session *s); /* its last input had a part of a large body, and more follows */
 bool session_wants_deliveries(const struct session *s);   /* the output is below its high water mark */
 void session_drained(struct session *s, uint64_t now_ms); /* it is so again */
@@ -144,8 +147,9 @@ void session_credit(struct session *s, uint16_t channel, const struct session_cr
  * reference to the blob, which readers share. `next`: the log's next offset, or the offset of its newest batch for a
  * reader with `wants_newest`. */
 void session_piece(struct session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
-/* Returns the stream reader with this ID, or NULL if the session still works on one of its messages. */
-struct stream_reader *session_idle_reader(struct session *s, uint16_t channel, uint32_t reader);
+/* Frees the range of a consumer that cannot use it now, and moves `offset` back to where it has to continue. Returns false
+ * if the range is in use. */
+bool session_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset);
 /* A reader that joined a team (backend.h) is the active one from here on, or is to stop: backend.part() says when it has.
  * Told again after a change of leader, whether it is news or not. */
 void session_activate(struct session *s, uint16_t channel, uint32_t reader, bool active);

@@ -109,6 +109,7 @@ static const struct conn_protocol protocol = {
     .session.next_channel_exchange = stomp_next_channel_exchange,
     .session.next_channel_queue = stomp_next_channel_queue,
     .session.next_consumer = stomp_next_consumer,
+    CONN_SESSION_FUNCTIONS,
 };
 
 struct session *stomp_session_create(const struct session_settings *settings, const struct stomp_settings *stomp,

@@ -207,4 +207,5 @@ const struct conn_protocol stream_protocol = {
     .session.registry_changed = conn_registry_changed,
     .session.close = end,
     .session.info = info,
+    CONN_SESSION_FUNCTIONS,
 };

@@ -165,7 +165,7 @@ void read_budget_forget(struct broker_connection *c)
 /* A closing session wants no deliveries, and may wait long for its client's reply. */
 static bool has_drained(struct session *s)
 {
-    return session_state(s) == SESSION_OPEN ? session_wants_deliveries(s) : !session_output(s)->size;
+    return session_is_closing(s) ? !session_output_bytes(s) : session_wants_deliveries(s);
 }
 
 void read_budget_flush(struct broker *b)
@@ -207,7 +207,7 @@ static void close_oldest(struct broker *b, struct read_budget *budget)
         const struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
         struct broker_connection *c = hold->connection;
         if (b->now_ms < hold->since_ms + HOLD_MS) return;
-        if (session_state(c->session) != SESSION_OPEN) continue;
+        if (session_is_closing(c->session)) continue;
         budget->next_close_ms = b->now_ms + CLOSE_EVERY_MS;
         session_close(c->session, CONNECTION_FORCED,
                       "other clients need the memory of a large read; consume faster, or raise the memory watermark",

@@ -4,7 +4,6 @@
  * Where it begins the group's leader says at once, by mail. Only if that does not do, the question becomes a command
  * (SEEK), which is answered whatever happens, and costs an entry of the log. */
 #include "node/protocols/common/range_limit.h"
-#include "node/protocols/common/stream_reader.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
@@ -61,10 +60,7 @@ static void ask_again(void *arg)
 static bool drop_range(void *arg)
 {
     struct log_reader *r = arg;
-    struct stream_reader *reader = session_idle_reader(r->channel->connection->session, r->channel->number, r->id);
-    if (!reader || r->wanted) return false;
-    stream_reader_drop_range(reader, &r->offset);
-    return true;
+    return !r->wanted && session_drop_range(r->channel->connection->session, r->channel->number, r->id, &r->offset);
 }
 
 static void ask(struct broker *b, struct log_reader *r)
@@ -300,9 +296,9 @@ static void look_for_deleted(struct broker *b)
     read_counts_prune(b);
     LIST_FOR(&b->ports->deletion_watchers, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, watcher_link);
-        size_t before = session_output(c->session)->size;
+        size_t before = session_output_bytes(c->session);
         session_queues_deleted(c->session);
-        if (session_output(c->session)->size != before) connection_touched(c);
+        if (session_output_bytes(c->session) != before) connection_touched(c);
     }
     LIST_FOR(&b->ports->readers, link) {
         struct log_reader *r = LIST_ITEM(link, struct log_reader, link);

@@ -202,4 +202,5 @@ const struct conn_protocol amqp_protocol = {
     .session.next_channel_exchange = next_channel_exchange,
     .session.next_channel_queue = next_channel_queue,
     .session.next_consumer = next_consumer,
+    CONN_SESSION_FUNCTIONS,
 };

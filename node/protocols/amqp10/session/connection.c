@@ -172,6 +172,7 @@ const struct conn_protocol amqp10_protocol = {
     .session.next_channel_exchange = amqp10_next_channel_exchange,
     .session.next_channel_queue = amqp10_next_channel_queue,
     .session.next_consumer = amqp10_next_consumer,
+    CONN_SESSION_FUNCTIONS,
 };
 
 struct session *amqp10_connection_create(const struct session_settings *settings, const struct amqp10_settings *amqp10,

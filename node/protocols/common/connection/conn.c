@@ -1,6 +1,8 @@
 /* A connection's lifecycle and its timers. */
 #include "node/protocols/common/connection/conn.h"
 
+#include "node/protocols/common/stream_reader.h"
+
 #include "base/mem.h"
 
 void conn_init(struct conn *c, const struct conn_protocol *protocol, struct principal *principal,
@@ -90,6 +92,23 @@ static uint64_t next_beat_ms(const struct conn *c)
 static uint64_t silence_limit_ms(const struct conn *c)
 {
     return c->silence_ms && !c->has_work ? c->received_ms + c->silence_ms : 0;
+}
+
+bool conn_is_closing(const struct session *s)
+{
+    return session_state(s) != SESSION_OPEN;
+}
+
+size_t conn_output_bytes(struct session *s)
+{
+    return session_output(s)->size;
+}
+
+bool conn_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)
+{
+    struct stream_reader *r = s->protocol->idle_reader ? s->protocol->idle_reader(s, channel, reader) : NULL;
+    if (r) stream_reader_drop_range(r, offset);
+    return r != NULL;
 }
 
 uint64_t session_deadline_ms(const struct session *s)

@@ -42,6 +42,15 @@ enum conn_step {
 
 struct conn;
 
+/* The functions of struct session_protocol that are the same for all sessions with a socket. */
+#define CONN_SESSION_FUNCTIONS                                                        \
+    .session.is_closing = conn_is_closing, .session.output_bytes = conn_output_bytes, \
+    .session.pause_input = conn_pause_input, .session.drop_range = conn_drop_range
+bool conn_is_closing(const struct session *s);
+size_t conn_output_bytes(struct session *s);
+void conn_pause_input(struct session *s, uint64_t until_ms);
+bool conn_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset);
+
 struct conn_protocol {
     struct session_protocol session; /* The broker's events, and listings. */
 

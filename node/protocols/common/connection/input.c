@@ -145,7 +145,7 @@ void session_block(struct session *s, const char *reason)
     if (conn_protocol_of(c)->alarm_changed) conn_protocol_of(c)->alarm_changed(c);
 }
 
-void session_pause_input(struct session *s, uint64_t until_ms)
+void conn_pause_input(struct session *s, uint64_t until_ms)
 {
     conn_of(s)->paused_until_ms = until_ms;
 }

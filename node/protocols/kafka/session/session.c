@@ -204,6 +204,7 @@ static const struct conn_protocol protocol = {
                 .registry_changed = conn_registry_changed,
                 .close = on_close,
                 .info = describe},
+    CONN_SESSION_FUNCTIONS,
 };
 
 struct session *kafka_session_create(const struct session_settings *settings, const struct kafka_settings *kafka,

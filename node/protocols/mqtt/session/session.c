@@ -122,6 +122,7 @@ static const struct conn_protocol protocol = {
     .session.next_channel_exchange = mqtt_next_channel_exchange,
     .session.next_channel_queue = mqtt_next_channel_queue,
     .session.next_consumer = mqtt_next_consumer,
+    CONN_SESSION_FUNCTIONS,
 };
 
 struct session *mqtt_session_create(const struct session_settings *settings, const struct mqtt_settings *mqtt,
