@@ -19,15 +19,6 @@ struct blob *blob_copy(const void *data, size_t size)
     return b;
 }
 
-struct blob *blob_resize(struct blob *b, size_t size)
-{
-    CHECK(size <= UINT32_MAX);
-    CHECK(atomic_load_explicit(&b->references, memory_order_relaxed) == 1);
-    b = mem_realloc(b, sizeof *b + size);
-    b->size = (uint32_t)size;
-    return b;
-}
-
 void blob_unref(struct blob *b)
 {
     if (!b) return;

@@ -21,7 +21,6 @@ struct blob {
 
 struct blob *blob_create(size_t size);                 /* uninitialised bytes, one reference */
 struct blob *blob_copy(const void *, size_t);          /* a blob with these bytes */
-struct blob *blob_resize(struct blob *b, size_t size); /* only while it has one reference; may move */
 
 static inline struct blob *blob_ref(struct blob *b)
 {

@@ -28,8 +28,6 @@ struct err {
     char text[ERR_TEXT_SIZE];
 };
 
-const char *err_name(enum err_code code);
-
 /* Sets code and text; returns the code, so that `return err_set(e, ERR_IO, "...")` reads well. `e` may be NULL. */
 enum err_code err_set(struct err *e, enum err_code code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 

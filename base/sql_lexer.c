@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "base/sql_internal.h"
 
@@ -60,10 +61,8 @@ static const char *read_delimited(struct lexer *l, char closing)
 static const char *read_binary(struct lexer *l)
 {
     char *start = l->at, *out = l->at;
-    for (l->at += strlen("0x"); isxdigit((uint8_t)l->at[0]) && isxdigit((uint8_t)l->at[1]); l->at += 2) {
-        const char pair[] = {l->at[0], l->at[1], 0};
-        *out++ = (char)strtoul(pair, NULL, 16);
-    }
+    for (l->at += strlen("0x"); hex_byte(slice_of(l->at, 2), 0) >= 0; l->at += 2)
+        *out++ = (char)hex_byte(slice_of(l->at, 2), 0);
     set_bytes(l, start, out);
     return out == start || isxdigit((uint8_t)*l->at) ? "a binary constant needs pairs of hexadecimal digits" : NULL;
 }

@@ -156,12 +156,6 @@ bool socket_end_is_loopback(const struct sockaddr_storage *s)
     return s->ss_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)s)->sin6_addr);
 }
 
-bool socket_is_loopback(int fd)
-{
-    struct sockaddr_storage s;
-    return socket_end(fd, true, &s) && socket_end_is_loopback(&s);
-}
-
 int socket_error(int fd)
 {
     int error = 0;

@@ -35,7 +35,6 @@ void socket_end_text(const struct sockaddr_storage *address, char text[static SO
 bool socket_end_is_loopback(const struct sockaddr_storage *address);
 /* The text of socket_end(); empty when the socket has none. */
 void socket_name(int fd, bool peer, char text[static SOCKET_TEXT_MAX]);
-bool socket_is_loopback(int fd); /* the other end is an address of this host's loopback */
 int socket_error(int fd);        /* SO_ERROR: an errno value, 0 when there is none */
 
 #endif

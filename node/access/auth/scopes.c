@@ -3,20 +3,16 @@
 
 #include <ctype.h>
 
+#include "base/hex.h"
 #include "base/split.h"
 
-enum { HEX_BASE = 16, HEX_LETTERS_FROM = 10, ESCAPE_SIZE = 3 };
+enum { ESCAPE_SIZE = 3 };
 
 static const char owner_infix[] = " (token: ";
 
 static struct slice skip(struct slice text, size_t count)
 {
     return slice_of(text.data + count, text.size - count);
-}
-
-static int hex_value(uint8_t digit)
-{
-    return isdigit(digit) ? digit - '0' : tolower(digit) - 'a' + HEX_LETTERS_FROM;
 }
 
 /* Removes the first item of the pattern, which is not a wildcard, and what it matches of the text. As in RabbitMQ, a
@@ -28,8 +24,8 @@ static bool match_item(struct slice *pattern, struct slice *text, struct slice v
     if (split_prefix(pattern, "{vhost}")) {
         wanted = vhost;
     } else if (byte == '%') {
-        if (pattern->size < ESCAPE_SIZE || !isxdigit(pattern->data[1]) || !isxdigit(pattern->data[2])) return false;
-        byte = (uint8_t)(hex_value(pattern->data[1]) * HEX_BASE + hex_value(pattern->data[2]));
+        if (hex_escape(*pattern, 0) < 0) return false;
+        byte = (uint8_t)hex_escape(*pattern, 0);
         *pattern = skip(*pattern, ESCAPE_SIZE);
     } else {
         if (byte == '+') byte = ' ';

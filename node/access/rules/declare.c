@@ -1,11 +1,12 @@
 /* Plans, the broker's replies to them, and names. */
+#include "node/access/auth/keys.h"
 #include "node/access/rules/declare_internal.h"
 #include "node/access/rules/forwarding.h"
 #include "node/queue/machine/effect.h"
 #include "node/queue/message/table.h"
 #include "router/creator.h"
 
-enum { GENERATED_NAME_BYTES = 16, BASE64_BITS = 6, BASE64_MASK = 63 };
+enum { GENERATED_NAME_BYTES = 16 };
 
 bool declare_name_begins(struct slice name, const char *prefix)
 {
@@ -29,18 +30,14 @@ struct slice declare_strip_name(struct slice name, uint8_t space[TOPOLOGY_NAME_M
 
 struct slice declare_generate_name(const struct principal *p, const char *prefix, uint8_t space[TOPOLOGY_NAME_MAX])
 {
-    static const char base64url[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     uint8_t random[GENERATED_NAME_BYTES];
-    size_t size = 0;
-    unsigned bits = 0, pending = 0;
+    struct buf name = {0};
     p->backend->random_bytes(p->backend->self, random, sizeof random);
-    while (*prefix) space[size++] = (uint8_t)*prefix++;
-    for (size_t i = 0; i < sizeof random; i++) {
-        pending = pending << 8 | random[i];
-        for (bits += 8; bits >= BASE64_BITS; bits -= BASE64_BITS)
-            space[size++] = (uint8_t)base64url[pending >> (bits - BASE64_BITS) & BASE64_MASK];
-    }
-    space[size++] = (uint8_t)base64url[pending << (BASE64_BITS - bits) & BASE64_MASK];
+    buf_put_slice(&name, slice_str(prefix));
+    base64url_encode(&name, slice_of(random, sizeof random));
+    size_t size = name.size;
+    memcpy(space, name.data, size);
+    buf_close(&name);
     return slice_of(space, size);
 }
 

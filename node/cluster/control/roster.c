@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 
+#include "base/hex.h"
 #include "router/cluster_identity.h"
 
 enum { MOVED_PREFIX = '!' /* of an address in the file */ };
@@ -109,13 +110,7 @@ static bool parse_number(struct slice word, uint64_t max, uint64_t *number)
 
 static bool parse_data_id(struct slice word, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
 {
-    if (word.size != (size_t)2 * MEMBER_DATA_ID_SIZE) return false;
-    for (size_t i = 0; i < word.size; i++) {
-        int c = tolower(word.data[i]);
-        if (!isxdigit(c)) return false;
-        data_id[i / 2] = (uint8_t)(data_id[i / 2] << 4 | (c <= '9' ? c - '0' : c - 'a' + 10));
-    }
-    return true;
+    return word.size == (size_t)2 * MEMBER_DATA_ID_SIZE && hex_decode(word, data_id, MEMBER_DATA_ID_SIZE);
 }
 
 static bool parse_entry(struct slice *line, struct roster_entry *entry)

@@ -74,7 +74,9 @@ static struct slice read_properties(struct decoder *d)
     if (exact.data && amqp_properties_brief(exact, &brief)) fail(d, "properties_base64");
     if (object && !json_is_object(object)) fail(d, "properties");
     if (exact.data || d->has_failed) return exact;
-    d->has_failed = !properties_of_json(object, &headers, &encoded, d->answer);
+    struct err err;
+    d->has_failed = !properties_of_json(object, &headers, &encoded, &err);
+    if (d->has_failed) answer_bad(d->answer, "%s", err.text);
     buf_close(&headers);
     return keep(d, encoded);
 }

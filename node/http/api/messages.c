@@ -61,10 +61,11 @@ void api_exchange_publish(struct request *r, struct answer *a)
     static const char *const needed[] = {"routing_key", "properties", "payload", "payload_encoding", NULL};
     struct buf headers = {0}, properties = {0}, payload = {0};
     if (vhost_answer(r, r->captures[0], a) && body_requires(r, needed, a) && name_fits(r->captures[1], a) &&
-        name_fits(body_text(r, "routing_key", ""), a) &&
-        properties_of_json(json_object_get(r->body, "properties"), &headers, &properties, a) &&
-        read_payload(r, &payload, a)) {
-        publish(r, buf_slice(&properties), buf_slice(&payload), a);
+        name_fits(body_text(r, "routing_key", ""), a)) {
+        struct err err;
+        if (!properties_of_json(json_object_get(r->body, "properties"), &headers, &properties, &err))
+            answer_bad(a, "%s", err.text);
+        else if (read_payload(r, &payload, a)) publish(r, buf_slice(&properties), buf_slice(&payload), a);
     }
     buf_close(&headers);
     buf_close(&properties);

@@ -7,11 +7,6 @@
 json_t *definitions_of_all(struct http *h);
 json_t *definitions_of_vhost(struct http *h, struct slice vhost);
 
-/* What of `file` would be refused, for all that can be known before (rehearsal.h); changes nothing. Returns how many;
- * `reasons` says why, and is the caller's to close. The array `left_out` gets what an import passes over, as it is not
- * there: {"kind", "vhost", "name", "reason"}. Of a vhost if asked (data not NULL). */
-size_t definitions_check(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons,
-                         json_t *left_out);
 /* Brings in what `file` names, as the caller of `r`. What is there stays, and what is refused does not keep the rest
  * from being done. */
 size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons);

@@ -555,12 +555,6 @@ static size_t apply(struct import *i, const json_t *file, struct buf *reasons)
     return refused;
 }
 
-size_t definitions_check(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons,
-                         json_t *left_out)
-{
-    return rehearse(&(struct import){.request = r, .vhost = vhost, .left_out = left_out}, file, reasons);
-}
-
 size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons)
 {
     return apply(&(struct import){.request = r, .vhost = vhost}, file, reasons);

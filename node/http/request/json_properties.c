@@ -1,7 +1,6 @@
 #include "node/http/request/json_properties.h"
 
 #include "node/http/request/json_amqp.h"
-#include "node/http/request/request.h"
 #include "node/queue/message/properties.h"
 
 static const struct member {
@@ -27,12 +26,12 @@ static struct slice *member_of(struct amqp_properties *p, const struct member *m
 }
 
 static bool small_integer(const json_t *object, const char *name, uint16_t flag, uint64_t max,
-                          struct amqp_properties *p, uint64_t *out, struct answer *a)
+                          struct amqp_properties *p, uint64_t *out, struct err *err)
 {
     const json_t *value = json_object_get(object, name);
     if (!value) return true;
     if (!json_is_integer(value) || json_integer_value(value) < 0 || (uint64_t)json_integer_value(value) > max) {
-        answer_bad(a, "the property %s must be a number from 0 to %llu", name, (unsigned long long)max);
+        err_set(err, ERR_INVALID, "the property %s must be a number from 0 to %llu", name, (unsigned long long)max);
         return false;
     }
     *out = (uint64_t)json_integer_value(value);
@@ -40,7 +39,7 @@ static bool small_integer(const json_t *object, const char *name, uint16_t flag,
     return true;
 }
 
-bool properties_of_json(const json_t *o, struct buf *headers, struct buf *out, struct answer *a)
+bool properties_of_json(const json_t *o, struct buf *headers, struct buf *out, struct err *err)
 {
     struct amqp_properties p = {0};
     uint64_t mode = 0, priority = 0;
@@ -48,21 +47,22 @@ bool properties_of_json(const json_t *o, struct buf *headers, struct buf *out, s
         const json_t *value = json_object_get(o, texts[i].name);
         if (!value) continue;
         if (!json_is_string(value) || json_string_length(value) > UINT8_MAX) {
-            answer_bad(a, "the property %s must be a string of at most %d bytes", texts[i].name, UINT8_MAX);
+            err_set(err, ERR_INVALID, "the property %s must be a string of at most %d bytes", texts[i].name, UINT8_MAX);
             return false;
         }
         *member_of(&p, &texts[i]) = slice_json(value);
         p.flags |= texts[i].flag;
     }
-    if (!small_integer(o, "delivery_mode", AMQP_HAS_DELIVERY_MODE, 255, &p, &mode, a) ||
-        !small_integer(o, "priority", AMQP_HAS_PRIORITY, 255, &p, &priority, a) ||
-        !small_integer(o, "timestamp", AMQP_HAS_TIMESTAMP, INT64_MAX, &p, &p.timestamp, a))
+    if (!small_integer(o, "delivery_mode", AMQP_HAS_DELIVERY_MODE, 255, &p, &mode, err) ||
+        !small_integer(o, "priority", AMQP_HAS_PRIORITY, 255, &p, &priority, err) ||
+        !small_integer(o, "timestamp", AMQP_HAS_TIMESTAMP, INT64_MAX, &p, &p.timestamp, err))
         return false;
     p.delivery_mode = (uint8_t)mode;
     p.priority = (uint8_t)priority;
     if (json_object_get(o, "headers")) {
         if (!table_of_json(headers, json_object_get(o, "headers"))) {
-            answer_bad(a, "the property headers must be a JSON object that can be converted to an AMQP field table");
+            err_set(err, ERR_INVALID,
+                    "the property headers must be a JSON object that can be converted to an AMQP field table");
             return false;
         }
         p.headers = buf_slice(headers);

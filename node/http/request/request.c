@@ -4,6 +4,7 @@
 
 #include <microhttpd.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "node/http/request/request.h"
 
@@ -11,13 +12,8 @@ struct slice http_unescape(char *text, size_t size)
 {
     size_t to = 0;
     for (size_t at = 0; at < size; at++, to++) {
-        char hex[3] = {0}, *end = hex;
-        long value = 0;
-        if (text[at] == '%' && at + 2 < size) {
-            memcpy(hex, text + at + 1, 2);
-            value = strtol(hex, &end, 16);
-        }
-        if (end == hex + 2) at += 2;
+        int value = hex_escape(slice_of(text, size), at);
+        if (value >= 0) at += 2;
         else value = (unsigned char)text[at];
         text[to] = (char)value;
     }

@@ -66,14 +66,6 @@ bool operation_check_permission(struct request *r, struct slice vhost, enum auth
     return api_session_once(r, vhost, &operation, &check, refusal);
 }
 
-bool operation_check_topic(struct request *r, struct slice vhost, enum auth_permission permission,
-                           struct slice exchange, struct slice routing_key, struct refusal *refusal)
-{
-    static const struct api_operation operation = {.start = check_topic};
-    struct check check = {.permission = permission, .name = exchange, .routing_key = routing_key};
-    return api_session_once(r, vhost, &operation, &check, refusal);
-}
-
 bool operation_check_all_topics(struct request *r, struct slice vhost, struct slice exchange, struct refusal *refusal)
 {
     static const struct api_operation operation = {.start = check_all_topics};

@@ -14,10 +14,6 @@ bool operation_check_vhost(struct request *r, struct slice vhost, struct refusal
 bool operation_check_permission(struct request *r, struct slice vhost, enum auth_permission permission,
                                 enum resource_kind kind, struct slice name, struct refusal *refusal);
 
-/* Checks access to the vhost, and the caller's topic permission for a routing key. */
-bool operation_check_topic(struct request *r, struct slice vhost, enum auth_permission permission,
-                           struct slice exchange, struct slice routing_key, struct refusal *refusal);
-
 /* Checks access to the vhost, and that the caller's topic permission allows it to read every routing key. The exchange
  * need not exist. */
 bool operation_check_all_topics(struct request *r, struct slice vhost, struct slice exchange, struct refusal *refusal);

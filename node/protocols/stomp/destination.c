@@ -4,6 +4,7 @@
 
 #include "base/split.h"
 #include "base/utf8.h"
+#include "node/access/auth/keys.h"
 #include "node/protocols/stomp/frame.h"
 
 static const struct {
@@ -112,7 +113,7 @@ static void put_erlang_string(struct buf *term, struct slice text)
 bool stomp_durable_queue_name(struct buf *name, struct slice key, struct slice id)
 {
     static const uint8_t pair[] = {TERM_VERSION, TERM_TUPLE, 2};
-    uint8_t digest[EVP_MAX_MD_SIZE], base64[2 * EVP_MAX_MD_SIZE];
+    uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
     struct buf term = {0};
     buf_put(&term, pair, sizeof pair);
@@ -121,8 +122,7 @@ bool stomp_durable_queue_name(struct buf *name, struct slice key, struct slice i
     bool hashed = EVP_Digest(term.data, term.size, digest, &size, EVP_md5(), NULL);
     buf_close(&term);
     if (!hashed) return false;
-    EVP_EncodeBlock(base64, digest, (int)size);
     stomp_put(name, STOMP_SUBSCRIPTION_PREFIX);
-    for (const uint8_t *at = base64; *at != '='; at++) buf_put_u8(name, *at == '+' ? '-' : *at == '/' ? '_' : *at);
+    base64url_encode(name, slice_of(digest, size));
     return true;
 }

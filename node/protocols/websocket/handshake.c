@@ -4,6 +4,7 @@
 #include <openssl/sha.h>
 
 #include "base/split.h"
+#include "node/http/request/base64.h"
 
 enum { KEY_SIZE = 24, ACCEPT_SIZE = 28 }; /* Both in base64. */
 
@@ -40,11 +41,7 @@ static bool origin_is_allowed(const struct websocket_settings *settings, struct 
 static void read_credentials(struct slice authorization, struct buf *credentials)
 {
     if (!split_is_word(split_next(&authorization, ' '), "Basic")) return;
-    struct slice text = split_trim(authorization);
-    if (!text.size) return;
-    int size = EVP_DecodeBlock(buf_reserve(credentials, text.size), text.data, (int)text.size);
-    while (size > 0 && text.data[--text.size] == '=') size--; /* OpenSSL decodes the padding as zeros. */
-    credentials->size = size > 0 ? (size_t)size : 0;
+    base64_decode(credentials, split_trim(authorization));
 }
 
 static const char *refuse(struct buf *output, const char *status, const char *reason)

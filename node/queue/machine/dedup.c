@@ -179,13 +179,6 @@ void dedup_separate_references(struct dedup *d)
     }
 }
 
-size_t dedup_count(const struct dedup *d)
-{
-    size_t count = recall_count(&d->producers.highest) + recall_count(&d->references.highest) + recall_count(&d->held);
-    LIST_FOR(&d->exchanges, link) count += recall_count(&LIST_ITEM(link, struct dedup_exchange, link)->window);
-    return count;
-}
-
 /* --- manifest --- */
 
 /* These flags are added to the number of windows. They are set only from MACHINE_VERSION_1_0 on. */

@@ -53,7 +53,6 @@ void dedup_note(struct dedup *d, const struct queue_settings *s, const struct en
 /* A forwarded message with this key lies at `place`. It holds the key unless another message does. */
 void dedup_hold(struct dedup *d, struct slice key, uint64_t place);
 void dedup_gone(struct dedup *d, uint64_t place); /* the message there leaves the queue */
-size_t dedup_count(const struct dedup *d);        /* keys and producers */
 
 /* Returns the sequences of the stream protocol's publishers. In old data, they share the table of the producer IDs. */
 struct producers *dedup_references(struct dedup *d);

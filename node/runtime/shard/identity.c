@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/hex.h"
 #include "base/mem.h"
 #include "config/config.h"
 #include "node/runtime/shard/agent.h"
@@ -179,14 +180,7 @@ static int take_shards(struct node_settings *s, const char *text, struct err *er
 static bool take_data_id(struct node_settings *s, const char *text)
 {
     const char *at = strstr(text, "data.id = ");
-    if (!at) return false;
-    at += strlen("data.id = ");
-    for (size_t i = 0; i < sizeof s->data_id; i++) {
-        unsigned byte;
-        if (sscanf(at + 2 * i, "%2x", &byte) != 1) return false;
-        s->data_id[i] = (uint8_t)byte;
-    }
-    return true;
+    return at && hex_decode(slice_str(at + strlen("data.id = ")), s->data_id, sizeof s->data_id);
 }
 
 static int check_removed(const struct node_settings *s, struct err *err)

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/hex.h"
 #include "base/mem.h"
 #include "replication/sys/checked_file.h"
 
@@ -30,9 +31,7 @@ bool joining_parse(const char *text, struct joining *joining)
     char aside[10] = "";
     *joining = (struct joining){0};
     int fields = sscanf(text, "data.id = %32[0-9a-f] aside = %9[0-9] join = %255s", hex, aside, joining->address);
-    if (fields < 2 || strlen(hex) != sizeof hex - 1) return false;
-    for (size_t i = 0; i < MEMBER_DATA_ID_SIZE; i++)
-        joining->data_id[i] = (uint8_t)strtoul((char[]){hex[2 * i], hex[2 * i + 1], '\0'}, NULL, 16);
+    if (fields < 2 || !hex_decode(slice_str(hex), joining->data_id, MEMBER_DATA_ID_SIZE)) return false;
     joining->aside = (unsigned)strtoul(aside, NULL, 10);
     const char *owner = strstr(text, owner_key);
     if (owner) joining->owner = strtoull(owner + strlen(owner_key), NULL, 16);

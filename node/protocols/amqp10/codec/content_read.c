@@ -1,3 +1,4 @@
+#include "base/hex.h"
 #include "node/protocols/amqp10/codec/content.h"
 
 #include <inttypes.h>
@@ -198,13 +199,6 @@ static void read_id(struct amqp_properties *p, uint16_t flag, struct slice *prop
     p->flags |= flag;
 }
 
-static int hex_digit(uint8_t letter)
-{
-    if (letter >= '0' && letter <= '9') return letter - '0';
-    uint8_t lower = letter | 0x20;
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 /* The queue of an address; an address of another kind is kept as it is. */
 static void read_reply_to(struct amqp_properties *p, const struct amqp10_value *v, struct made *made)
 {
@@ -218,10 +212,9 @@ static void read_reply_to(struct amqp_properties *p, const struct amqp10_value *
     }
     while (at < text.size) {
         if (size == sizeof made->reply_to) return;
-        int high = text.data[at] == '%' && at + 2 < text.size ? hex_digit(text.data[at + 1]) : -1;
-        int low = high >= 0 ? hex_digit(text.data[at + 2]) : -1;
-        made->reply_to[size++] = low >= 0 ? (uint8_t)(high << 4 | low) : text.data[at];
-        at += low >= 0 ? 3 : 1;
+        int escaped = hex_escape(text, at);
+        made->reply_to[size++] = escaped >= 0 ? (uint8_t)escaped : text.data[at];
+        at += escaped >= 0 ? 3 : 1;
     }
     p->flags |= AMQP_HAS_REPLY_TO;
     p->reply_to = slice_of(made->reply_to, size);

@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 
+#include "base/hex.h"
 #include "base/split.h"
 #include "base/utf8.h"
 
@@ -15,26 +16,13 @@ bool amqp10_name_set(struct amqp10_name *name, struct slice text)
     return true;
 }
 
-static int hex_value(uint8_t digit)
-{
-    return isdigit(digit) ? digit - '0' : tolower(digit) - 'a' + 10;
-}
-
-/* Returns the byte that "%XX" at `at` stands for, or -1. */
-static int escape_at(struct slice text, size_t at)
-{
-    if (text.data[at] != '%' || text.size - at < 3) return -1;
-    if (!isxdigit(text.data[at + 1]) || !isxdigit(text.data[at + 2])) return -1;
-    return hex_value(text.data[at + 1]) * 16 + hex_value(text.data[at + 2]);
-}
-
 bool amqp10_name_decode(struct amqp10_name *name, struct slice text, bool is_query)
 {
     name->size = 0;
     for (size_t at = 0; at < text.size; at++) {
         int byte = is_query && text.data[at] == '+' ? ' ' : text.data[at];
         if (byte == '%') {
-            byte = escape_at(text, at);
+            byte = hex_escape(text, at);
             at += 2;
         }
         if (byte < 0 || name->size == sizeof name->bytes) return false;
@@ -48,7 +36,7 @@ static bool decode_slashes(struct amqp10_name *name, struct slice text)
 {
     name->size = 0;
     for (size_t at = 0; at < text.size; at++) {
-        bool is_slash = escape_at(text, at) == '/';
+        bool is_slash = hex_escape(text, at) == '/';
         if (name->size == sizeof name->bytes) return false;
         name->bytes[name->size++] = is_slash ? '/' : text.data[at];
         if (is_slash) at += 2;

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/hex.h"
 #include "base/reader.h"
 #include "node/protocols/amqp/codec/link_extension.h"
 #include "node/protocols/amqp10/codec/operand.h"
@@ -41,9 +42,8 @@ static bool read_hexadecimal(struct reader *r, uint64_t *number)
     struct slice digits = reader_bytes(r, AMQP_LINK_STREAM_DIGITS);
     *number = 0;
     for (size_t i = 0; i < digits.size; i++) {
-        uint8_t c = digits.data[i];
-        if ((c < '0' || c > '9') && (c < 'a' || c > 'f')) return false;
-        *number = *number << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
+        if (hex_digit(digits.data[i]) < 0) return false;
+        *number = *number << 4 | (uint64_t)hex_digit(digits.data[i]);
     }
     return !r->failed;
 }

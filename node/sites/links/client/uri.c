@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "base/uri_secrets.h"
 #include "node/protocols/amqp/codec/spec.h"
@@ -15,13 +16,6 @@ static int bad(struct err *err, const char *what)
     return (int)err_set(err, ERR_INVALID, "%s", what);
 }
 
-static int hex(uint8_t c)
-{
-    if (c >= '0' && c <= '9') return c - '0';
-    if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-    return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-}
-
 /* A copy with %XX decoded; NULL: a percent sign without two digits, or a zero byte. */
 static char *unescape(struct slice s)
 {
@@ -30,11 +24,10 @@ static char *unescape(struct slice s)
     for (size_t i = 0; i < s.size; i++) {
         int c = s.data[i];
         if (c == '%') {
-            int high = i + 2 < s.size ? hex(s.data[i + 1]) : -1, low = high < 0 ? -1 : hex(s.data[i + 2]);
-            c = low < 0 ? 0 : high << 4 | low;
+            c = hex_escape(s, i);
             i += 2;
         }
-        if (!c) {
+        if (c <= 0) {
             mem_free(text);
             return NULL;
         }

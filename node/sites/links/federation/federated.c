@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "router/json.h"
 
@@ -71,10 +72,7 @@ static char *text_of(const json_t *o, const char *key)
 static void bytes_of(struct buf *b, const json_t *o, const char *key)
 {
     struct slice hex = json_text(o, key);
-    for (size_t i = 0; i + 1 < hex.size; i += 2) {
-        char pair[3] = {(char)hex.data[i], (char)hex.data[i + 1], 0};
-        buf_put_u8(b, (uint8_t)strtoul(pair, NULL, 16));
-    }
+    for (size_t i = 0; hex_byte(hex, i) >= 0; i += 2) buf_put_u8(b, (uint8_t)hex_byte(hex, i));
 }
 
 int federated_read(struct federated *f, const char *text, struct err *err)
