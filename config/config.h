@@ -42,7 +42,7 @@ struct config_server_names {
         keyfile[CONFIG_SNI_MAX + 1][CONFIG_TEXT_MAX];
 };
 
-enum { CONFIG_LOG_CATEGORIES = 9 /* of node/runtime/logger/line.h */ };
+enum { CONFIG_LOG_CATEGORIES = 9 /* of node/system/logger/line.h */ };
 
 /* Where log lines go, and which. Levels: empty: log.level counts. */
 struct config_log {

@@ -125,7 +125,7 @@ static uint64_t number_of(struct slice big_endian)
     return number;
 }
 
-/* The properties section, if there is one, begins the envelope's first piece (node/protocols/amqp10/codec/envelope.h). */
+/* The properties section, if there is one, begins the envelope's first piece (node/formats/amqp10/envelope.h). */
 static bool find_in_envelope(struct slice envelope, unsigned field, struct slice *value)
 {
     uint8_t code;

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/archive.h"
 #include "node/http/api/catching_up.h"
 #include "node/http/api/families.h"
@@ -11,7 +12,6 @@
 #include "node/http/api/streams.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/inspect/inspect.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/routes.h"
 #include "node/http/state/quorum.h"

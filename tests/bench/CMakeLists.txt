@@ -1,12 +1,12 @@
 # build/warren-bench: the load tool. It is no test by itself; tests/bench/run uses it, and so can a person.
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 add_executable(warren-bench ${sources})
-target_link_libraries(warren-bench node_protocols_amqp_codec replication_sys PkgConfig::SSL PkgConfig::CRYPTO)
+target_link_libraries(warren-bench node_formats_amqp replication_sys PkgConfig::SSL PkgConfig::CRYPTO)
 set_target_properties(warren-bench PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 # build/warren-crowd: many clients that do little, for the system tests and for people.
 add_executable(warren-crowd crowd/crowd.c connection.c tls.c)
-target_link_libraries(warren-crowd node_protocols_amqp_codec PkgConfig::SSL PkgConfig::CRYPTO)
+target_link_libraries(warren-crowd node_formats_amqp PkgConfig::SSL PkgConfig::CRYPTO)
 set_target_properties(warren-crowd PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 
 # build/warren-nats-load: the clients for the comparison with NATS JetStream.

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "tests/bench/tls.h"
 
 static void closed(struct connection *c, const char *format, ...) __attribute__((format(printf, 2, 3)));

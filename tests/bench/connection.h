@@ -1,5 +1,5 @@
 /* One AMQP connection with one channel, as little of it as a load tool needs: non-blocking, no heartbeats, one read and
- * one write per turn, the hot frames decoded by hand and everything else with node/protocols/amqp/codec.
+ * one write per turn, the hot frames decoded by hand and everything else with node/formats/amqp.
  *
  *     CONNECTING -> HANDSHAKE (start, tune, open, channel.open) -> SETUP (the owner's methods, one answer each) ->
  * READY any -> CLOSED (the owner decides what then)
@@ -9,7 +9,7 @@
 #define WARREN_TESTS_BENCH_CONNECTION_H
 
 #include "base/buf.h"
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
 #include "tests/bench/ledger.h"
 #include "tests/bench/options.h"
 

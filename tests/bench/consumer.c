@@ -1,7 +1,7 @@
 /* A consumer: takes what comes, checks it against the ledger and for its order, acknowledges. */
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "tests/bench/worker.h"
 
 enum { ORDER_CELLS_MAX = 1 << 24 /* of one consumer; beyond, order is not checked */ };

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "tests/bench/ledger.h"
 #include "tests/bench/tls.h"
 

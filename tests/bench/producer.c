@@ -1,8 +1,8 @@
 /* A producer: publishes within its window, at its rate, with a stamp in each body; remembers what is not confirmed. */
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "tests/bench/worker.h"
 
 enum { KEY_PRODUCER_DIGITS = 5, KEY_SEQUENCE_DIGITS = 11, SOURCE_ADDRESSES = 16 };

@@ -1,6 +1,6 @@
 # ctest -L fuzz. Each fuzz_<name>.c is one fuzzer; its first line names the rooms that it links:
 #
-#     // room: node_protocols_amqp_codec
+#     // room: node_formats_amqp
 #
 # With WARREN_FUZZ (clang) it is a libFuzzer binary with ASan and UBSan. Without, standalone.c feeds it the files of
 # corpus/<name>/ and a seeded number of mutations of them, so that every compiler runs the fuzzers.

@@ -1,10 +1,10 @@
-// room: node_protocols_amqp10_codec
+// room: node_formats_amqp10
 /* Messages of AMQP 1.0: any bytes become a message for 0-9-1 readers; what that becomes in turn loses nothing unsaid. */
-#include "node/protocols/amqp10/codec/content.h"
-#include "node/protocols/amqp10/codec/deaths.h"
-#include "node/protocols/amqp10/codec/message.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/deaths.h"
+#include "node/formats/amqp10/message.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 
 static void check_same(struct slice before, struct slice after)
 {

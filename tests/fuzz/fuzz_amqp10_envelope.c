@@ -1,10 +1,10 @@
 // room: node_protocols_common
 /* The stored form of AMQP 1.0 messages. The input is used as a message, whose bare message must come back unchanged, as
  * the annotations of an outcome, as an imported envelope, and as the properties of another protocol. */
-#include "node/protocols/amqp10/codec/content.h"
-#include "node/protocols/amqp10/codec/received.h"
-#include "node/protocols/common/amqp10_content.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/received.h"
 #include "node/protocols/common/amqp10_delivery.h"
+#include "node/queue/content/amqp10_content.h"
 
 /* Tables may be nested one level deeper than the reader of AMQP 1.0 follows, so only `bare` is required to parse. */
 static void check_delivery(const struct content *content, const struct slice *bare)

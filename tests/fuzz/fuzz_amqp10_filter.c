@@ -1,7 +1,7 @@
-// room: node_protocols_amqp10_codec
+// room: node_formats_amqp10
 /* Filter expressions. The input is a filter set or a SQL condition, then a byte 0xfe, then a message. */
-#include "node/protocols/amqp10/codec/filter.h"
-#include "node/protocols/amqp10/codec/sql.h"
+#include "node/formats/amqp10/filter.h"
+#include "node/formats/amqp10/sql.h"
 
 /* A condition and its negation are never both true. */
 static void check_condition(struct slice text, const struct amqp10_message *message)

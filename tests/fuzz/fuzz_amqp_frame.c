@@ -1,7 +1,7 @@
-// room: node_protocols_amqp_codec
+// room: node_formats_amqp
 /* A run of frames: cut, methods decoded, encoded again (the same bytes but for reserved bits) and printed. */
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/queue/message/properties.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/message/properties.h"
 
 static void check_method(struct slice payload)
 {

@@ -1,6 +1,6 @@
-// room: node_protocols_amqp_codec
+// room: node_formats_amqp
 /* Properties: both readers agree, what decodes encodes to the same bytes, headers can be replaced. */
-#include "node/queue/message/properties.h"
+#include "node/formats/message/properties.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,6 +1,6 @@
-// room: node_protocols_amqp_codec
+// room: node_formats_amqp
 /* Field tables: what is valid can be walked, equals itself, survives a copy value by value, and prints. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

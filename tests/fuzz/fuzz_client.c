@@ -4,7 +4,7 @@
  * Byte 0 seeds the order of what the client does. Byte 1: bit 0 begins behind the handshake, bit 1 with confirms. What
  * the client says must always be whole frames that a server can read. */
 #include "base/random.h"
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
 #include "node/sites/links/client/client.h"
 
 enum { PIECE_MAX = 100, CHANNELS = 3 };

@@ -4,7 +4,7 @@
  * Byte 0: bit 0 begins behind the handshake, bit 1 receives, bit 2 is settled. The client must write whole frames, and
  * a shovel's edits must turn each valid message into a valid one. */
 #include "base/random.h"
-#include "node/protocols/amqp10/codec/frame.h"
+#include "node/formats/amqp10/frame.h"
 #include "node/sites/links/client/client.h"
 #include "node/sites/links/shovel/amqp10_edits.h"
 

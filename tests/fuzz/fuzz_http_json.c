@@ -5,12 +5,12 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/table.h"
 #include "node/http/api/families.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
-#include "node/queue/message/table.h"
 #include "router/json.h"
 
 static void table(const json_t *value)

@@ -1,9 +1,9 @@
 // room: node_protocols_common
 /* Every accepted Kafka batch can be read by the other protocols, and every entry of theirs becomes valid Kafka batches. */
-#include "node/protocols/amqp10/codec/message.h"
-#include "node/protocols/common/kafka_convert.h"
-#include "node/protocols/common/log_line.h"
-#include "node/queue/message/properties.h"
+#include "node/formats/amqp10/message.h"
+#include "node/formats/message/properties.h"
+#include "node/queue/content/kafka_convert.h"
+#include "node/queue/content/log_line.h"
 
 enum { PLAIN_MAX = 64 << 10, MESSAGES_MAX = 256, FIRST = 100, LENGTH_AT = 8, LENGTH_END = 12 };
 

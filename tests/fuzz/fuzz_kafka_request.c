@@ -1,6 +1,6 @@
-// room: node_protocols_kafka_codec
+// room: node_formats_kafka
 /* A Kafka request needs memory only in proportion to its size, and is the same after it is encoded and decoded again. */
-#include "node/protocols/kafka/codec/codec.h"
+#include "node/formats/kafka/codec.h"
 
 enum { ARENA_BYTES_PER_BYTE = 64 };
 

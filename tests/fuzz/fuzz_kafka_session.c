@@ -1,7 +1,7 @@
 // room: node_protocols_kafka_session node_protocols_stomp node_protocols_amqp_session
 /* A Kafka session. The first byte chooses how the broker behaves, and the second one the size of the pieces in which the
  * rest arrives. The topic "t" exists. Writes and reads time out, and consumer groups are unavailable. */
-#include "node/access/rules/rule.h"
+#include "node/protocols/rules/rule.h"
 #include "tests/unit/node/protocols/kafka/session/client.h"
 
 enum { SLOW = 1, STALE = 2, FAILS = 4, ALARMS = 8, NOBODY = UINT16_MAX, QUEUES_MAX = 16 };

@@ -1,10 +1,10 @@
-// room: node_cluster_meta node_queue_machine
+// room: node_queue_meta node_queue_machine
 /* The meta group's part of a manifest, any bytes: refused, or a state that holds, is the same when it is restored from
  * what it encodes, and goes on under commands. */
 #include "base/check.h"
-#include "node/cluster/meta/meta_machine.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/meta/meta_machine.h"
 
 enum { GROUPS = 3 };
 

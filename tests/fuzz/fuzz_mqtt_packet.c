@@ -1,10 +1,10 @@
-// room: node_protocols_mqtt_codec
+// room: node_formats_mqtt
 /* MQTT packets of any bytes. A PUBLISH keeps its content when it is encoded again, and its properties stay valid on
  * their way to other protocols and back. The first byte chooses the version and the style of routing keys. */
-#include "node/protocols/mqtt/codec/convert.h"
-#include "node/protocols/mqtt/codec/details.h"
-#include "node/protocols/mqtt/codec/retained_page.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/convert.h"
+#include "node/formats/mqtt/details.h"
+#include "node/formats/mqtt/retained_page.h"
+#include "node/formats/mqtt/topic.h"
 
 static void check_name(struct slice name, unsigned style)
 {

@@ -3,8 +3,8 @@
  * byte chooses how the broker behaves, and the second one the size of the pieces in which the rest arrives. */
 #include <stdarg.h>
 
-#include "node/protocols/mqtt/codec/packet.h"
-#include "node/protocols/mqtt/codec/retained_page.h"
+#include "node/formats/mqtt/packet.h"
+#include "node/formats/mqtt/retained_page.h"
 #include "node/protocols/mqtt/session/session.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 

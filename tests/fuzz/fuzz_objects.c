@@ -1,7 +1,7 @@
-// room: node_sites_objects
+// room: node_sites_archive_objects
 /* Reads the input as a store's reply, a key file, a credentials file and a sealed object. */
-#include "node/sites/objects/s3_reply.h"
-#include "node/sites/objects/secrets.h"
+#include "node/sites/archive/objects/s3_reply.h"
+#include "node/sites/archive/objects/secrets.h"
 
 static void check_name(void *arg, const char *name)
 {

@@ -3,8 +3,8 @@
  * a static shovel, an item of the registry). It is refused in a sentence, or what was read is sound and can be used. */
 #include "base/check.h"
 #include "base/mem.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/federation/federated.h"
 #include "node/sites/links/shovel/declarations.h"
 #include "node/sites/links/shovel/properties.h"

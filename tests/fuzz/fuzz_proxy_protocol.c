@@ -1,9 +1,9 @@
-// room: node_runtime_net
+// room: node_system_net
 /* The header that a proxy sends: whatever comes, it is judged within its bounds, the same when it comes in pieces. */
 #include <netinet/in.h>
 
 #include "base/check.h"
-#include "node/runtime/net/proxy_protocol.h"
+#include "node/system/net/proxy_protocol.h"
 
 static bool family_known(const struct sockaddr_storage *s)
 {

@@ -1,10 +1,10 @@
 // room: node_queue_inspect
 /* The input is a block of a trace, a cursor's state, and the properties of a message that a search examines. */
 #include "base/check.h"
+#include "node/formats/message/message_key.h"
 #include "node/queue/inspect/filter.h"
 #include "node/queue/inspect/trace_lookup.h"
 #include "node/queue/machine/port_client.h"
-#include "node/queue/message/message_key.h"
 
 static void check_found(void *arg, const struct trace_record *record, const struct followed_message *message)
 {

@@ -34,7 +34,7 @@ VARIANTS = {
     "audit listeners %s": ("node/http/api/runtime.c", r'"listeners %s",(.*)'),
     "group %s": ("node/runtime/engine/carrier.c", r"leads \? (.*)"),
     "group=G member_%s": ("replication/group/change.c", r"names\[\] = (.*)"),
-    "link %s": ("node/sites/links/runner/plan.c", r"words\[\] = (.*)"),
+    "link %s": ("node/runtime/link_runner/plan.c", r"words\[\] = (.*)"),
     "node shards_%s": ("node/runtime/shard/spread.c", r'say\(s, LOG_\w+, ("\w+")'),
     "replica %s": ("node/runtime/engine/replica.c", r'stop_for\(e, ("\w+")'),
 }

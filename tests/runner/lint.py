@@ -83,6 +83,7 @@ def all_checks(build: str, deep: bool, cache: lint_cache.Cache) -> Iterator[Chec
     yield Check("ansible-lint", ["ansible-lint", "--offline", "--parseable", PLAYBOOKS],
                 [name for name in project_files() if name.startswith(PLAYBOOKS)])
     yield Check("eslint", [str(ESLINT), "--config", ESLINT_CONFIG, *new["script"]], [ESLINT_CONFIG, *new["script"]])
+    yield Check("layers", ["python3", "tests/lint/layers.py"], [name for name in project_files() if name.endswith((".c", ".h", ".py"))])
     yield from c_checks(new["c"], build, deep, cache)
 
 

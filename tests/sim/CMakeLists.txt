@@ -6,7 +6,7 @@ add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c clie
     swarm/command.c swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
     swarm/copies.c swarm/witness.c swarm/zones.c swarm/config_files.c swarm/membership.c swarm/forced_recovery.c
     swarm/recreation.c swarm/limits.c swarm/fair.c swarm/selectors.c)
-target_link_libraries(sim_cluster sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_protocols_amqp_codec node_cluster_meta node_queue_machine replication_group replication_cluster router base)
+target_link_libraries(sim_cluster sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
 
 add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swarm/publisher.c swarm/consumer.c swarm/discards.c
     swarm/operator.c swarm/mover.c swarm/history_print.c swarm/model.c swarm/model_loss.c swarm/model_origin.c swarm/model_order.c
@@ -23,12 +23,12 @@ target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
 add_executable(warren-pair-sim ${pair_sim_sources})
-target_link_libraries(warren-pair-sim sim_swarm sim_cluster node_sites_replay)
+target_link_libraries(warren-pair-sim sim_swarm sim_cluster node_sites_archive_replay)
 
 # The shipped links, without the node/runtime/shard that their library depends on: links/host.c takes its place.
-file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/sites/links/runner/*.c)
+file(GLOB link_sim_sources CONFIGURE_DEPENDS links/*.c ${PROJECT_SOURCE_DIR}/node/runtime/link_runner/*.c)
 add_executable(warren-link-sim ${link_sim_sources})
-target_link_libraries(warren-link-sim sim_cluster node_sites_links_shovel node_sites_links_federation node_protocols_amqp10_session node_runtime_net config)
+target_link_libraries(warren-link-sim sim_cluster node_sites_links_shovel node_sites_links_federation node_protocols_amqp10_session node_system_net config)
 foreach(call socket socketpair connect send recv setsockopt getsockopt ioctl close clock_gettime nanosleep) # links/syscalls.c
     target_link_options(warren-link-sim PRIVATE LINKER:--wrap=${call})
 endforeach()

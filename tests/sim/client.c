@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp/codec/method.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp/method.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
-#include "node/queue/message/table.h"
 #include "tests/sim/sim.h"
 
 enum {

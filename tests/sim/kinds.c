@@ -2,9 +2,9 @@
  * ledger can judge it. */
 #include <stdio.h>
 
-#include "node/protocols/amqp/codec/method.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/method.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "router/members.h"
 #include "router/policy.h"
 #include "tests/sim/sim.h"

@@ -1,4 +1,4 @@
-"""The object store of a backup or an archive. warrend sends the requests and does the encryption (node/sites/objects)."""
+"""The object store of a backup or an archive. warrend sends the requests and does the encryption (node/sites/archive/objects)."""
 
 import contextlib
 import json
@@ -113,7 +113,7 @@ class Store:
         return sorted(self.exchange({"action": "list", "name": prefix})[0])
 
     def read_archive(self, action: str, **options: object) -> Json:
-        """Runs "periods", "restore" or "verify" (node/sites/replay/replay.h)."""
+        """Runs "periods", "restore" or "verify" (node/sites/archive/replay/replay.h)."""
         progress = Progress("reading the archive", self.silent)
         try:
             return dict(self.exchange({"action": action, **options}, progress=progress)[0])

@@ -2,8 +2,8 @@
 
 #include "base/log_format.h"
 #include "base/mem.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 
 enum { DELIVERY_MODE_PERSISTENT = 2, FIELD_SIZE_MIN = 32 /* bytes left in a line that are worth another field */ };
 

@@ -28,7 +28,7 @@ struct audit_event {
     bool audited;
     bool unconfirmed;         /* it was requested, but its result is not known: it is audited, and not published */
     struct audit_actor actor; /* the slices belong to the event */
-    struct buf fields;        /* an AMQP field table that describes the object; add to it with node/queue/message/table.h */
+    struct buf fields;        /* an AMQP field table that describes the object; add to it with node/formats/message/table.h */
 };
 
 /* Returns a new event without fields. Copies the actor; NULL stands for the broker itself. */

@@ -8,8 +8,8 @@
 #define WARREN_NODE_BROKER_BROKER_H
 
 #include "node/cluster/control/control.h"
-#include "node/cluster/mail/post.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/mail/post.h"
 #include "node/queue/port/connections.h"
 
 struct broker *broker_create(const struct broker_params *params);

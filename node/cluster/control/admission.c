@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "node/cluster/control/control_internal.h"
 #include "node/cluster/control/removal_check.h"
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 #include "replication/group/generation.h"
 #include "router/cluster_settings.h"
 #include "router/recreation.h"

@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_CONTROL_CONTROL_H
 #define WARREN_NODE_CONTROL_CONTROL_H
 
-#include "node/cluster/mail/post.h"
+#include "node/queue/mail/post.h"
 #include "replication/cluster/placement.h"
 
 /* What membership.c needs to know; NULL in broker_params: no controller runs, placement is the configuration's. */

@@ -7,7 +7,7 @@
  * Only the meta group's leader measures how long a node has been down, and each new leader starts from zero. */
 #include "base/check.h"
 #include "node/cluster/control/control_internal.h"
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 #include "router/cluster_settings.h"
 #include "router/custody.h"
 

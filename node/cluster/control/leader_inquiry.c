@@ -1,7 +1,7 @@
 #include "node/cluster/control/leader_inquiry.h"
 
 #include "base/reader.h"
-#include "node/cluster/mail/post.h"
+#include "node/queue/mail/post.h"
 
 enum { KIND = 0x80 }; /* An admission request and its reply begin with a small version number instead. */
 enum { LEADERS_AT = 1 + sizeof(uint64_t) };

@@ -2,7 +2,7 @@
  * (router/cluster_settings.h). */
 #include "base/hash.h"
 #include "node/cluster/control/control_internal.h"
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 #include "router/cluster_settings.h"
 
 const char *broker_placement_tag(const struct broker *b)

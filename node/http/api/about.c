@@ -5,9 +5,9 @@
 
 #include "base/version.h"
 #include "config/config.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "router/members.h"

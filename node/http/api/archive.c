@@ -6,15 +6,15 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/sites/archive/catalogue.h"
-#include "node/sites/objects/objects.h"
-#include "node/sites/objects/secrets.h"
-#include "node/sites/standby/archive.h"
+#include "node/sites/archive/objects/objects.h"
+#include "node/sites/archive/objects/secrets.h"
+#include "node/sites/archive/writer/archive.h"
 
 enum { PROBE_TIMEOUT_S = 20, RETENTION_MIN_MS = 1000, RETENTION_DEFAULT_MS = 7 * 24 * 3600 * 1000 };
 #define RETENTION_MAX_MS (UINT64_C(36500) * 24 * 3600 * 1000)

@@ -5,9 +5,9 @@
 
 #include "node/access/auth/guess.h"
 #include "node/access/auth/sources.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "node/access/audit/trail.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"

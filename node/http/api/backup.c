@@ -7,9 +7,9 @@
 #include <microhttpd.h>
 
 #include "base/reader.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/completion.h"
 #include "node/http/state/shards.h"
 #include "node/sites/standby/standby.h"

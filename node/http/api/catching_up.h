@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_HTTP_API_CATCHING_UP_H
 #define WARREN_NODE_HTTP_API_CATCHING_UP_H
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/shards.h"
 
 /* On shard 0: lists each such node with its Raft groups. Only the leader of the meta group knows any. */

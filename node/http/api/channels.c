@@ -3,12 +3,13 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/table.h"
 #include "node/http/api/erlang_fields.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
@@ -17,7 +18,6 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/stats.h"
-#include "node/queue/message/table.h"
 #include "router/policy.h"
 
 struct walk {

@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_operations.h"
@@ -12,7 +12,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/totals.h"
-#include "node/runtime/net/net.h"
+#include "node/system/net/net.h"
 #include "router/members.h"
 
 void check_passed(struct answer *a)

@@ -6,11 +6,11 @@
 
 #include "node/cluster/control/preferred_leader.h"
 #include "node/cluster/control/removal_check.h"
-#include "node/http/api/degraded.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/catching_up.h"
+#include "node/http/api/degraded.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"

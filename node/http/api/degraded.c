@@ -2,9 +2,9 @@
  * reply is prompt during a network partition. */
 #include "node/http/api/degraded.h"
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/cluster_settings.h"

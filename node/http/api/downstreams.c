@@ -1,13 +1,13 @@
 /* /api/federation-downstreams: the other end of exchange federation. A downstream cluster's link takes its messages from
  * a queue here; when the link is down nobody but this cluster knows what it is owed. */
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/table.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/queue/message/table.h"
 
 static const char prefix[] = "federation: ", arrow[] = " -> ";
 

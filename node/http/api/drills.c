@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 

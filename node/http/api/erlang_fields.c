@@ -1,6 +1,6 @@
 #include "node/http/api/erlang_fields.h"
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/stats/stats.h"
 
 /* `names` ends with NULL. The members share one value, because a listing can have many thousands of such objects. */

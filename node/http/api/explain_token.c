@@ -1,8 +1,8 @@
 /* Explains a token to an administrator, with the same check that a login makes. */
 #include "base/split.h"
 #include "node/access/auth/scopes.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/oauth2.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/api_session.h"
 #include "node/runtime/shard/identity_provider.h"
 

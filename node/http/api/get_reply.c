@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "base/reader.h"
 #include "base/utf8.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
 
 enum {
     BLOCK_BYTES = 48 << 10,      /* A multiple of three, so that Base64 pads only the last block. */

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "node/cluster/control/recreation_check.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"

@@ -1,8 +1,8 @@
 /* /api/half-messages: messages that wait until their transaction is over (docs/internals/decisions/0017-half-messages.md): since
  * when, for whom, and what the broker does about it. */
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"

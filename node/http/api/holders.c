@@ -3,8 +3,8 @@
 #include "node/http/api/holders.h"
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/holders.h"

@@ -1,8 +1,8 @@
 /* Small facts: who asks, what this is, how the cluster is called. */
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/items.h"
 

@@ -1,8 +1,8 @@
 /* /api/nodes/{name}/scrub, and the health check of the stored data. */
-#include "node/http/state/integrity.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
+#include "node/http/state/integrity.h"
 #include "node/http/state/peers.h"
 
 static json_t *number_or_null(uint64_t value)

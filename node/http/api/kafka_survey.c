@@ -1,9 +1,9 @@
 /* A shard only copies bytes. The much slower conversion to JSON runs on the calling thread. */
 #include "node/http/api/kafka_survey.h"
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/leader.h"

@@ -1,7 +1,7 @@
 #include "node/http/api/ledger_json.h"
 
 #include "base/mem.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/stats/ledgers.h"
 
 /* Reasons without messages are left out, because a listing can have 100,000 queues. */

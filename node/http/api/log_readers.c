@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/peers.h"
 #include "node/http/stats/stream_reads.h"

@@ -3,14 +3,14 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/json/json_properties.h"
+#include "node/formats/kafka/batch.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
-#include "node/http/request/json_properties.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_import.h"
-#include "node/protocols/kafka/codec/batch.h"
 #include "node/queue/leader/deaths.h"
 #include "replication/store/run.h"
 #include "router/json.h"

@@ -3,16 +3,16 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/json/json_properties.h"
+#include "node/formats/message/properties.h"
 #include "node/http/api/families.h"
 #include "node/http/api/get_reply.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
-#include "node/http/request/json_properties.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/message_operations.h"
-#include "node/queue/message/properties.h"
 
 enum { GET_MESSAGES_MAX = 10000 };
 

@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "config/config.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/erlang_fields.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/ledger_json.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
@@ -20,7 +20,7 @@
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
 #include "node/queue/port/disk_credit.h"
-#include "node/runtime/net/net.h"
+#include "node/system/net/net.h"
 #include "router/members.h"
 
 static void put_alarms(struct shard *s, void *arg)

@@ -2,10 +2,10 @@
 #include <stdio.h>
 
 #include "config/config.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/ledger_json.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/stats/stats.h"

@@ -1,6 +1,6 @@
 #include "node/http/api/own_access.h"
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"

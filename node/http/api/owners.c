@@ -4,9 +4,9 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/queue_json.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/ends.h"
 #include "node/http/state/peers.h"

@@ -2,15 +2,15 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "node/http/api/parameters.h"
 #include "base/split.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/api/parameters.h"
-#include "node/http/request/secrets.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
+#include "node/http/request/secrets.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"

@@ -1,7 +1,7 @@
 /* /api/permissions and /api/topic-permissions */
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"

@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "config/plugins.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/server/server.h"
 

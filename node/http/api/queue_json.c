@@ -2,16 +2,16 @@
 
 #include <stdio.h>
 
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/table.h"
 #include "node/http/api/erlang_fields.h"
 #include "node/http/api/ledger_json.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/state/fair_keys.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
-#include "node/queue/message/table.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
 

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/properties.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
 #include "node/queue/leader/move.h"
-#include "node/queue/message/properties.h"
 #include "node/queue/port/quota.h"
 #include "router/vhost_quota.h"
 

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "node/access/rules/log_offset.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/shards.h"
+#include "node/protocols/rules/log_offset.h"
 #include "node/queue/leader/replay.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/quota.h"

@@ -4,8 +4,8 @@
 #include "node/http/api/recovery.h"
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/runtime/recovery/plan.h"
 #include "node/runtime/recovery/survey.h"

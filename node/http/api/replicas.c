@@ -6,9 +6,9 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/peers.h"

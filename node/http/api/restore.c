@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "base/reader.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/restore_inbox.h"
 #include "node/http/state/site.h"
 

@@ -1,7 +1,7 @@
 /* POST /api/exchanges/{vhost}/{name}/route: where a message would go, without one. Not RabbitMQ's. */
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "router/route_limit.h"
 

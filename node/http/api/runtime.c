@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "base/log_format.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/quorum.h"

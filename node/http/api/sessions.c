@@ -1,8 +1,8 @@
 /* /api/connections/NAME/sessions: the sessions and links of an AMQP 1.0 connection. */
+#include "node/formats/amqp10/performative.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
-#include "node/protocols/amqp10/codec/performative.h"
 #include "node/protocols/amqp10/session/connection.h"
 
 struct search {

@@ -8,8 +8,8 @@
 #include <openssl/rand.h>
 #include <openssl/sha.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/oauth2.h"
-#include "node/http/request/json_amqp.h"
 #include "node/runtime/shard/identity_provider.h"
 #include "router/json.h"
 

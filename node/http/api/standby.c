@@ -5,9 +5,9 @@
 #include <openssl/sha.h>
 #include <time.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"

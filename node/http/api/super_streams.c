@@ -1,13 +1,13 @@
-/* /api/stream/super-streams. node/access/rules/super_stream.h decides what the caller may create and delete. */
+/* /api/stream/super-streams. node/protocols/rules/super_stream.h decides what the caller may create and delete. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/access/rules/arguments.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/operations.h"
+#include "node/protocols/rules/arguments.h"
 
 enum { DIGITS_SIZE = 24, COUNT_DIGITS_MAX = 9 };
 

@@ -8,9 +8,9 @@
 #include <time.h>
 
 #include "base/hash.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/majority.h"

@@ -1,7 +1,7 @@
 /* /api/cluster/zones and /api/health/checks/zone-loss: what would stop if a zone were lost. Not RabbitMQ's. */
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
 #include "node/http/state/zone_survey.h"
 #include "router/leader_preference.h"

@@ -8,9 +8,9 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/definitions_file.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"

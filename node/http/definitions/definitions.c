@@ -3,9 +3,9 @@
 #include "node/http/definitions/definitions.h"
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/request/secrets.h"

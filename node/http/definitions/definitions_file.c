@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "base/uri_secrets.h"
 #include "config/config.h"
-#include "node/runtime/fetch/fetch.h"
+#include "node/system/fetch/fetch.h"
 #include "replication/sys/tls_config.h"
 #include "router/json.h"
 

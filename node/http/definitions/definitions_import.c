@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
 #include "node/http/definitions/definitions.h"
@@ -12,7 +13,6 @@
 #include "node/http/definitions/policy_batch.h"
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/definitions/upload.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/audit.h"

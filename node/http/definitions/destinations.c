@@ -1,6 +1,6 @@
 #include "node/http/definitions/destinations.h"
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 
 /* The policy keys, arguments and shovel settings that name a destination. */
 static const struct {

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "node/access/audit/event.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/items.h"
 #include "router/json.h"
 #include "router/members.h"

@@ -1,4 +1,4 @@
-/* The dry run of definitions. Changes are planned by node/access/rules and applied to a scratch topology, so refusals are those
+/* The dry run of definitions. Changes are planned by node/protocols/rules and applied to a scratch topology, so refusals are those
  * that the node would give. Existing objects are copied to the scratch topology when a change needs them.
  *
  * Limits that count the whole cluster's objects, and the caller's permissions, are not checked.

@@ -16,9 +16,9 @@
 #ifndef WARREN_NODE_HTTP_INSPECT_INSPECT_INTERNAL_H
 #define WARREN_NODE_HTTP_INSPECT_INSPECT_INTERNAL_H
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/inspect/inspect.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/shards.h"
 #include "node/queue/inspect/batch.h"
 #include "node/queue/inspect/trace_lookup.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/formats/mqtt/convert.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/message_import.h"
-#include "node/protocols/mqtt/codec/convert.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/machine/retained_scan.h"
 

@@ -2,12 +2,12 @@
  *
  * The request takes the steps that the client once took. Each can be repeated, and the subscriptions are recorded last, so
  * a session that lists them is complete. The owner's permissions are checked when the client connects. */
+#include "node/formats/message/table.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/packet.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/operations.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/packet.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "node/queue/message/table.h"
 #include "router/members.h"
 #include "router/replicas.h"
 

@@ -8,11 +8,11 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/packet.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/packet.h"
 #include "node/queue/leader/leader.h"
 
 enum { SECOND_MS = 1000 };

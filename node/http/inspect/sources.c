@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "node/formats/json/base64.h"
 #include "node/http/inspect/inspect_internal.h"
-#include "node/http/request/base64.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/peers.h"
 #include "node/queue/leader/leader.h"

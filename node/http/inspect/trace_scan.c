@@ -1,7 +1,7 @@
 /* The leader's part of a trace lookup. */
 #include "base/mem.h"
+#include "node/formats/json/base64.h"
 #include "node/http/inspect/inspect_internal.h"
-#include "node/http/request/base64.h"
 #include "node/sites/backup/export_line.h"
 
 struct trace_scan {

@@ -1,7 +1,7 @@
 /* The Kafka consumer groups that this node leads, so that a sum over all nodes counts each group once. */
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/kafka_survey.h"
 #include "node/http/metrics/metrics.h"
-#include "node/http/request/json_amqp.h"
 
 enum kafka_figure { MEMBERS, GENERATION, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
 

@@ -3,8 +3,8 @@
  * The counts are replicated, so only a group's leader exports them: the sum over all nodes counts each message once.
  * They are not added up per node, because that sum would jump whenever a leadership moves. With the group as a label,
  * a series only ever grows, whichever node exports it. */
+#include "node/formats/json/json_amqp.h"
 #include "node/http/metrics/metrics.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/items.h"
 #include "node/http/stats/ledgers.h"
 

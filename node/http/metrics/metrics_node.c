@@ -3,9 +3,9 @@
 #include <sys/resource.h>
 #include <time.h>
 
+#include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/metrics/metrics.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/state/items.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"

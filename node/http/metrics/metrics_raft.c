@@ -7,7 +7,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 #include "router/members.h"
 
 struct one_group {

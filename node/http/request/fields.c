@@ -1,5 +1,5 @@
 /* Members of a request's body, and refusals in RabbitMQ's words. */
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 #include "router/topology.h"
 

@@ -6,9 +6,9 @@
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
 
-#include "base/mem.h"
-#include "node/http/request/json_amqp.h"
 #include "node/http/request/listing.h"
+#include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 
 enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, SORT_KEYS_MAX = 16, PATTERN_STEPS_MAX = 100000 };

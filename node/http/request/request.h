@@ -8,10 +8,10 @@
 #include <jansson.h>
 
 #include "base/buf.h"
-#include "node/access/rules/access.h"
 #include "node/http/request/service.h"
 #include "node/http/request/stream.h"
 #include "node/http/request/view.h"
+#include "node/protocols/rules/access.h"
 
 enum {
     HTTP_CAPTURES_MAX = 8,             /* {names} in a pattern */

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 
 #include "base/mem.h"
-#include "node/runtime/net/linger.h"
+#include "node/system/net/linger.h"
 #include "replication/sys/loop_thread.h"
 
 struct closer {

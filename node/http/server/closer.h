@@ -1,4 +1,4 @@
-/* Lingering close (node/runtime/net/linger.h) for the sockets of libmicrohttpd, which closes them as soon as the last response
+/* Lingering close (node/system/net/linger.h) for the sockets of libmicrohttpd, which closes them as soon as the last response
  * is written. A client that is still sending would get a reset in place of that response.
  *
  * Has a thread of its own. Lifetime: closer_open() .. closer_close(), after all daemons have stopped. */

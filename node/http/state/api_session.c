@@ -5,7 +5,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/http/state/audit.h"
-#include "node/protocols/common/protocol.h"
+#include "node/queue/client/protocol.h"
 #include "node/queue/port/connections.h"
 #include "node/runtime/shard/local_client.h"
 #include "replication/sys/wait.h"

@@ -1,4 +1,4 @@
-/* The HTTP API's session with the broker. It applies node/access/rules as every protocol does, but has no socket or codec.
+/* The HTTP API's session with the broker. It applies node/protocols/rules as every protocol does, but has no socket or codec.
  *
  * The request's thread starts one operation at a time and waits for it. The operation's functions run on shard 0.
  * operations.h and message_operations.h have the operations.
@@ -7,8 +7,8 @@
 #ifndef WARREN_NODE_HTTP_STATE_API_SESSION_H
 #define WARREN_NODE_HTTP_STATE_API_SESSION_H
 
-#include "node/access/rules/publish.h"
 #include "node/http/request/request.h"
+#include "node/protocols/rules/publish.h"
 
 struct api_session;
 

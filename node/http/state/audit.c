@@ -3,7 +3,7 @@
 #include <arpa/inet.h>
 #include <microhttpd.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/secrets.h"
 #include "node/http/state/items.h"
 #include "node/runtime/shard/audit.h"

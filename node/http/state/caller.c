@@ -4,15 +4,15 @@
 #include <string.h>
 #include <strings.h>
 
+#include "node/http/state/caller.h"
 #include "base/mem.h"
 #include "node/access/auth/scopes.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/server/local.h"
 #include "node/http/server/logins.h"
 #include "node/http/state/api_session.h"
-#include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/majority.h"
 #include "node/http/state/operations.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 
 /* "127.0.0.1:40312" or "[::1]:40312" */
 static void put_address(json_t *o, const char *host, const char *port, struct slice text)

@@ -1,6 +1,6 @@
 #include "node/http/state/fair_keys.h"
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 
 static json_t *backlog_json(const struct fair_backlog *backlog)
 {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/shards.h"

@@ -1,8 +1,8 @@
 #include "node/http/state/message_import.h"
 
 #include "base/mem.h"
+#include "node/formats/amqp/link_extension.h"
 #include "node/http/state/operations.h"
-#include "node/protocols/amqp/codec/link_extension.h"
 #include "node/queue/port/connections.h"
 #include "node/queue/port/quota.h"
 #include "router/members.h"

@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_HTTP_STATE_MESSAGE_IMPORT_H
 #define WARREN_NODE_HTTP_STATE_MESSAGE_IMPORT_H
 
-#include "node/access/rules/publish_import.h"
 #include "node/http/state/api_session.h"
+#include "node/protocols/rules/publish_import.h"
 
 struct import_item {
     struct imported_message message;

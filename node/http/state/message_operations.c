@@ -1,10 +1,10 @@
 #include "node/http/state/message_operations.h"
 
-#include "node/access/rules/arguments.h"
-#include "node/access/rules/declare.h"
-#include "node/access/rules/log_offset.h"
 #include "node/http/state/operations.h"
-#include "node/protocols/common/log_line.h"
+#include "node/protocols/rules/arguments.h"
+#include "node/protocols/rules/declare.h"
+#include "node/protocols/rules/log_offset.h"
+#include "node/queue/content/log_line.h"
 #include "node/queue/port/quota.h"
 
 enum {

@@ -1,4 +1,4 @@
-/* How a request publishes and fetches messages, by the rules of node/access/rules.
+/* How a request publishes and fetches messages, by the rules of node/protocols/rules.
  *
  * Thread: the request's. Calls block; those that return false fill `refusal`. */
 #ifndef WARREN_NODE_HTTP_STATE_MESSAGE_OPERATIONS_H

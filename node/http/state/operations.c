@@ -1,6 +1,6 @@
 #include "node/http/state/operations.h"
 
-#include "node/access/rules/forwarding.h"
+#include "node/protocols/rules/forwarding.h"
 /* --- Permissions --- */
 
 struct check {

@@ -1,11 +1,11 @@
-/* How a request checks permissions and changes queues, exchanges and bindings, by the rules of node/access/rules.
+/* How a request checks permissions and changes queues, exchanges and bindings, by the rules of node/protocols/rules.
  *
  * Thread: the request's, unless a function says otherwise. Calls block; those that return false fill `refusal`. */
 #ifndef WARREN_NODE_HTTP_STATE_OPERATIONS_H
 #define WARREN_NODE_HTTP_STATE_OPERATIONS_H
 
-#include "node/access/rules/super_stream.h"
 #include "node/http/state/api_session.h"
+#include "node/protocols/rules/super_stream.h"
 
 /* Checks that the vhost exists and that the caller has access to it. */
 bool operation_check_vhost(struct request *r, struct slice vhost, struct refusal *refusal);

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/properties.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/fair_keys.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/usage.h"
-#include "node/queue/message/properties.h"
 #include "router/creator.h"
 #include "router/policy.h"
 

@@ -2,11 +2,11 @@
  * exchanges keep back for a delay, which the leader of the exchange's group says. */
 #include <stdio.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/http/stats/exchange_stats.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/stats.h"
 #include "router/route.h"
 

@@ -2,14 +2,14 @@
  * channels. A row names two of the three, and has what went between them as "stats". */
 #include <stdio.h>
 
+#include "node/http/stats/flows.h"
 #include "base/mem.h"
 #include "config/config.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/request.h"
 #include "node/http/state/ends.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/flows.h"
 #include "node/http/stats/stats.h"
 
 struct walk {

@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "config/config.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/request/view.h"
 #include "node/http/stats/births.h"
 #include "node/http/stats/history.h"

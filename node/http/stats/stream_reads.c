@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"

@@ -1,7 +1,7 @@
 #include "node/protocols/common/amqp10_delivery.h"
 
-#include "node/protocols/amqp10/codec/outgoing.h"
-#include "node/protocols/amqp10/codec/types.h"
+#include "node/formats/amqp10/outgoing.h"
+#include "node/formats/amqp10/types.h"
 
 static void put_content(struct buf *out, const struct content *c, const struct amqp10_outgoing *outgoing)
 {

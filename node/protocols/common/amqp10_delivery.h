@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_PROTOCOL_AMQP10_DELIVERY_H
 #define WARREN_NODE_PROTOCOL_AMQP10_DELIVERY_H
 
-#include "node/protocols/common/log_line.h"
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
+#include "node/queue/content/log_line.h"
 
 /* Appends the payload of the transfer for a delivery from a queue: a header with first-acquirer, delivery-count and
  * the remaining time to live, the annotations, the bare message and the footer. */

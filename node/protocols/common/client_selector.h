@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_PROTOCOL_CLIENT_SELECTOR_H
 #define WARREN_NODE_PROTOCOL_CLIENT_SELECTOR_H
 
-#include "node/access/rules/access.h"
+#include "node/protocols/rules/access.h"
 #include "router/selector.h"
 
 /* The queue of a topic subscription records the selector of its binding in this argument. */

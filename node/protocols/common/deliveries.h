@@ -7,9 +7,9 @@
 #ifndef WARREN_NODE_PROTOCOL_DELIVERIES_H
 #define WARREN_NODE_PROTOCOL_DELIVERIES_H
 
-#include "node/access/rules/arguments.h"
-#include "node/access/rules/publish.h"
 #include "node/protocols/common/unacked.h"
+#include "node/protocols/rules/arguments.h"
+#include "node/protocols/rules/publish.h"
 
 /* Unacknowledged deliveries from streams that a channel tracks although neither prefetch nor a timeout bounds them. */
 enum { DELIVERIES_UNBOUNDED_MAX = 65536 };

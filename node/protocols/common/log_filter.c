@@ -3,9 +3,9 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/queue/machine/log_filter.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
 #include "router/route.h"
 
 /* --- properties --- */

@@ -1,8 +1,8 @@
 #include "node/protocols/common/queue_browser.h"
 
 #include "base/mem.h"
-#include "node/protocols/common/browse_page.h"
 #include "node/protocols/common/client_selector.h"
+#include "node/queue/content/browse_page.h"
 #include "router/members.h"
 
 struct queue_browser {

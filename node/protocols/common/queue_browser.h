@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_PROTOCOL_QUEUE_BROWSER_H
 #define WARREN_NODE_PROTOCOL_QUEUE_BROWSER_H
 
-#include "node/access/rules/publish.h"
+#include "node/protocols/rules/publish.h"
 
 struct queue_browser;
 

@@ -5,10 +5,10 @@
 #ifndef WARREN_NODE_PROTOCOL_STREAM_READER_H
 #define WARREN_NODE_PROTOCOL_STREAM_READER_H
 
-#include "node/access/rules/publish.h"
 #include "node/protocols/common/log_filter.h"
-#include "node/protocols/common/log_line.h"
 #include "node/protocols/common/queue_browser.h"
+#include "node/protocols/rules/publish.h"
+#include "node/queue/content/log_line.h"
 
 struct stream_reader {
     const struct publisher *publisher; /* It has the channel. */

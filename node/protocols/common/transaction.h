@@ -10,7 +10,7 @@
 #define WARREN_NODE_PROTOCOL_TRANSACTION_H
 
 #include "base/list.h"
-#include "node/access/rules/publish.h"
+#include "node/protocols/rules/publish.h"
 
 enum {
     TRANSACTIONS_MAX = 1024,          /* open on one channel */

@@ -1,6 +1,6 @@
 /* The queues that SEND and SUBSCRIBE declare, and the headers that describe them. */
+#include "node/formats/message/table.h"
 #include "node/protocols/stomp/session_internal.h"
-#include "node/queue/message/table.h"
 #include "router/setting_table.h"
 
 enum { DECLARED_MAX = 65536 /* queues that a connection remembers; beyond that, it declares them again */ };

@@ -1,7 +1,7 @@
 /* The MESSAGE frame. */
-#include "node/protocols/common/amqp10_content.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session_internal.h"
+#include "node/queue/content/amqp10_content.h"
 
 void stomp_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
 {

@@ -2,8 +2,8 @@
 
 #include "base/split.h"
 #include "base/utf8.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/stomp/destination.h"
-#include "node/queue/message/table.h"
 
 #define PROPERTY(name, flag, member)                                                                \
     {                                                                                               \

@@ -2,8 +2,8 @@
 #ifndef WARREN_NODE_STOMP_HEADERS_H
 #define WARREN_NODE_STOMP_HEADERS_H
 
+#include "node/formats/message/properties.h"
 #include "node/protocols/stomp/frame.h"
-#include "node/queue/message/properties.h"
 
 /* Fills `p` from the headers of a SEND. It borrows from the frame and from `table`, which is cleared first. Returns
  * NULL, or a constant text that says what is wrong with the header *invalid. */

@@ -1,5 +1,5 @@
 /* Subscriptions to streams, and queue browsers. */
-#include "node/access/rules/log_offset.h"
+#include "node/protocols/rules/log_offset.h"
 #include "node/protocols/stomp/session_internal.h"
 
 enum rule_result stomp_reader_check(struct stomp_session *s, const struct stomp_consumer *consumer,

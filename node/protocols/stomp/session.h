@@ -1,11 +1,11 @@
-/* A client that speaks STOMP, directly or over a WebSocket. node/protocols/common/session.h says how to use the session. */
+/* A client that speaks STOMP, directly or over a WebSocket. node/queue/client/session.h says how to use the session. */
 #ifndef WARREN_NODE_STOMP_SESSION_H
 #define WARREN_NODE_STOMP_SESSION_H
 
 #include <stdatomic.h>
 
-#include "node/protocols/common/session.h"
 #include "node/protocols/websocket/websocket.h"
+#include "node/queue/client/session.h"
 
 /* The WebSocket subprotocols of STOMP, for struct websocket_settings. */
 extern const char *const stomp_subprotocols[];

@@ -1,7 +1,7 @@
 /* The frames SUBSCRIBE and UNSUBSCRIBE. */
 #include "base/utf8.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/stomp/session_internal.h"
-#include "node/queue/message/table.h"
 
 /* --- Headers. These functions send ERROR and return false if one is invalid. --- */
 

@@ -1,6 +1,6 @@
 /* The lifecycle of a subscription, which is a consumer of one queue. */
 #include "base/utf8.h"
-#include "node/access/rules/arguments.h"
+#include "node/protocols/rules/arguments.h"
 #include "node/protocols/stomp/session_internal.h"
 
 enum { TAG_PREFIX_SIZE = 2 };

@@ -2,10 +2,10 @@
  * the credit for all of it: every chunk costs one credit. */
 #include <zlib.h>
 
-#include "node/protocols/amqp10/codec/deaths.h"
+#include "node/formats/amqp10/deaths.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/stream/message.h"
 #include "node/protocols/stream/session_internal.h"
-#include "node/queue/message/table.h"
 
 /* The size, key, version, subscription id and committed chunk id, and the chunk's header. */
 enum { DELIVER_OVERHEAD = 4 + 2 + 2 + 1 + 8 + STREAM_CHUNK_HEAD_SIZE };

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/formats/message/table.h"
 #include "node/protocols/stream/session_internal.h"
-#include "node/queue/message/table.h"
 
 static void put_pair(struct buf *b, struct stream_list *pairs, const char *key, const char *value)
 {

@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_STREAM_LISTING_H
 #define WARREN_NODE_STREAM_LISTING_H
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 struct stream_publisher_info {
     uint8_t id;

@@ -1,4 +1,4 @@
-/* SaslHandshake and SaslAuthenticate, at the start and with a new secret. node/access/rules/access.h decides. */
+/* SaslHandshake and SaslAuthenticate, at the start and with a new secret. node/protocols/rules/access.h decides. */
 #include <stdio.h>
 
 #include "node/protocols/stream/session_internal.h"

@@ -4,7 +4,7 @@
  *     entry:     be32 size (bit 31 clear) | message
  *                u8 0x80 | compression << 4, be16 messages, be32 plain size, be32 size | (be32 size | message) ...
  *
- * Messages are AMQP 1.0 (node/protocols/amqp10/codec), or anything else: nobody looks. A batch is passed on as it came, whatever its
+ * Messages are AMQP 1.0 (node/formats/amqp10), or anything else: nobody looks. A batch is passed on as it came, whatever its
  * compression. Pure; any thread; no allocation. */
 #ifndef WARREN_NODE_STREAM_MESSAGE_H
 #define WARREN_NODE_STREAM_MESSAGE_H

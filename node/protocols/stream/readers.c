@@ -1,6 +1,6 @@
 /* Subscribe, Credit and Unsubscribe. deliver.c sends the chunks. */
+#include "node/formats/message/table.h"
 #include "node/protocols/stream/session_internal.h"
-#include "node/queue/message/table.h"
 
 static void forget(struct stream_session *s, uint8_t id);
 

@@ -1,9 +1,9 @@
 /* A client that speaks the stream protocol, as one of the sessions that the shard and the broker know
- * (node/protocols/common/session.h). */
+ * (node/queue/client/session.h). */
 #ifndef WARREN_NODE_STREAM_SESSION_H
 #define WARREN_NODE_STREAM_SESSION_H
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 /* What clients are told to connect to: for every stream this very node, as each node takes publishers and readers of each
  * stream. One address in front of the cluster is as good. */

@@ -3,10 +3,10 @@
 #define WARREN_NODE_STREAM_SESSION_INTERNAL_H
 
 #include "base/mem.h"
-#include "node/access/rules/declare.h"
-#include "node/access/rules/publish.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/stream_reader.h"
+#include "node/protocols/rules/declare.h"
+#include "node/protocols/rules/publish.h"
 #include "node/protocols/stream/chunk.h"
 #include "node/protocols/stream/frame.h"
 #include "node/protocols/stream/session.h"

@@ -1,5 +1,5 @@
-/* Create, Delete and Metadata. node/access/rules/declare.h decides. */
-#include "node/access/rules/arguments.h"
+/* Create, Delete and Metadata. node/protocols/rules/declare.h decides. */
+#include "node/protocols/rules/arguments.h"
 #include "node/protocols/stream/session_internal.h"
 
 const struct queue_record *stream_find(const struct stream_session *s, struct slice name)

@@ -1,5 +1,5 @@
-/* Route, Partitions, CreateSuperStream and DeleteSuperStream. node/access/rules/super_stream.h decides. */
-#include "node/access/rules/super_stream.h"
+/* Route, Partitions, CreateSuperStream and DeleteSuperStream. node/protocols/rules/super_stream.h decides. */
+#include "node/protocols/rules/super_stream.h"
 #include "node/protocols/stream/session_internal.h"
 
 static void put_name(struct stream_list *list, struct buf *items, struct slice name)

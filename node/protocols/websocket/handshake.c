@@ -4,7 +4,7 @@
 #include <openssl/sha.h>
 
 #include "base/split.h"
-#include "node/http/request/base64.h"
+#include "node/formats/json/base64.h"
 
 enum { KEY_SIZE = 24, ACCEPT_SIZE = 28 }; /* Both in base64. */
 

@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_INSPECT_BATCH_H
 #define WARREN_NODE_INSPECT_BATCH_H
 
-#include "node/protocols/common/log_line.h"
+#include "node/queue/content/log_line.h"
 #include "node/queue/machine/browse.h"
 
 struct batch;

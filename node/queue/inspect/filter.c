@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "node/queue/message/message_key.h"
-#include "node/queue/message/properties.h"
+#include "node/formats/message/message_key.h"
+#include "node/formats/message/properties.h"
 
 static bool equals(struct slice wanted, struct slice value)
 {

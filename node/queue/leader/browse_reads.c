@@ -1,6 +1,6 @@
 /* Serves queue browsers. Only the leader does, because a browser must see every confirmed message. Nothing is kept
  * between requests: one that cannot be served is dropped, and its connection asks again. */
-#include "node/protocols/common/browse_page.h"
+#include "node/queue/content/browse_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/browse.h"
 

@@ -1,11 +1,11 @@
 #include "node/queue/leader/death.h"
 
 #include "base/check.h"
-#include "node/protocols/mqtt/codec/details.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
+#include "node/formats/mqtt/details.h"
 #include "node/queue/leader/deaths.h"
 #include "node/queue/machine/pending_kind.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
 #include "router/jms.h"
 #include "router/route_limit.h"
 

@@ -4,9 +4,9 @@
 #ifndef WARREN_NODE_LEADER_DEATH_H
 #define WARREN_NODE_LEADER_DEATH_H
 
+#include "node/formats/message/marks.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/message/marks.h"
 #include "router/route.h"
 
 struct death {

@@ -1,6 +1,6 @@
 #include "node/queue/leader/deaths.h"
 
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 
 enum { DEATHS_GROUPED_MAX = 256 /* entries that are compared with each other; RabbitMQ never writes so many */ };
 

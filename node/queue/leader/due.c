@@ -1,8 +1,8 @@
 /* A message that an exchange kept: its delay is over, or somebody wants to see it once more. */
+#include "node/formats/message/marks.h"
+#include "node/formats/message/properties.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/leader/deaths.h"
-#include "node/queue/message/marks.h"
-#include "node/queue/message/properties.h"
 
 /* In the type that RabbitMQ's plugin gives it; some clients take a longer one for unsigned. */
 static void put_delay_over(struct buf *b, int64_t delay_ms)

@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_LEADER_FORWARD_MESSAGE_H
 #define WARREN_NODE_LEADER_FORWARD_MESSAGE_H
 
-#include "node/protocols/common/backend.h"
+#include "node/queue/client/backend.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/ledger.h"
 

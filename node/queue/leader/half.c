@@ -1,9 +1,9 @@
 /* What comes of a half message: itself, once its transaction is committed or given up; a question how it ended; the
  * outcome, for whoever ended it. None of them has headers that would make it a half message again. */
-#include "node/queue/message/half.h"
+#include "node/formats/message/half.h"
+#include "node/formats/message/properties.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/pending_kind.h"
-#include "node/queue/message/properties.h"
 
 static const char *const outcomes[] = {[HALF_OPEN] = "open",
                                        [HALF_COMMITTED] = "committed",

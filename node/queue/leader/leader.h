@@ -6,9 +6,9 @@
 #ifndef WARREN_NODE_LEADER_LEADER_H
 #define WARREN_NODE_LEADER_LEADER_H
 
-#include "node/cluster/mail/post.h"
-#include "node/cluster/meta/meta_machine.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/mail/post.h"
+#include "node/queue/meta/meta_machine.h"
 #include "replication/group/group.h"
 
 struct host;

@@ -1,10 +1,10 @@
 /* Composes the MQTT messages that a group forwards: QoS 2 and retained publishes, wills, and copies of retained
  * messages (node/queue/machine/mqtt/private.h). */
-#include "node/protocols/mqtt/codec/details.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/mqtt/details.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/effect.h"
 #include "node/queue/machine/pending_kind.h"
-#include "node/queue/message/properties.h"
 
 enum { SECOND_MS = 1000 };
 

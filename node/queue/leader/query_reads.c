@@ -1,9 +1,9 @@
 #include "node/queue/leader/query_reads.h"
 
-#include "node/cluster/mail/stream_mail.h"
 #include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/promotion.h"
+#include "node/queue/mail/stream_mail.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
 

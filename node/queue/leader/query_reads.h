@@ -1,4 +1,4 @@
-/* Serves stream queries (node/protocols/common/stream_query.h) from this replica, or passes them to the leader.
+/* Serves stream queries (node/queue/client/stream_query.h) from this replica, or passes them to the leader.
  *
  * Thread: the group's shard. */
 #ifndef WARREN_NODE_LEADER_QUERY_READS_H

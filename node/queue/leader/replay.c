@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "node/protocols/common/amqp10_content.h"
+#include "node/queue/content/amqp10_content.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/leader/move.h"
 #include "node/queue/machine/outbox.h"

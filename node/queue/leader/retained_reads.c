@@ -1,6 +1,6 @@
 /* Serves pages of retained MQTT messages from this replica. Nothing is kept between requests: one that neither this
  * replica nor the leader can serve is dropped, and its connection asks again. */
-#include "node/protocols/mqtt/codec/retained_page.h"
+#include "node/formats/mqtt/retained_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/retained_scan.h"
 #include "replication/store/damage.h"

@@ -77,7 +77,7 @@ enum command_type {
     /* from ports, from level 13 on */
     COMMAND_PARTITION = 42, /* partition_command.h */
     COMMAND_KAFKA_GROUP = 43, /* kafka_group_command.h */
-    /* meta group (node/cluster/meta): payload is a router/topology_command */
+    /* meta group (node/queue/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */
 };
@@ -100,9 +100,9 @@ struct content {
     struct slice body;
     /* The array of the BCC header, which no consumer sees: dead letters and delayed messages go by it. */
     struct slice bcc;
-    /* What only AMQP 1.0 consumers see (node/protocols/amqp10/codec/envelope.h). From level 11 on. */
+    /* What only AMQP 1.0 consumers see (node/formats/amqp10/envelope.h). From level 11 on. */
     struct slice envelope;
-    /* What only MQTT subscribers see (node/protocols/mqtt/codec/details.h). From level 12 on. */
+    /* What only MQTT subscribers see (node/formats/mqtt/details.h). From level 12 on. */
     struct slice mqtt;
 };
 bool content_decode(struct slice bytes, struct content *c);

@@ -169,7 +169,7 @@ struct producers *dedup_references(struct dedup *d)
 
 void dedup_separate_references(struct dedup *d)
 {
-    static const char id_types[] = "ShitDdFA"; /* A producer ID begins with its type (node/queue/message/marks.c). */
+    static const char id_types[] = "ShitDdFA"; /* A producer ID begins with its type (node/formats/message/marks.c). */
     if (d->has_references) return;
     d->has_references = true;
     LIST_FOR_SAFE(&d->producers.highest.order, link) {

@@ -5,8 +5,8 @@
 #ifndef WARREN_NODE_QUEUE_MQTT_COMMAND_H
 #define WARREN_NODE_QUEUE_MQTT_COMMAND_H
 
-#include "node/protocols/mqtt/codec/details.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/details.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/command.h"
 
 /* The operations for which mqtt_op_is_replied() is false are refused if they have no effect. */

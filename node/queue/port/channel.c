@@ -1,4 +1,4 @@
-/* The broker's side of connections and channels: implements node/protocols/common/backend.h. */
+/* The broker's side of connections and channels: implements node/queue/client/backend.h. */
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
@@ -14,12 +14,12 @@
 #include "router/vhost_quota.h"
 
 #include "base/check.h"
+#include "node/formats/message/origin.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/queue/machine/link_port.h"
 #include "node/queue/machine/port_client.h"
 #include "node/queue/machine/transaction_command.h"
-#include "node/queue/message/origin.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
 #include "node/queue/port/publish.h"
 
 void connection_touched(struct broker_connection *c)

@@ -1,4 +1,4 @@
-/* The broker as clients meet it: connections, what a session asks of them (node/protocols/common/backend.h), who may log in,
+/* The broker as clients meet it: connections, what a session asks of them (node/queue/client/backend.h), who may log in,
  * and changes of the topology that others than clients ask for.
  *
  * Thread: the shard's. */
@@ -6,7 +6,7 @@
 #define WARREN_NODE_PORT_CONNECTIONS_H
 
 #include "node/access/auth/auth.h"
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 struct broker;
 struct broker_connection;
@@ -22,7 +22,7 @@ enum publish_exemption {
     EXEMPT_FROM_KEYS_ON_RETURN = 4, /* if the message has crossed several federation links, and may have been here */
     EXEMPT_FROM_DROP_HEAD = 8,      /* A full queue refuses a link's confirmed publish, which the link then repeats. */
     EXEMPT_FROM_READDRESSING =
-        16, /* A message that is packed with its origin is unpacked (node/queue/message/origin.h). */
+        16, /* A message that is packed with its origin is unpacked (node/formats/message/origin.h). */
 };
 void broker_connection_exempt(struct broker_connection *c, unsigned exemptions);
 const struct backend *broker_connection_backend(struct broker_connection *c);

@@ -8,8 +8,8 @@
 #ifndef WARREN_NODE_QUEUE_PORT_DISK_CREDIT_H
 #define WARREN_NODE_QUEUE_PORT_DISK_CREDIT_H
 
-#include "node/cluster/mail/post.h"
 #include "node/queue/machine/usage.h"
+#include "node/queue/mail/post.h"
 
 enum { DISK_COST_WRITES = 2 }; /* A message is written to the log, and then to a segment. */
 

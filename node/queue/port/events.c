@@ -1,8 +1,8 @@
 /* The events of connections, channels, consumers, queues, exchanges and bindings. */
 #include <stdlib.h>
 
-#include "node/protocols/amqp/codec/spec.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/spec.h"
+#include "node/formats/message/table.h"
 #include "node/queue/port/port_internal.h"
 
 static const char arrow[] = " -> "; /* between the two ends in a connection's name */

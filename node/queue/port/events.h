@@ -1,6 +1,6 @@
 /* Turns what clients ask of the broker into events (node/access/audit/event.h), and publishes events to the event exchange.
  *
- * Every protocol reaches the broker through node/protocols/common/backend.h. Events are made behind that interface, so no
+ * Every protocol reaches the broker through node/queue/client/backend.h. Events are made behind that interface, so no
  * session can forget one. Events that only the event exchange would get are not made while that exchange is absent.
  *
  * Thread: the shard's. All arguments are borrowed. */
@@ -8,7 +8,7 @@
 #define WARREN_NODE_PORT_EVENTS_H
 
 #include "node/access/audit/event.h"
-#include "node/protocols/common/backend.h"
+#include "node/queue/client/backend.h"
 
 struct broker;
 struct broker_connection;

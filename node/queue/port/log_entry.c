@@ -1,8 +1,8 @@
 #include "node/queue/port/log_entry.h"
 
-#include "node/protocols/amqp10/codec/content.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 
 void log_entry_put(struct buf *entries, struct buf *originals, uint32_t place, const struct content *c)
 {

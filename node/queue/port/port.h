@@ -5,8 +5,8 @@
 #ifndef WARREN_NODE_PORT_PORT_H
 #define WARREN_NODE_PORT_PORT_H
 
-#include "node/cluster/mail/post.h"
 #include "node/queue/machine/command.h"
+#include "node/queue/mail/post.h"
 
 struct port;
 

@@ -1,5 +1,5 @@
 /* Deliveries at the port they are for: taken in their order, without a loss, and told as received in time. */
-#include "node/protocols/common/amqp10_content.h"
+#include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/port/port_internal.h"
 

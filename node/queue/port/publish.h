@@ -3,7 +3,7 @@
 #ifndef WARREN_NODE_PORT_PUBLISH_H
 #define WARREN_NODE_PORT_PUBLISH_H
 
-#include "node/protocols/common/backend.h"
+#include "node/queue/client/backend.h"
 
 /* What one group gets; borrowed for the call. */
 struct publish_share {

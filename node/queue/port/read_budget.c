@@ -1,6 +1,6 @@
 #include "node/queue/port/read_budget.h"
 
-#include "node/protocols/common/range_limit.h"
+#include "node/queue/content/range_limit.h"
 #include "node/queue/port/port_internal.h"
 
 enum {

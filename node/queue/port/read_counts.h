@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_PORT_READ_COUNTS_H
 #define WARREN_NODE_PORT_READ_COUNTS_H
 
-#include "node/protocols/common/backend.h"
+#include "node/queue/client/backend.h"
 
 struct broker;
 

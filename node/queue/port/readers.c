@@ -3,7 +3,7 @@
  *
  * Where it begins the group's leader says at once, by mail. Only if that does not do, the question becomes a command
  * (SEEK), which is answered whatever happens, and costs an entry of the log. */
-#include "node/protocols/common/range_limit.h"
+#include "node/queue/content/range_limit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"

@@ -1,6 +1,6 @@
 #include "node/queue/port/stream_queries.h"
 
-#include "node/cluster/mail/stream_mail.h"
+#include "node/queue/mail/stream_mail.h"
 #include "node/queue/port/read_budget.h"
 
 enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000 };

@@ -1,4 +1,4 @@
-/* Carries the channels' stream queries (node/protocols/common/stream_query.h) to replicas, and the results back. Mail can
+/* Carries the channels' stream queries (node/queue/client/stream_query.h) to replicas, and the results back. Mail can
  * be lost, so a query is repeated when its leader changes and from time to time.
  *
  * Thread: the channel's shard. */

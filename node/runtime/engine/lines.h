@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/slice.h"
-#include "node/cluster/mail/mail.h"
+#include "node/queue/mail/mail.h"
 
 static inline uint32_t lines_between(uint16_t a, uint16_t b)
 {

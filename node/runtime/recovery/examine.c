@@ -3,12 +3,12 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/queue/machine/queue_machine.h"
-#include "node/runtime/recovery/offline.h"
 #include "node/runtime/recovery/survey.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
+#include "node/sites/standby/offline.h"
 #include "replication/cluster/inline_executor.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/reached.h"

@@ -1,6 +1,6 @@
 #include "node/runtime/recovery/plan.h"
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "router/members.h"
 
 /* What the surveys say about one group. */

@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
-#include "node/http/request/json_amqp.h"
-#include "node/runtime/recovery/offline.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "node/sites/standby/offline.h"
 #include "replication/cluster/layout.h"
 #include "replication/group/compare.h"
 #include "router/custody.h"

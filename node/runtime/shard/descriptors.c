@@ -6,7 +6,7 @@
 
 #include <uv.h>
 
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 
 static const uint64_t WARNING_INTERVAL_NS = UINT64_C(10000000000);
 

@@ -1,7 +1,7 @@
 /* Fetches, checks and saves the provider's documents. */
 #include "base/mem.h"
-#include "node/runtime/logger/logger.h"
 #include "node/runtime/shard/identity_provider_internal.h"
+#include "node/system/logger/logger.h"
 #include "replication/sys/fs.h"
 #include "replication/sys/wait.h"
 #include "router/json.h"

@@ -4,8 +4,8 @@
 
 #include <pthread.h>
 
-#include "node/runtime/fetch/fetch.h"
 #include "node/runtime/shard/identity_provider.h"
+#include "node/system/fetch/fetch.h"
 
 struct refresh_waiter {
     void (*done)(void *arg, bool is_fresh);

@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_SHARD_NODE_H
 #define WARREN_NODE_SHARD_NODE_H
 
-#include "node/runtime/net/net.h"
 #include "node/runtime/shard/shard.h"
+#include "node/system/net/net.h"
 
 struct node;
 

@@ -3,9 +3,9 @@
 #include <stdatomic.h>
 
 #include "base/mem.h"
-#include "node/runtime/fetch/fetch.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/outside_provider.h"
+#include "node/system/fetch/fetch.h"
 #include "replication/sys/tls_config.h"
 
 enum { NO_ANSWER_KEPT_MS = 1000 /* how long a failure is cached */, SLACK_MS = 1000, WARNING_SIZE = 512 };

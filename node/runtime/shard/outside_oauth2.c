@@ -2,9 +2,9 @@
 #include <uv.h>
 
 #include "base/mem.h"
-#include "node/runtime/logger/logger.h"
 #include "node/runtime/shard/identity_provider.h"
 #include "node/runtime/shard/outside_provider.h"
+#include "node/system/logger/logger.h"
 
 enum {
     UNKNOWN_KEY_KEPT_MS = 2000, /* For so long, a key that a fetch has not brought is refused without another one. */

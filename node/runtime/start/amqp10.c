@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "base/hash.h"
-#include "node/access/rules/rule.h"
+#include "node/protocols/rules/rule.h"
 
 static uint64_t wall_clock_ms(void)
 {

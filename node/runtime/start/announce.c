@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "node/runtime/net/net.h"
+#include "node/system/net/net.h"
 
 void announce_ready(const struct node *node)
 {

@@ -10,11 +10,11 @@
 
 #include <uv.h>
 
-#include "node/runtime/recovery/offline.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/start/data_lock.h"
 #include "node/runtime/start/owner.h"
 #include "node/sites/backup/export.h"
+#include "node/sites/standby/offline.h"
 #include "replication/cluster/inline_executor.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/replicas.h"

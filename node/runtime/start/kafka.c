@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/access/rules/access.h"
+#include "node/protocols/rules/access.h"
 #include "router/cluster_settings.h"
 
 struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *connections)

@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_START_LOGGING_H
 #define WARREN_NODE_START_LOGGING_H
 
-#include "node/runtime/logger/logger.h"
+#include "node/system/logger/logger.h"
 
 struct config;
 

@@ -1,6 +1,6 @@
 #include "node/runtime/start/mqtt.h"
 
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/topic.h"
 
 static void fill_websocket(struct mqtt_setup *setup, const struct config_websocket *web)
 {

@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 #include <sysexits.h>
 
-#include "node/http/request/json_amqp.h"
-#include "node/sites/objects/objects.h"
-#include "node/sites/objects/seal.h"
-#include "node/sites/replay/replay.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/sites/archive/objects/objects.h"
+#include "node/sites/archive/objects/seal.h"
+#include "node/sites/archive/replay/replay.h"
 
 enum { RETRIES = 5 };
 

@@ -6,11 +6,11 @@
 #define WARREN_NODE_START_SECURITY_H
 
 #include "config/config.h"
-#include "node/runtime/net/net.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/start/amqp10.h"
 #include "node/runtime/start/mqtt.h"
 #include "node/runtime/start/stomp.h"
+#include "node/system/net/net.h"
 
 struct security {
     struct tls_context *clients;                      /* NULL: no listener with TLS */

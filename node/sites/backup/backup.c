@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "node/cluster/meta/meta_machine.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/queue/meta/meta_machine.h"
 #include "node/sites/backup/export_line.h"
 #include "node/sites/backup/group_fs.h"
 #include "replication/cluster/placement.h"

@@ -3,7 +3,7 @@
 #define WARREN_NODE_BACKUP_EXPORT_INTERNAL_H
 
 #include "base/map.h"
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/sites/backup/export.h"
 #include "node/sites/backup/export_line.h"
 

@@ -3,10 +3,10 @@
 #include <stdio.h>
 
 #include "base/utf8.h"
-#include "node/http/request/base64.h"
-#include "node/http/request/json_amqp.h"
-#include "node/http/request/json_properties.h"
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/json/base64.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/json/json_properties.h"
+#include "node/formats/kafka/batch.h"
 #include "node/queue/port/log_entry.h"
 
 enum { KEY_SIZE = 32 };

@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_BACKUP_EXPORT_LINE_H
 #define WARREN_NODE_BACKUP_EXPORT_LINE_H
 
-#include "node/protocols/common/log_line.h"
+#include "node/queue/content/log_line.h"
 #include "node/sites/backup/index.h"
 #include "router/topology.h"
 

@@ -1,5 +1,5 @@
 /* Exports the persistent MQTT sessions of a Raft group. Their messages are exported with their queues. */
-#include "node/protocols/mqtt/codec/lists.h"
+#include "node/formats/mqtt/lists.h"
 #include "node/queue/machine/mqtt_sessions.h"
 #include "node/sites/backup/export_internal.h"
 

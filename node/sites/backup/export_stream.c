@@ -2,7 +2,7 @@
  * rebuilt from that, its line also has the stored entry. */
 #include <inttypes.h>
 
-#include "node/protocols/common/log_line.h"
+#include "node/queue/content/log_line.h"
 #include "node/queue/machine/log_command.h"
 #include "node/sites/backup/export_internal.h"
 

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/walk.h"
 #include "node/sites/backup/backup.h"

@@ -6,8 +6,8 @@
 #ifndef WARREN_NODE_STANDBY_MACHINE_H
 #define WARREN_NODE_STANDBY_MACHINE_H
 
-#include "node/cluster/meta/cut_history.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/meta/cut_history.h"
 #include "node/sites/standby/stage.h"
 #include "replication/store/base_folder.h"
 #include "router/site.h"

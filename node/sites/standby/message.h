@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_STANDBY_MESSAGE_H
 #define WARREN_NODE_STANDBY_MESSAGE_H
 
-#include "node/cluster/mail/post.h"
+#include "node/queue/mail/post.h"
 #include "node/sites/standby/standby.h"
 #include "replication/store/base_folder.h"
 

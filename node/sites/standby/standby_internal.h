@@ -3,13 +3,13 @@
 #define WARREN_NODE_STANDBY_STANDBY_INTERNAL_H
 
 #include "base/mem.h"
-#include "node/runtime/logger/logger.h"
 #include "node/sites/archive/series.h"
-#include "node/sites/standby/archive.h"
+#include "node/sites/archive/writer/archive.h"
 #include "node/sites/standby/clock_readings.h"
 #include "node/sites/standby/machine.h"
 #include "node/sites/standby/message.h"
 #include "node/sites/standby/standby_shard.h"
+#include "node/system/logger/logger.h"
 #include "replication/group/cut.h"
 #include "replication/store/transfer.h"
 

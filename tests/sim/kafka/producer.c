@@ -1,7 +1,7 @@
 /* A producer. It repeats each batch until that is acknowledged, or until it starts over with a new epoch or ID. */
 #include <inttypes.h>
 
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 #include "tests/sim/kafka/client.h"
 
 enum { RESTART_GAP_MS = 6000, TIMESTAMP_JITTER_MS = 500, SEQUENCE_BACKOFF_MS = 20, SKIP_PERCENT = 5 };

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 
 enum { FETCH_BYTES = 1 << 20, FETCH_WAIT_MS = 200 };
 

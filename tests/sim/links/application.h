@@ -2,7 +2,7 @@
 #ifndef WARREN_TESTS_SIM_LINKS_APPLICATION_H
 #define WARREN_TESTS_SIM_LINKS_APPLICATION_H
 
-#include "node/sites/links/runner/transport.h"
+#include "node/runtime/link_runner/transport.h"
 #include "tests/sim/links/run.h"
 
 enum { APPLICATION_CHANNEL = 1 };

@@ -1,5 +1,5 @@
 /* A consumer that acks everything. While it is slow or stalls, a queue with a length limit refuses the links. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "tests/sim/links/application.h"
 
 enum { TOKEN_CONSUME = 1, TOKEN_COUNT };

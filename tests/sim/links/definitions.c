@@ -1,6 +1,6 @@
 #include "tests/sim/links/definitions.h"
 
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 
 enum { DEDUPLICATION_WINDOW = 100000, CONSUMER_TIMEOUT_MS = 3000, SIZE_LIMIT = 9000 };
 

@@ -1,13 +1,13 @@
-/* The process around a simulated node. It runs the shipped runner (node/sites/links/runner), and implements the functions of
+/* The process around a simulated node. It runs the shipped runner (node/runtime/link_runner), and implements the functions of
  * node/runtime/shard, the logger and the links' thread that the runner calls. */
 #include <stdarg.h>
 
 #include "base/fiber.h"
-#include "node/protocols/amqp/codec/spec.h"
+#include "node/formats/amqp/spec.h"
+#include "node/runtime/link_runner/runner.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/link_hold.h"
-#include "node/sites/links/runner/runner.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
 #include "tests/sim/links/run.h"

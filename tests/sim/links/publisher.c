@@ -2,8 +2,8 @@
  *
  * An exchange keeps nothing for a link that has not bound its queue yet. So the publisher sends probes, which may be
  * lost, until one has arrived everywhere. Every message that is confirmed after that must arrive. */
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "tests/sim/links/application.h"
 
 enum {

@@ -2,7 +2,7 @@
 #ifndef WARREN_TESTS_SIM_MQTT_PACKETS_H
 #define WARREN_TESTS_SIM_MQTT_PACKETS_H
 
-#include "node/protocols/mqtt/codec/packet.h"
+#include "node/formats/mqtt/packet.h"
 #include "tests/sim/mqtt/transcript.h"
 
 struct packet_seen {

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "node/sites/replay/player.h"
-#include "node/sites/standby/archive.h"
+#include "node/sites/archive/replay/player.h"
+#include "node/sites/archive/writer/archive.h"
 #include "replication/cluster/inline_executor.h"
 #include "tests/sim/pair/bucket.h"
 #include "tests/sim/pair/run.h"

@@ -2,11 +2,11 @@
 
 #include <stdio.h>
 
-#include "node/access/rules/rule.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp10/codec/frame.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp10/frame.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/connection.h"
-#include "node/queue/message/table.h"
+#include "node/protocols/rules/rule.h"
 #include "tests/sim/swarm/amqp10_message.h"
 
 enum { SENDER, RECEIVER, CONTROLLER }; /* The handles of the links. */

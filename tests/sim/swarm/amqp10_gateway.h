@@ -10,7 +10,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_AMQP10_GATEWAY_H
 #define WARREN_TESTS_SIM_SWARM_AMQP10_GATEWAY_H
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 #define AMQP10_GATEWAY_ANNOTATION "x-swarm-note"
 

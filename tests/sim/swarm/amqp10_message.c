@@ -2,11 +2,11 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp10/codec/content.h"
-#include "node/protocols/amqp10/codec/message.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/message.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 
 /* The group-id. A conversion keeps it and drops the footer, so it tells that a footer is missing. */
 #define ORIGIN "amqp10"

@@ -1,5 +1,5 @@
 /* All clients of a run together. They use the cluster in `s->w`, which the pair simulator (../pair) changes. */
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 #include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/connection.h"

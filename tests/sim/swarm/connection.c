@@ -1,6 +1,6 @@
 #include "tests/sim/swarm/connection.h"
 
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/queue/port/quota.h"
 #include "router/members.h"

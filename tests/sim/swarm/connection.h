@@ -5,7 +5,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_CONNECTION_H
 #define WARREN_TESTS_SIM_SWARM_CONNECTION_H
 
-#include "node/protocols/amqp/codec/method.h"
+#include "node/formats/amqp/method.h"
 #include "tests/sim/swarm/amqp10_gateway.h"
 #include "tests/sim/swarm/stomp_gateway.h"
 #include "tests/sim/swarm/swarm.h"

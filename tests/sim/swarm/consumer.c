@@ -2,7 +2,7 @@
  * subscription draws how it behaves: consume or poll, its prefetch, how long it holds messages, how it settles them.
  * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. A
  * transactional consumer does both in one transaction, which it sometimes rolls back first. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/selectors.h"
 

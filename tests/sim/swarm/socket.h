@@ -3,7 +3,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_SOCKET_H
 #define WARREN_TESTS_SIM_SWARM_SOCKET_H
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 #include "tests/sim/swarm/swarm.h"
 
 struct client_socket {

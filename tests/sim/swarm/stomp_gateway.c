@@ -3,12 +3,12 @@
 #include <inttypes.h>
 
 #include "base/split.h"
-#include "node/access/rules/rule.h"
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/message/table.h"
+#include "node/protocols/rules/rule.h"
 #include "node/protocols/stomp/destination.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session.h"
-#include "node/queue/message/table.h"
 
 enum { FRAME_MAX = 16 << 20 };
 

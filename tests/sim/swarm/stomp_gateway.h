@@ -3,7 +3,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_STOMP_GATEWAY_H
 #define WARREN_TESTS_SIM_SWARM_STOMP_GATEWAY_H
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 struct stomp_gateway {
     struct session *session;

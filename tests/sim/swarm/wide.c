@@ -1,6 +1,6 @@
 #include "tests/sim/swarm/wide.h"
 
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp/codec/method.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp/method.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "router/json.h"
 #include "router/registry.h"
 #include "tests/sim/swarm/amqp10_gateway.h"

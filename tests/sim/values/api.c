@@ -3,11 +3,11 @@
  * Like ../links/host.c, this file defines functions of node/runtime/shard, and the linker prefers these definitions. */
 #include <errno.h>
 
-#include "node/http/request/json_amqp.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/queue/port/events.h"
 #include "node/queue/port/port.h"
+#include "node/runtime/link_runner/runner.h"
 #include "node/runtime/shard/local_client.h"
-#include "node/sites/links/runner/runner.h"
 #include "replication/sys/wait.h"
 #include "tests/sim/values/fuzzer.h"
 

@@ -1,6 +1,6 @@
 /* The fuzzer's AMQP 0-9-1 clients. They reconnect after each refusal, which also requeues their deliveries. */
-#include "node/http/request/json_amqp.h"
-#include "node/queue/message/properties.h"
+#include "node/formats/json/json_amqp.h"
+#include "node/formats/message/properties.h"
 #include "tests/sim/values/fuzzer.h"
 
 enum { PREFETCH = 2 };

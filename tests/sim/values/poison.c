@@ -1,8 +1,8 @@
 /* Draws values at and around the bounds of every integer type, name and buffer, and fills templates with them. */
 #include <math.h>
 
-#include "node/queue/message/json.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/json.h"
+#include "node/formats/message/table.h"
 #include "router/setting_table.h"
 #include "tests/sim/values/fuzzer.h"
 

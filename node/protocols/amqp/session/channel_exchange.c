@@ -1,4 +1,4 @@
-/* exchange.declare, exchange.delete and the bindings of exchanges and queues. node/access/rules/declare.h decides. */
+/* exchange.declare, exchange.delete and the bindings of exchanges and queues. node/protocols/rules/declare.h decides. */
 #include "node/protocols/amqp/session/channel_internal.h"
 
 /* Carries out what a rule returned for `m`, and closes the plan. */

@@ -5,10 +5,10 @@
 #ifndef WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 #define WARREN_NODE_SESSION_CHANNEL_INTERNAL_H
 
-#include "node/access/rules/arguments.h"
-#include "node/access/rules/log_offset.h"
 #include "node/protocols/amqp/session/channel_state.h"
 #include "node/protocols/amqp/session/session_internal.h"
+#include "node/protocols/rules/arguments.h"
+#include "node/protocols/rules/log_offset.h"
 
 /* --- connection.c --- */
 void session_mark_dirty(struct channel *ch); /* it has news for the end of the turn */

@@ -1,4 +1,4 @@
-/* Gathers a message from its frames, and hands it to node/access/rules/publish.h.
+/* Gathers a message from its frames, and hands it to node/protocols/rules/publish.h.
  *
  * The common message (one body frame, all three frames in one read, the same exchange and key as the last) is never
  * copied here: its slices point into the input until the backend has packed them. */

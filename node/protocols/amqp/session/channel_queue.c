@@ -1,4 +1,4 @@
-/* queue.declare, queue.purge and queue.delete. node/access/rules/declare.h decides. */
+/* queue.declare, queue.purge and queue.delete. node/protocols/rules/declare.h decides. */
 #include "node/protocols/amqp/session/channel_internal.h"
 
 static void remember_queue(struct channel *ch, struct slice name)

@@ -7,12 +7,12 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "node/access/rules/publish.h"
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/message/properties.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/transaction.h"
-#include "node/queue/message/properties.h"
+#include "node/protocols/rules/publish.h"
 
 enum {
     SESSION_CONSUMERS_MAX = 65536,      /* of one channel */

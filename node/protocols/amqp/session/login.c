@@ -1,4 +1,4 @@
-/* The AMQP 0-9-1 side of a login: connection.start-ok, secure-ok and update-secret. node/access/rules/access.h decides. */
+/* The AMQP 0-9-1 side of a login: connection.start-ok, secure-ok and update-secret. node/protocols/rules/access.h decides. */
 #include "node/protocols/amqp/session/channel_internal.h"
 
 static bool is_shovel(struct slice properties, struct slice name)

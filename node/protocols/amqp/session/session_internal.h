@@ -8,14 +8,14 @@
 
 #include "base/list.h"
 #include "base/mem.h"
-#include "node/access/rules/counts.h"
-#include "node/access/rules/declare.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp/link_extension.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/connection/conn.h"
+#include "node/protocols/rules/counts.h"
+#include "node/protocols/rules/declare.h"
 #include "node/queue/machine/fork_point.h"
-#include "node/queue/message/table.h"
 
 struct channel;
 
@@ -89,7 +89,7 @@ void amqp_session_turn_end(struct conn *conn);
 void amqp_session_drained(struct conn *conn);
 void amqp_session_alarm_changed(struct conn *conn);
 
-/* --- what the door leads to; node/protocols/common/session.h has a word on each --- */
+/* --- what the door leads to; node/queue/client/session.h has a word on each --- */
 bool amqp_session_wants_deliveries(const struct amqp_session *s);
 void amqp_session_reply(struct amqp_session *s, uint16_t channel, const struct backend_reply *reply);
 void amqp_session_parted(struct amqp_session *s, uint16_t channel);

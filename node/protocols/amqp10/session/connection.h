@@ -1,4 +1,4 @@
-/* A client that speaks AMQP 1.0, directly or over a WebSocket. node/protocols/common/session.h says how to use it.
+/* A client that speaks AMQP 1.0, directly or over a WebSocket. node/queue/client/session.h says how to use it.
  *
  * What the rest of the node calls a session is a connection in AMQP 1.0. Its sessions are listed as channels. */
 #ifndef WARREN_NODE_AMQP10_SESSION_CONNECTION_H
@@ -6,8 +6,8 @@
 
 #include <stdatomic.h>
 
-#include "node/protocols/common/session.h"
 #include "node/protocols/websocket/websocket.h"
+#include "node/queue/client/session.h"
 
 /* The WebSocket subprotocols of AMQP 1.0, for struct websocket_settings. */
 extern const char *const amqp10_subprotocols[];

@@ -1,10 +1,10 @@
 /* Links on which the client receives: their consumers and their credit. */
 #include "base/utf8.h"
-#include "node/access/rules/arguments.h"
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp10/table.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
+#include "node/protocols/rules/arguments.h"
 #include "node/queue/machine/credit.h"
-#include "node/queue/message/table.h"
 
 struct slice amqp10_consumer_tag(const struct amqp10_link *link)
 {

@@ -4,8 +4,8 @@
 #define WARREN_NODE_AMQP10_SESSION_INTERNAL_H
 
 #include "base/mem.h"
-#include "node/access/rules/declare.h"
 #include "node/protocols/amqp10/session/state.h"
+#include "node/protocols/rules/declare.h"
 
 #define CONDITION_DECODE_ERROR "amqp:decode-error"
 #define CONDITION_FRAMING_ERROR "amqp:connection:framing-error"

@@ -1,6 +1,6 @@
 /* What listings and metrics show of a connection. Each session appears as a channel, with a number that is one higher. */
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
-#include "node/queue/message/table.h"
 
 enum { CURSOR_BITS = 32 };
 

@@ -1,6 +1,6 @@
 /* From the protocol header through SASL to an open connection. */
 #include "base/split.h"
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "router/members.h"
 

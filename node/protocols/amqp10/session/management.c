@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/split.h"
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp10/table.h"
 
 /* --- Responses --- */
 

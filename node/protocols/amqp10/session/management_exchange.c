@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "base/split.h"
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/management.h"
 
 enum { HASH_TEXT_SIZE = 17 };

@@ -1,8 +1,8 @@
 /* Management requests for queues. */
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp10/table.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/management.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/message/table.h"
 
 static struct slice type_of(const struct queue_record *queue)
 {

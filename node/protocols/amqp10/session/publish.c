@@ -1,5 +1,5 @@
 /* A message from a publisher: where it goes, and why it may be refused. */
-#include "node/protocols/amqp10/codec/operand.h"
+#include "node/formats/amqp10/operand.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/transaction.h"
 

@@ -1,11 +1,11 @@
 /* Links that read streams or browse queues, and the filters of sources. */
-#include "node/access/rules/log_offset.h"
-#include "node/protocols/amqp/codec/link_extension.h"
-#include "node/protocols/amqp10/codec/filter.h"
-#include "node/protocols/amqp10/codec/table.h"
+#include "node/formats/amqp/link_extension.h"
+#include "node/formats/amqp10/filter.h"
+#include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
 #include "node/protocols/common/client_selector.h"
+#include "node/protocols/rules/log_offset.h"
 
 enum filter_kind {
     FILTER_OFFSET,

@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_AMQP10_SESSION_SECTIONS_H
 #define WARREN_NODE_AMQP10_SESSION_SECTIONS_H
 
-#include "node/protocols/amqp10/codec/message.h"
+#include "node/formats/amqp10/message.h"
 
 /* The slices borrow from the message, and are empty if it does not have them. */
 struct amqp10_sections {

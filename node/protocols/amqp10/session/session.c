@@ -1,7 +1,7 @@
 /* A session: its beginning and end, its windows, and the way of its frames to their links. */
-#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/formats/amqp/link_extension.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
-#include "node/queue/message/table.h"
 #include "router/jms.h"
 
 enum { END_TIMEOUT_MS = 5000 /* How long an end waits until the queues have taken back the unsettled messages. */ };

@@ -7,14 +7,14 @@
 #define WARREN_NODE_AMQP10_SESSION_STATE_H
 
 #include "base/list.h"
-#include "node/access/rules/publish.h"
-#include "node/protocols/amqp10/codec/frame.h"
-#include "node/protocols/amqp10/codec/received.h"
+#include "node/formats/amqp10/frame.h"
+#include "node/formats/amqp10/received.h"
 #include "node/protocols/amqp10/session/address.h"
 #include "node/protocols/amqp10/session/connection.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/stream_reader.h"
+#include "node/protocols/rules/publish.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */

@@ -1,8 +1,8 @@
 #include "node/protocols/amqp10/session/subscription.h"
 
 #include "base/split.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/common/client_selector.h"
-#include "node/queue/message/table.h"
 #include "router/jms.h"
 
 #define TOPIC_ARGUMENT "x-subscription-topic"

@@ -11,9 +11,9 @@
 
 #include "base/fifo.h"
 #include "base/list.h"
-#include "node/access/rules/access.h"
-#include "node/protocols/common/protocol.h"
+#include "node/protocols/rules/access.h"
 #include "node/protocols/websocket/websocket.h"
+#include "node/queue/client/protocol.h"
 
 enum {
     CONN_BUDGET_MS = 5,               /* of work on the input, after which the other connections come first */

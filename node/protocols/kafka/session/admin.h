@@ -5,8 +5,8 @@
 #ifndef WARREN_NODE_KAFKA_SESSION_ADMIN_H
 #define WARREN_NODE_KAFKA_SESSION_ADMIN_H
 
-#include "node/access/rules/declare.h"
 #include "node/protocols/kafka/session/session_internal.h"
+#include "node/protocols/rules/declare.h"
 #include "router/kafka_topic.h"
 
 enum {

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "node/access/rules/declare.h"
 #include "node/protocols/kafka/session/core.h"
+#include "node/protocols/rules/declare.h"
 #include "router/cluster_settings.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* DeleteRecords. It frees space, so alarms do not block it. */
-#include "node/protocols/kafka/codec/errors.h"
+#include "node/formats/kafka/errors.h"
 #include "node/protocols/kafka/session/produce_writes.h"
 
 static void respond(struct kafka_session *s, struct kafka_write_set *set)

@@ -1,8 +1,8 @@
 /* Fetch. A request learns the ends of its partitions from their leaders, reads those that have records, and watches the
  * others until it has enough bytes or its time is up. The connection keeps no position between requests. */
-#include "node/protocols/common/kafka_convert.h"
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/read_plan.h"
+#include "node/queue/content/kafka_convert.h"
 
 enum {
     WAIT_MAX_MS = 5 * 60 * 1000,

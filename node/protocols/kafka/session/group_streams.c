@@ -1,8 +1,8 @@
 /* Compares a consumer group's offsets with their streams. These are in other Raft groups, which may have deleted a stream
  * without this node's knowledge, or lost its end in a forced recovery. */
 #include "base/map.h"
-#include "node/protocols/common/stream_query.h"
 #include "node/protocols/kafka/session/group.h"
+#include "node/queue/client/stream_query.h"
 
 enum { CHECK_LANE = 1 };
 enum { CHECK_TIMEOUT_MS = 1000 }; /* One partition without a leader must not stop the consumers of the others. */

@@ -1,8 +1,8 @@
 /* ListOffsets. Clients reset their positions to these offsets, so each request first commits a command in every Raft
  * group that it concerns. A former leader therefore cannot answer it. */
-#include "node/protocols/common/kafka_convert.h"
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/read_plan.h"
+#include "node/queue/content/kafka_convert.h"
 
 enum { LATEST = -1, EARLIEST = -2 };
 

@@ -1,8 +1,8 @@
-/* Who the client is: SASL, certificates, anonymous clients and re-authentication. node/access/rules/access.h decides. */
+/* Who the client is: SASL, certificates, anonymous clients and re-authentication. node/protocols/rules/access.h decides. */
 #include <strings.h>
 
-#include "node/access/rules/vhost_choice.h"
 #include "node/protocols/kafka/session/core.h"
+#include "node/protocols/rules/vhost_choice.h"
 #include "router/members.h"
 
 static const char plain[] = "PLAIN", bearer[] = "OAUTHBEARER";

@@ -1,7 +1,7 @@
 /* Produce and InitProducerId. */
 #include <stdio.h>
 
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/produce_writes.h"
 
 enum {

@@ -1,6 +1,6 @@
 #include "node/protocols/kafka/session/produce_writes.h"
 
-#include "node/protocols/kafka/codec/errors.h"
+#include "node/formats/kafka/errors.h"
 
 enum {
     WRITES_MAX = PARTITION_RESULTS_MAX / 4, /* outstanding on one connection */

@@ -5,7 +5,7 @@
 #define WARREN_NODE_KAFKA_SESSION_PRODUCE_WRITES_H
 
 #include "base/map.h"
-#include "node/protocols/kafka/codec/batch.h"
+#include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/session_internal.h"
 #include "node/queue/machine/partition_command.h"
 

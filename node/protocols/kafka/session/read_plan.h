@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_KAFKA_SESSION_READ_PLAN_H
 #define WARREN_NODE_KAFKA_SESSION_READ_PLAN_H
 
-#include "node/protocols/common/stream_query.h"
 #include "node/protocols/kafka/session/session_internal.h"
+#include "node/queue/client/stream_query.h"
 #include "replication/store/run.h"
 
 enum {

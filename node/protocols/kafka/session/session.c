@@ -1,6 +1,6 @@
 /* A session's lifecycle, its channels and timers, and the routing of the broker's events to the families. */
+#include "node/formats/message/table.h"
 #include "node/protocols/kafka/session/core.h"
-#include "node/queue/message/table.h"
 
 enum { TRIM_MS = 30000, CLIENT_NAME_MAX = 1024 };
 

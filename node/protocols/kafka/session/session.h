@@ -1,10 +1,10 @@
-/* A client that speaks Kafka's protocol. node/protocols/common/session.h says how to use the session. */
+/* A client that speaks Kafka's protocol. node/queue/client/session.h says how to use the session. */
 #ifndef WARREN_NODE_KAFKA_SESSION_SESSION_H
 #define WARREN_NODE_KAFKA_SESSION_SESSION_H
 
 #include <stdatomic.h>
 
-#include "node/protocols/common/session.h"
+#include "node/queue/client/session.h"
 
 /* docs/reference/configuration.md explains the keys `kafka.*` behind these settings. */
 struct kafka_settings {

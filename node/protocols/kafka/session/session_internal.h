@@ -9,8 +9,8 @@
 #define WARREN_NODE_KAFKA_SESSION_SESSION_INTERNAL_H
 
 #include "base/mem.h"
+#include "node/formats/kafka/codec.h"
 #include "node/protocols/common/connection/conn.h"
-#include "node/protocols/kafka/codec/codec.h"
 #include "node/protocols/kafka/session/session.h"
 
 enum {

@@ -3,9 +3,9 @@
  * The exchange comes first and records the number and the configuration, so the first of several creators wins, and any
  * session can complete the work. All streams are then declared, and bound from the highest number down. The first binding
  * therefore sets the new number of partitions, and that of partition 0 makes a new topic visible. */
-#include "node/access/rules/super_stream.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/kafka/session/admin.h"
-#include "node/queue/message/table.h"
+#include "node/protocols/rules/super_stream.h"
 
 static kafka_stage check_partitions, declare_topic, read_topic, declare_streams, configure_streams, bind_streams;
 

@@ -1,6 +1,6 @@
 /* CreateTopics, CreatePartitions and DeleteTopics. Each responds when its work is done, whatever its timeout says. */
-#include "node/access/rules/super_stream.h"
 #include "node/protocols/kafka/session/admin.h"
+#include "node/protocols/rules/super_stream.h"
 #include "router/members.h"
 
 enum { UNSPECIFIED = -1 };

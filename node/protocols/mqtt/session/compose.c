@@ -1,8 +1,8 @@
 /* From a delivery to its PUBLISH. Bindings carry no options, so each message is matched against the subscriptions here. */
-#include "node/protocols/common/amqp10_content.h"
-#include "node/protocols/mqtt/codec/convert.h"
+#include "node/formats/message/table.h"
+#include "node/formats/mqtt/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
-#include "node/queue/message/table.h"
+#include "node/queue/content/amqp10_content.h"
 
 /* A delivery, whichever protocol it was published with. */
 struct delivered {

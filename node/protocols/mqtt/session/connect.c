@@ -1,7 +1,7 @@
 /* CONNECT: the client ID, the will, taking the session, restoring its subscriptions, and CONNACK. */
+#include "node/formats/message/table.h"
 #include "node/protocols/mqtt/session/batch.h"
 #include "node/protocols/mqtt/session/copies.h"
-#include "node/queue/message/table.h"
 #include "router/replicas.h"
 #include "router/vhost_quota.h"
 

@@ -1,6 +1,6 @@
 /* Reads pages of retained messages and sends their copies. The next page is requested only when the client has room. */
 #include "base/hash.h"
-#include "node/protocols/mqtt/codec/retained_page.h"
+#include "node/formats/mqtt/retained_page.h"
 #include "node/protocols/mqtt/session/copies.h"
 
 enum { MQTT_PAGE_TIMEOUT_MS = 60000 };

@@ -3,7 +3,7 @@
  * A message goes straight to its queues, unless it has QoS 2 or is retained. Then the Raft group of the session or of the
  * retained messages takes it together with that state, and forwards it (docs/internals/forwarding.md). order.c can
  * send other messages the same way. */
-#include "node/protocols/mqtt/codec/convert.h"
+#include "node/formats/mqtt/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
 #include "router/policy.h"
 

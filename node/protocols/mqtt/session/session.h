@@ -1,12 +1,12 @@
-/* A client that speaks MQTT, directly or over a WebSocket. node/protocols/common/session.h says how to use the session. */
+/* A client that speaks MQTT, directly or over a WebSocket. node/queue/client/session.h says how to use the session. */
 #ifndef WARREN_NODE_MQTT_SESSION_SESSION_H
 #define WARREN_NODE_MQTT_SESSION_SESSION_H
 
 #include <stdatomic.h>
 
-#include "node/protocols/common/session.h"
-#include "node/protocols/mqtt/codec/details.h"
+#include "node/formats/mqtt/details.h"
 #include "node/protocols/websocket/websocket.h"
+#include "node/queue/client/session.h"
 
 /* The WebSocket subprotocols of MQTT, for struct websocket_settings. */
 extern const char *const mqtt_subprotocols[];
@@ -19,7 +19,7 @@ struct mqtt_settings {
     bool ignores_colons; /* A user name is never read as VHOST:USER. */
     bool disconnect_on_unauthorized;
     bool annotates_client_id; /* Published messages get the header x-opt-mqtt-client-id. */
-    unsigned key_style;       /* MQTT_KEYS_ flags of node/protocols/mqtt/codec/topic.h */
+    unsigned key_style;       /* MQTT_KEYS_ flags of node/formats/mqtt/topic.h */
     uint32_t login_timeout_ms;
     uint32_t connect_size_max, packet_size_max; /* Of a packet before and after the login, in bytes. */
     uint32_t session_expiry_max_s;              /* UINT32_MAX: a session may last forever. */

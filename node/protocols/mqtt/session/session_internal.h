@@ -9,15 +9,15 @@
 
 #include "base/list.h"
 #include "base/mem.h"
-#include "node/access/rules/declare.h"
-#include "node/access/rules/publish.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/packet.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/packet.h"
-#include "node/protocols/mqtt/codec/topic.h"
 #include "node/protocols/mqtt/session/order.h"
 #include "node/protocols/mqtt/session/session.h"
+#include "node/protocols/rules/declare.h"
+#include "node/protocols/rules/publish.h"
 #include "node/queue/machine/effect.h"
 
 enum {

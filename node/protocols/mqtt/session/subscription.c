@@ -2,8 +2,8 @@
  *
  * The record and the binding are in different Raft groups. A subscription enters the record before it gets its binding,
  * and leaves it afterwards, so all that a crash can leave is a missing binding, which the next CONNECT adds. */
+#include "node/formats/message/table.h"
 #include "node/protocols/mqtt/session/batch.h"
-#include "node/queue/message/table.h"
 
 enum { CHECK_ACCESS, DECLARE, DECLARED, PREPARED, ATTACH, ATTACHED, BIND };
 enum { ATTACH_TRIES_MAX = 8 /* Each fails only if the queue has just been deleted. */ };

@@ -1,6 +1,6 @@
 #include "node/protocols/mqtt/session/vhost.h"
 
-#include "node/access/rules/vhost_choice.h"
+#include "node/protocols/rules/vhost_choice.h"
 
 struct slice mqtt_choose_vhost(const struct principal *p, const struct mqtt_settings *mqtt, struct slice user,
                                struct buf *vhost)

@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_MQTT_SESSION_VHOST_H
 #define WARREN_NODE_MQTT_SESSION_VHOST_H
 
-#include "node/access/rules/access.h"
 #include "node/protocols/mqtt/session/session.h"
+#include "node/protocols/rules/access.h"
 
 /* Replaces `vhost` with the client's vhost, and returns the name to log in with, which borrows from `user`. `user` is
  * the user name of CONNECT, or empty if it has none. The choice depends on global parameters, so make it again each

@@ -1,7 +1,7 @@
 /* What a connected client changes in its session: subscriptions, packet IDs and expiry. */
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/queues/queues.h"
 

@@ -1,7 +1,7 @@
 /* MQTT's state in manifests and digests (docs/internals/formats/mqtt.md), and its invariants. */
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/queues.h"

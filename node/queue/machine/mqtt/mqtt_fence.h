@@ -5,7 +5,7 @@
 #ifndef WARREN_NODE_QUEUE_MQTT_FENCE_H
 #define WARREN_NODE_QUEUE_MQTT_FENCE_H
 
-#include "node/protocols/mqtt/codec/details.h"
+#include "node/formats/mqtt/details.h"
 #include "node/queue/machine/core/core.h"
 
 /* These are replicated behaviour. A fence only has to last until an unreachable node is declared failed, which closes

@@ -1,7 +1,7 @@
 /* The publishes and wills that a group takes in order to forward them, and the bounds on their backlog. */
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
+#include "node/formats/mqtt/lists.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/queues/queues.h"
 

@@ -1,8 +1,8 @@
 /* The lifecycle of an MQTT session: CONNECT and takeover, the client's departure, its will and its expiry. */
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
-#include "node/protocols/mqtt/codec/packet.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/lists.h"
+#include "node/formats/mqtt/packet.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/queues.h"

@@ -1,6 +1,6 @@
 /* A vhost's retained messages, sorted by topic. */
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/queues/queues.h"

@@ -3,7 +3,7 @@
  * A session and the queue are usually in different Raft groups, and a session can end without a connection. Its group
  * therefore forwards a departure to the queue, which takes that instead of a message. */
 #include "base/mem.h"
-#include "node/protocols/mqtt/codec/lists.h"
+#include "node/formats/mqtt/lists.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/queues/queues.h"
 

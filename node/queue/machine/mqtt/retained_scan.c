@@ -3,7 +3,7 @@
 #include "node/queue/machine/retained_scan.h"
 
 #include "base/split.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 
 /* Sets `bound` to the lowest string above all topics that begin with `parent` and a slash. */

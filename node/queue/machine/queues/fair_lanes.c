@@ -2,8 +2,8 @@
 #include "node/queue/machine/queues/fair_lanes.h"
 
 #include "base/hash.h"
+#include "node/formats/message/message_key.h"
 #include "node/queue/machine/queues/fair_parking.h"
-#include "node/queue/message/message_key.h"
 
 /* The lanes of a queue share RANGES_BUDGET equally, within the other two bounds. */
 enum { RANGES_BUDGET = 1 << 20, LANE_RANGES_MIN = 4, LANE_RANGES_MAX = 1 << 14 };

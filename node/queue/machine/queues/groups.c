@@ -1,9 +1,9 @@
 #include "base/field_table.h"
 #include "base/hash.h"
+#include "node/formats/message/properties.h"
 #include "node/queue/machine/queues/fair_parking.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
-#include "node/queue/message/properties.h"
 #include "router/jms.h"
 
 struct message_group {

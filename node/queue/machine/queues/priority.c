@@ -1,6 +1,6 @@
 /* The priority at which a message is stored, and the priority that is delivered next. */
+#include "node/formats/message/properties.h"
 #include "node/queue/machine/queues/private.h"
-#include "node/queue/message/properties.h"
 
 enum {
     NORMAL_PRIORITY = 4, /* the default of AMQP 1.0 and JMS */

@@ -1,8 +1,8 @@
 /* Turns what happens to a message into the records of its queue's trace. */
+#include "node/formats/message/message_key.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/traces/private.h"
-#include "node/queue/message/message_key.h"
 
 void trace_by_client(struct queue_machine *m, struct queue *q, const struct machine_port *port,
                      struct trace_record record)

@@ -67,7 +67,7 @@ struct bridge {
     void *host_self;
     const struct bridge_type *type;
     const char *name;  /* of the connections, borrowed */
-    uint64_t identity; /* The same wherever this link runs, and no other link's (node/protocols/amqp/codec/link_extension.h). */
+    uint64_t identity; /* The same wherever this link runs, and no other link's (node/formats/amqp/link_extension.h). */
     struct bridge_end ends[BRIDGE_SIDES];
     struct relay relay;
     struct subscription subscription;

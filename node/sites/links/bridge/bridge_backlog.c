@@ -1,5 +1,5 @@
 /* How many messages wait at a link's source. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 
 enum look_token { TOKEN_NONE, TOKEN_COUNT, TOKEN_STREAM_END, TOKEN_LAST_BATCH };

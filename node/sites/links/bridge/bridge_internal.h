@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 #define WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 
-#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/formats/amqp/link_extension.h"
 #include "node/sites/links/bridge/bridge.h"
 
 /* --- bridge_messages.c --- */

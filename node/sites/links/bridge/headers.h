@@ -4,8 +4,8 @@
 #ifndef WARREN_NODE_LINKS_BRIDGE_HEADERS_H
 #define WARREN_NODE_LINKS_BRIDGE_HEADERS_H
 
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 
 /* Appends `headers` to `b` with `info` (a table's entries) put in front of the array that stands under `key`, as
  * RabbitMQ's links mark where a message has been. What stood there and is no array is kept under

@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/protocols/amqp10/codec/message.h"
+#include "node/formats/amqp10/message.h"
 #include "node/sites/links/bridge/headers.h"
 
 enum { SMALL_BODY_MAX = 256, SIZE_CLASS_BITS = 3 };

@@ -8,7 +8,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "node/queue/message/json.h"
+#include "node/formats/message/json.h"
 #include "node/sites/links/client/uri.h"
 
 enum { JSON_URIS_MAX = 32 };

@@ -4,8 +4,8 @@
 
 #include "base/hex.h"
 #include "base/reader.h"
-#include "node/protocols/amqp/codec/link_extension.h"
-#include "node/protocols/amqp10/codec/operand.h"
+#include "node/formats/amqp/link_extension.h"
+#include "node/formats/amqp10/operand.h"
 #include "node/queue/machine/fork_point.h"
 #include "node/sites/links/bridge/headers.h"
 #include "router/queue_arguments.h"

@@ -41,7 +41,7 @@ struct stream_source {
 void stream_source_init(struct stream_source *s, struct slice arguments);
 /* Records that the source is an ordinary queue, unless the arguments say otherwise. */
 void stream_source_rule_out(struct stream_source *s);
-/* Takes the queue name in the reply to AMQP_LINK_STREAM_END (node/protocols/amqp/codec/link_extension.h). */
+/* Takes the queue name in the reply to AMQP_LINK_STREAM_END (node/formats/amqp/link_extension.h). */
 void stream_source_looked(struct stream_source *s, struct slice reply);
 /* Returns a delivery's offset plus one, or 0 if it has none. */
 uint64_t stream_source_next_offset(const struct stream_source *s, struct slice properties);

@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_LINKS_CLIENT_AMQP10_INTERNAL_H
 #define WARREN_NODE_LINKS_CLIENT_AMQP10_INTERNAL_H
 
-#include "node/protocols/amqp10/codec/frame.h"
+#include "node/formats/amqp10/frame.h"
 #include "node/sites/links/client/client_internal.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* The links of an AMQP 1.0 client: attach, detach and flow control. */
 #include <stdio.h>
 
-#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/formats/amqp/link_extension.h"
 #include "node/sites/links/client/amqp10_internal.h"
 
 enum {

@@ -14,7 +14,7 @@
 #define WARREN_NODE_LINKS_CLIENT_CLIENT_H
 
 #include "base/buf.h"
-#include "node/protocols/amqp/codec/method.h"
+#include "node/formats/amqp/method.h"
 #include "node/sites/links/client/uri.h"
 
 struct client;
@@ -44,7 +44,7 @@ struct client_settings { /* strings are copied */
     uint16_t channel_max;
     uint32_t timeout_ms; /* for the handshake */
     const char *name;    /* connection_name */
-    uint64_t link_id;    /* node/protocols/amqp/codec/link_extension.h; 0: the client is no link */
+    uint64_t link_id;    /* node/formats/amqp/link_extension.h; 0: the client is no link */
     bool local;          /* The server is this very node. */
     struct client_amqp10 amqp10;
 };
@@ -128,7 +128,7 @@ enum client_state client_state(const struct client *c);
 const char *client_reason(const struct client *c);             /* why it closed; "" before */
 struct slice client_server_properties(const struct client *c); /* a field table; empty before connection.start */
 bool client_server_can(const struct client *c, const char *capability);
-bool client_has_link_extension(const struct client *c); /* node/protocols/amqp/codec/link_extension.h; known once it is open */
+bool client_has_link_extension(const struct client *c); /* node/formats/amqp/link_extension.h; known once it is open */
 bool client_server_is_warren(const struct client *c);
 
 /* --- channels: numbers from 1, chosen by the caller; CHECKed to be free, within client_channel_max() --- */

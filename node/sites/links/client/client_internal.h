@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "base/ring.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/protocols/amqp/codec/link_extension.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp/link_extension.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/client/client.h"
 
 /*   START -> TUNE -> OPEN_OK -> RUNNING -> CLOSE_OK -> OVER

@@ -7,7 +7,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/uri_secrets.h"
-#include "node/protocols/amqp/codec/spec.h"
+#include "node/formats/amqp/spec.h"
 
 enum { PORT_AMQP = 5672, PORT_AMQPS = 5671, TIMEOUT_MS = 60000, DEPTH = 10 };
 

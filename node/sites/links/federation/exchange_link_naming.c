@@ -8,7 +8,7 @@
  *
  * A queue that exists without a claim was declared by RabbitMQ or by an older version of Warren. Only a cluster that had
  * upstreams before its upgrade takes it for its own. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/federation/exchange_link_internal.h"
 
 enum { QUEUE_NAME_MAX = AMQP_SHORTSTR_MAX - 2 /* the names of the exchanges have a suffix */ };

@@ -6,7 +6,7 @@
  *
  * A link with too many bindings for one probe also declares a watch: the auto-delete exchange "QUEUE W", whose only
  * binding leads to the upstream exchange. The broker deletes the watch with that exchange, and the link then starts again. */
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/federation/exchange_link_internal.h"
 
 enum {

@@ -1,6 +1,6 @@
 #include "node/sites/links/shovel/amqp10_edits.h"
 
-#include "node/protocols/amqp10/codec/operand.h"
+#include "node/formats/amqp10/operand.h"
 
 #define DEDUPLICATION_KEY "x-deduplication-header"
 

@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 #include "base/err.h"
-#include "node/protocols/amqp10/codec/message.h"
+#include "node/formats/amqp10/message.h"
 
 /* Each buffer has encoded keys and values, in turn. The keys of `properties` are the fields' indexes. */
 struct shovel_edits {

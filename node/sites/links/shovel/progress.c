@@ -1,7 +1,7 @@
 #include "node/sites/links/shovel/progress.h"
 
 #include "base/hash.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/bridge/stream_source.h"
 #include "router/json.h"
 

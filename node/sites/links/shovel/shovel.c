@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "node/protocols/amqp/codec/frame.h"
-#include "node/queue/message/origin.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/message/origin.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/bridge/headers.h"
 #include "node/sites/links/federation/marks.h"
 #include "node/sites/links/shovel/consumer_watch.h"

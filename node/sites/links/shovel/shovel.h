@@ -31,7 +31,7 @@ const struct shovel_definition *shovel_definition(const struct shovel *s);
 bool shovel_is_done(const struct shovel *s);
 /* Returns a static text if the shovel works with weaker guarantees than usual, and else NULL. */
 const char *shovel_warning(const struct shovel *s);
-/* True if it publishes messages in the form of node/queue/message/origin.h. A routing key can decide who may read a
+/* True if it publishes messages in the form of node/formats/message/origin.h. A routing key can decide who may read a
  * message, so only a shovel with all permissions keeps it. */
 bool shovel_packs_origin(const struct shovel *s);
 /* True while dest-await-consumer keeps it from taking messages. */

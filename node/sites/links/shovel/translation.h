@@ -4,7 +4,7 @@
 #ifndef WARREN_NODE_LINKS_SHOVEL_TRANSLATION_H
 #define WARREN_NODE_LINKS_SHOVEL_TRANSLATION_H
 
-#include "node/protocols/amqp10/codec/content.h"
+#include "node/formats/amqp10/content.h"
 #include "node/sites/links/shovel/definition.h"
 
 struct shovel_translation {

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "node/access/audit/trail.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/table.h"
 
 static struct audit_event *event_by(const char *name, const char *protocol)
 {

@@ -8,10 +8,10 @@
 
 #include <cmocka.h>
 
-#include "node/protocols/amqp10/codec/content.h"
-#include "node/protocols/amqp10/codec/received.h"
-#include "node/protocols/common/amqp10_content.h"
-#include "node/queue/message/table.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/amqp10/received.h"
+#include "node/formats/message/table.h"
+#include "node/queue/content/amqp10_content.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

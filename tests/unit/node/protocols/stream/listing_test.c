@@ -4,8 +4,8 @@
 
 #include <cmocka.h>
 
+#include "node/formats/message/table.h"
 #include "node/protocols/stream/listing.h"
-#include "node/queue/message/table.h"
 #include "tests/unit/node/protocols/stream/harness.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "node/formats/message/table.h"
 #include "node/queue/leader/deaths.h"
-#include "node/queue/message/table.h"
 
 /* Headers on their way, and what travels beside them. */
 struct letter {

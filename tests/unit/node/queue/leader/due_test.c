@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/queue/leader/death.h"
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
 
 struct kept {
     struct buf names, content;

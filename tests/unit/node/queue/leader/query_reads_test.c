@@ -1,8 +1,8 @@
 /* Stream queries at a replica: which replica may answer, and how much it reads. */
 #include "node/queue/leader/query_reads.h"
 
-#include "node/cluster/mail/stream_mail.h"
 #include "node/queue/machine/log_command.h"
+#include "node/queue/mail/stream_mail.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/bench.h"
 

@@ -2,7 +2,7 @@
 #ifndef WARREN_TESTS_UNIT_NODE_QUEUE_MQTT_COMMANDS_H
 #define WARREN_TESTS_UNIT_NODE_QUEUE_MQTT_COMMANDS_H
 
-#include "node/protocols/mqtt/codec/lists.h"
+#include "node/formats/mqtt/lists.h"
 #include "node/queue/machine/mqtt_command.h"
 
 enum { TEST_VHOST_ID = 5, TEST_RETAINED_MAX = 4, TEST_RETAINED_BYTES_MAX = 400 };

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "node/protocols/mqtt/codec/topic.h"
+#include "node/formats/mqtt/topic.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 #include "tests/unit/node/queue/machine/mqtt_commands.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "node/protocols/common/protocol.h"
+#include "node/queue/client/protocol.h"
 #include "node/queue/port/port_internal.h"
 #include "router/members.h"
 

@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "node/cluster/meta/meta_machine.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/meta/meta_machine.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "router/members.h"
 

@@ -9,10 +9,10 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "node/protocols/amqp/codec/frame.h"
+#include "node/formats/amqp/frame.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/queue/machine/effect.h"
-#include "node/queue/message/table.h"
 #include "router/members.h"
 
 struct harness {

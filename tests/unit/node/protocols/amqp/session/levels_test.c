@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node/queue/message/properties.h"
+#include "node/formats/message/properties.h"
 #include "router/members.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 

@@ -5,10 +5,10 @@
 
 #include <cmocka.h>
 
-#include "node/protocols/amqp10/codec/content.h"
+#include "node/formats/amqp10/content.h"
+#include "node/formats/message/properties.h"
 #include "node/protocols/common/log_filter.h"
 #include "node/queue/machine/log_filter.h"
-#include "node/queue/message/properties.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 

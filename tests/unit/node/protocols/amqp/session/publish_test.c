@@ -6,7 +6,7 @@
 
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 
-#include "node/queue/message/properties.h"
+#include "node/formats/message/properties.h"
 
 static void bind_fanout(struct harness *h, const char *queue)
 {

@@ -4,7 +4,7 @@
 
 #include <stdarg.h>
 
-#include "node/protocols/amqp10/codec/frame.h"
+#include "node/formats/amqp10/frame.h"
 #include "node/protocols/amqp10/session/connection.h"
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/credit.h"

@@ -2,7 +2,7 @@
 #ifndef WARREN_TESTS_UNIT_NODE_KAFKA_SESSION_CLIENT_H
 #define WARREN_TESTS_UNIT_NODE_KAFKA_SESSION_CLIENT_H
 
-#include "node/protocols/kafka/codec/codec.h"
+#include "node/formats/kafka/codec.h"
 #include "node/protocols/kafka/session/session.h"
 #include "tests/unit/node/protocols/stomp/fixture.h"
 

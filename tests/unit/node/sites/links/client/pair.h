@@ -5,7 +5,7 @@
 #ifndef WARREN_TESTS_UNIT_HA_CLIENT_PAIR_H
 #define WARREN_TESTS_UNIT_HA_CLIENT_PAIR_H
 
-#include "node/queue/message/properties.h"
+#include "node/formats/message/properties.h"
 #include "node/sites/links/client/client.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 

@@ -4,8 +4,8 @@
 
 #include <cmocka.h>
 
-#include "node/queue/message/properties.h"
-#include "node/queue/message/table.h"
+#include "node/formats/message/properties.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/shovel/definition.h"
 #include "node/sites/links/shovel/properties.h"
 

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "node/protocols/amqp/codec/link_extension.h"
+#include "node/formats/amqp/link_extension.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 #include "node/sites/links/shovel/progress.h"
 #include "tests/unit/node/sites/links/shovel/scene.h"

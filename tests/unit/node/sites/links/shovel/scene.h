@@ -2,7 +2,7 @@
 #ifndef WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 #define WARREN_TESTS_UNIT_NODE_LINKS_SHOVEL_SCENE_H
 
-#include "node/queue/message/properties.h"
+#include "node/formats/message/properties.h"
 #include "node/sites/links/shovel/shovel.h"
 #include "router/members.h"
 #include "tests/unit/node/sites/links/bridge/two_brokers.h"

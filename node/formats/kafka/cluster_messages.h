@@ -1,0 +1,85 @@
+/* The requests and responses for connecting, logging in and finding brokers. types.h has the conventions. */
+#ifndef WARREN_NODE_KAFKA_CODEC_CLUSTER_MESSAGES_H
+#define WARREN_NODE_KAFKA_CODEC_CLUSTER_MESSAGES_H
+
+#include "node/formats/kafka/types.h"
+
+struct kafka_api_versions_request {
+    struct slice software_name;    /* From version 3. */
+    struct slice software_version; /* From version 3. */
+};
+
+struct kafka_api_range {
+    int16_t key;
+    int16_t min_version;
+    int16_t max_version;
+};
+
+struct kafka_api_versions_response {
+    int16_t error;
+    KAFKA_ARRAY(struct kafka_api_range) apis;
+    int32_t throttle_ms; /* From version 1. */
+};
+
+struct kafka_metadata_request {
+    kafka_slices topics;             /* Null means all topics, and so does empty in version 0. */
+    bool allow_auto_create;          /* From version 4, otherwise true. */
+    bool include_cluster_operations; /* From version 8. */
+    bool include_topic_operations;   /* From version 8. */
+};
+
+struct kafka_metadata_broker {
+    int32_t node_id;
+    struct slice host;
+    int32_t port;
+    struct slice rack; /* From version 1. May be null. */
+};
+
+struct kafka_metadata_partition {
+    int16_t error;
+    int32_t index;
+    int32_t leader_id;
+    int32_t leader_epoch; /* From version 7, otherwise -1. */
+    kafka_int32s replicas;
+    kafka_int32s in_sync_replicas;
+    kafka_int32s offline_replicas; /* From version 5. */
+};
+
+struct kafka_metadata_topic {
+    int16_t error;
+    struct slice name;
+    bool is_internal; /* From version 1. */
+    KAFKA_ARRAY(struct kafka_metadata_partition) partitions;
+    int32_t authorized_operations; /* From version 8, otherwise KAFKA_OPERATIONS_OMITTED. */
+};
+
+struct kafka_metadata_response {
+    int32_t throttle_ms; /* From version 3. */
+    KAFKA_ARRAY(struct kafka_metadata_broker) brokers;
+    struct slice cluster_id; /* From version 2. May be null. */
+    int32_t controller_id;   /* From version 1, otherwise -1. */
+    KAFKA_ARRAY(struct kafka_metadata_topic) topics;
+    int32_t authorized_operations; /* From version 8, otherwise KAFKA_OPERATIONS_OMITTED. */
+};
+
+struct kafka_sasl_handshake_request {
+    struct slice mechanism;
+};
+
+struct kafka_sasl_handshake_response {
+    int16_t error;
+    kafka_slices mechanisms;
+};
+
+struct kafka_sasl_authenticate_request {
+    struct slice auth_bytes;
+};
+
+struct kafka_sasl_authenticate_response {
+    int16_t error;
+    struct slice error_message; /* May be null. */
+    struct slice auth_bytes;
+    int64_t session_lifetime_ms; /* From version 1. */
+};
+
+#endif

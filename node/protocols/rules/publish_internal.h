@@ -1,0 +1,64 @@
+/* Shared by the files that implement publish.h. */
+#ifndef WARREN_NODE_RULES_PUBLISH_INTERNAL_H
+#define WARREN_NODE_RULES_PUBLISH_INTERNAL_H
+
+#include "node/protocols/rules/publish.h"
+
+/* --- publish.c --- */
+
+/* Refuses an internal exchange, to which clients cannot publish. */
+enum rule_result publish_check_not_internal(const struct principal *p, struct slice name, struct refusal *refusal);
+
+/* Checks the topic permissions on `exchange` for the message's routing key, and for the keys in CC and BCC. */
+enum rule_result publish_check_keys(struct principal *p, struct slice exchange, const struct publish_request *request,
+                                    struct refusal *refusal);
+
+/* Fills `route`. Refuses a missing exchange, and a message that exceeds the work limit of routing. */
+enum rule_result publish_find_route(struct principal *p, const struct route_query *query, struct route *route,
+                                    struct refusal *refusal);
+
+/* --- publish_properties.c --- */
+
+/* A message with none of these properties has nothing to be checked or rewritten. */
+enum { PUBLISH_INSPECTED_PROPERTIES = AMQP_HAS_HEADERS | AMQP_HAS_REPLY_TO | AMQP_HAS_EXPIRATION | AMQP_HAS_USER_ID };
+
+/* Returns the items of the array in the header CC or BCC; empty if there is no such array. */
+struct slice publish_copy_keys(struct slice headers, const char *header);
+
+/* Checks that a client which asks for a direct reply is consuming replies. */
+enum rule_result publish_check_reply_to(const struct publish_request *request, struct refusal *refusal);
+
+/* Checks reply-to, user-id, expiration, CC and BCC, in RabbitMQ's order. Sets *ttl_ms if there is an expiration. */
+enum rule_result publish_check_properties(const struct principal *p, const struct publish_request *request,
+                                          uint64_t *ttl_ms, struct refusal *refusal);
+
+/* Gives the planned message the properties that consumers see: without BCC, and with the real reply-to address. */
+void publish_rewrite_properties(const struct publish_request *request, struct publish_plan *plan);
+
+/* --- publish_origin.c --- */
+
+/* Gives a message its original exchange and routing key if a link brings it to the federated queue of an MQTT
+ * subscription. They borrow from the request. */
+void publish_restore_origin(const struct principal *p, const struct publish_request *request, struct publish *publish);
+
+/* --- publish_delay.c --- */
+
+/* Tells the group that routes a delayed message later whose no-local subscriptions to leave out. */
+void publish_name_client(struct publish_plan *plan, int64_t client);
+
+/* --- publish_half.c --- */
+
+/* Reads the x-half-* headers into `half`, and checks the permissions on the queues and exchanges that they name. */
+enum rule_result publish_half_check(struct principal *p, const struct publish_request *request, struct amqp_half *half,
+                                    struct refusal *refusal);
+
+/* Redirects the planned message to the Raft group that holds the transaction `plan->half`. A mandatory half
+ * message without a route is returned at once, and goes nowhere. */
+void publish_half_route(const struct principal *p, const struct publish_request *request, struct publish_plan *plan);
+
+/* --- trace.c --- */
+
+/* Publishes a copy of `message` to amq.rabbitmq.trace. */
+void publish_trace(struct publisher *publisher, const struct outgoing *message);
+
+#endif

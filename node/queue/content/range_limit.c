@@ -1,0 +1,78 @@
+#include "node/queue/content/range_limit.h"
+
+#include "node/formats/kafka/batch.h"
+
+enum { PLAIN_BYTES = 16 << 20 /* A range ends with the batch that exceeds this. */ };
+enum { LZ4_RATIO_MAX = 255 /* Snappy's is lower. */ };
+
+/* Sets `payload` if the line is a Kafka batch. */
+static enum kafka_compression compression_of(const struct run_piece *piece, uint32_t index, struct slice *payload)
+{
+    struct run_line line = run_piece_line(piece, index);
+    struct kafka_batch batch;
+    if (!(line.flags & RUN_KAFKA)) return KAFKA_UNCOMPRESSED;
+    struct reader r = reader_of(run_piece_entries(piece, &line));
+    if (!kafka_batch_next(&r, &batch)) return KAFKA_UNCOMPRESSED;
+    *payload = slice_of(batch.bytes.data + KAFKA_BATCH_HEADER_SIZE, batch.bytes.size - KAFKA_BATCH_HEADER_SIZE);
+    return batch.attributes & KAFKA_BATCH_COMPRESSION;
+}
+
+static uint64_t expansion_of(const struct run_piece *piece, uint32_t index)
+{
+    struct slice payload = {0};
+    return compression_of(piece, index, &payload) == KAFKA_ZSTD ? kafka_zstd_bound(payload) : 0;
+}
+
+static uint64_t plain_size_of(const struct run_piece *piece, uint32_t index, struct buf *scratch)
+{
+    struct slice payload = {0};
+    enum kafka_compression format = compression_of(piece, index, &payload);
+    if (format == KAFKA_UNCOMPRESSED || payload.size < sizeof(uint32_t)) return 0;
+    if (format == KAFKA_ZSTD) return kafka_zstd_bound(payload);
+    if (format == KAFKA_GZIP) { /* It ends with its size, which was checked before the batch was stored. */
+        struct reader trailer = reader_of(slice_of(payload.data + payload.size - sizeof(uint32_t), sizeof(uint32_t)));
+        return reader_le32(&trailer);
+    }
+    if (payload.size <= RANGE_SMALL_BYTES / LZ4_RATIO_MAX) return 0;
+    kafka_decompress(format, payload, KAFKA_BATCH_PLAIN_MAX, scratch);
+    return scratch->size;
+}
+
+uint64_t range_memory(struct part range)
+{
+    struct run_piece piece;
+    struct buf scratch = {0};
+    uint64_t largest = 0;
+    if (!range.blob || !run_piece_open(range, &piece)) return 0;
+    for (uint32_t i = 0; i < piece.lines; i++) {
+        uint64_t size = plain_size_of(&piece, i, &scratch);
+        if (size > largest) largest = size;
+    }
+    buf_close(&scratch);
+    return range.size + (largest < KAFKA_BATCH_PLAIN_MAX ? largest : KAFKA_BATCH_PLAIN_MAX);
+}
+
+struct blob *range_limit(struct part range, uint64_t *end)
+{
+    struct run_piece piece;
+    struct buf out = {0};
+    uint32_t count = 0;
+    if (!range.blob || !run_piece_open(range, &piece)) return NULL;
+    for (uint64_t bytes = 0; count < piece.lines && bytes <= PLAIN_BYTES; count++) bytes += expansion_of(&piece, count);
+    if (count == piece.lines) return NULL;
+    buf_put_le32(&out, count);
+    buf_put_le32(&out, RUN_VERSION);
+    for (uint32_t i = 0; i < count; i++) {
+        struct run_line line = run_piece_line(&piece, i);
+        buf_put(&out, &line, sizeof line);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct run_line line = run_piece_line(&piece, i);
+        buf_put_slice(&out, run_piece_entries(&piece, &line));
+        buf_put_slice(&out, run_piece_extra(&piece, &line));
+        *end = line.first + line.messages;
+    }
+    struct blob *shorter = blob_copy(out.data, out.size);
+    buf_close(&out);
+    return shorter;
+}

@@ -1,0 +1,113 @@
+/* Keeps the records of shovels' source queues (sources.h), and runs the cleanup tasks that follow from them. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "node/runtime/link_runner/runner_internal.h"
+#include "node/system/logger/logger.h"
+#include "router/json.h"
+
+static bool record_source(struct runner *r, const struct plan_item *shovel)
+{
+    json_t *missing = sources_missing(&r->sources, shovel), *record;
+    const char *name;
+    bool stored = true;
+    json_object_foreach(missing, name, record)
+    {
+        char *text = json_dumps(record, JSON_COMPACT | JSON_SORT_KEYS);
+        stored = stored && look_store(r, name, text);
+        free(text);
+    }
+    json_decref(missing);
+    return stored;
+}
+
+void cleanups_record_sources(struct runner *r)
+{
+    if (!r->sources_stale) return;
+    for (size_t i = 0; i < r->worker_count; i++)
+        if (!record_source(r, worker_item(r->workers[i]))) return; /* It is tried again at the next look. */
+    r->sources_stale = false;
+}
+
+void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
+{
+    struct runner *r = self;
+    const struct plan_item *task = worker_item(w);
+    json_t *value = json_of(slice_str(task->text), NULL);
+    struct slice queue = json_text(value, "queue");
+    (void)state;
+    logger_printf(r->settings->logger, bad ? LOG_WARN : LOG_INFO, -1,
+                  "link shovel-cleanup vhost=\"%s\" name=\"%s\" queue=\"%.*s\" action=%s result=\"%s\"", task->vhost,
+                  task->name, (int)queue.size, (const char *)queue.data,
+                  sources_task_deletes(task) ? "delete" : "unbind", reason ? reason : "");
+    json_decref(value);
+}
+
+/* The old binding stays until the new one exists, so that a message that matches both is not missed. */
+static bool waits_for_new_binding(const struct runner *r, const struct plan_item *task)
+{
+    struct plan_item shovel = *task;
+    shovel.entry = (char[]){""};
+    const struct plan *plan = task->kind == PLAN_STATIC_SHOVEL ? &r->fixed : &r->dynamic;
+    const struct plan_item *planned = plan_find(plan, &shovel);
+    if (!planned || !planned->queue) return false;
+    for (size_t i = 0; i < r->worker_count; i++)
+        if (worker_is_unchanged(r->workers[i], planned)) return !worker_source(r->workers[i])->ready;
+    return true;
+}
+
+static bool is_due(const struct runner *r, const struct plan_item *task, uint64_t nodes)
+{
+    if (plan_owner(task, nodes & task->nodes) != r->settings->node) return false;
+    for (size_t i = 0; i < r->cleanup_count; i++)
+        if (worker_is(r->cleanups[i], task)) return false;
+    return !waits_for_new_binding(r, task);
+}
+
+static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < r->cleanup_count; i++) {
+        struct worker *w = r->cleanups[i];
+        const struct plan_item *task = plan_find(&r->cleanup_tasks, worker_item(w));
+        bool goes_on =
+            task && worker_is_unchanged(w, task) && plan_owner(task, nodes & task->nodes) == r->settings->node;
+        if (goes_on && worker_has_finished(w)) {
+            char *value = sources_after_cleanup(&r->sources, task);
+            goes_on = !look_store(r, task->entry, value);
+            free(value);
+        }
+        if (goes_on) r->cleanups[kept++] = w;
+        else worker_close(w, false);
+    }
+    r->cleanup_count = kept;
+}
+
+void cleanups_turn(struct runner *r, uint64_t nodes)
+{
+    bool any = false;
+    stop_finished_and_outdated(r, nodes);
+    for (size_t i = 0; i < r->cleanup_tasks.count; i++) any = any || is_due(r, &r->cleanup_tasks.items[i], nodes);
+    /* A node that is catching up can see the deletion of a shovel that has been created again since. */
+    if (!any || !look_catch_up(r)) return;
+    for (size_t i = 0; i < r->cleanup_tasks.count; i++) {
+        const struct plan_item *task = &r->cleanup_tasks.items[i];
+        struct err err;
+        if (!is_due(r, task, nodes)) continue;
+        struct worker *w = worker_open(task, &r->cleanup_host, &err);
+        if (!w) { /* Its address is invalid, so nothing was declared there. */
+            look_store(r, task->entry, NULL);
+            continue;
+        }
+        r->cleanups = mem_grow(r->cleanups, &r->cleanup_capacity, r->cleanup_count + 1, sizeof *r->cleanups);
+        r->cleanups[r->cleanup_count++] = w;
+    }
+}
+
+void cleanups_stop(struct runner *r)
+{
+    for (size_t i = 0; i < r->cleanup_count; i++) worker_close(r->cleanups[i], false);
+    mem_free(r->cleanups);
+    r->cleanups = NULL;
+    r->cleanup_count = r->cleanup_capacity = 0;
+}

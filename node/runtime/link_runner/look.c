@@ -1,0 +1,258 @@
+/* What the runner asks the shards: who is there, what should run, and which bindings there are. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/map.h"
+#include "base/mem.h"
+#include "node/runtime/link_runner/runner_internal.h"
+#include "node/runtime/link_runner/static_shovels.h"
+#include "node/runtime/shard/link_hold.h"
+#include "replication/sys/loop.h"
+#include "router/members.h"
+#include "router/site.h"
+
+/* --- nodes and plan --- */
+
+struct around {
+    struct runner *runner;
+    uint64_t nodes;
+    uint64_t witnesses; /* They count towards the majority, but run no links. */
+    uint32_t members;
+    bool stopping;
+    bool is_site_closed; /* No node of the site runs links. */
+    bool is_unsure; /* The site is paired, and its role may have changed while this node was down. */
+    bool founding; /* the feature level, and with it the identity, is about to be decided */
+};
+
+static void see_replicas(struct runner *r, struct shard *s)
+{
+    for (uint32_t g = 0; g < r->settings->placement.group_count; g++) {
+        uint8_t nodes[GROUP_MEMBERS_MAX];
+        uint32_t count = shard_replicas(s, g, nodes);
+        r->replicas[g] = 0;
+        for (uint32_t i = 0; i < count; i++) r->replicas[g] |= 1ull << (nodes[i] & 63);
+    }
+}
+
+static void make_plans(struct runner *r, const struct topology *t)
+{
+    cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
+    r->worker_host.backup_ms = topology_site(t)->skips_downtime ? topology_site(t)->released_wall_ms : 0;
+    r->worker_host.clock_id = (cluster_home_id(t) >> 8 << 7) | r->settings->node;
+    plan_close(&r->dynamic);
+    plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
+    sources_name_queues(&r->dynamic, r->cluster.id);
+    sources_name_queues(&r->fixed, r->cluster.id);
+    r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
+    progress_load(&r->dynamic, t);
+    progress_load(&r->fixed, t);
+    sources_read(&r->sources, t);
+    plan_close(&r->cleanup_tasks);
+    sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);
+    sources_plan_cleanups(&r->sources, PLAN_STATIC_SHOVEL, &r->fixed, &r->cleanup_tasks);
+    static_shovels_spare(t, &r->cleanup_tasks);
+    r->bindings_stale = r->sources_stale = true;
+}
+
+static void see_around(struct shard *s, void *arg)
+{
+    struct around *a = arg;
+    struct runner *r = a->runner;
+    const struct topology *t = broker_topology(shard_broker(s));
+    a->stopping = shard_stopping(s);
+    a->founding = !topology_level(t);
+    uint8_t members[64];
+    a->members = shard_members(s, members);
+    for (uint32_t i = 0; i < a->members; i++)
+        if (shard_peer_connected(s, members[i])) a->nodes |= 1ull << members[i];
+    a->witnesses = shard_broker(s)->witnesses;
+    see_replicas(r, s);
+    bool was_refused = r->is_refused;
+    r->is_refused = broker_refuses_clients(shard_broker(s)) != NULL;
+    const struct site *site = topology_site(t);
+    a->is_site_closed = !site_runs_queues(site) || site->is_opening || site->awaits_confirmation;
+    a->is_unsure = site->pair && !r->worker_count && !broker_topology_is_caught_up(shard_broker(s));
+    if (r->is_refused) return;
+    /* A promotion replaces the topology, and its versions with it. */
+    if (!was_refused && registry_version(t) == r->registry_version && topology_version(t) == r->topology_version)
+        return;
+    r->registry_version = registry_version(t);
+    r->topology_version = topology_version(t);
+    make_plans(r, t);
+}
+
+bool look_store(struct runner *r, const char *name, const char *value)
+{
+    struct node_change_result result;
+    struct topology_command c = internal_state_command(name, value);
+    int reply_code = node_change(r->node, &c, &result);
+    return !reply_code || (!value && reply_code == AMQP_NOT_FOUND);
+}
+
+static void list_static_shovels(struct runner *r)
+{
+    char name[STATIC_SHOVELS_ITEM_SIZE], *value = static_shovels_item_value(&r->fixed);
+    static_shovels_item_name(r->settings->node, name);
+    look_store(r, name, value);
+    free(value);
+}
+
+static bool lacks_link_name(const struct runner *r)
+{
+    if (!*r->cluster.id || *r->cluster.link_name) return false;
+    for (size_t i = 0; i < r->dynamic.count; i++)
+        if (r->dynamic.items[i].kind == PLAN_EXCHANGE_LINK) return true;
+    return false;
+}
+
+/* The queues at upstreams keep the cluster's present name, so that renaming the cluster strands no backlog. The first
+ * node's command takes effect, and the others are refused. */
+static void record_link_name(struct runner *r)
+{
+    json_t *name = json_string(*r->cluster.name ? r->cluster.name : r->cluster.id);
+    if (!name) name = json_string(r->cluster.id); /* it was cut within a character */
+    char *text = json_dumps(name, JSON_ENCODE_ANY);
+    look_store(r, CLUSTER_LINK_NAME_ITEM, text);
+    free(text);
+    json_decref(name);
+}
+
+static uint64_t usable_nodes(struct runner *r)
+{
+    struct around a = {.runner = r};
+    shard_call_any(node_shard(r->node, 0), see_around, &a);
+    bool majority = (unsigned)__builtin_popcountll(a.nodes) > a.members / 2;
+    r->may_save = majority && !r->is_refused;
+    if (a.is_site_closed) r->closed_at_ms = loop_now_ms(r->worker_host.loop);
+    if (r->is_refused || a.is_unsure || r->settings->witness) return 0;
+    /* A reset may follow, which would move aside whatever the links fetch from now on. */
+    if (a.members == 1 && node_holds_links_any(r->node)) return 0;
+    return majority && !a.stopping && !r->stopping && !a.founding ? a.nodes & ~a.witnesses : 0;
+}
+
+uint64_t look_around(struct runner *r)
+{
+    uint64_t nodes = usable_nodes(r);
+    if (!nodes || (r->statics_listed && !lacks_link_name(r))) return nodes;
+    if (!r->statics_listed) list_static_shovels(r);
+    if (lacks_link_name(r)) record_link_name(r);
+    nodes = usable_nodes(r);
+    return lacks_link_name(r) ? 0 : nodes;
+}
+
+struct marker {
+    char name[64], value[32];
+    bool seen;
+};
+
+static void see_marker(struct shard *s, void *arg)
+{
+    struct marker *m = arg;
+    const struct registry_item *item = internal_state_find(broker_topology(shard_broker(s)), m->name);
+    m->seen = item && slice_is(item->value, m->value);
+}
+
+/* Changes are applied in order, so a topology that has a marker written now has everything before it. */
+bool look_catch_up(struct runner *r)
+{
+    struct marker m = {0};
+    snprintf(m.name, sizeof m.name, INTERNAL_STATE_PREFIX "link-marker.%u", r->settings->node);
+    snprintf(m.value, sizeof m.value, "%llu", (unsigned long long)loop_now_ms(r->worker_host.loop));
+    if (look_store(r, m.name, m.value)) shard_call_any(node_shard(r->node, 0), see_marker, &m);
+    return m.seen && usable_nodes(r);
+}
+
+/* --- bindings --- */
+
+/* Copies of bindings for one exchange: be16 key, key, be32 arguments, arguments. Several links may
+ * share an exchange. */
+struct collected {
+    struct buf name; /* vhost, zero, exchange */
+    struct buf items;
+};
+
+struct collection {
+    struct runner *runner;
+    struct map_str exchanges; /* struct collected by name */
+};
+
+static void put_exchange_name(struct buf *b, struct slice vhost, struct slice exchange)
+{
+    buf_clear(b);
+    buf_put_slice(b, vhost);
+    buf_put_u8(b, 0);
+    buf_put_slice(b, exchange);
+}
+
+static void collect(struct shard *s, void *arg)
+{
+    struct collection *c = arg;
+    const struct topology *t = broker_topology(shard_broker(s));
+    struct binding b;
+    struct buf name = {0};
+    for (uint64_t cursor = 0; topology_next_binding(t, &cursor, &b);) {
+        put_exchange_name(&name, b.vhost, b.source);
+        struct collected *into = map_str_get(&c->exchanges, buf_slice(&name));
+        if (!into) continue;
+        buf_put_be16(&into->items, (uint16_t)b.routing_key.size);
+        buf_put_slice(&into->items, b.routing_key);
+        buf_put_be32(&into->items, (uint32_t)b.arguments.size);
+        buf_put_slice(&into->items, b.arguments);
+    }
+    buf_close(&name);
+}
+
+static void name_exchanges(struct collection *c)
+{
+    for (size_t i = 0; i < c->runner->worker_count; i++) {
+        const struct plan_item *item = worker_item(c->runner->workers[i]);
+        if (item->kind != PLAN_EXCHANGE_LINK) continue;
+        struct collected *one = mem_zalloc(sizeof *one);
+        put_exchange_name(&one->name, slice_str(item->vhost), slice_str(item->name));
+        if (map_str_get(&c->exchanges, buf_slice(&one->name))) {
+            buf_close(&one->name);
+            mem_free(one);
+        } else {
+            map_str_set(&c->exchanges, buf_slice(&one->name), one);
+        }
+    }
+}
+
+static void tell_bindings(struct worker *w, const struct collected *from)
+{
+    struct exchange_link *l = worker_exchange_link(w);
+    struct reader r = reader_of(buf_slice(&from->items));
+    exchange_link_bindings_begin(l);
+    while (reader_left(&r)) {
+        struct slice key = reader_bytes(&r, reader_be16(&r));
+        struct slice arguments = reader_bytes(&r, reader_be32(&r));
+        exchange_link_binding(l, key, arguments);
+    }
+    exchange_link_bindings_end(l);
+    worker_turn(w);
+}
+
+void look_for_bindings(struct runner *r)
+{
+    struct collection c = {.runner = r};
+    struct collected *one;
+    struct buf name = {0};
+    size_t at = 0;
+    if (!r->bindings_stale) return;
+    r->bindings_stale = false;
+    name_exchanges(&c);
+    if (c.exchanges.count) shard_call_any(node_shard(r->node, 0), collect, &c);
+    for (size_t i = 0; i < r->worker_count; i++) {
+        const struct plan_item *item = worker_item(r->workers[i]);
+        if (item->kind != PLAN_EXCHANGE_LINK) continue;
+        put_exchange_name(&name, slice_str(item->vhost), slice_str(item->name));
+        tell_bindings(r->workers[i], map_str_get(&c.exchanges, buf_slice(&name)));
+    }
+    while ((one = map_str_next(&c.exchanges, &at, NULL))) {
+        buf_close(&one->name);
+        buf_close(&one->items);
+        mem_free(one);
+    }
+    map_str_close(&c.exchanges);
+    buf_close(&name);
+}

@@ -1,0 +1,40 @@
+/* The replicated records of the queues that shovels from an exchange declare at their sources.
+ *
+ * A shovel's queue outlives the shovel's worker, so the node that runs the shovel when it is deleted, if there is one,
+ * cannot be relied on to delete the queue. Each source address and binding of a shovel is therefore recorded as internal
+ * state before it is used. A record that no definition accounts for any more becomes a cleanup task
+ * (node/sites/links/shovel/cleanup.h), and is removed when that has finished.
+ *
+ * Pure. Read on a shard's thread, and used on the runner's. Lifetime: a zeroed struct .. sources_close(). */
+#ifndef WARREN_NODE_LINKS_RUNNER_SOURCES_H
+#define WARREN_NODE_LINKS_RUNNER_SOURCES_H
+
+#include <jansson.h>
+
+#include "node/runtime/link_runner/plan.h"
+
+struct sources {
+    json_t *records; /* by item name: {"static","vhost","name","queue","uri"}, and {"exchange","key"} while bound */
+};
+
+void sources_read(struct sources *s, const struct topology *t);
+void sources_close(struct sources *s);
+
+/* Sets `queue` of each shovel from an exchange, unless `cluster_id` is empty. */
+void sources_name_queues(struct plan *p, const char *cluster_id);
+
+/* Returns a new object with the records that `shovel` needs and that are not stored, by item name. */
+json_t *sources_missing(const struct sources *s, const struct plan_item *shovel);
+
+/* Adds a task to `tasks` for each record of one kind of shovel that is outdated. `shovels` has all shovels of that kind.
+ * A task has the kind and the names of its shovel, and the record's item name as its `entry`. */
+void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const struct plan *shovels,
+                           struct plan *tasks);
+
+/* Says whether a task deletes the queue. If not, it removes a binding. */
+bool sources_task_deletes(const struct plan_item *task);
+
+/* Returns the new value of the record whose task has finished, as a text to free(), or NULL if it is to be cleared. */
+char *sources_after_cleanup(const struct sources *s, const struct plan_item *task);
+
+#endif

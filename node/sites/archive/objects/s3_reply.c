@@ -1,0 +1,90 @@
+#include "node/sites/archive/objects/s3_reply.h"
+
+#include <ctype.h>
+
+enum { CODE_SIZE = 64 };
+
+bool s3_name_is_valid(struct slice name)
+{
+    uint8_t previous = '/';
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t c = name.data[i];
+        if (!isalnum(c) && c != '-' && c != '_' && (previous == '/' || (c != '.' && c != '/'))) return false;
+        previous = c;
+    }
+    return previous != '/' && name.size <= S3_KEY_MAX;
+}
+
+static bool skip_past(struct slice *rest, const char *tag)
+{
+    const uint8_t *at = rest->size ? memmem(rest->data, rest->size, tag, strlen(tag)) : NULL;
+    if (at) *rest = slice_of(at + strlen(tag), rest->size - (size_t)(at - rest->data) - strlen(tag));
+    return at != NULL;
+}
+
+static struct slice text_before_tag(struct slice rest)
+{
+    const uint8_t *end = memchr(rest.data, '<', rest.size);
+    return slice_of(rest.data, end ? (size_t)(end - rest.data) : 0);
+}
+
+static struct slice element(struct slice body, const char *tag)
+{
+    return skip_past(&body, tag) ? text_before_tag(body) : slice_str("");
+}
+
+static const char *refusal_of(struct slice code, long status)
+{
+    static const char credentials[] =
+        "wrong credentials: the store does not accept the access key, its secret or its token";
+    static const char region[] =
+        "the bucket is in another region or at another endpoint; check AWS_REGION and AWS_ENDPOINT_URL";
+    static const char *const known[][2] = {
+        {"InvalidAccessKeyId", credentials},
+        {"SignatureDoesNotMatch", credentials},
+        {"ExpiredToken", credentials},
+        {"InvalidToken", credentials},
+        {"InvalidTokenId", credentials},
+        {"AuthorizationHeaderMalformed", region},
+        {"NoSuchBucket", "the bucket does not exist; create it first"},
+        {"RequestTimeTooSkewed", "the clocks of this machine and of the store differ too much"},
+    };
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+        if (slice_is(code, known[i][0])) return known[i][1];
+    if (status / 100 == 3) return region;
+    return status == 401 || status == 403 ? "the store denies access; check the permissions of the credentials" : NULL;
+}
+
+/* Only the code is quoted, because the rest of a reply may repeat the request's credentials. */
+int s3_reply_error(long status, struct slice body, const char *method, const char *name, struct err *err)
+{
+    struct slice code = element(body, "<Code>");
+    if (code.size > CODE_SIZE || !s3_name_is_valid(code)) code = slice_str("without an S3 error code");
+    if (name && status == 404 && slice_is(code, "NoSuchKey"))
+        return err_set(err, ERR_NOT_FOUND, "object %s is missing", name);
+    const char *refusal = refusal_of(code, status);
+    return err_set(err, refusal ? ERR_REFUSED : ERR_IO, "%s (%s %s: status %ld %.*s)",
+                   refusal ? refusal : "the store has failed", method, name ? name : "of a listing", status,
+                   (int)code.size, code.data);
+}
+
+bool s3_reply_page(struct slice body, struct slice prefix, void (*each)(void *arg, const char *name), void *arg,
+                   struct buf *token)
+{
+    struct slice end = body, next = element(body, "<NextContinuationToken>");
+    bool has_more = slice_is(element(body, "<IsTruncated>"), "true");
+    if (!skip_past(&end, "</ListBucketResult>")) return false;
+    if (has_more && (!next.size || slice_equal(next, buf_slice(token)))) return false;
+    buf_clear(token);
+    if (has_more) buf_put_slice(token, next);
+    while (skip_past(&body, "<Key>")) {
+        struct slice key = text_before_tag(body);
+        char name[S3_KEY_MAX + 1];
+        if (!s3_name_is_valid(key) || key.size <= prefix.size || !slice_equal(slice_of(key.data, prefix.size), prefix))
+            continue;
+        memcpy(name, key.data + prefix.size, key.size - prefix.size);
+        name[key.size - prefix.size] = 0;
+        each(arg, name);
+    }
+    return true;
+}

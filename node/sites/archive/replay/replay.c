@@ -1,0 +1,304 @@
+/* Chooses a period and a base copy, and feeds a player with the batches that follow it. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "node/sites/archive/replay/player.h"
+
+struct replay {
+    const struct replay_options *options;
+    struct catalogue catalogue;
+    const struct series **path; /* of the period, oldest first */
+    size_t length;
+    struct replay_counts counts;
+    uint32_t group; /* with `index`, which is 0 for none: options->position */
+    uint64_t index, queue;
+};
+
+static int load(struct catalogue *c, struct archive_store *store, struct err *err)
+{
+    int code = catalogue_load(c, store, err);
+    if (code || c->count || json_array_size(c->problems)) return code;
+    return (int)err_set(err, ERR_NOT_FOUND, "there is no archive at this address");
+}
+
+int archive_list(struct archive_store *store, json_t **result, struct err *err)
+{
+    struct catalogue c = {0};
+    int code = load(&c, store, err);
+    if (!code) {
+        *result = json_pack("{so sO}", "moments", catalogue_moments(&c), "problems", c.problems);
+        catalogue_describe(&c, SIZE_MAX, *result);
+    }
+    catalogue_close(&c);
+    return code;
+}
+
+static void note_file(void *has_files, const char *name)
+{
+    *(bool *)has_files |= strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+}
+
+static bool read_position(struct replay *r, const char *text)
+{
+    char *end;
+    r->group = (uint32_t)strtoul(text, &end, 10);
+    if (*end == '-') r->index = strtoull(end + 1, &end, 10);
+    if (*end == '-') r->queue = strtoull(end + 1, &end, 10);
+    return r->index && !*end;
+}
+
+static int replay_open(struct replay *r, const struct replay_options *o, struct err *err)
+{
+    bool has_files = false;
+    *r = (struct replay){.options = o};
+    if (strlen(o->folder) > REPLAY_FOLDER_MAX)
+        return (int)err_set(err, ERR_INVALID, "the path of the folder is too long");
+    if (o->cut && !o->period) return (int)err_set(err, ERR_INVALID, "a cut must be given with its period");
+    if (o->position && (!o->cut || !read_position(r, o->position)))
+        return (int)err_set(err, ERR_INVALID, "a position has the form GROUP-INDEX, and must be given with its cut");
+    int code = fs_make_folders(o->fs, o->folder, err);
+    if (!code) code = o->fs->list(o->fs, o->folder, note_file, &has_files, err);
+    if (!code && has_files) return (int)err_set(err, ERR_EXISTS, "the folder %s is not empty", o->folder);
+    return code ? code : load(&r->catalogue, o->store, err);
+}
+
+/* Takes over `report`, and returns `code`. */
+static int replay_close(struct replay *r, int code, json_t *report, json_t **result)
+{
+    archive_set_number(report, "batches", r->counts.batches);
+    archive_set_number(report, "bytes", r->counts.bytes);
+    archive_set_number(report, "digests_compared", r->counts.digests_compared);
+    archive_set_number(report, "digests_skipped", r->counts.digests_skipped);
+    if (code) json_decref(report);
+    else *result = report;
+    catalogue_close(&r->catalogue);
+    mem_free(r->path);
+    return code;
+}
+
+static int first_problem(const struct replay *r, struct err *err)
+{
+    const char *problem = json_string_value(json_array_get(r->catalogue.problems, 0));
+    return problem ? (int)err_set(err, ERR_CORRUPT, "%s", problem) : 0;
+}
+
+/* --- periods --- */
+
+/* A period gets a new ID with each series, and its earlier IDs stay valid. */
+static bool is_selected(const struct replay *r, const struct series *end)
+{
+    const char *id = r->options->period;
+    if (!series_ends_period(end)) return false;
+    if (!id) return true;
+    const struct series *named = catalogue_find(&r->catalogue, id);
+    if (!named || series_ends_period(named)) return end == named;
+    while (end && end != named) end = end->parent;
+    return end != NULL;
+}
+
+static int no_period(const struct replay *r, struct err *err)
+{
+    const struct replay_options *o = r->options;
+    if (first_problem(r, err)) return ERR_CORRUPT;
+    if (o->period && !catalogue_find(&r->catalogue, o->period))
+        return (int)err_set(err, ERR_INVALID, "the archive has no period %s", o->period);
+    return (int)err_set(err, ERR_INVALID, "%s; warrenctl archive status lists what can be restored",
+                        o->at_ms || o->cut ? "the archive does not reach back to that moment"
+                                           : "the archive has no complete base copy yet");
+}
+
+static const struct series *series_at(const struct series *s, uint64_t wall_ms)
+{
+    while (s != s->origin && s->began_ms > wall_ms) s = s->parent;
+    return s;
+}
+
+static bool is_within(struct archived_cut cut, struct archived_cut limit)
+{
+    return cut.id <= limit.id && cut.wall_ms <= limit.wall_ms;
+}
+
+static bool is_later(const struct series *a, const struct series *b)
+{
+    return a->origin == b->origin ? a->last.wall_ms >= b->last.wall_ms
+                                  : a->origin->base.wall_ms >= b->origin->base.wall_ms;
+}
+
+/* Returns the period that began last before the limit, unless another one was still being written then. */
+static const struct series *choose_period(const struct replay *r, struct archived_cut limit, struct err *err)
+{
+    const struct catalogue *c = &r->catalogue;
+    const struct series *best = NULL;
+    for (size_t i = 0; i < c->count; i++) {
+        const struct series *end = c->series[i];
+        if (is_selected(r, end) && is_within(end->origin->base, limit) && (!best || is_later(end, best))) best = end;
+    }
+    if (!best) no_period(r, err);
+    for (size_t i = 0; best && i < c->count; i++) {
+        const struct series *end = c->series[i];
+        if (!is_selected(r, end) || !is_within(end->origin->base, limit) || end->last.wall_ms < limit.wall_ms) continue;
+        if (series_at(end, limit.wall_ms) == series_at(best, limit.wall_ms)) continue;
+        err_set(err, ERR_INVALID,
+                "two histories have that time: the periods %s (timeline %" PRIu64 ") and %s (timeline %" PRIu64
+                "); choose one with --period",
+                end->id, end->last.timeline, best->id, best->last.timeline);
+        return NULL;
+    }
+    return best;
+}
+
+static void follow_period(struct replay *r, const struct series *end)
+{
+    r->length = 1;
+    for (const struct series *s = end; s != end->origin; s = s->parent) r->length++;
+    mem_free(r->path);
+    r->path = mem_alloc(r->length * sizeof(struct series *));
+    for (size_t i = r->length; i-- > 0; end = end->parent) r->path[i] = end;
+}
+
+/* A series may have taken its base copy after the next one of this period had branched off. */
+static bool has_base(const struct replay *r, size_t at)
+{
+    uint64_t cut = r->path[at]->base.id;
+    return cut && (at + 1 == r->length || cut <= r->path[at + 1]->inherited_cut);
+}
+
+/* --- batches --- */
+
+static int play_batch(struct player *p, const char *name, struct archived_cut limit, bool *is_done, struct err *err)
+{
+    struct buf content = {0};
+    struct slice sections;
+    json_t *head;
+    int code = archive_get_batch(p->options->store, name, &content, &head, &sections, err);
+    if (!code) code = player_stage(p, sections, err);
+    const json_t *cuts = json_object_get(head, "cuts");
+    for (size_t i = 0; !code && !*is_done && i < json_array_size(cuts); i++) {
+        struct archived_cut cut = archived_cut_of(json_array_get(cuts, i));
+        bool is_wanted = cut.id <= p->cut.id || is_within(cut, limit);
+        if (is_wanted) code = player_advance(p, cut, err);
+        *is_done = !is_wanted || cut.id == limit.id;
+    }
+    if (code && head) err_wrap(err, "%s", name);
+    p->counts->batches++;
+    p->counts->bytes += content.size;
+    json_decref(head);
+    buf_close(&content);
+    return code;
+}
+
+/* A queue that was declared after the cut also needs the definitions up to its declaration. */
+static bool reach_position(const struct replay *r, struct player *p)
+{
+    if (r->group >= p->group_count) return true;
+    if (player_has_group(p, r->group) && !player_advance_to_queue(p, r->queue)) return false;
+    return p->groups[r->group].stage.index >= r->index;
+}
+
+static int play(const struct replay *r, struct player *p, size_t from, struct archived_cut limit, struct err *err)
+{
+    bool is_done = p->cut.id == limit.id;
+    int code = 0;
+    for (size_t at = from; at < r->length; at++) {
+        uint64_t batches = at + 1 < r->length ? r->path[at + 1]->parent_batches : r->path[at]->batches;
+        for (uint64_t number = 0; !code && !(is_done && reach_position(r, p)) && number < batches; number++)
+            code = play_batch(p, series_batch_name(r->path[at], number).text, limit, &is_done, err);
+    }
+    if (!code && r->index) code = player_advance_group(p, r->group, r->index, err);
+    return code ? code : player_finish(p, err);
+}
+
+/* --- restoring --- */
+
+/* An older base copy stands in for a damaged one. */
+static int restore(struct replay *r, struct archived_cut limit, json_t *report, struct err *err)
+{
+    int code = no_period(r, err);
+    for (size_t at = r->length; at-- > 0;) {
+        struct player p;
+        if (!has_base(r, at) || !is_within(r->path[at]->base, limit)) continue;
+        code = player_open(&p, r->options, r->path[at], &r->counts, err);
+        bool is_damaged = code == ERR_CORRUPT || code == ERR_NOT_FOUND;
+        if (!code) code = play(r, &p, at, limit, err);
+        json_object_set_new(report, "cut", json_sprintf("%" PRIu64, p.cut.id));
+        archive_set_number(report, "taken_at_ms", p.cut.wall_ms);
+        player_close(&p);
+        if (!is_damaged) break;
+    }
+    return code;
+}
+
+/* Damage may hide the cuts between the end of a period and a later time. */
+static bool may_hide_cuts(const struct replay *r, const struct series *end, struct archived_cut limit)
+{
+    bool is_after = limit.id > end->last.id && limit.wall_ms > end->last.wall_ms;
+    return is_after && !r->options->period && json_array_size(r->catalogue.problems);
+}
+
+int archive_restore(const struct replay_options *options, json_t **result, struct err *err)
+{
+    struct archived_cut limit = {options->cut ? options->cut : UINT64_MAX,
+                                 options->at_ms ? options->at_ms : UINT64_MAX};
+    struct replay r;
+    const struct series *end = replay_open(&r, options, err) ? NULL : choose_period(&r, limit, err);
+    if (end && may_hide_cuts(&r, end, limit)) {
+        first_problem(&r, err);
+        err_wrap(err, "the last intact moment is earlier, and --period %s restores it", end->id);
+        end = NULL;
+    }
+    if (!end) return replay_close(&r, (int)err->code, json_object(), result);
+    json_t *report = json_pack("{ss sb}", "period", end->id, "is_after_period", options->at_ms > end->last.wall_ms);
+    follow_period(&r, end);
+    return replay_close(&r, restore(&r, limit, report, err), report, result);
+}
+
+/* --- verifying --- */
+
+static uint64_t digest_all(struct player *p)
+{
+    uint64_t sum = 0;
+    for (uint32_t id = 0; id < p->group_count; id++)
+        if (player_has_group(p, id)) sum += ((2 * id) + 1) * site_machine_digest_data(&p->groups[id].machine, NULL);
+    return sum;
+}
+
+/* Each replay must end in the state of the next base copy. That proof holds whichever version has written the archive. */
+static int verify_period(struct replay *r, struct err *err)
+{
+    uint64_t reached_cut = 0;
+    uint64_t reached_digest = 0;
+    int code = 0;
+    for (size_t at = 0, next = 1; !code && at < r->length; at = next++) {
+        struct player p;
+        while (next < r->length && !has_base(r, next)) next++;
+        struct archived_cut limit = {next < r->length ? r->path[next]->base.id : UINT64_MAX, UINT64_MAX};
+        code = player_open(&p, r->options, r->path[at], &r->counts, err);
+        if (!code && reached_cut == p.cut.id && reached_digest != digest_all(&p))
+            code = (int)err_set(err, ERR_CORRUPT, "the replay does not lead to the base copy of series %s",
+                                r->path[at]->id);
+        r->counts.digests_compared += reached_cut == p.cut.id;
+        if (!code) code = play(r, &p, at, limit, err);
+        reached_cut = p.cut.id;
+        reached_digest = code ? 0 : digest_all(&p);
+        player_close(&p);
+    }
+    return code;
+}
+
+int archive_verify(const struct replay_options *options, json_t **result, struct err *err)
+{
+    struct replay r;
+    json_t *periods = json_array();
+    int code = replay_open(&r, options, err);
+    if (!code && !options->period) code = first_problem(&r, err);
+    for (size_t i = 0; !code && i < r.catalogue.count; i++) {
+        const struct series *end = r.catalogue.series[i];
+        if (!is_selected(&r, end)) continue;
+        follow_period(&r, end);
+        code = verify_period(&r, err);
+        json_array_append_new(periods, period_describe(end));
+    }
+    if (!code && !json_array_size(periods)) code = no_period(&r, err);
+    return replay_close(&r, code, json_pack("{so}", "periods", periods), result);
+}

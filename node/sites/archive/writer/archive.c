@@ -1,0 +1,201 @@
+/* The archive's configuration, and what every node knows about its state. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/hash.h"
+#include "node/sites/archive/writer/archive_writer.h"
+#include "router/cluster_identity.h"
+
+/* The last site that has taken the archive over from its partner. The operator's commands never write this item. */
+#define HEIR_ITEM INTERNAL_STATE_PREFIX "archive-heir"
+
+enum { ASK_EVERY_MS = 500, STATUS_VALID_MS = 15000 };
+
+/* --- the configuration --- */
+
+static json_t *read_item(const struct topology *t, const char *name)
+{
+    const struct registry_item *item = internal_state_find(t, name);
+    return item ? json_of(item->value, NULL) : NULL;
+}
+
+static bool names_site(const struct topology *t, const json_t *config, uint64_t home)
+{
+    json_t *heir = read_item(t, HEIR_ITEM);
+    bool is_heir = archive_number(heir, "home") == home && archive_number(heir, "id") == archive_number(config, "id");
+    json_decref(heir);
+    return home && (is_heir || archive_number(config, "home") == home);
+}
+
+/* A restored cluster has the configuration too, but must not write to the original's archive or delete from it. */
+static bool is_own(const struct topology *t, const json_t *config)
+{
+    const struct site *site = topology_site(t);
+    return config && (names_site(t, config, cluster_home_id(t)) || names_site(t, config, site->partner) ||
+                      names_site(t, config, site->unfenced));
+}
+
+char *archive_config_text(const struct topology *t, const json_t *destination, uint64_t retention_ms,
+                          uint64_t base_interval_ms)
+{
+    json_t *previous = read_item(t, ARCHIVE_CONFIG_ITEM);
+    json_t *config = json_object();
+    archive_set_number(config, "id", is_own(t, previous) ? archive_number(previous, "id") : cluster_home_id(t));
+    archive_set_number(config, "home", cluster_home_id(t));
+    archive_set_number(config, "revision", archive_number(previous, "revision") + 1);
+    archive_set_number(config, "retention_ms", retention_ms);
+    archive_set_number(config, "base_interval_ms", base_interval_ms);
+    if (destination) json_object_set_new(config, "destination", json_deep_copy(destination));
+    char *text = json_dumps(config, JSON_COMPACT | JSON_SORT_KEYS);
+    CHECK(text);
+    json_decref(config);
+    json_decref(previous);
+    return text;
+}
+
+json_t *archive_config_read(const struct topology *t)
+{
+    json_t *config = read_item(t, ARCHIVE_CONFIG_ITEM);
+    json_object_del(config, "id");
+    json_object_del(config, "home");
+    json_object_del(config, "revision");
+    if (json_object_get(config, "destination")) return config;
+    json_decref(config);
+    return NULL;
+}
+
+static uint64_t hash_config(const struct topology *t)
+{
+    const struct registry_item *item = internal_state_find(t, ARCHIVE_CONFIG_ITEM);
+    return item ? hash_slice(item->value) : 0;
+}
+
+/* Returns the state of an archive that this site does not write, or NULL. */
+static const char *passive_state(const struct topology *t, const json_t *config)
+{
+    if (!json_object_get(config, "destination") || topology_level(t) < LEVEL_OF_VERSION_1) return "off";
+    if (!site_runs_queues(topology_site(t))) return "inactive";
+    return is_own(t, config) ? NULL : "inherited";
+}
+
+void archive_watch(struct standby *s)
+{
+    const struct topology *t = s->broker->params.topology;
+    struct archive_state *a = &s->archive;
+    if (a->topology_index == topology_index(t)) return;
+    a->topology_index = topology_index(t);
+    if (a->config_hash != hash_config(t)) {
+        archive_close(s);
+        a->config_hash = hash_config(t);
+        a->config = read_item(t, ARCHIVE_CONFIG_ITEM);
+        a->is_active = false;
+        s->has_news = true;
+    }
+    bool was_active = a->is_active;
+    a->is_active = !passive_state(t, a->config);
+    a->needs_heir = is_own(t, a->config) && !names_site(t, a->config, cluster_home_id(t));
+    if (a->writer) queue_names_update(&a->writer->names, t);
+    if (was_active == a->is_active) return;
+    s->has_news = true;
+    a->is_fresh_known = false;
+    a->fresh_ms = (int64_t)now_of(s);
+}
+
+/* The site stays the owner when its pairing ends. */
+static void record_heir(struct standby *s)
+{
+    struct buf text = {0};
+    struct buf bytes = {0};
+    buf_printf(&text, "{\"home\":%" PRId64 ",\"id\":%" PRId64 "}", (int64_t)cluster_home_id(s->broker->params.topology),
+               (int64_t)archive_number(s->archive.config, "id"));
+    buf_put_u8(&text, 0);
+    struct topology_command command = internal_state_command(HEIR_ITEM, (const char *)text.data);
+    topology_command_encode(&bytes, &command);
+    command_topology_encode(host_system_writer(s->broker->hosts[0]), buf_slice(&bytes));
+    buf_close(&bytes);
+    buf_close(&text);
+}
+
+/* --- lifecycle --- */
+
+void standby_archive_connect(struct standby *s, struct archive_io io)
+{
+    s->archive.io = io;
+}
+
+void archive_close(struct standby *s)
+{
+    archive_writer_close(s);
+    json_decref(s->archive.config);
+    json_decref(s->archive.status);
+    s->archive.config = s->archive.status = NULL;
+}
+
+void archive_turn(struct standby *s)
+{
+    struct archive_state *a = &s->archive;
+    archive_writer_turn(s);
+    if (now_of(s) < a->ask_at_ms) return;
+    a->ask_at_ms = now_of(s) + ASK_EVERY_MS;
+    if (s->coordinator && a->needs_heir && site_runs_queues(site_of(s))) record_heir(s);
+    if (s->coordinator || !a->is_active) return;
+    struct draft draft = message_begin(MESSAGE_ARCHIVE_VIEW, 0, now_of(s), true);
+    message_send(s, ADDRESS_OF_COORDINATOR, &draft);
+}
+
+/* --- the status. As in view.c, an age counts from the request, and grows when no answer arrives. --- */
+
+void archive_note_fresh(struct standby *s, int64_t time_ms)
+{
+    if (!s->archive.is_fresh_known || time_ms > s->archive.fresh_ms) s->archive.fresh_ms = time_ms;
+    s->archive.is_fresh_known = true;
+}
+
+json_t *standby_archive_status(const struct standby *s)
+{
+    const struct topology *t = s->broker->params.topology;
+    const struct archive_state *a = &s->archive;
+    json_t *config = read_item(t, ARCHIVE_CONFIG_ITEM);
+    const char *passive = passive_state(t, config);
+    json_t *status;
+    json_decref(config);
+    if (passive) return json_pack("{ss}", "state", passive);
+    if (!a->is_active || a->config_hash != hash_config(t))
+        return json_pack("{ss si}", "state", "starting", "age_ms", 0);
+    if (a->writer) status = archive_writer_status(a->writer);
+    else if (a->status && now_of(s) < a->heard_ms + STATUS_VALID_MS) status = json_deep_copy(a->status);
+    else status = json_pack("{ss}", "state", "starting");
+    archive_set_number(status, "age_ms", (uint64_t)((int64_t)now_of(s) - a->fresh_ms));
+    return status;
+}
+
+static void answer_view(struct standby *s, const struct message *m)
+{
+    json_t *status = standby_archive_status(s);
+    struct draft reply = message_begin_reply(m);
+    buf_put_le64(&reply.bytes, s->archive.config_hash);
+    archive_put_json(&reply.bytes, status);
+    json_decref(status);
+    message_send(s, m->from, &reply);
+}
+
+static void take_view(struct standby *s, const struct message *m)
+{
+    struct archive_state *a = &s->archive;
+    struct reader r = reader_of(part_slice(m->body));
+    if (reader_le64(&r) != a->config_hash || m->token > now_of(s)) return;
+    json_decref(a->status);
+    a->status = json_of(reader_bytes(&r, reader_left(&r)), NULL);
+    a->heard_ms = m->token;
+    if (json_object_get(a->status, "age_ms"))
+        archive_note_fresh(s, (int64_t)(m->token - archive_number(a->status, "age_ms")));
+}
+
+void archive_receive(struct standby *s, const struct message *m)
+{
+    struct archive_writer *w = s->archive.writer;
+    if (m->type == MESSAGE_ARCHIVE_FETCH && s->groups[m->group]) ship_archive_request(s->groups[m->group], m);
+    else if (m->type == MESSAGE_ARCHIVE_FETCH_REPLY && w) tail_receive(w, m);
+    else if (m->type == MESSAGE_ARCHIVE_VIEW && w) answer_view(s, m);
+    else if (m->type == MESSAGE_ARCHIVE_VIEW_REPLY && !w) take_view(s, m);
+}

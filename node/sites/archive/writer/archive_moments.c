@@ -1,0 +1,125 @@
+/* Finds purges and deletions among the archived entries. Their place in the log tells which cut precedes them, whatever
+ * the clocks say. */
+#include <inttypes.h>
+
+#include "node/queue/machine/command.h"
+#include "node/queue/machine/port_id.h"
+#include "node/sites/archive/writer/archive_writer.h"
+
+enum { NAMES_SPARE = 10000 }; /* of deleted queues that are remembered at least */
+
+/* --- the names of queues --- */
+
+static json_t *name_json(struct slice vhost, struct slice name)
+{
+    return json_pack("{so so}", "vhost", archive_string(vhost), "name", archive_string(name));
+}
+
+static void close_map(struct map_u64 *map)
+{
+    json_t *name;
+    uint64_t id;
+    for (size_t at = 0; (name = map_u64_next(map, &at, &id));) json_decref(name);
+    map_u64_close(map);
+}
+
+void queue_names_close(struct queue_names *names)
+{
+    close_map(&names->current);
+    close_map(&names->previous);
+}
+
+/* Temporary queues come and go all the time, and would crowd out the moments that matter. */
+static void remember(struct queue_names *names, const struct queue_record *queue)
+{
+    if (!queue || queue->exclusive || queue->auto_delete || topology_is_reply_queue(queue->name)) return;
+    json_decref(map_u64_set(&names->current, queue->id, name_json(queue->vhost, queue->name)));
+    names->count++;
+}
+
+void queue_names_update(struct queue_names *names, const struct topology *t)
+{
+    uint64_t last_id = topology_last_queue_id(t);
+    const struct queue_record *queue;
+    if (last_id - names->last_id < NAMES_SPARE && names->count < (2 * topology_queue_count(t)) + NAMES_SPARE) {
+        while (names->last_id < last_id) remember(names, topology_queue_by_id(t, ++names->last_id));
+        return;
+    }
+    close_map(&names->previous);
+    *names = (struct queue_names){.previous = names->current, .last_id = last_id};
+    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));) remember(names, queue);
+}
+
+/* --- commands --- */
+
+/* These three return a new object with "event", "vhost" and "name", or NULL. */
+static json_t *with_event(json_t *moment, const char *event)
+{
+    json_object_set_new(moment, "event", json_string(event));
+    return moment;
+}
+
+static json_t *of_queue(const struct queue_names *names, uint64_t id, const char *event)
+{
+    json_t *name = map_u64_get(&names->current, id);
+    if (!name) name = map_u64_get(&names->previous, id);
+    if (!name) return NULL;
+    json_t *moment = with_event(json_copy(name), event);
+    archive_set_number(moment, "queue", id);
+    return moment;
+}
+
+static json_t *of_command(const struct archive_writer *w, const struct command *command)
+{
+    const struct topology *t = w->standby->broker->params.topology;
+    struct command_delete deletion;
+    struct topology_command change;
+    uint64_t queue;
+    if (command->type == COMMAND_PURGE && command_queue_decode(command->payload, &queue))
+        return of_queue(&w->names, queue, "queue.purged");
+    if (command->type == COMMAND_DELETE && command_delete_decode(command->payload, &deletion)) {
+        bool was_refused = deletion.flags && topology_queue_by_id(t, deletion.queue);
+        return was_refused ? NULL : of_queue(&w->names, deletion.queue, "queue.deleted");
+    }
+    if (command->type != COMMAND_TOPOLOGY || !topology_command_decode(command->payload, &change)) return NULL;
+    if (change.type == TOPOLOGY_EXCHANGE_DELETE)
+        return with_event(name_json(change.vhost, change.name), "exchange.deleted");
+    if (change.type != TOPOLOGY_CLEAR || !slice_is(change.kind, registry_kind_word(REGISTRY_VHOST))) return NULL;
+    return with_event(name_json(change.name, change.name), "vhost.deleted");
+}
+
+static void collect_from_chunk(struct archive_writer *w, uint32_t group, uint64_t index, const struct chunk *chunk)
+{
+    const struct archive_position *before = &w->tail.groups[group].position;
+    json_t *moments = json_object_get(w->tail.head, "moments");
+    struct chunk_cursor cursor;
+    struct command command;
+    chunk_cursor_init(&cursor, chunk);
+    while (chunk_cursor_next(&cursor, &command)) {
+        json_t *moment = of_command(w, &command);
+        if (!moment) continue;
+        json_object_set_new(
+            moment, "id",
+            json_sprintf("%" PRIx64 "-%u-%" PRIx64 "-%" PRIx64, w->series->home, group, chunk->port, command.number));
+        json_object_set_new(moment, "position",
+                            json_sprintf("%u-%" PRIu64 "-%" PRIu64, group, index, archive_number(moment, "queue")));
+        json_object_del(moment, "queue");
+        archive_set_number(moment, "cut", before->cut);
+        archive_set_number(moment, "cut_ms", before->cut_ms);
+        archive_set_number(moment, "at_ms", clocks_site_wall_ms(w->standby->coordinator));
+        json_array_append_new(moments, moment);
+    }
+}
+
+/* What the broker deletes by itself follows from an earlier command, so a cut just before it would be too late. */
+void moments_collect(struct archive_writer *w, uint32_t group, const struct entry *e)
+{
+    struct entry_cursor cursor;
+    struct entry_piece piece;
+    struct part bytes;
+    struct chunk chunk;
+    if (site_entry_read(e, &bytes) || entry_piece_read(e, &piece) || entry_cursor_init(&cursor, e)) return;
+    while (entry_cursor_next(&cursor, &bytes))
+        if (chunk_decode(part_slice(bytes), &chunk) && port_id_node(chunk.port) != PORT_NODE_SYSTEM)
+            collect_from_chunk(w, group, e->index, &chunk);
+}
