@@ -33,12 +33,12 @@ static void fake_mqtt(void *self, struct backend_channel *c, uint32_t group, con
     if (!mqtt_op_is_replied(command->op)) return;
     if (command->op == MQTT_OP_CONNECT && (f->mode & RESUMES)) {
         reply.code = command->flags & MQTT_REPLACES_USER ? REPLY_OK : REPLY_EXCLUSIVE;
-        reply.a = MQTT_CONNECTED_PRESENT | MQTT_CONNECTED_PENDING;
-        reply.b = 1;
+        reply.result.mqtt_connect.flags = MQTT_CONNECTED_PRESENT | MQTT_CONNECTED_PENDING;
+        reply.result.mqtt_connect.queue = 1;
         reply.text = slice_of(record, sizeof record - 1);
     }
     if (command->op == MQTT_OP_FITS && (f->mode & REFUSES)) reply.code = REPLY_IN_USE;
-    if (command->op == MQTT_OP_BARRIER) reply.a = 1;
+    if (command->op == MQTT_OP_BARRIER) reply.result.mqtt_barrier.serial = 1;
     fake_question(&f->h, c, &reply);
 }
 

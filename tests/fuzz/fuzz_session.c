@@ -33,7 +33,9 @@ static void event(struct harness *h, struct random *r)
 {
     uint16_t channel = (uint16_t)(1 + random_below(r, CHANNELS));
     uint32_t consumer = (uint32_t)random_below(r, 4);
-    struct backend_reply reply = {.code = random_percent(r, 30) ? (uint8_t)random_below(r, 6) : 0, .a = 3, .b = 1};
+    struct backend_reply reply = {.code = random_percent(r, 30) ? (uint8_t)random_below(r, 6) : 0,
+                                  .result.counts.messages = 3,
+                                  .result.counts.consumers = 1};
     switch (random_below(r, 7)) {
     case 0:
         session_reply(h->session, channel, &reply);

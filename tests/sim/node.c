@@ -190,7 +190,7 @@ static void io_epoch_gone(void *self, uint32_t epoch)
     for (uint16_t i = 0; i < n->shard_count; i++) {
         if (i == s->id) continue;
         struct mail *m = mail_create(MAIL_EPOCH);
-        m->a = n->epoch;
+        m->epoch.epoch = n->epoch;
         engine_post(s->engine, i, m);
     }
 }

@@ -30,8 +30,7 @@ void broker_take_read(struct broker *b, struct mail *m)
     bool here = m->group < b->params.group_count && shard_of_group(b, m->group) == b->params.shard;
     uint8_t leader = here ? b->leaders[m->group].node : 0;
     bool may_forward = leader && leader != b->params.node && port_id_node(m->port) == b->params.node;
-    bool stalled = b->disk_stalled || m->term; /* see broker_post_read() */
-    m->term = 0;
+    bool stalled = b->disk_stalled || m->avoids_own_disk;
     if (here && has_current_replica(b, m->group) && !(may_forward && stalled)) host_read(b->hosts[m->group], m);
     else if (may_forward) broker_send_mail(b, leader, m);
     else mail_destroy(m); /* it asks again */
@@ -65,7 +64,7 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         return;
     case MAIL_PIECE:
     case MAIL_PLACE:
-    case MAIL_RETAINED_PAGE:
+    case MAIL_PAGE:
     case MAIL_STREAM_RESULTS:
         reader_mail(b, m);
         return;
@@ -104,7 +103,7 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
         leaders_note_peer_stall(b);
         break;
     case MAIL_EPOCH:
-        if (from_sibling) broker_take_epoch(b, (uint32_t)m->a);
+        if (from_sibling) broker_take_epoch(b, m->epoch.epoch);
         break;
     case MAIL_STANDBY:
         if (!b->take_for_standby) break;

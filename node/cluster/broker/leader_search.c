@@ -26,7 +26,7 @@ static struct mail *search_mail(const struct broker *b, uint8_t type, uint32_t g
     struct mail *m = mail_create(type);
     m->group = group;
     m->term = b->leaders[group].term;
-    m->a = b->leaders[group].node;
+    m->leader.node = b->leaders[group].node;
     return m;
 }
 

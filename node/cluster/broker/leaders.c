@@ -11,7 +11,7 @@ static void tell_siblings(struct broker *b, uint32_t group)
         struct mail *m = mail_create(MAIL_LEADER);
         m->group = group;
         m->term = b->leaders[group].term;
-        m->a = b->leaders[group].node;
+        m->leader.node = b->leaders[group].node;
         b->io->post(b->io->self, shard, m);
     }
 }
@@ -51,7 +51,7 @@ static void announce(struct broker *b, uint32_t group, uint8_t node)
     struct mail *m = mail_create(MAIL_LEADER);
     m->group = group;
     m->term = host_term(b->hosts[group]); /* of our own leadership: the table may know of a newer one already */
-    m->a = b->params.node;
+    m->leader.node = b->params.node;
     broker_send_mail(b, node, m);
 }
 
@@ -94,6 +94,6 @@ void leaders_heard(struct broker *b, struct mail *m)
     bool from_sibling = m->node == b->params.node;
     const struct leader *known = &b->leaders[m->group];
     /* An old leader that does not know it yet announces a lower term; one that came back announces the same. */
-    if (!from_sibling && (m->term < known->term || m->a != m->node || is_of_replaced_history(b, m))) return;
-    leaders_set(b, m->group, (uint8_t)m->a, m->term);
+    if (!from_sibling && (m->term < known->term || m->leader.node != m->node || is_of_replaced_history(b, m))) return;
+    leaders_set(b, m->group, m->leader.node, m->term);
 }

@@ -16,8 +16,7 @@ static void tell_leader(struct broker *b, bool again)
         return;
     }
     struct mail *m = mail_create(MAIL_TOPOLOGY_APPLIED);
-    m->a = index;
-    m->b = 1; /* tells release 89d7b1b4 that this node creates the queues of the groups that it leads */
+    m->topology.index = index;
     m->term = b->leaders[0].term;
     broker_send_mail(b, leader, m);
 }
@@ -36,7 +35,7 @@ void topology_spread_turn(struct broker *b)
     done(b, shard, index);
     if (shard == 0) return;
     struct mail *m = mail_create(MAIL_TOPOLOGY_APPLIED);
-    m->a = index;
+    m->topology.index = index;
     b->io->post(b->io->self, 0, m);
 }
 
@@ -72,7 +71,7 @@ static void post_to_siblings(struct broker *b, uint8_t type, uint64_t index, str
 {
     for (uint16_t shard = 1; shard < b->params.shard_count; shard++) {
         struct mail *m = mail_create(type);
-        m->a = index;
+        m->topology.index = index;
         m->part.blob = blob_copy(bytes->data, bytes->size);
         m->part.size = m->part.blob->size;
         b->io->post(b->io->self, shard, m);
@@ -104,9 +103,9 @@ void broker_topology_entry_applied(struct broker *b)
 void topology_spread_mail(struct broker *b, struct mail *m)
 {
     if (m->type == MAIL_TOPOLOGY_APPLIED) {
-        if (m->node == b->params.node) done(b, m->shard, m->a);
+        if (m->node == b->params.node) done(b, m->shard, m->topology.index);
         else if (b->hosts[0] && host_leads(b->hosts[0]) && m->node < BROKER_NODES_MAX)
-            meta_wait_applied(b->hosts[0], m->node, m->a);
+            meta_wait_applied(b->hosts[0], m->node, m->topology.index);
         return;
     }
     struct topology *t = b->params.topology;
@@ -121,7 +120,7 @@ void topology_spread_mail(struct broker *b, struct mail *m)
         for (struct reader r = reader_of(part_slice(m->part)); reader_left(&r);) {
             struct slice bytes = reader_counted(&r);
             if (!topology_command_decode(bytes, &command)) continue;
-            topology_apply(t, m->a, &command, &ignored);
+            topology_apply(t, m->topology.index, &command, &ignored);
             note_change(b, bytes);
         }
     }

@@ -119,9 +119,9 @@ static void take_report(struct broker *b, struct mail *m)
     struct reader in = reader_of(part_slice(m->part));
     struct report new = {.heard_ms = b->now_ms,
                          .term = m->term,
-                         .configuration = m->a,
-                         .changing = m->b,
-                         .connected = m->port,
+                         .configuration = m->report.configuration_index,
+                         .changing = m->report.is_changing,
+                         .connected = m->report.connected_nodes,
                          .leader = m->node == 0 ? b->params.node : m->node};
     if (m->term < r->term || is_of_lost_generation(b, m->group, m->term)) return;
     while (reader_left(&in) && new.count < GROUP_MEMBERS_MAX) {
@@ -156,11 +156,10 @@ static void report(struct broker *b, uint32_t group)
     struct mail *m = mail_create(MAIL_GROUP_REPORT);
     m->group = group;
     m->term = host_term(b->hosts[group]);
-    m->a = s.configuration_index;
-    m->b = s.changing;
-    m->port = control_connected_nodes(b);
-    m->part = (struct part){blob_copy(members.data, members.size), 0, (uint32_t)members.size};
-    buf_close(&members);
+    m->report.configuration_index = s.configuration_index;
+    m->report.is_changing = s.changing;
+    m->report.connected_nodes = control_connected_nodes(b);
+    mail_take_part(m, &members);
     control_send(b, b->leaders[0].node, m);
 }
 
@@ -172,11 +171,12 @@ static void carry_out(struct broker *b, const struct mail *m)
     struct group_status s;
     if (!h || !host_leads(h) || host_term(h) != m->term) return;
     group_status(host_group(h), &s);
-    if (m->a == ORDER_HAND_OVER) group_transfer(host_group(h), (uint8_t)m->b, b->now_ms);
-    else if (s.configuration_index != m->port) return;
-    else if (m->a == ORDER_REMOVE || m->a == ORDER_PROMOTE)
-        voter_change_order(b, m->group, (enum group_change)m->a, (uint8_t)m->b, control_voter_change(b, m->group));
-    else group_change(host_group(h), (enum group_change)m->a, (uint8_t)m->b, b->now_ms);
+    if (m->order.action == ORDER_HAND_OVER) group_transfer(host_group(h), m->order.node, b->now_ms);
+    else if (s.configuration_index != m->order.configuration_index) return;
+    else if (m->order.action == ORDER_REMOVE || m->order.action == ORDER_PROMOTE)
+        voter_change_order(b, m->group, (enum group_change)m->order.action, m->order.node,
+                           control_voter_change(b, m->group));
+    else group_change(host_group(h), (enum group_change)m->order.action, m->order.node, b->now_ms);
 }
 
 static void order(struct broker *b, uint32_t group, enum group_order what, uint8_t node)
@@ -185,9 +185,9 @@ static void order(struct broker *b, uint32_t group, enum group_order what, uint8
     struct mail *m = mail_create(MAIL_GROUP_ORDER);
     m->group = group;
     m->term = r->term;
-    m->a = what;
-    m->b = node;
-    m->port = r->configuration;
+    m->order.action = what;
+    m->order.node = node;
+    m->order.configuration_index = r->configuration;
     control_send(b, r->leader, m);
 }
 

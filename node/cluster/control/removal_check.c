@@ -26,11 +26,11 @@ struct removal_check {
 void removal_check_answer(struct broker *b, const struct mail *request)
 {
     struct host *host = b->hosts[request->group];
-    struct quorum_proof proof = {request->term, request->a};
+    struct quorum_proof proof = {request->quorum.term, request->quorum.index};
     struct group_status status;
     struct buf sets = {0};
     if (!host || !host_leads(host)) return;
-    control_voter_change(b, request->group)->checked_nodes |= UINT64_C(1) << (request->port % MEMBERS_MAX);
+    control_voter_change(b, request->group)->checked_nodes |= UINT64_C(1) << (request->quorum.check % MEMBERS_MAX);
     uint64_t stored = group_prove_quorum(host_group(host), &proof, b->now_ms);
     group_status(host_group(host), &status);
     buf_put_le64(&sets, group_status_nodes(&status, false));
@@ -39,11 +39,10 @@ void removal_check_answer(struct broker *b, const struct mail *request)
     buf_put_le64(&sets, control_connected_nodes(b));
     struct mail *reply = mail_create(MAIL_QUORUM_REPLY);
     reply->group = request->group;
-    reply->port = request->port;
-    reply->term = proof.term;
-    reply->a = proof.index;
-    reply->part = (struct part){blob_copy(sets.data, sets.size), 0, (uint32_t)sets.size};
-    buf_close(&sets);
+    reply->quorum.check = request->quorum.check;
+    reply->quorum.term = proof.term;
+    reply->quorum.index = proof.index;
+    mail_take_part(reply, &sets);
     control_send(b, request->node, reply);
 }
 
@@ -51,10 +50,10 @@ void removal_check_answer(struct broker *b, const struct mail *request)
 
 void removal_check_take_reply(struct broker *b, const struct mail *reply)
 {
-    struct removal_check *check = control_removal_checks(b)->of[reply->port % MEMBERS_MAX];
-    if (!check || check->id != reply->port || !reply->part.blob) return;
+    struct removal_check *check = control_removal_checks(b)->of[reply->quorum.check % MEMBERS_MAX];
+    if (!check || check->id != reply->quorum.check || !reply->part.blob) return;
     struct reader sets = reader_of(part_slice(reply->part));
-    struct evidence evidence = {.proof = {reply->term, reply->a}};
+    struct evidence evidence = {.proof = {reply->quorum.term, reply->quorum.index}};
     evidence.members = reader_le64(&sets);
     evidence.voters = reader_le64(&sets);
     evidence.stored = reader_le64(&sets);
@@ -125,9 +124,9 @@ static void ask_leaders(struct broker *b, const struct removal_check *check)
         if (is_done || !b->leaders[group].node) continue;
         struct mail *request = mail_create(MAIL_QUORUM_REQUEST);
         request->group = group;
-        request->port = check->id;
-        request->term = evidence->proof.term;
-        request->a = evidence->proof.index;
+        request->quorum.check = check->id;
+        request->quorum.term = evidence->proof.term;
+        request->quorum.index = evidence->proof.index;
         control_send(b, b->leaders[group].node, request);
     }
 }

@@ -112,7 +112,7 @@ static enum rule_result take_reply(struct api_client *c, void *arg, const struct
 {
     struct consumer_group_change *change = arg;
     (void)c;
-    change->error = reply->a;
+    change->error = reply->result.kafka_group.error;
     return reply->reply_code ? rule_refuse_text(refusal, REFUSED_OUTCOME_UNKNOWN, reply->text) : RULE_DONE;
 }
 

@@ -261,8 +261,10 @@ static enum rule_result end_read(struct api_client *c, void *arg, const struct b
                                  struct refusal *refusal)
 {
     struct fetching *f = arg;
-    if (reply->a > f->offset) f->offset = reply->a;
-    f->next = reply->b ? UINT64_MAX : f->offset; /* A reader that starts at a time may skip all messages. */
+    if (reply->result.position.offset > f->offset) f->offset = reply->result.position.offset;
+    f->next = reply->result.position.not_before_ms
+                  ? UINT64_MAX
+                  : f->offset; /* A reader that starts at a time may skip all messages. */
     return declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
 }
 
@@ -279,7 +281,7 @@ static enum rule_result take_end(struct api_client *c, void *arg, const struct b
                                  struct refusal *refusal)
 {
     struct fetching *f = arg;
-    f->end = reply->a;
+    f->end = reply->result.position.offset;
     return declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
 }
 

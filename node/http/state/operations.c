@@ -21,12 +21,6 @@ static enum rule_result check_permission(struct api_client *c, void *arg, struct
     return access_check(&c->principal, check->permission, check->kind, check->name, refusal);
 }
 
-static enum rule_result check_topic(struct api_client *c, void *arg, struct refusal *refusal)
-{
-    const struct check *check = arg;
-    return access_check_topic(&c->principal, check->permission, check->name, check->routing_key, refusal);
-}
-
 static enum rule_result check_all_topics(struct api_client *c, void *arg, struct refusal *refusal)
 {
     const struct slice *exchange = arg;

@@ -47,7 +47,7 @@ void queue_browser_start(struct queue_browser *b, uint32_t id)
 
 void queue_browser_receive(struct queue_browser *b, struct part page)
 {
-    if (!b->has_requested) return;
+    if (!b->has_requested || !page.blob) return;
     b->has_requested = false;
     if (page.size < sizeof b->next) return;
     b->page = blob_ref(page.blob);
@@ -67,6 +67,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
         selector_message_init(&message, d->content.properties, d->content.envelope);
         if (selector_matches(b->selector, &message)) return true;
     }
+    if (b->page) backend->read_end(backend->self, b->publisher->channel, b->id);
     blob_unref(b->page);
     b->page = NULL;
     if (b->has_requested || b->next == BROWSE_END) return false;

@@ -19,13 +19,14 @@ void stream_reader_open(struct stream_reader *r, const struct publisher *publish
     r->id = position.id;
     r->offset = position.from == LOG_OFFSET && !position.name.size ? position.value : 0; /* It may not exist yet. */
     if (!position.bytes) position.bytes = RANGE_BYTES;
+    position.position = &r->offset;
     backend->read(backend->self, publisher->channel, &position);
 }
 
 void stream_reader_begin(struct stream_reader *r, const struct backend_reply *reply)
 {
-    if (reply->a > r->offset) r->offset = reply->a;
-    r->not_before_ms = reply->b;
+    if (reply->result.position.offset > r->offset) r->offset = reply->result.position.offset;
+    r->not_before_ms = reply->result.position.not_before_ms;
     r->has_begun = true;
 }
 

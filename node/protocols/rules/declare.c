@@ -121,7 +121,7 @@ enum rule_result declare_read_reply(const struct principal *p, struct slice name
 {
     uint16_t code = reply->reply_code;
     if (!code && (reply->code == REPLY_OK || reply->code == REPLY_EMPTY)) return RULE_DONE;
-    if (!code && reply->code == REPLY_REFUSED) code = (uint16_t)reply->a;
+    if (!code && reply->code == REPLY_REFUSED) code = (uint16_t)reply->result.refusal.code;
     if (code && reply->text.size) return rule_refuse_text(refusal, code, reply->text);
     switch (reply->code) {
     case REPLY_NOT_FOUND:

@@ -137,9 +137,10 @@ void stream_looked(struct stream_session *s, const struct stream_question *q, co
 {
     struct stream_frame f = {.key = q->key, .answer = true, .correlation = q->correlation, .code = STREAM_OK};
     bool failed = reply->code || reply->reply_code;
-    if (q->key == STREAM_RESOLVE_OFFSET_SPEC && !failed && reply->b) { /* Only the segment is known so far. */
+    if (q->key == STREAM_RESOLVE_OFFSET_SPEC && !failed &&
+        reply->result.position.not_before_ms) { /* Only the segment is known so far. */
         s->question.key = q->key;
-        s->question.found[0] = reply->b;
+        s->question.found[0] = reply->result.position.not_before_ms;
         s->question.until_ms = s->conn.now_ms + STREAM_RESOLVE_TIMEOUT_MS;
         s->backend->read_more(s->backend->self, s->channel, STREAM_PROBE_READER);
         return;
@@ -150,11 +151,11 @@ void stream_looked(struct stream_session *s, const struct stream_question *q, co
         return;
     }
     if (q->key == STREAM_RESOLVE_OFFSET_SPEC) {
-        f.offset = (struct stream_offset){STREAM_OFFSET_AT, reply->a};
+        f.offset = (struct stream_offset){STREAM_OFFSET_AT, reply->result.position.offset};
         stream_send(s, &f);
         return;
     }
-    s->question.found[q->step] = reply->a;
+    s->question.found[q->step] = reply->result.position.offset;
     if (q->step == 2) {
         send_figures(s, &s->question, q->key);
         return;

@@ -67,7 +67,7 @@ static void recalled(struct stream_session *s, const struct stream_question *q, 
                                           .answer = true,
                                           .correlation = q->correlation,
                                           .code = code,
-                                          .number = refused || none ? 0 : reply->a});
+                                          .number = refused || none ? 0 : reply->result.stored.value});
 }
 
 static void reply(struct session *session, uint16_t channel, const struct backend_reply *r)

@@ -15,6 +15,7 @@
 #include "node/queue/machine/credit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/mqtt_command.h"
+#include "node/queue/machine/reply.h"
 #include "node/queue/machine/team.h"
 #include "router/route.h"
 #include "router/topology.h"
@@ -67,6 +68,7 @@ struct backend_reader {
     uint32_t bytes;    /* of a piece, about */
     struct slice name; /* behind the offset that is stored under it, if there is one; may be empty */
     bool wants_newest; /* see session_piece() */
+    const uint64_t *position; /* the consumer's next offset, valid until the read ends; NULL: it is not listed */
 };
 
 /* Messages that were delivered from a stream, and acknowledged. */
@@ -230,7 +232,7 @@ struct backend {
 struct backend_reply {
     uint16_t reply_code;
     uint8_t code;
-    uint64_t a, b;
+    union reply_result result;
     uint64_t queue_id;
     uint32_t group;
     bool created;

@@ -52,6 +52,7 @@ struct stream_query {
     /* Called once, and never from inside query_streams(). The results are borrowed. */
     void (*done)(void *arg, uint32_t group, const struct stream_result *results, size_t count);
     void *arg;
+    bool is_consumer; /* The items are all that the client consumes in this group, so listings show it there. */
 };
 
 #endif

@@ -1,5 +1,4 @@
-/* Serves queue browsers. Only the leader does, because a browser must see every confirmed message. Nothing is kept
- * between requests: one that cannot be served is dropped, and its connection asks again. */
+/* Serves queue browsers. Only the leader does, because a browser must see every confirmed message. */
 #include "node/queue/content/browse_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/browse.h"
@@ -36,28 +35,24 @@ static void add_message(struct page_reply *p, const struct browsed_message *mess
     page_reply_read_last(p, message->location);
 }
 
-static void serve(struct host *h, const struct mail *request)
+static void serve(struct served_read *r)
 {
+    struct page_reply *p = (struct page_reply *)r;
     struct browsed_list list = {0};
-    queue_machine_browse(h->queues, request->a, request->b, &list);
+    if (!read_may_start(r, 0)) return;
+    queue_machine_browse(r->host->queues, r->request->browse.queue, r->request->browse.position, &list);
     shorten(&list);
-    if (!list.unreadable) {
-        struct page_reply *p = page_reply_create(h, request);
-        buf_put_le64(&p->bytes, list.next);
-        for (size_t i = 0; i < list.count; i++) add_message(p, &list.items[i]);
-        page_reply_send(p);
-    }
+    buf_put_le64(&p->bytes, list.next);
+    for (size_t i = 0; i < list.count && !list.unreadable; i++) add_message(p, &list.items[i]);
+    if (list.unreadable) read_drop(r);
+    else page_reply_send(p);
     mem_free(list.items);
 }
 
-void browse_reads_serve(struct host *h, struct mail *m)
+static bool can_serve(const struct served_read *r)
 {
-    struct broker *b = h->broker;
-    uint8_t leader = broker_leader(b, h->id);
-    if (leader && leader != b->params.node && port_id_node(m->port) == b->params.node) {
-        broker_send_mail(b, leader, m);
-        return;
-    }
-    if (h->leads && h->queues && reads_have_room(h, m->port)) serve(h, m);
-    mail_destroy(m);
+    return r->host->leads;
 }
+
+const struct read_kind browse_reads = {MAIL_BROWSE, sizeof(struct page_reply), PAGE_KEPT_MS, NULL, can_serve,
+                                       serve,       page_reply_close};

@@ -103,10 +103,10 @@ void carry_effect(struct host *h, const struct effect *e)
     if (!*box) *box = effects_mail(h, MAIL_EFFECTS);
     if (!own) h->addressed |= UINT64_C(1) << node;
     mail_add_effect(*box, e);
-    (*box)->a += e->content.size + e->text.size;
-    (*box)->b = bulk;
+    (*box)->batch.bytes += e->content.size + e->text.size;
+    (*box)->batch.is_bulk = bulk;
     if (bulk && e->type == EFFECT_APPLIED && e->code == APPLIED_CLOSE) bulk_forget_port(h, node, e->port);
-    if ((*box)->a >= CARRY_BYTES_MAX) send_outbox(h, box, node, shard);
+    if ((*box)->batch.bytes >= CARRY_BYTES_MAX) send_outbox(h, box, node, shard);
 }
 
 void carry_read_reports(struct host *h, uint64_t queue, uint64_t first, uint64_t end)
@@ -161,7 +161,7 @@ void carry_effects(struct host *h, struct effects *effects)
     uint64_t letter = 0; /* the half message that the next port to be answered has committed */
     for (size_t i = 0; i < effects->count; i++) {
         struct effect *e = &effects->items[i];
-        if (e->type == EFFECT_QUEUE_UNUSED) leaver = e->a;
+        if (e->type == EFFECT_QUEUE_UNUSED) leaver = e->unused.last_port;
         if (e->type == EFFECT_DEAD_LETTER && pending_kind_has(e->code, PENDING_DELAYS_CONFIRM)) letter = e->number;
         if (e->type == EFFECT_REPLY && e->queue) { /* a declare: answered when it can make the queue anew */
             e->code = REPLY_NOT_FOUND;
@@ -192,6 +192,6 @@ void carry_welcome(struct host *h, uint64_t port, struct effects *effects)
         mail_add_effect(m, &effects->items[i]);
         bytes += effects->items[i].content.size;
     }
-    m->b = node != b->params.node && goes_in_bulk(h, node, port, bytes);
+    m->batch.is_bulk = node != b->params.node && goes_in_bulk(h, node, port, bytes);
     send_off(h, m, node, shard);
 }

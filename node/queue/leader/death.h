@@ -37,9 +37,9 @@ bool death_compose(struct death *d, const struct queue_settings *queue, struct s
 bool death_compose_kept(struct death *d, struct slice names, struct slice content, bool due);
 /* Composes any pending message but a dead letter, as its row in pending_kind.c says. Returns false if it is malformed. */
 bool death_compose_pending(struct death *d, uint8_t kind, uint64_t details, struct slice names, struct slice content);
-/* What comes of a half message (half.c): `reason` from PENDING_COMMITTED on, `value`: what effect.a says. */
+/* What comes of a half message (half.c): `reason` from PENDING_COMMITTED on, `value`: what effect.pending.details says. */
 bool death_compose_half(struct death *d, struct slice names, struct slice content, uint8_t reason, uint64_t value);
-/* An MQTT message (mqtt.c): `reason` from PENDING_MQTT_PUBLISHED on, `value`: what effect.a says. */
+/* An MQTT message (mqtt.c): `reason` from PENDING_MQTT_PUBLISHED on, `value`: what effect.pending.details says. */
 bool death_compose_mqtt(struct death *d, struct slice names, struct slice content, uint8_t reason, uint64_t value);
 uint64_t death_ttl(struct slice expiration); /* UINT64_MAX: none */
 /* A message that an operator moves to another queue: as it was. */

@@ -41,7 +41,7 @@ void forward_stop(struct host *h)
 void forward_effect(struct host *h, const struct effect *e)
 {
     if (!h->leads || !h->queues) return;
-    if (e->type == EFFECT_LANE) forward_send_lane_grew(h, e->queue, (uint32_t)e->a);
+    if (e->type == EFFECT_LANE) forward_send_lane_grew(h, e->queue, (uint32_t)e->lane.group);
     else if (e->type == EFFECT_FORWARDED) forward_send_replied(h, e);
     else h->forwarding.routing.wanted = true;
     forward_wake(h);

@@ -40,7 +40,7 @@ static bool compose(struct forward_message *m, struct host *h, struct slice cont
 {
     const struct effect *e = m->record;
     if (pending_kind_is_dead_letter(e->code)) return compose_dead_letter(m, h, content);
-    return death_compose_pending(&m->death, e->code, e->a, e->text, content);
+    return death_compose_pending(&m->death, e->code, e->pending.details, e->text, content);
 }
 
 /* Returns the content with the annotations that consumers have added. */
@@ -59,7 +59,7 @@ static struct slice annotate(struct forward_message *m, struct slice content)
 
 void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content)
 {
-    *m = (struct forward_message){.record = record, .stored = content, .owner = record->b};
+    *m = (struct forward_message){.record = record, .stored = content, .owner = record->pending.owner};
     m->death.random = hash_u64((uint64_t)h->id << 48 ^ record->number);
     if (record->annotations) content = annotate(m, content);
     m->composed = compose(m, h, content);
@@ -121,7 +121,7 @@ static void route_to_fixed_targets(const struct topology *t, const struct effect
 {
     struct reader r = reader_of(fixed_targets(record));
     while (reader_left(&r)) add_queue(t, reader_le64(&r), route);
-    if (record->code == PENDING_HISTORY) add_queue(t, record->a, route);
+    if (record->code == PENDING_HISTORY) add_queue(t, record->pending.details, route);
     if (pending_kind_of(record->code)->if_missing == IF_MISSING_RETURN && !route->count)
         add_queue(t, record->queue, route);
 }
@@ -228,7 +228,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     bool dead = pending_kind_is_dead_letter(e->code);
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
-    if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->a)) {
+    if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->pending.details)) {
         if (also_follows_bindings(t, m)) route_by_bindings(h, m, route);
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)

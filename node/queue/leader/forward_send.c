@@ -182,7 +182,8 @@ void forward_send_replied(struct host *h, const struct effect *e)
         lane->taken = e->number;
         propose_forwarded(h, lane, false);
     }
-    if (lane->state != LANE_IN_FLIGHT || (e->a != lane->batch_end && lane->taken < lane->batch_end)) return;
+    if (lane->state != LANE_IN_FLIGHT || (e->forwarded.batch_end != lane->batch_end && lane->taken < lane->batch_end))
+        return;
     struct forward_peer *peer = peer_of(h, lane);
     /* A group replies in order, so a reply to a later batch must not put off the repetition of a lost one. */
     if (peer->in_flight.next == &lane->peer_link) peer->heard_ms = h->broker->now_ms;

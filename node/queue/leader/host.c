@@ -149,8 +149,8 @@ static void ask_machine(struct host *h, const struct mail *m)
 {
     effects_clear(&h->answers);
     load_forget(h, m->port);
-    if (h->queues) queue_machine_hello(h->queues, m->port, m->b, m->a, &h->answers);
-    else meta_machine_hello(h->meta, m->port, m->b, m->a, &h->answers);
+    if (h->queues) queue_machine_hello(h->queues, m->port, m->hello.is_known, m->hello.last_delivery, &h->answers);
+    else meta_machine_hello(h->meta, m->port, m->hello.is_known, m->hello.last_delivery, &h->answers);
 }
 
 void host_answer_hello(struct host *h, const struct mail *m)
@@ -173,7 +173,7 @@ static void hello(struct host *h, struct mail *m)
 /* No later chunk may pass one that creates queues or changes their settings: a publish would meet a lifted limit. */
 static bool configures_queues(const struct mail *m)
 {
-    return !m->port && m->a;
+    return !m->port && m->chunk.configures_queues;
 }
 
 bool host_settings_are_queued(const struct host *h)
@@ -256,7 +256,7 @@ static void propose_as(struct host *h, uint64_t port, struct blob *chunk, bool c
     m->group = h->id;
     m->term = h->term;
     m->port = port;
-    m->a = configures;
+    m->chunk.configures_queues = configures;
     m->part = (struct part){chunk, 0, chunk->size};
     host_mail(h, m);
 }

@@ -20,7 +20,7 @@ void host_close(struct host *h);
 void host_leading(struct host *h, uint64_t term, bool leads);
 void host_mail(struct host *h,
                struct mail *m); /* MAIL_CHUNK, MAIL_HELLO or MAIL_SEEK for the group that this node leads; moves */
-void host_read(struct host *h, struct mail *m); /* MAIL_READ, whoever leads; moves */
+void host_read(struct host *h, struct mail *m); /* a reader's request, whoever leads; moves */
 void host_applied(struct host *h);              /* its machine has filled the effects: carries them out */
 void hosts_turn(struct broker *b);              /* of those that are not idle */
 void host_tick(struct host *h);                 /* now and then: nodes that are silent, queues that are gone */

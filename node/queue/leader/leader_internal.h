@@ -22,19 +22,17 @@ struct bulk {
     struct mail *outbox;  /* their effects of this carry; NULL: none */
 };
 
-/* Readers of logs that this replica serves (reads.c). */
+/* The requests that this replica serves (reads.h). */
+enum { READ_KINDS = 4 };
 struct reads {
-    struct map_u64 by_key; /* the reader's -> struct read */
-    struct list waiting;   /* struct read */
+    struct map_u64 by_key[READ_KINDS]; /* A node of version 1.0 numbers each kind of reader separately. */
+    struct list waiting;
+    struct list local, remote, queued_remote; /* Those that read the disk, and other nodes' that wait for their turn. */
+    /* range_reads.c */
     struct list fetches;   /* struct fetch */
     size_t fetch_count;
     struct list queued; /* of them, those that wait for their turn on the disk */
     unsigned running;
-    struct list pages; /* page_reply.h */
-    struct map_u64 queries; /* query_reads.c, by their keys */
-    struct list waiting_queries, reading_queries;
-    /* Other nodes' queries that are reading, and those that wait for their turn. */
-    struct list remote_queries, queued_queries;
 };
 
 /* Queues that the topology has and the machine may lack (births.c): a ring, by numbers that only rise. */
@@ -206,11 +204,6 @@ bool host_find_place(struct host *h, uint64_t queue, uint8_t from, uint64_t valu
 void reads_open(struct host *h);
 void reads_tick(struct host *h);
 void reads_close(struct host *h);
-void reads_reply(struct host *h, struct mail *m);   /* to the shard that has the reader; moves */
-bool reads_have_room(struct host *h, uint64_t key); /* on the way to the reader's node */
-
-/* retained_reads.c */
-void retained_reads_serve(struct host *h, struct mail *m); /* MAIL_RETAINED_READ; moves */
 
 /* meta_wait.c */
 bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node); /* true: kept; node 0: for a port of this node */

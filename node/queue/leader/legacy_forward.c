@@ -19,8 +19,8 @@ struct dead_letter {
     uint64_t queue;
     uint8_t reason;
     struct buf names; /* from PENDING_DELAYED on: vhost and exchange; then le64 ids of the only queues it goes to */
-    uint64_t target;  /* effect.a */
-    uint64_t owner;   /* effect.b */
+    uint64_t target;  /* effect.pending.details */
+    uint64_t owner;   /* effect.pending.owner */
     struct dead_letter_target *targets; /* if it may be tried again */
     size_t target_count, target_capacity;
     bool again;
@@ -103,8 +103,8 @@ static void take_up(struct host *h, const struct effect *e)
     d->queue = e->queue;
     d->reason = e->code;
     buf_put_slice(&d->names, e->text);
-    d->target = e->a;
-    d->owner = e->b;
+    d->target = e->pending.details;
+    d->owner = e->pending.owner;
     list_append(&h->dead_letters, &d->link);
     d->size = e->content.blob ? e->content.size : e->location.size;
     h->dead_letter_count++;
@@ -223,8 +223,8 @@ static bool send_one(struct host *h, struct dead_letter *d)
     struct effect record = {.code = d->reason,
                             .number = d->number,
                             .queue = d->queue,
-                            .a = d->target,
-                            .b = d->owner,
+                            .pending.details = d->target,
+                            .pending.owner = d->owner,
                             .text = buf_slice(&d->names)};
     struct forward_message message;
     struct route route = {0};

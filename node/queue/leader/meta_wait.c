@@ -47,8 +47,8 @@ static void name_makers(const struct host *h, struct mail *m, uint64_t index)
     const struct broker *b = h->broker;
     for (size_t i = 0; i < m->effects.count; i++) {
         struct effect *e = &m->effects.items[i];
-        bool created = e->type == EFFECT_REPLY && e->code == REPLY_OK && (e->b & 1);
-        uint64_t group = e->b >> 1;
+        bool created = e->type == EFFECT_REPLY && e->code == REPLY_OK && change_has_created(e->result);
+        uint64_t group = change_group(e->result);
         if (!created || !group || group >= b->params.group_count) continue;
         const struct placed *placed = topology_placed(b->params.topology, (uint32_t)group);
         uint8_t leader = b->leaders[group].node;

@@ -1,16 +1,5 @@
 #include "node/queue/leader/page_reply.h"
 
-enum { SMALL_PAGE_BYTES = 256 << 10, READING_BYTES_MAX = 256 << 20 /* of a shard, for one other node */ };
-
-struct page_reply *page_reply_create(struct host *h, const struct mail *request)
-{
-    struct page_reply *p = mem_alloc(sizeof *p);
-    *p = (struct page_reply){.host = h, .reply = mail_create(MAIL_RETAINED_PAGE)};
-    p->reply->port = request->port;
-    list_append(&h->reads.pages, &p->link);
-    return p;
-}
-
 void page_reply_read_last(struct page_reply *p, struct location where)
 {
     CHECK(p->bytes.size >= where.size);
@@ -36,49 +25,43 @@ static bool insert_contents(struct page_reply *p)
     return is_whole;
 }
 
-static void finish(void *arg)
+static void finish(struct page_reply *p)
 {
-    struct page_reply *p = arg;
-    list_remove(&p->link);
-    if (insert_contents(p) && p->host) {
-        p->reply->part = (struct part){blob_copy(p->bytes.data, p->bytes.size), 0, (uint32_t)p->bytes.size};
-        reads_reply(p->host, p->reply);
+    if (insert_contents(p) && p->base.host) {
+        struct mail *m = mail_create(MAIL_PAGE);
+        mail_take_part(m, &p->bytes);
+        read_reply(&p->base, m);
     } else {
-        mail_destroy(p->reply);
+        read_drop(&p->base);
     }
-    buf_close(&p->bytes);
-    buf_close(&p->offsets);
-    mem_free(p->reads);
-    mem_free(p);
 }
 
-/* A link looks empty until the reads for it have finished, so a burst of large pages could overflow it. */
-static bool may_read(const struct page_reply *p)
+static void on_read(void *arg)
 {
-    const struct broker *b = p->host->broker;
-    uint8_t node = port_id_node(p->reply->port);
-    if (node == b->params.node || p->bytes.size <= SMALL_PAGE_BYTES) return true;
-    uint64_t bytes = 0;
-    for (uint32_t group = 0; group < b->params.group_count; group++) {
-        if (!b->hosts[group]) continue;
-        LIST_FOR(&b->hosts[group]->reads.pages, link) {
-            const struct page_reply *other = LIST_ITEM(link, struct page_reply, link);
-            if (other != p && port_id_node(other->reply->port) == node) bytes += other->bytes.size;
-        }
-    }
-    return bytes < READING_BYTES_MAX;
+    struct page_reply *p = arg;
+    struct host *h = p->base.host;
+    p->base.running--;
+    finish(p);
+    if (h) reads_start_queued(h);
 }
 
 void page_reply_send(struct page_reply *p)
 {
-    if (p->read_count && may_read(p)) store_read_uncached(p->host->store, p->reads, p->read_count, finish, p);
-    else finish(p);
+    if (!p->read_count) {
+        finish(p);
+    } else if (read_may_start(&p->base, p->bytes.size)) {
+        p->base.running++;
+        store_read_uncached(p->base.host->store, p->reads, p->read_count, on_read, p);
+    } else {
+        page_reply_close(&p->base);
+    }
 }
 
-void page_replies_close(struct host *h)
+void page_reply_close(struct served_read *r)
 {
-    LIST_FOR_SAFE(&h->reads.pages, link) {
-        LIST_ITEM(link, struct page_reply, link)->host = NULL;
-        list_remove(link);
-    }
+    struct page_reply *p = (struct page_reply *)r;
+    buf_close(&p->bytes);
+    buf_close(&p->offsets);
+    mem_free(p->reads);
+    *p = (struct page_reply){.base = *r};
 }

@@ -1,32 +1,26 @@
 /* A page of messages for a connection, which is sent once the disk has supplied the contents that are not in memory.
  *
- * Thread: the group's shard. Lifetime: page_reply_create() .. page_reply_send(). */
+ * Thread: the group's shard. */
 #ifndef WARREN_NODE_LEADER_PAGE_REPLY_H
 #define WARREN_NODE_LEADER_PAGE_REPLY_H
 
-#include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/reads.h"
+
+enum { PAGE_KEPT_MS = 1000 };
 
 struct page_reply {
-    struct list link;  /* reads.pages, while the disk is at work */
-    struct host *host; /* NULL: it has been closed meanwhile. */
-    struct mail *reply;
+    struct served_read base;
     struct buf bytes;
     struct store_read *reads; /* The contents that are not in memory, ... */
     struct buf offsets;       /* ... and where each belongs in `bytes`, as varints. */
     size_t read_count, read_capacity;
 };
 
-/* Begins the reply to `request`, which is borrowed. The caller appends to `bytes`. */
-struct page_reply *page_reply_create(struct host *h, const struct mail *request);
 /* Says that the last bytes of the page are a gap for the content at `where`. */
 void page_reply_read_last(struct page_reply *p, struct location where);
-/* Fills the gaps, sends the page and frees it. The page is dropped, and requested again, if a content is unreadable
- * or too much is already being read for its node. */
+/* Fills the gaps in `bytes` and sends the page. It is dropped, and requested again, if a content is unreadable. */
 void page_reply_send(struct page_reply *p);
-/* Drops the host's pages that wait for the disk. */
-void page_replies_close(struct host *h);
-
-/* Answers a MAIL_BROWSE, which it takes over (browse_reads.c). */
-void browse_reads_serve(struct host *h, struct mail *m);
+/* Frees the bytes. */
+void page_reply_close(struct served_read *r);
 
 #endif

@@ -1,339 +1,195 @@
-/* Pieces of logs for readers, from any replica that has them. Readers of the same place share a piece, so what is new costs
- * one read however many wait for it. */
-#include "node/queue/leader/leader_internal.h"
-#include "node/queue/leader/page_reply.h"
-#include "node/queue/leader/query_reads.h"
+#include "node/queue/leader/reads.h"
+
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/store/damage.h"
 #include "replication/store/run.h"
 
 enum {
-    READ_KEPT_MS = 15000, /* a reader that still wants it has asked again by then (node/queue/port/readers.c) */
-    READ_LINK_BYTES_MAX = 4 << 20, /* that wait on the way to a node; then its readers wait */
-    READ_LINK_TOTAL_MAX = 64 << 20,
-    SMALL_PIECE_BYTES = 2 << 20,
-    SMALL_PIECE_LINK_TOTAL_MAX = 256 << 20,
-    PIECES_KEPT = 8,
-    FETCHES_AT_ONCE = 2 /* keep the disk's thread busy; whoever begins at a time waits for no more */
-};
-#define PIECE_KEPT_MS UINT64_C(1000)
-
-/* What a reader asked for. */
-struct read {
-    struct list link; /* reads.waiting, or fetch.reads */
-    uint64_t key, serial;
-    uint64_t queue, offset, ms;
-    uint32_t bytes;
-    bool is_large;     /* Its piece is known to be. */
-    bool wants_newest; /* in place of the log's next offset */
-    uint64_t since_ms;
+    LINK_GROUP_BYTES_MAX = 4 << 20, /* that wait on the connection to a node */
+    LINK_TOTAL_MAX = 64 << 20,
+    LINK_TOTAL_FOR_SMALL_MAX = 256 << 20, /* Small replies do not wait for all the large ones. */
+    REMOTE_READS_AT_ONCE = 4,             /* of a group */
+    READING_BYTES_MAX = 256 << 20,        /* of a shard, for one other node */
+    SMALL_READ_BYTES = 256 << 10,
 };
 
-/* A piece on its way from the disk, or one that others may want, too. */
-struct fetch {
-    struct list link;  /* reads.fetches, the newest first */
-    struct list turn;  /* reads.queued; in no list: it has begun */
-    struct host *host; /* NULL: closed meanwhile */
-    uint64_t queue, offset, ms;
-    uint32_t bytes;
-    uint64_t end; /* of what the run has: nothing there is wanted if no piece comes */
-    struct part piece;
-    bool ready;
-    uint64_t since_ms;
-    struct list reads;
-};
+static const struct read_kind *const kinds[READ_KINDS] = {&range_reads, &query_reads, &browse_reads, &retained_reads};
 
-static void serve(struct host *h, struct read *r);
-static void go_on(struct host *h);
-static bool pass_to_leader(struct host *h, struct read *r);
-
-static void read_free(struct host *h, struct read *r)
+static struct served_read *read_at(const struct list *link)
 {
-    if (map_u64_get(&h->reads.by_key, r->key) == r) map_u64_remove(&h->reads.by_key, r->key);
-    list_remove(&r->link);
-    mem_free(r);
+    return LIST_ITEM(link, struct served_read, link);
 }
 
-void reads_reply(struct host *h, struct mail *m)
+static bool is_remote(const struct served_read *r)
+{
+    return port_id_node(r->request->port) != r->host->broker->params.node;
+}
+
+static void move_to(struct list *list, struct served_read *r)
+{
+    list_remove(&r->link);
+    list_append(list, &r->link);
+}
+
+/* Frees the read and returns its request, or returns NULL while disk jobs refer to it. */
+static struct mail *end(struct served_read *r)
+{
+    struct mail *request = r->request;
+    if (r->host) map_u64_remove(&r->host->reads.by_key[r->kind], request->port);
+    r->host = NULL;
+    list_remove(&r->link);
+    if (r->running) return NULL;
+    if (kinds[r->kind]->close) kinds[r->kind]->close(r);
+    mem_free(r);
+    return request;
+}
+
+void read_drop(struct served_read *r)
+{
+    mail_destroy(end(r));
+}
+
+/* Takes over both mails. */
+static void send_reply(struct host *h, struct mail *request, struct mail *m)
 {
     struct broker *b = h->broker;
-    uint8_t node = port_id_node(m->port);
-    uint16_t shard = port_shard(m->port);
+    uint8_t node = port_id_node(request->port);
+    uint16_t shard = port_shard(request->port);
     m->group = h->id;
     m->node = b->params.node;
+    m->port = request->port;
+    m->serial = request->serial;
+    mail_destroy(request);
     if (node != b->params.node) broker_send_mail(b, node, m);
     else if (shard == b->params.shard) readers_mail(b, m);
     else if (shard < b->params.shard_count) b->io->post(b->io->self, shard, m);
     else mail_destroy(m);
 }
 
-/* Answers with a piece, or that the queue is gone. */
-static void answer(struct host *h, struct read *r, struct part piece, uint64_t next)
+void read_reply(struct served_read *r, struct mail *reply)
 {
-    struct mail *m = mail_create(MAIL_PIECE);
-    struct queue_log_ends ends = {0};
-    queue_machine_log_ends(h->queues, r->queue, &ends);
-    m->port = r->key;
-    m->a = next;
-    m->b = r->serial;
-    m->term = r->wants_newest ? ends.newest : ends.next;
-    if (piece.blob) m->part = (struct part){blob_ref(piece.blob), piece.offset, piece.size};
-    read_free(h, r);
-    reads_reply(h, m);
+    struct host *h = r->host;
+    CHECK(!r->running);
+    send_reply(h, end(r), reply);
 }
 
-static void give(struct host *h, struct fetch *f, struct read *r)
+/* --- Choosing the replica --- */
+
+void read_wait(struct served_read *r)
 {
-    struct run_piece p;
-    if (!f->piece.blob || !run_piece_open(f->piece, &p)) { /* it was dropped, or is older than wanted */
-        r->offset = f->end > r->offset ? f->end : r->offset + 1;
-        serve(h, r);
-        return;
-    }
-    struct run_line last = run_piece_line(&p, p.lines - 1);
-    carry_read_reports(h, r->queue, r->offset, last.first + last.messages);
-    answer(h, r, f->piece, last.first + last.messages);
+    CHECK(!r->running);
+    move_to(&r->host->reads.waiting, r);
 }
 
-static void fetch_free(struct fetch *f)
+static bool pass_to_leader(struct served_read *r)
 {
-    if (f->host) f->host->reads.fetch_count--;
-    list_remove(&f->link);
-    list_remove(&f->turn);
-    blob_unref(f->piece.blob);
-    mem_free(f);
-}
-
-static void take_reads(struct fetch *f, struct list *reads)
-{
-    list_init(reads);
-    while (!list_empty(&f->reads)) {
-        struct list *link = f->reads.next;
-        list_remove(link);
-        list_append(reads, link);
-    }
-}
-
-/* The fetch has failed. Its readers go to the leader if that is another replica, or are served again at the next tick. */
-static void postpone(struct host *h, struct fetch *f)
-{
-    while (!list_empty(&f->reads)) {
-        struct read *r = LIST_ITEM(f->reads.next, struct read, link);
-        list_remove(&r->link);
-        if (!pass_to_leader(h, r)) list_append(&h->reads.waiting, &r->link);
-    }
-    fetch_free(f);
-}
-
-/* Each reader's large replies have a way of their own, so only the link's total includes them. Small pieces have a
- * higher limit, so that they do not wait for all the large ones. */
-static bool is_link_full(const struct host *h, uint64_t key, bool is_large)
-{
-    const struct broker_io *io = h->broker->io;
-    uint8_t node = port_id_node(key);
-    return node != h->broker->params.node && io->queued_total &&
-           io->queued_total(io->self, node) >= (is_large ? READ_LINK_TOTAL_MAX : SMALL_PIECE_LINK_TOTAL_MAX);
-}
-
-static void on_fetched(void *arg, struct part piece, const struct err *err)
-{
-    struct fetch *f = arg;
-    struct host *h = f->host;
-    f->piece = piece;
-    f->ready = true;
-    if (h) h->reads.running--;
-    if (!h) {
-        fetch_free(f);
-        return;
-    }
-    if (err) {
-        host_note_unreadable(h, f->queue, err);
-        postpone(h, f);
-        go_on(h);
-        return;
-    }
-    f->since_ms = h->broker->now_ms;
-    struct list reads; /* serving one may begin another fetch, and forget this one */
-    take_reads(f, &reads);
-    while (!list_empty(&reads)) {
-        struct read *r = LIST_ITEM(reads.next, struct read, link);
-        list_remove(&r->link);
-        r->is_large = piece.size > SMALL_PIECE_BYTES;
-        if (is_link_full(h, r->key, r->is_large)) list_append(&h->reads.waiting, &r->link);
-        else give(h, f, r);
-    }
-    if (!f->piece.blob) fetch_free(f);
-    go_on(h);
-}
-
-static struct fetch *find_fetch(struct host *h, const struct read *r)
-{
-    LIST_FOR(&h->reads.fetches, link) {
-        struct fetch *f = LIST_ITEM(link, struct fetch, link);
-        if (f->queue == r->queue && f->offset == r->offset && f->ms == r->ms && f->bytes == r->bytes) return f;
-    }
-    return NULL;
-}
-
-/* The oldest that is ready, if there are too many. */
-static void forget_pieces(struct host *h, size_t most, uint64_t older_ms)
-{
-    for (struct list *link = h->reads.fetches.previous; link != &h->reads.fetches && h->reads.fetch_count > most;) {
-        struct fetch *f = LIST_ITEM(link, struct fetch, link);
-        link = link->previous;
-        if (f->ready && f->piece.blob && f->since_ms <= older_ms) fetch_free(f);
-    }
-}
-
-/* Its run went while it waited: whoever wants the piece is served anew. */
-static void give_up(struct host *h, struct fetch *f)
-{
-    struct list reads;
-    take_reads(f, &reads);
-    fetch_free(f);
-    while (!list_empty(&reads)) {
-        struct read *r = LIST_ITEM(reads.next, struct read, link);
-        list_remove(&r->link);
-        serve(h, r);
-    }
-}
-
-static void go_on(struct host *h)
-{
-    while (h->reads.running < FETCHES_AT_ONCE && !list_empty(&h->reads.queued)) {
-        struct fetch *f = LIST_ITEM(h->reads.queued.next, struct fetch, turn);
-        struct run *run = queue_machine_run(h->queues, f->queue, f->offset);
-        list_remove(&f->turn);
-        if (!run || run_written(run) <= f->offset) {
-            give_up(h, f);
-            continue;
-        }
-        f->end = run_written(run);
-        h->reads.running++;
-        run_fetch(run, &(struct run_want){f->offset, f->ms, f->bytes, .skips_lost = true}, on_fetched, f);
-    }
-}
-
-/* Who reads on has something to do meanwhile; who begins at a time has not. */
-static void begin_fetch(struct host *h, struct read *r)
-{
-    struct fetch *f = mem_zalloc(sizeof *f);
-    *f = (struct fetch){.host = h, .queue = r->queue, .offset = r->offset, .ms = r->ms, .bytes = r->bytes};
-    list_init(&f->reads);
-    list_prepend(&h->reads.fetches, &f->link);
-    h->reads.fetch_count++;
-    forget_pieces(h, PIECES_KEPT, UINT64_MAX);
-    list_append(&f->reads, &r->link);
-    if (r->ms) list_prepend(&h->reads.queued, &f->turn);
-    else list_append(&h->reads.queued, &f->turn);
-    go_on(h);
-}
-
-static bool has_room(struct host *h, uint64_t key, bool is_large)
-{
-    struct broker *b = h->broker;
-    uint8_t node = port_id_node(key);
-    if (is_link_full(h, key, is_large)) return false;
-    return node == b->params.node || b->io->queued(b->io->self, node, h->id) < READ_LINK_BYTES_MAX;
-}
-
-bool reads_have_room(struct host *h, uint64_t key)
-{
-    return has_room(h, key, true);
-}
-
-/* A replica with damaged files sends the readers of its node to the leader. Returns whether it has done so. */
-static bool pass_to_leader(struct host *h, struct read *r)
-{
-    struct broker *b = h->broker;
-    uint8_t leader = broker_leader(b, h->id);
-    if (!store_damaged_files(h->store) || !leader || leader == b->params.node || port_id_node(r->key) != b->params.node)
-        return false;
-    struct mail *m = mail_create_read(&(struct mail_read){r->queue, r->offset, r->ms, r->bytes, r->wants_newest});
-    m->group = h->id;
-    m->port = r->key;
-    m->b = r->serial;
-    m->node = b->params.node;
-    m->shard = port_shard(r->key);
-    read_free(h, r);
-    broker_send_mail(b, leader, m);
+    struct broker *b = r->host->broker;
+    uint8_t leader = broker_leader(b, r->host->id);
+    if (!leader || leader == b->params.node || is_remote(r)) return false;
+    CHECK(!r->running);
+    broker_send_mail(b, leader, end(r));
     return true;
 }
 
-/* The read is in no list. */
-static void serve(struct host *h, struct read *r)
+void read_failed(struct served_read *r)
 {
-    uint64_t first, next;
-    if (pass_to_leader(h, r)) return;
-    struct topology *t = h->broker->params.topology;
-    if (!queue_machine_log(h->queues, r->queue, &first, &next)) {
-        bool gone = h->leads && !topology_queue_by_id(t, r->queue) && r->queue <= topology_last_queue_id(t);
-        if (gone || queue_machine_log_ended(h->queues, r->queue)) answer(h, r, (struct part){0}, READER_GONE);
-        else list_append(&h->reads.waiting, &r->link); /* this replica may be behind */
-        return;
-    }
-    if (r->offset < first) r->offset = first;
-    struct run *run = queue_machine_run(h->queues, r->queue, r->offset);
-    struct fetch *f = find_fetch(h, r);
-    if (f && f->ready) r->is_large = f->piece.size > SMALL_PIECE_BYTES;
-    if (!run || run_written(run) <= r->offset || !has_room(h, r->key, r->is_large))
-        list_append(&h->reads.waiting, &r->link);
-    else if (f && f->ready) give(h, f, r);
-    else if (f) list_append(&f->reads, &r->link);
-    else begin_fetch(h, r);
+    if (!pass_to_leader(r)) read_wait(r);
 }
 
-static void serve_waiting(struct host *h)
+void read_serve(struct served_read *r)
 {
-    struct list all = h->reads.waiting;
-    if (list_empty(&h->reads.waiting)) return;
-    all.next->previous = all.previous->next = &all;
-    list_init(&h->reads.waiting);
-    while (!list_empty(&all)) {
-        struct read *r = LIST_ITEM(all.next, struct read, link);
-        list_remove(&r->link);
-        serve(h, r);
-    }
+    const struct read_kind *kind = kinds[r->kind];
+    list_remove(&r->link);
+    if (r->host->broker->now_ms > r->until_ms) read_drop(r);
+    else if (kind->can_serve && !kind->can_serve(r)) read_failed(r);
+    else if (!store_damaged_files(r->host->store) || !pass_to_leader(r)) kind->serve(r);
 }
 
-static void on_written(void *arg)
+void read_serve_all(struct list *reads)
 {
-    serve_waiting(arg);
-    query_reads_retry(arg);
+    struct list due;
+    list_init(&due);
+    while (!list_empty(reads)) move_to(&due, read_at(reads->next));
+    while (!list_empty(&due)) read_serve(read_at(due.next));
 }
 
 void host_read(struct host *h, struct mail *m)
 {
-    if (m->type == MAIL_STREAM_QUERY) {
-        query_reads_serve(h, m);
+    unsigned kind = 0;
+    while (kind + 1 < READ_KINDS && kinds[kind]->request_type != m->type) kind++;
+    CHECK(kinds[kind]->request_type == m->type);
+    struct served_read *r = map_u64_get(&h->reads.by_key[kind], m->port);
+    if (!h->queues || (r && (r->request->serial > m->serial || (r->request->serial == m->serial && r->running)))) {
+        mail_destroy(m);
         return;
     }
-    if (m->type == MAIL_BROWSE) {
-        browse_reads_serve(h, m);
-        return;
-    }
-    if (m->type == MAIL_RETAINED_READ) {
-        retained_reads_serve(h, m);
-        return;
-    }
-    struct reader what = reader_of(part_slice(m->part));
-    struct read *r = mem_zalloc(sizeof *r), *before = map_u64_get(&h->reads.by_key, m->port);
-    *r = (struct read){.key = m->port, .serial = m->b, .offset = m->a, .since_ms = h->broker->now_ms};
-    r->queue = reader_le64(&what);
-    r->ms = reader_le64(&what);
-    r->bytes = reader_le32(&what);
-    r->wants_newest = reader_left(&what) && reader_u8(&what);
+    if (r) read_drop(r);
+    r = mem_zalloc(kinds[kind]->size);
+    *r = (struct served_read){
+        .host = h, .request = m, .kind = kind, .until_ms = h->broker->now_ms + kinds[kind]->kept_ms};
     list_init(&r->link);
-    mail_destroy(m);
-    if (before) read_free(h, before);
-    if (what.failed || !h->queues) {
-        mem_free(r);
-        return;
-    }
-    map_u64_set(&h->reads.by_key, r->key, r);
-    serve(h, r);
+    map_u64_set(&h->reads.by_key[kind], m->port, r);
+    if (!kinds[kind]->open || kinds[kind]->open(r)) read_serve(r);
+    else read_drop(r);
 }
+
+/* --- Room on the way to other nodes --- */
+
+/* Each reader's replies are ordered by themselves, so only the connection's total includes them. */
+bool read_has_room(const struct served_read *r, bool is_large)
+{
+    const struct broker_io *io = r->host->broker->io;
+    uint8_t node = port_id_node(r->request->port);
+    if (!is_remote(r)) return true;
+    if (io->queued_total && io->queued_total(io->self, node) >= (is_large ? LINK_TOTAL_MAX : LINK_TOTAL_FOR_SMALL_MAX))
+        return false;
+    return io->queued(io->self, node, r->host->id) < LINK_GROUP_BYTES_MAX;
+}
+
+static bool may_start_remote(const struct host *h)
+{
+    unsigned count = 0;
+    LIST_FOR(&h->reads.remote, link) count++;
+    return count < REMOTE_READS_AT_ONCE;
+}
+
+static uint64_t reading_bytes_for(const struct broker *b, uint8_t node)
+{
+    uint64_t bytes = 0;
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
+        if (!b->hosts[group]) continue;
+        LIST_FOR(&b->hosts[group]->reads.remote, link) {
+            if (port_id_node(read_at(link)->request->port) == node) bytes += read_at(link)->reading_bytes;
+        }
+    }
+    return bytes;
+}
+
+/* A connection looks empty until the reads for it have finished, so a burst of them could overflow it. */
+bool read_may_start(struct served_read *r, uint64_t bytes)
+{
+    struct reads *all = &r->host->reads;
+    struct list *list = &all->remote;
+    list_remove(&r->link);
+    if (!is_remote(r)) list = &all->local;
+    else if (!may_start_remote(r->host)) list = &all->queued_remote;
+    else if (!read_has_room(r, true) ||
+             (bytes > SMALL_READ_BYTES &&
+              reading_bytes_for(r->host->broker, port_id_node(r->request->port)) >= READING_BYTES_MAX))
+        list = &all->waiting;
+    r->reading_bytes = bytes;
+    list_append(list, &r->link);
+    return list == &all->local || list == &all->remote;
+}
+
+void reads_start_queued(struct host *h)
+{
+    while (!list_empty(&h->reads.queued_remote) && may_start_remote(h))
+        read_serve(read_at(h->reads.queued_remote.next));
+}
+
+/* --- Where a reader begins --- */
 
 bool host_find_place(struct host *h, uint64_t queue, uint8_t from, uint64_t value, uint64_t *offset, uint64_t *ms)
 {
@@ -351,54 +207,42 @@ void host_seek(struct host *h, struct mail *question)
     uint64_t queue = reader_le64(&what);
     uint8_t from = reader_u8(&what);
     uint64_t value = reader_le64(&what);
-    m->port = question->port;
-    m->b = question->b;
-    if (what.failed || !h->queues || !host_find_place(h, queue, from, value, &m->a, &m->term)) m->a = READER_GONE;
-    mail_destroy(question);
-    reads_reply(h, m);
+    if (what.failed || !h->queues || !host_find_place(h, queue, from, value, &m->place.offset, &m->place.not_before_ms))
+        m->place.offset = READER_GONE;
+    send_reply(h, question, m);
+}
+
+/* --- The host --- */
+
+static void retry(void *arg)
+{
+    struct host *h = arg;
+    reads_start_queued(h);
+    read_serve_all(&h->reads.waiting);
 }
 
 void reads_open(struct host *h)
 {
-    list_init(&h->reads.waiting);
-    list_init(&h->reads.fetches);
-    list_init(&h->reads.queued);
-    list_init(&h->reads.pages);
-    list_init(&h->reads.waiting_queries);
-    list_init(&h->reads.reading_queries);
-    list_init(&h->reads.remote_queries);
-    list_init(&h->reads.queued_queries);
-    if (h->queues) runs_watch(h->store, on_written, h);
+    struct reads *all = &h->reads;
+    struct list *lists[] = {&all->waiting, &all->local,  &all->remote, &all->queued_remote,
+                            &all->fetches, &all->queued, NULL};
+    for (struct list **list = lists; *list; list++) list_init(*list);
+    if (h->queues) runs_watch(h->store, retry, h);
 }
 
-/* Now and then: queues that went, replicas that caught up, links that have room, readers that are gone. */
 void reads_tick(struct host *h)
 {
-    uint64_t now_ms = h->broker->now_ms;
-    LIST_FOR_SAFE(&h->reads.waiting, link) {
-        struct read *r = LIST_ITEM(link, struct read, link);
-        if (now_ms - r->since_ms > READ_KEPT_MS) read_free(h, r);
-    }
-    serve_waiting(h);
-    query_reads_retry(h);
-    if (now_ms > PIECE_KEPT_MS) forget_pieces(h, 0, now_ms - PIECE_KEPT_MS);
+    retry(h);
+    range_reads_tick(h);
 }
 
 void reads_close(struct host *h)
 {
+    struct served_read *r;
     if (h->queues) runs_watch(h->store, NULL, NULL);
-    while (!list_empty(&h->reads.waiting)) read_free(h, LIST_ITEM(h->reads.waiting.next, struct read, link));
-    LIST_FOR_SAFE(&h->reads.fetches, link) {
-        struct fetch *f = LIST_ITEM(link, struct fetch, link);
-        while (!list_empty(&f->reads)) read_free(h, LIST_ITEM(f->reads.next, struct read, link));
-        if (f->ready || !list_empty(&f->turn)) {
-            fetch_free(f);
-            continue;
-        }
-        list_remove(&f->link); /* on_fetched() frees it */
-        f->host = NULL;
+    for (struct map_u64 *map = h->reads.by_key; map < h->reads.by_key + READ_KINDS; map++) {
+        for (size_t at = 0; (r = map_u64_next(map, &at, NULL)); read_drop(r)) r->host = NULL;
+        map_u64_close(map);
     }
-    map_u64_close(&h->reads.by_key);
-    page_replies_close(h);
-    query_reads_close(h);
+    range_reads_close(h);
 }

@@ -1,9 +1,7 @@
-/* Serves pages of retained MQTT messages from this replica. Nothing is kept between requests: one that neither this
- * replica nor the leader can serve is dropped, and its connection asks again. */
+/* Serves pages of retained MQTT messages from this replica. */
 #include "node/formats/mqtt/retained_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/retained_scan.h"
-#include "replication/store/damage.h"
 
 enum {
     PAGE_BYTES = 32 << 10,    /* A page ends with the message that reaches this size, ... */
@@ -20,7 +18,7 @@ static bool add_message(void *arg, const struct retained_message *message)
     const struct filling *filling = arg;
     struct page_reply *p = filling->page;
     if (message->serial > filling->serial) return true;
-    struct part content = message->content.blob ? message->content : store_cached(p->host->store, message->where);
+    struct part content = message->content.blob ? message->content : store_cached(p->base.host->store, message->where);
     struct slice bytes = content.blob ? part_slice(content) : (struct slice){.size = message->where.size};
     retained_item_put(&p->bytes,
                       &(struct retained_item){RETAINED_MESSAGE, message->serial, message->expires_ms, bytes});
@@ -34,7 +32,8 @@ static void fill(struct page_reply *p, const struct retained_request *request)
                                  .budget = PAGE_EXAMINED_MAX};
     for (struct reader r = reader_of(request->filters); reader_left(&r); scan.after = (struct slice){0}) {
         scan.filter = reader_counted(&r);
-        if (!queue_machine_scan_retained(p->host->queues, &scan, add_message, &(struct filling){p, request->serial})) {
+        if (!queue_machine_scan_retained(p->base.host->queues, &scan, add_message,
+                                         &(struct filling){p, request->serial})) {
             retained_item_put(&p->bytes, &(struct retained_item){RETAINED_CURSOR, .bytes = scan.after});
             return;
         }
@@ -49,26 +48,23 @@ static void leave_in_cache(void *arg, struct part content, const struct err *err
 
 /* Topics are not stored in their order, so a cached block for each message could read the segments many times over.
  * One block for each page is enough to cache a small set that many clients read. */
-static void serve(struct host *h, const struct mail *m, const struct retained_request *request)
+static void serve(struct served_read *r)
 {
-    struct page_reply *p = page_reply_create(h, m);
-    fill(p, request);
-    if (p->read_count) store_fetch(h->store, p->reads[0].where, leave_in_cache, NULL);
+    struct page_reply *p = (struct page_reply *)r;
+    struct retained_request request;
+    if (!read_may_start(r, 0)) return;
+    CHECK(retained_request_read(part_slice(r->request->part), &request));
+    fill(p, &request);
+    if (p->read_count) store_fetch(r->host->store, p->reads[0].where, leave_in_cache, NULL);
     page_reply_send(p);
 }
 
-void retained_reads_serve(struct host *h, struct mail *m)
+static bool can_serve(const struct served_read *r)
 {
-    struct broker *b = h->broker;
     struct retained_request request;
-    uint8_t leader = broker_leader(b, h->id);
-    bool can_pass = leader && leader != b->params.node && port_id_node(m->port) == b->params.node;
-    bool can_serve = h->queues && m->part.blob && retained_request_read(part_slice(m->part), &request) &&
-                     queue_machine_mqtt_serial(h->queues) >= request.serial;
-    if (can_pass && (!can_serve || store_damaged_files(h->store))) {
-        broker_send_mail(b, leader, m);
-        return;
-    }
-    if (can_serve && reads_have_room(h, m->port)) serve(h, m, &request);
-    mail_destroy(m);
+    return r->request->part.blob && retained_request_read(part_slice(r->request->part), &request) &&
+           queue_machine_mqtt_serial(r->host->queues) >= request.serial;
 }
+
+const struct read_kind retained_reads = {
+    MAIL_RETAINED_READ, sizeof(struct page_reply), PAGE_KEPT_MS, NULL, can_serve, serve, page_reply_close};

@@ -167,7 +167,8 @@ static bool has_reached(const struct host *h, uint64_t index)
 
 bool settings_hold(struct host *h, struct mail *chunk)
 {
-    if (!h->queues || !chunk->port || (list_empty(&h->early) && has_reached(h, chunk->b))) return false;
+    if (!h->queues || !chunk->port || (list_empty(&h->early) && has_reached(h, chunk->chunk.policy_index)))
+        return false;
     list_append(&h->early, &chunk->link);
     host_wake(h);
     return true;
@@ -176,7 +177,7 @@ bool settings_hold(struct host *h, struct mail *chunk)
 static struct mail *first_to_release(const struct host *h)
 {
     struct mail *chunk = list_empty(&h->early) ? NULL : LIST_ITEM(h->early.next, struct mail, link);
-    return chunk && has_reached(h, chunk->b) ? chunk : NULL;
+    return chunk && has_reached(h, chunk->chunk.policy_index) ? chunk : NULL;
 }
 
 void settings_release(struct host *h)

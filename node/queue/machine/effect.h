@@ -8,37 +8,37 @@
 
 #include "base/blob.h"
 #include "base/slice.h"
+#include "node/queue/machine/reply.h"
 #include "replication/store/store.h"
 
 enum effect_type {
-    EFFECT_APPLIED = 1,  /* port: every command up to `number` was applied; `code`: APPLIED_CLOSE if it is the end */
-    EFFECT_REFUSED,      /* port: the publish `number` was refused (overflow, queue gone); comes before its APPLIED */
-    EFFECT_DELIVER,      /* port: a message for a consumer (or a get: consumer 0) */
-    EFFECT_REPLY,        /* port: the reply to command `number`; `queue`: a declare met this one, which is about to go */
-    EFFECT_CANCELLED,    /* port: this consumer is gone because its queue is, or (a: ms) held a message for too long */
-    EFFECT_RESYNC,       /* port: a chunk did not follow; send again from `number` + 1 */
-    EFFECT_GONE,         /* port: the group does not know this port (any more) */
-    EFFECT_SETTLED,      /* port: of its deliveries up to `number` those up to `dseq` that are not settled follow */
-    EFFECT_DEAD_LETTER,  /* broker: publish this to the queue's dead-letter exchange, then COMMAND_DEAD_LETTERED */
-    EFFECT_QUEUE_UNUSED, /* broker: an auto-delete queue lost its last consumer (of port `a`), or x-expires ran out:
+    EFFECT_APPLIED = 1, /* port: every command up to `number` was applied; `code`: APPLIED_CLOSE if it is the end */
+    EFFECT_REFUSED,     /* port: the publish `number` was refused (overflow, queue gone); comes before its APPLIED */
+    EFFECT_DELIVER,     /* port: a message for a consumer (or a get: consumer 0) */
+    EFFECT_REPLY,       /* port: the reply to command `number`; `queue`: a declare met this one, which is about to go */
+    EFFECT_CANCELLED,   /* port: this consumer is gone because its queue is, or held a message for too long */
+    EFFECT_RESYNC,      /* port: a chunk did not follow; send again from `number` + 1 */
+    EFFECT_GONE,        /* port: the group does not know this port (any more) */
+    EFFECT_SETTLED,     /* port: of its deliveries up to `number` those up to `dseq` that are not settled follow */
+    EFFECT_DEAD_LETTER, /* broker: publish this to the queue's dead-letter exchange, then COMMAND_DEAD_LETTERED */
+    EFFECT_QUEUE_UNUSED, /* broker: an auto-delete queue lost its last consumer, or x-expires ran out:
                             delete it */
     EFFECT_TOPOLOGY,     /* meta group, on EVERY replica: this topology command was applied at `number` = index */
     EFFECT_ACTIVATE, /* port: reader `consumer` of a team (team.h) is active from here on (code 1), or is to stop (0) */
     /* The forwarding protocol (forward_command.h), from level 5 on */
-    EFFECT_FORWARDED, /* source group: target `queue` has its messages up to `number`; the batch ended with `a` */
-    EFFECT_LANE,      /* broker: the lane to target `queue` in group `a` has messages */
+    EFFECT_FORWARDED, /* source group: target `queue` has its messages up to `number` */
+    EFFECT_LANE,      /* broker: the lane to target `queue` has messages */
     EFFECT_UNROUTED,  /* broker: a message was routed, and more are unrouted */
     /* From level 11 on. To a port: the state of a consumer with credit (credit.h) after the port's delivery `dseq`.
-     * `number`: its last complete request, `a`: ready messages, `b`: its deliveries, `code`: CREDIT_ flags. */
+     * `number`: its last complete request, `code`: CREDIT_ flags. */
     EFFECT_CREDIT,
-    /* From level 13 on. To a port, before its EFFECT_APPLIED: the result of the COMMAND_PARTITION `number`. `code`, `a` and
-     * `b` are the fields of struct partition_result. */
+    /* From level 13 on. To a port, before its EFFECT_APPLIED: the result of the COMMAND_PARTITION `number`. */
     EFFECT_APPENDED,
 };
 
 /* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */
 enum { DELIVER_ACK_AT_ONCE = 1 };
-/* Also in that `code`, with ATTACH_CREDIT or ATTACH_TIME_LEFT only: the message expires, and `a` is the time left in ms. */
+/* Also in that `code`, with ATTACH_CREDIT or ATTACH_TIME_LEFT only: the message expires. */
 enum { DELIVER_EXPIRES = 2 };
 
 enum { CREDIT_SINGLE_ACTIVE = 1, CREDIT_ACTIVE = 2 };
@@ -53,7 +53,7 @@ enum reply_code {
     REPLY_IN_USE,    /* delete if-unused */
     REPLY_NOT_EMPTY, /* delete if-empty */
     REPLY_INVALID,   /* bytes that are no command: only a peer's fault */
-    REPLY_REFUSED,   /* topology: `text` says why, `a` is AMQP's reply code */
+    REPLY_REFUSED,   /* topology: `text` says why */
 };
 
 /* These are also the first kinds of pending messages. The others are in pending_kind.h. */
@@ -101,8 +101,22 @@ struct effect {
     uint64_t number; /* command number, dead-letter number, topology index; deliver: the message's place in its queue */
     uint64_t dseq;
     uint64_t queue;
-    uint64_t a, b; /* reply: counts (ready, consumers) or topology results; deliver: a = ready messages left in the
-                      queue (get-ok), b = delivery count; dead letter: b = pending_message.owner */
+    // clang-format off
+    union { /* by `type` */
+        uint64_t encoded[2];       /* Mail carries the members below as these two numbers. */
+        union reply_result result; /* EFFECT_REPLY */
+        struct { union { uint64_t ready_left, expires_in_ms /* DELIVER_EXPIRES */; }; uint64_t delivery_count; } deliver;
+        struct { uint64_t timeout_ms; } cancelled;  /* 0 unless it held a message for too long */
+        struct { uint64_t details, owner; } pending; /* EFFECT_DEAD_LETTER: as in struct pending_message */
+        struct { uint64_t last_port; } unused;      /* that had a consumer; 0 after x-expires */
+        struct { uint64_t batch_end; } forwarded;
+        struct { uint64_t group; } lane;
+        struct { uint64_t ready, delivered; } credit;
+        struct { uint64_t offset, first; } appended; /* as in struct partition_result */
+        struct { uint64_t bytes, ms; } query_item;   /* These two have no type (node/queue/mail/stream_mail.h). */
+        struct { uint64_t first, next; } query_result;
+    };
+    // clang-format on
     struct part content;      /* deliver, dead letter: encoded content; .blob NULL: it lies in a segment ... */
     struct location location; /* ... here. topology: content is the command's bytes */
     uint32_t annotations;     /* dead letter: so many bytes at the end of `text` are its annotations (annotations.h) */

@@ -160,18 +160,16 @@ static void emit_reply(const struct port_base *port, struct effects *effects)
     struct effect *e = effects_add(effects, EFFECT_REPLY, port->id);
     e->number = port->reply_number;
     e->code = port->reply_code;
-    e->a = port->reply_a;
-    e->b = port->reply_b;
+    e->result = port->reply;
     e->text = text;
 }
 
-void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, uint64_t a, uint64_t b, struct slice text,
-                      struct effects *effects)
+void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, union reply_result result,
+                      struct slice text, struct effects *effects)
 {
     port->reply_number = number;
     port->reply_code = code;
-    port->reply_a = a;
-    port->reply_b = b;
+    port->reply = result;
     mem_free(port->reply_text);
     port->reply_text = text.size ? (uint8_t *)mem_strndup((const char *)text.data, text.size) : NULL;
     port->reply_text_size = (uint32_t)text.size;
@@ -249,8 +247,8 @@ static void encode_port(const struct port_base *port, struct slice reply_text, s
     buf_put_le64(b, port->received);
     buf_put_le64(b, port->reply_number);
     buf_put_u8(b, port->reply_code);
-    buf_put_le64(b, port->reply_a);
-    buf_put_le64(b, port->reply_b);
+    buf_put_le64(b, port->reply.encoded[0]);
+    buf_put_le64(b, port->reply.encoded[1]);
     buf_put_counted(b, reply_text);
     buf_put_varint(b, port->refused_count);
     for (uint32_t i = 0; i < port->refused_count; i++) buf_put_le64(b, port->refused[i]);
@@ -273,8 +271,8 @@ bool port_base_decode(struct reader *r, struct port_base *port)
     port->received = reader_le64(r);
     port->reply_number = reader_le64(r);
     port->reply_code = reader_u8(r);
-    port->reply_a = reader_le64(r);
-    port->reply_b = reader_le64(r);
+    port->reply.encoded[0] = reader_le64(r);
+    port->reply.encoded[1] = reader_le64(r);
     struct slice text = reader_counted(r);
     uint64_t refused = reader_varint(r);
     if (r->failed || refused > reader_left(r) / 8) return false;

@@ -27,7 +27,7 @@ struct port_base {
     uint64_t received;     /* highest dseq the port has in hand */
     uint64_t reply_number; /* the last replied command, for HELLO */
     uint8_t reply_code;
-    uint64_t reply_a, reply_b;
+    union reply_result reply;
     uint8_t *reply_text; /* NULL or reply_text_size bytes */
     uint32_t reply_text_size;
     uint64_t *refused; /* numbers refused that are > refused_floor; trimmed as `received` chunks come */
@@ -68,8 +68,8 @@ const char *port_table_unknown(const struct port_table *t);                    /
 /* Applies one chunk: decides what is new, calls ops->apply for it, ends with APPLIED. `effects` may be NULL. */
 void port_table_apply(struct port_table *t, struct part chunk, struct effects *effects);
 /* Remembers the reply and emits it. Text is copied. */
-void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, uint64_t a, uint64_t b, struct slice text,
-                      struct effects *effects);
+void port_table_reply(struct port_base *port, uint64_t number, uint8_t code, union reply_result result,
+                      struct slice text, struct effects *effects);
 void port_table_refuse(struct port_base *port, uint64_t number, struct effects *effects);
 void port_table_node_down(struct port_table *t, uint8_t node, uint32_t epoch, struct effects *effects);
 void port_table_remove(struct port_table *t, struct port_base *port,

@@ -6,6 +6,72 @@
 
 enum { MAIL_VERSION = 1, EFFECT_HAS_CONTENT = 1, EFFECT_HAS_TEXT = 2, EFFECT_REDELIVERED = 4, MAIL_LARGE_MIN = 64 << 10 };
 
+/* The head of a frame has four numbers. This table says which field each of them carries. */
+enum { HEAD_NUMBERS = 4, BOOL_SIZE = 0xff };
+struct field {
+    uint8_t offset, size; /* A size of 0 means that the number is 0. */
+};
+// clang-format off
+#define F(name) {offsetof(struct mail, name), _Generic(((struct mail *)0)->name, bool: BOOL_SIZE, default: sizeof((struct mail *)0)->name)}
+#define NONE {0}
+enum mail_order { BY_GROUP, BY_PORT, BY_GROUP_OR_BULK }; /* BY_PORT goes by the second number. */
+static const struct encoding {
+    enum mail_order order;
+    struct field numbers[HEAD_NUMBERS];
+} encodings[MAIL_TYPES] = {
+    [MAIL_CHUNK]            = {BY_PORT,  {F(term), F(port), F(chunk.configures_queues), F(chunk.policy_index)}},
+    [MAIL_HELLO]            = {BY_PORT,  {F(term), F(port), F(hello.last_delivery), F(hello.is_known)}},
+    [MAIL_EFFECTS]          = {BY_GROUP_OR_BULK, {F(term), F(port), F(batch.bytes), F(batch.is_bulk)}},
+    [MAIL_WELCOME]          = {BY_GROUP_OR_BULK, {F(term), F(port), F(batch.bytes), F(batch.is_bulk)}},
+    [MAIL_LEADER]           = {BY_GROUP, {F(term), NONE, F(leader.node)}},
+    [MAIL_TOPOLOGY_APPLIED] = {BY_GROUP, {F(term), NONE, F(topology.index)}},
+    [MAIL_GROUP_REPORT]     = {BY_GROUP, {F(term), F(report.connected_nodes), F(report.configuration_index), F(report.is_changing)}},
+    [MAIL_GROUP_ORDER]      = {BY_GROUP, {F(term), F(order.configuration_index), F(order.action), F(order.node)}},
+    [MAIL_OWNER]            = {BY_GROUP, {NONE, F(port), F(owner.token)}},
+    [MAIL_OWNER_IS]         = {BY_GROUP, {NONE, F(port), F(owner_reply.is_present)}},
+    [MAIL_READ]             = {BY_PORT,  {NONE, F(port), F(read.offset), F(serial)}},
+    [MAIL_PIECE]            = {BY_PORT,  {F(piece.stream_end), F(port), F(piece.next), F(serial)}},
+    [MAIL_SEEK]             = {BY_PORT,  {F(term), F(port), NONE, F(serial)}},
+    [MAIL_PLACE]            = {BY_PORT,  {F(place.not_before_ms), F(port), F(place.offset), F(serial)}},
+    [MAIL_LEADER_QUERY]     = {BY_GROUP, {F(term)}},
+    [MAIL_LEADER_REPLY]     = {BY_GROUP, {F(term), NONE, F(leader.node)}},
+    [MAIL_DISK_STALLED]     = {BY_GROUP, {F(term)}},
+    [MAIL_STANDBY]          = {BY_PORT,  {F(standby.to_node), F(standby.way), F(standby.connection), F(standby.entrance)}},
+    [MAIL_QUORUM_REQUEST]   = {BY_GROUP, {F(quorum.term), F(quorum.check), F(quorum.index)}},
+    [MAIL_QUORUM_REPLY]     = {BY_GROUP, {F(quorum.term), F(quorum.check), F(quorum.index)}},
+    [MAIL_RETAINED_READ]    = {BY_GROUP, {NONE, F(port)}},
+    [MAIL_PAGE]             = {BY_PORT,  {NONE, F(port)}},
+    [MAIL_BROWSE]           = {BY_GROUP, {NONE, F(port), F(browse.queue), F(browse.position)}},
+    [MAIL_STREAM_QUERY]     = {BY_PORT,  {NONE, F(port), F(query.min_term), F(serial)}},
+    [MAIL_STREAM_RESULTS]   = {BY_PORT,  {NONE, F(port), NONE, F(serial)}},
+    [MAIL_DISK_REQUEST]     = {BY_GROUP, {NONE, F(disk.to_shard)}},
+    [MAIL_DISK_GRANT]       = {BY_GROUP, {NONE, F(disk.to_shard)}},
+};
+// clang-format on
+
+static const struct encoding *encoding_of(uint8_t type)
+{
+    return &encodings[type < MAIL_TYPES ? type : 0];
+}
+
+static uint64_t get_field(const struct mail *m, struct field f)
+{
+    const void *at = (const uint8_t *)m + f.offset;
+    if (f.size == sizeof(uint64_t)) return *(const uint64_t *)at;
+    if (f.size == sizeof(uint32_t)) return *(const uint32_t *)at;
+    if (f.size == sizeof(uint16_t)) return *(const uint16_t *)at;
+    return f.size ? *(const uint8_t *)at : 0;
+}
+
+static void set_field(struct mail *m, struct field f, uint64_t value)
+{
+    void *at = (uint8_t *)m + f.offset;
+    if (f.size == sizeof(uint64_t)) *(uint64_t *)at = value;
+    else if (f.size == sizeof(uint32_t)) *(uint32_t *)at = (uint32_t)value;
+    else if (f.size == sizeof(uint16_t)) *(uint16_t *)at = (uint16_t)value;
+    else if (f.size) *(uint8_t *)at = f.size == BOOL_SIZE ? value != 0 : (uint8_t)value;
+}
+
 struct mail *mail_create(uint8_t type)
 {
     struct mail *m = mem_zalloc(sizeof *m);
@@ -47,8 +113,8 @@ static void encode_effect(const struct effect *e, bool content_follows, struct b
     buf_put_varint(b, e->number);
     buf_put_varint(b, e->dseq);
     buf_put_varint(b, e->queue);
-    buf_put_varint(b, e->a);
-    buf_put_varint(b, e->b);
+    buf_put_varint(b, e->encoded[0]);
+    buf_put_varint(b, e->encoded[1]);
     if (e->content.blob) buf_put_varint(b, e->content.size);
     if (e->content.blob && !content_follows) buf_put_slice(b, part_slice(e->content));
     if (e->text.size) buf_put_counted(b, e->text);
@@ -64,8 +130,8 @@ static bool decode_effect(struct reader *r, struct blob *blob, struct effects *e
     e->number = reader_varint(r);
     e->dseq = reader_varint(r);
     e->queue = reader_varint(r);
-    e->a = reader_varint(r);
-    e->b = reader_varint(r);
+    e->encoded[0] = reader_varint(r);
+    e->encoded[1] = reader_varint(r);
     if (flags & EFFECT_HAS_CONTENT) {
         struct slice content = reader_counted(r);
         if (r->failed) return false;
@@ -90,10 +156,7 @@ struct part mail_encode(const struct mail *m, struct buf *head)
     buf_put_u8(head, m->type);
     buf_put_le16(head, m->shard);
     buf_put_le32(head, m->group);
-    buf_put_le64(head, m->term);
-    buf_put_le64(head, m->port);
-    buf_put_le64(head, m->a);
-    buf_put_le64(head, m->b);
+    for (unsigned i = 0; i < HEAD_NUMBERS; i++) buf_put_le64(head, get_field(m, encoding_of(m->type)->numbers[i]));
     buf_put_le32(head, (uint32_t)m->effects.count);
     for (size_t i = 0; i < m->effects.count; i++)
         encode_effect(&m->effects.items[i], large && i + 1 == m->effects.count, head);
@@ -109,31 +172,20 @@ uint64_t mail_way(struct slice head)
 {
     struct reader r = reader_of(head);
     reader_u8(&r);
-    uint8_t type = reader_u8(&r);
+    enum mail_order order = encoding_of(reader_u8(&r))->order;
     reader_le16(&r);
     uint32_t group = reader_le32(&r);
     reader_le64(&r);
     uint64_t port = reader_le64(&r);
     reader_le64(&r);
-    if ((type == MAIL_EFFECTS || type == MAIL_WELCOME) && reader_le64(&r)) return mail_bulk_way(group);
-    bool by_port = type == MAIL_CHUNK || type == MAIL_HELLO || type == MAIL_READ || type == MAIL_PIECE ||
-                   type == MAIL_SEEK || type == MAIL_PLACE || type == MAIL_STANDBY || type == MAIL_RETAINED_PAGE ||
-                   type == MAIL_STREAM_QUERY || type == MAIL_STREAM_RESULTS;
-    return by_port ? port : group;
+    if (order == BY_GROUP_OR_BULK && reader_le64(&r)) return mail_bulk_way(group);
+    return order == BY_PORT ? port : group;
 }
 
-struct mail *mail_create_read(const struct mail_read *read)
+void mail_take_part(struct mail *m, struct buf *bytes)
 {
-    struct buf what = {0};
-    struct mail *m = mail_create(MAIL_READ);
-    buf_put_le64(&what, read->queue);
-    buf_put_le64(&what, read->ms);
-    buf_put_le32(&what, read->bytes);
-    if (read->wants_newest) buf_put_u8(&what, 1);
-    m->a = read->offset;
-    m->part = (struct part){blob_copy(what.data, what.size), 0, (uint32_t)what.size};
-    buf_close(&what);
-    return m;
+    m->part = (struct part){blob_copy(bytes->data, bytes->size), 0, (uint32_t)bytes->size};
+    buf_close(bytes);
 }
 
 struct mail *mail_decode(struct blob *blob, uint32_t offset, uint32_t size)
@@ -143,10 +195,7 @@ struct mail *mail_decode(struct blob *blob, uint32_t offset, uint32_t size)
     struct mail *m = mail_create(reader_u8(&r));
     m->shard = reader_le16(&r);
     m->group = reader_le32(&r);
-    m->term = reader_le64(&r);
-    m->port = reader_le64(&r);
-    m->a = reader_le64(&r);
-    m->b = reader_le64(&r);
+    for (unsigned i = 0; i < HEAD_NUMBERS; i++) set_field(m, encoding_of(m->type)->numbers[i], reader_le64(&r));
     uint32_t count = reader_le32(&r);
     if (count) effects_hold(&m->effects, blob);
     for (uint32_t i = 0; i < count && !r.failed; i++)

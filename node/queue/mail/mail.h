@@ -10,68 +10,57 @@
 #ifndef WARREN_NODE_MAIL_MAIL_H
 #define WARREN_NODE_MAIL_MAIL_H
 
+#include "base/buf.h"
 #include "base/list.h"
 #include "node/queue/machine/effect.h"
 
+/* Each comment names the member of struct mail's union, if the type has one, and then the contents of `part`. */
 enum mail_type {
-    /* port -> group */
-    MAIL_CHUNK = 1, /* part: the chunk */
-    MAIL_HELLO,     /* a: dseq in hand, b: 1 if commands of the port had been applied before */
-    /* group -> port */
-    MAIL_EFFECTS, /* effects for ports of one shard (ring) or one node (link); b: 1 on mail_bulk_way() */
-    MAIL_WELCOME, /* the same, answering MAIL_HELLO of `port` */
-    /* who leads: from the group's shard to its siblings (ring), from a new leader to every node (link) */
-    MAIL_LEADER, /* a: node (0: unknown), b: generation */
-    /* topology: from shard 0 to its siblings and back; from every node to the meta leader */
-    MAIL_TOPOLOGY,         /* a: index; part: the commands of that entry, each counted */
-    MAIL_TOPOLOGY_WHOLE,   /* a: index; part: topology_encode() */
-    MAIL_TOPOLOGY_APPLIED, /* a: index; on a link: this node has applied up to there on all shards */
-    /* membership (membership.c): from each group's leader to the meta leader, and back */
-    MAIL_GROUP_REPORT, /* term; a: index of the configuration, b: 1 if one is on its way; part: per member u8 node,
-                          u8 role, u8 1 if it has caught up */
-    MAIL_GROUP_ORDER,  /* term: of the group's leader; a: enum group_order, b: node; port: index of the configuration */
-    /* node-wide, between shards */
-    MAIL_EPOCH, /* a: the node's new epoch; ports of older ones are gone */
-    /* limits: from every shard to all others of the cluster */
-    MAIL_CENSUS, /* part: its counts; on a ring a: whose shard, b: whose node */
-    /* exclusive queues: from a shard where one is declared to the shard that has its owner, and back */
-    MAIL_OWNER,    /* a: the owner's token, port: who asks, in a port's form */
-    MAIL_OWNER_IS, /* a: 1 if it is there, port: the same */
-    /* readers of logs and replicas */
-    MAIL_READ =
-        32, /* port: the reader's key, as a port's id; a: offset, b: serial of the wish; part: le64 queue, le64 ms (it
-                       wants nothing older), le32 about so many bytes */
-    MAIL_PIECE, /* port, b: the same; a: the offset behind the piece, or READER_GONE; term: the log's next offset;
-                       part: the piece (replication/store/run.h) */
-    /* a new reader and the log's leader */
-    MAIL_SEEK,  /* port: the reader's key, b: serial; part: le64 queue, u8 enum log_from, le64 its value */
-    MAIL_PLACE, /* port, b: the same; a: the offset where it begins, or READER_GONE; term: the ms before which it wants
-                   nothing */
-    /* from shard 0 to its siblings */
-    MAIL_META_SILENT, /* the meta group's leader has missed its heartbeat */
+    /* from a port to its group's leader, and back */
+    MAIL_CHUNK = 1, /* chunk; the chunk */
+    MAIL_HELLO,     /* hello */
+    MAIL_EFFECTS,   /* batch: effects for the ports of one shard or node */
+    MAIL_WELCOME,   /* batch: the reply to the MAIL_HELLO of `port` */
+    /* from a group's shard to its siblings, and from a new leader to every node */
+    MAIL_LEADER, /* leader */
+    /* from shard 0 to its siblings and back, and from every node to the meta group's leader */
+    MAIL_TOPOLOGY,         /* topology; the commands of that entry, each counted */
+    MAIL_TOPOLOGY_WHOLE,   /* topology; topology_encode() */
+    MAIL_TOPOLOGY_APPLIED, /* topology */
+    /* from each group's leader to the meta group's leader, and back (node/cluster/control/membership.c) */
+    MAIL_GROUP_REPORT, /* report; for each member u8 node, u8 role, u8 1 if it has caught up */
+    MAIL_GROUP_ORDER,  /* order */
+    MAIL_EPOCH,        /* epoch: between the shards of a node */
+    MAIL_CENSUS,       /* census; a shard's connection counts, or with a group the usage of vhosts */
+    /* from the shard that declares an exclusive queue to the shard that has its owner, and back to `port` */
+    MAIL_OWNER,    /* owner */
+    MAIL_OWNER_IS, /* owner_reply */
+    /* from a stream's reader to a replica or the leader, and back */
+    MAIL_READ = 32,   /* read; le64 queue, le64 ms (it wants nothing older), le32 bytes, optional u8 "newest" */
+    MAIL_PIECE,       /* piece; the range (replication/store/run.h) */
+    MAIL_SEEK,        /* le64 queue, u8 enum log_from, le64 its value */
+    MAIL_PLACE,       /* place */
+    MAIL_META_SILENT, /* from shard 0 to its siblings: the meta group's leader has missed its heartbeat */
     /* between nodes (node/cluster/broker/leader_search.c) */
-    MAIL_LEADER_QUERY, /* The sender knows no leader of the group. term: of the last leader that it knew. */
-    MAIL_LEADER_REPLY, /* The sender reaches a leader of the group. a: that leader. */
-    /* to the leader of a queue group (node/queue/leader/lease_guard.c) */
-    MAIL_DISK_STALLED, /* The sender's disk is stalled. */
-    /* to any shard of any node (node/sites/standby/message.c) */
-    MAIL_STANDBY, /* a: the destination, b: the sender, port: its way on a peer connection; part: the message */
-    /* between any node and a group's leader (node/cluster/control/removal_check.c); older versions ignore both */
-    MAIL_QUORUM_REQUEST = 48, /* port: the check; term, a: the entry that must be committed, or 0 at first */
-    MAIL_QUORUM_REPLY,        /* the same; part: four sets of nodes */
-    /* between an MQTT connection and a replica (node/formats/mqtt/retained_page.h) */
-    MAIL_RETAINED_READ = 56, /* port: the request's key, as a port's id; part: the request */
-    MAIL_RETAINED_PAGE,      /* port: the same; part: the page */
-    /* from a queue browser to the leader, which replies with MAIL_RETAINED_PAGE (node/queue/content/browse_page.h) */
-    MAIL_BROWSE, /* port: the request's key; a: the queue, b: the position */
-    /* between a channel and a replica (stream_mail.h) */
-    MAIL_STREAM_QUERY,   /* port: the query's key; a: the newest term that the sender knows, b: a serial number */
-    MAIL_STREAM_RESULTS, /* port, b: the same */
+    MAIL_LEADER_QUERY, /* The sender has known no leader of the group since `term`. */
+    MAIL_LEADER_REPLY, /* leader */
+    MAIL_DISK_STALLED, /* to the leader of a queue group (node/queue/leader/lease_guard.c) */
+    MAIL_STANDBY,      /* standby; the message (node/sites/standby/message.c) */
+    /* between any node and a group's leader (node/cluster/control/removal_check.c) */
+    MAIL_QUORUM_REQUEST = 48, /* quorum */
+    MAIL_QUORUM_REPLY,        /* quorum; four sets of nodes */
+    /* from the other readers to a replica, and back */
+    MAIL_RETAINED_READ = 56, /* the request (node/formats/mqtt/retained_page.h) */
+    MAIL_PAGE,               /* retained messages, or a browser's (node/queue/content/browse_page.h) */
+    MAIL_BROWSE,             /* browse */
+    MAIL_STREAM_QUERY,       /* query; see stream_mail.h */
+    MAIL_STREAM_RESULTS,
     /* between any shard and shard 0 of every node (node/queue/port/disk_credit.c); version 1.0 ignores the request */
-    MAIL_DISK_REQUEST = 61, /* port: the receiving shard; part: the fields */
+    MAIL_DISK_REQUEST = 61, /* disk; the amounts */
     MAIL_DISK_GRANT,        /* the same */
+    MAIL_TYPES,
 };
-#define READER_GONE UINT64_MAX /* the log is */
+#define READER_GONE UINT64_MAX /* in place of an offset: the stream does not exist */
 
 struct mail {
     struct list link; /* the holder's */
@@ -79,23 +68,42 @@ struct mail {
     uint8_t node;   /* the sender's */
     uint16_t shard; /* the sender's */
     uint32_t group;
-    uint64_t term; /* of the leader that the mail is for or from */
-    uint64_t port;
-    uint64_t a, b;
+    uint64_t term;        /* of the leader that the mail is for or from */
+    uint64_t port;        /* the port that it is for or from, or a reader's key, which has the same form */
+    uint64_t serial;      /* of a reader's request, which the reply repeats */
+    bool avoids_own_disk; /* a reader's request from a shard that knows the disk to be stalled; not encoded */
+    // clang-format off
+    union {
+        struct { uint64_t policy_index; bool configures_queues; } chunk;
+        struct { uint64_t last_delivery; bool is_known; /* Commands of the port have been applied. */ } hello;
+        struct { uint64_t bytes; bool is_bulk; /* It takes mail_bulk_way(). */ } batch;
+        struct { uint8_t node; /* 0: unknown */ } leader;
+        struct { uint64_t index; } topology;
+        struct { uint64_t configuration_index, connected_nodes; bool is_changing; } report;
+        struct { uint64_t configuration_index; uint8_t action /* enum group_order */, node; } order;
+        struct { uint32_t epoch; } epoch;
+        struct { uint16_t shard; uint8_t node; } census; /* whose counts a sibling passes on */
+        struct { uint64_t token, polled_ms; unsigned polls; } owner;
+        struct { bool is_present; } owner_reply;
+        struct { uint64_t offset; } read;
+        struct { uint64_t next /* after the range, or READER_GONE */, stream_end; } piece;
+        struct { uint64_t offset /* or READER_GONE */, not_before_ms; } place;
+        struct { uint64_t way, entrance; uint32_t connection; uint8_t to_node; } standby;
+        struct { uint64_t check, term, index; /* The entry that must be committed is 0 at first. */ } quorum;
+        struct { uint64_t queue, position; } browse;
+        struct { uint64_t min_term; /* of a leader that may reply */ } query;
+        struct { uint16_t to_shard; } disk;
+        struct { int fd; unsigned listener; } socket; /* These two stay within a node (node/runtime/shard). */
+        struct { uint8_t node, bits; } alarm;
+    };
+    // clang-format on
     struct part part;       /* holds a reference */
     struct effects effects; /* holds its references */
 };
 
 struct mail *mail_create(uint8_t type);
-
-struct mail_read {
-    uint64_t queue, offset, ms;
-    uint32_t bytes;
-    bool wants_newest;
-};
-/* Creates a MAIL_READ with this request. The caller fills in the group, the port and the serial number. */
-struct mail *mail_create_read(const struct mail_read *read);
-
+/* Gives the mail a copy of `bytes` as its part, and closes that buffer. */
+void mail_take_part(struct mail *m, struct buf *bytes);
 void mail_destroy(struct mail *m);
 
 /* Copies an effect into a mail, holding what it points to. */

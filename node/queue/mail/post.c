@@ -32,7 +32,7 @@ void broker_post_to_group(struct broker *b, struct mail *m)
 void broker_post_read(struct broker *b, struct mail *m)
 {
     uint16_t shard = shard_of_group(b, m->group);
-    m->term = b->disk_stalled; /* The group's shard may take this mail before it learns of the stall. */
+    m->avoids_own_disk = b->disk_stalled; /* The group's shard may take this mail before it learns of the stall. */
     m->node = b->params.node;
     m->shard = b->params.shard;
     if (shard != b->params.shard) b->io->post(b->io->self, shard, m);

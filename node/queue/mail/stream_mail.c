@@ -10,12 +10,14 @@ struct mail *stream_mail_create(const struct stream_query *query)
     buf_put_u8(&head, query->kind);
     buf_put_le32(&head, query->bytes);
     m->group = query->group;
-    m->part = (struct part){blob_copy(head.data, head.size), 0, (uint32_t)head.size};
-    buf_close(&head);
+    mail_take_part(m, &head);
     for (size_t i = 0; i < query->count; i++) {
         const struct stream_query_item *item = &query->items[i];
-        struct effect e = {
-            .consumer = item->id, .queue = item->stream, .number = item->offset, .a = item->bytes, .b = item->ms};
+        struct effect e = {.consumer = item->id,
+                           .queue = item->stream,
+                           .number = item->offset,
+                           .query_item.bytes = item->bytes,
+                           .query_item.ms = item->ms};
         mail_add_effect(m, &e);
     }
     return m;
@@ -33,8 +35,11 @@ bool stream_mail_read_head(const struct mail *m, struct stream_mail_head *head)
 struct stream_query_item stream_mail_item(const struct mail *m, size_t i)
 {
     const struct effect *e = &m->effects.items[i];
-    return (struct stream_query_item){
-        .id = e->consumer, .stream = e->queue, .offset = e->number, .bytes = (uint32_t)e->a, .ms = e->b};
+    return (struct stream_query_item){.id = e->consumer,
+                                      .stream = e->queue,
+                                      .offset = e->number,
+                                      .bytes = (uint32_t)e->query_item.bytes,
+                                      .ms = e->query_item.ms};
 }
 
 void stream_mail_add_result(struct mail *m, const struct stream_result *result)
@@ -42,8 +47,8 @@ void stream_mail_add_result(struct mail *m, const struct stream_result *result)
     struct effect e = {.consumer = result->id,
                        .code = result->status,
                        .number = result->reached,
-                       .a = result->first,
-                       .b = result->next,
+                       .query_result.first = result->first,
+                       .query_result.next = result->next,
                        .queue = result->fork_id,
                        .dseq = result->fork_offset,
                        .content = result->range};
@@ -56,8 +61,8 @@ struct stream_result stream_mail_result(const struct mail *m, size_t i)
     return (struct stream_result){.id = e->consumer,
                                   .status = e->code,
                                   .reached = e->number,
-                                  .first = e->a,
-                                  .next = e->b,
+                                  .first = e->query_result.first,
+                                  .next = e->query_result.next,
                                   .range = e->content,
                                   .fork_id = e->queue,
                                   .fork_offset = e->dseq};

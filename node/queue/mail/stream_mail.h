@@ -11,7 +11,7 @@ struct stream_mail_head {
     uint32_t bytes;
 };
 
-/* Creates a MAIL_STREAM_QUERY with a copy of the query's items. The caller sets `port`, `a` and `b`. */
+/* Creates a MAIL_STREAM_QUERY with a copy of the query's items. */
 struct mail *stream_mail_create(const struct stream_query *query);
 /* Returns false if the query is malformed, or of an unknown kind. */
 bool stream_mail_read_head(const struct mail *m, struct stream_mail_head *head);

@@ -52,15 +52,16 @@ static void apply_topology(struct meta_machine *m, struct port_base *port, const
         return;
     }
     if (!topology_command_decode(command->payload, &c) || c.type == TOPOLOGY_SITE) {
-        if (port) port_table_reply(port, command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
+        if (port) port_table_reply(port, command->number, REPLY_INVALID, NO_RESULT, (struct slice){0}, effects);
         return;
     }
     change(m, &c, command->payload, &result);
     if (!port) return;
     if (result.reply_code)
-        port_table_reply(port, command->number, REPLY_REFUSED, result.reply_code, 0, slice_str(result.text), effects);
+        port_table_reply(port, command->number, REPLY_REFUSED, REPLY_RESULT(.refusal = {result.reply_code}),
+                         slice_str(result.text), effects);
     else
-        port_table_reply(port, command->number, REPLY_OK, result.queue_id, (uint64_t)result.group << 1 | result.created,
+        port_table_reply(port, command->number, REPLY_OK, change_result(result.queue_id, result.group, result.created),
                          (struct slice){0}, effects);
 }
 
@@ -89,8 +90,8 @@ static void apply_command(void *machine, struct port_base *port, const struct co
         return;
     case COMMAND_NOTHING: /* who asks knows by the index whether its copy is up to date */
         if (port)
-            port_table_reply(port, command->number, REPLY_OK, topology_index(m->topology), 0, (struct slice){0},
-                             effects);
+            port_table_reply(port, command->number, REPLY_OK, REPLY_RESULT(.topology = {topology_index(m->topology)}),
+                             (struct slice){0}, effects);
         return;
     case COMMAND_CLOSE:
         if (port) port_table_remove(&m->ports, port, effects);
@@ -101,7 +102,7 @@ static void apply_command(void *machine, struct port_base *port, const struct co
     case COMMAND_RECEIPT:
         return;
     default:
-        if (port) port_table_reply(port, command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
+        if (port) port_table_reply(port, command->number, REPLY_INVALID, NO_RESULT, (struct slice){0}, effects);
     }
 }
 

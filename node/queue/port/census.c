@@ -139,8 +139,8 @@ static struct mail *copy_of(const struct mail *m)
     struct mail *copy = mail_create(m->type);
     copy->node = m->node;
     copy->shard = m->shard;
-    copy->a = m->shard;
-    copy->b = m->node;
+    copy->census.shard = m->shard;
+    copy->census.node = m->node;
     if (m->part.size) {
         copy->part.blob = blob_copy(part_slice(m->part).data, m->part.size); /* blobs are one shard's */
         copy->part.size = m->part.size;
@@ -174,8 +174,8 @@ void census_turn(struct broker *b)
 
 void census_heard(struct broker *b, struct mail *m, bool from_sibling)
 {
-    uint8_t node = from_sibling ? (uint8_t)m->b : m->node;
-    uint16_t shard = from_sibling ? (uint16_t)m->a : m->shard;
+    uint8_t node = from_sibling ? m->census.node : m->node;
+    uint16_t shard = from_sibling ? m->census.shard : m->shard;
     struct report *known = NULL;
     LIST_FOR(&b->ports->census.reports, link)
     {

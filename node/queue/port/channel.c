@@ -1,10 +1,9 @@
 /* The broker's side of connections and channels: implements node/queue/client/backend.h. */
-#include "node/queue/port/port_internal.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
-#include "node/queue/port/stream_queries.h"
 #include "replication/group/generation.h"
 #include "replication/sys/bulk_memory.h"
 #include "router/federation.h"
@@ -182,8 +181,6 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
     if (c->question) question_forget(c->question);
     LIST_FOR_SAFE(&c->ahead, link) question_forget(LIST_ITEM(link, struct question, ahead_link));
     readers_close_channel(c);
-    retained_requests_close_channel(c);
-    stream_queries_close_channel(c);
     events_channel(c, false);
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);

@@ -111,9 +111,8 @@ static void combine_grants(struct ports *ports)
 static void send_fields(struct broker *b, uint8_t type, uint8_t node, uint16_t shard, struct buf *fields)
 {
     struct mail *m = mail_create(type);
-    m->port = shard;
-    m->part = (struct part){blob_copy(fields->data, fields->size), 0, (uint32_t)fields->size};
-    buf_close(fields);
+    m->disk.to_shard = shard;
+    mail_take_part(m, fields);
     if (node == b->params.node) disk_credit_mail(b, m);
     else broker_send_mail(b, node, m);
 }
@@ -164,13 +163,13 @@ static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
 
 void disk_credit_mail(struct broker *b, struct mail *m)
 {
-    if (m->port != b->params.shard && m->port < b->params.shard_count) {
-        b->io->post(b->io->self, (uint16_t)m->port, m);
+    if (m->disk.to_shard != b->params.shard && m->disk.to_shard < b->params.shard_count) {
+        b->io->post(b->io->self, m->disk.to_shard, m);
         return;
     }
     struct reader r = reader_of(m->part.blob ? part_slice(m->part) : slice_str(""));
     uint8_t node = reader_u8(&r);
-    if (node && node < BROKER_NODES_MAX && m->port == b->params.shard && b->io->disk_grantable) {
+    if (node && node < BROKER_NODES_MAX && m->disk.to_shard == b->params.shard && b->io->disk_grantable) {
         if (m->type == MAIL_DISK_REQUEST) take_request(b, node, &r);
         else take_grant(b->ports, node, &r);
     }

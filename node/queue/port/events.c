@@ -323,7 +323,7 @@ void events_replied(struct question *q, const struct backend_reply *reply)
     }
     bool removed_messages = q->kind == QUESTION_PURGE || (q->change_type == TOPOLOGY_QUEUE_DELETE && q->channel);
     if (!e->unconfirmed && removed_messages && !q->event_of_stream)
-        amqp_table_put_integer(&e->fields, "messages", (int64_t)reply->a);
+        amqp_table_put_integer(&e->fields, "messages", (int64_t)reply->result.counts.messages);
     if (q->event_consumer && q->channel) {
         events_consumer_gone(q->channel, q->event_consumer);
         map_u64_set(&q->channel->consumer_events, q->event_consumer, audit_event_copy(e));

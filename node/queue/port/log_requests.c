@@ -73,7 +73,8 @@ void port_appended(struct port *p, const struct effect *e)
         size_t middle = low + (high - low) / 2;
         const struct port_tag *t = &p->tags[(p->tag_head + middle) & (p->tag_capacity - 1)];
         if (t->number == e->number) {
-            session_appended(p->channel->connection->session, t->tag, &(struct partition_result){e->code, e->a, e->b});
+            session_appended(p->channel->connection->session, t->tag,
+                             &(struct partition_result){e->code, e->appended.offset, e->appended.first});
             return;
         }
         if (t->number < e->number) low = middle + 1;

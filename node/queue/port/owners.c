@@ -45,13 +45,12 @@ void owners_turn(struct broker *b)
     LIST_FOR_SAFE(&b->ports->owners_asked, link)
     {
         struct mail *m = LIST_ITEM(link, struct mail, link);
-        if (m->term == b->now_ms) continue;
-        m->term = b->now_ms;
-        if (m->b++ < OWNER_LOOKS) continue;
+        if (m->owner.polled_ms == b->now_ms) continue;
+        m->owner.polled_ms = b->now_ms;
+        if (m->owner.polls++ < OWNER_LOOKS) continue;
         list_remove(&m->link);
         m->type = MAIL_OWNER_IS;
-        m->term = m->b = 0;
-        m->a = map_u64_get(&b->ports->owners, m->a) != NULL;
+        m->owner_reply.is_present = map_u64_get(&b->ports->owners, m->owner.token) != NULL;
         send_to(b, m->port, m);
     }
 }
@@ -86,7 +85,7 @@ bool owner_wait(struct question *q)
     struct mail *m = mail_create(MAIL_OWNER);
     q->owner_asked = port_id(b->params.node, 0, ++b->ports->owner_counter << 6 | b->params.shard);
     m->port = q->owner_asked;
-    m->a = q->owner;
+    m->owner.token = q->owner;
     send_to(b, q->owner, m);
     return true;
 }
@@ -96,7 +95,8 @@ static void heard(struct broker *b, const struct mail *m)
     LIST_FOR_SAFE(&b->ports->owner_waits, link)
     {
         struct question *q = LIST_ITEM(link, struct question, owner_link);
-        if (q->owner_asked == m->port && m->a) judge(q); /* it is there: what the topology said counts */
+        if (q->owner_asked == m->port && m->owner_reply.is_present)
+            judge(q); /* it is there: what the topology said counts */
     }
 }
 
@@ -111,13 +111,12 @@ void owners_look(struct broker *b)
 
 void owners_mail(struct broker *b, struct mail *m)
 {
-    uint64_t to = m->type == MAIL_OWNER ? m->a : m->port;
+    uint64_t to = m->type == MAIL_OWNER ? m->owner.token : m->port;
     if (port_id_node(to) != b->params.node) {
         mail_destroy(m);
     } else if (port_shard(to) != b->params.shard) {
         send_to(b, to, m);
     } else if (m->type == MAIL_OWNER) {
-        m->term = m->b = 0;
         list_append(&b->ports->owners_asked, &m->link);
     } else {
         heard(b, m);

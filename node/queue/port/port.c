@@ -209,7 +209,7 @@ void broker_post_chunk(struct broker *b, uint32_t group, uint64_t port, struct b
     struct mail *m = mail_create(MAIL_CHUNK);
     m->group = group;
     m->port = port;
-    m->b = topology_policy_index(t);
+    m->chunk.policy_index = topology_policy_index(t);
     m->part = (struct part){blob_ref(blob), 0, blob->size};
     broker_post_to_group(b, m);
 }
@@ -224,8 +224,8 @@ static void post_hello(struct port *p)
     struct mail *m = mail_create(MAIL_HELLO);
     m->group = p->group;
     m->port = p->id;
-    m->a = p->declines_deliveries ? UINT64_MAX / 2 : p->in_hand;
-    m->b = p->applied > 0 && p->kind != PORT_OF_DEAD_LETTERS;
+    m->hello.last_delivery = p->declines_deliveries ? UINT64_MAX / 2 : p->in_hand;
+    m->hello.is_known = p->applied > 0 && p->kind != PORT_OF_DEAD_LETTERS;
     broker_post_to_group(p->broker, m);
 }
 
@@ -435,7 +435,7 @@ static void cancelled(struct port *p, const struct effect *e)
     if (!p->channel) return;
     struct broker_connection *connection = p->channel->connection;
     events_consumer_gone(p->channel, e->consumer);
-    session_consumer_cancelled(connection->session, p->channel->number, p->group, e->consumer, e->a);
+    session_consumer_cancelled(connection->session, p->channel->number, p->group, e->consumer, e->cancelled.timeout_ms);
     connection_touched(connection);
 }
 

@@ -78,7 +78,7 @@ bool queue_record_dead_letter_settings(const struct topology *t, const struct qu
                                        struct queue_settings *settings);
 
 /* --- readers.c --- */
-void readers_mail(struct broker *b, struct mail *m); /* MAIL_PIECE or MAIL_PLACE for a reader of this shard; moves */
+void readers_mail(struct broker *b, struct mail *m); /* a reply for a reader of this shard; moves */
 
 /* --- owners.c --- */
 void owners_mail(struct broker *b, struct mail *m); /* MAIL_OWNER, MAIL_OWNER_IS; moves */

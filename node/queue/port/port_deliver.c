@@ -63,8 +63,8 @@ void port_deliver(struct port *p, const struct effect *e)
                                         .dseq = e->dseq,
                                         .redelivered = e->redelivered,
                                         .expires = e->code & DELIVER_EXPIRES,
-                                        .delivery_count = e->b,
-                                        .ready_left = e->a,
+                                        .delivery_count = e->deliver.delivery_count,
+                                        .ready_left = e->deliver.ready_left,
                                         .place = e->number,
                                         .blob = e->content.blob};
     if (!content_decode(part_slice(e->content), &delivery.content)) {
@@ -88,8 +88,8 @@ void port_credit(struct port *p, const struct effect *e)
     struct session_credit state = {.group = p->group,
                                    .consumer = e->consumer,
                                    .request = (uint32_t)e->number,
-                                   .delivered = e->b,
-                                   .available = e->a,
+                                   .delivered = e->credit.delivered,
+                                   .available = e->credit.ready,
                                    .single_active = e->code & CREDIT_SINGLE_ACTIVE,
                                    .active = e->code & CREDIT_ACTIVE};
     session_credit(connection->session, p->channel->number, &state);

@@ -12,6 +12,7 @@
 #include "node/queue/port/pace.h"
 #include "node/queue/port/port.h"
 #include "node/queue/port/reach.h"
+#include "node/queue/port/readers.h"
 
 enum {
     BROKER_CHUNK_SIZE_MAX = 128 << 10,     /* bytes of commands after which a port's chunk is posted at once */
@@ -202,9 +203,7 @@ struct backend_channel {
     struct list outside_link;
     struct audit_event *opened_event; /* kept to describe its end; NULL: none was reported */
     struct map_u64 consumer_events;   /* the same for its consumers, by their number */
-    struct map_u64 readers;           /* of logs, by the session's number: struct log_reader */
-    struct map_u64 page_fetches;      /* by the ID of a queue browser, or 0 for retained messages */
-    struct query_slot **query_slots;  /* stream_queries.c; NULL, and per group NULL, until used */
+    struct map_u64 readers;           /* struct client_reader, by its ID */
     struct list link;
 };
 
@@ -305,11 +304,14 @@ void owners_look(struct broker *b);            /* queues may have gone, or time 
 void owners_turn(struct broker *b);
 void owners_close(struct broker *b);
 
-/* ---------------------------------------------------------------- readers.c */
+/* ---------------------------------------------------------------- the kinds of readers (readers.h) */
 
 void backend_read(void *self, struct backend_channel *c, const struct backend_reader *what);
 void backend_read_more(void *self, struct backend_channel *c, uint32_t id);
 void backend_read_end(void *self, struct backend_channel *c, uint32_t id);
+void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice what);
+void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from);
+void backend_query_streams(void *self, struct backend_channel *c, const struct stream_query *query);
 
 /* --- kafka_group_requests.c --- */
 void backend_kafka_group(void *self, struct backend_channel *c, uint32_t group,
@@ -333,30 +335,6 @@ void backend_join(void *self, struct backend_channel *c, uint32_t group, const s
 void backend_part(void *self, struct backend_channel *c, uint32_t group, uint32_t reader, bool stays);
 /* Nothing before `ms` is wanted. */
 void reader_found(struct backend_channel *c, uint32_t id, bool there, uint64_t offset, uint64_t ms);
-void readers_close_channel(struct backend_channel *c);
-void readers_close(struct broker *b);
-void readers_flush(struct broker *b);
-void readers_tick(struct broker *b);
-void readers_cancel_group(struct broker *b, uint32_t group); /* Their offsets mean nothing any more. */
-void readers_leader_changed(struct broker *b, uint32_t group);
-
-/* ---------------------------------------------------------------- retained_requests.c */
-
-struct retained_requests {
-    struct map_u64 by_key;
-    struct list queued, posted;
-    unsigned counted; /* Those that have been posted recently. */
-    uint32_t counter;
-};
-
-void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice request);
-void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from);
-void retained_requests_cancel(struct backend_channel *c, uint32_t id);
-void retained_requests_close_channel(struct backend_channel *c);
-bool retained_requests_have_work(const struct broker *b);
-void retained_requests_flush(struct broker *b);
-void retained_requests_mail(struct broker *b, struct mail *m); /* MAIL_RETAINED_PAGE; moves */
-void retained_requests_tick(struct broker *b);
 
 /* ---------------------------------------------------------------- census.c */
 
@@ -397,11 +375,8 @@ struct ports {
     struct list behind; /* struct question, which waits for the topology */
     struct list connections;
     struct list deletion_watchers;      /* those with session_watches_deletions() */
-    struct list readers, readers_dirty; /* struct log_reader: all; those that have to ask, or to hear something */
-    bool readers_look;                  /* queues were deleted: some may be theirs */
-    struct map_u64 readers_by_key;
-    struct retained_requests retained;
-    struct stream_queries *stream_queries;
+    struct readers *readers;
+    bool readers_look; /* queues were deleted: some may be theirs */
     struct read_budget *read_budget;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */

@@ -4,7 +4,6 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
-#include "node/queue/port/stream_queries.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -29,13 +28,9 @@ void ports_open(struct broker *b)
     list_init(&ports->behind);
     list_init(&ports->connections);
     list_init(&ports->deletion_watchers);
-    list_init(&ports->readers);
-    list_init(&ports->readers_dirty);
-    list_init(&ports->retained.queued);
-    list_init(&ports->retained.posted);
     list_init(&ports->owners_asked);
     list_init(&ports->owner_waits);
-    stream_queries_open(b);
+    readers_open(b);
     read_budget_open(b);
 }
 
@@ -48,7 +43,6 @@ void ports_close(struct broker *b)
     events_close(b);
     owners_close(b);
     readers_close(b);
-    stream_queries_close(b);
     read_budget_close(b);
     read_counts_close(b);
     map_u64_close(&ports->by_id);
@@ -74,8 +68,6 @@ void ports_tick(struct broker *b)
     admission_tick(b);
     read_budget_tick(b);
     readers_tick(b);
-    retained_requests_tick(b);
-    stream_queries_tick(b);
     owners_look(b);
 }
 
@@ -93,8 +85,6 @@ void ports_flush(struct broker *b)
     }
     read_budget_flush(b);
     readers_flush(b);
-    retained_requests_flush(b);
-    stream_queries_flush(b);
     admission_turn(b);
     disk_credit_flush(b);
     pace_turn(b);
@@ -103,9 +93,8 @@ void ports_flush(struct broker *b)
 bool ports_have_work(const struct broker *b)
 {
     const struct ports *ports = b->ports;
-    return !list_empty(&ports->dirty) || !list_empty(&ports->readers_dirty) || ports->readers_look ||
-           !list_empty(&ports->owners_asked) || pace_has_work(b) || retained_requests_have_work(b) ||
-           stream_queries_have_work(b) || admission_has_work(b);
+    return !list_empty(&ports->dirty) || !list_empty(&ports->owners_asked) || pace_has_work(b) ||
+           readers_have_work(b) || admission_has_work(b);
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

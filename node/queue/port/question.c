@@ -251,18 +251,19 @@ void question_claim(struct port *p, uint64_t queue)
  * a log ask the replica that is next to them, so the log must be there. */
 static bool is_made(const struct broker *b, const struct effect *e)
 {
-    uint64_t group = e->b >> 1;
-    const struct queue_record *record = topology_queue_by_id(b->params.topology, e->a);
-    bool made = (e->b & 1) && e->consumer && group < b->params.group_count && e->consumer == b->leaders[group].node;
+    uint64_t group = change_group(e->result);
+    const struct queue_record *record = topology_queue_by_id(b->params.topology, e->result.change.queue);
+    bool made = change_has_created(e->result) && e->consumer && group < b->params.group_count &&
+                e->consumer == b->leaders[group].node;
     return made && record && !queue_arguments_of_log(record->arguments);
 }
 
 /* The topology has the queue: now its group makes it. */
 static void configure_queue(struct question *q, struct broker *b, const struct effect *e)
 {
-    q->queue_id = e->a;
-    q->group = (uint32_t)(e->b >> 1);
-    q->created = e->b & 1;
+    q->queue_id = e->result.change.queue;
+    q->group = change_group(e->result);
+    q->created = change_has_created(e->result);
     struct topology_command command;
     struct command_configure configure;
     CHECK(topology_command_decode(buf_slice(&q->command), &command));
@@ -314,25 +315,27 @@ static bool bind_history(struct question *q, struct broker *b)
 
 static void change_replied(struct question *q, struct broker *b, const struct effect *e)
 {
-    bool locked = e->code == REPLY_REFUSED && e->a == 405 && q->change_type == TOPOLOGY_QUEUE_DECLARE && q->channel;
+    bool locked = e->code == REPLY_REFUSED && e->result.refusal.code == 405 &&
+                  q->change_type == TOPOLOGY_QUEUE_DECLARE && q->channel;
     if (locked && owner_wait(q)) return;
     if (e->code == REPLY_REFUSED) {
-        struct backend_reply reply = {.reply_code = (uint16_t)e->a, .code = e->code, .text = e->text};
-        if (q->deleted_messages && e->a == 404) reply.reply_code = 0, reply.a = q->deleted_messages;
+        struct backend_reply reply = {.reply_code = (uint16_t)e->result.refusal.code, .code = e->code, .text = e->text};
+        if (q->deleted_messages && e->result.refusal.code == 404)
+            reply.reply_code = 0, reply.result.counts.messages = q->deleted_messages;
         touch_and_answer(q, &reply);
     } else if (e->code == REPLY_OK && q->change_type == TOPOLOGY_QUEUE_DECLARE && q->channel && !is_made(b, e)) {
         configure_queue(q, b, e);
     } else if (e->code == REPLY_OK && q->deletes_anyway && q->channel) {
         delete_in_group(q, 0);
-    } else if (e->code == REPLY_OK && (e->b & 1) && (q->channel || q->done) && bind_history(q, b)) {
+    } else if (e->code == REPLY_OK && change_has_created(e->result) && (q->channel || q->done) && bind_history(q, b)) {
         return; /* answered when that is done */
     } else {
         struct backend_reply reply = {.reply_code = e->code == REPLY_OK ? 0 : 541,
                                       .code = e->code,
-                                      .a = q->deleted_messages,
-                                      .queue_id = e->a,
-                                      .group = (uint32_t)(e->b >> 1),
-                                      .created = e->b & 1};
+                                      .result.counts.messages = q->deleted_messages,
+                                      .queue_id = e->result.change.queue,
+                                      .group = change_group(e->result),
+                                      .created = change_has_created(e->result)};
         touch_and_answer(q, &reply);
     }
 }
@@ -356,10 +359,10 @@ static void delete_replied(struct question *q, struct broker *b, const struct ef
         touch_and_answer(q, &(struct backend_reply){.reply_code = 406, .code = e->code});
         return;
     }
-    q->deleted_messages = e->code == REPLY_OK ? e->a : 0;
+    q->deleted_messages = e->code == REPLY_OK ? e->result.deleted.messages : 0;
     if (q->deletes_anyway) {
-        if (e->code == REPLY_OK && e->b && release_deleted_queue(q, b)) return;
-        touch_and_answer(q, &(struct backend_reply){.a = q->deleted_messages});
+        if (e->code == REPLY_OK && e->result.deleted.leaves_nothing && release_deleted_queue(q, b)) return;
+        touch_and_answer(q, &(struct backend_reply){.result.counts.messages = q->deleted_messages});
         return;
     }
     q->kind = QUESTION_CHANGE;
@@ -454,13 +457,13 @@ void question_replied(struct question *q, const struct effect *e)
         delete_replied(q, b, e);
         return;
     case QUESTION_HOUSEKEEPING:
-        if (e->code == REPLY_OK) events_replied(q, &(struct backend_reply){.created = e->b & 1});
+        if (e->code == REPLY_OK) events_replied(q, &(struct backend_reply){.created = change_has_created(e->result)});
         else events_replied(q, &(struct backend_reply){.reply_code = 404});
         question_free(q);
         return;
     case QUESTION_REFRESH:
         if (e->code == REPLY_OK) {
-            wait_for_topology(q, e->a);
+            wait_for_topology(q, e->result.topology.index);
             return;
         }
         break;
@@ -474,7 +477,9 @@ void question_replied(struct question *q, const struct effect *e)
         if (e->code == REPLY_NOT_FOUND && declare_it_here(q, b)) return;
         break;
     case QUESTION_SEEK:
-        if (q->channel) reader_found(q->channel, q->reader, e->code == REPLY_OK, e->a, e->b);
+        if (q->channel)
+            reader_found(q->channel, q->reader, e->code == REPLY_OK, e->result.position.offset,
+                         e->result.position.not_before_ms);
         break;
     case QUESTION_KAFKA_GROUP:
         if (!kafka_group_request_admit_reply(q, e->text.size)) {
@@ -492,8 +497,7 @@ void question_replied(struct question *q, const struct effect *e)
     }
     struct backend_reply reply = {.reply_code = reply_code_of(e->code),
                                   .code = e->code,
-                                  .a = e->a,
-                                  .b = e->b,
+                                  .result = e->result,
                                   .queue_id = q->queue_id,
                                   .group = q->group,
                                   .created = q->created,
@@ -504,7 +508,8 @@ void question_replied(struct question *q, const struct effect *e)
 void question_placed(struct question *q, uint64_t offset, uint64_t ms)
 {
     reader_found(q->channel, q->reader, true, offset, ms);
-    touch_and_answer(q, &(struct backend_reply){.code = REPLY_OK, .a = offset, .b = ms});
+    touch_and_answer(q, &(struct backend_reply){
+                            .code = REPLY_OK, .result.position.offset = offset, .result.position.not_before_ms = ms});
 }
 
 static void ask_later(struct question *q)

@@ -45,7 +45,7 @@ static void take_one(struct engine *e, struct mail *m)
         e->io->take(e->io->self, m);
         return;
     }
-    if (m->type == MAIL_EPOCH) e->io->epoch_taken(e->io->self, (uint32_t)m->a);
+    if (m->type == MAIL_EPOCH) e->io->epoch_taken(e->io->self, m->epoch.epoch);
     broker_mail(e->broker, m);
 }
 
@@ -53,7 +53,7 @@ static void take_one(struct engine *e, struct mail *m)
 static void take_epoch(struct engine *e)
 {
     struct mail *m = mail_create(MAIL_EPOCH);
-    m->a = e->epoch_wanted;
+    m->epoch.epoch = e->epoch_wanted;
     m->node = e->params.node;
     e->epoch_wanted = 0;
     take_one(e, m);

@@ -131,8 +131,8 @@ void alarm_set(struct shard *s, uint8_t node, uint8_t bits)
     if (s->id != 0) return;
     for (uint16_t to = 1; to < s->settings->shard_count; to++) {
         struct mail *m = mail_create(MAIL_SHARD_ALARM);
-        m->a = node;
-        m->b = bits;
+        m->alarm.node = node;
+        m->alarm.bits = bits;
         engine_post(s->engine, to, m);
     }
 }

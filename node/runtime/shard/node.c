@@ -454,7 +454,7 @@ void node_epoch_gone(struct shard *s, uint32_t epoch)
     for (uint16_t i = 0; i < n->settings.shard_count; i++) {
         if (i == s->id) continue;
         struct mail *m = mail_create(MAIL_EPOCH);
-        m->a = epoch + 1;
+        m->epoch.epoch = epoch + 1;
         engine_post(s->engine, i, m);
     }
 }

@@ -29,9 +29,9 @@ enum {
 };
 
 enum {
-    MAIL_SHARD_CLIENT = ENGINE_MAIL /* a: descriptor, b: listener */,
-    MAIL_SHARD_LINK /* a: descriptor, part: hello */,
-    MAIL_SHARD_ALARM /* a: node, b: enum alarm */
+    MAIL_SHARD_CLIENT = ENGINE_MAIL /* socket */,
+    MAIL_SHARD_LINK /* socket; part: hello */,
+    MAIL_SHARD_ALARM /* alarm */
 };
 
 struct call {

@@ -166,9 +166,9 @@ static void io_ask(void *self, uint64_t id, struct slice question)
 static void io_take(void *self, struct mail *m)
 {
     struct shard *s = self;
-    if (m->type == MAIL_SHARD_CLIENT) connection_open(s, (int)m->a, (unsigned)m->b);
-    else if (m->type == MAIL_SHARD_ALARM) alarm_set(s, (uint8_t)m->a, (uint8_t)m->b);
-    else lines_accept(s, (int)m->a, part_slice(m->part));
+    if (m->type == MAIL_SHARD_CLIENT) connection_open(s, m->socket.fd, m->socket.listener);
+    else if (m->type == MAIL_SHARD_ALARM) alarm_set(s, m->alarm.node, m->alarm.bits);
+    else lines_accept(s, m->socket.fd, part_slice(m->part));
     mail_destroy(m);
 }
 
@@ -251,8 +251,8 @@ void shard_give_client(struct shard *from, uint16_t to, int fd, unsigned listene
         return;
     }
     struct mail *m = mail_create(MAIL_SHARD_CLIENT);
-    m->a = (uint64_t)fd;
-    m->b = listener;
+    m->socket.fd = fd;
+    m->socket.listener = listener;
     engine_post(from->engine, to, m);
 }
 
@@ -263,7 +263,7 @@ void shard_give_link(struct shard *from, uint16_t to, int fd, struct slice hello
         return;
     }
     struct mail *m = mail_create(MAIL_SHARD_LINK);
-    m->a = (uint64_t)fd;
+    m->socket.fd = fd;
     m->part = (struct part){blob_copy(hello.data, hello.size), 0, (uint32_t)hello.size};
     engine_post(from->engine, to, m);
 }

@@ -75,10 +75,10 @@ static void post(struct standby *s, struct part bytes, struct address via, uint6
     /* During a change of leader, this node replies FETCH_LATER. A dropped fetch would delay all cuts until its timeout. */
     if (!leader && (head.type == MESSAGE_FETCH || head.type == MESSAGE_ARCHIVE_FETCH)) leader = b->params.node;
     m->group = head.group;
-    m->term = via.gateway ? via.gateway : head.to_node ? head.to_node : leader;
-    m->a = via.gateway ? via.connection : 0;
-    m->b = entrance;
-    m->port = way_of(&head);
+    m->standby.to_node = via.gateway ? via.gateway : head.to_node ? head.to_node : leader;
+    m->standby.connection = via.gateway ? via.connection : 0;
+    m->standby.entrance = entrance;
+    m->standby.way = way_of(&head);
     message_route(s, m);
 }
 
@@ -103,7 +103,7 @@ void standby_receive(struct standby *s, uint32_t connection, struct part message
 static void leave(struct standby *s, struct mail *m)
 {
     struct message message;
-    if (m->a != CONNECTION_RESTORE) s->io.send_to_site(s->io.self, (uint32_t)m->a, m->part);
+    if (m->standby.connection != CONNECTION_RESTORE) s->io.send_to_site(s->io.self, m->standby.connection, m->part);
     else if (site_message_decode(s, m, &message) && message.type == MESSAGE_READ) client_want(s, &message);
     mail_destroy(m);
 }
@@ -114,16 +114,17 @@ void message_route(void *standby, struct mail *m)
     struct standby *s = standby;
     struct broker *b = s->broker;
     struct slice bytes = part_slice(m->part);
-    if (!m->term || m->term >= MEMBERS_MAX || m->group >= b->params.group_count || bytes.size < HEAD_SIZE) {
+    if (!m->standby.to_node || m->standby.to_node >= MEMBERS_MAX || m->group >= b->params.group_count ||
+        bytes.size < HEAD_SIZE) {
         mail_destroy(m);
         return;
     }
-    bool is_here = m->term == b->params.node;
-    bool for_first_shard = is_here && (m->a || bytes.data[FLAGS_AT] & FLAG_TO_FIRST_SHARD);
+    bool is_here = m->standby.to_node == b->params.node;
+    bool for_first_shard = is_here && (m->standby.connection || bytes.data[FLAGS_AT] & FLAG_TO_FIRST_SHARD);
     uint16_t shard = for_first_shard ? 0 : shard_of_group(b, m->group);
     if (shard != b->params.shard) b->io->post(b->io->self, shard, m);
-    else if (!is_here) broker_send_mail(b, (uint8_t)m->term, m);
-    else if (m->a) leave(s, m);
+    else if (!is_here) broker_send_mail(b, m->standby.to_node, m);
+    else if (m->standby.connection) leave(s, m);
     else list_append(&s->inbox, &m->link);
 }
 
@@ -133,8 +134,8 @@ bool site_message_decode(const struct standby *s, const struct mail *m, struct m
     struct head head;
     if (!head_decode(&head, &r) || head.group >= s->group_count) return false;
     *message = (struct message){.type = head.type, .group = head.group, .token = head.token};
-    message->from =
-        (struct address){(uint8_t)m->b, (uint32_t)(m->b >> 8), head.from_node, head.flags & FLAG_FROM_FIRST_SHARD};
+    message->from = (struct address){(uint8_t)m->standby.entrance, (uint32_t)(m->standby.entrance >> 8), head.from_node,
+                                     head.flags & FLAG_FROM_FIRST_SHARD};
     message->body = part_rest(m->part, &r);
     return true;
 }

@@ -139,7 +139,7 @@ static void answered(struct channel *ch, const struct question *q, const struct 
         break;
     case QUESTION_QUEUE_DELETE:
         ch->stats.queues_deleted++;
-        answer_count(ch, q, AMQP_QUEUE_DELETE_OK, reply->a);
+        answer_count(ch, q, AMQP_QUEUE_DELETE_OK, reply->result.counts.messages);
         buf_put_slice(&ch->session->conn.output, buf_slice(&q->after));
         break;
     case QUESTION_STREAM_END:
@@ -147,7 +147,7 @@ static void answered(struct channel *ch, const struct question *q, const struct 
         channel_queue_tell_stream_end(ch, q, reply);
         break;
     case QUESTION_QUEUE_PURGE:
-        answer_count(ch, q, AMQP_QUEUE_PURGE_OK, reply->a);
+        answer_count(ch, q, AMQP_QUEUE_PURGE_OK, reply->result.counts.messages);
         break;
     case QUESTION_CHANGE:
         if (!q->no_wait) channel_send_change_ok(ch, q->method);

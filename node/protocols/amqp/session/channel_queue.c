@@ -42,7 +42,7 @@ void channel_queue_declared(struct channel *ch, const struct question *q, const 
     remember_queue(ch, name);
     ch->stats.queues_declared++;
     ch->stats.queues_created += reply->created;
-    if (!q->no_wait) send_declare_ok(ch, name, reply->a, reply->b);
+    if (!q->no_wait) send_declare_ok(ch, name, reply->result.counts.messages, reply->result.counts.consumers);
 }
 
 void channel_queue_tell_stream_end(struct channel *ch, const struct question *q, const struct backend_reply *reply)
@@ -53,7 +53,7 @@ void channel_queue_tell_stream_end(struct channel *ch, const struct question *q,
     fork->previous_id = reader_le64(&r);
     fork->position = reader_le64(&r);
     struct buf text = {0};
-    amqp_link_put_stream_reply(&text, q->queue, reply->a, reply->text);
+    amqp_link_put_stream_reply(&text, q->queue, reply->result.position.offset, reply->text);
     send_declare_ok(ch, buf_slice(&text), q->kind == QUESTION_LAST_BATCH, 0);
     buf_close(&text);
 }

@@ -81,7 +81,7 @@ static enum amqp10_progress find_end_of_stream(struct amqp10_link *link)
         c->backend->stream_end(c->backend->self, link->session->channel, link->group, link->queue, false);
         return amqp10_go_to(c, 1);
     }
-    if (amqp10_read_reply(c, false, &refusal) == RULE_DONE) link->reader->end = c->request.reply.a;
+    if (amqp10_read_reply(c, false, &refusal) == RULE_DONE) link->reader->end = c->request.reply.result.position.offset;
     else if (!amqp10_fail_if_fatal(c, &refusal)) amqp10_link_lose_queue(link);
     return AMQP10_DONE;
 }

@@ -34,8 +34,8 @@ static void put_queue(struct amqp10_call *call, const struct queue_record *queue
     put_flag(call, "exclusive", queue->exclusive);
     amqp10_text_put(amqp10_call_put_key(call, "type"), type_of(queue));
     amqp10_table_to_map(amqp10_call_put_key(call, "arguments"), queue->arguments);
-    amqp10_put_ulong(amqp10_call_put_key(call, "message_count"), counts->a);
-    amqp10_put_uint(amqp10_call_put_key(call, "consumer_count"), (uint32_t)counts->b);
+    amqp10_put_ulong(amqp10_call_put_key(call, "message_count"), counts->result.counts.messages);
+    amqp10_put_uint(amqp10_call_put_key(call, "consumer_count"), (uint32_t)counts->result.counts.consumers);
     amqp10_text_put(amqp10_call_put_key(call, "leader"), node);
     size_t replicas = amqp10_open_array(amqp10_call_put_key(call, "replicas"), AMQP10_STRING);
     amqp10_array_put_string(&call->body, node);
@@ -100,7 +100,8 @@ static enum amqp10_progress report_count(struct amqp10_call *call, bool deleting
     struct refusal refusal;
     if (amqp10_read_reply(call->connection, deleting, &refusal) != RULE_DONE) return amqp10_call_refuse(call, &refusal);
     size_t map = amqp10_open_map(&call->body);
-    amqp10_put_ulong(amqp10_call_put_key(call, "message_count"), reply->code == REPLY_OK ? reply->a : 0);
+    amqp10_put_ulong(amqp10_call_put_key(call, "message_count"),
+                     reply->code == REPLY_OK ? reply->result.counts.messages : 0);
     amqp10_close(&call->body, map, 2);
     return amqp10_call_respond(call, STATUS_OK);
 }

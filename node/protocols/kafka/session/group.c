@@ -109,8 +109,8 @@ static void on_reply(struct kafka_session *s, uint16_t lane, const struct backen
         w->silent_group = w->raft_group;
         return;
     }
-    w->error = (int16_t)reply->a;
-    w->generation = (int32_t)reply->b;
+    w->error = (int16_t)reply->result.kafka_group.error;
+    w->generation = (int32_t)reply->result.kafka_group.generation;
     w->reply = reader_of(kafka_arena_copy(&w->request->arena, reply->text));
 }
 

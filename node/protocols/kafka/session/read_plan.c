@@ -136,7 +136,8 @@ bool read_plan_ask(struct read_plan *plan, enum stream_query_kind kind, uint32_t
                                      .items = (const struct stream_query_item *)g->items.data,
                                      .count = g->items.size / sizeof *query.items,
                                      .done = on_results,
-                                     .arg = plan};
+                                     .arg = plan,
+                                     .is_consumer = kind == STREAM_QUERY_ENDS}; /* Every Fetch begins with that. */
         g->asked = kind;
         g->asked_ms = plan->session->conn.now_ms;
         send_query(plan->session, &query);

@@ -171,10 +171,10 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     buf_put_slice(&s->inbound.received, reader_counted(&r));
     buf_put_slice(&s->request.kept, reader_counted(&r));
     s->generation = reader_varint(&r);
-    s->is_resumed = reply->a & MQTT_CONNECTED_PRESENT;
-    s->sending.has_low_ids = reply->a & MQTT_CONNECTED_LOW_IDS;
-    s->request.queue = reply->b;
-    mqtt_order_begin(s, reply->a, c->has_will && c->will.retain);
+    s->is_resumed = reply->result.mqtt_connect.flags & MQTT_CONNECTED_PRESENT;
+    s->sending.has_low_ids = reply->result.mqtt_connect.flags & MQTT_CONNECTED_LOW_IDS;
+    s->request.queue = reply->result.mqtt_connect.queue;
+    mqtt_order_begin(s, reply->result.mqtt_connect.flags, c->has_will && c->will.retain);
     s->conn.phase_ends_ms = UINT64_MAX; /* There may be many subscriptions, and each request has its own timeout. */
     return go_to(s, RESTORE);
 }

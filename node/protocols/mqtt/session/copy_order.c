@@ -71,17 +71,17 @@ static enum mqtt_progress passed_barrier(struct mqtt_session *s)
         return finish(s);
     }
     if (!c->barrier_serial) {
-        c->barrier_serial = reply->a;
+        c->barrier_serial = reply->result.mqtt_barrier.serial;
         c->awaited = 0; /* This barrier covers the earlier ones. */
         s->request.give_up_ms = s->conn.now_ms + FORWARD_WAIT_MS;
     }
     if (reply->code == REPLY_IN_USE) {
         bool waits = mqtt_retry_later(s);
         if (s->conn.phase == CONN_LOGIN) s->request.retry_at_ms = 0; /* No timers run before CONNACK. */
-        if (!waits) c->awaited = reply->b;
-        return ask_barrier(s, waits ? own_queue(s) : 0, reply->b);
+        if (!waits) c->awaited = reply->result.mqtt_barrier.awaited;
+        return ask_barrier(s, waits ? own_queue(s) : 0, reply->result.mqtt_barrier.awaited);
     }
-    c->clock_offset_ms = reply->b - s->conn.now_ms;
+    c->clock_offset_ms = reply->result.mqtt_barrier.clock_ms - s->conn.now_ms;
     return measure_queue(s, MEASURED_AFTER);
 }
 
@@ -176,7 +176,7 @@ void mqtt_copies_take_check(struct mqtt_session *s, const struct backend_reply *
         c->check_is_due = true;
         return;
     }
-    uint64_t end = s->sending.arrived + reply->a;
+    uint64_t end = s->sending.arrived + reply->result.mqtt_backlog.count;
     LIST_FOR(&c->reading, link) {
         struct copy_job *job = LIST_ITEM(link, struct copy_job, link);
         if (end < job->position) job->position = end;

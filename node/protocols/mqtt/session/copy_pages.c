@@ -31,15 +31,16 @@ void mqtt_take_page(struct session *session, uint16_t channel, uint32_t reader, 
     struct mqtt_copies *c = mqtt_of(session)->copies;
     (void)channel, (void)reader, (void)next;
     if (!c || !c->awaits_page) return;
-    c->awaits_page = false;
     c->due_ms = 0;
+    if (!page.blob) return; /* The page waits for the read budget. */
+    c->awaits_page = false;
     c->page = (struct part){blob_ref(page.blob), page.offset, page.size};
 }
 
 void mqtt_copies_drop_page(struct mqtt_session *s)
 {
     struct mqtt_copies *c = s->copies;
-    if (c->awaits_page) s->backend->read_retained(s->backend->self, s->channel, 0, (struct slice){0});
+    if (c->awaits_page || c->page.blob) s->backend->read_retained(s->backend->self, s->channel, 0, (struct slice){0});
     blob_unref(c->page.blob);
     c->page = (struct part){0};
     c->awaits_page = false;

@@ -77,7 +77,7 @@ static bool take_reply(struct mqtt_session *s)
     struct mqtt_order *o = &s->inbound.order;
     const struct backend_reply *reply = &s->request.reply;
     uint8_t asked = o->path & MQTT_VIA_SESSION ? MQTT_VIA_SESSION : MQTT_VIA_RETAINED;
-    bool pending = reply->a, relayed = reply->b & MQTT_BACKLOG_RELAYED;
+    bool pending = reply->result.mqtt_backlog.count, relayed = reply->result.mqtt_backlog.ways & MQTT_BACKLOG_RELAYED;
     s->request.asked_pending = false;
     if (reply->code == REPLY_EXCLUSIVE) {
         mqtt_fail(s, MQTT_TAKEN_OVER, "another connection uses the client ID");
@@ -90,7 +90,7 @@ static bool take_reply(struct mqtt_session *s)
     }
     mqtt_stop_retrying(s);
     o->stuck = pending ? o->stuck | asked : o->stuck & ~asked;
-    if ((reply->b & MQTT_BACKLOG_TO_QUEUES) && mqtt_stamp_of(s).generation) {
+    if ((reply->result.mqtt_backlog.ways & MQTT_BACKLOG_TO_QUEUES) && mqtt_stamp_of(s).generation) {
         o->path = asked;
         o->detour_ends_ms = s->conn.now_ms + DETOUR_MS;
     } else {

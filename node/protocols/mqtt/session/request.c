@@ -54,7 +54,7 @@ void mqtt_change_binding(struct mqtt_session *s, const struct topology_command *
 
 uint64_t mqtt_queue_end(const struct mqtt_session *s)
 {
-    return s->request.arrived + s->request.reply.a;
+    return s->request.arrived + s->request.reply.result.mqtt_backlog.count;
 }
 
 void mqtt_request_wake(struct mqtt_session *s)

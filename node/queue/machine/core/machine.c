@@ -14,7 +14,8 @@ __attribute__((noinline)) static void apply_in_parts(struct queue_machine *m, st
     FOR_PARTS(part) {
         if (part->apply(m, port, command, chunk, effects)) return;
     }
-    if (port) port_table_reply(port_base_of(port), command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
+    if (port)
+        port_table_reply(port_base_of(port), command->number, REPLY_INVALID, NO_RESULT, (struct slice){0}, effects);
 }
 
 void machine_command(void *machine, struct port_base *base, const struct command *command, struct part chunk,

@@ -65,7 +65,7 @@ static void receive(struct queue_machine *m, uint64_t target, const struct comma
     e->code = (uint8_t)status;
     e->queue = target;
     e->number = taken_from(inbox, c->source);
-    e->a = last_number(c->batch);
+    e->forwarded.batch_end = last_number(c->batch);
 }
 
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects)

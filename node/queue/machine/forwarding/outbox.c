@@ -102,7 +102,7 @@ static void announce(const struct lane *lane, struct effects *effects)
 {
     struct effect *e = effects_add(effects, EFFECT_LANE, 0);
     e->queue = lane->target;
-    e->a = lane->group;
+    e->lane.group = lane->group;
 }
 
 static void send_to(struct queue_machine *m, struct pending_message *d, struct slice destinations,

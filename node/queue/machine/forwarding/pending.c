@@ -54,7 +54,7 @@ void pending_emit(const struct pending_message *d, struct effects *effects)
     e->number = d->number;
     e->queue = d->source;
     e->code = d->kind;
-    e->b = d->owner;
+    e->pending.owner = d->owner;
     e->redelivered = d->was_queued;
     e->with_acks = d->with_acks;
     e->content = stored_part(&d->kept.content);
@@ -65,7 +65,7 @@ void pending_emit(const struct pending_message *d, struct effects *effects)
     if (d->destination.data) {
         buf_put_counted(&names, d->vhost);
         buf_put_counted(&names, d->destination);
-        e->a = d->details.encoded;
+        e->pending.details = d->details.encoded;
     }
     buf_put_slice(&names, d->targets);
     if (d->annotations) {

@@ -43,7 +43,7 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
     if (!port || command->type != COMMAND_HISTORY_BIND) return false;
     uint8_t code = command_history_decode(command->payload, &c) ? REPLY_OK : REPLY_INVALID;
     if (code == REPLY_OK) history_bind(m, &c, effects);
-    port_table_reply(port_base_of(port), command->number, code, 0, 0, (struct slice){0}, effects);
+    port_table_reply(port_base_of(port), command->number, code, NO_RESULT, (struct slice){0}, effects);
     return true;
 }
 

@@ -55,13 +55,13 @@ static kafka_operation *const operations[KAFKA_GROUP_OPS] = {
 /* The result of a read can be large, so only the leader builds it. A port that misses it gets REPLY_EMPTY. */
 static void apply_read(struct kafka_call *call, struct port_base *port, struct buf *text)
 {
-    port_table_reply(port, call->caller.number, REPLY_EMPTY, 0, 0, (struct slice){0}, NULL);
+    port_table_reply(port, call->caller.number, REPLY_EMPTY, NO_RESULT, (struct slice){0}, NULL);
     if (!call->effects) return;
     int error = operations[call->command->op](call, text);
     struct slice copy = text->size ? effects_text(call->effects, buf_slice(text)) : (struct slice){0};
     struct effect *e = effects_add(call->effects, EFFECT_REPLY, port->id);
     e->number = call->caller.number;
-    e->a = (uint64_t)error;
+    e->result.kafka_group.error = (uint64_t)error;
     e->text = copy;
 }
 

@@ -10,7 +10,8 @@ static void reply_to(const struct kafka_call *call, struct kafka_caller caller, 
     struct port_base *port = port_table_find(&call->machine->ports, caller.port);
     uint64_t generation = call->group ? (uint64_t)call->group->generation : 0;
     if (port && port->reply_number < caller.number)
-        port_table_reply(port, caller.number, REPLY_OK, error, generation, text, call->effects);
+        port_table_reply(port, caller.number, REPLY_OK, REPLY_RESULT(.kafka_group = {error, generation}), text,
+                         call->effects);
 }
 
 void kafka_reply(const struct kafka_call *call, enum consumer_group_error error, struct slice text)

@@ -290,7 +290,8 @@ static void reply_connected(struct queue_machine *m, struct mqtt_record *s, uint
     buf_put_counted(&text, buf_slice(&s->subscriptions));
     mqtt_record_put_ids(s, &text);
     buf_put_varint(&text, mqtt_generation_next(m));
-    port_table_reply(port_base_of(s->port), number, REPLY_OK, flags, s->queue, buf_slice(&text), effects);
+    port_table_reply(port_base_of(s->port), number, REPLY_OK, REPLY_RESULT(.mqtt_connect = {flags, s->queue}),
+                     buf_slice(&text), effects);
     buf_close(&text);
 }
 
@@ -302,7 +303,7 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
     uint8_t code = port_parts_of(port)->mqtt ? REPLY_INVALID : check_connect(v, s, port, c);
     if (code) {
         mqtt_vhost_release(m, v);
-        port_table_reply(port_base_of(port), number, code, 0, 0, (struct slice){0}, effects);
+        port_table_reply(port_base_of(port), number, code, NO_RESULT, (struct slice){0}, effects);
         return;
     }
     if (s && s->port) s = take_over(m, s, effects);
@@ -325,7 +326,7 @@ void mqtt_record_connect(struct queue_machine *m, struct machine_port *port, uin
     release_orphans(m, s);
     if (c->flags & MQTT_IMPORTS) {
         s->is_forked = s->has_low_ids = true;
-        port_table_reply(port_base_of(port), number, REPLY_OK, 0, 0, (struct slice){0}, effects);
+        port_table_reply(port_base_of(port), number, REPLY_OK, NO_RESULT, (struct slice){0}, effects);
         return;
     }
     if (s->is_forked) release_unknown_ids(s, c->packet_id);

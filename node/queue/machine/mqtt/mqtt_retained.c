@@ -95,7 +95,8 @@ void mqtt_retained_barrier(struct queue_machine *m, struct machine_port *port, u
     const struct mqtt_vhost *v = mqtt_vhost_find(m, c->vhost, c->vhost_id, false);
     uint64_t awaited = c->queue ? queue_machine_awaited_by(m, c->queue, c->number) : 0;
     uint8_t code = !v || !v->retained_count ? REPLY_EMPTY : awaited ? REPLY_IN_USE : REPLY_OK;
-    port_table_reply(port_base_of(port), number, code, ++m->mqtt->serial, awaited ? awaited : m->now_ms,
+    port_table_reply(port_base_of(port), number, code,
+                     REPLY_RESULT(.mqtt_barrier = {++m->mqtt->serial, {awaited ? awaited : m->now_ms}}),
                      (struct slice){0}, effects);
 }
 
@@ -166,5 +167,5 @@ void mqtt_retained_fetch(struct queue_machine *m, struct machine_port *port, uin
         if (backlog >= MQTT_FETCH_BACKLOG_MAX) code = REPLY_IN_USE;
         else after = fetch(m, v, c, effects);
     }
-    port_table_reply(port_base_of(port), number, code, 0, 0, after, effects);
+    port_table_reply(port_base_of(port), number, code, NO_RESULT, after, effects);
 }

@@ -163,7 +163,7 @@ void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct
 {
     struct command_mqtt c;
     if (!command_mqtt_decode(command->payload, &c)) {
-        port_table_reply(port_base_of(port), command->number, REPLY_INVALID, 0, 0, (struct slice){0}, effects);
+        port_table_reply(port_base_of(port), command->number, REPLY_INVALID, NO_RESULT, (struct slice){0}, effects);
         return;
     }
     machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
@@ -180,8 +180,8 @@ void mqtt_apply(struct queue_machine *m, struct machine_port *port, const struct
         if (c.op == MQTT_OP_PENDING) backlog = mqtt_backlog_of(m, c.vhost_id, c.number);
         uint64_t count = c.op == MQTT_OP_SUBSCRIBE_MANY ? count_ready(m, c.queue) : backlog.all;
         if (mqtt_op_is_replied(c.op))
-            port_table_reply(port_base_of(port), command->number, code, count, backlog.ways, (struct slice){0},
-                             effects);
+            port_table_reply(port_base_of(port), command->number, code,
+                             REPLY_RESULT(.mqtt_backlog = {count, backlog.ways}), (struct slice){0}, effects);
         else if (code) port_table_refuse(port_base_of(port), command->number, effects);
     }
 }

@@ -5,10 +5,10 @@
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
 
-static void reply(struct machine_port *port, const struct command *command, uint8_t code, uint64_t a, uint64_t b,
+static void reply(struct machine_port *port, const struct command *command, uint8_t code, union reply_result result,
                   struct effects *effects)
 {
-    if (port) port_table_reply(&port->base, command->number, code, a, b, (struct slice){0}, effects);
+    if (port) port_table_reply(&port->base, command->number, code, result, (struct slice){0}, effects);
 }
 
 /* The next message that a get may have; what has expired on the way to it is buried. */
@@ -30,7 +30,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     struct group_choice next;
     struct queue *q = command_get_decode(command->payload, &id, &flags) ? queue_find(m, id) : NULL;
     if (!q) {
-        reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+        reply(port, command, REPLY_NOT_FOUND, NO_RESULT, effects);
         return;
     }
     queue_used(m, q);
@@ -38,7 +38,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     bool limited = q->gate && (gate_lacks_tokens(q) || gate_has_max_unacked(q));
     if (paused || limited || !next_for_get(m, q, port, &next, effects)) {
         q->counts.get_empty++;
-        reply(port, command, REPLY_EMPTY, 0, 0, effects);
+        reply(port, command, REPLY_EMPTY, NO_RESULT, effects);
         return;
     }
     CHECK(next.slot->state == SLOT_READY);
@@ -47,7 +47,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     uint64_t dseq = start_delivery(m, q, port, NULL, next.level, next.number, next.slot);
     q->counts.got_no_ack += flags & GET_NO_ACK;
     if (effects) emit_delivery(m, port, dseq, unacked_at(port, dseq), effects);
-    reply(port, command, REPLY_OK, q->ready, 0, effects);
+    reply(port, command, REPLY_OK, REPLY_RESULT(.counts = {q->ready}), effects);
     if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }
 
@@ -85,7 +85,7 @@ static void purge(struct queue_machine *m, struct machine_port *port, const stru
         if (q->levels[i]) count += purge_level(m, q, (uint8_t)i);
     CHECK(!q || !q->ready);
     if (q && q->fair) fair_note_purge(q);
-    reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, count, 0, effects);
+    reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, REPLY_RESULT(.counts = {count}), effects);
 }
 
 /* Under a condition the topology comes second. The leader sees to that, in case the client's node fails. */
@@ -112,23 +112,23 @@ static void delete_queue(struct queue_machine *m, struct machine_port *port, con
     bool valid = command_delete_decode(command->payload, &d);
     struct queue *q = valid ? queue_find(m, d.queue) : NULL;
     if (!q) {
-        reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+        reply(port, command, REPLY_NOT_FOUND, NO_RESULT, effects);
         if (valid && d.flags && machine_has(m, SINCE_TOMBSTONES) &&
             !tombstone_exists(m, d.queue)) { /* It may be about to be created. */
             tombstone_create(m, d.queue, NULL);
             delete_in_topology(&d, effects);
         }
     } else if ((d.flags & DELETE_IF_UNUSED) && q->consumer_count) {
-        reply(port, command, REPLY_IN_USE, 0, 0, effects);
+        reply(port, command, REPLY_IN_USE, NO_RESULT, effects);
     } else if ((d.flags & DELETE_IF_EMPTY) && !is_empty(m, q, d.flags)) {
-        reply(port, command, REPLY_NOT_EMPTY, 0, 0, effects);
+        reply(port, command, REPLY_NOT_EMPTY, NO_RESULT, effects);
     } else {
         uint64_t ready = q->ready + q->delayed_count;
         if (machine_has(m, SINCE_TOMBSTONES)) tombstone_create(m, q->id, &q->parts.inbox);
         bool leaves_nothing = machine_has(m, SINCE_DELETE_REPORTS_PENDING) && !q->parts.pending;
         former_route_keep(m, q);
         queue_drop(m, q, effects);
-        reply(port, command, REPLY_OK, ready, leaves_nothing, effects);
+        reply(port, command, REPLY_OK, REPLY_RESULT(.deleted = {ready, leaves_nothing}), effects);
         if (machine_has(m, SINCE_TOMBSTONES)) delete_in_topology(&d, effects);
     }
     if (valid && !port) tombstone_confirm(m, d.queue);
@@ -149,7 +149,7 @@ static uint64_t messages_of(const struct queue *q)
 static void reply_missing(const struct queue_machine *m, struct machine_port *port, const struct command *command,
                           uint64_t queue, struct effects *effects)
 {
-    reply(port, command, REPLY_NOT_FOUND, 0, 0, effects);
+    reply(port, command, REPLY_NOT_FOUND, NO_RESULT, effects);
     if (port && effects && tombstone_is_open(m, queue)) effects->items[effects->count - 1].queue = queue;
 }
 
@@ -177,7 +177,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
 {
     struct command_configure c;
     if (!command_configure_decode(command->payload, &c)) {
-        reply(port, command, REPLY_INVALID, 0, 0, effects);
+        reply(port, command, REPLY_INVALID, NO_RESULT, effects);
         return;
     }
     if (c.topology_index) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
@@ -202,7 +202,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
     queue_deliver(m, q, effects);
     if (!outdated) drop_heads(m, q, effects);
     if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
-    reply(port, command, REPLY_OK, messages_of(q), q->consumer_count, effects);
+    reply(port, command, REPLY_OK, REPLY_RESULT(.counts = {messages_of(q), q->consumer_count}), effects);
     if (port) tell_doomed(q, effects);
 }
 
@@ -226,7 +226,7 @@ static void stat(struct queue_machine *m, struct machine_port *port, const struc
         return;
     }
     queue_used(m, q);
-    reply(port, command, REPLY_OK, messages_of(q), consumers_seen_by(m, port, q), effects);
+    reply(port, command, REPLY_OK, REPLY_RESULT(.counts = {messages_of(q), consumers_seen_by(m, port, q)}), effects);
     if (port) tell_doomed(q, effects);
 }
 

@@ -71,7 +71,7 @@ void attach(struct queue_machine *m, struct machine_port *port, const struct com
         if (!selection) code = REPLY_INVALID;
     }
     struct slice reason = code == REPLY_IN_USE ? slice_str(too_many_selectors) : (struct slice){0};
-    port_table_reply(&port->base, command->number, code, 0, 0, reason, effects);
+    port_table_reply(&port->base, command->number, code, NO_RESULT, reason, effects);
     if (code) return;
     struct consumer *c = mem_zalloc(sizeof *c);
     group_owner_init(&c->groups, c);
@@ -122,7 +122,7 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_QUEUE_UNUSED, 0);
     e->queue = q->id;
-    e->a = port;
+    e->unused.last_port = port;
 }
 
 void consumer_keep_cancelled(struct machine_port *port, struct cancelled what)
@@ -140,7 +140,7 @@ void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct eff
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_CANCELLED, c->port->base.id);
     e->consumer = c->id;
-    e->a = timeout_ms;
+    e->cancelled.timeout_ms = timeout_ms;
 }
 
 void consumer_free(struct consumer *c)
@@ -181,6 +181,7 @@ void detach(struct queue_machine *m, struct machine_port *port, const struct com
         queue_mark_changed(m, c->queue); /* another may be the active one now */
         consumer_remove(m, c, effects);
     }
-    port_table_reply(&port->base, command->number, c ? REPLY_OK : REPLY_NOT_FOUND, 0, 0, (struct slice){0}, effects);
+    port_table_reply(&port->base, command->number, c ? REPLY_OK : REPLY_NOT_FOUND, NO_RESULT, (struct slice){0},
+                     effects);
     queues_deliver_changed(m, effects);
 }

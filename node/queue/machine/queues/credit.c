@@ -40,8 +40,8 @@ void credit_tell(struct consumer *c, struct effects *effects)
     e->consumer = c->id;
     e->number = c->credit.answered;
     e->dseq = c->port->next_dseq - 1;
-    e->a = c->queue->ready;
-    e->b = c->credit.delivered;
+    e->credit.ready = c->queue->ready;
+    e->credit.delivered = c->credit.delivered;
 }
 
 /* A new leader need not know what its predecessor has told: every port says hello to it, and is told everything. */

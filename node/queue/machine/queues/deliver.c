@@ -56,7 +56,7 @@ static void tell_time_left(const struct queue_machine *m, struct machine_port *p
     const struct consumer *c = consumer_find(port, e->consumer);
     if (!c || !(c->flags & (ATTACH_CREDIT | ATTACH_TIME_LEFT))) return;
     e->code |= DELIVER_EXPIRES;
-    e->a = expires_ms > m->now_ms ? expires_ms - m->now_ms : 0;
+    e->deliver.expires_in_ms = expires_ms > m->now_ms ? expires_ms - m->now_ms : 0;
 }
 
 void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t dseq, const struct unacked_item *item,
@@ -81,8 +81,8 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     e->queue = item->queue;
     e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;
     e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
-    e->a = q->ready;
-    e->b = slot->delivery_count;
+    e->deliver.ready_left = q->ready;
+    e->deliver.delivery_count = slot->delivery_count;
     e->content = stored_part(&slot->content);
     e->location = slot->content.where;
     if (slot->expires_ms) tell_time_left(m, port, slot->expires_ms, e);

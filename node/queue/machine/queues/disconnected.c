@@ -38,7 +38,7 @@ static void notify(struct machine_port *p, uint32_t consumer, uint64_t value, st
     if (!effects) return;
     struct effect *e = effects_add(effects, EFFECT_CANCELLED, p->base.id);
     e->consumer = consumer;
-    e->a = value;
+    e->cancelled.timeout_ms = value;
 }
 
 /* These deliveries have no consumer to cancel, but a commit that acknowledges one of them has to fail too. */

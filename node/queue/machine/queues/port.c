@@ -166,7 +166,7 @@ static void tell_cancelled(const struct machine_port *port, struct effects *effe
     for (uint32_t i = 0; i < port->cancelled_count; i++) {
         struct effect *e = effects_add(effects, EFFECT_CANCELLED, port->base.id);
         e->consumer = port->cancelled[i].consumer;
-        e->a = port->cancelled[i].timeout_ms;
+        e->cancelled.timeout_ms = port->cancelled[i].timeout_ms;
     }
 }
 

@@ -428,7 +428,7 @@ void log_seek(struct queue_machine *m, struct machine_port *port, const struct c
     uint64_t ms = 0, offset = found ? place_of(m, stream_of(q), &c, &ms) : 0;
     struct buf fork = {0};
     if (found) stream_put_points(m, q, c.queue, &fork);
-    port_table_reply(port_base_of(port), command->number, found ? REPLY_OK : REPLY_NOT_FOUND, offset, ms,
-                     buf_slice(&fork), effects);
+    port_table_reply(port_base_of(port), command->number, found ? REPLY_OK : REPLY_NOT_FOUND,
+                     REPLY_RESULT(.position = {offset, ms}), buf_slice(&fork), effects);
     buf_close(&fork);
 }

@@ -58,5 +58,5 @@ void log_recall(struct queue_machine *m, struct machine_port *port, const struct
                      !found ? REPLY_NOT_FOUND
                      : e    ? REPLY_OK
                             : REPLY_EMPTY,
-                     e ? e->value : 0, 0, (struct slice){0}, effects);
+                     REPLY_RESULT(.stored = {e ? e->value : 0}), (struct slice){0}, effects);
 }

@@ -41,8 +41,8 @@ static void tell(uint64_t port, const struct kept_result *kept, struct effects *
     struct effect *e = effects_add(effects, EFFECT_APPENDED, port);
     e->number = kept->number;
     e->code = kept->result.outcome;
-    e->a = kept->result.offset;
-    e->b = kept->result.first;
+    e->appended.offset = kept->result.offset;
+    e->appended.first = kept->result.first;
 }
 
 void partition_results_add(struct queue_machine *m, const struct port_base *port, uint64_t acknowledged,

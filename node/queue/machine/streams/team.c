@@ -170,7 +170,7 @@ void team_join(struct queue_machine *m, struct machine_port *port, const struct 
     bool sound = command_join_decode(command->payload, &c) && !find_member(port, c.reader);
     struct queue *q = sound ? queue_find(m, c.queue) : NULL;
     uint8_t code = !sound ? REPLY_INVALID : q && stream_of(q) ? REPLY_OK : REPLY_NOT_FOUND;
-    port_table_reply(port_base_of(port), command->number, code, 0, 0, (struct slice){0}, effects);
+    port_table_reply(port_base_of(port), command->number, code, NO_RESULT, (struct slice){0}, effects);
     if (code) return;
     struct team *t = team_of(&stream_of(q)->teams, c.name);
     t->place = c.place; /* as the super stream is now */

@@ -8,7 +8,6 @@
 
 #include "node/cluster/broker/broker_internal.h"
 #include "node/queue/port/port_internal.h"
-#include "node/queue/port/stream_queries.h"
 
 enum { GROUP = 1, GROUPS = 2 };
 
@@ -29,8 +28,7 @@ static struct broker *begin(struct one_broker *o)
     o->broker.ports = &o->ports;
     o->ports.of_group = o->ports_of_group;
     o->ports.reach = o->reach;
-    list_init(&o->ports.readers);
-    stream_queries_open(&o->broker);
+    readers_open(&o->broker);
     for (int i = 0; i < GROUPS; i++) list_init(&o->ports_of_group[i]);
     return &o->broker;
 }
@@ -45,7 +43,7 @@ static void a_group_without_a_leader_yet_is_not_led(void **state)
     assert_false(broker_group_is_led(b, GROUP));
     leaders_set(b, GROUP, 2, 1);
     assert_true(broker_group_is_led(b, GROUP));
-    stream_queries_close(b);
+    readers_close(b);
 }
 
 static void a_leadership_that_changes_hands_is_no_reason_to_send_clients_away(void **state)
@@ -64,7 +62,7 @@ static void a_leadership_that_changes_hands_is_no_reason_to_send_clients_away(vo
     assert_false(broker_group_is_led(b, GROUP));
     leaders_set(b, GROUP, 3, 3);
     assert_true(broker_group_is_led(b, GROUP));
-    stream_queries_close(b);
+    readers_close(b);
 }
 
 int main(void)

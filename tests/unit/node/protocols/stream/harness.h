@@ -241,7 +241,9 @@ static inline void fake_read(void *self, struct backend_channel *c, const struct
     *fake = (struct fake_reader){.queue = reader->queue};
     while (fake->line < log->line_count && log->lines[fake->line].first + log->lines[fake->line].messages <= offset)
         fake->line++;
-    fake_answer(h, &(struct backend_reply){.a = offset, .b = reader->from == LOG_TIME ? reader->value : 0});
+    fake_answer(h,
+                &(struct backend_reply){.result.position.offset = offset,
+                                        .result.position.not_before_ms = reader->from == LOG_TIME ? reader->value : 0});
 }
 
 static inline void fake_read_more(void *self, struct backend_channel *c, uint32_t id)
@@ -265,7 +267,7 @@ static inline void fake_recall(void *self, struct backend_channel *c, uint32_t g
     struct harness *h = self;
     uint64_t kept = memory == LOG_PRODUCER ? fake_log_of(h, queue)->sequence : fake_log_of(h, queue)->stored;
     (void)c, (void)group, (void)name;
-    fake_answer(h, &(struct backend_reply){.code = kept ? REPLY_OK : REPLY_EMPTY, .a = kept});
+    fake_answer(h, &(struct backend_reply){.code = kept ? REPLY_OK : REPLY_EMPTY, .result.stored.value = kept});
 }
 
 static inline void fake_store_offset(void *self, struct backend_channel *c, uint32_t group, uint64_t queue,

@@ -128,7 +128,7 @@ static void reply_from(struct source *s, uint64_t target, unsigned taken, unsign
 {
     struct effect e = {.type = EFFECT_FORWARDED, .code = FORWARD_TAKEN, .queue = target};
     e.number = s->numbers[taken - 1];
-    e.a = s->numbers[last];
+    e.forwarded.batch_end = s->numbers[last];
     forward_send_replied(&s->host, &e);
 }
 

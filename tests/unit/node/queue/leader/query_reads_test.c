@@ -1,5 +1,5 @@
 /* Stream queries at a replica: which replica may answer, and how much it reads. */
-#include "node/queue/leader/query_reads.h"
+#include "node/queue/leader/reads.h"
 
 #include "node/queue/machine/log_command.h"
 #include "node/queue/mail/stream_mail.h"
@@ -100,11 +100,11 @@ static void ask(struct fixture *f, uint8_t kind, uint64_t offset, uint32_t bytes
     struct mail *m =
         stream_mail_create(&(struct stream_query){.kind = kind, .bytes = bytes, .items = items, .count = 2});
     m->port = port_id(f->client_node, 1, 1);
-    m->a = TERM;
-    m->b = ++f->serial;
+    m->query.min_term = TERM;
+    m->serial = ++f->serial;
     mail_destroy(f->sent);
     f->sent = NULL;
-    query_reads_serve(&f->host, m);
+    host_read(&f->host, m);
 }
 
 static struct stream_result last_of(const struct fixture *f, size_t count)
@@ -123,10 +123,10 @@ static void only_a_leader_of_the_known_term_reports_ends(void **state)
     ask(f, STREAM_QUERY_CURRENT_ENDS, 0, 0);
     f->host.term = TERM;
     f->host.leads = false;
-    query_reads_retry(&f->host);
+    reads_tick(&f->host);
     assert_null(f->sent);
     f->host.leads = true;
-    query_reads_retry(&f->host);
+    reads_tick(&f->host);
     assert_int_equal(last_of(f, 2).next, 1);
 }
 
@@ -153,8 +153,8 @@ static void a_watch_waits_for_a_message_until_it_expires(void **state)
     assert_int_equal(last_of(f, 1).id, OTHER_STREAM);
     ask(f, STREAM_QUERY_WATCH, 2, 0);
     f->broker.now_ms += 60000;
-    query_reads_retry(&f->host);
-    assert_int_equal(f->host.reads.queries.count, 0);
+    reads_tick(&f->host);
+    assert_true(list_empty(&f->host.reads.waiting));
 }
 
 static void a_read_returns_one_batch_beyond_its_limit(void **state)

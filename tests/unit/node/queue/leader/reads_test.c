@@ -83,7 +83,7 @@ static void wants(struct place *p, uint32_t reader, uint64_t offset, uint64_t ms
     buf_put_le64(&what, ms);
     buf_put_le32(&what, 1);
     m->port = port_id(READERS_NODE, 1, reader);
-    m->a = offset;
+    m->read.offset = offset;
     m->part = (struct part){blob_copy(what.data, what.size), 0, (uint32_t)what.size};
     buf_close(&what);
     host_read(&p->host, m);

@@ -35,7 +35,7 @@ static const struct effect *first_effect(const struct bench *b, uint8_t type)
 static void is_delivered_with(const struct bench *b, const char *annotations, uint64_t delivery_count)
 {
     assert_true(slice_is(first_effect(b, EFFECT_DELIVER)->text, annotations));
-    assert_int_equal(first_effect(b, EFFECT_DELIVER)->b, delivery_count);
+    assert_int_equal(first_effect(b, EFFECT_DELIVER)->deliver.delivery_count, delivery_count);
 }
 
 static void leaves_with(const struct bench *b, const char *annotations)

@@ -367,14 +367,15 @@ static inline void bench_put_effect(struct bench *b, const struct effect *e)
         return;
     case EFFECT_REPLY:
         buf_printf(&b->line, "%s", codes[e->code]);
-        if (!e->code) buf_printf(&b->line, " %llu %llu", (unsigned long long)e->a, (unsigned long long)e->b);
+        if (!e->code)
+            buf_printf(&b->line, " %llu %llu", (unsigned long long)e->encoded[0], (unsigned long long)e->encoded[1]);
         return;
     case EFFECT_REFUSED:
         buf_printf(&b->line, "refused %llu", number);
         return;
     case EFFECT_CANCELLED:
         buf_printf(&b->line, "cancelled c%u", e->consumer);
-        if (e->a) buf_printf(&b->line, " after %llu", (unsigned long long)e->a);
+        if (e->cancelled.timeout_ms) buf_printf(&b->line, " after %llu", (unsigned long long)e->cancelled.timeout_ms);
         return;
     case EFFECT_RESYNC:
         buf_printf(&b->line, "resync %llu", number);
@@ -390,7 +391,7 @@ static inline void bench_put_effect(struct bench *b, const struct effect *e)
         return;
     case EFFECT_CREDIT:
         buf_printf(&b->line, "credit c%u request %llu delivered %llu available %llu", e->consumer, number,
-                   (unsigned long long)e->b, (unsigned long long)e->a);
+                   (unsigned long long)e->credit.delivered, (unsigned long long)e->credit.ready);
         if (e->code & CREDIT_SINGLE_ACTIVE) buf_printf(&b->line, e->code & CREDIT_ACTIVE ? " active" : " waiting");
         return;
     case EFFECT_DEAD_LETTER:

@@ -87,7 +87,7 @@ static void a_drain_waits_for_the_window_of_its_port_also_over_a_restart(void **
     assert_int_equal(b->effects.items[0].type, EFFECT_DELIVER);
     assert_int_equal(b->effects.items[1].type, EFFECT_CREDIT);
     assert_int_equal(b->effects.items[1].number, 1);
-    assert_int_equal(b->effects.items[1].b, PORT_WINDOW_MESSAGES + 1);
+    assert_int_equal(b->effects.items[1].credit.delivered, PORT_WINDOW_MESSAGES + 1);
     assert_int_equal(b->effects.items[1].dseq, PORT_WINDOW_MESSAGES + 1);
 }
 
@@ -152,7 +152,7 @@ static void only_a_consumer_with_credit_is_told_the_time_left(void **state)
     pass(b, 200);
     grant(b, 1, 1, 1, false);
     assert_int_equal(b->effects.items[0].code, DELIVER_EXPIRES);
-    assert_int_equal(b->effects.items[0].a, 300);
+    assert_int_equal(b->effects.items[0].deliver.expires_in_ms, 300);
     attach(b, 2, 1, 1, 0);
     assert_int_equal(b->effects.items[1].type, EFFECT_DELIVER);
     assert_int_equal(b->effects.items[1].code, 0);

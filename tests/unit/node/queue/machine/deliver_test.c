@@ -239,7 +239,7 @@ static void get_takes_one_message_and_says_how_many_are_left(void **state)
     publish(b, 1, "b");
     get(b, 1, 1);
     hears(b, "1:deliver c0 #1 a; 1:ok 1 0");
-    assert_int_equal(b->effects.items[0].a, 1);
+    assert_int_equal(b->effects.items[0].deliver.ready_left, 1);
     get(b, 1, 1);
     hears(b, "1:deliver c0 #2 b; 1:ok 0 0");
     get(b, 1, 1);

@@ -88,7 +88,7 @@ static void the_port_learns_of_requeued_deliveries_without_a_consumer(void **sta
     assert_int_equal(b->effects.items[0].consumer, 1);
     assert_int_equal(b->effects.items[1].type, EFFECT_CANCELLED);
     assert_int_equal(b->effects.items[1].consumer, 0);
-    assert_int_equal(b->effects.items[1].a, 1);
+    assert_int_equal(b->effects.items[1].cancelled.timeout_ms, 1);
 }
 
 /* Its messages counted against the channel's limit. Consumers of queues that wait longer have that room now, and a

@@ -112,11 +112,11 @@ static void who_says_nothing_is_asked_and_then_given_up(void **state)
     hears(b, "");
     pass(b, 1);
     hears(b, "dead 1 q0 question m");
-    assert_int_equal(b->effects.items[0].a, half_question(1, 100));
+    assert_int_equal(b->effects.items[0].pending.details, half_question(1, 100));
     finish(b, HALF_WAIT, "t");
     pass(b, 100);
     hears(b, "dead 2 q0 question m");
-    assert_int_equal(b->effects.items[0].a, half_question(2, 100));
+    assert_int_equal(b->effects.items[0].pending.details, half_question(2, 100));
     pass(b, 100);
     hears(b, "");
     assert_int_equal(queue_machine_halves(b->queues), 0);
@@ -142,7 +142,7 @@ static void the_last_check_is_repeated_after_a_suspension(void **state)
     restart(b);
     pass(b, 50);
     assert_int_equal(b->effects.count, 1);
-    assert_int_equal(b->effects.items[0].a, half_question(2, 100));
+    assert_int_equal(b->effects.items[0].pending.details, half_question(2, 100));
     pass(b, 99);
     assert_int_equal(queue_machine_halves(b->queues), 1);
     pass(b, 1);
@@ -160,7 +160,7 @@ static void the_last_check_is_repeated_after_a_wait(void **state)
     finish(b, HALF_WAIT, "t");
     pass(b, 100);
     assert_int_equal(b->effects.count, 1);
-    assert_int_equal(b->effects.items[0].a, half_question(2, 100));
+    assert_int_equal(b->effects.items[0].pending.details, half_question(2, 100));
     pass(b, 100);
     assert_int_equal(queue_machine_halves(b->queues), 0);
 }
@@ -188,10 +188,10 @@ static void its_sender_may_hear_what_became_of_it(void **state)
     keep(b, "t", "m");
     say(b, (struct wish){.verb = HALF_ROLLBACK, .id = "t", .tell = true, .body = "?"});
     hears(b, "dead 1 q0 outcome ?");
-    assert_int_equal(b->effects.items[0].a, HALF_ROLLED_BACK);
+    assert_int_equal(b->effects.items[0].pending.details, HALF_ROLLED_BACK);
     say(b, (struct wish){.verb = HALF_COMMIT, .id = "unheard of", .tell = true, .body = "?"});
     hears(b, "dead 2 q0 outcome ?; 0:refused 3");
-    assert_int_equal(b->effects.items[0].a, HALF_UNKNOWN);
+    assert_int_equal(b->effects.items[0].pending.details, HALF_UNKNOWN);
 }
 
 static void all_of_it_outlives_a_restart(void **state)
@@ -276,7 +276,7 @@ static void outcomes_are_remembered_up_to_a_bound(void **state)
     finish(b, HALF_ROLLBACK, "1");
     hears(b, "");
     say(b, (struct wish){.verb = HALF_ROLLBACK, .id = "0", .tell = true});
-    assert_int_equal(b->effects.items[0].a, HALF_UNKNOWN);
+    assert_int_equal(b->effects.items[0].pending.details, HALF_UNKNOWN);
 }
 
 /* Returns the number of the status check that the next interval brings. */

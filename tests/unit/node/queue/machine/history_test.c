@@ -36,7 +36,7 @@ static void a_binding_gets_the_last_messages_in_order(void **state)
     publish_kept(b, "y", "other", 3);
     bind_to(b, "x", 77);
     hears(b, "dead 1 q0 history b; dead 2 q0 history c; dead 3 q0 history d; 1:ok 0 0");
-    assert_int_equal(b->effects.items[0].a, 77);
+    assert_int_equal(b->effects.items[0].pending.details, 77);
     struct reader r = reader_of(b->effects.items[2].text);
     assert_true(slice_is(reader_counted(&r), "/"));
     assert_true(slice_is(reader_counted(&r), "where"));
@@ -65,7 +65,7 @@ static void histories_and_what_is_on_its_way_survive_a_restart(void **state)
     effects_clear(&b->effects);
     queue_machine_dead_letters(b->queues, 0, 10, &b->effects);
     hears(b, "dead 1 q0 history a");
-    assert_int_equal(b->effects.items[0].a, 5);
+    assert_int_equal(b->effects.items[0].pending.details, 5);
     bind_to(b, "x", 6);
     hears(b, "dead 2 q0 history a; 1:ok 0 0");
 }

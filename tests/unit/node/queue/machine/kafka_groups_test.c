@@ -290,7 +290,7 @@ static void a_full_group_can_still_advance_its_offsets(void **state)
     struct bench *b = *state;
     struct kafka_group_offset offset = {slice_str("u"), 0, STREAM, 1, slice_of(metadata, sizeof metadata)};
     b->unchecked = true;
-    for (commit(b, 1, -1, 10); !b->effects.items[0].a; offset.partition++) {
+    for (commit(b, 1, -1, 10); !b->effects.items[0].result.kafka_group.error; offset.partition++) {
         struct buf data = {0};
         assert_true(offset.partition < KAFKA_GROUP_BYTES_MAX / sizeof metadata);
         kafka_group_offset_put(&data, &offset);

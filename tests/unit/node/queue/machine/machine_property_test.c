@@ -80,14 +80,15 @@ static void say(struct run *r, const struct effect *e)
     case EFFECT_DELIVER:
         buf_printf(&r->said, "deliver c%u #%llu ", e->consumer, (unsigned long long)e->dseq);
         put_id(r, e, "%llu");
-        buf_printf(&r->said, "%s left %llu count %llu; ", e->redelivered ? " again" : "", (unsigned long long)e->a,
-                   (unsigned long long)e->b);
+        buf_printf(&r->said, "%s left %llu count %llu; ", e->redelivered ? " again" : "",
+                   (unsigned long long)e->deliver.ready_left, (unsigned long long)e->deliver.delivery_count);
         return;
     case EFFECT_REPLY:
-        buf_printf(&r->said, "reply %u %llu %llu; ", e->code, (unsigned long long)e->a, (unsigned long long)e->b);
+        buf_printf(&r->said, "reply %u %llu %llu; ", e->code, (unsigned long long)e->encoded[0],
+                   (unsigned long long)e->encoded[1]);
         return;
     case EFFECT_CANCELLED:
-        buf_printf(&r->said, "cancelled c%u after %llu; ", e->consumer, (unsigned long long)e->a);
+        buf_printf(&r->said, "cancelled c%u after %llu; ", e->consumer, (unsigned long long)e->cancelled.timeout_ms);
         return;
     case EFFECT_DEAD_LETTER:
         buf_printf(&r->said, "dead %u ", e->code);

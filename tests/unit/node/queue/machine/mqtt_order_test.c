@@ -106,10 +106,10 @@ static void only_a_drained_connection_spares_the_next_one_a_wait(void **state)
     close_port(b, 1);
     restart(b);
     ask(b, 2, connect, NULL);
-    assert_int_equal(last_effect(b, EFFECT_REPLY)->a, MQTT_CONNECTED_UNDRAINED);
+    assert_int_equal(last_effect(b, EFFECT_REPLY)->result.mqtt_connect.flags, MQTT_CONNECTED_UNDRAINED);
     ask(b, 2, (struct command_mqtt){.op = MQTT_OP_UPDATE, .flags = MQTT_LEAVES | MQTT_IS_DRAINED}, NULL);
     ask(b, 3, connect, NULL);
-    assert_int_equal(last_effect(b, EFFECT_REPLY)->a, 0);
+    assert_int_equal(last_effect(b, EFFECT_REPLY)->result.mqtt_connect.flags, 0);
 }
 
 /* Routes all messages to the queues from FULL to `last_target`. */

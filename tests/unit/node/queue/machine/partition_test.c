@@ -50,7 +50,7 @@ static int64_t apply(struct bench *b, struct command_partition c)
     struct effect e = b->effects.items[0];
     assert_int_equal(e.type, EFFECT_APPENDED);
     if (!b->unchecked) flush(b);
-    return e.code ? REFUSED(e.code) : (int64_t)(c.op == PARTITION_TRIM ? e.b : e.a);
+    return e.code ? REFUSED(e.code) : (int64_t)(c.op == PARTITION_TRIM ? e.appended.first : e.appended.offset);
 }
 
 static void put_zeros(struct buf *out, size_t count)
@@ -177,7 +177,7 @@ static void a_new_leader_repeats_the_missed_results(void **state)
     assert_int_equal(b->effects.count, 8);
     for (uint64_t i = 0; i < 7; i++) {
         assert_int_equal(b->effects.items[i].number, i + 4);
-        assert_int_equal(b->effects.items[i].a, (i + 3) * 5);
+        assert_int_equal(b->effects.items[i].appended.offset, (i + 3) * 5);
     }
     assert_int_equal(b->effects.items[7].type, EFFECT_APPLIED);
     close_port(b, 1);

@@ -51,7 +51,7 @@ static void apply(void *machine, struct port_base *port, const struct command *c
     n->applied[n->applied_count++].type = command->type;
     if (port && command->type == COMMAND_CLOSE) port_table_remove(&n->table, port, effects);
     if (port && command->type == COMMAND_STAT)
-        port_table_reply(port, command->number, REPLY_OK, 11, 22, slice_str("text"), effects);
+        port_table_reply(port, command->number, REPLY_OK, REPLY_RESULT(.counts = {11, 22}), slice_str("text"), effects);
     if (port && command->type == COMMAND_PURGE) port_table_refuse(port, command->number, effects);
 }
 
@@ -348,7 +348,7 @@ static void hello_repeats_refusals_the_last_reply_and_what_was_applied(void **st
     assert_true(e[1].type == EFFECT_REFUSED && e[1].number == 2);
     assert_int_equal(e[2].type, EFFECT_REPLY);
     assert_int_equal(e[2].number, 3);
-    assert_true(e[2].a == 11 && e[2].b == 22);
+    assert_true(e[2].result.counts.messages == 11 && e[2].result.counts.consumers == 22);
     assert_true(slice_is(e[2].text, "text"));
     last_effect_is(n, EFFECT_APPLIED, port_number(1), 3);
 }

@@ -48,8 +48,9 @@ static void record_step(struct recording *r)
     mix(&r->hashes.digests, slice_of(state, sizeof state));
     for (size_t i = 0; i < b->effects.count; i++) {
         const struct effect *e = &b->effects.items[i];
-        const uint64_t fields[] = {e->type, e->code,  e->redelivered, e->consumer, e->port,         e->number,
-                                   e->dseq, e->queue, e->a,           e->b,        e->content.size, e->location.offset};
+        const uint64_t fields[] = {e->type,       e->code,       e->redelivered,  e->consumer,
+                                   e->port,       e->number,     e->dseq,         e->queue,
+                                   e->encoded[0], e->encoded[1], e->content.size, e->location.offset};
         mix(&r->hashes.effects, slice_of(fields, sizeof fields));
         mix(&r->hashes.effects, e->text);
         if (e->type == EFFECT_DEAD_LETTER) r->pending_kinds |= 1U << e->code;

@@ -70,10 +70,10 @@ static void what_is_requeued_is_delivered_again_at_once(void **state)
     publish_letters(b, 1, "ab");
     requeue(b, 1, 1);
     hears(b, "1:deliver c1 #2 a again");
-    assert_int_equal(b->effects.items[0].b, 1); /* delivered once before */
+    assert_int_equal(b->effects.items[0].deliver.delivery_count, 1); /* delivered once before */
     requeue(b, 1, 2);
     hears(b, "1:deliver c1 #3 a again");
-    assert_int_equal(b->effects.items[0].b, 2);
+    assert_int_equal(b->effects.items[0].deliver.delivery_count, 2);
 }
 
 /* The port that gives it back has no consumer there that could wake the queue. */

@@ -194,7 +194,7 @@ static void delayed_messages_are_deleted_with_their_exchange(void **state)
     assert_int_equal(queue_machine_postponed_by(b->queues, slice_str("/"), slice_str("later")), 1);
     assert_int_equal(removed_in_group(b, REMOVED_EXCHANGE_DELETED), 1);
     pass(b, 1000);
-    assert_int_equal(b->effects.items[0].b, 4);
+    assert_int_equal(b->effects.items[0].pending.owner, 4);
 }
 
 static void transactions_of_a_deleted_vhost_are_unknown_in_the_next(void **state)

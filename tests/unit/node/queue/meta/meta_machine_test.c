@@ -89,7 +89,7 @@ static uint64_t refresh(struct bench *b)
     command_empty_encode(begin(b), COMMAND_NOTHING);
     const struct effect *e = apply(b);
     assert_int_equal(e->code, REPLY_OK);
-    return e->a;
+    return e->result.change.queue;
 }
 
 static void who_asks_for_nothing_learns_how_far_the_topology_is(void **state)

@@ -89,7 +89,10 @@ static void begin(struct bench *b)
     assert_false(backend->topology_is_fresh(backend->self));
     backend->refresh(backend->self, b->channel);
     struct port *meta = broker_meta_port(&b->broker);
-    port_effect(meta, &(struct effect){.type = EFFECT_REPLY, .number = meta->last_number, .code = REPLY_OK, .a = LEADERS});
+    port_effect(meta, &(struct effect){.type = EFFECT_REPLY,
+                                       .number = meta->last_number,
+                                       .code = REPLY_OK,
+                                       .result.topology.index = LEADERS});
 }
 
 static void end(struct bench *b)

@@ -70,7 +70,7 @@ static void take(struct broker *broker, struct mail *m)
     assert_in_range(b->posted_count, 0, SEEN_MAX - 1);
     b->posted[b->posted_count++] = m->type;
     b->port = m->port;
-    b->serial = m->b;
+    b->serial = m->serial;
     mail_destroy(m);
 }
 
@@ -118,8 +118,8 @@ static void place_comes(struct bench *b, uint64_t serial, uint64_t offset)
 {
     struct mail *m = mail_create(MAIL_PLACE);
     m->port = b->port;
-    m->b = serial;
-    m->a = offset;
+    m->serial = serial;
+    m->place.offset = offset;
     readers_mail(&b->broker, m);
     ports_flush(&b->broker);
 }
@@ -136,7 +136,7 @@ static void a_leader_says_where_a_reader_begins(void **state)
     place_comes(&b, b.serial, 42);
     assert_int_equal(b.replies, 1);
     assert_int_equal(b.reply.reply_code, 0);
-    assert_int_equal(b.reply.a, 42);
+    assert_int_equal(b.reply.result.position.offset, 42);
     assert_int_equal(b.posted_count, 1); /* the group was told nothing */
     end(&b);
 }

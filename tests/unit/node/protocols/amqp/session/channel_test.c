@@ -210,7 +210,7 @@ static void a_question_holds_only_its_own_channel(void **state)
     assert_int_equal(session_state(h.session), SESSION_OPEN);
     h.slow = false;
     h.asker = 1;
-    session_reply(h.session, 1, &(struct backend_reply){.a = 3, .b = 1});
+    session_reply(h.session, 1, &(struct backend_reply){.result.counts.messages = 3, .result.counts.consumers = 1});
     assert_false(session_stalled(h.session));
     hears(&h, "heartbeat");
     hears(&h, "1 queue.declare-ok queue=\"q\" message_count=3 consumer_count=1");

@@ -253,7 +253,7 @@ static inline void fake_purge(void *self, struct backend_channel *c, uint32_t gr
     struct harness *h = self;
     (void)group, (void)queue;
     harness_log(h, "purge");
-    fake_question(h, c, &(struct backend_reply){.a = h->ready});
+    fake_question(h, c, &(struct backend_reply){.result.counts.messages = h->ready});
 }
 
 static inline void fake_stat(void *self, struct backend_channel *c, uint32_t group, uint64_t queue,
@@ -262,7 +262,8 @@ static inline void fake_stat(void *self, struct backend_channel *c, uint32_t gro
     struct harness *h = self;
     (void)group, (void)queue, (void)declare;
     harness_log(h, "stat");
-    fake_question(h, c, &(struct backend_reply){.a = h->ready, .b = h->consumers});
+    fake_question(h, c,
+                  &(struct backend_reply){.result.counts.messages = h->ready, .result.counts.consumers = h->consumers});
 }
 
 static inline void harness_apply(struct harness *h, const struct topology_command *command,
@@ -296,7 +297,7 @@ static inline void fake_change(void *self, struct backend_channel *c, const stru
     struct backend_reply reply = {
         .reply_code = result.reply_code,
         .code = result.reply_code ? REPLY_REFUSED : REPLY_OK,
-        .a = command->type == TOPOLOGY_QUEUE_DELETE ? h->ready : 0,
+        .result.counts.messages = command->type == TOPOLOGY_QUEUE_DELETE ? h->ready : 0,
         .queue_id = result.queue_id,
         .group = result.group,
         .created = result.created,

@@ -18,7 +18,9 @@ static void fake_read(void *self, struct backend_channel *c, const struct backen
 {
     struct harness *h = self;
     harness_log(h, "read %u from=%u value=%llu name=%.*s", r->id, r->from, (unsigned long long)r->value, TEXT(r->name));
-    fake_question(h, c, &(struct backend_reply){.a = h->ready, .b = r->from == LOG_TIME ? r->value : 0});
+    fake_question(h, c,
+                  &(struct backend_reply){.result.position.offset = h->ready,
+                                          .result.position.not_before_ms = r->from == LOG_TIME ? r->value : 0});
 }
 
 static void fake_read_more(void *self, struct backend_channel *c, uint32_t id)

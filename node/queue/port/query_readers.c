@@ -1,0 +1,75 @@
+/* The readers that ask about many streams at once (node/queue/client/stream_query.h). A channel has one for each group,
+ * so each query replaces the one before at the replica. */
+#include "node/queue/mail/stream_mail.h"
+#include "node/queue/port/port_internal.h"
+
+enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000, LISTED_MS = 30000 /* after the last fetch */ };
+
+struct query_reader {
+    struct client_reader base;
+    struct stream_query query;
+    struct buf items;
+    struct buf followed; /* the items of the last query that `is_consumer` */
+    uint64_t followed_ms;
+};
+
+static struct mail *request(struct client_reader *base)
+{
+    struct mail *m = stream_mail_create(&((struct query_reader *)base)->query);
+    /* That term is at least the one of the leader which has applied the barrier. */
+    m->query.min_term = base->channel->connection->broker->leaders[base->group].term;
+    return m;
+}
+
+static void reply(struct client_reader *base, const struct mail *m)
+{
+    struct query_reader *r = (struct query_reader *)base;
+    struct stream_result *results = mem_alloc((m->effects.count + 1) * sizeof *results);
+    uint32_t largest = 0; /* The query's own limit bounds all other ranges. */
+    for (size_t i = 0; i < m->effects.count; i++) {
+        results[i] = stream_mail_result(m, i);
+        if (results[i].range.size > largest) largest = results[i].range.size;
+    }
+    if (m->effects.count && reader_admit(base, largest)) {
+        buf_close(&r->items);
+        r->query.done(r->query.arg, base->group, results, m->effects.count);
+    }
+    mem_free(results);
+}
+
+static void list(struct client_reader *base, reader_visit visit, void *arg)
+{
+    const struct query_reader *r = (const struct query_reader *)base;
+    const struct stream_query_item *items = (const struct stream_query_item *)r->followed.data;
+    if (base->channel->connection->broker->now_ms > r->followed_ms + LISTED_MS) return;
+    for (size_t i = 0; i < r->followed.size / sizeof *items; i++) visit(arg, items[i].stream, items[i].offset);
+}
+
+static void close_reader(struct client_reader *base)
+{
+    buf_close(&((struct query_reader *)base)->items);
+    buf_close(&((struct query_reader *)base)->followed);
+}
+
+void backend_query_streams(void *self, struct backend_channel *c, const struct stream_query *query)
+{
+    static const struct reader_kind kind = {sizeof(struct query_reader), request, reply, NULL, list, close_reader,
+                                            .is_part_of_request = true};
+    uint64_t id = (uint64_t)query->group << 32; /* Sessions choose the smaller IDs. */
+    struct query_reader *r = reader_find(c, &kind, id);
+    CHECK(query->group > 0);
+    if (!r) r = reader_open(c, &kind, id, query->group);
+    if (!query->count || r->items.size) read_claim_release(&r->base.claim);
+    reader_withdraw(&r->base);
+    buf_close(&r->items);
+    if (!query->count) return;
+    buf_put(&r->items, query->items, query->count * sizeof *query->items);
+    r->query = *query;
+    r->query.items = (const struct stream_query_item *)r->items.data;
+    if (query->is_consumer) {
+        buf_set(&r->followed, buf_slice(&r->items));
+        r->followed_ms = ((struct broker_connection *)self)->broker->now_ms;
+    }
+    reader_ask(&r->base, query->kind == STREAM_QUERY_WATCH ? WATCH_RETRY_MS : RETRY_MS);
+    if (query->kind == STREAM_QUERY_CURRENT_ENDS) reader_await_commit(&r->base);
+}
