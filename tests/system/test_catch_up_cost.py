@@ -1,9 +1,13 @@
 """A node that returns fetches what it has missed, and not its backlog."""
 
+import runpy
+import types
+
 import pytest
 
 import kit
 from backup_kit import ctl
+from test_standby import pair, two_sites, wait_caught_up
 
 SETTINGS = {"wal.file_size": "1MiB", "wal.size": "8MiB", "checkpoint.log_bytes": "2MiB", "cluster.groups": 1}
 SIZE, BACKLOG, MISSED = 50000, 1200, 300
@@ -80,3 +84,34 @@ def test_the_cluster_is_not_settled_meanwhile():
         assert kit.wait_for("progress", members_with_progress)["settled"] is False
         kit.wait_for("recover shows it",
                      lambda: f"{away.name} is catching up with 1 Raft group, and has received" in ctl(leader, "recover"))
+
+
+def test_a_standby_fetches_only_what_it_missed():
+    """The primary keeps the entries for it across many checkpoints, so it needs no second base copy"""
+    with two_sites(**SETTINGS) as (a, b), kit.connected(a.first) as client:
+        kit.declare(client, "orders")
+        kit.publish(client, "orders", bodies(0, MISSED), window=10)
+        pair(a, b)
+        wait_caught_up(a, b)
+        kit.terminate(b.first)
+        copies = kit.read_log(b.first).count("base_copy_begins")
+        kit.publish(client, "orders", bodies(MISSED, MISSED), window=1)
+        b.start()
+        wait_caught_up(a, b)
+        assert kit.read_log(b.first).count("base_copy_begins") == copies > 0
+
+
+@pytest.mark.parametrize("is_working", [True, False])
+def test_a_pod_waits_while_it_is_needed(is_working):
+    """The hook before a stop waits for hours for the other replicas, unless its own node does not work"""
+    pre_stop = runpy.run_path(str(kit.ROOT / "ha/deploy/kubernetes/pod"))["pre_stop"]
+    minutes = []
+
+    def ask_node(_, path):
+        is_well = len(minutes) == 600 if "quorum-critical" in path else is_working
+        return 200 if is_well else 503, {}
+
+    pre_stop.__globals__.update(ask_node=ask_node, wanted_size=lambda: (3, ""), get_stateful_set=lambda: (200, {}), log=lambda _: None,
+                                time=types.SimpleNamespace(monotonic=lambda: 60 * len(minutes), sleep=minutes.append))
+    pre_stop()
+    assert len(minutes) == (600 if is_working else 6)

@@ -92,7 +92,7 @@ def test_a_message_that_cannot_fit():
         publisher = kit.Publisher(client)
         publisher.send("work", bytes(25 * MIB))
         kit.wait_for("the warning", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
-        assert f"does not fit on the disk of {node.name}" in ctl(node, "recover", code=65)
+        assert f"did not fit on the disk of {node.name}" in ctl(node, "recover", code=65)
         kit.publish(other, "work", [b"small"])
         client.abort()
         kit.wait_for("the message is dropped", lambda: "disk publishes_dropped" in kit.read_log(node))

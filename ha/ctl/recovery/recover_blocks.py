@@ -14,8 +14,8 @@ def of_node(node: Json) -> list[Finding]:
         findings.append(Finding("disk_alarm", f"{name} has a disk alarm. {effect}",
                                 [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
     if short := node.get("publishes_await_disk_of"):
-        findings.append(Finding("publish_waits", f"A message that was published on {name} does not fit on the disk of "
-                                f"{escape.line(short)}, and holds up its channel.",
+        findings.append(Finding("publish_waits", f"A message that was published on {name} did not fit on the disk of "
+                                f"{escape.line(short)} in the last 20 seconds.",
                                 [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
     if node.get("mem_alarm"):
         findings.append(Finding("memory_alarm", f"{name} has a memory alarm. {effect}",

@@ -2,7 +2,11 @@
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 
-enum { LONG_WAIT_MS = 10000 };
+enum {
+    LONG_WAIT_MS = 10000,
+    WARNING_MS = 2000,   /* well before a publish times out */
+    REPORTED_MS = 10000, /* after the next warning was due, because the client usually tries again */
+};
 
 struct held_chunk {
     struct list link;
@@ -99,14 +103,16 @@ static struct port *find_long_wait(const struct broker *b, bool is_closing)
 {
     LIST_FOR(&b->ports->awaiting_space, link) {
         struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (p->closing == is_closing && b->now_ms - p->admission.since_ms >= LONG_WAIT_MS) return p;
+        if (p->closing == is_closing && b->now_ms - p->admission.since_ms >= (is_closing ? LONG_WAIT_MS : WARNING_MS))
+            return p;
     }
     return NULL;
 }
 
 uint8_t admission_blocking_node(const struct broker *b)
 {
-    return find_long_wait(b, false) ? disk_credit_shortest_node(b) : 0;
+    uint64_t next_ms = b->ports->space_warning_ms;
+    return next_ms && b->now_ms < next_ms + REPORTED_MS ? disk_credit_shortest_node(b) : 0;
 }
 
 void admission_tick(struct broker *b)

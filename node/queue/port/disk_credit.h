@@ -24,7 +24,7 @@ uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */
 uint8_t disk_credit_shortest_node(const struct broker *b);
 
-/* Returns the node whose disk has kept a publish of this shard waiting for a long time, or 0. */
+/* Returns the node whose disk has recently kept a publish of this shard waiting, or 0. */
 uint8_t admission_blocking_node(const struct broker *b);
 
 /* Returns what a queue adds to the cost of messages that its Raft group stores anyway. */

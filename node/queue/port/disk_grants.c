@@ -3,6 +3,7 @@
 #include "base/mem.h"
 
 enum { SPARE_PART = 16 }; /* A shard gets one part in so many of the free bytes in advance. */
+enum { UNMET_MS = 500 };
 
 struct disk_promise {
     uint8_t node;
@@ -22,7 +23,12 @@ uint64_t disk_grants_give(struct disk_grants *g, struct disk_request request, ui
     }
     uint64_t rest = grantable > promised ? grantable - promised : 0;
     uint64_t bytes = request.wanted <= rest ? request.wanted : 0;
-    bytes += (rest - bytes) / SPARE_PART;
+    if (bytes < request.wanted && request.wanted <= grantable) {
+        g->unmet_bytes = request.wanted;
+        g->unmet_until_ms = now_ms + UNMET_MS;
+    }
+    uint64_t needed = bytes + (now_ms < g->unmet_until_ms ? g->unmet_bytes : 0);
+    if (rest > needed) bytes += (rest - needed) / SPARE_PART;
     g->count = kept + 1;
     g->items = mem_grow(g->items, &g->capacity, g->count, sizeof *g->items);
     g->items[kept] =

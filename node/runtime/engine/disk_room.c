@@ -36,6 +36,14 @@ static uint64_t unanswered_for(const struct disk_room *r)
     return share < DISK_ROOM_UNANSWERED_MIN ? DISK_ROOM_UNANSWERED_MIN : share;
 }
 
+/* Compactions get what messages have left of the bound, unless another program has taken the disk beyond it. */
+static uint64_t compaction_bytes(const struct disk_room *r)
+{
+    uint64_t left = less(r->free_bytes, r->unsaved_bytes), bytes = least(beyond_limit(r) + overdraft(r), left);
+    if (r->free_bytes < r->limit - 2 * overdraft(r)) return bytes;
+    return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2) + overdraft(r) / 4);
+}
+
 struct disk_room_answer disk_room_judge(const struct disk_room *r)
 {
     uint64_t beyond = beyond_limit(r), look_ms = beyond / DISK_BYTES_PER_MS;
@@ -43,8 +51,7 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
-    if (a.near)
-        a.spare_bytes = 1 + least(beyond + overdraft(r), less(r->free_bytes, r->unsaved_bytes)) / r->shard_count;
+    if (a.near) a.spare_bytes = 1 + compaction_bytes(r) / r->shard_count;
     a.unanswered_bytes = unanswered_for(r);
     if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
         a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
