@@ -116,7 +116,7 @@ static enum rule_result take_reply(struct api_client *c, void *arg, const struct
     return reply->reply_code ? rule_refuse_text(refusal, REFUSED_OUTCOME_UNKNOWN, reply->text) : RULE_DONE;
 }
 
-static void change_group(struct request *r, enum kafka_group_op op, const json_t *offsets, struct answer *a)
+static void change_kafka_group(struct request *r, enum kafka_group_op op, const json_t *offsets, struct answer *a)
 {
     static const struct api_operation operation = {start_change, take_reply};
     struct consumer_group_change change = {{.op = op, .generation = -1, .name = r->captures[1]}, offsets};
@@ -132,7 +132,7 @@ static void change_group(struct request *r, enum kafka_group_op op, const json_t
 
 void api_kafka_group_delete(struct request *r, struct answer *a)
 {
-    change_group(r, KAFKA_GROUP_OP_DELETE, NULL, a);
+    change_kafka_group(r, KAFKA_GROUP_OP_DELETE, NULL, a);
 }
 
 static bool is_valid_offset(json_t *entry)
@@ -161,5 +161,5 @@ void api_kafka_offsets_put(struct request *r, struct answer *a)
                    "entry %zu needs a 'topic', a 'partition' and an 'offset' that are not negative, and at most %d "
                    "bytes of 'metadata'",
                    valid + 1, KAFKA_OFFSET_METADATA_MAX);
-    else change_group(r, KAFKA_GROUP_OP_COMMIT, offsets, a);
+    else change_kafka_group(r, KAFKA_GROUP_OP_COMMIT, offsets, a);
 }
