@@ -14,8 +14,6 @@ import random
 import socket
 import subprocess
 
-NETWORKS = "10.213.{}.0/24"
-
 
 def free_network():
     """A number of a network that no other script of this machine has, and a socket that holds it until it is closed."""

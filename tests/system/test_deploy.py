@@ -264,17 +264,20 @@ def test_lines_reach_the_journal():
         assert done.stderr == "", "what went to standard error besides"
 
 
-def test_strict_permissions_stop_no_older_version(tmp_path):
-    """The deployments turn strict permissions on, but never give the key to a version that would refuse it"""
+def test_containers_have_strict_permissions():
+    """The deployments for containers turn strict permissions on"""
     for name in "compose.yaml", "kubernetes/warren.yaml", "helm/warren/templates/*":
-        text = "".join(path.read_text() for path in DEPLOY.glob(name))
-        assert "WARREN_STRICT_PERMISSIONS" in text and "strict_permissions" not in text, name
+        assert "WARREN_STRICT_PERMISSIONS" in "".join(path.read_text() for path in DEPLOY.glob(name)), name
+
+
+def test_no_rolling_upgrade_from_before_1_0(tmp_path):
+    """ha/deploy changes neither the package nor the files of a running node older than 1.0, and gives the upgrade path"""
     functions = (DEPLOY / "ansible/roles/warren/files/on_server.sh").read_text().partition("\nwhile [ $# -gt 0 ]")[0]
-    for program, kept in ("echo", ""), (kit.binary(), "strict_permissions = true\n"):
-        stubs = f'settings=warren.conf; runs() {{ false; }}; getent() {{ false; }}; warrend() {{ "{program}" "$@"; }}'
-        subprocess.run(["sh", "-c", f"{functions}\n{stubs}\nput 0640 warren.conf"], input=b"key = 1\nstrict_permissions = true\n",
-                       cwd=tmp_path, check=True)
-        assert (tmp_path / "warren.conf").read_text() == "key = 1\n" + kept
+    for version, runs, refused in ("0.1.0+1.89d7b1b4", "true", True), ("0.1.0", "false", False), ("1.0.0", "true", False):
+        stubs = f"dry_run=yes; runs() {{ {runs}; }}; installed_version() {{ echo {version}; }}"
+        for step in "install_package 1.1.0 warren.deb", "put 0640 warren.conf":
+            done = subprocess.run(["sh", "-c", f"{functions}\n{stubs}\n{step}"], input="", cwd=tmp_path, capture_output=True, text=True)
+            assert (done.returncode, "Upgrade to 1.0 first" in done.stderr, "would" in done.stdout) == (refused, refused, not refused), done
 
 
 def test_comments_restart_nothing():

@@ -114,4 +114,3 @@ def test_beside_the_release():
             worker.poll(kit.PATIENCE)
             kit.wait_for("it ages", lambda: any(one["oldest_unacknowledged_ms"] >= HELD_S * 1000 for one in holders(new, "work") or []))
             assert "Consumer 'slow' on channel 1 of connection" in explain(cluster, new, "work")
-            kit.wait_for("the old node says what is missing", lambda: "must run Warren 1.0" in explain(cluster, old, "work"))

@@ -5,7 +5,7 @@ import time
 
 from ..cli.call import Call
 from ..cli.formatters import Report
-from ..cli.outcome import TEMPORARY, BadUsage, Failure, Refused
+from ..cli.outcome import TEMPORARY, BadUsage, Failure
 from ..commands import OWN, command
 from ..recovery.integrity_text import plural, size
 from . import archive_restore, archive_text, backup_store
@@ -100,9 +100,4 @@ def check_arguments(call: Call) -> None:
          examples=[("archive start s3://backups/warren --key-file /etc/warren/archive.key", "start the archive"),
                    ("archive status", "show what can be restored")])
 def archive(call: Call) -> Report:
-    try:
-        return ACTIONS[call.words[0]](call)
-    except Refused as refused:
-        if refused.status in (404, 405):
-            raise Failure("this node has no archive; upgrade all nodes to Warren 1.0 first") from None
-        raise
+    return ACTIONS[call.words[0]](call)

@@ -27,7 +27,7 @@ class Identity(typing.NamedTuple):
 
 
 def identify(api: Api) -> Identity:
-    """Asks who answers. RabbitMQ and earlier versions of Warren only tell their name."""
+    """Asks who answers. RabbitMQ only tells its name."""
     found = api.find("/api/this-node")
     if found is None:
         return Identity(api.get("/api/overview")["node"], api.connection.scheme != "unix", False)

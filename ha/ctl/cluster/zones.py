@@ -19,10 +19,7 @@ PARAMETER = "/api/global-parameters/preferred_leaders"
 
 
 def zones_of(call: Call) -> dict[str, Any]:
-    report: dict[str, Any] | None = call.api.find("/api/cluster/zones")
-    if report is None:
-        raise Failure("this node's version does not support the command (it has no /api/cluster/zones); upgrade the node")
-    return report
+    return dict(call.api.get("/api/cluster/zones"))
 
 
 def spelled_as_in(names: list[str], wanted: str) -> str:

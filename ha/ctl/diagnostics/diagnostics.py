@@ -5,7 +5,7 @@ import pathlib
 import socket
 
 from ..cli.formatters import Message, Report, Rows, bright
-from ..cli.outcome import DATA, Failure, Refused
+from ..cli.outcome import DATA, Failure
 from ..client import facts, target
 from ..client.api import path_of
 from ..commands import CTL, DIAGNOSTICS, command
@@ -55,24 +55,11 @@ def _unit(call):
 @diagnostic("environment", "", "Displays the effective configuration of the node",
             lambda call: f"Application environment of node {call.node_or_url()} ...", (CTL, DIAGNOSTICS), ENVIRONMENT)
 def environment(call):
-    try:
-        found = call.api.get("/api/config/effective")
-    except Refused as refused:
-        if refused.status not in (404, 405):
-            raise
-        found = local_settings(call)
+    found = call.api.get("/api/config/effective")
     pairs = found.items() if isinstance(found, dict) else [(key.get("name", key.get("key")), key.get("value"))
                                                            for key in found]
     pairs = [(name, "(hidden)" if any(word in name for word in SECRET) else value) for name, value in pairs]
     return Report("\n".join(f"{name} = {value}" for name, value in pairs), dict(pairs))
-
-
-def local_settings(call):
-    """What stands in the node's configuration file, when node and file are on this machine."""
-    words = process_words(call)
-    if "--config" not in words[:-1]:
-        raise Failure(f"{call.node} was started without a configuration file; its command line is: {' '.join(words)}")
-    return target.read_settings({"config": words[words.index("--config") + 1]})
 
 
 def process_words(call):

@@ -32,8 +32,6 @@ def holder_text(holder: Json) -> str:
 def holder_lines(queue: Json) -> typing.Iterator[str]:
     """Names the clients with the oldest unacknowledged messages. `queue` was requested with `holders=true`."""
     if "holders" not in queue:
-        if queue.get("messages_unacknowledged") and queue.get("leader"):
-            yield "To see who holds these messages, this node and one of the queue's replicas must run Warren 1.0 or later."
         return
     named = queue["holders"][:NAMED_MAX]
     yield from map(holder_text, named)

@@ -49,10 +49,7 @@ class Bundle:
 
     def add_node(self, name: str, folder: str) -> None:
         settings = self.fetch(f"{folder}/configuration.json", f"/api/config/effective?node={quote(name)}")
-        if settings and settings.get("node.name") not in (name, "", None):
-            self.missing[f"{folder}/configuration.json"] = "the node that was asked is too old to fetch another node's configuration"
-        else:
-            self.add_json(f"{folder}/configuration.json", settings)
+        self.add_json(f"{folder}/configuration.json", settings)
         log = self.fetch(f"{folder}/log.txt", f"{path_of('nodes', name, 'log')}?lines={LOG_LINES}")
         if log:
             self.files[f"{folder}/log.txt"] = "".join(support_bundle_secrets.clean_text(logs.plain(line), self.known) + "\n"

@@ -160,7 +160,7 @@ def stop(call):
 # Service without ending the process
 
 def node_state(call):
-    """Returns "running", "suspended", "blank", "removed" or "stopping". Earlier versions always count as running."""
+    """Returns "running", "suspended", "blank", "removed" or "stopping". RabbitMQ always counts as running."""
     return (call.api.find("/api/this-node") or {}).get("state", "running")
 
 

@@ -24,7 +24,7 @@ def start(call: Call, node: str) -> Status:
     except Refused as refused:
         if refused.status not in (404, 405):
             raise
-        raise Failure(f"node '{node}' is not running, is not in the cluster, or has a version that cannot scrub") from None
+        raise Failure(f"node '{node}' is not running, or is not in the cluster") from None
 
 
 def poll(call: Call, node: str, first: Status) -> Status | None:

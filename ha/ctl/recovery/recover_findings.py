@@ -162,7 +162,7 @@ def undecided_groups(plan: Json) -> list[Finding]:
 
 def missing_nodes(plan: Json) -> list[Finding]:
     findings = [Finding("silent_node", f"{word_for(member, plan)} is connected, but has not described its replicas.",
-                        [Option("Run this command again. A node of an older version never replies.", "nothing")])
+                        [Option("Run this command again.", "nothing")])
                 for member in plan["members"] if member["state"] == "silent"]
     if absent_members(plan) and not groups_in(plan, "no_majority", "lost", "electing"):
         names = ", ".join(word_for(member, plan) for member in absent_members(plan))

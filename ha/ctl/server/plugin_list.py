@@ -62,7 +62,7 @@ class PluginList:
     def __init__(self, call: Call) -> None:
         self.call, self.running = call, True
         try:
-            state = call.api.find(ROUTE)    # Earlier versions and RabbitMQ do not have the route.
+            state = call.api.find(ROUTE)    # RabbitMQ does not have the route.
         except Unreachable:
             if call.option("online") or (target.is_named(call.options) and not call.option("offline")):
                 raise

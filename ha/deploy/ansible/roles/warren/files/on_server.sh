@@ -55,7 +55,7 @@ has_witness() { warrenctl --quiet cluster_status 2>/dev/null | grep -q ' (witnes
 
 is_witness() { grep -qs '^node\.witness = true' "$data/identity"; }
 
-# The cluster's role in disaster recovery and the other site's addresses. A version without standby clusters prints nothing.
+# The cluster's role in disaster recovery and the other site's addresses.
 site_facts() {
     warrenctl --quiet standby status --formatter json 2>/dev/null | python3 -c '
 import json, sys
@@ -91,8 +91,16 @@ apt_install() {
     }
 }
 
+# A node older than 1.0 can neither be a peer of this version nor read its configuration.
+refuse_old_node() {
+    case $(installed_version) in 0.*) runs || return 0 ;; *) return 0 ;; esac
+    fail "this server runs warren $(installed_version), but a rolling upgrade needs 1.0 or later. Upgrade to 1.0 first, with the" \
+        "deployment files of 1.0, or stop all nodes and run 'up' to upgrade them together; see docs/operate/upgrade.md"
+}
+
 # install VERSION PACKAGE: a file on this server, or a name that apt knows (then VERSION is "apt").
 install_package() {
+    refuse_old_node
     have=$(installed_version) want=$1
     if [ "$want" = apt ]; then
         want=$(apt-cache policy "$2" 2>/dev/null | sed -n 's/^ *Candidate: //p')
@@ -121,12 +129,9 @@ differs_only_in_comments() {
 
 # put MODE FILE: the file's new text comes on standard input. Root owns it, and the service may read it.
 put() {
+    refuse_old_node
     new=$(mktemp)
     cat >"$new"
-    # An older version does not start with this key.
-    if [ "$2" = "$settings" ] && ! warrend --print-keys 2>/dev/null | grep -q strict_permissions; then
-        sed -i '/^strict_permissions /d' "$new"
-    fi
     what="write $2$(restart_for "$2")"
     if [ "${2%.conf}" != "$2" ] && differs_only_in_comments "$new" "$2"; then
         what="update the comments in $2"
