@@ -105,6 +105,7 @@ void apply_committed(struct group *g)
             return;
         }
         g->applied++;
+        CHECK(e->index == g->applied);
         snapshot_note_applied(g, e);
         g->applied_bytes += e->size;
         if (e->term == g->lead_term && core_state(g->core) == CORE_LEADER && e->type == ENTRY_COMMAND) {

@@ -31,6 +31,8 @@ void batch_drop(struct group *g)
 /* An entry of these parts, whose references it takes over. False: this replica leads no more. */
 bool batch_submit(struct group *g, struct part *parts, uint32_t count)
 {
+    CHECK(g->leading);
+    CHECK(!g->submitted);
     g->submitted = parts;
     g->submitted_count = count;
     int code = core_submit(g->core, ENTRY_COMMAND, g->now_ms);

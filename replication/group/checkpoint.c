@@ -90,6 +90,7 @@ static void take_down(struct fiber *f, void *arg)
     struct group *g = arg;
     checkpoint_set_fiber(g->checkpoint, f);
     g->params.machine.ops->checkpoint(g->params.machine.self, g->checkpoint);
+    CHECK(g->applied == g->checkpoint_index);
 }
 
 static void settle(struct fiber *f, void *arg)
@@ -104,9 +105,11 @@ static void end(struct group *g)
     uint64_t from = keep_from(g, g->checkpoint_index), unreadable = g->damage.log_index;
     if (from <= unreadable && unreadable <= g->checkpoint_index) from = unreadable + 1;
     g->relieving = g->urgent = false;
+    CHECK(g->checkpoint_index > g->snapshot_index);
     g->snapshot_index = g->checkpoint_index;
     struct store_manifest m;
     store_manifest(g->params.store, &m);
+    CHECK(m.index == g->checkpoint_index); /* Only a durable checkpoint may trim the log. */
     core_snapshot_taken(g->core, m.index, m.term, m.configuration_index, m.configuration,
                         (uint32_t)(g->checkpoint_index + 1 - from), g->now_ms);
     log_trim(g->params.log, g->params.id, g->checkpoint_index, g->checkpoint_term, from);
@@ -140,6 +143,7 @@ bool group_hurry(struct group *g)
 static void begin(struct group *g, void (*run)(struct fiber *f, void *arg), bool settling)
 {
     group_wake(g);
+    CHECK(!g->fiber);
     g->settling = settling;
     g->fiber = fiber_create(run, g);
     checkpoint_turn(g);

@@ -23,11 +23,15 @@ void note(const struct group *g, int level, const char *format, ...)
 static void on_vote(void *arg, uint64_t term, uint64_t voted_for)
 {
     struct group *g = arg;
+    struct log_group_state logged;
+    log_group_state(g->params.log, g->params.id, &logged);
+    if (term == logged.term && logged.voted_for) CHECK(voted_for == logged.voted_for);
     g->hold_lsn = log_append_vote(g->params.log, g->params.id, term, voted_for);
 }
 
 static struct entry *own_entry(struct group *g, const struct core_append *a)
 {
+    CHECK(a->index > g->applied);
     if (a->type == ENTRY_COMMAND && g->submitted) {
         struct entry *e = entry_create(a->type, a->index, a->term, g->submitted, g->submitted_count);
         g->submitted = NULL;

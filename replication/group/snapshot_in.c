@@ -305,6 +305,7 @@ static void finish_install(struct group *g)
 {
     struct store_manifest m;
     struct err err;
+    CHECK(!g->checkpoint_running);
     compare_release_machine(g);
     group_survey_cancel(g);
     store_install(g->params.store);

@@ -78,7 +78,8 @@ uint64_t log_append_vote(struct log *l, uint32_t group, uint64_t term, uint64_t 
 uint64_t log_append_entry(struct log *l, uint32_t group, struct entry *entry)
 {
     struct trail *t = &l->trails[group];
-    CHECK(entry->index >= t->state.first_index && entry->index <= t->state.last_index + 1);
+    CHECK(entry->index >= t->state.first_index);
+    CHECK(entry->index <= t->state.last_index + 1);
     struct record *r = log_add_record(l, RECORD_ENTRY, group, entry->index, entry->term, entry->size);
     r->type = entry->type;
     r->entry = entry_ref(entry);
@@ -117,6 +118,7 @@ void log_trim(struct log *l, uint32_t group, uint64_t snapshot_index, uint64_t s
     struct trail *t = &l->trails[group];
     if (keep_from > t->state.last_index + 1) keep_from = t->state.last_index + 1;
     if (keep_from < t->state.first_index) keep_from = t->state.first_index;
+    CHECK(keep_from <= snapshot_index + 1); /* Recovery would refuse the record. */
     struct record *r = log_add_record(l, RECORD_TRIM, group, snapshot_index, snapshot_term, 8);
     buf_put_le64(&r->payload, keep_from);
     trail_cut_before(l, group, keep_from);

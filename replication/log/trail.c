@@ -120,7 +120,8 @@ static void drop_at(struct log *l, struct trail *t, uint64_t index)
 {
     struct trail_entry *e = trail_at(t, index);
     struct log_file *f = file_of_lsn(l, e->lsn);
-    CHECK(f && f->live > 0);
+    CHECK(f);
+    CHECK(f->live > 0);
     if (!--f->live) f->released = l->next_lsn;
     if (index > t->state.snapshot_index) set_bytes(l, t, t->bytes - e->size);
     forget_entry(l, e);

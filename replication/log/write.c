@@ -17,6 +17,7 @@ static uint8_t *put_record(struct buf *b, const struct record *r, uint64_t index
             to += part.size;
         }
     else if (r->payload.size) memcpy(to, r->payload.data, r->payload.size);
+    CHECK(to + r->payload.size == at + RECORD_HEADER_SIZE + r->size);
     memset(at + RECORD_HEADER_SIZE + r->size, 0, span - RECORD_HEADER_SIZE - r->size);
     record_seal(at, r->size);
     b->size += span;
@@ -37,6 +38,7 @@ static void fill_last_block(struct buf *bytes, const struct log_file *file, uint
 static int write_bytes(struct flush *f, struct log_file *file, uint64_t offset)
 {
     if (!f->bytes.size) return 0;
+    CHECK(offset + f->bytes.size <= file->size);
     fill_last_block(&f->bytes, file, offset);
     struct iovec part = {f->bytes.data, f->bytes.size};
     int code = f->log->params.fs->pwritev(file->file, &part, 1, offset, &f->err);
@@ -79,6 +81,7 @@ int flush_write(struct flush *f)
             continue;
         }
         if (!offset) offset = file->data_start + (r->lsn - file->first_lsn);
+        CHECK(offset + f->bytes.size == file->data_start + (r->lsn - file->first_lsn));
         put_record(&f->bytes, r, r->kind == RECORD_FRAME ? f->claim : r->index);
         if (f->bytes.size < LOG_WRITE_BYTES) continue;
         uint64_t size = f->bytes.size;
@@ -124,6 +127,7 @@ static void done(struct job *job)
         l->params.failed(l->params.arg, &f->err);
         return;
     }
+    CHECK(f->records[0].lsn == l->durable);
     l->durable = l->claim = f->end_lsn;
     l->stuck = false;
     empty(f);
@@ -144,12 +148,15 @@ void flush_start(struct log *l)
     f->end_lsn = l->next_lsn;
     f->claim = l->claim;
     l->filling ^= 1;
+    CHECK(!l->flushes[l->filling].count);
     flush_submit(f);
 }
 
 /* All of it is written anew, also what was before the file that found no room: so it does not matter how far it came. */
 void flush_submit(struct flush *f)
 {
+    CHECK(!f->log->writing);
+    CHECK(!f->log->broken);
     f->job = (struct job){.run = run, .done = done, .bytes = f->end_lsn - f->records[0].lsn};
     f->syncs = 0;
     f->err.code = ERR_OK;

@@ -148,6 +148,8 @@ struct sim_group {
     uint64_t stored_term, stored_index; /* the newest entry that has been on this node's disk (swarm/witness.c) */
 };
 void watch_machine(struct sim_group *g, struct machine *machine); /* of a group that is about to open */
+struct sim_shard;
+void watch_shard(struct sim_shard *s); /* Checks docs/internals/invariants.md after a turn. */
 bool node_has_lost_state(const struct sim_node *n, uint32_t group);
 
 /* --- node.c --- */
@@ -164,6 +166,7 @@ struct sim_shard {
     struct executor *executors[SIM_EXECUTORS];
     uint64_t job_due_ms[SIM_EXECUTORS];
     uint64_t sent_chunks[SIM_SENT_CHUNKS]; /* planted.c */
+    uint64_t checked_log[3];               /* watch.c */
 };
 struct sim_node {
     struct world *w;

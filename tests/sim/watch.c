@@ -1,5 +1,10 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
+#include "node/queue/port/check.h"
+#include "replication/group/check.h"
 #include "replication/group/group_internal.h"
+#include "replication/log/check.h"
+#include "replication/log/log_internal.h"
+#include "replication/store/check.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
 
@@ -160,4 +165,21 @@ void watch_machine(struct sim_group *g, struct machine *machine)
 {
     g->inner = *machine;
     *machine = (struct machine){&watched, g};
+}
+
+void watch_shard(struct sim_shard *s)
+{
+    const struct broker *b = engine_broker(s->engine);
+    const struct log *log = engine_log(s->engine);
+    /* The check visits every entry, and most turns leave the log as it is. */
+    uint64_t state[] = {log->next_lsn, log->durable, log->cache_bytes};
+    if (memcmp(s->checked_log, state, sizeof state) != 0) wal_check(log);
+    memcpy(s->checked_log, state, sizeof state);
+    ports_check(b);
+    for (uint32_t id = s->id; id < b->params.group_count; id += s->node->shard_count) {
+        const struct group *g = engine_group(s->engine, id);
+        if (!g) continue;
+        group_check(g);
+        store_check(g->params.store);
+    }
 }
