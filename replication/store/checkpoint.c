@@ -368,6 +368,7 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
         }
         content.data = scratch->data + RECORD_HEADER_SIZE;
     }
+    CHECK(c->written + c->pending.size + RECORD_HEADER_SIZE == item->where.offset);
     segment_put_record_header(&c->pending, item->where, content);
     if (content.size >= WRITE_SIZE) return write_with(c, content);
     buf_put_slice(&c->pending, content);
@@ -419,6 +420,7 @@ static void release_sources(struct checkpoint *c)
 {
     for (size_t i = 0; i < c->sources.count; i++) {
         struct segment *s = *(struct segment **)pile_at(&c->sources, i);
+        CHECK(s->users);
         s->moved = 0;
         s->users--;
     }
@@ -476,6 +478,7 @@ static void on_written(struct job *job)
     bool durable = c->err.code == ERR_OK;
     c->store->figures.checkpoints += durable;
     store->cramped = c->err.code == ERR_NO_SPACE; /* the next one writes no more than it must */
+    CHECK(store->running == c);
     store->running = NULL;
     if (c->unreadable_segment) damage_mark(store, &segment_find(store, c->unreadable_segment)->damaged, &c->err, false);
     release_sources(c);

@@ -262,6 +262,7 @@ static void settle(struct run *r)
 
 void run_release(struct run *r)
 {
+    CHECK(r->users);
     r->users--;
     settle(r);
 }

@@ -198,6 +198,7 @@ static void begin_writing(struct store *store)
         struct run *r = LIST_ITEM(runs->dirty.next, struct run, dirty_link);
         struct run_buffer empty = r->writing;
         list_remove(&r->dirty_link);
+        CHECK(!empty.line_count);
         r->writing = r->filling;
         r->filling = empty;
         r->users++;

@@ -99,6 +99,8 @@ static void segment_forget(struct store *store, struct segment *s)
 
 void segment_remove_file(struct store *store, const struct segment *s)
 {
+    const struct segment *known = map_u64_get(&store->segments, s->key);
+    if (known) CHECK(!known->current);
     struct removal *r = mem_zalloc(sizeof *r);
     r->job = (struct job){.run = run_removal, .done = on_removed};
     r->store = store;
