@@ -86,7 +86,7 @@ bool leader_preference_record(const struct topology *t, uint8_t node, const char
 {
     CHECK(node != SOURCE_PARAMETER);
     CHECK(!scratch->size);
-    if (topology_level(t) < LEVEL_OLDEST_PEER) return false; /* Raising the level clears the internal state. */
+    if (topology_level(t) < LEVEL_BEFORE_VERSION_1) return false; /* Raising the level clears the internal state. */
     if (!site_owns_definitions(topology_site(t)) || !member_is_current(topology_member(t, node))) return false;
     json_t *stored = stored_value(t, node), *wanted = configured_value(configured);
     bool differs = (stored || wanted) && !json_equal(stored, wanted);

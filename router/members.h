@@ -20,11 +20,12 @@ enum {
     MEMBER_EPOCH_BLOCK = 4096,
     PLACED_MAX = 9
 };
-/* Feature levels (decision 11). The cluster works at the lowest level of its members and never goes back. A format that
- * is newer than LEVEL_OLDEST_PEER is used only when topology_level() allows it. */
+/* Feature levels (decision 11). The cluster works at the lowest level of its members and never goes back. It serves no
+ * clients below LEVEL_OLDEST_PEER, so only state machines and background tasks have to check for a lower level. */
 enum {
-    LEVEL_OLDEST_PEER = 12,  /* release 89d7b1b4; older nodes are refused */
-    LEVEL_OF_VERSION_1 = 13, /* all formats that version 1.0 adds */
+    LEVEL_BEFORE_VERSION_1 = 12,            /* release 89d7b1b4 */
+    LEVEL_OF_VERSION_1 = 13,                /* all formats that version 1.0 adds */
+    LEVEL_OLDEST_PEER = LEVEL_OF_VERSION_1, /* Older nodes are refused. */
     LEVEL_NOW = LEVEL_OF_VERSION_1
 };
 enum member_state { MEMBER_UNKNOWN, MEMBER_IN, MEMBER_DRAINING, MEMBER_LEAVING, MEMBER_GONE };

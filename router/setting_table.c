@@ -260,7 +260,7 @@ int setting_find_choice(const struct setting_row *row, struct slice text)
 
 bool setting_is_available(const struct setting_row *row, uint16_t level)
 {
-    return row->level <= LEVEL_OLDEST_PEER || row->level <= level;
+    return row->level <= LEVEL_BEFORE_VERSION_1 || row->level <= level;
 }
 
 static bool has_byte_field(const struct setting_row *row)

@@ -112,17 +112,9 @@ static int next_configuration(const struct group *g, enum group_change change, u
     return ERR_INVALID;
 }
 
-/* A former member may have the last copy of confirmed messages, which an older release deletes when it hears GONE. */
-static bool may_dismiss(const struct group *g, uint8_t node)
-{
-    const struct group_io *io = g->params.io;
-    return !forced_term_is(core_term(g->core)) || !io->retires_replicas || io->retires_replicas(io->self, node);
-}
-
 static void send_word(struct group *g, uint8_t to, uint8_t type)
 {
     struct buf b = {0};
-    if (type == CHANGE_GONE && !may_dismiss(g, to)) return;
     buf_put_u8(&b, CHANGE_VERSION);
     buf_put_u8(&b, type);
     buf_put_le64(&b, core_term(g->core));
@@ -142,7 +134,7 @@ static bool may_have_been_forced(uint64_t term)
 static bool dismiss_former_replica(struct group *g, uint8_t node)
 {
     if (!may_have_been_forced(core_term(g->core))) return true;
-    if (!g->params.io->connected(g->params.io->self, node) || !may_dismiss(g, node)) return false;
+    if (!g->params.io->connected(g->params.io->self, node)) return false;
     send_word(g, node, CHANGE_GONE);
     return true;
 }

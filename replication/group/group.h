@@ -99,8 +99,6 @@ struct group_io {
     bool (*connected)(void *self, uint8_t node);
     bool (*drains)(void *self, uint8_t node);         /* That node gives up its leaderships. May be NULL. */
     uint64_t (*congestion)(void *self, uint8_t node); /* bytes of all kinds that wait on the link to that node */
-    /* Returns whether that node's release keeps a replica that a forced recovery has replaced. NULL: all do. */
-    bool (*retires_replicas)(void *self, uint8_t node);
     /* Where the link to that node is: grows with what is sent there. */
     uint64_t (*position)(void *self, uint32_t group, uint8_t node);
     /* Bytes that an entry of this group would have to wait for, as far as they were sent before `position`. 0: all

@@ -43,11 +43,6 @@ static void proof_of(struct link_conn *c, bool of_dialler, uint8_t proof[static 
     link_proof(proof, buf_slice(&c->links->secret), of_dialler, c->dialled ? mine : theirs, c->dialled ? theirs : mine);
 }
 
-static bool compares_tokens(const struct links *l, const struct link_hello *h)
-{
-    return l->params.tokens && h->level >= LINK_LEVEL_TOKENS;
-}
-
 static void put_offer(struct link_conn *c)
 {
     struct buf offer = {0};
@@ -116,17 +111,12 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
     else if (h->level < l->params.oldest_level)
         snprintf(words, ERR_TEXT_SIZE,
                  "node %u runs an older release (feature level %u) that cannot work with node %u (level %u); upgrade "
-                 "through release 89d7b1b4, or with all nodes stopped; see docs/operate/upgrade.md",
+                 "all nodes to version 1.0.0 first, or upgrade with all nodes stopped; see docs/operate/upgrade.md",
                  h->node, h->level, l->params.node, l->params.level);
     else if (h->level < l->level)
         snprintf(words, ERR_TEXT_SIZE,
                  "the cluster is at feature level %u, but node %u supports only level %u; upgrade that node", l->level,
                  h->node, h->level);
-    else if (h->level < LINK_LEVEL_TOKENS && l->params.tokens && tokens_were_forced(l->params.tokens))
-        snprintf(words, ERR_TEXT_SIZE,
-                 "node %u was forced, and the older release of node %u would delete its own replicas instead of "
-                 "keeping them; stop and upgrade that node",
-                 l->params.node, h->node);
     else if (h->tls != (l->params.tls_dialler != NULL))
         snprintf(words, ERR_TEXT_SIZE, "cluster.ssl differs: TLS is enabled on node %u but not on node %u",
                  h->tls ? h->node : l->params.node, h->tls ? l->params.node : h->node);
@@ -137,7 +127,7 @@ static bool find_fault(struct links *l, const struct link_peer *p, const struct 
                  h->node);
     else if (h->shard != l->params.shard)
         snprintf(words, ERR_TEXT_SIZE, "expected shard %u, but shard %u replied", h->shard, l->params.shard);
-    else return !compares_tokens(l, h) && reuses_epoch(p, h, words); /* Otherwise take_proof() checks that. */
+    else return !l->params.tokens && reuses_epoch(p, h, words); /* Otherwise take_proof() checks that. */
     return true;
 }
 
@@ -192,13 +182,13 @@ void link_accept(struct links *l, int fd, struct slice hello)
     c->generation = h.generation;
     buf_put_slice(&c->peer_hello, hello);
     /* A second process must get as far as its verdict. */
-    bool is_rival = compares_tokens(l, &h) && p->up && memcmp(p->past.life, h.nonce, LINK_LIFE_SIZE) != 0;
+    bool is_rival = l->params.tokens && p->up && memcmp(p->past.life, h.nonce, LINK_LIFE_SIZE) != 0;
     if (!is_rival && !link_peer_wants(p, c)) {
         refuse(c, LINK_REFUSED_CROSSING, "another connection is being established");
         return;
     }
     if (l->params.tls_listener) link_conn_secure(c);
-    if (compares_tokens(l, &h)) put_offer(c);
+    if (l->params.tokens) put_offer(c);
     send_hello(c);
 }
 
@@ -305,7 +295,7 @@ static bool check_tokens(struct link_conn *c)
     struct link_hello h;
     char words[ERR_TEXT_SIZE];
     CHECK(link_hello_decode(buf_slice(&c->peer_hello), &h) == 0);
-    if (!compares_tokens(l, &h)) return true;
+    if (!l->params.tokens) return true;
     /* Anybody with a copy of the cluster's data can dial this node, but this node dials only its own cluster. */
     bool trusts = c->dialled || (!link_has_peers(l) && !l->seed_count);
     enum token_verdict verdict =

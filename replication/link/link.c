@@ -111,11 +111,6 @@ bool link_peer_is_witness(const struct links *l, uint8_t node)
     return link_has_peer(l, node) && l->peers[node]->witness;
 }
 
-uint16_t link_peer_level(const struct links *l, uint8_t node)
-{
-    return link_has_peer(l, node) ? l->peers[node]->level : 0;
-}
-
 uint16_t link_peer_shards(const struct links *l, uint8_t node)
 {
     return link_has_peer(l, node) ? l->peers[node]->shards : 0;

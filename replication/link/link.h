@@ -27,7 +27,6 @@ enum {
     LINK_FRAME_MAX = 256 << 20, /* bytes of a frame in one piece; a peer that announces more is cut off */
     LINK_QUEUE_MAX = 1 << 30,   /* bytes waiting towards one peer; beyond, the link is cut (the peer does not read) */
     LINK_SHARDS_MAX = 63,       /* of a node */
-    LINK_LEVEL_TOKENS = 13,     /* of both programs: the handshake compares tokens */
     LINK_SILENCE_MS = 5000,     /* a link without a byte for so long is cut (pings flow every second) */
 };
 
@@ -110,7 +109,6 @@ const char *link_peer_address(const struct links *links, uint8_t node);    /* ""
 const uint8_t *link_peer_data_id(const struct links *links, uint8_t node); /* of the last hello; NULL: never seen */
 uint32_t link_peer_generation(const struct links *links, uint8_t node);    /* the latest that is known */
 bool link_peer_is_witness(const struct links *links, uint8_t node);        /* by its last hello */
-uint16_t link_peer_level(const struct links *links, uint8_t node);         /* of the last hello; 0: never seen */
 uint16_t link_peer_shards(const struct links *links, uint8_t node);        /* the same: how many the node has */
 /* A connection that a listener accepted and whose hello (already read and checked for form) names this shard: takes
  * over the file descriptor. The listener, link_listen(), may run on any one shard of the node. */

@@ -167,7 +167,6 @@ struct link_peer {
     socklen_t resolved_size;
     uint64_t probe_until_ms;
     uint32_t backoff_ms;
-    uint16_t level; /* of its program */
     bool witness;
     uint16_t shards;           /* that it has */
     char noted[ERR_TEXT_SIZE]; /* the last words about it */

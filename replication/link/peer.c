@@ -292,7 +292,6 @@ void link_peer_up(struct link_conn *c)
     p->noted[0] = 0;
     mem_free(p->refusal);
     p->refusal = NULL;
-    p->level = h.level;
     p->witness = h.witness;
     p->shards = h.shard_count;
     if (!p->expects) memcpy(p->data_id, h.data_id, sizeof p->data_id);

@@ -68,11 +68,6 @@ void tokens_overrule_peers(struct tokens *t)
     t->has_changed = true;
 }
 
-bool tokens_were_forced(const struct tokens *t)
-{
-    return t->recovery != 0;
-}
-
 struct token_location tokens_location(const struct tokens *t)
 {
     return t->location;

@@ -33,8 +33,6 @@ bool tokens_need_seal(struct tokens *t);
 void tokens_seal(struct tokens *t, uint16_t shard_count, uint8_t side, const uint64_t *ends);
 /* For a forced recovery: what the peers have seen before it cannot make this node outdated. */
 void tokens_overrule_peers(struct tokens *t);
-/* Returns whether that was ever called for this data. Takes no lock. */
-bool tokens_were_forced(const struct tokens *t);
 
 /* Hashes of the configured addresses */
 struct token_location {

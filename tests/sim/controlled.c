@@ -45,8 +45,7 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
                                                .level = n->level,
                                                .founding = &n->founding,
                                                .addresses = nowhere,
-                                               .settings = buf_slice(&n->settings),
-                                               .replace_failed_after_ms = n->replace_failed_after_ms};
+                                               .settings = buf_slice(&n->settings)};
     params->membership = &n->membership;
 }
 

@@ -474,7 +474,6 @@ void sim_node_start(struct sim_node *n)
     if (!n->full_until_ms) disk_set_size(n->disk, n->disk_bytes); /* it may be a copy from a day when it was full */
     copies_load_tokens(n);
     shards_choose(n);
-    upgrade_started(n);
     filling_start(n);
     for (uint16_t i = 0; i < n->shard_count; i++) create_engine(&n->shards[i]);
     for (uint16_t i = 0; i < n->shard_count; i++)

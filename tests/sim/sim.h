@@ -208,7 +208,6 @@ struct sim_node {
     unsigned replicas;                /* cluster.replicas in its file; 0: as the cluster was founded */
     struct buf settings;              /* of membership.settings */
     bool removed;                     /* The cluster has replaced this node, so it stays down. */
-    uint64_t upgrade_ms;              /* when it gets today's program, if it begins with an older one */
     struct membership_params membership;
     struct layout layout;
     uint16_t shard_count;
@@ -312,10 +311,7 @@ bool controlled_at_rest(const struct world *w);
 void controlled_compare(struct world *w, uint32_t group, const struct group_status *leads);
 
 /* --- upgrade.c --- */
-void upgrade_setup(struct world *w);
 bool upgrade_tells_levels(const struct world *w);
-void upgrade_started(struct sim_node *n); /* it is about to */
-void upgrade_tick(struct world *w);
 bool upgrade_at_rest(const struct world *w); /* the cluster works at today's level */
 
 /* --- client.c --- */

@@ -281,7 +281,6 @@ static void tick(struct world *w)
 {
     w->now_ms++;
     drain_disks(w, false);
-    upgrade_tick(w);
     start_what_is_due(w);
     net_tick(w);
     for (unsigned i = 0; i < w->client_count && !w->failed; i++) course_client_tick(w->clients[i]);
@@ -456,7 +455,7 @@ static void setup(struct world *w)
     kinds_choose(w);
     for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node] = node_create(w, node);
     filling_setup(w);
-    upgrade_setup(w);
+    for (uint8_t node = 1; node <= w->node_count; node++) w->nodes[node]->level = LEVEL_NOW;
     for (unsigned i = 0; i < w->client_count; i++) w->clients[i] = course_client_create(w, i);
     w->log_client_count = w->options.logs ? SIM_LOG_CLIENTS : 0;
     for (unsigned i = 0; i < SIM_LOGS; i++) w->log_books[i] = log_book_create(w, i);

@@ -334,7 +334,7 @@ static void decide(struct answer *a)
             a->reply.roster.of[former].address);
     else if (!control_is_here(a->b) || !role_fits(a, former)) return;
     else if (is_late_founder(a, former)) answer_late_founder(a, former);
-    else if (topology_level(a->t) < LEVEL_OLDEST_PEER)
+    else if (topology_level(a->t) < LEVEL_BEFORE_VERSION_1)
         say(a, ADMISSION_WAIT, "feature level negotiation is in progress; start or remove the members that are down");
     else admit(a, former);
 }

@@ -21,7 +21,6 @@ struct membership_params {
     uint16_t level;                    /* of this program: LEVEL_NOW */
     const struct placement *founding;  /* of the configuration; node_count 0: this node joins */
     const char *const *addresses;      /* of the founders, by node id */
-    uint64_t replace_failed_after_ms;  /* cluster.replace_failed_after_ms; 0: never */
     struct slice settings;             /* this node's values of the cluster-wide keys (router/cluster_settings.h) */
 };
 

@@ -155,8 +155,7 @@ static void note_removal(struct broker *b, struct failed_nodes *f, uint8_t node)
 void failed_nodes_check(struct broker *b, struct failed_nodes *f, const struct report *reports)
 {
     const struct topology *t = b->params.topology;
-    uint64_t own_ms = topology_level(t) < LEVEL_OF_VERSION_1 ? b->params.membership->replace_failed_after_ms : 0;
-    uint64_t after_ms = cluster_setting_number(t, SETTING_REPLACE_FAILED_AFTER, own_ms);
+    uint64_t after_ms = cluster_setting_number(t, SETTING_REPLACE_FAILED_AFTER, 0);
     CHECK(control_is_here(b));
     if (!after_ms) failed_nodes_forget(b, f);
     if (!after_ms || topology_awaits_upgrade(t)) return;

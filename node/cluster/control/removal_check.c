@@ -4,8 +4,6 @@
 #include "node/cluster/control/control_internal.h"
 #include "replication/group/quorum_proof.h"
 
-enum { OLD_LEADER_WAIT_MS = 2500 /* By then, a leader without a majority has usually stepped down. */ };
-
 /* The latest reply of a group's leader. The sets have one bit for each node, and are empty until there is a reply. */
 struct evidence {
     struct quorum_proof proof;
@@ -91,11 +89,7 @@ static bool is_proven(const struct broker *b, const struct removal_check *check,
     if (evidence->members)
         return !is_involved || has_majority_without(t, evidence->voters, evidence->stored, check->node);
     /* An older version does not record the nodes that a replica is still moving from. */
-    if (!leader) return !is_involved && custody_knows_all_nodes(t, group);
-    /* A failed node must be removable during an upgrade, when a leader of the older version does not reply. */
-    return topology_member(t, leader)->level < LEVEL_OF_VERSION_1 &&
-           b->now_ms >= check->began_ms + OLD_LEADER_WAIT_MS &&
-           (!is_involved || has_majority_without(t, possible, control_connected_nodes(b), check->node));
+    return !leader && !is_involved && custody_knows_all_nodes(t, group);
 }
 
 /* A group that has lost its majority needs an operator before it can take queues again, even if it is empty. A group of two

@@ -56,7 +56,7 @@ static bool update_entry(struct roster_entry *entry, const struct member *m, boo
 
 bool roster_update(struct roster *roster, const struct topology *t, bool is_current)
 {
-    bool changed = !roster->cluster && topology_level(t) >= LEVEL_OLDEST_PEER;
+    bool changed = !roster->cluster && topology_level(t) >= LEVEL_BEFORE_VERSION_1;
     if (changed) roster->cluster = cluster_home_id(t);
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         changed |= update_entry(&roster->of[node], topology_member(t, (uint8_t)node), is_current);

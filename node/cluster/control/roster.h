@@ -20,7 +20,7 @@ struct roster_entry {
 };
 
 struct roster {
-    uint64_t cluster; /* derived from the cluster ID; 0 below LEVEL_OLDEST_PEER */
+    uint64_t cluster; /* derived from the cluster ID; 0 below LEVEL_BEFORE_VERSION_1 */
     struct roster_entry of[MEMBERS_MAX];
 };
 

@@ -213,9 +213,7 @@ static void compose(struct shard *s, void *arg)
 static void configure(struct request *r, struct proposal p, struct answer *a)
 {
     struct http *h = r->http;
-    const char *refusal = cluster_level(h) < LEVEL_OF_VERSION_1
-                              ? "an archive needs Warren 1.0 on all nodes; finish the upgrade first"
-                              : site_refusal(h);
+    const char *refusal = site_refusal(h);
     struct err err;
     if (node_settings(h->params.node)->witness) refusal = "a witness writes no archive; use another node";
     if (!refusal && p.destination &&

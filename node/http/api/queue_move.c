@@ -63,7 +63,7 @@ static enum work_state step(struct shard *s, void *arg, bool stops)
     return state >= MOVER_DONE ? WORK_OVER : WORK_GOES_ON;
 }
 
-/* A cursor is "PLACE:TAIL". Older nodes read and write only the place. */
+/* A cursor is "PLACE:TAIL". */
 static void read_cursor(const char *text, struct mover *mover)
 {
     char *rest;

@@ -92,8 +92,7 @@ static json_t *find_obstacle(const json_t *plan, uint64_t lost)
         const json_t *member = json_array_get(members, i);
         int id = number_in(member, "id");
         if (is_in_state(member, "silent"))
-            return json_sprintf("node %d is connected, but has not described its replicas; try again, or upgrade it",
-                                id);
+            return json_sprintf("node %d is connected, but has not described its replicas; try again", id);
         if (is_in_state(member, "running") && lost >> id & 1)
             return json_sprintf("node %d is running, so it is not lost", id);
         if (is_in_state(member, "unreachable") && !(lost >> id & 1))

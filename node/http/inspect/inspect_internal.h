@@ -4,7 +4,6 @@
  *     key    orders the sources, and names one in cursors and message IDs
  *     kind   enum message_state, where MESSAGE_READY is a whole queue; or SOURCE_TRACE
  *     group, id, name, exclusive; and for exchanges vhost_id and routing_key, as in struct held_messages
- *     unrouted  set if it only stands for messages that cannot be listed during a rolling upgrade
  *     size   in messages or blocks
  *     end    the position after the newest message or block, so that the scan of a growing source ends
  *
@@ -105,8 +104,6 @@ json_t *leader_run(struct http *h, const json_t *task);
  * or consumer groups. Returns NULL if one is missing, and has then answered the request. */
 json_t *leaders_run(struct request *r, json_t *task, struct answer *a);
 void answer_no_leader(struct answer *a);
-/* The same for work that the nodes of the last release do not know. */
-void answer_no_current_leader(struct http *h, struct answer *a);
 /* Returns false if the disk has not answered some time after `until_ms`, which is by the node's uptime. */
 bool await_batch(struct http *h, const struct batch *batch, uint64_t until_ms);
 struct shard *shard_of_source(struct http *h, const json_t *source);

@@ -8,7 +8,6 @@
 #include "node/http/state/operations.h"
 #include "node/queue/machine/kafka_group_command.h"
 #include "router/kafka_topic.h"
-#include "router/members.h"
 #include "router/replicas.h"
 
 /* --- listing --- */
@@ -17,7 +16,6 @@
 static json_t *find_groups(struct request *r, bool has_details, struct answer *a)
 {
     if (r->captures[0].data && !vhost_answer(r, r->captures[0], a)) return NULL;
-    if (cluster_level(r->http) < LEVEL_OF_VERSION_1) return json_array();
     json_t *task = json_pack("{s:s, s:b}", "work", "kafka groups", "details", has_details);
     if (r->captures[1].data) json_put(task, "name", json_slice(r->captures[1]));
     json_t *replies = leaders_run(r, task, a), *groups = replies ? json_array() : NULL;
@@ -89,8 +87,6 @@ static enum rule_result start_change(struct api_client *c, void *arg, struct ref
     struct command_kafka_group *command = &change->command;
     struct principal *p = &c->principal;
     const struct topology *t = access_topology(p);
-    if (topology_level(t) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "upgrade all nodes before you use Kafka consumer groups");
     for (; change->checked < json_array_size(change->offsets); change->checked++) {
         const json_t *entry = json_array_get(change->offsets, change->checked);
         enum rule_result result = put_offset(p, entry, &change->data, refusal);

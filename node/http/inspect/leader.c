@@ -7,7 +7,6 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
-#include "router/members.h"
 #include "router/replicas.h"
 
 enum {
@@ -77,7 +76,7 @@ json_t *leaders_run(struct request *r, json_t *task, struct answer *a)
     json_decref(all);
     if (json_array_size(replies) == groups) return replies;
     json_decref(replies);
-    answer_no_current_leader(r->http, a);
+    answer_no_leader(a);
     return NULL;
 }
 
@@ -85,12 +84,6 @@ void answer_no_leader(struct answer *a)
 {
     answer_error(a, 503, "service_unavailable",
                  "a Raft group has no leader, or its leader has not replied in time; try again");
-}
-
-void answer_no_current_leader(struct http *h, struct answer *a)
-{
-    if (cluster_level(h) >= LEVEL_OF_VERSION_1) answer_no_leader(a);
-    else answer_error(a, 503, "service_unavailable", "some nodes cannot answer this request; upgrade all nodes first");
 }
 
 struct shard *shard_of_source(struct http *h, const json_t *source)

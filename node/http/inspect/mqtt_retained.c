@@ -149,7 +149,7 @@ static json_t *read_page(struct request *r, struct scope *scope, struct slice af
         reply = leader_run(r->http, task);
     }
     json_decref(task);
-    if (!reply) answer_no_current_leader(r->http, a);
+    if (!reply) answer_no_leader(a);
     return reply;
 }
 

@@ -8,7 +8,6 @@
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/operations.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "router/members.h"
 #include "router/replicas.h"
 
 enum { IDENTIFIER_MAX = MQTT_LENGTH_MAX, OWNER_MAX = 1024 /* bytes */ };
@@ -42,8 +41,6 @@ static enum rule_result take_session(struct api_client *c, void *arg, struct ref
     const struct topology *t = access_topology(&c->principal);
     uint64_t groups = topology_home_group_count(t);
     struct slice queue = buf_slice(&i->own_queue);
-    if (topology_level(t) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "upgrade all nodes before you import MQTT sessions");
     enum rule_result result = access_check(&c->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, queue, refusal);
     if (result != RULE_DONE) return result;
     i->group = topology_home_group(t, access_vhost(&c->principal), queue);

@@ -44,12 +44,10 @@ static json_t *add(const struct survey *v, unsigned kind, uint64_t id, struct sl
     return source;
 }
 
-/* A node of the last release would take them for another state. */
 static void add_replay_copies(const struct survey *v, const struct queue_record *q)
 {
     uint64_t first, next;
-    if (topology_level(v->topology) < LEVEL_OF_VERSION_1 || !queue_machine_log(v->machine, q->id, &first, &next))
-        return;
+    if (!queue_machine_log(v->machine, q->id, &first, &next)) return;
     json_t *source = add(v, MESSAGE_REPLAY, q->id, q->name, next - first);
     number_put(source, "end", next);
     number_put(source, "exclusive", q->exclusive);
@@ -84,17 +82,11 @@ static json_t *add_more(struct survey *v, unsigned kind, uint64_t id, struct sli
     return source;
 }
 
-/* A node of the last release would take the newer states for queues, and check the wrong permission. */
 static void add_of_exchange(void *arg, uint8_t state, struct slice exchange)
 {
     struct survey *v = arg;
     if (!exchange.data) exchange = v->mqtt_exchange;
-    if (topology_level(v->topology) >= LEVEL_OF_VERSION_1) {
-        add_more(v, state, hash_slice(exchange), exchange, 1);
-    } else if (state == MESSAGE_UNROUTED) {
-        json_t *source = add_more(v, MESSAGE_ARRIVING, 0, slice_str(""), 1);
-        if (source) number_put(source, "unrouted", true);
-    }
+    add_more(v, state, hash_slice(exchange), exchange, 1);
 }
 
 static void add_arriving(void *arg, uint64_t queue, uint64_t messages)

@@ -58,8 +58,7 @@ static bool is_exchange(const json_t *source)
 static void skip(struct walk *w, const json_t *source, const char *reason, uint64_t messages)
 {
     json_t *row = json_pack("{s:s}", "reason", reason);
-    if (number_at(source, "unrouted")) number_put(row, "group", number_at(source, "group"));
-    else json_object_set(row, is_exchange(source) ? "exchange" : "queue", json_object_get(source, "name"));
+    json_object_set(row, is_exchange(source) ? "exchange" : "queue", json_object_get(source, "name"));
     if (number_at(source, "kind") != SOURCE_TRACE) number_put(row, "messages", messages);
     json_array_append_new(w->skipped, row);
 }
@@ -87,7 +86,6 @@ static bool may_read_all_topics(struct request *r, const json_t *source)
 /* Returns why the caller cannot read the source, or NULL. */
 static const char *obstacle_of(struct request *r, const json_t *source)
 {
-    if (number_at(source, "unrouted")) return "unrouted";
     /* The default exchange leads to every queue, and only the content of such a message tells which one. */
     uint64_t kind = number_at(source, "kind");
     if ((kind == MESSAGE_UNROUTED || kind == MESSAGE_DELAYED) && !text_at(source, "name").size &&

@@ -147,7 +147,7 @@ static void take_view(struct zone_survey *survey, const json_t *row)
              term = number_in(row, "leader_term");
     survey->cannot_write |= number_in(row, "cannot_write");
     survey->cannot_degrade |= number_in(row, "cannot_degrade");
-    survey->unreached[number_in(row, "node") % MEMBERS_MAX] = ~number_in(row, "running"); /* Older versions: node 0. */
+    survey->unreached[number_in(row, "node") % MEMBERS_MAX] = ~number_in(row, "running");
     if (id >= survey->group_count) return;
     struct surveyed_group *g = &survey->groups[id];
     if (index < g->configuration_index || (index == g->configuration_index && term < g->leader_term)) return;

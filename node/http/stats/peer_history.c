@@ -99,7 +99,7 @@ static void store_events(struct node_copy *copy, const json_t *events)
 static void store_reply(struct peer_history *p, const json_t *reply)
 {
     uint64_t id = number_in(reply, "id"), values[COLUMN_COUNT] = {[COLUMN_IS_PRESENT] = 1};
-    if (!id || id >= NODE_IDS) return; /* Older versions reply with null. */
+    if (!id || id >= NODE_IDS) return;
     struct node_copy *copy = &p->nodes[id];
     if (!copy->samples) {
         copy->samples = samples_create(&p->policy, COLUMN_COUNT);

@@ -1,7 +1,6 @@
 #include "node/protocols/common/client_selector.h"
 
 #include "base/split.h"
-#include "router/members.h"
 
 struct slice client_selector_of(struct slice text)
 {
@@ -19,13 +18,9 @@ void client_selector_put(struct buf *table, const char *key, struct slice text)
     if (text.size) amqp_table_put_string(table, key, text);
 }
 
-enum rule_result client_selector_parse(const struct principal *p, struct slice text, struct selector **parsed,
-                                       struct refusal *refusal)
+enum rule_result client_selector_parse(struct slice text, struct selector **parsed, struct refusal *refusal)
 {
     if (!text.size) return RULE_DONE;
-    if (topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION,
-                           "a selector requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1);
     struct err err;
     struct selector *selector = selector_create(text, &err);
     if (!selector) return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);

@@ -15,9 +15,8 @@ struct slice client_selector_of_subscription(struct slice arguments);
 /* Appends the selector to a field table, unless it is empty. */
 void client_selector_put(struct buf *table, const char *key, struct slice text);
 
-/* Refuses a selector that is invalid, or that the cluster cannot apply yet. Otherwise gives it to the caller in `*parsed`,
+/* Refuses a selector that is invalid. Otherwise gives it to the caller in `*parsed`,
  * unless it is empty or `parsed` is NULL. Never waits. */
-enum rule_result client_selector_parse(const struct principal *p, struct slice text, struct selector **parsed,
-                                       struct refusal *refusal);
+enum rule_result client_selector_parse(struct slice text, struct selector **parsed, struct refusal *refusal);
 
 #endif

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "node/protocols/common/client_selector.h"
 #include "node/queue/content/browse_page.h"
-#include "router/members.h"
 
 struct queue_browser {
     const struct publisher *publisher;
@@ -21,11 +20,9 @@ struct queue_browser *queue_browser_create(const struct publisher *publisher, co
     struct queue_browser b = {.publisher = publisher, .queue = queue->id, .group = queue->group};
     if (queue->is_log)
         rule_refuse(refusal, REFUSED_PRECONDITION, "a stream cannot be browsed; consume it from its first offset");
-    else if (!publisher->principal->backend->browse ||
-             topology_level(access_topology(publisher->principal)) < LEVEL_OF_VERSION_1)
-        rule_refuse(refusal, REFUSED_PRECONDITION, "a queue browser requires feature level %d; upgrade all nodes first",
-                    LEVEL_OF_VERSION_1);
-    else if (client_selector_parse(publisher->principal, selector, &b.selector, refusal) == RULE_DONE)
+    else if (!publisher->principal->backend->browse)
+        rule_refuse(refusal, REFUSED_PRECONDITION, "this connection cannot browse queues");
+    else if (client_selector_parse(selector, &b.selector, refusal) == RULE_DONE)
         return memcpy(mem_alloc(sizeof b), &b, sizeof b);
     return NULL;
 }

@@ -112,8 +112,6 @@ static enum rule_result check_argument(const struct principal *p, struct slice q
     if (!why && !strcmp(row->argument, "x-dead-letter-routing-key") &&
         !amqp_table_find(arguments, "x-dead-letter-exchange", &v))
         why = "routing_key_but_no_dlx_defined";
-    if (!why && !setting_is_available(row, topology_level(access_topology(p))))
-        why = "\"some nodes do not support it; start and upgrade all nodes first\"";
     if (!why) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid arg '%s' for queue '%.*s' in vhost '%.*s': %s",
                        row->argument, SLICE_ARG(queue), SLICE_ARG(p->vhost), why);

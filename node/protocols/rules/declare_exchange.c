@@ -5,8 +5,6 @@
 #include "node/protocols/rules/declare_internal.h"
 #include "node/protocols/rules/forwarding.h"
 #include "router/kafka_topic.h"
-#include "router/members.h"
-#include "router/selector.h"
 
 static bool exists(const struct principal *p, struct slice name)
 {
@@ -125,15 +123,6 @@ static enum rule_result check_destination_topics(struct principal *p, const stru
     return access_when_current(p, examined.reply_code || examined.created ? RULE_REFUSED : RULE_DONE);
 }
 
-/* Below level 13 the meta group accepts any argument, and older nodes would ignore this one. */
-static enum rule_result check_selector(const struct principal *p, struct slice arguments, struct refusal *refusal)
-{
-    struct err err;
-    if (selector_read_argument(arguments, topology_level(access_topology(p)), &(struct slice){0}, &err))
-        return RULE_DONE;
-    return rule_refuse(refusal, REFUSED_PRECONDITION, "invalid selector: %s", err.text);
-}
-
 /* Otherwise a consumer could add its own stream to a Kafka topic, and divert or block the producers. */
 static enum rule_result check_kafka_partition(struct principal *p, const struct binding *b, struct refusal *refusal)
 {
@@ -170,7 +159,6 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     enum rule_result result = declare_check_binding(p, &stripped, refusal);
     if (result == RULE_DONE) result = check_kafka_partition(p, &stripped, refusal);
     if (result == RULE_DONE && !unbind) result = check_new_partition(p, &stripped, refusal);
-    if (result == RULE_DONE && !unbind) result = check_selector(p, c->arguments, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
     return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;
 }

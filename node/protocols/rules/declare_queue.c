@@ -3,7 +3,6 @@
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare_internal.h"
 #include "router/cluster_settings.h"
-#include "router/members.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
 #include "router/queue_defaults.h"
@@ -149,7 +148,7 @@ static bool is_quorum(struct slice arguments)
     return amqp_table_find_string(arguments, "x-queue-type", &type) && slice_is(type, "quorum");
 }
 
-/* Adds the argument to a new quorum queue. During an upgrade it is stored, and takes effect when all nodes know it. */
+/* Adds the argument to a new quorum queue. */
 static void record_defaults(const struct principal *p, const struct queue_request *request, struct declare_plan *plan)
 {
     struct topology_command *c = &plan->command;

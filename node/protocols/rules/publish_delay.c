@@ -1,7 +1,6 @@
 /* A delivery delay on any exchange. The message is stored as one of a delayed exchange is. */
 #include "node/protocols/rules/publish_internal.h"
 #include "router/jms.h"
-#include "router/members.h"
 
 void publish_name_client(struct publish_plan *plan, int64_t client)
 {
@@ -26,9 +25,6 @@ static enum rule_result check(struct principal *p, uint64_t delay_ms, const stru
         return rule_refuse(refusal, REFUSED_PRECONDITION, "a delivery delay can be at most ten years");
     if (plan->half.verb)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "a half message cannot have a delivery delay");
-    if (topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION,
-                           "a delivery delay requires feature level %d; upgrade all nodes first", LEVEL_OF_VERSION_1);
     return access_when_current(p, RULE_DONE); /* A store cannot tell that its exchange has been deleted. */
 }
 

@@ -7,7 +7,6 @@
 #include "node/protocols/rules/publish_internal.h"
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "router/members.h"
 #include "router/route_limit.h"
 
 struct import {
@@ -115,15 +114,9 @@ static bool is_retained_publish(const struct imported_message *m)
 
 static enum rule_result route_to_retained(struct import *i, struct refusal *refusal)
 {
-    struct principal *p = i->publisher->principal;
-    const struct topology *t = access_topology(p);
     struct mqtt_details details;
     if (!mqtt_details_read(i->message->content.mqtt, &details) || !details.retain)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "a retained message needs the 'mqtt_base64' of its export");
-    if (topology_level(t) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION,
-                           "importing retained messages requires feature level %d; upgrade all nodes first",
-                           LEVEL_OF_VERSION_1);
     return redirect_to_retained(i, MQTT_RETAINED_IMPORT);
 }
 
@@ -254,18 +247,10 @@ enum rule_result publish_import(struct publisher *publisher, const struct import
     if (result == RULE_DONE && message->queue.data)
         result = declare_find_queue(p, message->queue, QUEUE_USE_INSPECT, &queue, refusal);
     if (result != RULE_DONE) return result;
-    if (message->batch.flags & (APPEND_STAMPED | APPEND_PRODUCER)) {
-        if (!queue || !queue->is_log)
-            return rule_refuse(refusal, REFUSED_PRECONDITION, "only a stream takes 'stored_at_ms' and 'producer'");
-        if (topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
-            return rule_refuse(refusal, REFUSED_PRECONDITION,
-                               "copying a stream requires feature level %d; upgrade all nodes first",
-                               LEVEL_OF_VERSION_1);
-    }
+    if ((message->batch.flags & (APPEND_STAMPED | APPEND_PRODUCER)) && (!queue || !queue->is_log))
+        return rule_refuse(refusal, REFUSED_PRECONDITION, "only a stream takes 'stored_at_ms' and 'producer'");
     if (!queue || !queue->is_log || !message->batch.entries.size)
         return send_content(publisher, message, queue, now_ms, refusal);
-    if ((message->batch.flags & APPEND_KAFKA) && topology_level(access_topology(p)) < LEVEL_OF_VERSION_1)
-        return rule_refuse(refusal, REFUSED_PRECONDITION, "upgrade all nodes before you import Kafka records");
     struct command_append batch = message->batch;
     batch.queue = queue->id;
     result = publish_check_size(p, batch.entries.size, refusal);

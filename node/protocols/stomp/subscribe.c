@@ -89,7 +89,7 @@ static bool read_selection(struct stomp_session *s, const struct stomp_frame *f,
     consumer->browses = stomp_header_bool(f, "browser", false);
     if (consumer->browses && is_bound(consumer->kind))
         stomp_reject(s, "Invalid header", NULL, "'browser' needs a queue as its destination.\n");
-    else if (!s->request.step && client_selector_parse(&s->principal, consumer->selector, NULL, &refusal) != RULE_DONE)
+    else if (!s->request.step && client_selector_parse(consumer->selector, NULL, &refusal) != RULE_DONE)
         stomp_reject(s, "Invalid header", NULL, "%s\n", refusal_reason(&refusal));
     else return true;
     return false;

@@ -27,7 +27,8 @@ void lease_restart_after_upgrade(struct host *h)
     }
     if (!h->lease_restart_due) return;
     /* A node whose topology is ahead of ours may have switched the machine with a declaration. */
-    if (topology_level(h->broker->params.topology) < LEVEL_OLDEST_PEER && !machine_is_accounting(h->queues)) return;
+    if (topology_level(h->broker->params.topology) < LEVEL_BEFORE_VERSION_1 && !machine_is_accounting(h->queues))
+        return;
     h->lease_restart_due = false;
     command_sync_encode(host_system_writer(h), &(struct command_sync){.suspend = true});
     h->resume_wanted = true;

@@ -9,7 +9,6 @@
 #include "node/queue/leader/move.h"
 #include "node/queue/machine/outbox.h"
 #include "replication/store/run.h"
-#include "router/members.h"
 
 enum {
     REPLAY_PENDING_MAX = 2048, /* copies on their way out of a group; then more wait */
@@ -156,13 +155,6 @@ static uint64_t after_mark(const struct host *h, const struct replayer *r, enum 
     return r->counts ? 0 : queue_machine_replayed(h->queues, r->queue, mark_name(r, mark, name));
 }
 
-/* An older leader must be able to continue the replay, or may have begun it. */
-static bool needs_plain_name(const struct host *h, const struct replayer *r)
-{
-    return topology_level(h->broker->params.topology) < LEVEL_OF_VERSION_1 ||
-           queue_machine_replayed(h->queues, r->queue, r->name);
-}
-
 static void propose(struct host *h, struct replayer *r, uint64_t next, struct slice contents)
 {
     struct chunk_writer w = {0};
@@ -233,7 +225,7 @@ enum replayer_state broker_replay(struct broker *b, struct replayer *r)
     if (!r->counts && !settings_are_confirmed(h)) return REPLAYER_WAITS;
     if (!r->counts && target_is_deleted(h, r)) return REPLAYER_STRANGE;
     if (!find(h, r, &r->next) || !find(h, r, &r->end)) return REPLAYER_WAITS;
-    if (!r->counts && !r->proposed) r->has_plain_name = needs_plain_name(h, r);
+    if (!r->counts && !r->proposed) r->has_plain_name = queue_machine_replayed(h->queues, r->queue, r->name);
     uint64_t begin = r->next.offset > first ? r->next.offset : first;
     if (begin < r->end.offset && begin + 1 < after_mark(h, r, MARK_FIRST)) return REPLAYER_REUSED;
     if (!is_settled(h, r)) return REPLAYER_WAITS;

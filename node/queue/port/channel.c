@@ -235,26 +235,13 @@ static bool publish_in_place(struct port *p, uint8_t flags, const struct publish
     return done;
 }
 
-static bool may_hold_keys(const struct backend_channel *c)
-{
-    for (uint32_t group = 1; group < c->connection->broker->params.group_count; group++) {
-        const struct port *p = channel_port_or_null(c, group);
-        if (p && p->prompt_up_to) return true;
-    }
-    return false;
-}
-
-/* A transaction's delayed message can be due before the ack that frees its key. Older replicas would drop it then, so while
- * there may be any, its key is not checked. */
-static uint8_t flags_for_delay_with_acks(const struct backend_channel *c, const struct enqueue_marks *marks)
+/* A transaction's delayed message can be due before the ack that frees its key. */
+static uint8_t flags_for_delay_with_acks(const struct enqueue_marks *marks)
 {
     struct enqueue_store store;
     if (!marks || !marks->key.data) return 0;
-    for (struct reader r = reader_of(marks->stores); enqueue_store_next(&r, &store);) {
-        if (store.kind != ENQUEUE_STORE_DELAY) continue;
-        if (topology_level(backend_topology(c->connection)) >= LEVEL_OF_VERSION_1) return ENQUEUE_DELAYED_WITH_ACKS;
-        return may_hold_keys(c) ? ENQUEUE_JUDGED : 0;
-    }
+    for (struct reader r = reader_of(marks->stores); enqueue_store_next(&r, &store);)
+        if (store.kind == ENQUEUE_STORE_DELAY) return ENQUEUE_DELAYED_WITH_ACKS;
     return 0;
 }
 
@@ -277,7 +264,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     struct backend_channel *c = publishing->channel;
     struct port *p = channel_port(c, share->group);
     uint8_t flags = publish_flags(m, share);
-    if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(c, share->marks);
+    if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     bool may_be_in_place = m->space && share->only && !share->of_log;
     if (may_be_in_place) port_send_now(p);
@@ -432,7 +419,7 @@ static void backend_mqtt(void *self, struct backend_channel *c, uint32_t group, 
         return;
     }
     struct question *q = question_new(p->broker, c, QUESTION_MQTT);
-    q->opened_port = is_new && (command->op == MQTT_OP_FETCH || command->op == MQTT_OP_BARRIER);
+    q->opened_port = is_new && command->op == MQTT_OP_BARRIER;
     question_on(q, p);
 }
 

@@ -130,7 +130,8 @@ void ports_topology_left(struct broker *b)
 const char *broker_refuses_clients(const struct broker *b)
 {
     if (topology_awaits_upgrade(b->params.topology))
-        return "the cluster is being upgraded from an older release; start all members with the new version";
+        return "the cluster is being upgraded from an older release; start all members, and any standby cluster, "
+               "with the new version";
     return site_refuses_clients(b->params.topology, b->params.node, b->epoch);
 }
 

@@ -7,7 +7,6 @@
 #include "replication/group/generation.h"
 #include "replication/link/link.h"
 #include "replication/link/tokens.h"
-#include "router/members.h"
 
 /* --- rings --- */
 
@@ -284,12 +283,6 @@ static bool group_io_drains(void *self, uint8_t node)
     return engine_node_drains(self, node);
 }
 
-static bool group_io_retires_replicas(void *self, uint8_t node)
-{
-    struct engine *e = self;
-    return !e->io->peer_level || e->io->peer_level(e->io->self, node) >= LEVEL_OF_VERSION_1;
-}
-
 static uint64_t group_io_position(void *self, uint32_t group, uint8_t node)
 {
     struct engine *e = self;
@@ -374,7 +367,6 @@ void carrier_open(struct engine *e)
         .send = group_io_send,
         .connected = io_connected,
         .drains = group_io_drains,
-        .retires_replicas = group_io_retires_replicas,
         .congestion = io_queued_total,
         .position = group_io_position,
         .waiting = group_io_waiting,

@@ -50,7 +50,6 @@ struct engine_io {
                  uint32_t part_count);                         /* `way`: see replication/link/link.h */
     bool (*connected)(void *self, uint8_t node);               /* by all lines that there are to it */
     bool (*reaches)(void *self, uint8_t node, uint32_t group); /* by the line of this group */
-    uint16_t (*peer_level)(void *self, uint8_t node);          /* that its release supports; may be NULL */
     uint32_t (*peer_epoch)(void *self, uint8_t node);          /* 0: never seen */
     uint64_t (*queued_bytes)(void *self, uint8_t node);
     /* What a frame of this way has to wait for: its large frames, and small ones from before the link came to `position`. */

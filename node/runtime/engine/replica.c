@@ -478,7 +478,7 @@ void engine_testify(const struct engine *e, uint32_t id, struct group_testimony 
 void replicas_ask(struct engine *e)
 {
     /* A node that was upgraded alone by mistake keeps its files readable for its former release. */
-    bool is_upgraded = topology_level(e->topology) >= LEVEL_OLDEST_PEER;
+    bool is_upgraded = topology_level(e->topology) >= LEVEL_BEFORE_VERSION_1;
     for (uint32_t id = 0; is_upgraded && id < e->params.placement->group_count; id++) {
         if (e->groups[id].store) store_name_identities(e->groups[id].store);
         if (e->groups[id].queues) queue_machine_allow_spans(e->groups[id].queues);

@@ -4,8 +4,6 @@
 #include "node/runtime/shard/copied_data.h"
 #include "router/members.h"
 
-_Static_assert((int)LINK_LEVEL_TOKENS == (int)LEVEL_OF_VERSION_1, "tokens are a format of version 1.0");
-
 static void on_up(void *self, uint8_t node, uint32_t epoch, const char *name)
 {
     struct shard *s = self;

@@ -27,8 +27,7 @@ static void fill_membership(struct shard *s)
                                                .level = LEVEL_NOW,
                                                .founding = &settings->placement,
                                                .addresses = settings->peers,
-                                               .settings = settings->cluster_wide,
-                                               .replace_failed_after_ms = settings->replace_failed_after_ms};
+                                               .settings = settings->cluster_wide};
 }
 
 /* An operator who lowers checkpoint.log_bytes wants a short WAL, so nothing is deferred then. A small message

@@ -131,7 +131,6 @@ struct node_settings {
     const uint8_t *secret;
     size_t secret_size;
     uint32_t election_timeout_ms, heartbeat_ms, node_timeout_ms;
-    uint64_t replace_failed_after_ms;
     struct slice cluster_wide;              /* this node's values of the keys in router/cluster_settings.h */
     uint64_t disconnected_timeout_ms;       /* 0: consumers of a silent node go with it */
     uint64_t disk_free_limit, memory_limit; /* bytes, at the start (node_limit_any()); 0: no alarm */

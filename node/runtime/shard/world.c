@@ -81,12 +81,6 @@ static bool io_reaches(void *self, uint8_t node, uint32_t group)
     return s->links && lines_reach(s, node, group);
 }
 
-static uint16_t io_peer_level(void *self, uint8_t node)
-{
-    struct shard *s = self;
-    return s->links ? link_peer_level(s->links, node) : 0;
-}
-
 static uint32_t io_peer_epoch(void *self, uint8_t node)
 {
     struct shard *s = self;
@@ -218,7 +212,6 @@ void shard_world(struct shard *s, struct engine_io *io)
         .send = io_send,
         .connected = io_connected,
         .reaches = io_reaches,
-        .peer_level = io_peer_level,
         .peer_epoch = io_peer_epoch,
         .queued_bytes = io_queued_bytes,
         .queued_before = io_queued_before,

@@ -168,7 +168,6 @@ void settings_fill(struct node_settings *s, const struct config *c)
         .election_timeout_ms = (uint32_t)c->election_timeout_ms,
         .heartbeat_ms = (uint32_t)c->heartbeat_ms,
         .node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms,
-        .replace_failed_after_ms = (uint64_t)c->cluster_replace_failed_after_ms,
         .disconnected_timeout_ms = (uint64_t)c->consumer_disconnected_timeout_ms,
         .disk_free_limit = resources_disk_limit(c),
         .disk_free_limit_is_default = c->disk_free_limit_is_default,

@@ -373,7 +373,7 @@ static enum verdict judge(struct judgement *j)
         [STANDBY_FAILOVER] = fail_over, [STANDBY_CONFIRM] = confirm, [STANDBY_DISABLE] = disable,
         [STANDBY_RESTORE] = restore,    [STANDBY_RESUME] = resume};
     const struct topology *t = broker_of(j)->params.topology;
-    bool is_founded = topology_level(t) >= LEVEL_OLDEST_PEER && (!broker_of(j)->io->seed || registry_is_seeded(t));
+    bool is_founded = topology_level(t) >= LEVEL_BEFORE_VERSION_1 && (!broker_of(j)->io->seed || registry_is_seeded(t));
     if (!is_founded) return WAITS;
     return actions[j->request->action](j);
 }

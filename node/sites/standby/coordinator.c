@@ -64,6 +64,7 @@ uint8_t coordinator_check_primary(const struct coordinator *c, const struct stan
     const struct broker *b = c->standby->broker;
     const struct topology *t = b->params.topology;
     if (peer->role != SITE_PRIMARY && peer->role != SITE_DEMOTED) return STANDBY_NO_PRIMARY;
+    if (peer->members_level < LEVEL_OLDEST_PEER) return STANDBY_INCOMPATIBLE;
     bool levels_fit = peer->level <= topology_level_of_members(t) && topology_level(t) <= peer->members_level;
     return levels_fit && peer->group_count == b->params.group_count ? STANDBY_FINE : STANDBY_INCOMPATIBLE;
 }

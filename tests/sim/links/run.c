@@ -56,8 +56,7 @@ static void tick_applications(struct site *s)
     struct run *r = s->run;
     const struct scenario *scenario = &r->scenario;
     site_enter_applications(s);
-    if (r->phase != RUN_DECLARE || cluster_level(&s->cluster) + s->cluster.plan.levels_behind == LEVEL_NOW)
-        site_operator_tick(s->operator);
+    if (r->phase != RUN_DECLARE || cluster_level(&s->cluster) == LEVEL_NOW) site_operator_tick(s->operator);
     for (unsigned i = 0; i < scenario->source_count && r->phase > RUN_DECLARE; i++)
         if (scenario->places[scenario->sources[i].place].site == s->id) link_publisher_tick(r->publishers[i]);
     for (unsigned i = 0; i < scenario->place_count && r->phase > RUN_DECLARE; i++)

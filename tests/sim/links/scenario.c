@@ -255,7 +255,6 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
     else cluster->replicas = chance(d, 10) ? 1 : 3;
     cluster->groups = ONE_OF(d, 1, 1, 2, 3);
     cluster->shards = ONE_OF(d, 1, 1, 1, 1, 1, 1, 2, 0);
-    cluster->levels_behind = 0;
     cluster->replace_failed_after_ms = 0;
     cluster->faults[FAULT_WIPE] = false;
     cluster->fault_gap_ms = ONE_OF(d, 3000, 6000, 10000);
@@ -263,12 +262,6 @@ static void draw_cluster(struct drawing *d, struct plan *cluster, unsigned fault
         bool moves_links = fault == FAULT_KILL || fault == FAULT_RESTART || fault == FAULT_ROLLING_RESTART;
         cluster->faults[fault] = chance(d, moves_links ? 2 * fault_percent : fault_percent);
     }
-}
-
-/* Some clusters are upgraded during the load. */
-static void begin_at_old_level(struct drawing *d)
-{
-    for (unsigned site = 0; site < d->s->site_count; site++) d->s->clusters[site].levels_behind = ONE_OF(d, 0, 1, 1);
 }
 
 static void draw_crawling_flow(struct drawing *d)
@@ -347,7 +340,8 @@ void scenario_draw(struct scenario *s, uint64_t seed)
     d->odds.padding = 3;
     d->odds.undeliverable = ONE_OF(d, 0, 0, 0, 0, 70);
     d->odds.count = d->odds.undeliverable ? 0 : 20; /* A shovel does not end while one of its messages is set aside. */
-    if (chance(d, 8)) begin_at_old_level(d);
+    if (chance(d, 8))                               /* These draws only keep the scenarios of known seeds. */
+        for (unsigned site = 0; site < d->s->site_count; site++) random_u64(&d->random);
     if (chance(d, 2)) draw_crawling_flow(d);
     else
         for (unsigned flows = ONE_OF(d, 1, 1, 2, 3); flows; flows--) draw_flow(d);

@@ -22,7 +22,6 @@ static void print_cluster(const struct plan *cluster, unsigned site, FILE *out)
 {
     fprintf(out, "  site %c: nodes=%u replicas=%u groups=%u shards=%u publish-timeout=%u", site_letter(site),
             cluster->nodes, cluster->replicas, cluster->groups, cluster->shards, cluster->bounds.publish_timeout_ms);
-    print_number(out, "levels-behind", cluster->levels_behind);
     fprintf(out, " faults:");
     for (enum fault fault = 0; fault < FAULT_COUNT; fault++)
         print_flag(out, plan_fault_name(fault), cluster->faults[fault]);

@@ -48,11 +48,8 @@ bool model_may_repeat(const struct transcript *t, const struct transcript_messag
 
 /* --- model_order.c --- */
 
-/* Returns whether the connection began after the upgrade that keeps the order across connections. */
-bool model_has_fences(const struct transcript *t, const struct transcript_connection *c);
-
 /* Returns whether one client ID has made its last attempt to publish `a` before its first for `b`. */
-bool model_precedes(const struct transcript *t, const struct transcript_message *a, const struct transcript_message *b);
+bool model_precedes(const struct transcript_message *a, const struct transcript_message *b);
 
 /* No message or will reaches a subscriber after one that it precedes. */
 bool model_check_publishers(const struct transcript *t, struct verdict *v);

@@ -68,13 +68,10 @@ static const struct transcript_delivery *first_delivery(const struct transcript_
 }
 
 /* Returns whether `a` must reach a subscriber before `b`. */
-static bool comes_before(const struct transcript *t, const struct transcript_message *a,
-                         const struct transcript_message *b)
+static bool comes_before(const struct transcript_message *a, const struct transcript_message *b)
 {
     if (a->connection->client_id != b->connection->client_id || b->is_will || b->topic == TOPIC_WORK) return false;
     if (a->is_will) return b->connection->number > a->connection->number && !a->connection->will_delay_s;
-    if (a->retain && !b->retain && a->last_connection != b->last_connection && !model_has_fences(t, a->connection))
-        return false;
     return a->id < b->id;
 }
 
@@ -90,7 +87,7 @@ static bool check_owed(const struct transcript *t, const struct transcript_subsc
                               filter_text(s->filter));
     for (size_t i = m->id; i < t->message_count && s->filter != FILTER_SHARED; i++) {
         const struct transcript_message *b = t->messages[i];
-        const struct transcript_delivery *d = comes_before(t, m, b) ? first_delivery(b, client_id) : NULL;
+        const struct transcript_delivery *d = comes_before(m, b) ? first_delivery(b, client_id) : NULL;
         if (d && d->at_ms < until_ms && (!first || first->sequence > d->sequence) && b->acked_ms != NEVER)
             return verdict_report(v, client_id, m, b, "message %u arrives before message %u", b->id, m->id);
     }

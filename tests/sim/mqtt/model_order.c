@@ -1,28 +1,18 @@
 /* Everything that a client ID publishes takes effect in order, whether it was acknowledged or not. */
 #include "tests/sim/mqtt/model.h"
 
-enum { LEVEL_SPREADS_MS = 1000 };
-
-bool model_has_fences(const struct transcript *t, const struct transcript_connection *c)
-{
-    uint64_t from_ms = history_sent_after_ms(t->history, c->sent_ms);
-    return !history_has(t->history, EVENT_OLD_LEVEL, 0, later(from_ms, LEVEL_SPREADS_MS) - LEVEL_SPREADS_MS,
-                        c->sent_ms);
-}
-
 /* A CONNECT without a CONNACK can take effect at any time, and a fork can bring a message back. */
 static bool has_known_place(const struct transcript_message *m)
 {
     return !m->in_doubt && !m->connection->in_doubt && m->connection->accepted_ms != NEVER;
 }
 
-bool model_precedes(const struct transcript *t, const struct transcript_message *a, const struct transcript_message *b)
+bool model_precedes(const struct transcript_message *a, const struct transcript_message *b)
 {
     if (a->connection->client_id != b->connection->client_id || !has_known_place(a) || !has_known_place(b))
         return false;
-    if (a->last_connection != b->connection)
-        return a->last_connection->number < b->connection->number && model_has_fences(t, a->connection);
-    return !a->is_will && (b->is_will || a->id < b->id) && model_has_fences(t, a->connection);
+    if (a->last_connection != b->connection) return a->last_connection->number < b->connection->number;
+    return !a->is_will && (b->is_will || a->id < b->id);
 }
 
 static bool is_from_session_queue(const struct transcript_delivery *d)
@@ -37,7 +27,7 @@ bool model_check_publishers(const struct transcript *t, struct verdict *v)
         if (!is_from_session_queue(d) || d->dup || !d->qos) continue; /* It may have come before, in its place. */
         for (const struct transcript_delivery *before = t->deliveries; before != d; before = before->next)
             if (before->connection->client_id == client_id && is_from_session_queue(before) &&
-                before->forks == d->forks && model_precedes(t, d->message, before->message))
+                before->forks == d->forks && model_precedes(d->message, before->message))
                 return verdict_report(v, client_id, d->message, before->message,
                                       "message %u arrives after its publisher's later message %u", d->message->id,
                                       before->message->id);

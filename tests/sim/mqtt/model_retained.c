@@ -34,7 +34,7 @@ static bool replaces(const struct transcript *t, const struct transcript_message
                      const struct transcript_message *m, uint64_t written_ms)
 {
     if (!newer->retain || newer->topic != m->topic || newer->is_will) return false;
-    if (model_precedes(t, m, newer)) return true;
+    if (model_precedes(m, newer)) return true;
     if (newer->id <= m->id) return false;
     if (written_ms < newer->sent_ms) return true;
     return m->acked_ms != NEVER && newer->connection == m->connection && newer->qos == m->qos &&
@@ -129,7 +129,6 @@ static bool check_copy_is_first(const struct transcript *t, const struct transcr
     FOR_SUBSCRIPTIONS(s, t)
     {
         if (!model_subscription_explains(s, d)) continue;
-        if (!model_has_fences(t, s->connection)) return true; /* Before the upgrade, copies pass the queue. */
         since_ms = later(since_ms, s->acked_ms);
     }
     for (size_t i = m->id; i < t->message_count; i++) {

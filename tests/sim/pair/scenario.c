@@ -13,7 +13,6 @@ static void draw_site(struct scenario *s, unsigned site, struct random *random)
     plan_draw(plan, random_u64(random) >> 32);
     plan_draw_zones(plan, ZONES_PERCENT);
     plan->site = (uint8_t)site;
-    plan->levels_behind = 0;                 /* A pair needs the current feature level. */
     plan->uses[USE_STREAM_PROTOCOL] = false; /* The checks of those clients allow no fork. */
     plan->bounds.standby_wal_bytes = (uint64_t)DRAW(random, 0, 0, 64 << 10, 256 << 10);
     plan->bounds.standby_staged_bytes = (uint64_t)DRAW(random, 0, 0, 32 << 10, 256 << 10);

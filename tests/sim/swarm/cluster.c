@@ -86,10 +86,9 @@ static void create_cluster(struct swarm *s)
         w->placement.nodes[node - 1] = node;
         w->nodes[node] = node_create(w, node);
         w->nodes[node]->data_id[1] = plan->site;
-        w->nodes[node]->level = (uint16_t)(LEVEL_NOW - plan->levels_behind);
+        w->nodes[node]->level = plan->has_old_data ? LEVEL_BEFORE_VERSION_1 : LEVEL_NOW;
         w->nodes[node]->witness = node == plan->witness;
         if (plan->zones) w->nodes[node]->zone = plan_zone_name(plan_zone_of(plan, node));
-        w->nodes[node]->upgrade_ms = NEVER;
         w->nodes[node]->replace_failed_after_ms = plan->replace_failed_after_ms;
         w->nodes[node]->checkpoint_ms = plan->bounds.checkpoint_ms;
         if (plan->disk_spare_bytes && node != plan->witness) give_small_disk(w->nodes[node], plan);
@@ -108,7 +107,6 @@ void cluster_open(struct swarm *s, const struct sim_options *options)
     list_init(&s->connections);
     history_init(&s->history, &s->plan);
     s->history.now_ms = w->now_ms;
-    if (s->plan.levels_behind) history_begin(&s->history, EVENT_OLD_LEVEL, 0);
     create_cluster(s);
     s->copies = copies_create(s);
     s->wipes = wipes_create(s);

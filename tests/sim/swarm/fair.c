@@ -13,7 +13,7 @@ void plan_add_fair_key(const struct plan *plan, unsigned queue, struct settings 
 void plan_draw_fair_keys(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x66616972)};
-    plan->has_fair_keys = !plan->levels_behind && random_percent(&random, FAIR_PERCENT);
+    plan->has_fair_keys = random_percent(&random, FAIR_PERCENT);
     for (unsigned q = 0; q < plan->queue_count; q++)
         plan_add_fair_key(plan, q, &plan->queues[q].arguments, (struct random){random_u64(&random)});
 }

@@ -28,7 +28,7 @@ struct node_faults {
 struct faults {
     struct swarm *s;
     struct world *w;
-    uint64_t next_ms, heal_ms, upgrade_ms;
+    uint64_t next_ms, heal_ms;
     uint64_t ambush_until_ms; /* a leader is cut off as soon as it forwards messages; 0: no ambush */
     uint64_t outage_ms;       /* passes as soon as all nodes are down */
     uint8_t rolling_next;     /* the next node of a rolling restart; 0: none is under way */
@@ -59,7 +59,6 @@ struct faults *faults_create(struct swarm *s)
     struct faults *f = mem_zalloc(sizeof *f);
     f->s = s;
     f->w = s->w;
-    f->upgrade_ms = s->plan.levels_behind ? swarm_soon_ms(s, 7000) : NEVER;
     return f;
 }
 
@@ -187,14 +186,6 @@ static void continue_outage(struct faults *f)
     f->outage_ms = 0;
     f->next_ms = swarm_soon_ms(f->s, f->s->plan.fault_gap_ms);
     FOR_NODES(n, f) n->start_at_ms = 2 + swarm_soon_ms(f->s, (uint64_t)DRAW(f->s->random, 0, 0, 300));
-}
-
-/* The nodes get the current version in a rolling restart. */
-static void upgrade(struct faults *f)
-{
-    f->upgrade_ms = NEVER;
-    f->rolling_next = 1;
-    FOR_NODES(n, f) n->upgrade_ms = NEVER - 1;
 }
 
 /* --- the network --- */
@@ -354,8 +345,6 @@ void faults_join(struct faults *f, struct sim_node *n)
 {
     record(f, FAULT_JOIN);
     n->removed = false;
-    n->upgrade_ms = 0; /* A new server has the current version. */
-    upgrade_started(n);
     f->nodes[n->id].removed_ms = 0;
     wipes_inject(f->s->wipes, n);
 }
@@ -534,7 +523,6 @@ static void tick_node(struct faults *f, struct sim_node *n)
         record(f, FAULT_WRONG_CLOCK_AT_START);
         set_clock_wrong(f, n);
     }
-    if (n->upgrade_ms != NEVER) n->upgrade_ms = 0;
     disk_fail_next_sync_of(n->disk, NULL);
     sim_node_start(n);
 }
@@ -544,7 +532,6 @@ void faults_tick(struct faults *f)
     bool injects = f->s->phase == PHASE_LOAD;
     if (!f->next_ms && injects) f->next_ms = swarm_soon_ms(f->s, f->s->plan.fault_gap_ms);
     if (injects && f->w->now_ms >= f->next_ms) inject_any(f);
-    if (f->upgrade_ms != NEVER && (injects ? f->w->now_ms >= f->upgrade_ms : f->s->phase != PHASE_SETUP)) upgrade(f);
     if (f->heal_ms && f->w->now_ms >= f->heal_ms) f->heal_ms = 0, world_heal(f->w);
     administer(f);
     if (injects && f->s->plan.faults[FAULT_WIPE]) {
@@ -585,6 +572,5 @@ bool faults_are_over(const struct faults *f)
         if (f->nodes[n->id].clock_right_ms || f->nodes[n->id].writes_work_ms || f->nodes[n->id].restart_ms ||
             f->nodes[n->id].closes_links)
             return false;
-    return f->upgrade_ms == NEVER && !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms &&
-           f->s->history.healthy;
+    return !f->rolling_next && !f->outage_ms && !f->ambush_until_ms && !f->heal_ms && f->s->history.healthy;
 }

@@ -72,8 +72,7 @@ struct delivery *history_add_delivery(struct history *h, struct message *message
 static bool concerns_queue(enum event_kind kind)
 {
     return kind != EVENT_EXCHANGE_MISSING && kind != EVENT_VHOST_DELETE && kind != EVENT_FAULT &&
-           kind != EVENT_BACKPRESSURE && kind != EVENT_READ_BACKLOG && kind != EVENT_OLD_LEVEL &&
-           kind != EVENT_FORWARD_BACKOFF;
+           kind != EVENT_BACKPRESSURE && kind != EVENT_READ_BACKLOG && kind != EVENT_FORWARD_BACKOFF;
 }
 
 static struct event *first_event(const struct history *h, enum event_kind kind, unsigned subject)
@@ -121,11 +120,6 @@ const struct event *history_next(const struct history *h, const struct event *af
 bool history_has(const struct history *h, enum event_kind kind, unsigned subject, uint64_t from_ms, uint64_t until_ms)
 {
     return history_next(h, NULL, kind, subject, from_ms, until_ms) != NULL;
-}
-
-bool history_at_old_level(const struct history *h, uint64_t at_ms)
-{
-    return history_has(h, EVENT_OLD_LEVEL, 0, at_ms, NEVER);
 }
 
 unsigned history_count_faults(const struct history *h, uint64_t from_ms, uint64_t until_ms)

@@ -31,7 +31,6 @@ enum event_kind {
     EVENT_BACKPRESSURE,    /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
     EVENT_READ_BACKLOG,    /* many reads wait for a disk, so deliveries can reach their consumers late */
     EVENT_FORWARD_BACKOFF, /* a fault has swallowed a forwarded batch twice, and the next attempt can outlast it */
-    EVENT_OLD_LEVEL,       /* the cluster works at the feature level of an earlier release */
 };
 
 struct event {
@@ -160,9 +159,6 @@ const struct event *history_next(const struct history *h, const struct event *af
 #define FOR_EVENTS(e, h, kind, subject, from_ms, until_ms) \
     for (const struct event *e = NULL; (e = history_next(h, e, kind, subject, from_ms, until_ms));)
 bool history_has(const struct history *h, enum event_kind kind, unsigned subject, uint64_t from_ms, uint64_t until_ms);
-/* Whether the cluster may have been below the current feature level at `at_ms` or later. The faults of the last
- * release remain until a rolling upgrade has finished. */
-bool history_at_old_level(const struct history *h, uint64_t at_ms);
 unsigned history_count_faults(const struct history *h, uint64_t from_ms, uint64_t until_ms);
 
 /* The time by which everything that was under way at `at_ms` had taken effect on all nodes; NEVER if it has not come. */

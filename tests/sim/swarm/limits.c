@@ -18,7 +18,7 @@ void plan_add_limits(const struct plan *plan, unsigned queue, struct settings *s
 void plan_draw_limits(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x6c696d697473)};
-    plan->limits_deliveries = !plan->levels_behind && random_percent(&random, LIMITS_PERCENT);
+    plan->limits_deliveries = random_percent(&random, LIMITS_PERCENT);
     for (unsigned q = 0; q < plan->queue_count; q++)
         plan_add_limits(plan, q, &plan->queues[q].arguments, (struct random){random_u64(&random)});
 }
@@ -26,8 +26,7 @@ void plan_draw_limits(struct plan *plan)
 void plan_draw_quota(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x71756f7461)};
-    if (!plan->levels_behind && random_percent(&random, QUOTA_PERCENT))
-        plan->quota_bytes = (unsigned)DRAW(&random, 2000, 20000, 200000);
+    if (random_percent(&random, QUOTA_PERCENT)) plan->quota_bytes = (unsigned)DRAW(&random, 2000, 20000, 200000);
 }
 
 /* Streams, replays and traces keep their data, so they would rightly block the publishers until the end. */

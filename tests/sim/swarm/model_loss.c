@@ -128,16 +128,9 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     return false;
 }
 
-/* The previous release remembers only the highest sequence number. */
-static bool may_be_overtaken(const struct search *s)
-{
-    const struct message *m = s->message;
-    return m->producer != NONE && m->attempts != 1 && history_at_old_level(s->h, m->sent_ms);
-}
-
 static bool may_be_duplicate(const struct search *s, enum exchange_kind exchange, unsigned queue, uint64_t until_ms)
 {
-    return may_repeat_key(s, exchange, queue, until_ms) || may_be_overtaken(s);
+    return may_repeat_key(s, exchange, queue, until_ms);
 }
 
 /* --- steps --- */

@@ -82,7 +82,7 @@ static bool may_be_committed(const struct message *m)
 static uint64_t abandoned_from_ms(const struct history *h, const struct message *m)
 {
     uint64_t due_ms = model_due_ms(h, m->sent_ms, (int64_t)m->half.check_after_ms * (m->half.checks + 1));
-    if (m->half.check_queue == NONE || history_at_old_level(h, m->sent_ms)) return due_ms;
+    if (m->half.check_queue == NONE) return due_ms;
     const struct event *e = history_next(h, NULL, EVENT_SUBSCRIPTION, (unsigned)m->half.check_queue, m->sent_ms, NEVER);
     uint64_t unanswered_ms = e ? model_due_ms(h, e->from_ms, m->half.check_after_ms) : NEVER;
     return unanswered_ms > due_ms ? unanswered_ms : due_ms;

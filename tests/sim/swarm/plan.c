@@ -238,7 +238,7 @@ static void draw_queue(struct plan *plan, unsigned queue, struct random *random)
     q->single_consumer = draw_use(plan, USE_SINGLE_CONSUMER, 50, random);
     q->has_priorities = draw_use(plan, USE_PRIORITIES, 50, random);
     /* The model tells repeated deliveries apart by their delivery count, which basic.nack does not raise with 4.3. */
-    if (q->has_priorities && !plan->levels_behind && (plan->seed + queue) % 4 == 1) q->rabbitmq_defaults = "4.2";
+    if (q->has_priorities && (plan->seed + queue) % 4 == 1) q->rabbitmq_defaults = "4.2";
     q->deduplicates = draw_use(plan, USE_KEYS, 65, random);
     if (q->deduplicates && random_percent(random, 40)) q->cache_size = DRAW(random, 4, 1000);
     if (q->deduplicates && random_percent(random, 20)) q->cache_ttl_ms = DRAW(random, 300, PLAN_LONG_MS);
@@ -297,7 +297,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     plan->replicas = plan->nodes == 1 || random_percent(&random, 10) ? 1 : 3;
     plan->groups = (unsigned)DRAW(&random, 1, 2, 3, 3);
     plan->shards = (unsigned)DRAW(&random, 1, 1, 1, 2, 3, 0);
-    plan->levels_behind = random_percent(&random, 10) ? (unsigned)DRAW(&random, 1, LEVEL_NOW - LEVEL_OLDEST_PEER) : 0;
+    if (random_percent(&random, 10)) random_u64(&random); /* These draws only keep the plans of known seeds. */
     plan->tracing = seed % 7 < 3 ? TRACING_COMPLETE : seed % 7 == 3 ? TRACING_BRIEF : TRACING_OFF;
     plan->inspects = seed % 5 < 2;
     plan->replace_failed_after_ms = plan->nodes > 3 && seed % 3 == 0 ? 1500 : 0;
@@ -336,7 +336,6 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     for (int f = FAULT_WIPE + 1; f <= FAULT_LEADER_PREFERENCE; f++) plan->faults[f] = random_percent(&random, 50);
     if (random_percent(&random, 20)) return;
     plan->witness = 1 + (unsigned)random_below(&random, plan->nodes);
-    plan->levels_behind = 0;
     /* docs/operate/witness.md: a server cannot be replaced while degraded mode is forbidden. */
     plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
     /* The same page: a pair's rebuild then needs an operator if it interrupts a message that goes in pieces. */
@@ -470,9 +469,8 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->disk_spare_bytes) fprintf(out, "  small disks, with %u bytes to spare\n", plan->disk_spare_bytes);
     if (b->read_budget_bytes) fprintf(out, "  read budget: %u bytes\n", b->read_budget_bytes);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
-    fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u levels-behind=%u replace-failed-after=%u\n",
-            plan->nodes, plan->replicas, plan->groups, plan->shards, plan->levels_behind,
-            plan->replace_failed_after_ms);
+    fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u replace-failed-after=%u\n", plan->nodes,
+            plan->replicas, plan->groups, plan->shards, plan->replace_failed_after_ms);
     fprintf(out,
             "  bounds: wal-file=%" PRIu64 " wal=%" PRIu64 " checkpoint=%" PRIu64
             " piece=%u tables=%u publish-timeout=%u\n",

@@ -157,7 +157,7 @@ struct plan {
     unsigned shards;                  /* 0: each node chooses at every start */
     unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
     unsigned node_id_max;             /* If it is not 0, node IDs are reused soon. */
-    unsigned levels_behind;           /* the nodes begin so many feature levels back and are upgraded during the run */
+    bool has_old_data;                /* A scenario upgrades the cluster before its clients begin. */
     /* Complete traces are compared with the history. Brief ones exercise retention, and come and go with the policies. */
     enum tracing { TRACING_OFF, TRACING_COMPLETE, TRACING_BRIEF } tracing;
     bool inspects; /* An operator browses queues, and deletes or moves single messages. */

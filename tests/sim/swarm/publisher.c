@@ -160,7 +160,7 @@ static void add_delivery_delay(const struct publisher *p, struct message *m)
 {
     static const int64_t delays_ms[] = {NONE, 30, NONE, 400, NONE, 1500, NONE};
     const struct plan *plan = &p->s->plan;
-    if (!p->connection.speaks_amqp10 || !plan->uses[USE_DELAYS] || plan->levels_behind) return;
+    if (!p->connection.speaks_amqp10 || !plan->uses[USE_DELAYS]) return;
     if (m->exchange != X_DELAYED && m->half.intent == NOT_HALF)
         m->delay_ms = delays_ms[m->id % (sizeof delays_ms / sizeof *delays_ms)];
 }

@@ -75,12 +75,11 @@ static void tick(struct swarm *s)
     if (w->failed) return;
     net_tick(w);
     swarm_quota_tick(s);
-    if (s->phase != PHASE_SETUP || cluster_level(s) + s->plan.levels_behind == LEVEL_NOW) clients_tick(s);
+    if (s->phase != PHASE_SETUP || cluster_level(s) == LEVEL_NOW) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
     wipes_check_floors(s->wipes);
-    if (cluster_level(s) == LEVEL_NOW) history_end_all(&s->history, EVENT_OLD_LEVEL, 0, NEVER, NULL);
 }
 
 /* A phase may take long, as long as deliveries show progress or a disk or a leader works off its queue. */
@@ -186,8 +185,9 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     struct world *w = s->w;
     struct finding finding = {0};
     struct tally tally = {0};
-    finish_phase(s, PHASE_SETUP);
+    if (!s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
     if (options->scenario) scenario_run(scenario_find(options->scenario), s, tick);
+    if (s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
     apply_load(s);
     idle(s);
     finish_phase(s, PHASE_DRAIN);

@@ -18,7 +18,7 @@ struct scenario {
     const char *name;
     void (*run)(const struct script *script);
     bool has_witness; /* Four servers and a witness, or else three servers. */
-    unsigned levels_behind;
+    bool has_old_data;
 };
 
 /* Lets time pass until the condition holds. Returns from the script if the run fails first. */
@@ -205,6 +205,7 @@ static void old_move(const struct script *script)
     struct group_status status;
     const uint32_t group = 1;
     struct topology_command command = members_count_replicas_command(group, 1);
+    AWAIT(script, cluster_level(s) && meta_leader(s) && broker_settled(meta_leader(s)));
     broker_change(node_broker(s->w->nodes[1]), &command, NULL, NULL);
     AWAIT(script, world_leader_of(s->w, group, &status) && status.member_count == 1 && meta_leader(s) &&
                       broker_settled(meta_leader(s)));
@@ -225,7 +226,7 @@ static void old_move(const struct script *script)
     if (swarm_now_ms(s) < end_ms) world_fail(s->w, "the node with the only replica may be forgotten");
 
     for (uint8_t id = 1; id <= s->w->node_count; id++) {
-        s->w->nodes[id]->upgrade_ms = 0;
+        s->w->nodes[id]->level = LEVEL_NOW;
         node_die(s->w->nodes[id], DEATH_OF_PROCESS);
         s->w->nodes[id]->start_at_ms = swarm_now_ms(s);
     }
@@ -282,14 +283,14 @@ static void stream_after_force(const struct script *script)
 
 const struct scenario *scenario_find(const char *name)
 {
-    static const struct scenario scenarios[] = {{"late-queue", late_queue, true, 0},
-                                                {"late-half-message", late_half_message, false, 0},
-                                                {"new-witness", new_witness, true, 0},
-                                                {"last-leaver", last_leaver, false, 0},
-                                                {"drained-pair", drained_pair, false, 0},
-                                                {"late-forget", late_forget, false, 0},
-                                                {"stream-after-force", stream_after_force, true, 0},
-                                                {"old-move", old_move, false, LEVEL_NOW - LEVEL_OLDEST_PEER}};
+    static const struct scenario scenarios[] = {{"late-queue", late_queue, true, false},
+                                                {"late-half-message", late_half_message, false, false},
+                                                {"new-witness", new_witness, true, false},
+                                                {"last-leaver", last_leaver, false, false},
+                                                {"drained-pair", drained_pair, false, false},
+                                                {"late-forget", late_forget, false, false},
+                                                {"stream-after-force", stream_after_force, true, false},
+                                                {"old-move", old_move, false, true}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
@@ -304,10 +305,9 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->witness = scenario->has_witness ? NODES : 0;
     plan->faults[FAULT_WIPE] = scenario->has_witness;
     plan->node_id_max = 0;
-    plan->levels_behind = scenario->levels_behind;
-    for (unsigned i = 0; plan->levels_behind && i < plan->queue_count; i++) plan->queues[i].rabbitmq_defaults = NULL;
+    plan->has_old_data = scenario->has_old_data;
     plan->forbids_degraded = plan->copies = false;
-    plan->replace_failed_after_ms = scenario->levels_behind ? 0 : REPLACE_FAILED_AFTER_MS;
+    plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
 }
 
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))

@@ -6,8 +6,8 @@ enum { NO_SELECTOR, FEW, MOST, URGENT, NOTHING, EVERYTHING, SELECTOR_COUNT };
 void plan_draw_selectors(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x73656c656374)};
-    plan->has_selectors = !plan->levels_behind && random_percent(&random, SELECTORS_PERCENT);
-    plan->has_binding_selectors = !plan->levels_behind && random_percent(&random, SELECTORS_PERCENT);
+    plan->has_selectors = random_percent(&random, SELECTORS_PERCENT);
+    plan->has_binding_selectors = random_percent(&random, SELECTORS_PERCENT);
 }
 
 unsigned selectors_draw(const struct plan *plan, unsigned connection)

@@ -20,7 +20,7 @@ static void every_row_is_complete(void **state)
         assert_true(row->key || !row->field || row->merge == MERGE_NONE);
         assert_true(row->noun || (!row->key && !setting_is_string(row)));
         assert_true(row->reason || !row->choices || !row->argument || (row->flags & ANY_ARGUMENT));
-        assert_true(row->level <= LEVEL_OLDEST_PEER || row->recheck == RECHECK_NOTHING);
+        assert_true(row->level <= LEVEL_BEFORE_VERSION_1 || row->recheck == RECHECK_NOTHING);
         assert_true(row->level <= LEVEL_NOW);
         if (row->argument) assert_ptr_equal(setting_of_argument(slice_str(row->argument)), row);
         if (row->key) assert_ptr_equal(setting_of_key(row->key), row);

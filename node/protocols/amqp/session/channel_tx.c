@@ -4,7 +4,6 @@
 
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/queue/machine/transaction_command.h"
-#include "router/members.h"
 
 void channel_tx_select(struct channel *ch)
 {
@@ -144,7 +143,6 @@ static uint32_t find_only_group(struct transaction *t)
  * them after any refusal, even of an unrelated publish, so settle() repeats them. */
 static void settle_with_messages(struct channel *ch, struct unacked_entry *held, size_t count, uint32_t group)
 {
-    if (topology_level(access_topology(ch->publisher.principal)) < LEVEL_OF_VERSION_1) return;
     sort_settlements(held, count);
     for (size_t i = 0; i < count; i++)
         if (held[i].group == group)

@@ -4,7 +4,6 @@
 #include "node/protocols/amqp10/session/subscription.h"
 #include "node/protocols/common/client_selector.h"
 #include "router/jms.h"
-#include "router/members.h"
 
 /* --- The answer --- */
 
@@ -51,21 +50,11 @@ enum amqp10_progress amqp10_attach_accept(const struct attaching *a, struct slic
 
 /* --- The arguments of its queue --- */
 
-static bool all_nodes_know_jms(const struct amqp10_connection *c)
-{
-    return topology_level(access_topology(&c->principal)) >= LEVEL_OF_VERSION_1;
-}
-
-void amqp10_put_jms_argument(const struct amqp10_connection *c, struct buf *arguments)
-{
-    if (all_nodes_know_jms(c)) amqp_table_put_bool(arguments, JMS_QUEUE_ARGUMENT, true);
-}
-
 void amqp10_attach_put_arguments(const struct attaching *a, struct buf *arguments)
 {
     if (a->link->node.is_jms_topic || amqp10_symbols_have(a->node.capabilities, "queue") ||
         amqp10_symbols_have(a->node.capabilities, "temporary-queue"))
-        amqp10_put_jms_argument(a->c, arguments);
+        amqp_table_put_bool(arguments, JMS_QUEUE_ARGUMENT, true);
     if (a->link->node.kind != AMQP10_ADDRESS_EXCHANGE) return;
     if (a->jms.no_local) amqp_table_put_integer(arguments, JMS_NO_LOCAL_KEY, a->link->session->publisher.jms_client);
     client_selector_put(arguments, SUBSCRIPTION_SELECTOR_ARGUMENT, a->jms.selector);
@@ -156,12 +145,8 @@ static enum amqp10_progress read_address(const struct attaching *a)
     const char *reason = amqp10_check_filters(a->node.filter, true);
     if (reason) return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "%s", reason));
     struct refusal refusal;
-    if (client_selector_parse(&a->c->principal, a->jms.selector, NULL, &refusal) != RULE_DONE)
+    if (client_selector_parse(a->jms.selector, NULL, &refusal) != RULE_DONE)
         return amqp10_attach_refuse(a, FAULT(CONDITION_INVALID_FIELD, "%s", refusal_reason(&refusal)));
-    if (a->jms.no_local && !all_nodes_know_jms(a->c))
-        return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED,
-                                             "no-local requires feature level %d; upgrade all nodes first",
-                                             LEVEL_OF_VERSION_1));
     if (a->node.dynamic) return read_dynamic(a);
     if (is_source && !a->node.code) return read_subscription(a);
     const char *error = amqp10_address_parse(a->node.address, is_topic, &link->node);

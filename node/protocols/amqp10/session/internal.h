@@ -191,9 +191,6 @@ enum amqp10_progress amqp10_on_attach(struct amqp10_session *s, const struct amq
 /* Reports that the client has used `address`, which has the format of RabbitMQ 3, unless it has reported one before. */
 void amqp10_report_old_address(struct amqp10_connection *c, struct slice address);
 
-/* Appends the argument of a queue that is declared for a JMS client, if all nodes know it. */
-void amqp10_put_jms_argument(const struct amqp10_connection *c, struct buf *arguments);
-
 /* --- terminus.c --- */
 
 /* Appends the terminus that `link` really has, where the client has asked for `wanted`. */

@@ -2,6 +2,7 @@
 #include "node/formats/amqp10/operand.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/transaction.h"
+#include "router/jms.h"
 
 enum { DECLARE_QUEUE = 1, QUEUE_DECLARED, PUBLISH };
 enum { NOT_JMS = -1, JMS_QUEUE, JMS_TOPIC, JMS_TEMPORARY_QUEUE, JMS_TEMPORARY_TOPIC };
@@ -119,7 +120,7 @@ static enum amqp10_progress declare_jms_queue(struct amqp10_link *link, const st
     struct refusal refusal;
     if (access_when_current(&c->principal, RULE_DONE) == RULE_WAIT) return amqp10_wait(c);
     struct buf arguments = {0};
-    amqp10_put_jms_argument(c, &arguments);
+    amqp_table_put_bool(&arguments, JMS_QUEUE_ARGUMENT, true);
     request.arguments = buf_slice(&arguments);
     enum rule_result result =
         amqp10_submit(link->session, declare_queue(&c->principal, &request, &plan, &refusal), &plan);

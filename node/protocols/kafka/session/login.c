@@ -27,16 +27,6 @@ static void choose_vhost(struct kafka_session *s, struct attempt *a)
     if (a->vhost.size) buf_set(&s->core->vhost, a->vhost);
 }
 
-static enum rule_result check_level(struct principal *p, struct refusal *refusal)
-{
-    uint16_t level = topology_level(access_topology(p));
-    if (level >= LEVEL_OF_VERSION_1) return RULE_DONE;
-    rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED,
-                "Kafka clients require feature level %d; start and upgrade all nodes first", LEVEL_OF_VERSION_1);
-    p->needs_backend = false;
-    return level ? access_when_current(p, RULE_REFUSED) : RULE_WAIT; /* A new cluster is about to choose its level. */
-}
-
 static enum rule_result open_connection(struct kafka_session *s, struct attempt *a)
 {
     struct principal *p = &s->principal;
@@ -46,8 +36,10 @@ static enum rule_result open_connection(struct kafka_session *s, struct attempt 
     enum rule_result result = access_check_vhost(p, vhost, &a->refusal);
     if (result != RULE_DONE) return result;
     a->is_temporary = true;
-    result = check_level(p, &a->refusal);
-    if (result != RULE_DONE) return result;
+    if (!topology_level(access_topology(p))) { /* A new cluster is about to choose its feature level. */
+        p->needs_backend = false;
+        return RULE_WAIT;
+    }
     if (!conn_count(&s->conn, s->settings->connections, s->settings->connection_max))
         return rule_refuse(&a->refusal, REFUSED_NOT_ALLOWED, "the node's limit of %u Kafka connections is reached",
                            s->settings->connection_max);

@@ -1,14 +1,8 @@
 #include "node/protocols/mqtt/session/batch.h"
 
 #include "node/protocols/mqtt/session/copies.h"
-#include "router/members.h"
 
 enum { BATCH_FILTERS_MAX = 1024 };
-
-bool mqtt_has_batches(const struct mqtt_session *s)
-{
-    return topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1;
-}
 
 void mqtt_batch_begin(struct mqtt_session *s)
 {
@@ -38,7 +32,7 @@ void mqtt_batch_add(struct mqtt_session *s, const struct mqtt_subscription *sub,
 
 bool mqtt_batch_is_full(const struct mqtt_session *s)
 {
-    return s->request.batch->existed.size >= (mqtt_has_batches(s) ? BATCH_FILTERS_MAX : 1);
+    return s->request.batch->existed.size >= BATCH_FILTERS_MAX;
 }
 
 size_t mqtt_batch_peek(const struct mqtt_batch *b, struct mqtt_subscription *sub)
@@ -62,10 +56,6 @@ enum mqtt_progress mqtt_batch_record(struct mqtt_session *s, bool adds)
     struct command_mqtt command = {.op = adds ? MQTT_OP_SUBSCRIBE_MANY : MQTT_OP_UNSUBSCRIBE_MANY,
                                    .queue = c ? c->queue : 0,
                                    .data = buf_slice(&list)};
-    if (!mqtt_has_batches(s)) {
-        command.op = adds ? MQTT_OP_SUBSCRIBE : MQTT_OP_UNSUBSCRIBE;
-        command.name = sub.filter;
-    }
     mqtt_ask(s, s->group, &command);
     buf_close(&list);
     return MQTT_AGAIN;

@@ -15,7 +15,6 @@ static void leave_record(struct mqtt_session *s)
     bool has_deliveries = s->expiry_s && mqtt_consumer_of(s, (struct slice){0});
     if (mqtt_order_is_drained(s)) s->leaving_flags |= MQTT_IS_DRAINED;
     if (!s->group || (!s->leaving_flags && !has_deliveries)) return;
-    if (topology_level(access_topology(&s->principal)) < LEVEL_OLDEST_PEER) return; /* The site has become a standby. */
     struct command_mqtt update = {.op = MQTT_OP_UPDATE,
                                   .flags = s->leaving_flags | MQTT_LEAVES,
                                   .expiry_s = s->expiry_s,
@@ -29,8 +28,10 @@ void mqtt_release(struct conn *conn)
     const struct backend *backend = s->backend;
     if (!s->channel) return;
     mqtt_flush_settlements(s);
-    mqtt_copies_record(s, true);
-    leave_record(s);
+    if (topology_level(access_topology(&s->principal))) { /* A site that becomes a standby loses its feature level. */
+        mqtt_copies_record(s, true);
+        leave_record(s);
+    }
     s->conn.partings += !backend->channel_close(backend->self, s->channel);
     s->channel = NULL;
     s->stats.channels_closed++;

@@ -159,6 +159,7 @@ static enum mqtt_progress replace_user(struct mqtt_session *s, const struct mqtt
 
 static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connect *c)
 {
+    (void)c;
     const struct backend_reply *reply = &s->request.reply;
     struct reader r = reader_of(reply->text);
     if (reply->code == REPLY_EXCLUSIVE) return go_to(s, REPLACE_USER);
@@ -174,7 +175,7 @@ static enum mqtt_progress taken(struct mqtt_session *s, const struct mqtt_connec
     s->is_resumed = reply->result.mqtt_connect.flags & MQTT_CONNECTED_PRESENT;
     s->sending.has_low_ids = reply->result.mqtt_connect.flags & MQTT_CONNECTED_LOW_IDS;
     s->request.queue = reply->result.mqtt_connect.queue;
-    mqtt_order_begin(s, reply->result.mqtt_connect.flags, c->has_will && c->will.retain);
+    mqtt_order_begin(s, reply->result.mqtt_connect.flags);
     s->conn.phase_ends_ms = UINT64_MAX; /* There may be many subscriptions, and each request has its own timeout. */
     return go_to(s, RESTORE);
 }

@@ -37,7 +37,7 @@ static void note_all_progress(struct mqtt_session *s, struct list *jobs)
 void mqtt_copies_record(struct mqtt_session *s, bool all)
 {
     struct mqtt_copies *c = s->copies;
-    if (!c || !mqtt_has_batches(s)) return; /* A site that becomes a standby loses its feature level. */
+    if (!c) return;
     if (all) note_all_progress(s, &c->reading);
     if (all) note_all_progress(s, &c->finishing);
     if (!c->progress.size) return;
@@ -112,7 +112,7 @@ void mqtt_copies_revise(struct mqtt_session *s, struct mqtt_subscription *sub)
         job->sub.options = sub->options;
         job->sub.id = sub->id;
     }
-    if (!s->expiry_s || !mqtt_has_batches(s)) sub->options &= ~MQTT_OPTION_COPYING;
+    if (!s->expiry_s) sub->options &= ~MQTT_OPTION_COPYING;
 }
 
 struct copy_job *mqtt_copies_first(const struct mqtt_session *s)

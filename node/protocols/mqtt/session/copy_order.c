@@ -15,7 +15,7 @@ enum {
 
 /* --- Starting --- */
 
-enum { BEGIN, MEASURED_BEFORE, PASSED_BARRIER, MEASURED_AFTER, FETCHED };
+enum { BEGIN, MEASURED_BEFORE, PASSED_BARRIER, MEASURED_AFTER };
 
 /* Returns the job at `link` if it has not started. Such jobs are the last ones of the list. */
 static struct copy_job *unstarted(const struct mqtt_copies *c, struct list *link)
@@ -85,35 +85,12 @@ static enum mqtt_progress passed_barrier(struct mqtt_session *s)
     return measure_queue(s, MEASURED_AFTER);
 }
 
-/* Older nodes serve no pages. While the cluster has any, the retained messages are copied into the queue. */
-static enum mqtt_progress fetch_into_queue(struct mqtt_session *s, struct copy_job *job)
-{
-    struct mqtt_request *r = &s->request;
-    if (r->stage == BEGIN) {
-        r->stage = FETCHED;
-        struct command_mqtt command = {
-            .op = MQTT_OP_FETCH, .queue = own_queue(s), .name = job->sub.filter, .data = buf_slice(&job->sent)};
-        return mqtt_ask(s, mqtt_retained_group(s), &command);
-    }
-    r->stage = BEGIN;
-    if (r->reply.code != REPLY_OK) {
-        if (mqtt_retry_later(s)) return MQTT_AGAIN;
-        return mqtt_fail(s, MQTT_QUOTA_EXCEEDED, "the session's queue has no room for the retained messages");
-    }
-    mqtt_stop_retrying(s);
-    buf_clear(&job->sent);
-    buf_put_slice(&job->sent, r->reply.text);
-    if (!job->sent.size) mqtt_copies_end_job(s, job);
-    return MQTT_AGAIN;
-}
-
 enum mqtt_progress mqtt_copies_start(struct mqtt_session *s)
 {
     struct mqtt_copies *c = s->copies;
     struct copy_job *job = last_unstarted(c);
     uint8_t stage = s->request.stage;
     if (!job) return MQTT_DONE;
-    if (stage == FETCHED || (stage == BEGIN && !mqtt_has_batches(s))) return fetch_into_queue(s, mqtt_copies_first(s));
     if (stage == BEGIN) return job->is_resumed ? measure_queue(s, MEASURED_BEFORE) : ask_barrier(s, own_queue(s), 0);
     if (stage == PASSED_BARRIER) return passed_barrier(s);
     for (; job; job = unstarted(c, job->link.previous)) {
@@ -156,7 +133,7 @@ bool mqtt_copies_check_queue(struct mqtt_session *s)
     if (!c || !c->check_is_due || s->conn.phase != CONN_RUNNING) return false;
     if (s->request.awaits_reply || s->request.batch) return false;
     c->check_is_due = false;
-    if (!mqtt_copies_first(s) || mqtt_copies_are_due(s) || !mqtt_has_batches(s)) return false;
+    if (!mqtt_copies_first(s) || mqtt_copies_are_due(s)) return false;
     struct command_mqtt barrier = {.op = MQTT_OP_BARRIER, .queue = own_queue(s), .number = c->awaited};
     c->awaits_check = true;
     if (c->awaited) mqtt_ask(s, mqtt_retained_group(s), &barrier);

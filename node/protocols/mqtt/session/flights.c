@@ -3,7 +3,6 @@
  * At QoS 2, the client gets PUBLISH only after the record has the ID, and PUBREL only after the message has left its
  * queue. A later connection therefore repeats the one or the other, but never a message that has been released. */
 #include "node/protocols/mqtt/session/copies.h"
-#include "router/members.h"
 
 /* Marks a tag that is a packet ID, and not the publisher's. */
 #define FLIGHT_TAG (UINT64_C(1) << 63)
@@ -117,7 +116,7 @@ struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_
 void mqtt_flights_record(struct mqtt_session *s)
 {
     struct mqtt_flight *f;
-    if (!s->expiry_s || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1) return;
+    if (!s->expiry_s) return;
     for (size_t at = 0; s->channel && (f = map_u64_next(&s->sending.flights, &at, NULL));) {
         if (f->recorded_qos || f->is_shared || !f->dseq || f->copy) continue;
         struct command_mqtt command = {MQTT_OP_SENDING, MQTT_AT_QOS_1, f->id, .number = f->dseq};

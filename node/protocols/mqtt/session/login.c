@@ -1,7 +1,6 @@
 /* Who the client is: its login and vhost, a new token in AUTH, and changes of its permissions. */
 #include "node/protocols/mqtt/session/session_internal.h"
 #include "node/protocols/mqtt/session/vhost.h"
-#include "router/members.h"
 
 enum { MQTT_REPLACEMENTS_MAX = 1024 /* connections above the limit of a listener */ };
 
@@ -64,8 +63,7 @@ static enum rule_result open_within_limits(struct principal *p, struct slice vho
 /* The client's own former connection may fill a limit. Only the session's record can tell, so the refusal is kept. */
 static bool try_as_replacement(struct mqtt_session *s, const struct refusal *refusal)
 {
-    if (s->principal.is_replacement || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1)
-        return false;
+    if (s->principal.is_replacement) return false;
     s->principal.is_replacement = true;
     s->request.refusal = mem_strdup(refusal_reason(refusal));
     return true;

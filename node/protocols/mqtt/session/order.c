@@ -1,7 +1,6 @@
 /* Messages on one path keep their order, so they are pipelined. Before the path changes, the groups on the old one are
  * asked until they have forwarded all. If that happens too often or takes too long, messages stay on the old path. */
 #include "node/protocols/mqtt/session/session_internal.h"
-#include "router/members.h"
 
 enum {
     MIXING_CHANGES = 8,   /* A publisher that changes its kind of message so many times is mixing, ... */
@@ -12,24 +11,21 @@ enum {
 
 struct mqtt_stamp mqtt_stamp_of(const struct mqtt_session *s)
 {
-    if (!s->generation || topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1)
-        return (struct mqtt_stamp){0};
+    if (!s->generation) return (struct mqtt_stamp){0};
     return (struct mqtt_stamp){s->inbound.order.client, s->generation};
 }
 
-void mqtt_order_begin(struct mqtt_session *s, uint64_t connected_flags, bool has_retained_will)
+void mqtt_order_begin(struct mqtt_session *s, uint64_t connected_flags)
 {
     struct mqtt_order *o = &s->inbound.order;
     o->client = mqtt_client_key(s->vhost_id, s->principal.client_id);
-    /* During an upgrade, this connection's will is the only hint that the previous one's was retained. */
-    if ((connected_flags & MQTT_CONNECTED_UNDRAINED) || (has_retained_will && !mqtt_stamp_of(s).generation))
-        o->path = MQTT_VIA_RETAINED;
+    if (connected_flags & MQTT_CONNECTED_UNDRAINED) o->path = MQTT_VIA_RETAINED;
     if (connected_flags & MQTT_CONNECTED_PENDING) o->path = MQTT_VIA_BOTH | MQTT_VIA_UNKNOWN;
 }
 
 bool mqtt_order_is_drained(const struct mqtt_session *s)
 {
-    return s->inbound.order.path == MQTT_DIRECT && mqtt_stamp_of(s).generation;
+    return s->inbound.order.path == MQTT_DIRECT && s->generation;
 }
 
 /* --- Publishers that mix kinds of messages --- */
@@ -41,7 +37,7 @@ static bool has_changed_lately(const struct mqtt_session *s)
 
 bool mqtt_order_is_mixing(const struct mqtt_session *s)
 {
-    return s->inbound.order.changes == MIXING_CHANGES && has_changed_lately(s) && mqtt_stamp_of(s).generation;
+    return s->inbound.order.changes == MIXING_CHANGES && has_changed_lately(s) && s->generation;
 }
 
 uint8_t mqtt_order_plain_path(const struct mqtt_session *s)
@@ -90,7 +86,7 @@ static bool take_reply(struct mqtt_session *s)
     }
     mqtt_stop_retrying(s);
     o->stuck = pending ? o->stuck | asked : o->stuck & ~asked;
-    if ((reply->result.mqtt_backlog.ways & MQTT_BACKLOG_TO_QUEUES) && mqtt_stamp_of(s).generation) {
+    if ((reply->result.mqtt_backlog.ways & MQTT_BACKLOG_TO_QUEUES) && s->generation) {
         o->path = asked;
         o->detour_ends_ms = s->conn.now_ms + DETOUR_MS;
     } else {

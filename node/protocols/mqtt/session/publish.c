@@ -65,7 +65,7 @@ static enum mqtt_progress refuse(struct mqtt_session *s, const struct mqtt_packe
 /* A group that forwards the message refuses it only if one of these queues has too long a backlog there. */
 static struct slice list_targets(const struct mqtt_session *s, const struct route *route, struct buf *space)
 {
-    if (!route->count || !mqtt_stamp_of(s).generation) return slice_str("");
+    if (!route->count || !s->generation) return slice_str("");
     for (size_t i = 0; i < route->count; i++) buf_put_varint(space, route->targets[i].queue);
     return buf_slice(space);
 }

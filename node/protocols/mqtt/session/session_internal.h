@@ -286,8 +286,8 @@ void mqtt_reset_publisher(struct mqtt_session *s);
 /* --- order.c. `usual` is the enum mqtt_path that a message needs for its QoS and its retain flag. --- */
 
 /* Continues after the client's previous connection, as the MQTT_CONNECTED_ flags describe it. */
-void mqtt_order_begin(struct mqtt_session *s, uint64_t connected_flags, bool has_retained_will);
-/* Returns the stamp for the connection's messages. It is empty before CONNECT is committed, and during an upgrade. */
+void mqtt_order_begin(struct mqtt_session *s, uint64_t connected_flags);
+/* Returns the stamp for the connection's messages. It is empty before CONNECT is committed. */
 struct mqtt_stamp mqtt_stamp_of(const struct mqtt_session *s);
 /* Returns the best path for a message that is not retained and has a QoS below 2. */
 uint8_t mqtt_order_plain_path(const struct mqtt_session *s);
@@ -322,11 +322,6 @@ enum mqtt_progress mqtt_restore_subscription(struct mqtt_session *s, const struc
 enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice filter, struct refusal *refusal);
 /* Closes the connection if an operator has removed a subscription's binding. */
 void mqtt_check_bindings(struct mqtt_session *s);
-
-/* --- batch.c --- */
-
-/* Returns true if all nodes know batches of subscriptions and pages of retained messages. */
-bool mqtt_has_batches(const struct mqtt_session *s);
 
 /* --- consumers.c --- */
 

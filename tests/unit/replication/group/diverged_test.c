@@ -85,21 +85,6 @@ static void a_replaced_replica_retires_without_taking_the_term(void **state)
     assert_int_equal(logged.term, own);
 }
 
-static bool is_third(void *self, uint8_t node)
-{
-    (void)self;
-    return node == 3;
-}
-
-static void a_forced_group_spares_the_replica_of_an_older_release(void **state)
-{
-    struct bench *b = *state;
-    b->io.retires_replicas = is_third;
-    force_and_lead(b);
-    assert_int_equal(group_change(b->group, GROUP_CHANGE_ADD, 2, b->now_ms), ERR_BUSY);
-    assert_int_equal(group_change(b->group, GROUP_CHANGE_ADD, 3, b->now_ms), 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -107,7 +92,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(another_node_leads_in_the_same_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_forced_replica_does_not_answer_the_lost_majority, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_replaced_replica_retires_without_taking_the_term, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_forced_group_spares_the_replica_of_an_older_release, set_up, tear_down),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

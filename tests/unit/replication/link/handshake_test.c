@@ -27,7 +27,7 @@ static void different_cluster_settings_are_refused_in_words_on_both_sides(void *
     struct {
         struct bench_setting setting;
         const char *words;
-    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.oldest_level = 12}, "runs an older release"}};
+    } cases[] = {{{.group_count = 9}, "cluster.groups differs"}, {{.oldest_level = 13}, "to version 1.0.0 first"}};
     for (size_t i = 0; i < 2; i++) {
         struct bench *b = bench_open();
         struct bench_node *one = node_open(b, 1, (struct bench_setting){0});
@@ -259,7 +259,6 @@ static void a_program_that_knows_too_little_is_refused(void **state)
     link_add_peer(one->links, 2, "127.0.0.1:1");
     int fd = plain_link(one, 2, 1); /* nothing is demanded yet */
     WAIT_FOR(b, one->ups == 1);
-    assert_int_equal(link_peer_level(one->links, 2), 0);
     link_demand_level(one->links, 3);
     int again = plain_dial(one->address);
     plain_hello(&hello, 2, 2);

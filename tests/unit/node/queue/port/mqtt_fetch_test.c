@@ -38,7 +38,7 @@ static void on_reply(struct session *session, uint16_t channel, const struct bac
     struct bench *b = (struct bench *)session;
     (void)channel, (void)answer;
     b->replies++;
-    if (b->fetches_again) ask(b, MQTT_OP_FETCH);
+    if (b->fetches_again) ask(b, MQTT_OP_BARRIER);
 }
 
 static void describe(const struct session *session, struct session_info *info)
@@ -87,7 +87,7 @@ static int tear_down(void **state)
 static void the_port_closes_and_the_next_fetch_gets_another(void **state)
 {
     struct bench *b = *state;
-    struct port *p = ask(b, MQTT_OP_FETCH);
+    struct port *p = ask(b, MQTT_OP_BARRIER);
     b->fetches_again = true;
     reply(p, p->last_number);
     assert_int_equal(b->replies, 1);
@@ -101,7 +101,7 @@ static void a_port_that_was_used_before_stays(void **state)
     struct bench *b = *state;
     struct port *p = ask(b, MQTT_OP_CONNECT);
     reply(p, p->last_number);
-    assert_ptr_equal(ask(b, MQTT_OP_FETCH), p);
+    assert_ptr_equal(ask(b, MQTT_OP_BARRIER), p);
     reply(p, p->last_number);
     assert_int_equal(b->replies, 2);
     assert_false(p->closing);
@@ -110,7 +110,7 @@ static void a_port_that_was_used_before_stays(void **state)
 static void a_port_that_was_used_meanwhile_stays(void **state)
 {
     struct bench *b = *state;
-    struct port *p = ask(b, MQTT_OP_FETCH);
+    struct port *p = ask(b, MQTT_OP_BARRIER);
     uint64_t number = p->last_number;
     command_empty_encode(port_write(p), COMMAND_RECEIPT);
     reply(p, number);

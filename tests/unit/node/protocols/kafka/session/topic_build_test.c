@@ -86,15 +86,13 @@ static void interrupted_changes_are_completed(void **state)
 static void an_idle_client_stays_if_it_can_log_in(void **state)
 {
     (void)state;
-    for (int level = LEVEL_OLDEST_PEER; level <= LEVEL_OF_VERSION_1; level++) {
-        struct fixture f;
-        client_init(&f, (uint16_t)level);
-        client_send(&f, KAFKA_API_API_VERSIONS, &(struct kafka_api_versions_request){0});
-        fixture_turn(&f, f.h.settings.handshake_timeout_ms);
-        fixture_turn(&f, f.h.settings.handshake_timeout_ms);
-        assert_int_equal(session_state(f.h.session), level == LEVEL_OF_VERSION_1 ? SESSION_OPEN : SESSION_CLOSED);
-        fixture_close(&f);
-    }
+    struct fixture f;
+    client_init(&f, LEVEL_NOW);
+    client_send(&f, KAFKA_API_API_VERSIONS, &(struct kafka_api_versions_request){0});
+    fixture_turn(&f, f.h.settings.handshake_timeout_ms);
+    fixture_turn(&f, f.h.settings.handshake_timeout_ms);
+    assert_int_equal(session_state(f.h.session), SESSION_OPEN);
+    fixture_close(&f);
 }
 
 int main(void)
