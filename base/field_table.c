@@ -175,11 +175,6 @@ bool table_value_equal(const struct table_value *a, const struct table_value *b)
     return equal_at(a, b, 0);
 }
 
-bool table_equal(struct slice a, struct slice b)
-{
-    return tables_equal_at(a, b, 0);
-}
-
 /* --- what refusals quote --- */
 
 struct line {

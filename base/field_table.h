@@ -23,7 +23,6 @@ bool table_value_is_integer(const struct table_value *v);
 bool table_value_is_number(const struct table_value *v);
 /* Numbers by value, texts and tables by content. */
 bool table_value_equal(const struct table_value *a, const struct table_value *b);
-bool table_equal(struct slice a, struct slice b);
 /* For refusals, cut to fit. A term is as Erlang prints it: a text has <<"">> around. */
 void table_value_print(const struct table_value *v, char *text, size_t size);
 void table_value_print_term(const struct table_value *v, char *text, size_t size);

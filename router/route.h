@@ -100,7 +100,4 @@ bool route_headers_match(struct slice wanted, struct slice headers);
 bool route_headers_may_match(struct slice wanted,
                              struct topology_result *r); /* false: `r` says what is wrong with them */
 
-/* The topic rule alone: words between dots, `*` one word, `#` none or more. For tests and filters. */
-bool route_topic_matches(struct slice pattern, struct slice routing_key);
-
 #endif

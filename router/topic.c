@@ -202,31 +202,3 @@ void topic_match_levels(struct topic_index *index, struct slice key, struct slic
     }
     end_match(index, each, arg);
 }
-
-/* When the words differ, the last `#` takes one more: earlier ones need not be tried again. */
-bool route_topic_matches(struct slice pattern, struct slice routing_key)
-{
-    struct slice wanted = words_of(pattern), given = words_of(routing_key), word, key_word;
-    struct slice wanted_again = {0}, given_again = {0};
-    bool hash = false;
-    for (;;) {
-        struct slice wanted_after = wanted, given_after = given;
-        bool more_wanted = next_word(&wanted_after, &word);
-        if (more_wanted && slice_is(word, "#")) {
-            hash = true;
-            wanted = wanted_again = wanted_after;
-            given_again = given;
-            continue;
-        }
-        bool more_given = next_word(&given_after, &key_word);
-        if (!more_wanted && !more_given) return true;
-        if (more_wanted && more_given && (slice_is(word, "*") || slice_equal(word, key_word))) {
-            wanted = wanted_after;
-            given = given_after;
-            continue;
-        }
-        if (!hash || !next_word(&given_again, &key_word)) return false;
-        wanted = wanted_again;
-        given = given_again;
-    }
-}

@@ -243,11 +243,6 @@ struct transfer_sink {
     void *arg;
 };
 
-uint64_t transfer_sink_index(const struct transfer_sink *sink)
-{
-    return sink->head.index;
-}
-
 static uint32_t free_lineage(const struct store *store)
 {
     uint32_t highest = store->lineage;

@@ -46,7 +46,6 @@ void transfer_source_close(struct transfer_source *s); /* idle */
 int transfer_sink_open(struct transfer_sink **sink, struct store *store, struct slice manifest, struct err *err);
 /* Call it right after the open if `delta` has just made the manifest. The delta must outlive the sink. */
 void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *delta);
-uint64_t transfer_sink_index(const struct transfer_sink *sink); /* of the checkpoint */
 /* Of segments that this store has already: they are not asked for. */
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);
 /* What the store lacked at the open, and how much of that has arrived. */

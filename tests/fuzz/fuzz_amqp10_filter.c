@@ -2,6 +2,7 @@
 /* Filter expressions. The input is a filter set or a SQL condition, then a byte 0xfe, then a message. */
 #include "node/formats/amqp10/filter.h"
 #include "node/formats/amqp10/sql.h"
+#include "tests/unit/node/formats/amqp10/filter_match.h"
 
 /* A condition and its negation are never both true. */
 static void check_condition(struct slice text, const struct amqp10_message *message)

@@ -2,6 +2,7 @@
 /* A run of frames: cut, methods decoded, encoded again (the same bytes but for reserved bits) and printed. */
 #include "node/formats/amqp/frame.h"
 #include "node/formats/message/properties.h"
+#include "tests/unit/node/formats/amqp/method_print.h"
 
 static void check_method(struct slice payload)
 {

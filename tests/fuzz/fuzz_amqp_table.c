@@ -8,7 +8,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct amqp_value v;
     struct reader r = reader_of(table);
     while (amqp_table_next(&r, &key, &v)) continue; /* safe on anything */
-    (void)amqp_array_validate(table);
     if (amqp_table_validate(table)) return 0;
     struct buf copy = {0}, text = {0};
     r = reader_of(table);

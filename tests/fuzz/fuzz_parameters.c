@@ -18,7 +18,6 @@ static void check_shovel(const struct shovel_definition *d, struct slice bytes)
     CHECK(amqp_table_validate(buf_slice(&d->src_queue_args)) == 0);
     CHECK(amqp_table_validate(buf_slice(&d->src_consumer_args)) == 0);
     CHECK(amqp_table_validate(buf_slice(&d->dest_queue_args)) == 0);
-    CHECK(shovel_ack_mode_name(d));
     struct shovel_forward forward = {.definition = d, .wall_s = 1700000000};
     CHECK(shovel_properties_put(&out, slice_of("\0\0", 2), &forward));
     struct amqp_properties p;

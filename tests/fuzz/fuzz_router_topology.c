@@ -44,8 +44,6 @@ static void check_routes(struct topology *t, struct slice bytes)
     for (uint64_t cursor = 0; topology_next_binding(t, &cursor, &b);) {
         CHECK(route_message(t, b.vhost, b.source, b.routing_key, b.arguments, &route));
         for (size_t i = 0; i < route.count; i++) CHECK(topology_queue_by_id(t, route.targets[i].queue));
-        CHECK(route_topic_matches(slice_str("#"), b.routing_key));
-        route_topic_matches(b.routing_key, b.routing_key);
     }
     route_close(&route);
 }

@@ -3,6 +3,7 @@
 #include "node/protocols/stream/chunk.h"
 #include "node/protocols/stream/frame.h"
 #include "node/protocols/stream/message.h"
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 
 static void walk_messages(const struct stream_frame *f)
 {

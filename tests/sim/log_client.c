@@ -8,6 +8,7 @@
 #include "node/protocols/stream/message.h"
 #include "node/protocols/stream/session.h"
 #include "tests/sim/sim.h"
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 
 enum {
     WINDOW = 32,    /* publishes without a confirm */

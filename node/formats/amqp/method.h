@@ -261,11 +261,4 @@ enum { AMQP_FROM_CLIENT = 1, AMQP_FROM_SERVER = 2, AMQP_SYNCHRONOUS = 4 /* has a
 const char *amqp_method_name(uint16_t class_id, uint16_t method_id); /* "basic.publish" */
 unsigned amqp_method_flags(uint16_t class_id, uint16_t method_id);   /* 0: no such method */
 
-/* Walks all known numbers: 0 gives the first, the last gives 0. For tests, fuzzers and documentation. */
-unsigned amqp_method_next(unsigned number);
-
-/* One line for people, e.g. "basic.ack delivery_tag=3 multiple=true". Passwords (start-ok, secure-ok, update-secret)
- * are not printed. */
-void amqp_method_print(struct buf *b, const struct amqp_method *method);
-
 #endif

@@ -195,10 +195,3 @@ unsigned amqp_method_flags(uint16_t class_id, uint16_t method_id)
     const struct amqp_method_description *d = amqp_method_describe(AMQP_METHOD(class_id, method_id));
     return d ? d->flags : 0;
 }
-
-unsigned amqp_method_next(unsigned number)
-{
-    if (!number) return methods[0].number;
-    const struct amqp_method_description *d = amqp_method_describe(number);
-    return d && d + 1 < methods + METHOD_COUNT ? d[1].number : 0;
-}

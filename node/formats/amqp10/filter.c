@@ -162,10 +162,3 @@ bool amqp10_filter_part_matches(const struct amqp10_filter *filter, size_t part,
     if (part < filter->field_count) return field_matches(&filter->fields[part], message);
     return sql_matches(filter->conditions[part - filter->field_count], message, wall_ms);
 }
-
-bool amqp10_filter_matches(const struct amqp10_filter *filter, const struct amqp10_message *message, int64_t wall_ms)
-{
-    for (size_t part = 0; filter && part < amqp10_filter_part_count(filter); part++)
-        if (!amqp10_filter_part_matches(filter, part, message, wall_ms)) return false;
-    return true;
-}

@@ -26,9 +26,8 @@ bool amqp10_filter_is_expression(const struct amqp10_value *value);
 int amqp10_filter_create(struct slice filter_set, struct amqp10_filter **filter, struct err *err);
 void amqp10_filter_destroy(struct amqp10_filter *filter); /* Accepts NULL. */
 
-/* Returns true if `message` passes every expression, or if `filter` is NULL. `wall_ms` is the value of SQL's UTC(). */
-bool amqp10_filter_matches(const struct amqp10_filter *filter, const struct amqp10_message *message, int64_t wall_ms);
-/* The same in parts, between which the caller can pause. A message must pass each part below the count, which is never 0. */
+/* A filter is evaluated in parts, between which the caller can pause. A message must pass each part below the count,
+ * which is never 0. `wall_ms` is the value of SQL's UTC(). */
 size_t amqp10_filter_part_count(const struct amqp10_filter *filter);
 bool amqp10_filter_part_matches(const struct amqp10_filter *filter, size_t part, const struct amqp10_message *message,
                                 int64_t wall_ms);

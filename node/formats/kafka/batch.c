@@ -203,13 +203,6 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
 
 /* --- Writing --- */
 
-void kafka_batch_set_base_offset(uint8_t *bytes, int64_t offset)
-{
-    struct buf header = {.data = bytes, .size = KAFKA_BATCH_HEADER_SIZE};
-    buf_set_be64(&header, 0, (uint64_t)offset);
-    buf_set_be32(&header, LEADER_EPOCH_AT, UINT32_MAX);
-}
-
 void kafka_batch_set_max_timestamp(uint8_t *bytes, int64_t timestamp, bool is_append_time)
 {
     struct buf batch = {.data = bytes, .size = LEADER_EPOCH_AT + (size_t)be32_at(bytes, LENGTH_AT)};

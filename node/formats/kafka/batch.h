@@ -54,8 +54,6 @@ bool kafka_batch_next(struct reader *r, struct kafka_batch *batch);
 enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, struct buf *scratch,
                                       struct kafka_batch *batch, const char **reason);
 
-/* Sets the base offset of the batch at `bytes`, and its leader epoch to -1. The checksum covers neither. */
-void kafka_batch_set_base_offset(uint8_t *bytes, int64_t offset);
 /* Sets the highest timestamp, which becomes every record's if `is_append_time`. Renews the checksum if anything changes. */
 void kafka_batch_set_max_timestamp(uint8_t *bytes, int64_t timestamp, bool is_append_time);
 

@@ -19,11 +19,6 @@ bool amqp_table_fits_at(struct slice table, unsigned depth)
     return validate_run(table, true, depth + 1);
 }
 
-unsigned amqp_array_validate(struct slice items)
-{
-    return validate_run(items, false, 0) ? 0 : AMQP_TABLE_INVALID;
-}
-
 static bool validate_run(struct slice run, bool keyed, unsigned depth)
 {
     if (depth >= AMQP_TABLE_DEPTH_MAX) return false;

@@ -34,7 +34,6 @@ struct amqp_value {
 /* 0, or 502: cut off, an unknown type, or nested too deep. Done once where bytes come in. The walks below are safe on
  * unvalidated bytes too (they end early); comparing and printing recurse and want validated ones. */
 unsigned amqp_table_validate(struct slice table);
-unsigned amqp_array_validate(struct slice items);
 /* Returns whether the table is still valid as a member of a table that is itself nested `depth` levels deep. */
 bool amqp_table_fits_at(struct slice table, unsigned depth);
 

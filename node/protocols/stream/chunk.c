@@ -35,23 +35,3 @@ void stream_chunk_put_head(struct buf *b, const struct stream_chunk *chunk)
     buf_put_be32(b, 0);
     buf_put_be32(b, 0);
 }
-
-bool stream_chunk_read(struct slice bytes, struct stream_chunk *chunk, struct slice *entries)
-{
-    struct reader r = reader_of(bytes);
-    bool known = reader_be16(&r) == HEAD_OF_MESSAGES;
-    chunk->entries = reader_be16(&r);
-    chunk->messages = reader_be32(&r);
-    chunk->ms = reader_be64(&r);
-    chunk->epoch = reader_be64(&r);
-    chunk->offset = reader_be64(&r);
-    chunk->crc = reader_be32(&r);
-    chunk->size = reader_be32(&r);
-    reader_be32(&r); /* the trailer behind the data, which nobody reads */
-    uint8_t filter = reader_u8(&r);
-    reader_bytes(&r, 3);
-    reader_bytes(&r, filter);
-    *entries = reader_bytes(&r, chunk->size);
-    chunk->has_batch = entries->size && *entries->data & 0x80;
-    return known && !r.failed && crc32(0, entries->data, (uInt)entries->size) == chunk->crc;
-}

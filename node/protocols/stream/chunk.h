@@ -34,7 +34,5 @@ struct stream_chunk {
  * it was. An empty chunk (all zero) takes any range. */
 bool stream_chunk_join(struct stream_chunk *chunk, const struct stream_chunk *range);
 void stream_chunk_put_head(struct buf *b, const struct stream_chunk *chunk);
-/* A chunk as it came, with its head and data; false: damaged, or not one of messages. The sum is looked at, too. */
-bool stream_chunk_read(struct slice bytes, struct stream_chunk *chunk, struct slice *entries);
 
 #endif

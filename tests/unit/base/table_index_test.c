@@ -10,6 +10,12 @@
 #include "base/buf.h"
 #include "base/table_index.h"
 
+static bool table_equal(struct slice a, struct slice b)
+{
+    return table_value_equal(&(struct table_value){.type = 'F', .bytes = a},
+                             &(struct table_value){.type = 'F', .bytes = b});
+}
+
 enum {
     MANY = 100000,
     SECONDS_MAX = 8, /* of the processor; looking through the table for each key takes many times that */

@@ -69,8 +69,6 @@ static void each_pattern_matches_the_keys_it_should(void **state)
         struct topology *t = topology_create(HARNESS_GROUPS);
         declare_queue(t, "q");
         accepted(t, bind_of("amq.topic", "q", cases[i].pattern));
-        if (route_topic_matches(S(cases[i].pattern), S(cases[i].key)) != cases[i].matches)
-            fail_msg("alone: pattern \"%s\", key \"%s\"", cases[i].pattern, cases[i].key);
         expect_route(t, "amq.topic", cases[i].key, cases[i].matches ? "q" : "none");
         topology_destroy(t);
     }
@@ -117,11 +115,8 @@ static void patterns_full_of_wildcards_are_matched_at_once(void **state)
     accepted(t, bind_of("amq.topic", "q", pattern));
     accepted(t, bind_of("amq.topic", "q", hashes));
     expect_route(t, "amq.topic", key, "none");
-    assert_false(route_topic_matches(S(pattern), S(key)));
     key[strlen(key) - 1] = 'b';
     expect_route(t, "amq.topic", key, "q");
-    assert_true(route_topic_matches(S(pattern), S(key)));
-    assert_true(route_topic_matches(S(hashes), S(key)));
     topology_destroy(t);
 }
 
@@ -185,7 +180,7 @@ static void one_round(uint64_t *seed, struct topology *t, const uint64_t *queues
         for (size_t i = 0; i < count; i++) {
             wanted[i] = reference_matches(bound[i].words, bound[i].count, key.words, key.count);
             for (size_t j = 0; j < route.count; j++) found[i] |= route.targets[j].queue == queues[i];
-            if (found[i] != wanted[i] || route_topic_matches(S(bound[i].text), S(key.text)) != wanted[i])
+            if (found[i] != wanted[i])
                 fail_msg("pattern \"%s\", key \"%s\": should be %d", bound[i].text, key.text, wanted[i]);
         }
     }

@@ -127,7 +127,6 @@ uint64_t client_patience_ms(const struct client *c); /* silence that ends it: tw
 enum client_state client_state(const struct client *c);
 const char *client_reason(const struct client *c);             /* why it closed; "" before */
 struct slice client_server_properties(const struct client *c); /* a field table; empty before connection.start */
-bool client_server_can(const struct client *c, const char *capability);
 bool client_has_link_extension(const struct client *c); /* node/formats/amqp/link_extension.h; known once it is open */
 bool client_server_is_warren(const struct client *c);
 

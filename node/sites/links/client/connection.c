@@ -382,14 +382,6 @@ struct slice client_server_properties(const struct client *c)
     return buf_slice(&c->server_properties);
 }
 
-bool client_server_can(const struct client *c, const char *capability)
-{
-    struct amqp_value capabilities;
-    bool can = false;
-    if (!amqp_table_find(buf_slice(&c->server_properties), "capabilities", &capabilities)) return false;
-    return capabilities.type == 'F' && amqp_table_find_bool(capabilities.bytes, capability, &can) && can;
-}
-
 bool client_is_amqp10(const struct client *c)
 {
     return c->amqp10 != NULL;

@@ -217,8 +217,3 @@ enum relay_ack_mode shovel_ack_mode(const struct shovel_definition *d)
     static const uint8_t modes[] = {RELAY_NO_ACK, RELAY_ON_PUBLISH, RELAY_ON_CONFIRM};
     return (enum relay_ack_mode)modes[d->ack_mode];
 }
-
-const char *shovel_ack_mode_name(const struct shovel_definition *d)
-{
-    return ack_modes[d->ack_mode];
-}

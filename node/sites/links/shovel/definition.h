@@ -39,6 +39,5 @@ int shovel_definition_read(struct shovel_definition *d, const char *name, const 
 int shovel_definition_add(json_t *object, const char *key, const char *text, struct err *err);
 void shovel_definition_close(struct shovel_definition *d);
 enum relay_ack_mode shovel_ack_mode(const struct shovel_definition *d);
-const char *shovel_ack_mode_name(const struct shovel_definition *d);
 
 #endif

@@ -172,7 +172,6 @@ static void everything_comes_over_and_survives_a_restart(void **state)
 {
     struct pair *p = *state;
     open_sink(p);
-    assert_int_equal(transfer_sink_index(p->sink), 100);
     assert_false(transfer_sink_complete(p->sink));
     carry_all(p);
     finish_transfer(p);

@@ -6,6 +6,7 @@
 
 #include "node/formats/amqp/method.h"
 #include "node/formats/message/table.h"
+#include "tests/unit/node/formats/amqp/method_print.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 
@@ -75,7 +76,10 @@ static void every_method_survives_a_round_trip(void **state)
     (void)state;
     struct buf b = {0}, again = {0}, text = {0};
     unsigned count = 0;
-    for (unsigned number = amqp_method_next(0); number; number = amqp_method_next(number), count++) {
+    for (unsigned id = 0; id <= UINT16_MAX; id++) {
+        unsigned number = amqp_method_number(&(struct amqp_method){.class_id = id >> 8, .method_id = id & UINT8_MAX});
+        if (!amqp_method_describe(number)) continue;
+        count++;
         struct amqp_method m = amqp_method_of(number), back;
         buf_clear(&b);
         buf_clear(&again);

@@ -9,6 +9,7 @@
 #include "base/random.h"
 #include "node/formats/amqp10/filter.h"
 #include "node/formats/amqp10/sql.h"
+#include "tests/unit/node/formats/amqp10/filter_match.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 #define EACH(item, ...) for (const char *const *item = (const char *const[]){__VA_ARGS__, NULL}; *item; item++)

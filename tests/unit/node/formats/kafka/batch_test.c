@@ -40,7 +40,7 @@ static void records_survive_every_compression(void **state)
     for (int format = KAFKA_UNCOMPRESSED; format <= KAFKA_ZSTD; format++) {
         build(&out, (uint16_t)format);
         kafka_batch_set_max_timestamp(out.data, KAFKA_NO_TIMESTAMP, false);
-        kafka_batch_set_base_offset(out.data, 40);
+        buf_set_be64(&out, 0, 40); /* the base offset */
         assert_int_equal(validate(buf_slice(&out), &batch), KAFKA_OK);
         assert_int_equal(batch.max_timestamp, 900);
         assert_true(kafka_records_open(&records, &batch, &scratch));

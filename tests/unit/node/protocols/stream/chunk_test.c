@@ -7,6 +7,7 @@
 
 #include "node/protocols/stream/chunk.h"
 #include "node/protocols/stream/message.h"
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)
 

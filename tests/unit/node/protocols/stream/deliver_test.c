@@ -1,6 +1,7 @@
 /* How a stream is cut into chunks: by credit, timestamp, frame size and the committed chunk id. */
 #include <stdio.h>
 
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 #include "tests/unit/node/protocols/stream/talk.h"
 
 static const struct stream_offset first = {STREAM_OFFSET_FIRST, 0};

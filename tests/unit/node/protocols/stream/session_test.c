@@ -1,3 +1,4 @@
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 #include "tests/unit/node/protocols/stream/talk.h"
 
 static void a_connection_goes_through_its_steps(void **state)

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "node/protocols/stream/chunk.h"
+#include "tests/unit/node/protocols/stream/chunk_read.h"
 #include "tests/unit/node/protocols/stream/harness.h"
 
 #define BYTES(text) slice_of(text, sizeof(text) - 1)

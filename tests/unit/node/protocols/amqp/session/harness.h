@@ -14,6 +14,7 @@
 #include "node/protocols/amqp/session/session.h"
 #include "node/queue/machine/effect.h"
 #include "router/members.h"
+#include "tests/unit/node/formats/amqp/method_print.h"
 
 struct harness {
     struct backend backend;

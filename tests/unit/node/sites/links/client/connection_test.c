@@ -16,8 +16,6 @@ static void a_connection_opens_and_closes(void **state)
     pair_pump(&p);
     heard(&p, "opened");
     assert_int_equal(client_state(p.client), CLIENT_OPEN);
-    assert_true(client_server_can(p.client, "basic.nack"));
-    assert_false(client_server_can(p.client, "time travel"));
     client_close(p.client, 200, "bye");
     assert_int_equal(client_state(p.client), CLIENT_CLOSING);
     pair_pump(&p);

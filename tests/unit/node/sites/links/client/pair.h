@@ -7,6 +7,7 @@
 
 #include "node/formats/message/properties.h"
 #include "node/sites/links/client/client.h"
+#include "tests/unit/node/formats/amqp/method_print.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 
 struct pair {
