@@ -20,7 +20,7 @@ from podman_kit import run
 
 CHART = kit.places.ROOT / "ha" / "deploy" / "helm" / "warren"
 ZONE_LABEL, ZONE = "topology.kubernetes.io/zone", "own"
-RELEASED_TAG = podman_kit.last_release.COMMIT
+RELEASED_TAG = podman_kit.last_release.LATEST
 VOLUMES = 12        # for each test; a volume is never used again
 TIMEOUT = 180
 LOG_TAIL = 25
@@ -36,15 +36,27 @@ def shorten_names(path):
         archive.addfile(entry, io.BytesIO(manifest))
 
 
+def build_released_image(engine):
+    """Builds the image under test with the latest release's binary and tools. Returns that release's folder `ha`."""
+    stage = engine.folder / "released"
+    stage.mkdir()
+    podman_kit.run("sh", "-c", 'git -C "$0" archive "$1" ha | tar x -C "$2" && cp "$3" "$2/warrend" && chmod -R a+rX "$2"',
+                   podman_kit.ROOT, RELEASED_TAG, stage, podman_kit.last_release.binary(RELEASED_TAG))
+    steps = (f"FROM {podman_kit.IMAGE}", "USER 0", "RUN rm -r /usr/share/warren/ha", "COPY --from=release /ha /usr/share/warren/ha",
+             "COPY --from=release /warrend /usr/bin/", "USER 999")
+    engine.build(f"localhost/warren:{RELEASED_TAG}", "\n".join(steps), f"--build-context=release={stage}")
+    return stage / "ha"
+
+
 class Cluster:
     def __init__(self, folder, built):
         self.folder, self.logs = folder, folder / "kept-logs"
         engine = podman_kit.Podman(folder, *built)
-        self.released = engine.build_released_image()
+        self.released = build_released_image(engine)
         engine.build(worker.PAUSE_IMAGE, f'FROM {engine.base}\nUSER 65535\nCMD ["sleep", "infinity"]')
         version = re.search(r"appVersion: \"?([\w.]+)", (CHART / "Chart.yaml").read_text())[1]
         names = {f"localhost/warren:{tag}": podman_kit.IMAGE for tag in (version, "next")}
-        names[f"localhost/warren:{RELEASED_TAG}"] = podman_kit.RELEASED_IMAGE
+        names[f"localhost/warren:{RELEASED_TAG}"] = f"localhost/warren:{RELEASED_TAG}"
         for name, image in names.items():
             engine("tag", image, name)
         engine("save", "--multi-image-archive", f"--output={folder}/images.tar", worker.PAUSE_IMAGE, *names)

@@ -15,7 +15,6 @@ import kit
 import worker
 from cluster_under_test import RELEASED_TAG, TIMEOUT, ZONE, ZONE_LABEL, kill, run
 from load import Load
-from podman_kit import last_release
 from test_templates import nested, refusal
 
 SMALL = "shards = 1\ncluster.groups = 4\nwal.file_size = 4MiB\n"
@@ -158,8 +157,6 @@ def test_upgrade(namespace):
         after = wait_for_cluster(namespace, 3)
         comparing.equal([member["id"] for member in after.values()], [member["id"] for member in before.values()], "the node IDs")
         comparing.equal(claims(namespace), volumes, "the volumes")
-        kit.wait_for("the cluster has left the release's feature level", lambda: json.loads(fetch(
-            f"http://{namespace.pod(0).address}:15672/api/cluster/members", *LOGIN))["level"] > last_release.LEVEL, interval=0.5)
 
 
 def test_api_certificates(namespace):

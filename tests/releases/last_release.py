@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 import tempfile
 
-COMMIT, LEVEL = "89d7b1b4", 12      # the last release with a lower feature level
+COMMIT, LEVEL = "89d7b1b4", 12      # the last release with a lower feature level; it is refused as a peer
 LATEST = "d3352f2d"
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "warren"

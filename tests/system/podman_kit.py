@@ -112,7 +112,7 @@ class Podman:
         self("build", "--isolation=chroot", "--pull-never", "--layers=false", "--format=docker", f"--tag={name}", *options, context)
 
     def build_released_image(self):
-        """Builds RELEASED_IMAGE from the last release's Containerfile, tools and binary. Returns that release's folder `ha`."""
+        """Builds RELEASED_IMAGE from the last release's Containerfile, tools and binary."""
         stage = self.folder / "released"
         for name in ("src", "build"):
             (stage / name).mkdir(parents=True)
@@ -121,7 +121,6 @@ class Podman:
         last_stage = (stage / "src/ha/deploy/Containerfile").read_text().rpartition("\nFROM debian:trixie-slim")[2]
         self.build(RELEASED_IMAGE, f"FROM {self.base}" + re.sub(r"(?s)apt-get update .*? && useradd", "useradd", last_stage),
                    f"--build-context=build={stage}")
-        return stage / "src/ha"
 
     def start(self, *options, image=IMAGE, command=()):
         return Container(self, self("run", "--detach", "--pull=never", *options, image, *command).strip())

@@ -344,17 +344,14 @@ def test_switchover() -> None:
 @pytest.mark.long
 @pytest.mark.limit(900)
 def test_rolling_upgrade() -> None:
-    """An archive is refused until the upgrade is complete, and then continues through a rolling restart"""
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
-    with object_stores.running() as store, places.running_cluster(haproxy=False, binary=last_release.binary(), settings=SMALL) as made:
+    """An archive continues through a rolling upgrade and a rolling restart"""
+    if not last_release.is_available(last_release.LATEST):
+        pytest.skip(f"the history of this checkout does not have {last_release.LATEST}")
+    old = last_release.binary(last_release.LATEST)
+    with object_stores.running() as store, places.running_cluster(haproxy=False, binary=old, settings=SMALL) as made:
         first, made.binary = made.nodes[0], str(kit.binary())
+        start(store, first)
         for step, node in enumerate(made.nodes * 2):
-            if step < 2:
-                assert "upgrade" in store.ctl(first, "archive", "start", URL, code=UNAVAILABLE)
-            if step == 3:
-                kit.wait_for("the next feature level", lambda: Api(first)("DELETE", "/archive").status == 200)
-                start(store, first)
             fill(node, "orders", [b"%d" % step])
             kit.terminate(node)
             kit.start(made, node)

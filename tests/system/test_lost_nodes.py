@@ -5,20 +5,15 @@ import json
 import os
 import pathlib
 import subprocess
-import sys
 
 import pytest
 
 import kit
-import places
 from cluster import Cluster
 from cluster_node import Node
 from test_recover import check_holds, contents_of, fill, on, wait_for_saved_cluster_id
 from test_recreation import force, group_of, retired
 from test_standby import pair, two_sites
-
-sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
-import last_release  # noqa: E402
 
 SETTINGS = {"cluster.groups": "1", "shards": "2"}
 NEWER = [b"only on the lost nodes"]
@@ -171,29 +166,3 @@ def test_export_of_a_replica(tmp_path: pathlib.Path) -> None:
             segment.write_bytes(segment.read_bytes().replace(b"stored 0.", b"damaged!!"))
         export(tmp_path, folders["quorum"], code=65)
         assert bodies_in(export(tmp_path, folders["quorum"], "--skip-damaged"), "quorum") == early[1:] + late
-
-
-@pytest.mark.long
-@pytest.mark.limit(900)
-def test_a_majority_of_the_last_release(tmp_path: pathlib.Path) -> None:
-    """It prevents a force while it runs. If it was stopped, it is refused until it has been upgraded, and keeps its data"""
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
-    old, new = str(last_release.binary()), str(kit.binary())
-    with places.prepared_cluster(binary=old, settings=SETTINGS) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        survivor, *lost = leave_behind(cluster)
-        assert "older release" in force(survivor).stderr and not (survivor.dir / "data" / "audit").exists()
-        cluster.binary = new
-        continue_alone(survivor, lost)
-        cluster.binary = old
-        kit.start(cluster, *lost)
-        kit.wait_for("the refusal", lambda: "stop and upgrade that node" in kit.read_log(lost[0]))
-        kit.terminate(*lost)
-        cluster.binary = new
-        kit.start(cluster, lost[0])
-        assert retired(lost[0], 0) and retired(lost[0], 1)
-        folder, = (lost[0].dir / "data" / "retired").glob("1-*")
-        assert bodies_in(export(tmp_path, folder), "newer") == NEWER
-        kit.wait_for("recover names the replica", lambda: folder.name in on(survivor, "recover", code=65))
-        check_holds(survivor, "orders", [b"after the recovery"])

@@ -2,20 +2,13 @@
 
 import json
 import re
-import sys
 import time
 
-import pytest
-
 import kit
-import places
 from http_api import Api
 from protocol_clients import PROTOCOLS, Amqp091
 from test_ctl import Tools
 from test_protocols import fill_source, serving, subscriber
-
-sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
-import last_release  # noqa: E402
 
 HELD_S = 2
 
@@ -92,25 +85,3 @@ def test_oldest_first():
             kit.wait_for("the cancelled consumer is named", lambda: "A cancelled consumer on" in explain(cluster, node, "work"))
             assert all(one["oldest_unacknowledged_ms"] <= (time.monotonic() - since + 1) * 1000 for one in holders(node, "work"))
         kit.wait_for("closed connections hold nothing", lambda: holders(node, "work") == [])
-
-
-@pytest.mark.long
-@pytest.mark.limit(600)
-def test_beside_the_release():
-    """An upgraded node names a consumer of a node of the last release, which also leads the queue; that node still explains the rest"""
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
-    with places.prepared_cluster(binary=str(last_release.binary()), settings={"cluster.groups": 3}) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        new, old, _ = cluster.nodes
-        kit.terminate(new)
-        cluster.binary = str(kit.binary())
-        kit.start(cluster, new)
-        with kit.connected(old) as worker:
-            kit.declare(worker, "work", durable=True)
-            kit.lead(cluster, "work", old)
-            kit.publish(worker, "work", [b"held"])
-            worker.call(1, "basic.consume", queue="work", consumer_tag="slow")
-            worker.poll(kit.PATIENCE)
-            kit.wait_for("it ages", lambda: any(one["oldest_unacknowledged_ms"] >= HELD_S * 1000 for one in holders(new, "work") or []))
-            assert "Consumer 'slow' on channel 1 of connection" in explain(cluster, new, "work")

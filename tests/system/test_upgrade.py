@@ -15,7 +15,6 @@ from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
 from test_backup_tools import DATA, depth
-from test_forwarding import declare_delayed_exchange, wait_for_messages
 from test_standby import Site, pair, prepared_site, wait_caught_up
 from test_timelines import publish, restore, running_site, undone
 
@@ -73,6 +72,26 @@ def check_nothing_is_damaged(cluster: Cluster) -> None:
         assert (status["mismatches"], status["scrub"]["found_files"]) == (0, 0), f"mismatches and damaged files of {node.name}"
 
 
+def binary_of(release: str) -> str:
+    if not last_release.is_available(release):
+        pytest.skip(f"the history of this checkout does not have {release}")
+    return str(last_release.binary(release))
+
+
+def upgrade(site: Site) -> None:
+    kit.terminate(site.first)
+    site.made.binary = str(kit.binary())
+    site.start()
+
+
+def switch_over(primary: Site, standby: Site) -> None:
+    primary.wait_healthy()
+    publish(primary, 1)
+    wait_caught_up(primary, standby)
+    primary.ctl("standby", "switchover")
+    standby.wait_healthy()
+
+
 def level_of(cluster: Cluster) -> int:
     return int(cluster.nodes[0].get_json("/api/cluster/members")["level"])
 
@@ -80,14 +99,11 @@ def level_of(cluster: Cluster) -> int:
 @pytest.mark.limit(600)
 @pytest.mark.heavy
 def test_rolling_upgrade() -> None:
-    """Under load, with one node downgraded on the way, nothing is lost and the replicas agree; afterwards the release is refused"""
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
-    old, new = str(last_release.binary()), str(kit.binary())
+    """Under load, with one node downgraded on the way, nothing is lost and the replicas agree"""
+    old, new = binary_of(last_release.LATEST), str(kit.binary())
     with places.prepared_cluster(binary=old, settings={**contents.SETTINGS, **mqtt_kit.listeners()}) as cluster, kit.explained(cluster):
         kit.start(cluster, *cluster.nodes)
         mqtt_kit.add_addresses(cluster)
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == last_release.LEVEL)
         first, second, third = cluster.nodes
         packet_id = mqtt_state.leave_state(first)
         load = ForwardingLoad(cluster)
@@ -96,12 +112,10 @@ def test_rolling_upgrade() -> None:
             with checked_traffic(cluster) as traffic:
                 for node, program in ((first, new), (second, new), (first, old), (third, new), (first, new)):
                     load.wait_for_progress()
-                    assert level_of(cluster) == last_release.LEVEL
                     restart(node, program, traffic)
                     mqtt_state.check_subscribing(node)
-                kit.wait_for("the next feature level", lambda: level_of(cluster) > last_release.LEVEL)
                 load.wait_for_progress()
-                restart(second, new, traffic)   # replays a log with entries of both levels
+                restart(second, new, traffic)   # replays a log with entries of both versions
                 load.wait_for_progress()
         finally:
             load.stop()
@@ -111,20 +125,38 @@ def test_rolling_upgrade() -> None:
         assert all(len(bodies) > 50 for bodies in load.confirmed.values()), "hardly any forwarding load"
         mqtt_state.check_state(third, packet_id)
 
-        kit.terminate(second)
-        before, cluster.binary = len(kit.read_log(second)), old
-        second.start()
-        kit.wait_for("the release is refused", lambda: any(
-            reason in kit.read_log(second)[before:] for reason in ("feature level", "does not support")))
+
+@pytest.mark.limit(600)
+def test_a_peer_before_version_1_is_refused() -> None:
+    """Both sides log the upgrade path. The node can go back, and the upgrade succeeds with all nodes stopped"""
+    old, new = binary_of(last_release.COMMIT), str(kit.binary())
+    path = "upgrade all nodes to version 1.0.0 first, or upgrade with all nodes stopped"
+    with places.prepared_cluster(binary=old, settings={"cluster.groups": 1}) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        first, second, _ = cluster.nodes
+        with kit.connected(first) as client:
+            kit.declare(client, "orders")
+            kit.publish(client, "orders", [b"kept"])
+        kit.terminate(first)
+        cluster.binary = new
+        first.start()
+        kit.wait_for("the refusal", lambda: path in kit.read_log(first) and path in kit.read_log(second))
+        assert first.get("/health/ready")[0] == 503
+
+        for program, nodes in (old, [first]), (new, cluster.nodes):
+            kit.terminate(*nodes)
+            cluster.binary = program
+            kit.start(cluster, *nodes)
+        assert level_of(cluster) > last_release.LEVEL
+        with kit.connected(first) as client:
+            assert kit.get(client, "orders").body == b"kept"
 
 
 @pytest.mark.limit(1200)
 @pytest.mark.heavy
 def test_rolling_upgrade_with_a_backlog() -> None:
     """From the latest release and under load: nothing is lost, and each version catches up from the other's checkpoints"""
-    if not last_release.is_available(last_release.LATEST):
-        pytest.skip(f"the history of this checkout does not have {last_release.LATEST}")
-    old, new = str(last_release.binary(last_release.LATEST)), str(kit.binary())
+    old, new = binary_of(last_release.LATEST), str(kit.binary())
     settings = {"cluster.groups": 1, "checkpoint.log_bytes": "1MiB"}
     bodies = [b"%*d" % (100000, number) for number in range(480)]
     with places.prepared_cluster(binary=old, settings=settings) as cluster, kit.explained(cluster):
@@ -152,27 +184,13 @@ def test_rolling_upgrade_with_a_backlog() -> None:
 
 
 @pytest.mark.limit(600)
-def test_upgrade_of_a_pair() -> None:
-    """Sites of both versions follow each other, and a backup of the release can be restored and updated"""
-    def upgrade(site: Site) -> None:
-        kit.terminate(site.first)
-        site.made.binary = str(kit.binary())
-        site.start()
-        site.wait_healthy("member")
-
-    def switch_over(primary: Site, standby: Site) -> None:
-        primary.wait_healthy()
-        publish(primary, 1)
-        wait_caught_up(primary, standby)
-        primary.ctl("standby", "switchover")
-        standby.wait_healthy()
-
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
+@pytest.mark.parametrize("release", [last_release.LATEST, last_release.COMMIT])
+def test_upgrade_of_a_pair(release: str) -> None:
+    """Sites of both versions follow each other from 1.0 on, and a backup of the release can be restored and updated"""
     with prepared_site(1) as a, prepared_site(1) as b, running_site() as restored:
         folder = a.made.dir / "backup"
         for site in a, b:
-            site.made.binary = str(last_release.binary())
+            site.made.binary = binary_of(release)
             site.start()
             site.wait_healthy()
         pair(a, b)
@@ -180,11 +198,16 @@ def test_upgrade_of_a_pair() -> None:
         a.ctl("backup", folder)
         restore(restored, folder)
         upgrade(b)
-        switch_over(a, b)
-        switch_over(b, a)
-        assert level_of(a.made) == last_release.LEVEL
+        b.wait_healthy("member")
+        if release == last_release.LATEST:
+            switch_over(a, b)
+            switch_over(b, a)
+        else:
+            kit.wait_for("the standby's refusal", lambda: "install the same version" in str(a.status()))
+            a.refuses("install the same version", "switchover")
+            publish(a, 2)
         upgrade(a)
-        kit.wait_for("the next feature level", lambda: level_of(a.made) > last_release.LEVEL)
+        a.wait_healthy()
         a.ctl("backup", folder)
         switch_over(a, b)
         b.ctl("backup", folder)
@@ -194,44 +217,15 @@ def test_upgrade_of_a_pair() -> None:
 
 @pytest.mark.limit(600)
 def test_disks_from_before_the_upgrade_keep_a_newer_backup() -> None:
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
     with prepared_site(1) as site:
         folder = site.made.dir / "backup"
-        site.made.binary = str(last_release.binary())
+        site.made.binary = binary_of(last_release.COMMIT)
         site.start()
         site.wait_healthy()
         site.made.binary = str(kit.binary())
         with undone(site, is_forced=False):
             kit.wait_for("the next feature level", lambda: level_of(site.made) > last_release.LEVEL)
             site.ctl("backup", folder)
-            site.made.binary = str(last_release.binary())
+            site.made.binary = binary_of(last_release.COMMIT)
         site.wait_healthy()
         assert "not in this cluster's history" in site.ctl("backup", folder, code=DATA)
-
-
-@pytest.mark.limit(600)
-def test_delayed_replacement_beside_the_release() -> None:
-    """A transaction's delayed message is kept although it is due before the ack that frees its deduplication key"""
-    if not last_release.is_available():
-        pytest.skip(f"the history of this checkout does not have {last_release.COMMIT}")
-    settings = {"cluster.groups": 1, "shards": 1}
-    with places.prepared_cluster(binary=str(last_release.binary()), settings=settings) as cluster, kit.explained(cluster):
-        kit.start(cluster, *cluster.nodes)
-        kit.wait_for("the release's feature level", lambda: level_of(cluster) == last_release.LEVEL)
-        node = cluster.nodes[0]
-        kit.terminate(node)
-        cluster.binary = str(kit.binary())
-        kit.start(cluster, node)
-        with kit.connected(node) as connection, kit.connected(node) as worker:
-            kit.declare(connection, "work", arguments={"x-message-deduplication": True})
-            declare_delayed_exchange(connection, "later", "work")
-            for key in "held", "acked":
-                kit.publish(connection, "work", [b"old"], headers={"x-deduplication-header": key})
-            worker.call(1, "tx.select")
-            kit.get(worker, "work", no_ack=False)   # It stands for a message whose ack is still on its way.
-            worker.ack(1, kit.get(worker, "work", no_ack=False).fields["delivery_tag"])
-            worker.publish(1, "later", "work", b"new", headers={"x-deduplication-header": "held", "x-delay": 1})
-            worker.call(1, "tx.commit")
-            wait_for_messages(connection, "work", 1)
-            assert kit.get(connection, "work").body == b"new"
