@@ -13,6 +13,7 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/queue/machine/effect.h"
+#include "node/queue/machine/transaction_command.h"
 #include "router/members.h"
 #include "tests/unit/node/formats/amqp/method_print.h"
 
@@ -189,8 +190,8 @@ static inline void fake_settle(void *self, struct backend_channel *c, uint32_t g
     static const char *const names[] = {"ack", "reject", "requeue", "fail", "unseen"};
     (void)c;
     ((struct harness *)self)->spare = spare;
-    harness_log(self, "settle group=%u %llu..%llu %s", group, (unsigned long long)first, (unsigned long long)last,
-                names[outcome]);
+    harness_log(self, "settle group=%u %llu..%llu %s%s", group, (unsigned long long)first, (unsigned long long)last,
+                names[outcome & ~SETTLE_IF_STORED], outcome & SETTLE_IF_STORED ? " if stored" : "");
 }
 
 static inline void fake_limit(void *self, struct backend_channel *c, uint32_t prefetch)

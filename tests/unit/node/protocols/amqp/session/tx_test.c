@@ -72,6 +72,7 @@ static void all_settlements_wait_for_the_publishes(void **state)
     say_publish(&h, 1, "", "q", "a");
     say_empty(&h, 1, AMQP_TX_COMMIT);
     asked(&h, "publish queues=1 exchange= key=q flags=0 priority=0 ttl=-1 tag=1 body=a");
+    asked(&h, "settle group=1 2..2 reject if stored");
     asked_nothing(&h);
     session_confirm(h.session, 1, 1, true);
     session_turn_end(h.session, h.now_ms);
@@ -292,7 +293,8 @@ static void a_refused_publish_fails_the_commit(void **state)
     hears(&h, COMMIT_FAULT("partial tx completion") "method_id=20");
     harness_asked(&h);
     harness_asked(&h);
-    asked(&h, "close 1"); /* the ack was not sent */
+    asked(&h, "settle group=1 1..1 ack if stored");
+    asked(&h, "close 1"); /* No unconditional ack was sent. */
     harness_close(&h);
 }
 
