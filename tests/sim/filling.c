@@ -62,11 +62,12 @@ static struct disk_room measure(struct sim_node *n)
     return room;
 }
 
-uint64_t filling_grantable(void *shard)
+uint64_t filling_grantable(void *shard, uint64_t *left)
 {
     struct sim_node *n = ((struct sim_shard *)shard)->node;
     struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
     if (disk_room_judge(&room).near) n->look_at_ms = 0;
+    *left = disk_room_left(&room);
     return disk_room_grantable(&room, &n->disk_ceiling);
 }
 

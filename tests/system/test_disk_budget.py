@@ -84,6 +84,27 @@ def test_fan_out_to_streams(way):
         assert min(seen) >= LIMIT // 2, "the least free space"
 
 
+@pytest.mark.parametrize("other_program", [False, True])
+def test_dead_letters_drain_during_an_alarm(other_program):
+    """A backlog that expires on a full disk reaches its consumer, and its publisher waits without a timeout"""
+    with with_small_disk(1, {"publish_timeout_ms": 1000}) as (_, node), kit.connected(node) as client, kit.connected(node) as worker:
+        kit.declare(client, "work")
+        kit.declare(client, "retry", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work"})
+        bodies = [b"%*d" % (100000, number) for number in range(200)]
+        kit.publish(client, "retry", bodies, window=5)
+        kit.wait_for("a checkpoint", lambda: sum(path.stat().st_size for path in node.dir.glob("data/groups/*/*.seg")) > 18 * MIB)
+        publisher = kit.Publisher(client)
+        publisher.send("work", bytes(10 * MIB))
+        kit.wait_for("the publish waits", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
+        filler = node.dir / "data" / "other.log"
+        filler.write_bytes(bytes(free_bytes(node) - (LIMIT * 9 // 16 if other_program else LIMIT)))
+        ctl(node, "set_policy", "expire", "^retry$", '{"message-ttl": 0, "max-length": 0}')
+        assert [event.body for event in kit.consume(worker, "work", len(bodies), prefetch=10)] == bodies
+        filler.unlink()
+        kit.wait_for("the confirm", lambda: not publisher.take(0.1) and publisher.confirmed)
+        assert not publisher.nacked
+
+
 def test_a_message_that_cannot_fit():
     """It is not stored, other publishers continue, and it is dropped when its client leaves"""
     with with_small_disk(1) as (_, node), kit.connected(node) as other:

@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "base/moments.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
 #include "router/members.h"
 
@@ -100,6 +101,7 @@ void broker_node_up(struct broker *b, uint8_t node, uint32_t epoch)
     leaders_announce(b, node);
     census_node_up(b);
     quota_node_up(b);
+    disk_credit_node_up(b, node);
     if (b->params.shard == 0) b->topology_told = 0;
     look_at_nodes(b);
 }

@@ -20,6 +20,7 @@ enum {
     BACKOFF_MAX_MS = 1000,
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
+    LAST_RESORT_BYTES = 256 << 10,       /* of a batch without reserved disk space, unless it is a single message */
     SILENCES_MAX = 3,                    /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
     SHARE_MISSES_MAX = 32,  /* other lanes that are compared in vain before a batch goes without the rest */
@@ -41,6 +42,8 @@ struct sending_lane {
     uint64_t disk_cost;  /* of the batch in flight, with the lanes that share it */
     uint64_t unreadable; /* the last message that could not be read */
     uint32_t batch_max;  /* messages; shrinks while the target refuses */
+    bool is_probing;     /* The batch in flight is empty, and asks whether ... */
+    bool is_drained;     /* ... the target has no waiting messages. That allows one batch without reserved space. */
     bool repeats;        /* the last batch got no reply, so only its first message is sent again */
     uint32_t backoff_ms; /* 0 unless the target is refusing */
     uint64_t at_ms;      /* LANE_WAITING: the next attempt. LANE_IDLE: since when */
@@ -125,7 +128,7 @@ static void make_wait(struct host *h, struct sending_lane *lane, bool progress)
     struct forward_sending *s = &h->forwarding.sending;
     leave_peer(h, lane);
     lane->state = LANE_WAITING;
-    lane->batch_max = progress ? (lane->batch_max + 1) / 2 : 1;
+    if (!lane->is_probing) lane->batch_max = progress ? (lane->batch_max + 1) / 2 : 1;
     lane->backoff_ms = progress || !lane->backoff_ms ? BACKOFF_MIN_MS : 2 * lane->backoff_ms;
     if (lane->backoff_ms > BACKOFF_MAX_MS) lane->backoff_ms = BACKOFF_MAX_MS;
     lane->at_ms = h->broker->now_ms + lane->backoff_ms + (progress ? 0 : lane->batch_bytes / BACKOFF_BYTES_PER_MS);
@@ -192,6 +195,9 @@ void forward_send_replied(struct host *h, const struct effect *e)
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         propose_forwarded(h, lane, true);
         make_idle(h, lane);
+    } else if (lane->is_probing && e->forwarded.target_is_drained) {
+        lane->is_drained = true;
+        make_ready(h, lane);
     } else if (lane->batch_end && lane->taken >= lane->batch_end) {
         lane->backoff_ms = 0;
         lane->batch_max = 2 * lane->batch_max < forward_window(h) ? 2 * lane->batch_max : forward_window(h);
@@ -287,6 +293,7 @@ static void launch(struct host *h, struct sending_lane *lane, uint64_t batch_end
     if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
     lane->state = LANE_IN_FLIGHT;
     lane->batch_end = batch_end;
+    lane->is_probing = lane->is_drained = false;
     lane->batch_bytes = bytes + BATCH_OVERHEAD;
     peer->bytes += lane->batch_bytes;
     list_remove(&lane->peer_link);
@@ -334,6 +341,20 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     return fits;
 }
 
+/* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A drained target therefore
+ * gets a small batch beyond the grants. Empties the batch if the target has to be asked first. */
+static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
+{
+    uint64_t bytes = batch->commands.bytes.size;
+    bool probes = !lane->is_drained;
+    if (bytes > LAST_RESORT_BYTES && batch->commands.count > 1) return false;
+    if (!disk_credit_has_last_resort(h->broker, DISK_COST_WRITES * (peer_of(h, lane)->bytes + bytes))) return false;
+    if (probes) buf_clear(&batch->commands.bytes);
+    launch(h, lane, probes ? 0 : batch->number, batch->commands.bytes.size, targets);
+    lane->is_probing = probes;
+    return true;
+}
+
 /* The next attempt is smaller. If a single message does not fit, the group's other lanes get their turn. */
 static void wait_for_space(struct host *h, struct sending_lane *lane, const struct batch *batch)
 {
@@ -359,7 +380,7 @@ static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_w
         if (!batch.number) return batch.is_unreadable;
     }
     struct buf targets = {0};
-    if (!launch_with_equal_lanes(h, lane, &batch, &targets)) {
+    if (!launch_with_equal_lanes(h, lane, &batch, &targets) && !launch_as_last_resort(h, lane, &batch, &targets)) {
         wait_for_space(h, lane, &batch);
         chunk_writer_close(&batch.commands);
         return false;

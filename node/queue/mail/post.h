@@ -44,7 +44,7 @@ struct broker_io {
                  struct buf *items); /* what a new cluster starts with (registry_seed_command()); NULL: nothing */
     void (*ask)(void *self, uint64_t id, struct slice question); /* of an HTTP server; then broker_outside_answered() */
     void (*note)(void *self, int level, const char *line);
-    uint64_t (*disk_grantable)(void *self); /* as in engine_io; NULL: no disk space is reserved */
+    uint64_t (*disk_grantable)(void *self, uint64_t *left); /* as in engine_io; NULL: no disk space is reserved */
 };
 
 struct broker_params {

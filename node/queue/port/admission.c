@@ -4,8 +4,9 @@
 
 enum {
     LONG_WAIT_MS = 10000,
-    WARNING_MS = 2000,   /* well before a publish times out */
-    REPORTED_MS = 10000, /* after the next warning was due, because the client usually tries again */
+    WARNING_MS = 2000,
+    REPORTED_MS = 10000,        /* after the next warning was due, because the client usually tries again */
+    LEFT_BEHIND_MAX = 16 << 20, /* bytes of closed channels that a shard keeps for as long as it takes */
 };
 
 struct held_chunk {
@@ -36,13 +37,25 @@ static void admit(struct port *p, struct sent_chunk chunk)
     port_sent_add(p, chunk);
 }
 
+/* Without a leader, this node may be cut off, and its grants say nothing about what the others accept meanwhile. */
+static bool charge(struct port *p, uint64_t cost)
+{
+    struct broker *b = p->broker;
+    return (b->leaders[p->group].node || !cost || !disk_credit_is_short(b)) && disk_credit_charge(b, cost);
+}
+
+bool admission_awaits_space(const struct port *p)
+{
+    return first_held(p) && !p->sent_count && p->broker->leaders[p->group].node;
+}
+
 void admission_add(struct port *p, struct blob *blob)
 {
     struct port_admission *a = &p->admission;
     struct sent_chunk chunk = {blob, p->last_number, a->cost ? a->cost + (uint64_t)DISK_COST_WRITES * blob->size : 0};
     a->cost = 0;
     if (list_empty(&a->held)) {
-        if (disk_credit_charge(p->broker, chunk.disk_cost)) {
+        if (charge(p, chunk.disk_cost)) {
             admit(p, chunk);
             return;
         }
@@ -69,7 +82,7 @@ void admission_turn(struct broker *b)
     b->ports->credit_version = disk_credit_version(b);
     for (struct list *before = waiting; before->next != waiting;) {
         struct port *p = LIST_ITEM(before->next, struct port, admission.link);
-        if (!disk_credit_charge(b, first_held(p)->chunk.disk_cost)) {
+        if (!charge(p, first_held(p)->chunk.disk_cost)) {
             before = before->next;
             continue;
         }
@@ -99,12 +112,19 @@ static void abandon(struct port *p)
     port_close(p);
 }
 
-static struct port *find_long_wait(const struct broker *b, bool is_closing)
+/* A client that waits for the reply to its close would take that for a sign that its messages have arrived. */
+static bool may_abandon(const struct port *p)
+{
+    const struct ports *ports = p->broker->ports;
+    return p->closing && !parting_is_awaited(p) &&
+           (p->attended || ports->sent_bytes - ports->unanswered_bytes > LEFT_BEHIND_MAX);
+}
+
+static struct port *find_wait(const struct broker *b, bool (*matches)(const struct port *p), uint64_t ms)
 {
     LIST_FOR(&b->ports->awaiting_space, link) {
         struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (p->closing == is_closing && b->now_ms - p->admission.since_ms >= (is_closing ? LONG_WAIT_MS : WARNING_MS))
-            return p;
+        if (b->now_ms - p->admission.since_ms >= ms && matches(p)) return p;
     }
     return NULL;
 }
@@ -118,8 +138,8 @@ uint8_t admission_blocking_node(const struct broker *b)
 void admission_tick(struct broker *b)
 {
     struct port *p;
-    while ((p = find_long_wait(b, true))) abandon(p);
-    if (b->now_ms < b->ports->space_warning_ms || !(p = find_long_wait(b, false))) return;
+    while ((p = find_wait(b, may_abandon, LONG_WAIT_MS))) abandon(p);
+    if (b->now_ms < b->ports->space_warning_ms || !(p = find_wait(b, admission_awaits_space, WARNING_MS))) return;
     b->ports->space_warning_ms = b->now_ms + LONG_WAIT_MS;
     broker_note(b, 1, "disk publish_waits group=%u node=%u bytes=%llu action=\"free disk space on that node\"",
                 p->group, disk_credit_shortest_node(b), (unsigned long long)first_held(p)->chunk.disk_cost);

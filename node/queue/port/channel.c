@@ -348,6 +348,7 @@ static bool backend_moves(void *self, struct backend_channel *c)
     bool waits = false;
     for (uint32_t group = 1; group < b->params.group_count; group++) {
         const struct port *p = channel_port_or_null(c, group);
+        waits |= p && admission_awaits_space(p);
         if (!p || !p->sent_count) continue;
         if (!reach_moves(b, group, b->params.question_timeout_ms)) return false;
         waits = true;

@@ -10,6 +10,7 @@ enum {
     SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
     SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
     YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
+    LAST_RESORT_PART = 4,
     CHUNK_COST_MIN = 16 << 10,
     CHUNK_COST_MAX = 4 << 20,
 };
@@ -17,6 +18,7 @@ enum {
 struct grant {
     uint64_t limit;     /* for `charged` */
     uint64_t bytes;     /* that were left when it arrived */
+    uint64_t disk_left; /* on that node, including the space below its limit */
     uint64_t asked_ms;  /* of the last request */
     uint64_t asked_for; /* the sum of `charged`, `settled` and `wanted` at that time */
     unsigned requests;  /* in a row for the same */
@@ -62,6 +64,19 @@ void disk_credit_settle(struct broker *b, uint64_t bytes)
     struct disk_credit *c = b->ports->disk_credit;
     c->settled += bytes;
     CHECK(c->settled <= c->charged);
+}
+
+bool disk_credit_is_short(const struct broker *b)
+{
+    return b->io->disk_grantable && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
+}
+
+bool disk_credit_has_last_resort(const struct broker *b, uint64_t bytes)
+{
+    const struct grant *grants = b->ports->disk_credit->grants;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++)
+        if (grants[node].binds && grants[node].disk_left / LAST_RESORT_PART < bytes) return false;
+    return true;
 }
 
 uint64_t disk_credit_version(const struct broker *b)
@@ -142,9 +157,10 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     asked.unsettled = reader_varint(r);
     asked.wanted = reader_varint(r);
     if (r->failed || b->params.shard) return;
-    uint64_t grantable = b->io->disk_grantable(b->io->self);
+    uint64_t left, grantable = b->io->disk_grantable(b->io->self, &left);
     buf_put_u8(&fields, b->params.node);
     buf_put_varint(&fields, charged + disk_grants_give(&b->ports->disk_credit->given, asked, grantable, b->now_ms));
+    buf_put_varint(&fields, left);
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
@@ -152,9 +168,10 @@ static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
 {
     struct disk_credit *c = ports->disk_credit;
     struct grant *g = &c->grants[node];
-    uint64_t limit = reader_varint(r);
+    uint64_t limit = reader_varint(r), left = reader_varint(r);
     if (r->failed) return;
     g->limit = limit;
+    g->disk_left = left;
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
     g->binds = true;
@@ -174,6 +191,17 @@ void disk_credit_mail(struct broker *b, struct mail *m)
         else take_grant(b->ports, node, &r);
     }
     mail_destroy(m);
+}
+
+/* Nodes that start together on short disks would otherwise each spend the same space. */
+void disk_credit_node_up(struct broker *b, uint8_t node)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    if (!b->io->disk_grantable || node >= BROKER_NODES_MAX) return;
+    request(b, b->params.node);
+    c->grants[node] = (struct grant){.limit = c->charged, .binds = disk_credit_is_short(b)};
+    request(b, node);
+    combine_grants(b->ports);
 }
 
 void disk_credit_flush(struct broker *b)

@@ -19,6 +19,10 @@ void disk_credit_close(struct broker *b);
 /* Charges `bytes` and returns true, or returns false and asks the nodes for them. */
 bool disk_credit_charge(struct broker *b, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
+/* Returns whether this node's disk is within about a GiB of its limit. */
+bool disk_credit_is_short(const struct broker *b);
+/* Returns whether `bytes` are a small part of the free space of every disk, regardless of its limit. */
+bool disk_credit_has_last_resort(const struct broker *b, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */
 uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */
@@ -30,7 +34,8 @@ uint8_t admission_blocking_node(const struct broker *b);
 /* Returns what a queue adds to the cost of messages that its Raft group stores anyway. */
 uint64_t disk_cost_in_queue(const struct broker *b, uint64_t queue, uint64_t messages, uint64_t bytes);
 
-/* These renew the grants that run low, and those that are old. */
+/* These ask a node that has connected for a grant, and renew those that run low or are old. */
+void disk_credit_node_up(struct broker *b, uint8_t node);
 void disk_credit_flush(struct broker *b);
 void disk_credit_tick(struct broker *b);
 

@@ -65,6 +65,11 @@ bool parting_seal(struct parting *parting)
     return true;
 }
 
+bool parting_is_awaited(const struct port *p)
+{
+    return p->parting && p->parting->connection;
+}
+
 void partings_forget(struct broker_connection *c)
 {
     LIST_FOR_SAFE(&c->partings, link) {

@@ -185,6 +185,7 @@ struct broker_connection {
 struct parting *parting_begin(struct broker_connection *c, uint16_t channel);
 void parting_join(struct parting *parting, struct port *p);
 void parting_wait(struct parting *parting, const struct topology_command *command); /* proposes it */
+bool parting_is_awaited(const struct port *p);
 void parting_port_done(struct port *p);
 bool parting_seal(struct parting *parting); /* true: all was done already, and nobody is told */
 void partings_forget(struct broker_connection *c);
@@ -417,6 +418,8 @@ void orphans_tick(struct broker *b);
 /* --- admission.c --- */
 void admission_add(struct port *p, struct blob *chunk); /* moves; its last command is the port's last */
 void admission_close(struct port *p);                   /* drops the held chunks */
+bool admission_awaits_space(
+    const struct port *p); /* Nothing else keeps its commands waiting, so they do not time out. */
 void admission_turn(struct broker *b);
 bool admission_has_work(const struct broker *b);
 void admission_tick(struct broker *b);

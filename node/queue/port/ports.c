@@ -119,6 +119,7 @@ void ports_leader_changed(struct broker *b, uint32_t group, bool known)
 {
     b->ports->orphans_wanted |= !known;
     readers_leader_changed(b, group);
+    b->ports->credit_version = UINT64_MAX; /* Chunks may have waited for a leader. */
     LIST_FOR_SAFE(&b->ports->of_group[group], link) port_hello_soon(LIST_ITEM(link, struct port, group_link));
 }
 

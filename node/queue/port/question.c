@@ -543,7 +543,7 @@ static void delete_without_its_group(struct question *q)
 /* Its group has much to do, and does it. */
 static bool is_on_its_way(const struct question *q)
 {
-    if (kafka_group_request_awaits_members(q)) return true;
+    if (kafka_group_request_awaits_members(q) || (q->port && admission_awaits_space(q->port))) return true;
     return q->port && q->port->applied < q->number &&
            reach_moves(q->broker, q->port->group, q->broker->params.question_timeout_ms);
 }

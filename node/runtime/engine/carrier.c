@@ -174,10 +174,10 @@ static void io_send(void *self, uint8_t node, struct slice head, const struct pa
     e->io->send(e->io->self, node, mail_way(head), ENGINE_FRAME_MAIL, head, parts, part_count);
 }
 
-static uint64_t io_disk_grantable(void *self)
+static uint64_t io_disk_grantable(void *self, uint64_t *left)
 {
     struct engine *e = self;
-    return e->io->disk_grantable(e->io->self);
+    return e->io->disk_grantable(e->io->self, left);
 }
 
 static bool io_connected(void *self, uint8_t node)

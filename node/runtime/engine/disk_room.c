@@ -58,6 +58,11 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     return a;
 }
 
+uint64_t disk_room_left(const struct disk_room *r)
+{
+    return r->limit ? less(r->free_bytes, r->unsaved_bytes) : UINT64_MAX;
+}
+
 /* Messages in flight and dead letters continue below the limit, also if another program or a raised limit has put the disk
  * there, until the node itself has added the overdraft. */
 uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)

@@ -26,7 +26,7 @@ enum {
 struct disk_room {
     uint64_t free_bytes;           /* as the file system says */
     uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
-    uint64_t stored_bytes;         /* of its checkpoints, streams and logs */
+    uint64_t stored_bytes;         /* of its checkpoints and streams; logs reuse their files */
     uint64_t limit;                /* 0: no alarm */
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
@@ -44,6 +44,9 @@ struct disk_room_answer {
 };
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);
+
+/* Returns the bytes that stay free after the next checkpoints. Without a limit, there is no end to them. */
+uint64_t disk_room_left(const struct disk_room *r);
 
 /* Returns how many bytes the node can promise (node/queue/port/disk_credit.h). `ceiling` carries the node's own usage at
  * the limit from call to call, and begins as UINT64_MAX. */

@@ -129,12 +129,10 @@ void engine_set_disk_spare(struct engine *e, uint64_t bytes)
 struct engine_disk_usage engine_disk_usage(const struct engine *e)
 {
     struct engine_disk_usage usage = {log_unsaved_bytes(e->log)};
-    uint64_t largest_manifest = 0, log_bytes = 0;
+    uint64_t largest_manifest = 0;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         struct store_manifest manifest;
         if (!e->groups[g].store) continue;
-        uint64_t reach = log_group_reach(e->log, g);
-        if (reach > log_bytes) log_bytes = reach;
         store_manifest(e->groups[g].store, &manifest);
         if (manifest.machine.size > largest_manifest) largest_manifest = manifest.machine.size;
         usage.stored_bytes += store_disk_bytes(e->groups[g].store) + manifest.machine.size;
@@ -142,7 +140,6 @@ struct engine_disk_usage engine_disk_usage(const struct engine *e)
         if (e->groups[g].queues) usage.unsaved_bytes += queue_machine_unsaved_index_bytes(e->groups[g].queues);
     }
     usage.unsaved_bytes += largest_manifest;
-    usage.stored_bytes += log_bytes;
     return usage;
 }
 

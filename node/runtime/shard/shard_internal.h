@@ -238,7 +238,7 @@ uint64_t resident_bytes(void); /* of this process; 0: unknown */
 /* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
 uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */
-uint64_t alarm_disk_grantable(void *shard);                         /* engine_io.disk_grantable */
+uint64_t alarm_disk_grantable(void *shard, uint64_t *left);         /* engine_io.disk_grantable */
 void alarm_look(struct shard *s);                                   /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits);        /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

@@ -18,6 +18,11 @@ bool queue_is_suspended(const struct queue *q)
     return q->suspended;
 }
 
+bool queue_is_drained(const struct queue *q)
+{
+    return !q->ready && !q->delayed_count && !q->settings.is_log && !q->settings.keeps;
+}
+
 bool queue_accepts_forwarded(const struct queue *q)
 {
     bool limited = q->settings.max_length >= 0 || q->settings.max_length_bytes >= 0;
