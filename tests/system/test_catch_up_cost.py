@@ -1,5 +1,6 @@
 """A node that returns fetches what it has missed, and not its backlog."""
 
+import pathlib
 import runpy
 import types
 
@@ -97,6 +98,7 @@ def test_a_standby_fetches_only_what_it_missed():
         copies = kit.read_log(b.first).count("base_copy_begins")
         kit.publish(client, "orders", bodies(MISSED, MISSED), window=1)
         b.start()
+        b.wait(role="standby")
         wait_caught_up(a, b)
         assert kit.read_log(b.first).count("base_copy_begins") == copies > 0
 
@@ -104,7 +106,7 @@ def test_a_standby_fetches_only_what_it_missed():
 @pytest.mark.parametrize("is_working", [True, False])
 def test_a_pod_waits_while_it_is_needed(is_working):
     """The hook before a stop waits for hours for the other replicas, unless its own node does not work"""
-    pre_stop = runpy.run_path(str(kit.ROOT / "ha/deploy/kubernetes/pod"))["pre_stop"]
+    pre_stop = runpy.run_path(str(pathlib.Path(__file__).parents[2] / "ha/deploy/kubernetes/pod"))["pre_stop"]
     minutes = []
 
     def ask_node(_, path):

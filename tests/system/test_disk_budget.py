@@ -12,6 +12,7 @@ import pytest
 import kit
 from backup_kit import ctl
 from test_disk import small_disk
+from test_standby import pair, two_sites, wait_caught_up
 
 MIB = 1 << 20
 LIMIT, WAL_FILE = 8 * MIB, MIB
@@ -174,12 +175,12 @@ def test_a_burst_stops_at_the_quota(node):
     with kit.connected(node) as operator, kit.connected(node) as client:
         declare_fan_out(operator, 200, {})
         publisher = kit.Publisher(client)
-        os.kill(node.pid, signal.SIGSTOP)
+        os.kill(node.process.pid(), signal.SIGSTOP)
         try:
             for _ in range(50):
                 publisher.send("", bytes(1000), exchange="amq.fanout")
         finally:
-            os.kill(node.pid, signal.SIGCONT)
+            os.kill(node.process.pid(), signal.SIGCONT)
         kit.wait_for("the quota is reached", lambda: "quota_reached" in kit.read_log(node))
         assert kit.declare(operator, "target-0", passive=True).fields["message_count"] < 40
         ctl(node, "clear_vhost_limits")
@@ -206,6 +207,23 @@ def test_a_returning_node_keeps_its_limit():
         kit.wait_for("the transfer", lambda: "transfer_installed" in kit.read_log(small))
         with kit.connected(first) as client:
             assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
+
+
+@pytest.mark.parametrize("size", [10000, 2 * MIB])
+def test_a_standby_keeps_its_limit(size):
+    """A fan-out to streams that fits only on the primary waits there"""
+    with two_sites(**SETTINGS) as (a, b), kit.connected(a.first) as client:
+        kit.terminate(b.first)
+        with small_disk(b.first, "48m"):
+            b.start()
+            b.wait_healthy()
+            declare_fan_out(client, 40, STREAM)
+            pair(a, b)
+            wait_caught_up(a, b)
+            kit.publish(client, "", [bytes(size)] * (2 * MIB // size), exchange="amq.fanout")
+            kit.wait_for("it stops", lambda: any(line in kit.read_log(b.first) for line in ("publish_waits", "alarm set")))
+            assert "Add space to that disk" in ctl(b.first, "recover", code=65)
+            assert free_bytes(b.first) >= LIMIT // 2
 
 
 def test_a_start_without_leaders_does_not_copy_the_log():

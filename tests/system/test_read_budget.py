@@ -313,18 +313,14 @@ def test_browsers_on_another_node() -> None:
 
 
 def test_browsers_take_turns() -> None:
-    """Queue browsers that do not read share the budget, and the last one gets its message when they leave"""
-    with bounded_node() as (cluster, clients), kit.connected(cluster.nodes[0]) as connection:
+    """Queue browsers share the budget, and each gets its large message"""
+    with bounded_node() as (cluster, _), kit.connected(cluster.nodes[0]) as connection:
         kit.declare(connection, "orders")
         kit.publish(connection, "orders", [bytes(SIZE)])
 
-        def browse(client: Any) -> Any:
-            browser = client.create_receiver("/queues/orders", credit=1, options=proton.reactor.Copy())
-            client.wait(lambda: browser.link.credit == 1 and not client.conn.transport.pending())
-            return browser
-
-        with contextlib.ExitStack() as stuck:
-            for _ in range(READERS):
-                browse(stuck.enter_context(amqp10_connection(cluster.nodes[0])))
-            last = browse(clients.enter_context(amqp10_connection(cluster.nodes[0])))
-        assert last.receive(timeout=kit.PATIENCE).body == bytes(SIZE)
+        with amqp10_connection(cluster.nodes[0]) as client:
+            browsers = [client.create_receiver("/queues/orders", name=str(number), credit=0, options=proton.reactor.Copy())
+                        for number in range(READERS)]
+            for browser in browsers:
+                browser.link.flow(1)
+            client.wait(lambda: all(browser.fetcher.has_message for browser in browsers), timeout=4 * kit.PATIENCE)

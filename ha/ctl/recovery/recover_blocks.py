@@ -6,17 +6,18 @@ from ..cluster import catching_up
 from .recover_findings import Finding, Json, Option
 
 
-def of_node(node: Json) -> list[Finding]:
+def of_node(node: Json, is_standby: bool = False) -> list[Finding]:
     """`node` is an item of GET /api/nodes."""
     name, findings = escape.line(node["name"]), []
+    remedy = "Add space to that disk." if is_standby else "Free space on that disk, or let consumers shorten the queues."
     effect = "The witness may fail." if node.get("witness") else "Publishers are blocked on all nodes."
     if node.get("disk_free_alarm"):
         findings.append(Finding("disk_alarm", f"{name} has a disk alarm. {effect}",
-                                [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
+                                [Option(remedy, "nothing")]))
     if short := node.get("publishes_await_disk_of"):
-        findings.append(Finding("publish_waits", f"A message that was published on {name} did not fit on the disk of "
+        findings.append(Finding("publish_waits", f"A message that arrived at {name} did not fit on the disk of "
                                 f"{escape.line(short)} in the last 20 seconds.",
-                                [Option("Free space on that disk, or let consumers shorten the queues.", "nothing")]))
+                                [Option(remedy, "nothing")]))
     if node.get("mem_alarm"):
         findings.append(Finding("memory_alarm", f"{name} has a memory alarm. {effect}",
                                 [Option("Give the node more memory, or close the connections that hold unacknowledged messages.",
@@ -30,9 +31,14 @@ def of_node(node: Json) -> list[Finding]:
     return findings
 
 
+def role_of(api: Api) -> str:
+    return str((api.find("/api/standby") or {}).get("role"))
+
+
 def of_cluster(api: Api) -> list[Finding]:
     """Asks a cluster whose meta group has a leader."""
-    findings = [finding for node in api.get("/api/nodes") if node.get("running") for finding in of_node(node)]
+    is_standby = role_of(api) == "standby"
+    findings = [finding for node in api.get("/api/nodes") if node.get("running") for finding in of_node(node, is_standby)]
     for vhost in api.get("/api/vhosts"):
         if vhost.get("storage_quota", {}).get("reached"):
             findings.append(Finding("storage_quota", f"The vhost {escape.line(vhost['name'])} has reached its storage quota, so its "
@@ -42,6 +48,9 @@ def of_cluster(api: Api) -> list[Finding]:
 
 
 def notes_on(api: Api) -> list[str]:
-    """Catching up needs no action, so it is no finding."""
-    return [f"{line}. Keep the other nodes running until warrenctl await_settled succeeds."
-            for line in catching_up.describe(api.get("/api/cluster/members"))]
+    """These need no action, so they are no findings."""
+    role = role_of(api)
+    refuses = role in ("standby", "fenced", "demoted", "restoring")
+    notes = [f"This cluster refuses clients, because its role is {role}. See warrenctl standby status."] if refuses else []
+    return notes + [f"{line}. Keep the other nodes running until warrenctl await_settled succeeds."
+                    for line in catching_up.describe(api.get("/api/cluster/members"))]

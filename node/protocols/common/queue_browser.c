@@ -52,6 +52,15 @@ void queue_browser_receive(struct queue_browser *b, struct part page)
     b->next = reader_le64(&b->rest);
 }
 
+void queue_browser_pause(struct queue_browser *b)
+{
+    const struct backend *backend = b->publisher->principal->backend;
+    if (!b->page || (reader_left(&b->rest) && !b->rest.failed)) return;
+    backend->read_end(backend->self, b->publisher->channel, b->id);
+    blob_unref(b->page);
+    b->page = NULL;
+}
+
 bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
 {
     const struct backend *backend = b->publisher->principal->backend;
@@ -64,9 +73,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
         selector_message_init(&message, d->content.properties, d->content.envelope);
         if (selector_matches(b->selector, &message)) return true;
     }
-    if (b->page) backend->read_end(backend->self, b->publisher->channel, b->id);
-    blob_unref(b->page);
-    b->page = NULL;
+    queue_browser_pause(b);
     if (b->has_requested || b->next == BROWSE_END) return false;
     b->has_requested = true;
     backend->browse(backend->self, b->publisher->channel, b->id, b->group, b->queue, b->next);

@@ -25,5 +25,7 @@ void queue_browser_receive(struct queue_browser *b, struct part page);
  * if the browser has to wait for a page, or has ended. Call it only after the reply to queue_browser_start(). */
 bool queue_browser_next(struct queue_browser *b, struct session_delivery *d);
 bool queue_browser_has_ended(const struct queue_browser *b);
+/* The last message has been sent, so a finished page gives its read budget back. */
+void queue_browser_pause(struct queue_browser *b);
 
 #endif

@@ -91,6 +91,7 @@ static void browse(struct stomp_session *s, struct stomp_subscription *sub)
     while (sub->unacked_count < limit && conn_wants_deliveries(&s->conn.session) &&
            queue_browser_next(sub->reader->browser, &d))
         stomp_send_message(s, sub, &d);
+    queue_browser_pause(sub->reader->browser);
     if (sub->has_browsed_all || !queue_browser_has_ended(sub->reader->browser)) return;
     sub->has_browsed_all = true;
     stomp_send_browser_end(s, sub);

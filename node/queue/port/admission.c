@@ -5,6 +5,7 @@
 enum {
     LONG_WAIT_MS = 10000,
     WARNING_MS = 2000,
+    LARGE_BYTES = 1 << 20,
     REPORTED_MS = 10000,        /* after the next warning was due, because the client usually tries again */
     LEFT_BEHIND_MAX = 16 << 20, /* bytes of closed channels that a shard keeps for as long as it takes */
 };
@@ -129,6 +130,17 @@ static struct port *find_wait(const struct broker *b, bool (*matches)(const stru
     return NULL;
 }
 
+bool admission_holds_long(const struct broker_connection *c)
+{
+    if (c->unanswered_bytes <= LARGE_BYTES) return false;
+    LIST_FOR(&c->broker->ports->awaiting_space, link) {
+        const struct port *p = LIST_ITEM(link, struct port, admission.link);
+        if (p->channel && p->channel->connection == c && c->broker->now_ms - p->admission.since_ms >= LONG_WAIT_MS)
+            return true;
+    }
+    return false;
+}
+
 uint8_t admission_blocking_node(const struct broker *b)
 {
     uint64_t next_ms = b->ports->space_warning_ms;
@@ -139,8 +151,14 @@ void admission_tick(struct broker *b)
 {
     struct port *p;
     while ((p = find_wait(b, may_abandon, LONG_WAIT_MS))) abandon(p);
-    if (b->now_ms < b->ports->space_warning_ms || !(p = find_wait(b, admission_awaits_space, WARNING_MS))) return;
+    if ((p = find_wait(b, admission_awaits_space, WARNING_MS)))
+        admission_warn(b, p->group, first_held(p)->chunk.disk_cost);
+}
+
+void admission_warn(struct broker *b, uint32_t group, uint64_t bytes)
+{
+    if (b->now_ms < b->ports->space_warning_ms) return;
     b->ports->space_warning_ms = b->now_ms + LONG_WAIT_MS;
-    broker_note(b, 1, "disk publish_waits group=%u node=%u bytes=%llu action=\"free disk space on that node\"",
-                p->group, disk_credit_shortest_node(b), (unsigned long long)first_held(p)->chunk.disk_cost);
+    broker_note(b, 1, "disk publish_waits group=%u node=%u bytes=%llu action=\"free disk space on that node\"", group,
+                disk_credit_shortest_node(b), (unsigned long long)bytes);
 }

@@ -28,6 +28,11 @@ uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */
 uint8_t disk_credit_shortest_node(const struct broker *b);
 
+/* Returns whether a large publish of this connection has been waiting for a long time. */
+struct broker_connection;
+bool admission_holds_long(const struct broker_connection *c);
+/* Logs now and then that messages for the group wait for so many bytes. */
+void admission_warn(struct broker *b, uint32_t group, uint64_t bytes);
 /* Returns the node whose disk has recently kept a publish of this shard waiting, or 0. */
 uint8_t admission_blocking_node(const struct broker *b);
 

@@ -147,6 +147,7 @@ void port_close(struct port *p)
  * chunk), and is answered with GONE. */
 static void write_close(struct port *p)
 {
+    CHECK(!p->channel);
     p->close_written = true;
     list_remove(&p->closing_link);
     if (!p->attended) parting_port_done(p);

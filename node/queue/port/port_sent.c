@@ -10,6 +10,7 @@ void port_count_bytes(struct port *p, int64_t bytes)
 {
     struct broker *b = p->broker;
     struct broker_connection *c = p->channel ? p->channel->connection : NULL;
+    CHECK(bytes >= 0 || p->sent_bytes >= (uint64_t)-bytes);
     p->sent_bytes += (uint64_t)bytes;
     if (p->kind == PORT_OF_CHANNEL) b->ports->sent_bytes += (uint64_t)bytes;
     if (c) connection_count_unanswered(c, bytes);

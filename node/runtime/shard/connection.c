@@ -1,5 +1,6 @@
 /* A client: its socket, its session, its side of the broker, tied together for one shard. The session comes with the
  * client's first byte: until then it is only a socket, which costs little and is counted nowhere. */
+#include "node/queue/port/disk_credit.h"
 #include "node/runtime/shard/shard_internal.h"
 
 #include <stdio.h>
@@ -162,9 +163,16 @@ static void on_drained(void *self)
     touch(self);
 }
 
+/* A message may never fit, and its client may send it again on one new connection after another. */
+static bool is_stuck_without_alarm(const struct connection *c)
+{
+    return !list_empty(&c->congested_link) && !c->shard->alarm_reason && admission_holds_long(c->broker);
+}
+
 static void on_hung_up(void *self)
 {
     struct connection *c = self;
+    c->ended |= is_stuck_without_alarm(c);
     session_hang_up(c->session);
     resume_backlog(c);
     touch(c);
@@ -450,6 +458,7 @@ static void read_again(struct shard *s)
 {
     LIST_FOR_SAFE(&s->congested, link) {
         struct connection *c = LIST_ITEM(link, struct connection, congested_link);
+        if (is_stuck_without_alarm(c)) net_socket_mind_hangup(c->socket, true);
         if (broker_connection_congested(c->broker) || engine_is_congested(s->engine)) continue;
         list_remove(&c->congested_link);
         net_socket_read(c->socket, !c->backlogged);

@@ -1,6 +1,7 @@
 /* A group's leader brings its group to the state that the site has decided on, one entry at a time. On a standby it also
  * fetches the primary's entries. It reports to the coordinator how far the group is. */
 #include "base/hash.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/sites/standby/standby_internal.h"
 #include "router/recreation.h"
 
@@ -97,6 +98,7 @@ static void take_step(struct standby_group *g, enum step step)
     } else {
         write_promotion(g, &entry);
     }
+    g->follow.has_released = true;
     g->follow.proposed_index = standby_submit(g, &entry);
 }
 
@@ -126,18 +128,53 @@ static void drop_batch(struct follow *f)
 void follow_close(struct standby_group *g)
 {
     drop_batch(&g->follow);
+    if (g->follow.reserved_bytes) disk_credit_settle(g->standby->broker, g->follow.reserved_bytes);
     g->follow = (struct follow){0};
+}
+
+/* The nodes count applied entries themselves. */
+static void settle_released(struct standby_group *g)
+{
+    struct follow *f = &g->follow;
+    const struct stage *stage = &g->machine.stage;
+    uint64_t staged = 0;
+    f->has_released = false;
+    for (size_t i = 0; staged < f->reserved_bytes && i < stage->entries.count; i++)
+        staged += stage_entry_cost(g->machine.queues, stage->entries.items[i]);
+    if (staged >= f->reserved_bytes) return;
+    disk_credit_settle(g->standby->broker, f->reserved_bytes - staged);
+    f->reserved_bytes = staged;
+}
+
+/* The alarm comes too late for a fan-out. A switchover must finish in any case. */
+static bool reserve_batch(struct standby_group *g)
+{
+    struct standby *s = g->standby;
+    struct follow *f = &g->follow;
+    if (now_of(s) < f->space_retry_ms) return false;
+    uint64_t cost = g->machine.queues && !site_of(s)->takes_over ? stage_batch_cost(g->machine.queues, f->batch) : 0;
+    if (disk_credit_charge(s->broker, cost)) {
+        f->reserved_bytes += cost;
+        f->space_lacks_ms = 0;
+        return true;
+    }
+    f->space_retry_ms = now_of(s) + FETCH_LATER_MS;
+    if (!f->space_lacks_ms) f->space_lacks_ms = now_of(s);
+    if (now_of(s) > f->space_lacks_ms + FETCH_TIMEOUT_MS) admission_warn(s->broker, g->id, cost);
+    return false;
 }
 
 static void propose_batch(struct standby_group *g)
 {
     struct follow *f = &g->follow;
     struct buf entry = {0};
+    if (!reserve_batch(g)) return;
     site_entry_begin(&entry, SITE_ENTRY_STAGE);
     buf_put_varint(&entry, f->base_step);
     buf_put_slice(&entry, part_slice(f->batch));
     f->proposed_index = standby_submit(g, &entry);
     if (f->proposed_index) drop_batch(f);
+    else settle_released(g);
 }
 
 static void fetch(struct standby_group *g)
@@ -259,6 +296,7 @@ void follow_turn(struct standby_group *g)
     if (status.applied_index < f->proposed_index) return;
     if (f->proposed_index || f->reported_step != site->promoted_step) f->report_at_ms = 0;
     f->proposed_index = 0;
+    if (f->has_released) settle_released(g);
     f->reported_step = site->promoted_step;
     bool is_awaited = site->role == SITE_STANDBY || site->role == SITE_RESTORING || site->is_opening;
     if (is_awaited && now_of(g->standby) >= f->report_at_ms) report(g, &status);

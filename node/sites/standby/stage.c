@@ -68,6 +68,17 @@ bool stage_add(struct stage *s, struct part batch)
     return true;
 }
 
+uint64_t stage_batch_cost(const struct queue_machine *m, struct part batch)
+{
+    struct reader r = reader_of(part_slice(batch));
+    struct stage alone = {.index = reader_varint(&r)};
+    uint64_t cost = 0;
+    stage_add(&alone, batch);
+    for (size_t i = 0; i < alone.entries.count; i++) cost += stage_entry_cost(m, alone.entries.items[i]);
+    stage_close(&alone);
+    return cost;
+}
+
 /* --- releasing --- */
 
 static struct entry *join_fragments(const struct entry_list *fragments, uint32_t chunk_size)

@@ -27,6 +27,10 @@ void stage_close(struct stage *s); /* It is empty afterwards. */
 /* Adds a batch: `varint after | varint last index | varint last term | varint fingerprint | records`. Returns false, and changes nothing, if
  * the batch is malformed or does not follow `index`. */
 bool stage_add(struct stage *s, struct part batch);
+/* Return the disk space that fan-outs add when a batch or an entry is applied to `m`. */
+struct queue_machine;
+uint64_t stage_batch_cost(const struct queue_machine *m, struct part batch);
+uint64_t stage_entry_cost(const struct queue_machine *m, const struct entry *e);
 
 /* Passes the entries up to the last marker at or below `cut` to `apply`, markers included, and forgets them. Fragments
  * are joined first. */

@@ -65,6 +65,9 @@ struct follow {
     uint64_t proposed_index;  /* of its last site entry */
     uint64_t token, probe_token, fetch_again_ms;
     struct part batch; /* that was fetched and is not proposed yet; holds a reference */
+    uint64_t reserved_bytes, space_retry_ms,
+        space_lacks_ms; /* on the disks, for the staged entries; since when, or 0 */
+    bool has_released;
     bool may_exceed;   /* The coordinator needs one more batch, however much is staged. */
     uint8_t status;    /* enum fetch_status */
     uint64_t report_at_ms, reported_step;

@@ -272,6 +272,7 @@ static void browse(struct amqp10_reader *r)
         amqp10_delivery_put(message, &d);
         if (!amqp10_link_send(link, buf_slice(message), &d)) break;
     }
+    queue_browser_pause(r->stream.browser);
 }
 
 static void serve(struct amqp10_reader *r)

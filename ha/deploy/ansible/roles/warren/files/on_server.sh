@@ -200,7 +200,9 @@ forbids_degraded_mode() {
 drain() {
     # shellcheck disable=SC2046 # one word for each member
     set -- $(members)
-    [ $# -gt 2 ] || return 0
+    # A node without a majority names no members either, and its restart may be the repair.
+    if [ $# = 0 ] && ! warrenctl --quiet check_running >/dev/null 2>&1; then return 0; fi
+    if [ $# = 1 ] || [ $# = 2 ]; then return 0; fi
     if [ $# = 3 ] && ! is_witness && has_witness && forbids_degraded_mode; then
         echo "warning: cluster.allow_degraded is false, so this restart interrupts the service"
         return 0
