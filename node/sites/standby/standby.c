@@ -58,6 +58,8 @@ void standby_leave_broker(struct standby *s)
     client_fail_all(s);
     coordinator_close(s);
     archive_close(s);
+    for (uint32_t id = 0; id < s->group_count; id++)
+        if (s->groups[id]) follow_close(s->groups[id]);
     s->broker->take_for_standby = NULL;
     s->broker = NULL;
 }
