@@ -69,3 +69,8 @@ foreach(rung wire sim fuzz bench)
 endforeach()
 
 warren_test(unit/node/queue/machine/private_headers ${CMAKE_CURRENT_SOURCE_DIR}/lint/machine_parts.py)
+
+add_library(tsan_support OBJECT EXCLUDE_FROM_ALL lib/tsan_support.c)
+if(WARREN_SANITIZE STREQUAL thread)
+    target_link_libraries(warrend tsan_support)
+endif()

@@ -21,6 +21,7 @@ Suites:
   fuzz          every decoder with seeded mutations, under the sanitizers; long: with libFuzzer
   system        real processes and client libraries; long: the long tests, with the release build
   reverts       long only: the simulators must find every fault in tests/sim/faults
+  tsan          long only: a selection of system tests with three shards, under ThreadSanitizer
   arm64         long only: the unit tests and a short swarm, cross-compiled, under QEMU
   instructions  long only: the instructions that the release build spends on a message
 

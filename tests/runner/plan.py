@@ -16,6 +16,13 @@ PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
 
 QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
                       "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"]
+# These cross the boundaries between threads in every protocol and service, and do not assume a single shard.
+TSAN_SYSTEM_TESTS = ["shards.one_client", "shards.restart", "shards.everyday", "shards.connections", "shards.consumers",
+                     "failover.stream", "failover.topology", "membership.drain_and", "catch_up.segments", "tls.everyday",
+                     "tls.certificates", "tls.links", "amqp10.failover", "mqtt.sessions", "stomp.messaging", "kafka_groups.offsets",
+                     "stream_protocol.leaders_die", "http.objects", "http.connections", "prometheus.every_object", "audit.trail",
+                     "ctl_runtime.limits", "ctl_runtime.log_lines", "ctl_runtime.stop_app", "auth_http.rights", "ldap.queries",
+                     "oauth2.decisions", "links.dynamic_shovel", "scrub.follower", "backup.only_what", "standby.switchover_and"]
 
 
 @dataclasses.dataclass
@@ -89,6 +96,7 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             lint("--deep"),
             Step("instructions", "release", ("warrend",),
                  ["tests/bench/instructions", "--check", "--binary", "build/release/warrend"], has_junit=False),
+            Step("tsan", "tsan", ("warrend",), ["env", "WARREN_SHARDS=3", *system("tsan", "tsan", *TSAN_SYSTEM_TESTS).command]),
             Step("arm64-build", "quick", (), ["tests/system/arm64.py"], has_junit=False),
             arm64("unit", "-L", "^unit$", "-E", "^unit/base/mem$"),     # It tests huge pages, which QEMU does not give.
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),

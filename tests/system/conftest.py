@@ -100,9 +100,8 @@ def cores_of(item):
     """Returns how many cores the test keeps busy on average."""
     if is_marked(item, "alone"):
         return cores.available()
-    if name_of(item) in COSTS:
-        return COSTS[name_of(item)].cores
-    return max((demand for marker, demand in UNMEASURED_CORES.items() if is_marked(item, marker)), default=USUAL_CORES)
+    estimate = max((demand for marker, demand in UNMEASURED_CORES.items() if is_marked(item, marker)), default=USUAL_CORES)
+    return (COSTS[name_of(item)].cores if name_of(item) in COSTS else estimate) * (kit.SANITIZER_SLOWNESS if kit.is_sanitized() else 1)
 
 
 def pytest_ignore_collect(collection_path, config):
