@@ -3,7 +3,7 @@ add_library(sim_disk STATIC disk.c)
 target_link_libraries(sim_disk base replication_sys)
 
 add_library(sim_cluster OBJECT world.c node.c shards.c data.c watch.c net.c client.c log_client.c log_book.c kinds.c ledger.c agreement.c leaders.c traps.c planted.c filling.c fleeting.c controlled.c upgrade.c
-    swarm/command.c swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
+    exceptions.c swarm/command.c swarm/catch_up.c swarm/cluster.c swarm/plan.c swarm/faults.c swarm/bit_flips.c swarm/wipes.c swarm/health.c swarm/history.c
     swarm/copies.c swarm/witness.c swarm/zones.c swarm/config_files.c swarm/membership.c swarm/forced_recovery.c
     swarm/recreation.c swarm/limits.c swarm/fair.c swarm/selectors.c)
 target_link_libraries(sim_cluster sim_disk node_protocols_stream node_runtime_engine replication_link node_protocols_amqp_session node_formats_amqp node_queue_meta node_queue_machine replication_group replication_cluster router base)
@@ -94,6 +94,7 @@ warren_test(sim/discard-with-lagging-replica warren-sim --swarm --kafka -v --see
 set_tests_properties(sim/discard-with-lagging-replica PROPERTIES FAIL_REGULAR_EXPRESSION "puts the damaged file")
 warren_test(sim/wipes-1000 warren-sim --swarm --seeds 6-6 --wipes 1000 ONLY_IN long)
 warren_test(sim/swarm-emulated warren-sim --swarm --seeds 1-5 ONLY_IN emulated) # The build for arm64 runs this under QEMU.
+warren_test(sim/exceptions ${CMAKE_CURRENT_SOURCE_DIR}/exceptions.py)
 warren_test(sim/reverts-apply ${CMAKE_CURRENT_SOURCE_DIR}/reverts --check)
 
 # sim_finds(NAME FINDING OPTION...): with the planted fault NAME, some seed must have a finding that matches the expression.

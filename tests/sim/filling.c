@@ -7,6 +7,7 @@
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -75,7 +76,7 @@ uint64_t filling_grantable(void *shard, uint64_t *left)
  * until filling_resume_check(). */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
-    if (n->w->checks_overdraft && room->free_bytes < room->limit / 2)
+    if (room->free_bytes < room->limit / 2 && !exception_if("overdraft", !n->w->checks_overdraft))
         world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
                    (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
 }
@@ -98,6 +99,7 @@ static void delete_retired_replicas(struct sim_node *n)
         char path[256];
         snprintf(path, sizeof path, "%s", name);
         if (!disk_file_size(n->disk, path) || fs->unlink(fs, path, NULL)) i++;
+        else exception_if("retired-replica-deleted", true);
     }
 }
 

@@ -172,6 +172,13 @@ def test_cpu_quotas(tmp_path):
     assert [list(cores.quotas(line, tmp_path)) for line in ("0::/a/b", "1:cpu,cpuacct:/a", "3:cpuset:/a")] == [[1.5], [0.5], []]
 
 
+def test_frequent_exceptions_fail_a_soak():
+    """An exception of the simulator may apply now and then, but not far more often than its table says"""
+    for applied, code in (2, 0), (200, 1):
+        lines = "".join(f"seed {seed}: 3 nodes{'; exceptions: if-empty file-put-back' * (seed < applied)}\n" for seed in range(1000))
+        assert subprocess.run([RUNNER.parent / "sim/exceptions.py", "swarm"], input=lines, text=True, check=False).returncode == code
+
+
 @pytest.mark.parametrize("shape, is_leak", [("steady", True), ("warm_up", False), ("step", False), ("noise", False)])
 def test_trends_of_the_soak(shape, is_leak):
     """Only growth that continues counts as a leak"""

@@ -1,15 +1,17 @@
 /* Each topic's retained message is a register: publishes write it, and a SUBSCRIBE reads it. */
+#include "tests/sim/exceptions.h"
 #include "tests/sim/mqtt/model.h"
 
 /* Returns the time by which an acknowledged publish has written the register, or NEVER. docs/use/mqtt.md: during a
- * fault, one with QoS 2 can be acknowledged before that. */
+ * fault, one with QoS 2 can be acknowledged before that. The broker's own backoff is no excuse before the first fault. */
 static uint64_t stored_by_ms(const struct transcript *t, const struct transcript_message *m)
 {
     if (m->qos == 2 && m->acked_ms != NEVER) {
         uint64_t settled_ms = transcript_settled_ms(t, m->acked_ms);
         uint64_t resumed_ms = 0;
-        FOR_EVENTS(e, t->history, EVENT_FORWARD_BACKOFF, 0, m->acked_ms, settled_ms) resumed_ms = e->until_ms;
-        if (resumed_ms) return later(settled_ms, resumed_ms);
+        FOR_EVENTS(e, t->history, EVENT_FORWARD_BACKOFF, 0, m->acked_ms, settled_ms)
+            if (history_count_faults(t->history, 0, e->from_ms)) resumed_ms = e->until_ms;
+        if (exception_if("late-retained-message", resumed_ms != 0)) return later(settled_ms, resumed_ms);
     }
     bool is_stored = m->qos < 2 || history_was_calm(t->history, m->sent_ms, m->acked_ms);
     return is_stored ? m->acked_ms : transcript_settled_ms(t, m->acked_ms);

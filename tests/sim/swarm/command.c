@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum { CPU_LIMIT_S = 300 /* a seed that needs more is in an endless loop */, EXIT_FINDING = 3 };
@@ -22,7 +23,9 @@ static void run_in_child(const struct sim_options *options, bool brief)
     if (!result || (brief && !freopen("/dev/null", "w", stdout))) abort();
     bool passed = swarm_run(options, text, sizeof text);
     fflush(stdout);
-    fprintf(result, "seed %" PRIu64 ": %s%s\n", options->seed, passed ? "" : "FAILED: ", text);
+    fprintf(result, "seed %" PRIu64 ": %s%s", options->seed, passed ? "" : "FAILED: ", text);
+    if (passed) exceptions_print(result);
+    fputc('\n', result);
     fclose(result);
     exit(passed ? EXIT_SUCCESS : EXIT_FINDING); /* not _exit(): gcov and the leak checker run at exit */
 }

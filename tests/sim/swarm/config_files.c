@@ -1,6 +1,7 @@
 /* Gives one node a file from a development template, or changes cluster.replicas in all files. */
 #include "router/cluster_settings.h"
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/admin.h"
 
 enum { LOOK_MS = 100, EDIT_GAP_MS = 2500, ODD_REPLACE_FAILED_AFTER_MS = 500 };
@@ -74,7 +75,7 @@ void config_files_tick(struct swarm *s, struct config_files *files)
     check_leader(s, files, leader);
     /* The file of a cluster's only server takes effect at its next start, as it does for any single node. */
     bool allows_odd_file = membership_count_servers(node_topology(leader)) > 1;
-    if (files->odd_node && !allows_odd_file) {
+    if (exception_if("only-server", files->odd_node && !allows_odd_file)) {
         edit_files(s, files, false);
         return;
     }

@@ -3,6 +3,7 @@
  * A relay publishes a copy of each message to another queue, and acks the message once the copy is confirmed. A
  * transactional consumer does both in one transaction, which it sometimes rolls back first. */
 #include "node/formats/message/table.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/selectors.h"
 
@@ -120,6 +121,7 @@ static bool fills_prefetch(const struct consumer *c)
     size_t count = c->held_count;
     for (size_t i = 0; i < c->held_count && count >= c->prefetch; i++)
         count -= c->held[i].delivery && c->held[i].delivery->message->is_damaged;
+    exception_if("damaged-beyond-prefetch", count < c->prefetch && c->held_count >= c->prefetch);
     return count >= c->prefetch;
 }
 

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "node/runtime/engine/token_file.h"
 #include "replication/link/tokens_internal.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { DIAL_GAP_MS = 150, CLONE_GAP_MS = 1500, CLONE_RESTART_PERCENT = 30, CLONE_END_PERCENT = 10 };
@@ -107,7 +108,7 @@ static bool has_saved_newer(const struct sim_node *peer, const struct image *ima
     is_newer &= seen->holder == image->holder;
     tokens_destroy(t);
     disk_destroy(disk);
-    return is_newer;
+    return !exception_if("unrecognisable-copy", !is_newer);
 }
 
 /* --- the handshake --- */

@@ -3,6 +3,7 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/machine/walk.h"
 #include "replication/store/store_internal.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/wire.h"
 
 enum { GAP_MS = 300, STEP_MS = 20, OPERATOR_DELAY_MS = 2000 /* Often the message is set aside first. */ };
@@ -204,7 +205,8 @@ static void restore_if_refused(struct discards *d)
     d->checked_index = status.applied_index;
     d->lag_check_ms = swarm_now_ms(d->s) + LAG_CHECK_MS;
     const struct flipped_bit *bit = &d->flipped[leader];
-    if (!is_refused || !disk_flip(d->s->w->nodes[leader]->disk, bit->path, bit->offset)) return;
+    if (!exception_if("file-put-back", is_refused) || !disk_flip(d->s->w->nodes[leader]->disk, bit->path, bit->offset))
+        return;
     world_say(d->s->w, "the operator puts the damaged file of node %u back", leader);
     d->lag_check_ms = NEVER;
     d->s->retry_by_ms = swarm_now_ms(d->s) + SET_ASIDE_MS;

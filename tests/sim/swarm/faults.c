@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
@@ -558,7 +559,7 @@ bool faults_clock_was_wrong(const struct faults *f)
 bool faults_outlast_clock_error(struct faults *f)
 {
     if (f->clock_error_is_over) return false;
-    f->clock_error_is_over = true;
+    f->clock_error_is_over = exception_if("clock-error-outlasted", true);
     f->wrong_clocks_ms = WRONG_CLOCKS_BUDGET_MS;
     record(f, FAULT_LONG_OUTAGE);
     f->outage_ms =

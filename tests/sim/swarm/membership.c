@@ -1,6 +1,7 @@
 /* A careless script changes the members. It never uses force, so the product's own checks must keep every group alive. */
 #include "node/cluster/control/removal_check.h"
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/admin.h"
 
 enum { POLL_MS = 25, CHANGE_GAP_MS = 1500, SERVERS_MIN = 3 /* before a node is asked to leave */ };
@@ -51,7 +52,8 @@ bool membership_may_have_lost(const struct swarm *s, const struct topology *t, u
 {
     if (!s->plan.faults[FAULT_FORGET] || custody_holds_messages(t, group)) return false;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
-        if (custody_nodes(t, group) >> node & 1 && !member_is_current(topology_member(t, node))) return true;
+        if (custody_nodes(t, group) >> node & 1 && !member_is_current(topology_member(t, node)))
+            return exception_if("empty-group-lost", true);
     return false;
 }
 

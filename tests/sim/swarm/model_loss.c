@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/selectors.h"
 
@@ -72,14 +73,15 @@ static bool may_be_deleted(const struct search *s, unsigned queue, uint64_t from
 /* The model does not know which group keeps delayed and half messages, or what a deleted queue was still forwarding. */
 static bool any_group_may_be_lost(const struct search *s, uint64_t from_ms)
 {
-    return history_has(s->h, EVENT_RECREATION, 0, from_ms, NEVER);
+    return exception_if("group-recreated", history_has(s->h, EVENT_RECREATION, 0, from_ms, NEVER));
 }
 
 /* As in RabbitMQ, a queue whose messages are all unacked counts as empty. */
 static bool may_be_deleted_while_unacked(const struct history *h, struct place place)
 {
     FOR_EVENTS(e, h, EVENT_DELETE_IF_EMPTY, place.queue, place.at_ms, NEVER)
-        if (history_has(h, EVENT_SUBSCRIPTION, place.queue, later(e->from_ms, place.at_ms), e->until_ms)) return true;
+        if (history_has(h, EVENT_SUBSCRIPTION, place.queue, later(e->from_ms, place.at_ms), e->until_ms))
+            return exception_if("if-empty", true);
     return false;
 }
 
@@ -118,7 +120,7 @@ static bool may_repeat_key(const struct search *s, enum exchange_kind exchange, 
     const struct queue_plan *q = &s->h->plan->queues[queue];
     bool has_window = exchange == X_DEDUP || q->cache_size != NONE || q->cache_ttl_ms != NONE;
     if (!s->message->dedup_key || (!has_window && !q->deduplicates)) return false;
-    if (may_follow_abandoned_copy(s, queue)) return true;
+    if (exception_if("abandoned-half-message", may_follow_abandoned_copy(s, queue))) return true;
     for (size_t i = 0; i < s->h->message_count; i++) {
         const struct message *other = s->h->messages[i];
         if (other == s->message || other->dedup_key != s->message->dedup_key || other->sent_ms > until_ms) continue;
@@ -483,5 +485,6 @@ bool model_check_losses(struct history *h, struct tally *tally, struct finding *
         else tally->excused++;
     }
     mem_free(s.tried);
+    exception_if("most-messages-excused", tally->excused > tally->confirmed / 2);
     return kept;
 }

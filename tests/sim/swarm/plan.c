@@ -1,5 +1,6 @@
 #include "tests/sim/swarm/plan.h"
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -339,7 +340,8 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     /* docs/operate/witness.md: a server cannot be replaced while degraded mode is forbidden. */
     plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
     /* The same page: a pair's rebuild then needs an operator if it interrupts a message that goes in pieces. */
-    if (plan->forbids_degraded && plan->nodes == 3 && plan->faults[FAULT_BIT_FLIP]) plan->bounds.piece_bytes = 0;
+    if (exception_if("no-pieces", plan->forbids_degraded && plan->nodes == 3 && plan->faults[FAULT_BIT_FLIP]))
+        plan->bounds.piece_bytes = 0;
 }
 
 void plan_draw_administration(struct plan *plan)

@@ -1,6 +1,7 @@
 #include "tests/sim/swarm/temporary.h"
 
 #include "node/formats/amqp/frame.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -56,7 +57,8 @@ static void watch_servers(struct temporary *t)
     bool has_recovered = servers & ~t->stopped_servers;
     t->stopped_servers |= down;
     t->queue.may_be_gone |= !(servers & ~t->stopped_servers);
-    t->queue.must_go |= t->queue.is_declared && down == servers && has_recovered;
+    if (t->queue.is_declared && down == servers && !t->queue.must_go)
+        t->queue.must_go = !exception_if("second-outage", !has_recovered);
 }
 
 static void check_count(struct temporary *t, unsigned count)

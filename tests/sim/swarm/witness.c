@@ -4,6 +4,7 @@
 
 #include "replication/group/generation.h"
 #include "replication/group/group_internal.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -74,7 +75,9 @@ void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct
     /* docs/operate/witness.md: a forced replica leads at once, before its node has read that there is a witness. */
     uint64_t term = e->term - generation_base_term(generation_of_term(e->term));
     bool is_forced = term > FORCE_TERM_LEAP && __builtin_popcountll(core_voters(node_group(n, g->id)->core)) == 1;
-    if (is_forced && !broker_topology_is_caught_up(engine_broker(n->shards[g->id % n->shard_count].engine))) return;
+    if (exception_if("forced-replica-confirms", is_forced && !broker_topology_is_caught_up(engine_broker(
+                                                                 n->shards[g->id % n->shard_count].engine))))
+        return;
     unsigned disks = count_disks(s, g->id, e), promised = promised_disks(s, node_group(n, g->id));
     bool is_reported = n->logs_degraded && engine_degraded_groups_any(n->shards[0].engine);
     s->full_confirms += disks >= promised;

@@ -2,6 +2,7 @@
 #include "replication/group/group_internal.h"
 #include "router/leader_preference.h"
 #include "router/registry.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -107,8 +108,9 @@ static void check_cut_between_servers(struct swarm *s)
 void zones_check_survival(struct swarm *s)
 {
     /* An operator's orders and the removal of a failed node can leave a majority in one zone. */
-    if (!s->plan.zones || s->plan.faults[FAULT_REPLICA_MOVE] || s->plan.replace_failed_after_ms) return;
-    if (s->plan.faults[FAULT_FORGET] || s->plan.faults[FAULT_LEAVE]) return;
+    bool moves_replicas = s->plan.faults[FAULT_REPLICA_MOVE] || s->plan.replace_failed_after_ms ||
+                          s->plan.faults[FAULT_FORGET] || s->plan.faults[FAULT_LEAVE];
+    if (!s->plan.zones || exception_if("zone-loss-skipped", moves_replicas)) return;
     for (unsigned ms = 0; !s->w->failed && !is_settled(s); ms += 100, run_for(s, 100))
         if (ms > SETTLE_MS) world_fail(s->w, "the replicas and leaders do not reach their intended nodes");
     if (s->w->failed) return;
