@@ -157,7 +157,7 @@ bool filling_is_drained(const struct world *w)
         uint8_t leader = world_leader_of(w, g, &status);
         if (!leader && node_alive(w->nodes[1]) && topology_group_is_there(node_topology(w->nodes[1]), g)) return false;
         while (leader && queue_machine_next(node_queues(w->nodes[leader], g), &cursor, &stat))
-            if (stat.ready || stat.unacked) return false;
+            if ((stat.ready && !stat.log_messages) || stat.unacked) return false; /* A stream keeps its messages. */
     }
     return true;
 }
