@@ -1,7 +1,9 @@
 """A node that returns fetches what it has missed, and not its backlog."""
 
 import pathlib
+import re
 import runpy
+import subprocess
 import types
 
 import pytest
@@ -65,8 +67,9 @@ def test_only_missed_messages_are_written(kind):
             assert [event.body for event in kit.consume(client, queues[0], len(expected))] == expected
 
 
-def test_the_cluster_is_not_settled_meanwhile():
-    """The API and warrenctl show the node that is behind, with its progress"""
+@pytest.mark.parametrize("where", ["warrenctl", pytest.param("page", marks=pytest.mark.extended)])
+def test_the_cluster_is_not_settled_meanwhile(where):
+    """The API, warrenctl and the page show the node that is behind, with its progress"""
     with kit.cluster(settings={**SETTINGS, "cluster.transfer_rate": "100KiB"}) as cluster:
         with kit.connected(cluster.nodes[0]) as client:
             kit.declare(client, "orders")
@@ -83,8 +86,11 @@ def test_the_cluster_is_not_settled_meanwhile():
             return any(0 < one.get("received_bytes", 0) < one["total_bytes"] for one in members["catching_up"]) and members
 
         assert kit.wait_for("progress", members_with_progress)["settled"] is False
-        kit.wait_for("recover shows it",
-                     lambda: f"{away.name} is catching up with 1 Raft group, and has received" in ctl(leader, "recover"))
+        page = ["/usr/bin/python3", pathlib.Path(__file__).parent / "clients/page_health.py",
+                f"http://127.0.0.1:{leader.http_port}", "body"]
+        wanted = re.compile(f"{away.name} is catching up with 1 Raft group(, and|; it) has received")
+        kit.wait_for(f"{where} shows it",
+                     lambda: wanted.search(subprocess.check_output(page, text=True) if where == "page" else ctl(leader, "recover")))
 
 
 def test_a_standby_fetches_only_what_it_missed():
@@ -114,6 +120,7 @@ def test_a_pod_waits_while_it_is_needed(is_working):
         return 200 if is_well else 503, {}
 
     pre_stop.__globals__.update(ask_node=ask_node, wanted_size=lambda: (3, ""), get_stateful_set=lambda: (200, {}), log=lambda _: None,
+                                own_ordinal=lambda: 0,
                                 time=types.SimpleNamespace(monotonic=lambda: 60 * len(minutes), sleep=minutes.append))
     pre_stop()
     assert len(minutes) == (600 if is_working else 6)

@@ -3,7 +3,6 @@
 import contextlib
 import os
 import shutil
-import signal
 import threading
 import time
 
@@ -175,13 +174,9 @@ def test_a_burst_stops_at_the_quota(node):
     with kit.connected(node) as operator, kit.connected(node) as client:
         declare_fan_out(operator, 200, {})
         publisher = kit.Publisher(client)
-        os.kill(node.process.pid(), signal.SIGSTOP)
-        try:
-            for _ in range(50):
-                publisher.send("", bytes(1000), exchange="amq.fanout")
-        finally:
-            os.kill(node.process.pid(), signal.SIGCONT)
-        kit.wait_for("the quota is reached", lambda: "quota_reached" in kit.read_log(node))
+        for _ in range(50):
+            publisher.send("", bytes(1000), exchange="amq.fanout")
+        kit.wait_for("the quota is reached", lambda: not publisher.take(0.1) and "quota_reached" in kit.read_log(node))
         assert kit.declare(operator, "target-0", passive=True).fields["message_count"] < 40
         ctl(node, "clear_vhost_limits")
         kit.wait_for("all confirms", lambda: not publisher.take(0.1) and len(publisher.confirmed) == 50)

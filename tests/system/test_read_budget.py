@@ -313,14 +313,17 @@ def test_browsers_on_another_node() -> None:
 
 
 def test_browsers_take_turns() -> None:
-    """Queue browsers share the budget, and each gets its large message"""
+    """Queue browsers share the budget, and those without credit take none of it"""
     with bounded_node() as (cluster, _), kit.connected(cluster.nodes[0]) as connection:
         kit.declare(connection, "orders")
-        kit.publish(connection, "orders", [bytes(SIZE)])
+        kit.publish(connection, "orders", [b"small", bytes(SIZE)])
 
         with amqp10_connection(cluster.nodes[0]) as client:
             browsers = [client.create_receiver("/queues/orders", name=str(number), credit=0, options=proton.reactor.Copy())
                         for number in range(READERS)]
             for browser in browsers:
                 browser.link.flow(1)
-            client.wait(lambda: all(browser.fetcher.has_message for browser in browsers), timeout=4 * kit.PATIENCE)
+            client.wait(lambda: all(browser.fetcher.has_message for browser in browsers), timeout=kit.PATIENCE)
+            for browser in browsers[5:]:
+                browser.link.flow(1)
+            client.wait(lambda: all(browser.fetcher.has_message == 2 for browser in browsers[5:]), timeout=4 * kit.PATIENCE)

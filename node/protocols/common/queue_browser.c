@@ -7,7 +7,8 @@
 struct queue_browser {
     const struct publisher *publisher;
     struct selector *selector; /* NULL: every message matches. */
-    uint64_t queue, next;
+    uint64_t queue, next, page_position;
+    bool is_page_unused;
     uint32_t id, group;
     struct blob *page;
     struct reader rest; /* of the page */
@@ -49,7 +50,18 @@ void queue_browser_receive(struct queue_browser *b, struct part page)
     if (page.size < sizeof b->next) return;
     b->page = blob_ref(page.blob);
     b->rest = reader_of(part_slice(page));
+    b->page_position = b->next;
+    b->is_page_unused = true;
     b->next = reader_le64(&b->rest);
+}
+
+bool queue_browser_drop_page(struct queue_browser *b)
+{
+    if (!b->page || !b->is_page_unused) return false;
+    blob_unref(b->page);
+    b->page = NULL;
+    b->next = b->page_position;
+    return true;
 }
 
 void queue_browser_pause(struct queue_browser *b)
@@ -65,6 +77,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
 {
     const struct backend *backend = b->publisher->principal->backend;
     while (b->page && reader_left(&b->rest) && !b->rest.failed) {
+        b->is_page_unused = false;
         *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_varint(&b->rest)};
         d->delivery_count = reader_varint(&b->rest);
         if (!content_decode(reader_counted(&b->rest), &d->content)) continue;

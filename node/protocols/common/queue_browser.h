@@ -27,5 +27,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d);
 bool queue_browser_has_ended(const struct queue_browser *b);
 /* The last message has been sent, so a finished page gives its read budget back. */
 void queue_browser_pause(struct queue_browser *b);
+/* Frees a page of which nothing was sent, to read it again later. A large message has a page to itself. */
+bool queue_browser_drop_page(struct queue_browser *b);
 
 #endif

@@ -14,6 +14,7 @@ static void shorten(struct browsed_list *list)
     size_t kept = 0, bytes = 0, i = 0;
     for (; i < list->count && kept < BROWSE_PAGE_MESSAGES && bytes < BROWSE_PAGE_BYTES; i++) {
         if (list->items[i].state != MESSAGE_READY) continue;
+        if (kept && size_of(&list->items[i]) >= BROWSE_PAGE_BYTES) break; /* Only a whole page can be read again. */
         bytes += size_of(&list->items[i]);
         list->items[kept++] = list->items[i];
     }

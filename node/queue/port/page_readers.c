@@ -26,6 +26,12 @@ static void reply(struct client_reader *r, const struct mail *m)
     session_piece(r->channel->connection->session, r->channel->number, (uint32_t)r->id, page, 0);
 }
 
+static bool drop(void *arg)
+{
+    const struct client_reader *r = arg;
+    return session_drop_range(r->channel->connection->session, r->channel->number, (uint32_t)r->id, &(uint64_t){0});
+}
+
 static void close_reader(struct client_reader *base)
 {
     blob_unref(((struct page_reader *)base)->request);
@@ -33,7 +39,7 @@ static void close_reader(struct client_reader *base)
 
 static struct page_reader *ask(struct backend_channel *c, uint32_t id, uint32_t group)
 {
-    static const struct reader_kind kind = {sizeof(struct page_reader), request, reply, .close = close_reader,
+    static const struct reader_kind kind = {sizeof(struct page_reader), request, reply, drop, .close = close_reader,
                                             .reads_pages = true};
     struct page_reader *r = reader_open(c, &kind, id, group);
     reader_ask(&r->base, RETRY_MS);

@@ -106,7 +106,9 @@ size_t conn_output_bytes(struct session *s)
 
 bool conn_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)
 {
+    if (conn_protocol_of(conn_of(s))->drop_page) return conn_protocol_of(conn_of(s))->drop_page(s);
     struct stream_reader *r = s->protocol->idle_reader ? s->protocol->idle_reader(s, channel, reader) : NULL;
+    if (r && r->browser) return queue_browser_drop_page(r->browser);
     if (r) stream_reader_drop_range(r, offset);
     return r != NULL;
 }

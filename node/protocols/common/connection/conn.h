@@ -61,6 +61,8 @@ struct conn_protocol {
     void (*release)(struct conn *c);
     /* Frees what the protocol's part of the session owns. */
     void (*destroy)(struct conn *c);
+    /* Does session_drop_range() for a protocol without stream readers. May be NULL. */
+    bool (*drop_page)(struct session *s);
     /* Sends what has been collected during the turn. */
     void (*turn_end)(struct conn *c);
     /* The protocol's own timers in CONN_RUNNING. `tick` is also called when they are not due. */

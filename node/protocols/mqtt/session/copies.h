@@ -36,6 +36,8 @@ struct mqtt_copies {
     uint64_t idle_at;         /* The position at which the wait until `due_ms` began. */
 
     struct part page; /* Its unread part. Without a blob, there is none. */
+    uint8_t next_qos; /* of the message at which sending has stopped */
+    bool has_given_page_back;
     bool awaits_page, check_is_due, awaits_check;
     uint64_t due_ms; /* When the wait for the queue or for a page ends; 0: never. */
 };
@@ -96,6 +98,8 @@ bool mqtt_copies_send(struct mqtt_session *s);
 void mqtt_copies_drop_page(struct mqtt_session *s);
 /* Implements session_protocol.piece. */
 void mqtt_take_page(struct session *session, uint16_t channel, uint32_t reader, struct part page, uint64_t next);
+/* Frees the page for the read budget. Its rest is read again when the client can take it. */
+bool mqtt_give_page_back(struct session *session);
 /* Call it at `due_ms`. */
 void mqtt_copies_time_out(struct mqtt_session *s);
 

@@ -20,6 +20,7 @@ static void request_page(struct mqtt_session *s)
     retained_request_put(&request, &(struct retained_request){access_vhost(&s->principal), s->vhost_id, first->serial,
                                                               buf_slice(&first->sent), buf_slice(&filters)});
     c->awaits_page = true;
+    c->has_given_page_back = false;
     c->due_ms = s->conn.now_ms + MQTT_PAGE_TIMEOUT_MS;
     s->backend->read_retained(s->backend->self, s->channel, mqtt_retained_group(s), buf_slice(&request));
     buf_close(&filters);
@@ -35,6 +36,15 @@ void mqtt_take_page(struct session *session, uint16_t channel, uint32_t reader, 
     if (!page.blob) return; /* The page waits for the read budget. */
     c->awaits_page = false;
     c->page = (struct part){blob_ref(page.blob), page.offset, page.size};
+}
+
+bool mqtt_give_page_back(struct session *session)
+{
+    struct mqtt_copies *c = mqtt_of(session)->copies;
+    if (!c || !c->page.blob) return true;
+    blob_unref(c->page.blob);
+    c->page = (struct part){0};
+    return c->has_given_page_back = true;
 }
 
 void mqtt_copies_drop_page(struct mqtt_session *s)
@@ -72,6 +82,7 @@ static bool send_copy(struct mqtt_session *s, struct copy_job *job, const struct
     if ((d.expires && !d.ready_left) || !content_decode(item->bytes, &d.content)) return true;
     if (!mqtt_compose_copy(s, &job->sub, &d, f != NULL, &m) || mqtt_copy_is_outdated(s, job, &m)) return true;
     d.redelivered = m.dup = f || (m.qos == 1 && job->is_resumed);
+    s->copies->next_qos = m.qos;
     if (!mqtt_copy_may_follow(s, job, m.qos) || !mqtt_window_takes(s, m.qos, f)) return false;
     mqtt_copy_sent(s, job, &m, mqtt_send_publish(s, consumer, &d, m, f));
     return true;
@@ -107,6 +118,9 @@ bool mqtt_copies_send(struct mqtt_session *s)
     bool were_due = mqtt_copies_are_due(s);
     mqtt_copies_check_queue(s);
     while (!c->awaits_page && mqtt_copies_are_due(s) && mqtt_may_send(s)) {
+        if (c->has_given_page_back &&
+            !(mqtt_copy_may_follow(s, mqtt_copies_first(s), c->next_qos) && mqtt_window_takes(s, c->next_qos, NULL)))
+            break;
         if (!c->page.blob) request_page(s);
         else if (!take_item(s)) break;
     }

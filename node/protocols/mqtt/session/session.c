@@ -113,6 +113,7 @@ static const struct conn_protocol protocol = {
     .session.confirm = confirm,
     .session.deliver = mqtt_deliver,
     .session.piece = mqtt_take_page,
+    .drop_page = mqtt_give_page_back,
     .session.is_holding = mqtt_is_holding,
     .session.wants_deliveries = conn_wants_deliveries,
     .session.consumer_cancelled = mqtt_consumer_cancelled,
