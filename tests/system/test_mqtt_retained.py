@@ -262,3 +262,17 @@ def test_older_value_in_the_backlog():
         client.subscribe("+")
         Api(node).post("/queues/%2F/mqtt-subscription-panelqos1/actions", {"action": "resume"}, expect=204)
         assert list(iter(lambda: client.receive().payload, b"last")) == [b"closed", b"open"], "the values"
+
+
+def test_stalled_subscribers_give_large_pages_back():
+    """Subscribers at their Receive Maximum neither delay others nor are disconnected, and later continue where they stopped"""
+    with mqtt_cluster(settings={"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}) as cluster:
+        publisher, messages = logged_in(cluster.nodes[0]), [("r/a", b"small"), ("r/b", bytes(5 << 20)), ("r/c", b"small")]
+        for topic, payload in messages:
+            publisher.publish(topic, payload, retain=True)
+        clients = [logged_in(cluster.nodes[0], receive_maximum=1) for _ in range(10)]
+        for client in clients:
+            client.subscribe("r/#")
+        for client in reversed(clients):
+            assert [(one.topic, one.payload) for one in (client.receive() for _ in messages)] == messages
+            check_nothing_more(client)
