@@ -7,7 +7,8 @@ enum {
     WATERMARK_SHARE = 16,        /* With its conversions and the output, a result takes up to four times its size. */
     BUDGET_BYTES_MIN = 32 << 20, /* of a shard */
     DROP_MS = 250,               /* after which a consumer has to drop its result */
-    HOLD_MS = 30000,             /* after which a connection has to make way */
+    HOLD_MS = 30000,             /* after which a connection has to make way, ... */
+    PROGRESS_BYTES = 256 << 10,  /* ... unless it has received so much meanwhile */
     RESERVATION_MS = 500,        /* at first; it doubles for a reader whose result has not come in time */
     CLOSE_EVERY_MS = 250,
     CONNECTION_FORCED = 320,
@@ -27,6 +28,7 @@ struct read_hold {
     struct broker_connection *connection;
     struct read_claim *claim; /* NULL: Only the output is left. */
     uint64_t bytes, since_ms, kept_until_ms;
+    uint64_t output_bytes, progress_ms; /* the most output since its connection last made progress, and that time */
 };
 
 static struct read_budget *budget_of(const struct broker_connection *c)
@@ -201,13 +203,24 @@ static void drop_idle_results(struct broker *b, struct read_budget *budget)
     }
 }
 
+static void note_progress(struct broker *b, struct read_budget *budget)
+{
+    LIST_FOR(&budget->held, link) {
+        struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
+        uint64_t bytes = session_output_bytes(hold->connection->session);
+        bool has_progressed = bytes + PROGRESS_BYTES <= hold->output_bytes;
+        if (has_progressed) hold->progress_ms = b->now_ms;
+        if (has_progressed || bytes > hold->output_bytes) hold->output_bytes = bytes;
+    }
+}
+
 static void close_oldest(struct broker *b, struct read_budget *budget)
 {
     LIST_FOR(&budget->held, link) {
         const struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
         struct broker_connection *c = hold->connection;
         if (b->now_ms < hold->since_ms + HOLD_MS) return;
-        if (session_is_closing(c->session)) continue;
+        if (session_is_closing(c->session) || b->now_ms < hold->progress_ms + HOLD_MS) continue;
         budget->next_close_ms = b->now_ms + CLOSE_EVERY_MS;
         session_close(c->session, CONNECTION_FORCED,
                       "other clients need the memory of a large read; consume faster, or raise the memory watermark",
@@ -228,6 +241,7 @@ void read_budget_tick(struct broker *b)
         destroy_hold(budget, hold);
     }
     read_budget_flush(b);
+    note_progress(b, budget);
     bool is_needed = budget->has_refused_reply || !list_empty(&budget->waiting);
     budget->has_refused_reply = false;
     if (!is_needed) return;

@@ -101,7 +101,7 @@ bool conn_is_closing(const struct session *s)
 
 size_t conn_output_bytes(struct session *s)
 {
-    return session_output(s)->size;
+    return conn_output_size(conn_of(s));
 }
 
 bool conn_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)
