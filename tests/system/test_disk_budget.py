@@ -177,7 +177,7 @@ def test_a_burst_stops_at_the_quota(node):
         for _ in range(50):
             publisher.send("", bytes(1000), exchange="amq.fanout")
         kit.wait_for("the quota is reached", lambda: not publisher.take(0.1) and "quota_reached" in kit.read_log(node))
-        assert kit.declare(operator, "target-0", passive=True).fields["message_count"] < 40
+        assert kit.declare(operator, "target-0", passive=True).fields["message_count"] < 16
         ctl(node, "clear_vhost_limits")
         kit.wait_for("all confirms", lambda: not publisher.take(0.1) and len(publisher.confirmed) == 50)
         assert kit.declare(operator, "target-199", passive=True).fields["message_count"] == 50

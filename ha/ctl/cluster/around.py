@@ -162,7 +162,8 @@ def upgrade(call):
                   f"  rabbitmq-upgrade -n {member['name']} drain",
                   "  on that server: install the package, then run systemctl restart warren",
                   f"  rabbitmq-upgrade -n {member['name']} revive",
-                  f"  rabbitmqctl -n {member['name']} await_startup -t 300", ""]
+                  f"  rabbitmqctl -n {member['name']} await_startup -t 300",
+                  f"  warrenctl -n {member['name']} await_settled -t 3600", ""]
     lines += ["After the upgrade:", "  rabbitmq-upgrade post_upgrade"]
     if against:
         raise Failure("\n".join(lines + ["", "These problems block a rolling upgrade:", *(f"  {reason}" for reason in against)]))

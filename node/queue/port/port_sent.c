@@ -3,6 +3,7 @@
 #include "base/circular.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/quota.h"
 
 enum { SENT_CAPACITY_MIN = 4 };
 
@@ -52,6 +53,8 @@ void port_sent_applied(struct port *p, uint64_t number)
         port_count_bytes(p, -(int64_t)chunk->size);
         blob_unref(chunk);
     }
+    struct broker_connection *c = p->channel ? p->channel->connection : NULL;
+    if (c && c->quota_pause_ms && !c->unanswered_bytes) quota_note_applied(c);
     pace_resume(p);
     if (waited) reach_answered(p->broker, p->group, !p->sent_count);
 }

@@ -10,6 +10,7 @@ enum {
     WORK_PER_MS = 200, /* So many visited queues and messages delay the next measurement by a millisecond. */
     REPEAT_MS = 2000,
     UNMEASURED_MS = 3 * MEASURE_MS, /* A publish shows in the reports within this time. */
+    UNAPPLIED_MS = 5000,            /* A paused connection waits at most so long for its publishes to be applied. */
     BURST_BYTES = 1 << 20,          /* by which the publishes of a shard may exceed the quota meanwhile */
     REPORT_VALID_MS = 300000,       /* A report outlasts elections, but not a group that is no longer used. */
     FAR_ABOVE_BYTES_MIN = 1 << 20,  /* "Far above" is twice the quota, and at least this much more. */
@@ -110,6 +111,12 @@ bool quota_queue_keeps_copies(const struct broker *b, uint64_t queue)
     return q && !q->is_log && policy_queue_arguments(b->params.topology, q, &settings) && settings.keeps;
 }
 
+static void pause_until(struct broker_connection *c, uint64_t ms)
+{
+    c->quota_pause_ms = ms;
+    if (c->session) session_pause_input(c->session, ms);
+}
+
 void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
 {
     const struct quotas *q = c->broker->ports->quotas;
@@ -125,8 +132,12 @@ void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes)
     uint64_t limit = (uint64_t)v->usage.limit_bytes,
              left = limit > v->usage.used_bytes ? limit - v->usage.used_bytes : 0;
     if (v->charged[0] + v->charged[1] <= left / q->shard_count + BURST_BYTES) return;
-    c->quota_pause_ms = now_ms + UNMEASURED_MS;
-    if (c->session) session_pause_input(c->session, c->quota_pause_ms);
+    pause_until(c, now_ms + UNAPPLIED_MS);
+}
+
+void quota_note_applied(struct broker_connection *c)
+{
+    if (c->quota_pause_ms > c->broker->now_ms + UNMEASURED_MS) pause_until(c, c->broker->now_ms + UNMEASURED_MS);
 }
 
 void quota_watch(struct broker_connection *c, void (*changed)(void *arg))

@@ -35,6 +35,8 @@ void quota_watch(struct broker_connection *c, void (*changed)(void *arg));
 /* Charges a publish to its vhost before any measurement shows it. If that exceeds the shard's share of the quota, the
  * connection's next frame waits until the next measurements have arrived. */
 void quota_charge(struct broker_connection *c, uint32_t queues, uint64_t bytes);
+/* All publishes of the connection have been applied, so the next measurements include them. */
+void quota_note_applied(struct broker_connection *c);
 /* Applies the quota to a connection that has entered its vhost. */
 void quota_apply(struct broker_connection *c);
 

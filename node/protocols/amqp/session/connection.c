@@ -50,8 +50,10 @@ static enum conn_step take_frames(struct amqp_session *s, struct fifo *input)
     enum { FRAMES_PER_STEP = 48 };
     uint8_t phase = s->conn.phase;
     uint32_t frame_max = frame_max_of(s);
+    uint64_t paused_until_ms = s->conn.paused_until_ms;
     int left = phase == CONN_LOGIN ? 1 : FRAMES_PER_STEP; /* The handshake changes `frame_max`. */
     for (; s->conn.phase == phase && (left > 0 || (s->borrower && left > -2)); left--) {
+        if (s->conn.paused_until_ms != paused_until_ms) break;
         struct slice rest = slice_of(input->bytes.data + input->taken, input->bytes.size - input->taken);
         struct amqp_frame f;
         enum amqp_parse outcome = amqp_frame_parse(rest, frame_max, &f);
