@@ -47,7 +47,7 @@ static bool charge(struct port *p, uint64_t cost)
 
 bool admission_awaits_space(const struct port *p)
 {
-    return first_held(p) && !p->sent_count && p->broker->leaders[p->group].node;
+    return first_held(p) && !p->sent_count && broker_group_is_led(p->broker, p->group);
 }
 
 void admission_add(struct port *p, struct blob *blob)
