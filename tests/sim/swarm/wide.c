@@ -125,12 +125,19 @@ static void fill_disks(struct wide *w)
     w->has_filled_disks = true;
 }
 
+/* See "A disk that fills in an instant" in docs/operate/known-issues.md. FAULT_FULL_DISK strikes under load, but ends. */
+static bool is_calm(const struct swarm *s)
+{
+    for (unsigned p = 0; p < s->plan.publishers; p++)
+        if (!publisher_is_done(s->publishers[p])) return false;
+    return s->history.healthy && wipes_are_repaired(s->wipes);
+}
+
 void wide_tick(struct wide *w)
 {
     if (!w) return;
     struct swarm *s = w->s;
-    if (s->phase == PHASE_DRAIN && !w->has_filled_disks && s->history.healthy && wipes_are_repaired(s->wipes))
-        fill_disks(w);
+    if (s->phase == PHASE_DRAIN && !w->has_filled_disks && is_calm(s)) fill_disks(w);
     for (uint8_t node = 1; w->has_filled_disks && !wide_is_done(w) && node <= s->w->node_count; node++)
         s->w->nodes[node]->full_until_ms = swarm_now_ms(s) + FULL_MS;
     for (struct worker *k = w->workers; k < w->workers + WORKERS; k++) {
