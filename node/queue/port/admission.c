@@ -42,7 +42,7 @@ static void admit(struct port *p, struct sent_chunk chunk)
 static bool charge(struct port *p, uint64_t cost)
 {
     struct broker *b = p->broker;
-    return (b->leaders[p->group].node || !cost || !disk_credit_is_short(b)) && disk_credit_charge(b, cost);
+    return (!cost || b->leaders[p->group].node || !disk_credit_is_short(b)) && disk_credit_charge(b, cost);
 }
 
 bool admission_awaits_space(const struct port *p)

@@ -111,7 +111,7 @@ static struct stream_result last_of(const struct fixture *f, size_t count)
 {
     CHECK(f->sent);
     assert_int_equal(f->sent->type, MAIL_STREAM_RESULTS);
-    assert_int_equal(f->sent->b, f->serial);
+    assert_int_equal(f->sent->serial, f->serial);
     assert_int_equal(f->sent->effects.count, count);
     return stream_mail_result(f->sent, count - 1);
 }

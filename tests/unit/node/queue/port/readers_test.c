@@ -160,6 +160,7 @@ static void another_leader_is_asked_by_the_group(void **state)
     struct bench b;
     begin(&b, SELF);
     ports_leader_changed(&b.broker, GROUP, true);
+    ports_flush(&b.broker); /* The reader writes its command, which the next flush sends. */
     ports_flush(&b.broker);
     assert_int_equal(b.posted[b.posted_count - 1], MAIL_HELLO);
     end(&b);
@@ -172,6 +173,7 @@ static void a_lost_answer_is_not_waited_for(void **state)
     begin(&b, SELF);
     b.broker.now_ms += 2000;
     readers_tick(&b.broker);
+    ports_flush(&b.broker); /* The reader writes its command, which the next flush sends. */
     ports_flush(&b.broker);
     assert_int_equal(b.posted[b.posted_count - 1], MAIL_HELLO);
     end(&b);
