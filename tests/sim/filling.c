@@ -6,6 +6,7 @@
 #include "node/queue/port/connections.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "replication/group/group.h"
 #include "router/members.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
@@ -87,6 +88,9 @@ void filling_resume_check(struct world *w)
         if (w->nodes[node]->running && w->nodes[node]->disk_bytes &&
             (w->nodes[node]->room.low || w->nodes[node]->full_until_ms))
             return;
+    for (uint8_t node = 1; node <= w->node_count; node++)
+        for (uint32_t id = 1; id < w->placement.group_count; id++)
+            if (node_group(w->nodes[node], id) && group_lacks_space(node_group(w->nodes[node], id))) return;
     w->checks_overdraft = true;
 }
 

@@ -21,7 +21,8 @@ enum {
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
     LAST_RESORT_BYTES = 256 << 10,       /* of a batch without reserved disk space, unless it is a single message */
-    SILENCES_MAX = 3,                    /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
+    WARNING_MS = 10000,
+    SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
     SHARE_MISSES_MAX = 32,  /* other lanes that are compared in vain before a batch goes without the rest */
     BATCH_ASSURED = 256,    /* messages that a batch may have, however many lanes there are */
@@ -57,6 +58,7 @@ struct forward_peer {
     struct leader leader;         /* that they were sent to */
     uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
     unsigned silences;
+    uint64_t warning_ms;     /* the earliest time of the next warning about disk space */
     uint64_t space_retry_ms; /* No batch is made before, because the last one lacked disk space. */
     struct content_reader reader;
 };
@@ -352,6 +354,11 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     if (probes) buf_clear(&batch->commands.bytes);
     launch(h, lane, probes ? 0 : batch->number, batch->commands.bytes.size, targets);
     lane->is_probing = probes;
+    if (!probes && h->broker->now_ms >= peer_of(h, lane)->warning_ms) {
+        peer_of(h, lane)->warning_ms = h->broker->now_ms + WARNING_MS;
+        broker_note(h->broker, 1, "disk forwarding_slowed group=%u node=%u action=\"free disk space on that node\"",
+                    h->id, disk_credit_shortest_node(h->broker));
+    }
     return true;
 }
 

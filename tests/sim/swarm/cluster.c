@@ -42,7 +42,8 @@ void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
     witness_note_line(s, s->w->nodes[node], line);
     if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
-    if (strstr(line, "replica retired")) s->w->checks_overdraft = false; /* Its log is saved without a reservation. */
+    /* These two write without a reservation. */
+    if (strstr(line, "replica retired") || strstr(line, "forwarding_slowed")) s->w->checks_overdraft = false;
     bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP] && !s->plan.discards;
     if (is_false_damage || strstr(line, "state_differs"))
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);
