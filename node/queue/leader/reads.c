@@ -223,10 +223,12 @@ static void retry(void *arg)
 
 void reads_open(struct host *h)
 {
-    struct reads *all = &h->reads;
-    struct list *lists[] = {&all->waiting, &all->local,  &all->remote, &all->queued_remote,
-                            &all->fetches, &all->queued, NULL};
-    for (struct list **list = lists; *list; list++) list_init(*list);
+    list_init(&h->reads.waiting);
+    list_init(&h->reads.local);
+    list_init(&h->reads.remote);
+    list_init(&h->reads.queued_remote);
+    list_init(&h->reads.fetches);
+    list_init(&h->reads.queued);
     if (h->queues) runs_watch(h->store, retry, h);
 }
 

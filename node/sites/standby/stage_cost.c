@@ -45,7 +45,8 @@ uint64_t stage_entry_cost(const struct queue_machine *m, const struct entry *e)
     if (!entry_piece_read(e, &piece)) {
         if (entry_cursor_init(&cursor, e)) return 0;
         while (entry_cursor_next(&cursor, &bytes)) cost += cost_of_chunk(m, part_slice(bytes));
-    } else if (piece.first && piece.bytes.size <= piece.chunk_size) { /* Zeros stand for the other fragments. */
+    } else if (piece.first && piece.bytes.blob &&
+               piece.bytes.size <= piece.chunk_size) { /* Zeros stand for the other fragments. */
         uint8_t *whole = memcpy(mem_zalloc(piece.chunk_size), part_slice(piece.bytes).data, piece.bytes.size);
         cost = cost_of_chunk(m, slice_of(whole, piece.chunk_size));
         mem_free(whole);
