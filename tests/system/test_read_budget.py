@@ -327,3 +327,14 @@ def test_browsers_take_turns() -> None:
             for browser in browsers[5:]:
                 browser.link.flow(1)
             client.wait(lambda: all(browser.fetcher.has_message == 2 for browser in browsers[5:]), timeout=4 * kit.PATIENCE)
+
+
+def test_browsers_at_their_prefetch_limit() -> None:
+    """AMQP 0-9-1 browsers that do not acknowledge a large message leave the budget to others, and stay connected"""
+    with bounded_node() as (cluster, _), kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", [bytes(SIZE), b"small"])
+        connection.call(1, "basic.qos", prefetch_count=1)
+        for _ in range(2 * BATCHES_IN_BUDGET):
+            connection.call(1, "basic.consume", queue="orders", arguments={"x-browse": True})
+            assert len(connection.poll(kit.PATIENCE).body) == SIZE

@@ -347,6 +347,7 @@ static bool browse(struct channel *ch, struct consumer *c)
         l->unacked += !c->no_ack;
         channel_deliver(ch, c, &d);
     }
+    queue_browser_pause(l->reader.browser);
     return queue_browser_has_ended(l->reader.browser);
 }
 

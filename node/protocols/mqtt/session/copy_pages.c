@@ -53,7 +53,7 @@ void mqtt_copies_drop_page(struct mqtt_session *s)
     if (c->awaits_page || c->page.blob) s->backend->read_retained(s->backend->self, s->channel, 0, (struct slice){0});
     blob_unref(c->page.blob);
     c->page = (struct part){0};
-    c->awaits_page = false;
+    c->awaits_page = c->has_given_page_back = false;
     c->due_ms = 0;
 }
 
