@@ -132,7 +132,7 @@ static void forget_pieces(struct host *h, size_t most, uint64_t older_ms)
     }
 }
 
-/* Its run went while it waited: whoever wants the piece is served anew. */
+/* The segment was deleted while the fetch waited, so its readers are served again. */
 static void give_up(struct fetch *f)
 {
     struct list reads;

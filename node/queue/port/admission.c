@@ -113,7 +113,7 @@ static void abandon(struct port *p)
     port_close(p);
 }
 
-/* A client that waits for the reply to its close would take that for a sign that its messages have arrived. */
+/* The messages stay while their connection exists. The reply to a close waits for them only for a few seconds. */
 static bool may_abandon(const struct port *p)
 {
     const struct ports *ports = p->broker->ports;
