@@ -2,6 +2,7 @@
 
 import contextlib
 import signal
+import socket
 import time
 
 import pytest
@@ -267,12 +268,41 @@ def test_older_value_in_the_backlog():
 def test_stalled_subscribers_give_large_pages_back():
     """Subscribers at their Receive Maximum neither delay others nor are disconnected, and later continue where they stopped"""
     with mqtt_cluster(settings={"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}) as cluster:
-        publisher, messages = logged_in(cluster.nodes[0]), [("r/a", b"small"), ("r/b", bytes(5 << 20)), ("r/c", b"small")]
+        publisher, messages = logged_in(cluster.nodes[0]), [("r/a", b"small"), ("r/b", bytes(12 << 20)), ("r/c", b"small")]
         for topic, payload in messages:
             publisher.publish(topic, payload, retain=True)
-        clients = [logged_in(cluster.nodes[0], receive_maximum=1) for _ in range(10)]
+        clients = [logged_in(cluster.nodes[0], receive_maximum=1) for _ in range(12)]
         for client in clients:
             client.subscribe("r/#")
         for client in reversed(clients):
             assert [(one.topic, one.payload) for one in (client.receive() for _ in messages)] == messages
             check_nothing_more(client)
+
+
+@pytest.mark.parametrize("seconds", [0, pytest.param(36, marks=pytest.mark.long)])
+def test_slow_devices(seconds):
+    """Devices that use up the budget of retained messages delay no other reader, and stay connected at 20 KiB/s"""
+    payload, devices = bytes(12 << 20), []
+    with mqtt_cluster(settings={"shards": 1, "vm_memory_high_watermark.absolute": 512 << 20}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection, contextlib.ExitStack() as clients:
+            kit.declare(connection, "orders")
+            kit.publish(connection, "orders", [payload])
+            last = logged_in(node)
+            last.publish("firmware", payload, retain=True)
+            for _ in range(11):
+                device = logged_in(node)
+                clients.callback(device.abort)
+                device.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
+                device.subscribe("firmware")
+                assert device.read()
+                devices.append(device)
+            connection.call(1, "basic.consume", queue="orders", arguments={"x-browse": True})
+            assert len(connection.poll(kit.PATIENCE).body) == len(payload)
+            assert "other clients need the memory" not in kit.read_log(node)
+            last.subscribe("firmware")
+            for _ in range(seconds):
+                assert all(device.socket.recv(20 << 10) for device in devices)
+                assert last.poll(1) is None
+        assert len(last.receive().payload) == len(payload)
+        assert not seconds or "other clients need the memory" not in kit.read_log(node)

@@ -48,8 +48,13 @@ static struct page_reader *ask(struct backend_channel *c, uint32_t id, uint32_t 
 
 void backend_read_retained(void *self, struct backend_channel *c, uint32_t group, struct slice what)
 {
-    if (what.size) ask(c, RETAINED_ID, group)->request = blob_copy(what.data, what.size);
-    else backend_read_end(self, c, RETAINED_ID);
+    if (!what.size) {
+        backend_read_end(self, c, RETAINED_ID);
+        return;
+    }
+    struct page_reader *r = ask(c, RETAINED_ID, group);
+    r->request = blob_copy(what.data, what.size);
+    r->base.claim.is_retained = true;
 }
 
 void backend_browse(void *self, struct backend_channel *c, uint32_t id, uint32_t group, uint64_t queue, uint64_t from)

@@ -163,6 +163,7 @@ struct broker_connection {
     void (*touched)(void *arg);
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */
+    uint64_t (*acked_bytes)(void *arg); /* See read_budget_watch(). It may be NULL. */
     bool is_over_quota;
     uint64_t quota_pause_ms;  /* See quota_charge(). */
     struct list watcher_link; /* ports.deletion_watchers */
@@ -378,7 +379,7 @@ struct ports {
     struct list deletion_watchers;      /* those with session_watches_deletions() */
     struct readers *readers;
     bool readers_look; /* queues were deleted: some may be theirs */
-    struct read_budget *read_budget;
+    struct read_budget *read_budgets;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */
     struct list owner_waits;  /* struct question */

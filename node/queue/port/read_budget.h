@@ -4,6 +4,8 @@
  * has been reserved. Room is free again when the owner has finished and the connection's output has drained. While
  * others need room, consumers without credit drop their results, and connections that do not read are closed.
  *
+ * Retained MQTT messages have a budget of their own, because devices on slow networks hold them for minutes.
+ *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_PORT_READ_BUDGET_H
 #define WARREN_NODE_PORT_READ_BUDGET_H
@@ -14,7 +16,7 @@
 struct broker;
 struct broker_connection;
 
-/* Part of a reader, which sets the last four members. It must be released before the connection closes. */
+/* Part of a reader, which sets the last five members. It must be released before the connection closes. */
 struct read_claim {
     struct read_hold *hold;
     uint64_t ticket; /* Its place among those that wait, or 0. It is kept until a large result is admitted. */
@@ -23,6 +25,7 @@ struct read_claim {
     bool (*drop)(void *arg); /* Frees the result early, or returns false. It may be NULL. */
     void *arg;
     bool is_part_of_request; /* The connection keeps the results of such claims until all have arrived. */
+    bool is_retained;
 };
 
 void read_budget_open(struct broker *b);
@@ -33,8 +36,10 @@ void read_budget_set_watermark(struct broker *b, uint64_t watermark);
 void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max);
 /* Frees the room of finished reads, and reserves it for waiting ones in the order of their arrival. */
 void read_budget_flush(struct broker *b);
-/* Takes room back from consumers that keep others waiting, and closes at most one connection. */
+/* Takes room back from consumers that keep others waiting, and closes at most one connection for each budget. */
 void read_budget_tick(struct broker *b);
+/* `acked_bytes` gets the argument of broker_connection_attach(), and returns how much the client has received in all. */
+void read_budget_watch(struct broker_connection *c, uint64_t (*acked_bytes)(void *arg));
 /* Frees the room of a connection that is being destroyed. */
 void read_budget_forget(struct broker_connection *c);
 

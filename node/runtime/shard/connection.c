@@ -12,6 +12,7 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/events.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/read_budget.h"
 
 struct connection {
     struct shard *shard;
@@ -299,6 +300,11 @@ static void follow_quota(void *arg)
     touch(c);
 }
 
+static uint64_t acked_bytes(void *arg)
+{
+    return net_socket_bytes_acked(((const struct connection *)arg)->socket);
+}
+
 static struct session *create_session(const struct connection *c, const char *peer)
 {
     const struct node_settings *settings = c->shard->settings;
@@ -340,6 +346,7 @@ static void start_session(struct connection *c)
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
     quota_watch(c->broker, follow_quota);
+    read_budget_watch(c->broker, acked_bytes);
     if (c->trusted) session_trust(c->session, buf_slice(&c->owner));
     if (s->alarm_reason) block(c, s->alarm_reason);
     if (!c->hidden) s->connection_count++, s->connections_opened++;
