@@ -386,8 +386,9 @@ static int do_list(struct fs *fs, const char *path, fs_list_cb each, void *arg, 
 {
     struct disk *d = disk_of(fs);
     (void)err;
-    for (size_t i = 0; i < d->now.count; i++)
-        if (lies_in(d->now.items[i].path, path)) each(arg, d->now.items[i].path + strlen(path) + 1);
+    size_t size = strlen(path);
+    for (size_t i = place_of(&d->now, path); i < d->now.count && !strncmp(d->now.items[i].path, path, size); i++)
+        if (lies_in(d->now.items[i].path, path)) each(arg, d->now.items[i].path + size + 1);
     return 0;
 }
 

@@ -260,9 +260,15 @@ static void carry(struct world *w, struct net_pair *p, int d, struct list *packe
     }
 }
 
+static bool has_due(const struct world *w, const struct list *packets)
+{
+    return !list_empty(packets) && LIST_ITEM(packets->next, struct packet, link)->due_ms <= w->now_ms;
+}
+
 static void deliver(struct world *w, struct net_pair *p, int d)
 {
     uint8_t from = d == 0 ? p->a : p->b, to = d == 0 ? p->b : p->a;
+    if (!has_due(w, &p->urgent[d]) && !has_due(w, &p->packets[d])) return;
     if (p->cut[d] || !node_alive(w->nodes[to])) return;
     struct list whole;
     list_init(&whole);

@@ -74,7 +74,8 @@ static const struct sim_node *node_of(const struct sim_shard *s, uint8_t peer)
 
 static uint32_t lines_to(const struct sim_shard *s, uint8_t peer)
 {
-    return lines_between(s->node->shard_count, node_of(s, peer)->shard_count);
+    uint16_t own = s->node->shard_count, other = node_of(s, peer)->shard_count;
+    return own == other ? own : lines_between(own, other); /* The usual case needs no division. */
 }
 
 uint32_t shard_line_of_group(const struct sim_shard *s, uint8_t peer, uint32_t group)
