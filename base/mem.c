@@ -106,3 +106,8 @@ void *mem_grow(void *items, size_t *capacity, size_t count, size_t item_size)
     *capacity = wanted;
     return mem_realloc(items, wanted * item_size);
 }
+
+char *mem_slice_dup(struct slice text)
+{
+    return mem_strndup(text.size ? (const char *)text.data : "", text.size);
+}

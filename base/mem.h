@@ -6,6 +6,7 @@
 #ifndef WARREN_BASE_MEM_H
 #define WARREN_BASE_MEM_H
 
+#include "base/slice.h"
 #include <stddef.h>
 
 /* A block of so many bytes has pages of its own: it grows without being copied, and the system has it back when it is freed. */
@@ -21,6 +22,7 @@ void *mem_realloc(void *pointer, size_t size); /* as realloc */
 void mem_free(void *pointer);                  /* NULL is fine */
 char *mem_strdup(const char *text);
 char *mem_strndup(const char *text, size_t length);
+char *mem_slice_dup(struct slice text); /* as a C string */
 
 /* For a block of MEM_MAPPED_FROM bytes or more that was not written to yet. Each first write to a page then takes less time, all of
  * them together more, and so does mem_free(). */

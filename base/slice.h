@@ -41,4 +41,13 @@ static inline int slice_compare(struct slice a, struct slice b)
     return a.size < b.size ? -1 : a.size > b.size;
 }
 
+/* Copies the bytes to *at, advances *at past them, and returns the copy. */
+static inline struct slice slice_copy_to(uint8_t **at, struct slice bytes)
+{
+    struct slice kept = slice_of(*at, bytes.size);
+    if (bytes.size) memcpy(*at, bytes.data, bytes.size);
+    *at += bytes.size;
+    return kept;
+}
+
 #endif

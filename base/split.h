@@ -50,4 +50,35 @@ static inline bool split_has_word(struct slice list, const char *word)
     return false;
 }
 
+/* Parses a text of decimal digits only. Returns false if it is anything else, or if the number exceeds `max`. */
+static inline bool split_decimal(struct slice text, uint64_t max, uint64_t *number)
+{
+    *number = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        unsigned digit = text.data[i] - (unsigned)'0';
+        if (digit > 9 || digit > max || *number > (max - digit) / 10) return false;
+        *number = *number * 10 + digit;
+    }
+    return text.size > 0;
+}
+
+/* The same for a `max` that is not negative. Returns the number, or -1. */
+static inline int64_t split_number(struct slice text, int64_t max)
+{
+    uint64_t number;
+    return split_decimal(text, (uint64_t)max, &number) ? (int64_t)number : -1;
+}
+
+/* Returns true if the text begins with `prefix`, which may be empty. */
+static inline bool split_begins_with(struct slice text, struct slice prefix)
+{
+    return text.size >= prefix.size && slice_equal(slice_of(text.data, prefix.size), prefix);
+}
+
+/* The same for a C string. */
+static inline bool split_begins(struct slice text, const char *prefix)
+{
+    return split_begins_with(text, slice_str(prefix));
+}
+
 #endif

@@ -5,24 +5,17 @@
 #include "config/config_internal.h"
 #include "config/leader_list.h"
 
-static bool any(char (*list)[CONFIG_TEXT_MAX])
-{
-    for (int i = 0; i < CONFIG_LIST_MAX; i++)
-        if (*list[i]) return true;
-    return false;
-}
-
 static int check_tls(struct config *c, struct err *err)
 {
-    if (any(c->stream_ssl) && !*c->ssl.certfile)
+    if (config_list_is_set(c->stream_ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because stream.listeners.ssl is set");
-    if (any(c->kafka.ssl) && !*c->ssl.certfile)
+    if (config_list_is_set(c->kafka.ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because kafka.listeners.ssl is set");
-    if (!strcmp(c->kafka.proxy_protocol, "auto") && !any(c->proxy_trusted))
+    if (!strcmp(c->kafka.proxy_protocol, "auto") && !config_list_is_set(c->proxy_trusted))
         return (int)err_set(err, ERR_INVALID, "kafka.proxy_protocol = auto requires proxy_protocol.trusted.1");
-    if (any(c->listeners_ssl) && !*c->ssl.certfile)
+    if (config_list_is_set(c->listeners_ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because listeners.ssl is set");
-    if (!strcmp(c->proxy_protocol, "auto") && !any(c->proxy_trusted))
+    if (!strcmp(c->proxy_protocol, "auto") && !config_list_is_set(c->proxy_trusted))
         return (int)err_set(err, ERR_INVALID,
                             "proxy_protocol = auto requires a list of trusted proxies, for example "
                             "proxy_protocol.trusted.1 = 10.0.0.0/8");
@@ -164,7 +157,8 @@ static int check_users(struct config *c, struct err *err)
 
 static int check_cluster(struct config *c, struct err *err)
 {
-    bool peers = any(c->cluster_peers), secret = *c->cluster_secret_file || *c->cluster_secret || c->secret_missing;
+    bool peers = config_list_is_set(c->cluster_peers),
+         secret = *c->cluster_secret_file || *c->cluster_secret || c->secret_missing;
     if (peers && !*c->cluster_listen)
         return (int)err_set(err, ERR_INVALID, "cluster.listen is required because cluster.peers is set");
     if (peers && c->has_node_id && !*c->cluster_peers[c->node_id])
@@ -204,14 +198,14 @@ static int check(struct config *c, struct err *err)
 {
     choose_watermark(c);
     c->disk_free_limit_is_default = c->disk_free_relative <= 0 && !config_origin_of(c, "disk_free_limit.absolute");
-    bool listens = any(c->listeners_tcp);
+    bool listens = config_list_is_set(c->listeners_tcp);
     if (!*c->data_dir)
         return (int)err_set(err, ERR_INVALID,
                             "data_dir is empty; set it to the directory in which the node should store its data");
-    if (*c->listeners_ssl_none && any(c->listeners_ssl))
+    if (*c->listeners_ssl_none && config_list_is_set(c->listeners_ssl))
         return (int)err_set(err, ERR_INVALID,
                             "listeners.ssl = none conflicts with listeners.ssl.N; remove one of them");
-    if (*c->listeners_tcp_none && (listens || !any(c->listeners_ssl)))
+    if (*c->listeners_tcp_none && (listens || !config_list_is_set(c->listeners_ssl)))
         return (int)err_set(err, ERR_INVALID, "listeners.tcp = none %s",
                             listens
                                 ? "conflicts with listeners.tcp.N; remove one of them"

@@ -386,5 +386,7 @@ unsigned config_sample_span_s(const char *span);
  * asterisks. */
 void config_show(const struct config *c, void (*each)(void *arg, const char *name, const char *value), void *arg);
 void config_print_keys(FILE *out); /* the table, for people and as an example file */
+/* Returns true if a list of CONFIG_LIST_MAX texts has one that is not empty. */
+bool config_list_is_set(const char (*list)[CONFIG_TEXT_MAX]);
 
 #endif

@@ -113,5 +113,9 @@ void config_lone_node_listen(struct config *c);
 
 /* names.c: returns Warren's spelling of a value for which RabbitMQ has several, or else `value`. */
 const char *config_other_value(const char *name, const char *value);
+/* Returns true if the data directory has a file of this name. */
+bool config_has_data_file(const struct config *c, const char *name);
+/* Returns true if `text` ends with `end`. */
+bool config_ends_with(const char *text, const char *end);
 
 #endif

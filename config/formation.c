@@ -234,7 +234,7 @@ static void find_cookie(struct config *c)
         "cluster.secret_file (or RABBITMQ_ERLANG_COOKIE) is not set; the node will not start without a shared secret");
 }
 
-static bool ends_with(const char *text, const char *end)
+bool config_ends_with(const char *text, const char *end)
 {
     size_t size = strlen(text), wanted = strlen(end);
     return size >= wanted && !strcmp(text + size - wanted, end);
@@ -248,11 +248,11 @@ int config_form(struct config *c, struct err *err)
     for (int i = 0; i < CONFIG_LIST_MAX; i++) named = named || *c->cluster_peers[i];
     c->has_node_id |= config_origin_of(c, "node.id") != 0;
     c->expects_peers |= config_origin_of(c, "cluster.listen") != 0;
-    if (!ends_with(backend, "dns") || named) *c->formation_dns = '\0';
+    if (!config_ends_with(backend, "dns") || named) *c->formation_dns = '\0';
     if (named) return 0;
-    if (!*backend || ends_with(backend, "classic_config")) code = form_by_list(c, err);
-    else if (ends_with(backend, "k8s") || ends_with(backend, "kubernetes")) code = form_by_pods(c, err);
-    else if (ends_with(backend, "dns")) return form_by_dns(c, err);
+    if (!*backend || config_ends_with(backend, "classic_config")) code = form_by_list(c, err);
+    else if (config_ends_with(backend, "k8s") || config_ends_with(backend, "kubernetes")) code = form_by_pods(c, err);
+    else if (config_ends_with(backend, "dns")) return form_by_dns(c, err);
     else
         code = (int)err_set(err, ERR_INVALID,
                             "cluster_formation.peer_discovery_backend = %s: this backend is not supported; use "

@@ -3,7 +3,6 @@
  * Versions without LDAP ignored these keys, and skipped `ldap` in auth_backends if there was another backend. An upgrade
  * must neither let the directory's users in nor fail because of the keys, so LDAP takes effect on the data of such a
  * version only after the operator has set auth_ldap.enabled. */
-#include <unistd.h>
 
 #include "config/advanced.h"
 #include "config/backends.h"
@@ -101,13 +100,6 @@ bool advanced_take_ldap(struct advanced *a, const char *key, const struct erlang
 
 /* --- Whether LDAP is in use --- */
 
-static bool has_data_file(const struct config *c, const char *name)
-{
-    char path[CONFIG_PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", c->data_dir, name);
-    return access(path, F_OK) == 0;
-}
-
 static bool has_entry_without_ldap(const struct config *c)
 {
     struct auth_chain_entry chain[CONFIG_LIST_MAX];
@@ -125,7 +117,7 @@ int config_check_ldap(struct config *c, struct err *err)
     if (wanted && disabled && !has_other)
         return (int)err_set(err, ERR_INVALID, "auth_ldap.enabled = false leaves auth_backends without a backend");
     c->ldap.awaits_consent = wanted && has_other && strcmp(c->ldap.enabled, "auto") == 0 &&
-                             has_data_file(c, "identity") && !has_data_file(c, CONFIG_LDAP_FILE);
+                             config_has_data_file(c, "identity") && !config_has_data_file(c, CONFIG_LDAP_FILE);
     c->ldap.off = !wanted || disabled || c->ldap.awaits_consent;
     if (c->ldap.awaits_consent)
         config_warn(c, "LDAP stays disabled because this node's previous version ignored it; check the auth_ldap keys, "

@@ -3,7 +3,6 @@
  * Versions without it ignored its keys, and an entry of auth_backends beside one that they supported. An upgrade must
  * neither begin to accept tokens nor fail because of these keys, so they take effect on the data of such a version only
  * after the operator has set auth_oauth2.enabled. */
-#include <unistd.h>
 
 #include "base/split.h"
 #include "config/backends.h"
@@ -17,13 +16,6 @@ bool config_oauth2_owns(const char *key)
     struct slice name = slice_str(key);
     if (slice_is(name, "auth_oauth2.enabled")) return false;
     return split_prefix(&name, "auth_oauth2.") || split_prefix(&name, "management.oauth_");
-}
-
-static bool has_data_file(const struct config *c, const char *name)
-{
-    char path[CONFIG_PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", c->data_dir, name);
-    return access(path, F_OK) == 0;
 }
 
 static bool wants_single_sign_on(const struct config *c)
@@ -48,7 +40,7 @@ void config_oauth2_decide(struct config *c)
     struct config_oauth2 *o = &c->oauth2;
     o->off = false;
     o->awaits_consent = !strcmp(o->enabled, "auto") && config_uses_backend(c, AUTH_BACKEND_OAUTH2) && was_ignored(c) &&
-                        has_data_file(c, "identity") && !has_data_file(c, CONFIG_OAUTH2_FILE);
+                        config_has_data_file(c, "identity") && !config_has_data_file(c, CONFIG_OAUTH2_FILE);
     o->off = o->awaits_consent || !strcmp(o->enabled, "false");
     if (config_uses_backend(c, AUTH_BACKEND_OAUTH2)) return;
     for (size_t i = c->secret_count; i-- > 0;) {

@@ -40,7 +40,7 @@ int config_protocol_defer_error(struct config *c, const char *key, int code, con
     return 0;
 }
 
-static bool has_data_file(const struct config *c, const char *name)
+bool config_has_data_file(const struct config *c, const char *name)
 {
     char path[CONFIG_PATH_MAX];
     snprintf(path, sizeof path, "%s/%s", c->data_dir, name);
@@ -49,8 +49,8 @@ static bool has_data_file(const struct config *c, const char *name)
 
 static bool needs_consent(const struct config *c, enum config_protocol p)
 {
-    return strcmp(c->protocols[p].enabled, "auto") == 0 && has_data_file(c, "identity") &&
-           !has_data_file(c, protocols[p].file);
+    return strcmp(c->protocols[p].enabled, "auto") == 0 && config_has_data_file(c, "identity") &&
+           !config_has_data_file(c, protocols[p].file);
 }
 
 void config_protocols_skip_secrets(struct config *c)
@@ -62,7 +62,7 @@ void config_protocols_skip_secrets(struct config *c)
     }
 }
 
-static bool any(const char (*list)[CONFIG_TEXT_MAX])
+bool config_list_is_set(const char (*list)[CONFIG_TEXT_MAX])
 {
     for (int i = 0; i < CONFIG_LIST_MAX; i++)
         if (*list[i]) return true;
@@ -75,7 +75,7 @@ bool config_protocol_address(const struct config *c, enum config_protocol p, boo
     config_join_address(address, web ? l->web.tcp_ip : "", web ? protocols[p].web_port : protocols[p].port);
     if (l->off || c->node_witness) return false;
     if (web) return !*l->web.tcp && !*l->web.tcp_none && !l->web.ssl_port;
-    return !any(l->tcp) && !any(l->ssl) && !*l->tcp_none;
+    return !config_list_is_set(l->tcp) && !config_list_is_set(l->ssl) && !*l->tcp_none;
 }
 
 static void place_listeners(struct config *c, enum config_protocol p)
@@ -94,10 +94,10 @@ static int check_values(const struct config *c, enum config_protocol p, struct e
     const struct config_listeners *l = &c->protocols[p];
     const char *prefix = protocols[p].prefix;
     if (*l->error) return (int)err_set(err, ERR_INVALID, "%s", l->error);
-    if (any(l->ssl) && !*c->ssl.certfile)
+    if (config_list_is_set(l->ssl) && !*c->ssl.certfile)
         return (int)err_set(err, ERR_INVALID, "ssl_options.certfile is required because %s.listeners.ssl is set",
                             prefix);
-    if (strcmp(l->proxy_protocol, "auto") == 0 && !any(c->proxy_trusted))
+    if (strcmp(l->proxy_protocol, "auto") == 0 && !config_list_is_set(c->proxy_trusted))
         return (int)err_set(err, ERR_INVALID, "%s.proxy_protocol = auto requires proxy_protocol.trusted.N", prefix);
     return 0;
 }

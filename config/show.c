@@ -1,20 +1,14 @@
 /* The configuration as it counts, key by key. */
 #include "config/config_internal.h"
 
-static bool ends_with(const char *name, const char *end)
-{
-    size_t size = strlen(name), tail = strlen(end);
-    return size >= tail && !strcmp(name + size - tail, end);
-}
-
 /* URIs have passwords in them, too, and so may URLs of servers that are asked. */
 static bool is_secret(const char *name, const char *value)
 {
     const char *host = strstr(value, "://");
-    return ends_with(name, "password") || ends_with(name, "_pass") || ends_with(name, ".secret") ||
-           ends_with(name, "_secret") ||
-           ends_with(name, ".passphrase") || strstr(name, "uri") || strstr(name, "token_endpoint_params.") ||
-           (host && strchr(host, '@')) || (strstr(name, "signing_keys.") && strpbrk(value, "{\n"));
+    return config_ends_with(name, "password") || config_ends_with(name, "_pass") || config_ends_with(name, ".secret") ||
+           config_ends_with(name, "_secret") || config_ends_with(name, ".passphrase") || strstr(name, "uri") ||
+           strstr(name, "token_endpoint_params.") || (host && strchr(host, '@')) ||
+           (strstr(name, "signing_keys.") && strpbrk(value, "{\n"));
 }
 
 struct showing {

@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 
+#include "base/split.h"
 #include "config/config_internal.h"
 
 enum { PORT_MAX = 65535 };
@@ -38,14 +39,8 @@ int config_parse_integer(const char *value, int64_t *out)
 /* Digits alone: strtol would let blanks and signs pass. */
 static bool parse_digits(const char *text, int64_t high, int64_t *out)
 {
-    *out = 0;
-    if (!*text) return false;
-    for (; *text; text++) {
-        if (!isdigit((unsigned char)*text)) return false;
-        *out = *out * 10 + (*text - '0');
-        if (*out > high) return false;
-    }
-    return true;
+    *out = split_number(slice_str(text), high);
+    return *out >= 0;
 }
 
 /* Digits with a point in them; strtod would let "nan" and "0x1p3" pass. */

@@ -10,7 +10,7 @@
 
 #define IDENTITY_ITEM INTERNAL_STATE_PREFIX "cluster.identity"
 
-static json_t *value_of(const struct topology *t, const char *name)
+json_t *internal_state_json(const struct topology *t, const char *name)
 {
     const struct registry_item *item = internal_state_find(t, name);
     return item ? json_of(item->value, NULL) : NULL;
@@ -23,8 +23,8 @@ static void copy_text(char *to, size_t size, const json_t *text)
 
 void cluster_identity_read(const struct topology *t, const char *configured_name, struct cluster_identity *identity)
 {
-    json_t *stored = value_of(t, IDENTITY_ITEM), *name = value_of(t, "cluster_name");
-    json_t *link_name = value_of(t, CLUSTER_LINK_NAME_ITEM);
+    json_t *stored = internal_state_json(t, IDENTITY_ITEM), *name = internal_state_json(t, "cluster_name");
+    json_t *link_name = internal_state_json(t, CLUSTER_LINK_NAME_ITEM);
     copy_text(identity->id, sizeof identity->id, json_object_get(stored, "id"));
     identity->upgraded = json_is_true(json_object_get(stored, "upgraded"));
     identity->had_upstreams = json_is_true(json_object_get(stored, "had_upstreams"));
@@ -80,18 +80,13 @@ static bool has_upstreams(const struct topology *t)
     return false;
 }
 
-static bool has_prefix(const struct registry_item *item, struct slice prefix)
-{
-    return item->name.size >= prefix.size && !memcmp(item->name.data, prefix.data, prefix.size);
-}
-
 void cluster_identity_create(struct topology *t)
 {
     CHECK(topology_level(t) < LEVEL_OF_LINKS);
     bool upgraded = has_worked_before(t);
     struct buf value = {0};
     /* An older node does not know that these names are reserved, and may have imported another cluster's. */
-    registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, has_prefix, slice_str(INTERNAL_STATE_PREFIX));
+    registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, registry_item_has_prefix, slice_str(INTERNAL_STATE_PREFIX));
     buf_printf(&value, "{\"had_upstreams\":%s,\"id\":\"%0*llx\",\"last_old_queue\":%llu,\"upgraded\":%s}",
                upgraded && has_upstreams(t) ? "true" : "false", CLUSTER_ID_DIGITS, (unsigned long long)derive_id(t),
                (unsigned long long)(upgraded ? t->last_queue_id : 0), upgraded ? "true" : "false");

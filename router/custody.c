@@ -9,14 +9,9 @@
 #define UNKNOWN_QUEUES UINT64_MAX /* stands in for the IDs of deletions that were not recorded */
 #define UNKNOWN_NODES UINT64_C(1) /* stands in for former nodes that were not recorded; no node has the ID 0 */
 
-static uint32_t last_group(const struct topology *t)
-{
-    return t->group_count + t->spare_count;
-}
-
 struct custody custody_of(const struct topology *t, uint32_t group)
 {
-    CHECK(group <= last_group(t));
+    CHECK(group <= topology_last_group(t));
     return t->members->groups[group].custody;
 }
 
@@ -74,7 +69,8 @@ void custody_note_placement(struct topology *t, uint32_t group, struct slice nod
 
 void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id)
 {
-    if (topology_level(t) < LEVEL_OF_VERSION_1 || topology_group_is_usual(t, group) || group > last_group(t)) return;
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || topology_group_is_usual(t, group) || group > topology_last_group(t))
+        return;
     struct custody *custody = &t->members->groups[group].custody;
     custody->deleted_queues += hash_u64(queue_id);
     custody->version++;
@@ -82,7 +78,7 @@ void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id
 
 void custody_note_unknown_past(struct topology *t)
 {
-    for (uint32_t group = t->group_count + 1; group <= last_group(t); group++)
+    for (uint32_t group = t->group_count + 1; group <= topology_last_group(t); group++)
         if (topology_group_is_there(t, group) && !custody_of(t, group).deleted_queues)
             custody_note_deletion(t, group, UNKNOWN_QUEUES);
 }
@@ -90,7 +86,7 @@ void custody_note_unknown_past(struct topology *t)
 void custody_note_upgrade(struct topology *t, uint16_t old_level)
 {
     if (!old_level || old_level >= LEVEL_OF_VERSION_1 || topology_level(t) < LEVEL_OF_VERSION_1) return;
-    for (uint32_t group = 1; group <= last_group(t); group++)
+    for (uint32_t group = 1; group <= topology_last_group(t); group++)
         if (topology_group_is_there(t, group)) t->members->groups[group].custody.former_nodes |= UNKNOWN_NODES;
 }
 
@@ -111,7 +107,7 @@ void custody_note_policy_change(struct topology *t, struct slice vhost)
     const struct queue_record *queue;
     if (!has_dead_letter_policy(t, vhost)) return;
     for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
-        if (!queue->is_log && queue->group <= last_group(t) && custody_overlooks_forwarding(t, queue->group) &&
+        if (!queue->is_log && queue->group <= topology_last_group(t) && custody_overlooks_forwarding(t, queue->group) &&
             slice_equal(queue->vhost, vhost))
             t->members->groups[queue->group].custody.has_forwarded = true;
 }
@@ -155,7 +151,7 @@ struct topology_command custody_voter_change_command(const struct topology *t, u
 
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
 {
-    if (topology_level(t) < LEVEL_OF_VERSION_1 || c->group > last_group(t)) {
+    if (topology_level(t) < LEVEL_OF_VERSION_1 || c->group > topology_last_group(t)) {
         refuse(r, 406, "PRECONDITION_FAILED - the topology has no record of Raft group %u", c->group);
         return;
     }
@@ -189,7 +185,7 @@ struct removal_guard removal_guard_of(const struct topology *t, uint8_t node)
         const struct member *member = &t->members->of[other];
         if (member_is_current(member)) digest = hash_u64(digest + ((uint64_t)member->history.generation << 8 | other));
     }
-    for (uint32_t group = 0; group <= last_group(t); group++) {
+    for (uint32_t group = 0; group <= topology_last_group(t); group++) {
         uint64_t nodes = custody_nodes(t, group);
         if (nodes >> (node % MEMBERS_MAX) & 1 && custody_holds_messages(t, group))
             digest = hash_u64(hash_u64(digest + group) + nodes);
@@ -222,7 +218,7 @@ enum { FLAG_HAS_FORWARDED = 1, FLAG_IS_RECREATED = 2 };
 
 void custody_encode(const struct topology *t, struct buf *b)
 {
-    for (uint32_t group = 0; group <= last_group(t); group++) {
+    for (uint32_t group = 0; group <= topology_last_group(t); group++) {
         struct custody custody = custody_of(t, group);
         buf_put_varint(b, custody.version);
         buf_put_varint(b, custody.former_nodes);
@@ -236,7 +232,7 @@ void custody_encode(const struct topology *t, struct buf *b)
 
 bool custody_restore(struct topology *t, struct reader *r)
 {
-    for (uint32_t group = 0; group <= last_group(t); group++) {
+    for (uint32_t group = 0; group <= topology_last_group(t); group++) {
         struct custody *custody = &t->members->groups[group].custody;
         custody->version = reader_varint(r);
         custody->former_nodes = reader_varint(r);

@@ -8,6 +8,7 @@
 #ifndef WARREN_ROUTER_INTERNAL_STATE_H
 #define WARREN_ROUTER_INTERNAL_STATE_H
 
+#include "router/json.h"
 #include "router/registry.h"
 
 #define INTERNAL_STATE_PREFIX "warren.internal."
@@ -38,5 +39,7 @@ static inline struct topology_command internal_state_command(const char *name, c
     if (!value) return registry_clear_command(REGISTRY_GLOBAL_PARAMETER, none, slice_str(name), none);
     return registry_set_command(REGISTRY_GLOBAL_PARAMETER, none, slice_str(name), none, slice_str(value));
 }
+/* Returns the value of the item with this full name as a new reference, or NULL. */
+json_t *internal_state_json(const struct topology *t, const char *name);
 
 #endif

@@ -65,9 +65,7 @@ json_t *json_of_file(struct buf *text, struct err *err)
 
 struct slice json_text(const json_t *object, const char *key)
 {
-    const json_t *member = json_object_get(object, key);
-    if (!json_is_string(member)) return (struct slice){0};
-    return slice_of(json_string_value(member), json_string_length(member));
+    return slice_json(json_object_get(object, key));
 }
 
 bool json_is_whole(const json_t *value)
@@ -133,4 +131,10 @@ void json_print_erlang(const json_t *value, struct buf *b)
     } else {
         buf_printf(b, "%s", json_is_true(value) ? "true" : json_is_false(value) ? "false" : "null");
     }
+}
+
+struct slice slice_json(const json_t *text)
+{
+    if (!json_is_string(text)) return (struct slice){0};
+    return slice_of(json_string_value(text), json_string_length(text));
 }

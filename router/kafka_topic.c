@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/field_table.h"
+#include "base/split.h"
 #include "router/json.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
@@ -26,16 +27,9 @@ bool kafka_topic_name_is_valid(struct slice name)
 static int32_t small_argument(struct slice arguments, const char *name, int32_t max)
 {
     struct table_value value;
-    int64_t number = 0;
     if (!table_find(arguments, slice_str(name), &value)) return -1;
-    if (value.type == 'S' && value.bytes.size) {
-        for (size_t i = 0; i < value.bytes.size && number <= max; i++) {
-            if (value.bytes.data[i] < '0' || value.bytes.data[i] > '9') return -1;
-            number = number * 10 + value.bytes.data[i] - '0';
-        }
-    } else {
-        number = table_value_is_integer(&value) ? value.integer : -1;
-    }
+    if (value.type == 'S') return (int32_t)split_number(value.bytes, max);
+    int64_t number = table_value_is_integer(&value) ? value.integer : -1;
     return number >= 0 && number <= max ? (int32_t)number : -1;
 }
 

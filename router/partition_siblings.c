@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/field_table.h"
+#include "base/split.h"
 #include "router/kafka_topic.h"
 
 enum { NUMBER_DIGITS_MAX = 6, NAME_SIZE = 256 + NUMBER_DIGITS_MAX };
@@ -25,13 +26,8 @@ static struct slice find_prefix(const struct topology *t, const struct queue_rec
 /* Returns -1 if the rest of the name is not a number. */
 static int number_after(struct slice name, size_t at)
 {
-    int number = 0;
-    if (at == name.size || name.size - at > NUMBER_DIGITS_MAX) return -1;
-    for (; at < name.size; at++) {
-        if (name.data[at] < '0' || name.data[at] > '9') return -1;
-        number = number * 10 + name.data[at] - '0';
-    }
-    return number;
+    if (name.size - at > NUMBER_DIGITS_MAX) return -1;
+    return (int)split_number(slice_of(name.data + at, name.size - at), INT32_MAX);
 }
 
 static void add(struct partition_siblings *siblings, const struct queue_record *q)

@@ -220,9 +220,7 @@ json_t *policy_effective_definition(const struct policy_match *m)
 
 static struct slice word(const struct policy_match *m, const char *key)
 {
-    const json_t *value = policy_key_value(m, key);
-    if (!json_is_string(value)) return (struct slice){0};
-    return slice_of(json_string_value(value), json_string_length(value));
+    return slice_json(policy_key_value(m, key));
 }
 
 static bool concerns_log(const json_t *definition)

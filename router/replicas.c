@@ -124,33 +124,34 @@ static bool is_of_class(const struct topology *t, uint32_t group, const struct r
     return class && class->logs == wish->logs && class->count == wish->count && class->nodes == wish->nodes && !strcmp(class->tag, wish->tag);
 }
 
-static uint32_t last_group(const struct topology *t)
+uint32_t topology_last_group(const struct topology *t)
 {
     return t->group_count + t->spare_count;
 }
 
 static bool is_unused(const struct topology *t, uint32_t group)
 {
-    return group > t->group_count && group <= last_group(t) && !t->group_queues[group] && !topology_class(t, group);
+    return group > t->group_count && group <= topology_last_group(t) && !t->group_queues[group] &&
+           !topology_class(t, group);
 }
 
 static uint32_t unused_group(const struct topology *t)
 {
-    for (uint32_t g = t->group_count + 1; g <= last_group(t); g++)
+    for (uint32_t g = t->group_count + 1; g <= topology_last_group(t); g++)
         if (is_unused(t, g)) return g;
     return 0;
 }
 
 static bool is_empty(const struct topology *t, uint32_t group)
 {
-    return group > t->group_count && group <= last_group(t) && !t->group_queues[group];
+    return group > t->group_count && group <= topology_last_group(t) && !t->group_queues[group];
 }
 
 /* A spare group nobody lives in: rather one that was never used, and has not to be moved first. */
 static uint32_t free_group(const struct topology *t, bool (*fits)(void *arg, uint32_t group), void *arg)
 {
     uint32_t found = unused_group(t);
-    for (uint32_t g = last_group(t); g > t->group_count && !found; g--)
+    for (uint32_t g = topology_last_group(t); g > t->group_count && !found; g--)
         if (is_empty(t, g) && (!fits || fits(arg, g))) found = g;
     return found;
 }
@@ -161,7 +162,7 @@ static uint32_t emptiest_of_class(const struct topology *t, const struct replica
 {
     uint32_t best = 0;
     *count = 0;
-    for (uint32_t g = t->group_count + 1; g <= last_group(t); g++) {
+    for (uint32_t g = t->group_count + 1; g <= topology_last_group(t); g++) {
         if (!is_of_class(t, g, wish) || (fits && !fits(arg, g))) continue;
         ++*count;
         if (!best || t->group_queues[g] < t->group_queues[best]) best = g;
@@ -272,7 +273,7 @@ uint32_t topology_group_for_partition(const struct topology *t, const struct que
     struct partition_siblings siblings = {0};
     uint32_t best = 0, least = UINT32_MAX, count = 0;
     if (wish->logs && topology_level(t) >= LEVEL_OF_VERSION_1) partition_siblings_find(t, queue, &siblings);
-    for (uint32_t g = avoided.first_group; siblings.count && g <= last_group(t); g++) {
+    for (uint32_t g = avoided.first_group; siblings.count && g <= topology_last_group(t); g++) {
         if (!is_of_class(t, g, wish)) continue;
         count++;
         if (!is_not_avoided(&avoided, g) || may_be_abandoned(t, g)) continue;

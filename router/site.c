@@ -198,7 +198,7 @@ static void take_members(struct topology *t, const struct topology *local)
     custody_note_unknown_past(t);
 }
 
-static bool has_prefix(const struct registry_item *item, struct slice prefix)
+bool registry_item_has_prefix(const struct registry_item *item, struct slice prefix)
 {
     return item->name.size >= prefix.size && !memcmp(item->name.data, prefix.data, prefix.size);
 }
@@ -211,7 +211,7 @@ static void forget_link_notes(struct topology *t)
                                            INTERNAL_STATE_PREFIX "link-marker.",
                                            INTERNAL_STATE_PREFIX "shovel-source."};
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
-        registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, has_prefix, slice_str(prefixes[i]));
+        registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, registry_item_has_prefix, slice_str(prefixes[i]));
 }
 
 void topology_take_over(struct topology *t, const struct topology *local, uint64_t index)

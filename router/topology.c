@@ -6,10 +6,7 @@
 
 struct slice slice_keep(struct slice s)
 {
-    uint8_t *copy = mem_alloc(s.size + 1);
-    if (s.size) memcpy(copy, s.data, s.size);
-    copy[s.size] = 0;
-    return slice_of(copy, s.size);
+    return slice_of(mem_slice_dup(s), s.size);
 }
 
 void slice_drop(struct slice s)

@@ -265,5 +265,9 @@ bool headers_match(struct slice arguments, struct table_index *headers);
 bool headers_check(struct slice arguments, struct topology_result *r); /* of a new binding; false: `r` says why */
 
 #define SLICE_FORMAT(s) (int)(s).size, (const char *)(s).data
+/* Returns the highest number of a Raft group, the spare ones included. */
+uint32_t topology_last_group(const struct topology *t);
+/* Returns true if the item's name begins with `prefix`. */
+bool registry_item_has_prefix(const struct registry_item *item, struct slice prefix);
 
 #endif

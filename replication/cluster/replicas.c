@@ -91,16 +91,11 @@ uint32_t replica_founders(const struct replica *r, struct group_member *members)
     return count;
 }
 
-static void collect(void *arg, const char *name)
-{
-    buf_put(arg, name, strlen(name) + 1);
-}
-
 /* The empty folder stays: it says nothing. */
 int replica_remove_files(struct fs *fs, const char *directory, struct err *err)
 {
     struct buf names = {0}; /* zero-terminated, one after the other */
-    int code = fs->list(fs, directory, collect, &names, err);
+    int code = fs->list(fs, directory, fs_collect_name, &names, err);
     for (size_t at = 0; !code && at < names.size; at += strlen((char *)names.data + at) + 1) {
         char path[700];
         snprintf(path, sizeof path, "%s/%s", directory, (char *)names.data + at);

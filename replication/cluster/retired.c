@@ -53,17 +53,12 @@ static int copy_entries(const struct retired_params *p, const char *target, stru
     return (int)failure.code;
 }
 
-static void collect(void *names, const char *name)
-{
-    buf_put(names, name, strlen(name) + 1);
-}
-
 static int move_files(const struct retired_params *p, const char *target, struct err *err)
 {
     char source[LAYOUT_PATH_MAX];
     struct buf names = {0}; /* zero-terminated, one after the other */
     snprintf(source, sizeof source, "%s/groups/%u", p->data_dir, p->group);
-    int code = p->fs->list(p->fs, source, collect, &names, err);
+    int code = p->fs->list(p->fs, source, fs_collect_name, &names, err);
     for (size_t at = 0; !code && at < names.size; at += strlen((char *)names.data + at) + 1) {
         char from[PATH_SIZE];
         char to[PATH_SIZE];

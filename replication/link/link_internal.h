@@ -252,7 +252,6 @@ void link_handshake_frame(struct link_conn *c, uint8_t type, struct slice payloa
 struct link_peer *link_peer_get(struct links *l, uint8_t node); /* NULL: not a member */
 bool link_has_peers(const struct links *l);
 void link_peer_note(struct link_peer *p, int level, const char *format, ...) __attribute__((format(printf, 3, 4)));
-void link_peer_told_address(struct link_peer *p, struct link_conn *c, struct slice address);
 /* Whom a hello comes from; a peer is made of a stranger who may be taken in. NULL: a stranger who may not. */
 struct link_peer *link_peer_of_hello(struct links *l, const struct link_hello *h);
 /* May this connection become (or, early, try to become) the link? */

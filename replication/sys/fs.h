@@ -24,6 +24,8 @@ enum {
 };
 
 typedef void (*fs_list_cb)(void *arg, const char *name);
+/* An fs_list_cb that appends each name and a zero byte to a struct buf. */
+void fs_collect_name(void *buf, const char *name);
 
 struct fs {
     void *self;

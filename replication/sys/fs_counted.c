@@ -1,21 +1,14 @@
 /* Counts per operation on files: rare beside messages, so atomics (several threads write) cost nothing that shows. */
 #include <sys/uio.h>
-#include <time.h>
 
 #include "base/mem.h"
+#include "replication/sys/clock.h"
 #include "replication/sys/fs_counted.h"
 
 struct file {
     struct fs_counted *counted;
     struct file *inner;
 };
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
 
 static void add(struct fs_counted *c, enum fs_count what, uint64_t value)
 {
@@ -42,41 +35,41 @@ static void counted_close(struct file *f)
 
 static int counted_pread(struct file *f, void *data, size_t size, uint64_t offset, size_t *got, struct err *err)
 {
-    uint64_t start = now_ns();
+    uint64_t start = clock_read_ns(CLOCK_MONOTONIC);
     int code = f->counted->inner->pread(f->inner, data, size, offset, got, err);
     add(f->counted, FS_READS, 1);
     add(f->counted, FS_READ_BYTES, *got);
-    add(f->counted, FS_READ_NS, now_ns() - start);
+    add(f->counted, FS_READ_NS, clock_read_ns(CLOCK_MONOTONIC) - start);
     return code;
 }
 
 static int counted_pwritev(struct file *f, const struct iovec *parts, int count, uint64_t offset, struct err *err)
 {
-    uint64_t start = now_ns(), bytes = 0;
+    uint64_t start = clock_read_ns(CLOCK_MONOTONIC), bytes = 0;
     for (int i = 0; i < count; i++) bytes += parts[i].iov_len;
     int code = f->counted->inner->pwritev(f->inner, parts, count, offset, err);
     add(f->counted, FS_WRITES, 1);
     add(f->counted, FS_WRITE_BYTES, code ? 0 : bytes);
-    add(f->counted, FS_WRITE_NS, now_ns() - start);
+    add(f->counted, FS_WRITE_NS, clock_read_ns(CLOCK_MONOTONIC) - start);
     return code;
 }
 
 static int counted_sync(struct file *f, struct err *err)
 {
-    uint64_t start = now_ns();
+    uint64_t start = clock_read_ns(CLOCK_MONOTONIC);
     int code = f->counted->inner->sync(f->inner, err);
     add(f->counted, FS_SYNCS, 1);
-    add(f->counted, FS_SYNC_NS, now_ns() - start);
+    add(f->counted, FS_SYNC_NS, clock_read_ns(CLOCK_MONOTONIC) - start);
     return code;
 }
 
 static int counted_sync_dir(struct fs *fs, const char *path, struct err *err)
 {
     struct fs_counted *c = fs->self;
-    uint64_t start = now_ns();
+    uint64_t start = clock_read_ns(CLOCK_MONOTONIC);
     int code = c->inner->sync_dir(c->inner, path, err);
     add(c, FS_SYNCS, 1);
-    add(c, FS_SYNC_NS, now_ns() - start);
+    add(c, FS_SYNC_NS, clock_read_ns(CLOCK_MONOTONIC) - start);
     return code;
 }
 

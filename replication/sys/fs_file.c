@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/uio.h>
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "replication/sys/fs.h"
 
@@ -108,4 +109,9 @@ int fs_overwrite_file(struct fs *fs, const char *path, struct slice content, str
 int fs_unlink_bulk(struct fs *fs, const char *path, struct err *err)
 {
     return fs->unlink_bulk ? fs->unlink_bulk(fs, path, err) : fs->unlink(fs, path, err);
+}
+
+void fs_collect_name(void *buf, const char *name)
+{
+    buf_put(buf, name, strlen(name) + 1);
 }

@@ -116,7 +116,7 @@ void tls_close(struct tls *t)
 {
     if (!t) return;
     SSL_free(t->ssl);
-    tls_context_release(t->context);
+    tls_context_close(t->context);
     buf_close(&t->cipher_out);
     ERR_clear_error();
     mem_free(t);

@@ -269,17 +269,12 @@ int tls_context_open(struct tls_context **out, const struct tls_settings *settin
     pthread_mutex_init(&c->lock, NULL);
     c->method = tls_bio_method();
     code = tls_context_reload(c, err);
-    if (code) tls_context_release(c);
+    if (code) tls_context_close(c);
     else *out = c;
     return code;
 }
 
 void tls_context_close(struct tls_context *c)
-{
-    tls_context_release(c);
-}
-
-void tls_context_release(struct tls_context *c)
 {
     if (atomic_fetch_sub(&c->references, 1) != 1) return;
     unload(&c->loaded);

@@ -24,7 +24,6 @@ struct tls_context {
 };
 
 /* tls_context.c */
-void tls_context_release(struct tls_context *c);
 SSL *tls_context_new_ssl(struct tls_context *c);
 
 /* tls_files.c: each puts what a PEM file has into the context; errors name `key` and the file. */

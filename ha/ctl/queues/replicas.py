@@ -99,7 +99,7 @@ def change_replica(call, queue, node, verb):
 def keep_as_they_are(call: Call, queues: list[dict], node: str, verb: str) -> None:
     """Records the request for queues that already meet it, because balancing the nodes would otherwise undo it."""
     for queue in queues:
-        with contextlib.suppress(Refused):   # Older versions refuse to remove a replica that does not exist.
+        with contextlib.suppress(Refused):   # A cluster with a witness refuses such requests.
             change_replica(call, queue, node, verb)
 
 

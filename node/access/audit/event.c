@@ -9,9 +9,7 @@ enum { DELIVERY_MODE_PERSISTENT = 2, FIELD_SIZE_MIN = 32 /* bytes left in a line
 
 static struct slice copy_of(struct slice text)
 {
-    uint8_t *copy = mem_alloc(text.size + 1);
-    if (text.size) memcpy(copy, text.data, text.size);
-    return slice_of(copy, text.size);
+    return slice_of(mem_slice_dup(text), text.size);
 }
 
 struct audit_event *audit_event_create(const char *name, const struct audit_actor *actor, bool audited)

@@ -285,17 +285,6 @@ bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum aut
     return !topics || rule_fits_client(&topics->rules[permission], routing_key, c->id, "/.*+#");
 }
 
-bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission, struct slice name)
-{
-    return auth_client_may(a, &(struct auth_client){user, vhost}, permission, name);
-}
-
-bool auth_may_topic(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission,
-                    struct slice exchange, struct slice routing_key)
-{
-    return auth_client_may_topic(a, &(struct auth_client){user, vhost}, permission, exchange, routing_key);
-}
-
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange)
 {
     return topics_of(a, user, vhost, exchange) != NULL;

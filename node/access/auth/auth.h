@@ -35,20 +35,16 @@ bool auth_password_fits(const struct auth *a, struct slice user, struct slice pa
 unsigned auth_tags(const struct auth *a, struct slice user);
 /* The user has permissions in the vhost, whichever. */
 bool auth_may_enter(const struct auth *a, struct slice user, struct slice vhost);
-bool auth_may(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission,
-              struct slice name);
-/* Routing keys of a topic exchange; only WRITE and READ. What no topic permission names is allowed. {username} and
- * {vhost} stand for the caller's; {client_id} is known to MQTT alone. */
-bool auth_may_topic(struct auth *a, struct slice user, struct slice vhost, enum auth_permission permission,
-                    struct slice exchange, struct slice routing_key);
-/* The same two checks for a client that may have an MQTT client ID, which then stands for {client_id}. */
+/* A client may have an MQTT client ID, which then stands for {client_id}. */
 struct auth_client {
     struct slice user, vhost, id;
 };
 bool auth_client_may(struct auth *a, const struct auth_client *c, enum auth_permission permission, struct slice name);
+/* Routing keys of a topic exchange; only WRITE and READ. What no topic permission names is allowed. {username} and
+ * {vhost} stand for the caller's; {client_id} is known to MQTT alone. */
 bool auth_client_may_topic(struct auth *a, const struct auth_client *c, enum auth_permission permission,
                            struct slice exchange, struct slice routing_key);
-/* There are topic permissions for the exchange; false: auth_may_topic() always says yes. */
+/* There are topic permissions for the exchange; false: auth_client_may_topic() always says yes. */
 bool auth_has_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange);
 /* Returns true if the user may publish to the exchange with any key: it has no topic permission there, or `.*`. */
 bool auth_may_write_all_topics(struct auth *a, struct slice user, struct slice vhost, struct slice exchange);

@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <strings.h>
 
+#include "base/hex.h"
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
@@ -31,18 +32,10 @@ struct auth_outside {
 
 /* --- questions --- */
 
-static bool stays(uint8_t byte)
-{
-    return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') || (byte >= '0' && byte <= '9') ||
-           byte == '-' || byte == '_' || byte == '.' || byte == '~';
-}
-
 static void field(struct buf *q, const char *name, struct slice value)
 {
     buf_printf(q, "%s%s=", q->size > 1 ? "&" : "", name);
-    for (size_t i = 0; i < value.size; i++)
-        if (stays(value.data[i])) buf_put_u8(q, value.data[i]);
-        else buf_printf(q, "%%%02X", value.data[i]);
+    hex_put_escaped(q, value, "-._~");
 }
 
 static void begin(struct buf *q, enum auth_path path, struct slice user)

@@ -2,10 +2,12 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "base/split.h"
 #include "node/access/auth/outside.h"
 #include "node/access/auth/scopes.h"
+#include "router/json.h"
 
 /* The scopes are the keys of JSON objects, which removes duplicates. */
 struct collector {
@@ -18,11 +20,6 @@ struct collector {
 static const json_t *member(const json_t *object, struct slice name)
 {
     return name.size ? json_object_getn(object, (const char *)name.data, name.size) : NULL;
-}
-
-static struct slice text_of(const json_t *string)
-{
-    return slice_of(json_string_value(string), json_string_length(string));
 }
 
 /* --- Finding --- */
@@ -47,8 +44,8 @@ static void add_value(struct collector *c, const json_t *value)
 {
     const char *owner = json_is_object(value) ? c->settings->resource_server_id : NULL;
     if (owner) value = json_object_get(value, owner);
-    add_words(c, owner, text_of(value));
-    for (size_t i = 0; i < json_array_size(value); i++) add_scope(c, owner, text_of(json_array_get(value, i)));
+    add_words(c, owner, slice_json(value));
+    for (size_t i = 0; i < json_array_size(value); i++) add_scope(c, owner, slice_json(json_array_get(value, i)));
 }
 
 /* Follows a dotted path through objects and lists of objects. A claim's own name may have dots too, as a URL has. The
@@ -78,15 +75,6 @@ static void find_scopes(struct collector *c)
 
 /* --- Granting --- */
 
-static void put_literal(struct buf *out, struct slice text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if (isalnum(byte) || byte == '-' || byte == '_' || byte == '.' || byte == '@') buf_put_u8(out, byte);
-        else buf_printf(out, "%%%02X", byte);
-    }
-}
-
 /* Substitutes the claims, and encodes spaces. Returns why the scope is ignored, or NULL. */
 static const char *expand(const struct collector *c, struct slice scope, struct buf *out)
 {
@@ -96,7 +84,7 @@ static const char *expand(const struct collector *c, struct slice scope, struct 
         if (byte == '%' && (scope.size < 2 || !isxdigit(scope.data[0]) || !isxdigit(scope.data[1])))
             return "it has an invalid percent-encoding";
         if (byte != '{') {
-            if (byte <= ' ') put_literal(out, slice_of(&byte, 1));
+            if (byte <= ' ') hex_put_escaped(out, slice_of(&byte, 1), "-._@");
             else buf_put_u8(out, byte);
             continue;
         }
@@ -104,7 +92,7 @@ static const char *expand(const struct collector *c, struct slice scope, struct 
         const json_t *claim = member(c->claims, variable);
         if (!scope.data) return "a variable lacks its closing brace";
         if (slice_is(variable, "vhost")) buf_put_slice(out, slice_str("{vhost}"));
-        else if (json_string_length(claim)) put_literal(out, text_of(claim));
+        else if (json_string_length(claim)) hex_put_escaped(out, slice_json(claim), "-._@");
         else return "a variable does not name a claim with a string";
     }
     return NULL;

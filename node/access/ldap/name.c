@@ -35,18 +35,13 @@ static bool has_at(struct slice text, size_t at, const struct buf *part)
     return !part->size || strncasecmp((const char *)text.data + at, (const char *)part->data, part->size) == 0;
 }
 
-static char *copy_of(struct slice text)
-{
-    return mem_strndup(text.size ? (const char *)text.data : "", text.size);
-}
-
 /* Finds the part of `value` that `variable` stands for in the pattern. */
 static bool find_part(struct slice user, struct slice pattern, const char *variable, struct slice value,
                       struct slice *part)
 {
     struct auth_ldap_variables variables = {0};
     struct buf before = {0}, after = {0};
-    char *text = copy_of(pattern), *at = strstr(text, variable);
+    char *text = mem_slice_dup(pattern), *at = strstr(text, variable);
     if (at) {
         *at = '\0';
         auth_ldap_set_user(&variables, user);
@@ -89,7 +84,7 @@ static struct slice value_of(LDAPRDN rdn)
 bool directory_name_from_dn(struct buf *name, const char *pattern, struct slice dn)
 {
     if (!strchr(pattern, '=')) return memchr(name->data, '=', name->size) && take_value(name, slice_str(pattern), dn);
-    char *text = copy_of(dn);
+    char *text = mem_slice_dup(dn);
     LDAPDN wanted = parse(pattern), found = parse(text);
     bool fits = false;
     /* The values of an RDN that has several can come in any order. */
@@ -104,7 +99,7 @@ bool directory_name_from_dn(struct buf *name, const char *pattern, struct slice 
 
 bool directory_name_from_values(struct buf *name, const char *pattern, struct slice values, struct slice dn)
 {
-    char *text = copy_of(dn);
+    char *text = mem_slice_dup(dn);
     LDAPDN entry = parse(text);
     bool fits = false;
     for (struct reader r = reader_of(values); reader_left(&r);) {

@@ -38,9 +38,8 @@ enum admission_verdict {
     ADMISSION_NO_MEMBER, /* It waits to join a cluster. */
     /* From a member */
     ADMISSION_NOT_LEADER,
-    ADMISSION_OLD_LEVEL, /* Sent by release 89d7b1b4 while an older member remains. */
-    ADMISSION_WAIT,
-    ADMISSION_REFUSED, /* The configuration or the version does not fit. */
+    ADMISSION_WAIT = ADMISSION_NOT_LEADER + 2, /* Only releases before 1.0 sent the number between. */
+    ADMISSION_REFUSED,                         /* The configuration or the version does not fit. */
     ADMISSION_ELIGIBLE,
     ADMISSION_RUNNING, /* The member that would be replaced is running. */
     ADMISSION_REMOVED, /* The data ID was admitted, and has been removed since. */

@@ -325,7 +325,6 @@ static enum applicant_decision decide_as_joiner(struct applicant *a, bool commit
     if (c && !committed) return APPLICANT_ASK_AGAIN;
     if (!c) c = find_verdict(a, ADMISSION_REFUSED);
     if (!c) c = find_verdict(a, ADMISSION_WAIT);
-    if (!c) c = find_verdict(a, ADMISSION_OLD_LEVEL);
     if (!c) c = find_failure(a, ERR_VERSION);
     if (c) return wait_for(a, "", c);
     c = find_verdict(a, ADMISSION_NOT_LEADER);

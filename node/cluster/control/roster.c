@@ -1,8 +1,7 @@
 #include "node/cluster/control/roster.h"
 
-#include <ctype.h>
-
 #include "base/hex.h"
+#include "base/split.h"
 #include "router/cluster_identity.h"
 
 enum { MOVED_PREFIX = '!' /* of an address in the file */ };
@@ -97,17 +96,6 @@ static struct slice next_word(struct slice *line)
     return next_token(line, " \t\r");
 }
 
-static bool parse_number(struct slice word, uint64_t max, uint64_t *number)
-{
-    *number = 0;
-    for (size_t i = 0; i < word.size; i++) {
-        unsigned digit = word.data[i] - (unsigned)'0';
-        if (digit > 9 || *number > (max - digit) / 10) return false;
-        *number = *number * 10 + digit;
-    }
-    return word.size > 0;
-}
-
 static bool parse_data_id(struct slice word, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
 {
     return word.size == (size_t)2 * MEMBER_DATA_ID_SIZE && hex_decode(word, data_id, MEMBER_DATA_ID_SIZE);
@@ -125,7 +113,7 @@ static bool parse_entry(struct slice *line, struct roster_entry *entry)
     entry->has_moved = address.size && address.data[0] == MOVED_PREFIX;
     if (entry->has_moved) address = slice_of(address.data + 1, address.size - 1);
     entry->removed = slice_is(state, "removed");
-    if (!parse_number(word, UINT32_MAX, &generation) || !is_address(address)) return false;
+    if (!split_decimal(word, UINT32_MAX, &generation) || !is_address(address)) return false;
     entry->generation = (uint32_t)generation;
     if (address.size) memcpy(entry->address, address.data, address.size);
     return entry->removed || slice_is(state, "member");
@@ -138,8 +126,8 @@ static bool parse_line(struct slice line, struct roster *roster)
     if (!key.size) return true;
     if (!slice_is(next_word(&line), "=")) return false;
     bool is_valid = slice_is(key, "cluster")
-                        ? parse_number(next_word(&line), UINT64_MAX, &roster->cluster)
-                        : parse_number(key, MEMBERS_MAX - 1, &node) && node && parse_entry(&line, &roster->of[node]);
+                        ? split_decimal(next_word(&line), UINT64_MAX, &roster->cluster)
+                        : split_decimal(key, MEMBERS_MAX - 1, &node) && node && parse_entry(&line, &roster->of[node]);
     return is_valid && !next_word(&line).size;
 }
 

@@ -93,7 +93,8 @@ bool amqp_content_header_decode(struct slice payload, struct amqp_content_header
     return true;
 }
 
-size_t amqp_frame_open(struct buf *b, uint8_t type, uint16_t channel)
+/* Put a payload between these two; `at` is what open returned. */
+static size_t amqp_frame_open(struct buf *b, uint8_t type, uint16_t channel)
 {
     size_t at = b->size;
     store_head(buf_reserve(b, AMQP_FRAME_HEAD_SIZE), type, channel, 0);
@@ -101,7 +102,7 @@ size_t amqp_frame_open(struct buf *b, uint8_t type, uint16_t channel)
     return at;
 }
 
-void amqp_frame_close(struct buf *b, size_t at)
+static void amqp_frame_close(struct buf *b, size_t at)
 {
     CHECK(at + AMQP_FRAME_HEAD_SIZE <= b->size);
     buf_set_be32(b, at + 3, (uint32_t)(b->size - at - AMQP_FRAME_HEAD_SIZE));

@@ -47,9 +47,6 @@ struct amqp_content_header {
 bool amqp_content_header_decode(struct slice payload, struct amqp_content_header *header); /* false: too short */
 
 /* --- encoders: each appends whole frames --- */
-/* Put a payload between these two; `at` is what open returned. */
-size_t amqp_frame_open(struct buf *b, uint8_t type, uint16_t channel);
-void amqp_frame_close(struct buf *b, size_t at);
 
 void amqp_method_put(struct buf *b, uint16_t channel, const struct amqp_method *method);
 void amqp_heartbeat_put(struct buf *b);

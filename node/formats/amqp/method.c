@@ -141,13 +141,6 @@ bool amqp_method_texts_are_valid(const struct amqp_method *m)
     return true;
 }
 
-static void put_longstr(struct buf *b, struct slice s)
-{
-    CHECK(s.size <= UINT32_MAX);
-    buf_put_be32(b, (uint32_t)s.size);
-    buf_put_slice(b, s);
-}
-
 void amqp_method_encode(struct buf *b, const struct amqp_method *m)
 {
     const struct amqp_method_description *d = amqp_method_describe(amqp_method_number(m));
@@ -182,7 +175,7 @@ void amqp_method_encode(struct buf *b, const struct amqp_method *m)
         case AMQP_FIELD_LONGSTR:
         case AMQP_FIELD_SECRET:
         case AMQP_FIELD_TABLE:
-            put_longstr(b, *(const struct slice *)in);
+            amqp_put_long_string(b, *(const struct slice *)in);
             break;
         }
     }

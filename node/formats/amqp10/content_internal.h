@@ -4,6 +4,7 @@
 
 #include "node/formats/amqp10/content.h"
 #include "node/formats/amqp10/message.h"
+#include "node/formats/amqp10/table.h"
 #include "node/formats/message/properties.h"
 
 #define ANNOTATION_CC "x-cc"
@@ -25,10 +26,6 @@
 /* Like amqp10_content_read(), for a message that is about to be routed: x-cc becomes the header CC, and application
  * properties named CC or BCC are left out. */
 void amqp10_content_convert(const struct amqp10_message *m, struct buf *scratch, struct amqp10_content *c);
-
-/* Appends `value` to a field table. A ulong that does not fit into a long becomes its digits, and a timestamp before
- * 1970 a long of seconds. */
-void amqp10_header_put(struct buf *headers, struct slice key, const struct amqp10_value *value);
 
 /* --- content_put.c --- */
 

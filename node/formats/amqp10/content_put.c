@@ -1,5 +1,6 @@
 #include "node/formats/amqp10/content.h"
 
+#include "base/split.h"
 #include "base/utf8.h"
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/deaths.h"
@@ -10,11 +11,6 @@
 
 enum { SECOND_MS = 1000 };
 
-static bool is_text(struct slice s)
-{
-    return (!s.size || !memchr(s.data, 0, s.size)) && utf8_is_valid(s);
-}
-
 static bool is_ascii(struct slice s)
 {
     for (size_t i = 0; i < s.size; i++)
@@ -24,7 +20,7 @@ static bool is_ascii(struct slice s)
 
 static void put_text(struct buf *b, struct slice s, unsigned *loss)
 {
-    if (is_text(s)) {
+    if (utf8_is_text(s)) {
         amqp10_put_string(b, s);
     } else {
         amqp10_put_binary(b, s);
@@ -54,7 +50,7 @@ static bool has_place(struct slice key, const struct amqp_value *v)
 {
     if (v->type == 'T') return is_time(v->integer);
     if (v->type == 'F' || v->type == 'A' || v->type == 'D') return false;
-    return is_annotation(key) ? is_ascii(key) && !is_reserved(key) : is_text(key);
+    return is_annotation(key) ? is_ascii(key) && !is_reserved(key) : utf8_is_text(key);
 }
 
 static void put_integer(struct buf *b, const struct amqp_value *v, unsigned *loss)
@@ -160,15 +156,10 @@ static uint32_t put_headers(struct buf *b, struct slice headers, bool annotation
 /* RabbitMQ's form of a time to live, which says the same number when it is written again. */
 bool amqp10_ttl_read(const struct amqp_properties *p, uint32_t *ttl)
 {
-    struct slice expiration = p->flags & AMQP_HAS_EXPIRATION ? p->expiration : (struct slice){0};
-    uint64_t n = 0;
-    if (!expiration.size || expiration.size > 10 || (expiration.data[0] == '0' && expiration.size > 1)) return false;
-    for (size_t i = 0; i < expiration.size; i++) {
-        if (expiration.data[i] < '0' || expiration.data[i] > '9') return false;
-        n = n * 10 + (expiration.data[i] - '0');
-    }
+    int64_t n = p->flags & AMQP_HAS_EXPIRATION ? split_number(p->expiration, UINT32_MAX) : -1;
+    if (n < 0 || (p->expiration.data[0] == '0' && p->expiration.size > 1)) return false;
     *ttl = (uint32_t)n;
-    return n <= UINT32_MAX;
+    return true;
 }
 
 static void put_header(struct buf *b, const struct amqp_properties *p, unsigned *loss)
@@ -321,7 +312,7 @@ static bool put_property(struct buf *b, enum amqp10_property which, const struct
 static bool find_binary_correlation(const struct amqp_properties *p, struct amqp_value *id)
 {
     return !(p->flags & AMQP_HAS_CORRELATION_ID) && amqp_table_find(p->headers, HEADER_CORRELATION_ID, id) &&
-           id->type == 'S' && (id->bytes.size > UINT8_MAX || !is_text(id->bytes));
+           id->type == 'S' && (id->bytes.size > UINT8_MAX || !utf8_is_text(id->bytes));
 }
 
 /* `exchange` is empty unless the reply topic of an MQTT request is to become the reply-to address. */

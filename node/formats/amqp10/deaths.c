@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/split.h"
 #include "base/utf8.h"
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/message.h"
@@ -26,15 +27,9 @@ static bool is_death(const struct amqp_value *entry)
 
 static bool find_ttl(struct slice entry, uint32_t *ttl)
 {
-    struct slice digits = text_of(entry, "original-expiration");
-    uint64_t n = 0;
-    for (size_t i = 0; i < digits.size; i++) {
-        if (digits.data[i] < '0' || digits.data[i] > '9') return false;
-        n = n * 10 + (digits.data[i] - '0');
-        if (n > UINT32_MAX) return false;
-    }
-    *ttl = (uint32_t)n;
-    return digits.size > 0;
+    int64_t n = split_number(text_of(entry, "original-expiration"), UINT32_MAX);
+    if (n >= 0) *ttl = (uint32_t)n;
+    return n >= 0;
 }
 
 static int64_t time_ms_of(struct slice entry)

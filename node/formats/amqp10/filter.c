@@ -1,6 +1,7 @@
 #include "node/formats/amqp10/filter.h"
 
 #include "base/mem.h"
+#include "base/split.h"
 #include "node/formats/amqp10/operand.h"
 #include "node/formats/amqp10/sql.h"
 
@@ -44,18 +45,13 @@ bool amqp10_filter_is_expression(const struct amqp10_value *value)
     return kind_of(value) != FILTER_NONE;
 }
 
-static bool has_prefix(struct slice text, struct slice prefix)
-{
-    return text.size >= prefix.size && slice_equal(slice_of(text.data, prefix.size), prefix);
-}
-
 static int read_modifier(struct field *field, struct err *err)
 {
     struct slice text = field->wanted.bytes;
-    if (!has_prefix(text, slice_str("&"))) return 0;
-    if (has_prefix(text, slice_str("&p:"))) field->match = MATCH_PREFIX;
-    else if (has_prefix(text, slice_str("&s:"))) field->match = MATCH_SUFFIX;
-    else if (!has_prefix(text, slice_str("&&")))
+    if (!split_begins_with(text, slice_str("&"))) return 0;
+    if (split_begins_with(text, slice_str("&p:"))) field->match = MATCH_PREFIX;
+    else if (split_begins_with(text, slice_str("&s:"))) field->match = MATCH_SUFFIX;
+    else if (!split_begins_with(text, slice_str("&&")))
         return (int)err_set(err, ERR_INVALID,
                             "a property filter's value may begin with &p:, &s: or &&, but not with & alone");
     size_t skipped = field->match == MATCH_EQUAL ? strlen("&") : strlen("&p:");

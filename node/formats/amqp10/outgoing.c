@@ -1,5 +1,6 @@
 #include "node/formats/amqp10/outgoing.h"
 
+#include "base/split.h"
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/deaths.h"
 #include "node/formats/amqp10/envelope.h"
@@ -13,16 +14,11 @@ struct annotations {
     const char *counter; /* The key that the broker has added, and that the message's own must not repeat, or NULL. */
 };
 
-static bool has_prefix(struct slice text, const char *prefix)
-{
-    return text.size >= strlen(prefix) && !memcmp(text.data, prefix, strlen(prefix));
-}
-
 bool amqp10_annotation_is_derived(struct slice key)
 {
     return slice_is(key, ANNOTATION_EXCHANGE) || slice_is(key, ANNOTATION_ROUTING_KEY) ||
            slice_is(key, ANNOTATION_CC) || slice_is(key, ANNOTATION_DEATHS) || slice_is(key, "x-death") ||
-           has_prefix(key, "x-first-death-") || has_prefix(key, "x-last-death-") || has_prefix(key, "x-half-") ||
+           split_begins(key, "x-first-death-") || split_begins(key, "x-last-death-") || split_begins(key, "x-half-") ||
            slice_is(key, "x-delay");
 }
 

@@ -1,13 +1,9 @@
 #include "node/formats/amqp10/performative.h"
 
 #include "node/formats/amqp10/composite.h"
+#include "node/formats/amqp10/types.h"
 
 enum { CODE_SYMBOL_8 = 0xa3, CODE_ARRAY_8 = 0xe0 };
-
-static bool is_text(const struct amqp10_value *v)
-{
-    return v->type == AMQP10_STRING || v->type == AMQP10_SYMBOL;
-}
 
 /* --- Reading --- */
 
@@ -38,7 +34,7 @@ static bool read_field(uint8_t kind, const struct amqp10_value *v, struct slice 
     case AMQP10_FIELD_BINARY:
     case AMQP10_FIELD_STRING:
     case AMQP10_FIELD_SYMBOL:
-        if (kind == AMQP10_FIELD_BINARY ? v->type != AMQP10_BINARY : !is_text(v)) return false;
+        if (kind == AMQP10_FIELD_BINARY ? v->type != AMQP10_BINARY : !amqp10_is_text(v)) return false;
         *(struct slice *)member = v->bytes;
         return true;
     case AMQP10_FIELD_MAP:
@@ -197,10 +193,10 @@ bool amqp10_symbols_have(struct slice encoded, const char *name)
     struct amqp10_value v, item;
     struct amqp10_array array;
     if (!decode(encoded, &v)) return false;
-    if (is_text(&v)) return slice_is(v.bytes, name);
+    if (amqp10_is_text(&v)) return slice_is(v.bytes, name);
     if (v.type != AMQP10_ARRAY || !amqp10_array_open(&v, &array)) return false;
     while (amqp10_array_next(&array, &item))
-        if (is_text(&item) && slice_is(item.bytes, name)) return true;
+        if (amqp10_is_text(&item) && slice_is(item.bytes, name)) return true;
     return false;
 }
 
@@ -220,6 +216,6 @@ bool amqp10_fields_find(struct slice encoded, const char *key, struct amqp10_val
     if (!decode(encoded, &map) || map.type != AMQP10_MAP) return false;
     struct reader entries = reader_of(map.bytes);
     while (amqp10_next(&entries, &name) && amqp10_next(&entries, value))
-        if (is_text(&name) && slice_is(name.bytes, key)) return true;
+        if (amqp10_is_text(&name) && slice_is(name.bytes, key)) return true;
     return false;
 }

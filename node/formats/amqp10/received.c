@@ -2,6 +2,7 @@
 
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/amqp10/envelope.h"
+#include "node/formats/amqp10/types.h"
 
 enum { BUFFER_KEPT_MAX = 1 << 20 }; /* bytes that a buffer keeps for the next message */
 
@@ -13,11 +14,6 @@ static enum amqp10_receive_result refuse(struct amqp10_received *received, enum 
     return result;
 }
 
-static bool is_text(const struct amqp10_value *v)
-{
-    return v->type == AMQP10_STRING || v->type == AMQP10_SYMBOL;
-}
-
 /* Returns false if the user-id would be missing from the converted properties, where the broker checks it. */
 static bool read_properties(struct amqp10_received *received)
 {
@@ -25,10 +21,10 @@ static bool read_properties(struct amqp10_received *received)
     struct amqp10_value v;
     received->to = received->subject = (struct slice){0};
     for (unsigned i = 0; i <= AMQP10_SUBJECT && amqp10_next(&r, &v); i++) {
-        bool is_name = (v.type == AMQP10_BINARY || is_text(&v)) && v.bytes.size <= UINT8_MAX;
+        bool is_name = (v.type == AMQP10_BINARY || amqp10_is_text(&v)) && v.bytes.size <= UINT8_MAX;
         if (i == AMQP10_USER_ID && v.type != AMQP10_NULL && !is_name) return false;
-        if (i == AMQP10_TO && is_text(&v)) received->to = v.bytes;
-        if (i == AMQP10_SUBJECT && is_text(&v)) received->subject = v.bytes;
+        if (i == AMQP10_TO && amqp10_is_text(&v)) received->to = v.bytes;
+        if (i == AMQP10_SUBJECT && amqp10_is_text(&v)) received->subject = v.bytes;
     }
     return true;
 }
@@ -46,7 +42,7 @@ static bool has_valid_cc(struct slice annotations)
 {
     struct amqp10_value key, value;
     for (struct reader r = reader_of(annotations); amqp10_next(&r, &key) && amqp10_next(&r, &value);) {
-        bool has_bytes = key.type == AMQP10_BINARY || is_text(&key);
+        bool has_bytes = key.type == AMQP10_BINARY || amqp10_is_text(&key);
         if (!has_bytes) continue;
         if (slice_is(key.bytes, "CC") || slice_is(key.bytes, "BCC")) return false; /* These would route, too. */
         if (slice_is(key.bytes, ANNOTATION_CC) && !are_routing_keys(&value)) return false;

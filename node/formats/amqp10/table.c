@@ -3,11 +3,6 @@
 #include "node/formats/amqp10/content_internal.h"
 #include "node/formats/message/table.h"
 
-void amqp10_table_put(struct buf *table, struct slice key, const struct amqp10_value *value)
-{
-    amqp10_header_put(table, key, value);
-}
-
 bool amqp10_table_from_map(struct buf *table, struct slice items)
 {
     struct reader r = reader_of(items);

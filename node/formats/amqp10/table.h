@@ -4,8 +4,9 @@
 
 #include "node/formats/amqp10/types.h"
 
-/* Appends one entry to a field table. `key` has at most 255 bytes, and `value` is well formed. */
-void amqp10_table_put(struct buf *table, struct slice key, const struct amqp10_value *value);
+/* Appends one entry to a field table. `key` has at most 255 bytes, and `value` is well formed. A ulong that does not
+ * fit into a long becomes its digits, and a timestamp before 1970 a long of seconds. */
+void amqp10_header_put(struct buf *table, struct slice key, const struct amqp10_value *value);
 
 /* Appends the well-formed `items` of a map to a field table. Returns false if a key is not a text of at most 255 bytes,
  * or if the result is nested too deeply. */

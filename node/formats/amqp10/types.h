@@ -109,4 +109,10 @@ void amqp10_array_put_string(struct buf *b, struct slice text);
 void amqp10_array_put_map(struct buf *b, struct slice items, uint32_t count);
 void amqp10_close_array(struct buf *b, size_t at, uint32_t count);
 
+/* Returns true for a string or a symbol. */
+static inline bool amqp10_is_text(const struct amqp10_value *v)
+{
+    return v->type == AMQP10_STRING || v->type == AMQP10_SYMBOL;
+}
+
 #endif

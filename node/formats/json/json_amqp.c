@@ -42,12 +42,6 @@ json_t *json_key(struct slice text)
     return value;
 }
 
-struct slice slice_json(const json_t *text)
-{
-    if (!json_is_string(text)) return (struct slice){0};
-    return slice_of(json_string_value(text), json_string_length(text));
-}
-
 /* `exact`: for definitions, which are read back. */
 static json_t *json_value(const struct amqp_value *v, bool exact);
 static json_t *json_object_of(struct slice table, bool exact);

@@ -8,6 +8,7 @@
 
 #include "base/buf.h"
 #include "node/formats/message/json.h"
+#include "router/json.h"
 
 json_t *json_slice(struct slice text);        /* bytes that are not UTF-8 become U+FFFD */
 json_t *json_key(struct slice text);          /* the same for the key of a member: a zero byte becomes U+2400 */
@@ -16,7 +17,6 @@ json_t *json_table(struct slice field_table); /* an AMQP field table as RabbitMQ
  * differently. */
 json_t *json_table_for_export(struct slice field_table);
 json_t *json_number(uint64_t value);
-struct slice slice_json(const json_t *text); /* borrows; empty when it is no string */
 /* Sets a member whose name may be any text. Moves the value. */
 void json_put(json_t *object, const char *name, json_t *value);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "base/split.h"
 
 #define NUMBER_MAX INT64_C(1000000000000000) /* beyond all that counts or lasts; larger ones are this, or a little more */
 
@@ -89,14 +90,8 @@ static uint64_t delay_of(const struct amqp_value *v)
 /* Returns -1 if the text is not a number from 0 to INT64_MAX. */
 static int64_t sequence_of_text(struct slice text)
 {
-    size_t at = text.size && text.data[0] == '+';
-    int64_t n = at < text.size ? 0 : -1;
-    for (; at < text.size; at++) {
-        int digit = text.data[at] - '0';
-        if (digit < 0 || digit > 9 || n > (INT64_MAX - digit) / 10) return -1;
-        n = n * 10 + digit;
-    }
-    return n;
+    split_prefix(&text, "+");
+    return split_number(text, INT64_MAX);
 }
 
 /* Returns a negative number if the value is not an exact integer. Rounding would give different messages the same

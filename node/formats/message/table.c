@@ -183,14 +183,7 @@ bool amqp_table_equal(struct slice a, struct slice b)
     return equal;
 }
 
-static void put_key(struct buf *b, struct slice key)
-{
-    CHECK(key.size <= UINT8_MAX);
-    buf_put_u8(b, (uint8_t)key.size);
-    buf_put_slice(b, key);
-}
-
-static void put_long_bytes(struct buf *b, struct slice bytes)
+void amqp_put_long_string(struct buf *b, struct slice bytes)
 {
     CHECK(bytes.size <= UINT32_MAX);
     buf_put_be32(b, (uint32_t)bytes.size);
@@ -241,7 +234,7 @@ void amqp_array_put_value(struct buf *b, const struct amqp_value *v)
     case 'x':
     case 'F':
     case 'A':
-        put_long_bytes(b, v->bytes);
+        amqp_put_long_string(b, v->bytes);
         break;
     case 'V':
         break;
@@ -252,7 +245,7 @@ void amqp_array_put_value(struct buf *b, const struct amqp_value *v)
 
 void amqp_table_put_value(struct buf *b, struct slice key, const struct amqp_value *value)
 {
-    put_key(b, key);
+    buf_put_short(b, key);
     amqp_array_put_value(b, value);
 }
 
@@ -287,13 +280,13 @@ static size_t nested_open(struct buf *b, uint8_t type)
 
 size_t amqp_table_open_table(struct buf *b, const char *key)
 {
-    put_key(b, slice_str(key));
+    buf_put_short(b, slice_str(key));
     return nested_open(b, 'F');
 }
 
 size_t amqp_table_open_array(struct buf *b, const char *key)
 {
-    put_key(b, slice_str(key));
+    buf_put_short(b, slice_str(key));
     return nested_open(b, 'A');
 }
 
@@ -310,4 +303,13 @@ void amqp_array_put_string(struct buf *b, struct slice text)
 void amqp_nested_close(struct buf *b, size_t at)
 {
     buf_set_be32(b, at, (uint32_t)(b->size - at - sizeof(uint32_t)));
+}
+
+void amqp_table_put_without(struct buf *b, struct slice table, const char *key)
+{
+    struct reader r = reader_of(table);
+    struct slice name;
+    struct amqp_value value;
+    while (amqp_table_next(&r, &name, &value))
+        if (!slice_is(name, key)) amqp_table_put_value(b, name, &value);
 }

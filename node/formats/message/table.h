@@ -71,5 +71,9 @@ void amqp_nested_close(struct buf *b, size_t at);
 /* One line for people: {key: value, ...}; bytes that are not printable are escaped. */
 void amqp_table_print(struct buf *b, struct slice table);
 void amqp_value_print(struct buf *b, const struct amqp_value *v);
+/* Appends all entries of `table` but those under `key`. */
+void amqp_table_put_without(struct buf *b, struct slice table, const char *key);
+/* Appends a 32-bit length and the bytes. */
+void amqp_put_long_string(struct buf *b, struct slice bytes);
 
 #endif

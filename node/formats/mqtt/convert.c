@@ -1,8 +1,8 @@
 #include "node/formats/mqtt/convert.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
+#include "base/hex.h"
 #include "base/split.h"
 #include "node/formats/message/table.h"
 #include "node/formats/mqtt/topic.h"
@@ -110,24 +110,10 @@ static bool text_of(const struct amqp_value *value, char space[static NUMBER_SIZ
     return true;
 }
 
-static int hex_digit(uint8_t letter)
-{
-    static const char digits[] = "0123456789abcdef";
-    const char *at = memchr(digits, tolower(letter), sizeof digits - 1);
-    return at ? (int)(at - digits) : -1;
-}
-
 /* Decodes a part of an AMQP 1.0 address, which has at most MQTT_KEY_MAX bytes. */
 static struct slice percent_decode(struct slice text, struct mqtt_name *space)
 {
-    size_t size = 0;
-    for (size_t at = 0; at < text.size; at++) {
-        int high = text.data[at] == '%' && at + 2 < text.size ? hex_digit(text.data[at + 1]) : -1;
-        int low = high >= 0 ? hex_digit(text.data[at + 2]) : -1;
-        space->bytes[size++] = low >= 0 ? (uint8_t)(high * 16 + low) : text.data[at];
-        if (low >= 0) at += 2;
-    }
-    return slice_of(space->bytes, size);
+    return hex_unescape(text, space->bytes);
 }
 
 /* Returns the routing key that replies go to, or nothing. AMQP 1.0 names it as /exchanges/EXCHANGE/KEY. */

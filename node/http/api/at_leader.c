@@ -6,6 +6,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "replication/sys/clock.h"
 
 enum {
     SLICE_MS = 500,   /* one answer works for so long ... */
@@ -26,19 +27,12 @@ static void take_step(struct shard *s, void *arg)
     w->state = w->step(s, w->arg, w->stops);
 }
 
-static uint64_t clock_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 struct shard *work_on_group(struct http *h, uint32_t group, work_step *step, void *arg)
 {
     struct shard *shard = node_shard(h->params.node, (uint16_t)(group % node_settings(h->params.node)->shard_count));
     struct slice_of_work w = {.step = step, .arg = arg};
-    uint64_t began = clock_ms(), passed = 0;
-    for (; w.state != WORK_OVER && passed < SLICE_MS + LAST_MS; passed = clock_ms() - began) {
+    uint64_t began = clock_read_ms(CLOCK_MONOTONIC), passed = 0;
+    for (; w.state != WORK_OVER && passed < SLICE_MS + LAST_MS; passed = clock_read_ms(CLOCK_MONOTONIC) - began) {
         w.stops = passed >= SLICE_MS;
         shard_call_any(shard, take_step, &w);
         if (w.state == WORK_WAITS) nanosleep(&(struct timespec){.tv_nsec = MOMENT_US * 1000L}, NULL);

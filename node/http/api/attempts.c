@@ -104,18 +104,9 @@ void node_attempts_reset(struct http *h)
 
 /* --- paths --- */
 
-static json_t *find(const struct request *r, const json_t *nodes)
-{
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        json_t *node = json_array_get(nodes, i);
-        if (slice_equal(slice_json(json_object_get(node, "name")), r->captures[0])) return node;
-    }
-    return NULL;
-}
-
 static void answer_member(struct request *r, const char *name, struct answer *a)
 {
-    json_t *nodes = nodes_everywhere(r), *found = json_object_get(find(r, nodes), name);
+    json_t *nodes = nodes_everywhere(r), *found = json_object_get(nodes_find_named(r, nodes), name);
     if (found) answer_json(a, json_incref(found));
     else answer_not_found(a);
     json_decref(nodes);
@@ -133,7 +124,7 @@ void api_auth_attempts_by_source(struct request *r, struct answer *a)
 
 void api_auth_attempts_reset(struct request *r, struct answer *a)
 {
-    json_t *nodes = nodes_everywhere(r), *found = find(r, nodes);
+    json_t *nodes = nodes_everywhere(r), *found = nodes_find_named(r, nodes);
     struct buf question = {0};
     if (!found) {
         answer_not_found(a);

@@ -16,14 +16,7 @@
 #include "node/http/stats/stats.h"
 #include "node/protocols/amqp10/session/connection.h"
 
-struct walk {
-    struct http *http;
-    uint64_t cursor;
-    bool more;
-    json_t *array;
-};
-
-static json_t *text_or_null(const char *text)
+json_t *json_string_or_null(const char *text)
 {
     return text ? json_slice(slice_str(text)) : json_null();
 }
@@ -38,10 +31,10 @@ static void put_tls(json_t *o, const struct session_tls *tls)
     static const struct session_tls none;
     json_put(o, "ssl", json_boolean(tls));
     if (!tls) tls = &none;
-    json_put(o, "ssl_protocol", text_or_null(tls->protocol));
-    json_put(o, "ssl_key_exchange", text_or_null(tls->key_exchange));
-    json_put(o, "ssl_cipher", text_or_null(tls->cipher));
-    json_put(o, "ssl_hash", text_or_null(tls->hash));
+    json_put(o, "ssl_protocol", json_string_or_null(tls->protocol));
+    json_put(o, "ssl_key_exchange", json_string_or_null(tls->key_exchange));
+    json_put(o, "ssl_cipher", json_string_or_null(tls->cipher));
+    json_put(o, "ssl_hash", json_string_or_null(tls->hash));
     json_put(o, "peer_cert_subject", slice_or_null(tls->subject));
     json_put(o, "peer_cert_issuer", slice_or_null(tls->issuer));
     json_put(o, "peer_cert_validity", slice_or_null(tls->validity));
@@ -80,13 +73,9 @@ static json_t *connection_json(struct shard *s, const struct shard_connection_in
     return o;
 }
 
-static void walk_slice(struct shard *s, void *arg)
+static void list_connection(struct shard *s, const struct shard_connection_info *info, void *arg)
 {
-    struct walk *w = arg;
-    struct shard_connection_info info;
-    w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE / 4 && (w->more = shard_next_connection(s, &w->cursor, &info)); i++)
-        json_array_append_new(w->array, connection_json(s, &info));
+    json_array_append_new(arg, connection_json(s, info));
 }
 
 static void put_rates(struct http *h, const struct view *v, json_t *o)
@@ -99,14 +88,10 @@ static void put_rates(struct http *h, const struct view *v, json_t *o)
 
 json_t *connections_here(struct http *h, const struct view *v)
 {
-    struct walk w = {.http = h, .array = json_array()};
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-        while (w.more);
-    }
-    for (size_t i = 0; i < json_array_size(w.array); i++) put_rates(h, v, json_array_get(w.array, i));
-    return w.array;
+    json_t *all = json_array();
+    each_connection(h, HTTP_SLICE / 4, list_connection, NULL, all);
+    for (size_t i = 0; i < json_array_size(all); i++) put_rates(h, v, json_array_get(all, i));
+    return all;
 }
 
 /* Those that the caller may see: monitoring sees all, others their own. */

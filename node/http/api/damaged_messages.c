@@ -26,11 +26,6 @@ enum {
     CLEANING_TIMEOUT_MS = 3000,
 };
 
-static uint64_t number_in(const json_t *o, const char *name)
-{
-    return (uint64_t)json_integer_value(json_object_get(o, name));
-}
-
 /* --- IDs: GROUP-KIND-OWNER-FIRST-COUNT, which name exactly what a discard removes --- */
 
 /* The ID of a stream's prefix begins at offset 0, so that retention does not change it. */
@@ -162,7 +157,7 @@ static const json_t *best_report(const json_t *nodes, uint32_t group)
         const json_t *reports = json_object_get(json_array_get(nodes, n), "groups");
         for (size_t i = 0; i < json_array_size(reports); i++) {
             const json_t *report = json_array_get(reports, i);
-            if (number_in(report, "group") == group && number_in(report, "total") > number_in(best, "total"))
+            if (json_get_u64(report, "group") == group && json_get_u64(report, "total") > json_get_u64(best, "total"))
                 best = report;
         }
     }
@@ -183,7 +178,7 @@ void api_damaged_messages_list(struct request *r, struct answer *a)
     for (uint32_t group = 1; group < node_settings(r->http->params.node)->placement.group_count; group++) {
         const json_t *report = best_report(nodes, group);
         json_array_extend(messages, json_object_get(report, "items"));
-        unlisted += number_in(report, "unlisted");
+        unlisted += json_get_u64(report, "unlisted");
     }
     for (size_t n = 0; n < json_array_size(nodes); n++) {
         json_array_extend(replicas, json_object_get(json_array_get(nodes, n), "replicas"));
@@ -211,9 +206,9 @@ static void take_step(struct shard *s, void *arg)
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question)
 {
     const struct node_settings *settings = node_settings(h->params.node);
-    struct step step = {.request.id = number_in(question, "request")};
+    struct step step = {.request.id = json_get_u64(question, "request")};
     if (!step.request.id || !parse_id(json_string_value(json_object_get(question, "id")), &step.request)) return NULL;
-    step.request.first_pass = number_in(json_object_get(question, "passes"), settings->name);
+    step.request.first_pass = json_get_u64(json_object_get(question, "passes"), settings->name);
     shard_call_any(node_shard(h->params.node, (uint16_t)(step.request.group % settings->shard_count)), take_step,
                    &step);
     return json_pack("{s:s, s:i, s:o, s:o, s:i}", "name", settings->name, "state", (int)step.state, "pass",
@@ -233,15 +228,15 @@ struct outcome {
 static void note_reply(struct outcome *o, json_t *question, const json_t *reply)
 {
     const char *name = json_string_value(json_object_get(reply, "name"));
-    uint64_t state = number_in(reply, "state");
+    uint64_t state = json_get_u64(reply, "state");
     if (!name) return;
-    json_put(json_object_get(question, "passes"), name, json_number(number_in(reply, "pass")));
-    if (number_in(reply, "discarded")) o->discarded = number_in(reply, "discarded");
+    json_put(json_object_get(question, "passes"), name, json_number(json_get_u64(reply, "pass")));
+    if (json_get_u64(reply, "discarded")) o->discarded = json_get_u64(reply, "discarded");
     o->was_proposed |= state == DISCARD_PROPOSED;
     o->is_cleaning |= state == DISCARD_CLEANING || state == DISCARD_PROPOSED;
     if (state < DISCARD_REPLICA_DOWN || state > DISCARD_NOT_LOST) return;
     o->refusal = (enum discard_state)state;
-    o->down = (uint8_t)(number_in(reply, "down") % NODE_IDS);
+    o->down = (uint8_t)(json_get_u64(reply, "down") % NODE_IDS);
 }
 
 static void run_round(struct http *h, json_t *question, struct outcome *o)
@@ -301,7 +296,7 @@ static void audit_discard(struct request *r, const json_t *item, const struct ou
 {
     static const char *const fields[] = {"id", "vhost", "queue", "exchange", "kind"};
     struct audit_event *e = audit_begin(r, "damaged.messages.discarded");
-    json_t *count = json_number(o->discarded ? o->discarded : number_in(item, "discards"));
+    json_t *count = json_number(o->discarded ? o->discarded : json_get_u64(item, "discards"));
     e->unconfirmed = !o->discarded;
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         const json_t *value = json_object_get(item, fields[i]);

@@ -122,5 +122,9 @@ json_t *user_value(struct http *h, const json_t *body);
  * for one beside a password. */
 bool user_password_is_good(struct http *h, const json_t *body, struct err *why);
 json_t *vhost_value(const json_t *body, json_t *value /* moves; NULL: a new one */);
+/* Returns the item of `nodes` that the path names, borrowed, or NULL. */
+json_t *nodes_find_named(struct request *r, json_t *nodes);
+/* Returns a new string, or null for NULL. */
+json_t *json_string_or_null(const char *text);
 
 #endif

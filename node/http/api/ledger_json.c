@@ -54,19 +54,14 @@ json_t *ledger_json_of_replicas(struct http *h)
     return array;
 }
 
-static uint64_t number_in(const json_t *o, const char *name)
-{
-    return (uint64_t)json_integer_value(json_object_get(o, name));
-}
-
 /* Keeps in `newest`, which is indexed by group, the replicas that have applied the most. */
 static void keep_newest(const json_t **newest, uint32_t group_count, const json_t *replicas)
 {
     for (size_t i = 0; i < json_array_size(replicas); i++) {
         const json_t *replica = json_array_get(replicas, i);
-        uint64_t group = number_in(replica, "group");
+        uint64_t group = json_get_u64(replica, "group");
         if (group >= group_count) continue;
-        if (!newest[group] || number_in(replica, "applied_index") > number_in(newest[group], "applied_index"))
+        if (!newest[group] || json_get_u64(replica, "applied_index") > json_get_u64(newest[group], "applied_index"))
             newest[group] = replica;
     }
 }
@@ -82,10 +77,10 @@ json_t *ledger_json_of_cluster(struct http *h, const json_t *nodes)
     for (uint32_t group = 0; group < group_count; group++) {
         if (!newest[group]) continue;
         found = true;
-        total.accepted += number_in(newest[group], "accepted");
+        total.accepted += json_get_u64(newest[group], "accepted");
         const json_t *removals = json_object_get(newest[group], "removed_by_reason");
         for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++)
-            total.removed[reason] += number_in(removals, removal_reason_name(reason));
+            total.removed[reason] += json_get_u64(removals, removal_reason_name(reason));
     }
     mem_free((void *)newest);
     return found ? groups_json(&total) : NULL;

@@ -1,6 +1,5 @@
 /* POST /api/cluster/messages/VHOST: takes messages in the form of an export (docs/reference/backup-tools.md). */
 #include <stdio.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "node/formats/json/base64.h"
@@ -13,6 +12,7 @@
 #include "node/http/state/message_import.h"
 #include "node/queue/leader/deaths.h"
 #include "replication/store/run.h"
+#include "replication/sys/clock.h"
 #include "router/json.h"
 
 enum { IMPORT_MESSAGES_MAX = 4096, KEY_SIZE = 32 };
@@ -207,13 +207,6 @@ static void read_message(struct decoder *d, struct imported_message *m)
         if (slice_is(kind, content_kind_name(kept))) m->kept_as = kept;
 }
 
-static uint64_t wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static json_t *outcome_json(const struct import_item *items, size_t count)
 {
     json_t *failed = json_array();
@@ -273,7 +266,7 @@ static void decode_and_import(struct request *r, const json_t *lines, struct dec
 
 void api_messages_import(struct request *r, struct answer *a)
 {
-    struct decoder d = {.answer = a, .now_ms = wall_ms()};
+    struct decoder d = {.answer = a, .now_ms = clock_wall_ms()};
     if (!vhost_answer(r, r->captures[0], a)) return;
     json_t *request = parse_request(r, &d.bodies);
     const json_t *lines = json_object_get(request, "messages");

@@ -254,7 +254,7 @@ void api_nodes_list(struct request *r, struct answer *a)
     listing_answer(&listing, nodes, json_array_size(nodes), "name", a);
 }
 
-static json_t *find(struct request *r, json_t *nodes)
+json_t *nodes_find_named(struct request *r, json_t *nodes)
 {
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         json_t *node = json_array_get(nodes, i);
@@ -312,7 +312,7 @@ static json_t *memory_json(const json_t *node, bool relative)
 
 void api_node_get(struct request *r, struct answer *a)
 {
-    json_t *nodes = nodes_everywhere(r), *found = find(r, nodes);
+    json_t *nodes = nodes_everywhere(r), *found = nodes_find_named(r, nodes);
     peer_history_add_samples(sampler_peer_history(r->http->sampler), &r->view, nodes);
     if (found && request_flag(r, "memory")) json_put(found, "memory", memory_json(found, false));
     if (found) answer_json(a, columns_of(found, request_query(r, "columns")));
@@ -322,7 +322,7 @@ void api_node_get(struct request *r, struct answer *a)
 
 static void answer_memory(struct request *r, bool relative, struct answer *a)
 {
-    json_t *nodes = nodes_everywhere(r), *found = find(r, nodes);
+    json_t *nodes = nodes_everywhere(r), *found = nodes_find_named(r, nodes);
     if (found) answer_json(a, json_pack("{s:o}", "memory", memory_json(found, relative)));
     else answer_not_found(a);
     json_decref(nodes);

@@ -17,8 +17,6 @@ enum { OWNERS_ASKED_MAX = 1000 /* tokens of one question */ };
 struct walk {
     struct map_u64 wanted; /* token -> something */
     json_t *found;         /* token -> details */
-    uint64_t cursor;
-    bool more;
 };
 
 static json_t *details_json(const char *peer)
@@ -31,17 +29,14 @@ static json_t *details_json(const char *peer)
     return o;
 }
 
-static void walk_slice(struct shard *s, void *arg)
+static void note_owner(struct shard *s, const struct shard_connection_info *info, void *arg)
 {
     struct walk *w = arg;
-    struct shard_connection_info info;
     char token[24];
-    w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && (w->more = shard_next_connection(s, &w->cursor, &info)); i++) {
-        if (!map_u64_get(&w->wanted, info.session.token)) continue;
-        snprintf(token, sizeof token, "%llu", (unsigned long long)info.session.token);
-        json_put(w->found, token, details_json(info.session.peer));
-    }
+    (void)s;
+    if (!map_u64_get(&w->wanted, info->session.token)) return;
+    snprintf(token, sizeof token, "%llu", (unsigned long long)info->session.token);
+    json_put(w->found, token, details_json(info->session.peer));
 }
 
 json_t *owners_here(struct http *h, struct slice tokens)
@@ -53,11 +48,7 @@ json_t *owners_here(struct http *h, struct slice tokens)
         if (end == at) break;
         map_u64_set(&w.wanted, token, &w);
     }
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-        while (w.more);
-    }
+    each_connection(h, HTTP_SLICE, note_owner, NULL, &w);
     map_u64_close(&w.wanted);
     mem_free(text);
     return w.found;

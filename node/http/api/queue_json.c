@@ -5,6 +5,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/message/table.h"
 #include "node/http/api/erlang_fields.h"
+#include "node/http/api/families.h"
 #include "node/http/api/ledger_json.h"
 #include "node/http/request/view.h"
 #include "node/http/state/fair_keys.h"
@@ -75,15 +76,10 @@ static void put_stats(json_t *o, struct http *h, const struct view *v, const str
     sampler_put_idle(h->sampler, key, o);
 }
 
-static json_t *name_or_null(const char *name)
-{
-    return name ? json_slice(slice_str(name)) : json_null();
-}
-
 static void put_policies(json_t *o, const struct queue_facts *q)
 {
-    json_put(o, "policy", name_or_null(q->policy));
-    json_put(o, "operator_policy", name_or_null(q->operator_policy));
+    json_put(o, "policy", json_string_or_null(q->policy));
+    json_put(o, "operator_policy", json_string_or_null(q->operator_policy));
     json_put(o, "effective_policy_definition", q->definition ? json_incref(q->definition) : json_object());
 }
 

@@ -158,13 +158,6 @@ void api_queues_of_user(struct request *r, struct answer *a)
     list_queues(r, (struct slice){0}, r->captures[0], a);
 }
 
-/* The same list: RabbitMQ's shorter one leaves out what costs it much. A vhost of that name is
- * reached by its queues. */
-void api_queues_detailed(struct request *r, struct answer *a)
-{
-    api_queues_list(r, a);
-}
-
 /* New; NULL: there is none. */
 static json_t *find(struct request *r)
 {

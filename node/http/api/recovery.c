@@ -12,11 +12,6 @@
 #include "node/runtime/shard/member_files.h"
 #include "router/members.h"
 
-static int number_in(const json_t *o, const char *name)
-{
-    return (int)json_integer_value(json_object_get(o, name));
-}
-
 static bool is_in_state(const json_t *o, const char *state)
 {
     return slice_is(slice_json(json_object_get(o, "state")), state);
@@ -38,7 +33,8 @@ static json_t *retired_replicas(const json_t *surveys)
         const json_t *survey = json_array_get(surveys, i);
         json_t *names = json_object_get(survey, "retired");
         if (json_array_size(names))
-            json_array_append_new(list, json_pack("{s:i, s:O}", "node", number_in(survey, "node"), "names", names));
+            json_array_append_new(list,
+                                  json_pack("{s:i, s:O}", "node", (int)json_get_u64(survey, "node"), "names", names));
     }
     return list;
 }
@@ -72,8 +68,9 @@ json_t *recovery_force_here(struct http *h, struct slice question)
     json_t *orders = json_loadb((const char *)question.data, question.size, 0, NULL);
     bool is_chosen = false;
     for (size_t i = 0; i < json_array_size(orders); i++) {
-        int group = number_in(json_array_get(orders, i), "group");
-        if (number_in(json_array_get(orders, i), "node") != settings->node || group < 0 || group >= NODE_GROUPS_MAX)
+        int group = (int)json_get_u64(json_array_get(orders, i), "group");
+        if ((int)json_get_u64(json_array_get(orders, i), "node") != settings->node || group < 0 ||
+            group >= NODE_GROUPS_MAX)
             continue;
         restart.forced_groups[group / 64] |= UINT64_C(1) << group % 64;
         is_chosen = true;
@@ -90,7 +87,7 @@ static json_t *find_obstacle(const json_t *plan, uint64_t lost)
         return json_string("this node does not know the cluster's members; use another node");
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
-        int id = number_in(member, "id");
+        int id = (int)json_get_u64(member, "id");
         if (is_in_state(member, "silent"))
             return json_sprintf("node %d is connected, but has not described its replicas; try again", id);
         if (is_in_state(member, "running") && lost >> id & 1)
@@ -100,15 +97,15 @@ static json_t *find_obstacle(const json_t *plan, uint64_t lost)
     }
     for (size_t i = 0; i < json_array_size(groups); i++) {
         const json_t *group = json_array_get(groups, i);
-        if (!number_in(group, "group") && is_in_state(group, "electing"))
+        if (!(int)json_get_u64(group, "group") && is_in_state(group, "electing"))
             return json_string("the meta group may still have a majority; try again when its election has ended");
-        if (!number_in(group, "group") && is_in_state(group, "lost"))
+        if (!(int)json_get_u64(group, "group") && is_in_state(group, "lost"))
             return json_string("no reachable server has a usable replica of the meta group");
         if (json_is_true(json_object_get(group, "awaits_repair")))
             return json_sprintf(
                 "the newest replica of Raft group %d, on node %d, is damaged, and another node has good "
                 "copies; try again when it has been repaired",
-                number_in(group, "group"), number_in(group, "survivor"));
+                (int)json_get_u64(group, "group"), (int)json_get_u64(group, "survivor"));
     }
     return NULL;
 }
@@ -120,8 +117,8 @@ static json_t *orders_of(const json_t *plan)
     for (size_t i = 0; i < json_array_size(groups); i++) {
         const json_t *group = json_array_get(groups, i);
         if (is_in_state(group, "no_majority"))
-            json_array_append_new(orders, json_pack("{s:i, s:i}", "group", number_in(group, "group"), "node",
-                                                    number_in(group, "survivor")));
+            json_array_append_new(orders, json_pack("{s:i, s:i}", "group", (int)json_get_u64(group, "group"), "node",
+                                                    (int)json_get_u64(group, "survivor")));
     }
     return orders;
 }

@@ -7,8 +7,6 @@
 
 struct search {
     struct slice name;
-    uint64_t cursor;
-    bool more;
     json_t *sessions;
 };
 
@@ -52,25 +50,19 @@ static json_t *session_json(const struct session *connection, const struct amqp1
     return o;
 }
 
-static void search_slice(struct shard *s, void *arg)
+static void list_sessions(struct shard *s, const struct shard_connection_info *info, void *arg)
 {
     struct search *search = arg;
-    struct shard_connection_info info;
     struct amqp10_session_info session;
-    for (unsigned i = 0; i < HTTP_SLICE && (search->more = shard_next_connection(s, &search->cursor, &info)); i++) {
-        if (!slice_is(search->name, info.session.peer)) continue;
-        for (size_t at = 0; amqp10_connection_next_session(info.handle, &at, &session);)
-            json_array_append_new(search->sessions, session_json(info.handle, &session));
-    }
+    (void)s;
+    if (!slice_is(search->name, info->session.peer)) return;
+    for (size_t at = 0; amqp10_connection_next_session(info->handle, &at, &session);)
+        json_array_append_new(search->sessions, session_json(info->handle, &session));
 }
 
 json_t *sessions_here(struct http *h, struct slice connection)
 {
     struct search search = {.name = connection, .sessions = json_array()};
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        search.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), search_slice, &search);
-        while (search.more);
-    }
+    each_connection(h, HTTP_SLICE, list_sessions, NULL, &search);
     return search.sessions;
 }

@@ -5,7 +5,6 @@
  * sends its requests elsewhere as soon as the node is drained or stopped. */
 #include <microhttpd.h>
 #include <netinet/in.h>
-#include <time.h>
 
 #include "base/hash.h"
 #include "node/formats/json/json_amqp.h"
@@ -14,14 +13,13 @@
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/majority.h"
+#include "replication/sys/clock.h"
 
 enum { HEALTH_CHECK_MEMORY_S = 60, HASH_SHIFT = 32 };
 
 static uint32_t now_s(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint32_t)now.tv_sec;
+    return (uint32_t)(clock_read_ms(CLOCK_MONOTONIC) / 1000);
 }
 
 static uint32_t address_hash(struct request *r)

@@ -21,8 +21,7 @@ static bool is_systems(struct slice name)
     return !name.size || (name.size >= 4 && !memcmp(name.data, "amq.", 4));
 }
 
-/* Only these members, in this order. */
-static json_t *project(const json_t *from, const char *const *members)
+json_t *definitions_project(const json_t *from, const char *const *members)
 {
     json_t *o = json_object();
     for (; *members; members++)
@@ -34,7 +33,7 @@ static json_t *project_all(json_t *items, const char *const *members)
 {
     json_t *array = json_array();
     for (size_t i = 0; i < json_array_size(items); i++)
-        json_array_append_new(array, project(json_array_get(items, i), members));
+        json_array_append_new(array, definitions_project(json_array_get(items, i), members));
     json_decref(items);
     return array;
 }
@@ -162,7 +161,7 @@ static json_t *parameters(struct http *h, struct slice vhost)
 static json_t *metadata_of(json_t *vhost)
 {
     static const char *const described[] = {"description", "tags", "default_queue_type", NULL};
-    return project(vhost, described);
+    return definitions_project(vhost, described);
 }
 
 static json_t *vhosts(struct http *h)

@@ -12,5 +12,7 @@ json_t *definitions_of_vhost(struct http *h, struct slice vhost);
 size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons);
 
 request_handler api_definitions_get, api_definitions_post, api_definitions_check;
+/* Returns a new object with only these members, in this order. The list ends with NULL. */
+json_t *definitions_project(const json_t *from, const char *const *members);
 
 #endif

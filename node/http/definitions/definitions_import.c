@@ -48,14 +48,9 @@ struct import {
     json_t *gone;     /* "vhost/name" of queues and exchanges that were left out: nothing can be bound to them */
 };
 
-static struct slice text_of(const json_t *o, const char *name)
-{
-    return slice_json(json_object_get(o, name));
-}
-
 static struct slice vhost_of(const struct import *i, const json_t *o)
 {
-    return i->vhost.data ? i->vhost : text_of(o, "vhost");
+    return i->vhost.data ? i->vhost : json_text(o, "vhost");
 }
 
 static void report(struct import *i, const char *what, struct slice name, const char *why)
@@ -125,7 +120,7 @@ static void import_user(struct import *i, const json_t *entry)
 {
     const char *hashing = hashing_of(i->version), *limit;
     json_t *o = json_copy((json_t *)entry), *value;
-    struct slice name = text_of(entry, "name");
+    struct slice name = json_text(entry, "name");
     struct err why;
     if (hashing && !json_object_get(o, "hashing_algorithm") && json_object_get(o, "password_hash"))
         json_put(o, "hashing_algorithm", json_string(hashing));
@@ -142,36 +137,28 @@ static void import_user(struct import *i, const json_t *entry)
 
 static void import_vhost(struct import *i, const json_t *o)
 {
-    struct item_name name = {.kind = REGISTRY_VHOST, .name = text_of(o, "name")};
+    struct item_name name = {.kind = REGISTRY_VHOST, .name = json_text(o, "name")};
     set(i, "vhost", name, vhost_value(o, item_get(i->request->http, name)));
-}
-
-static json_t *members_of(const json_t *o, const char *const *members)
-{
-    json_t *value = json_object();
-    for (; *members; members++)
-        if (json_object_get(o, *members)) json_object_set(value, *members, json_object_get(o, *members));
-    return value;
 }
 
 static void import_permission(struct import *i, const json_t *o)
 {
     static const char *const members[] = {"configure", "write", "read", NULL};
-    set(i, "permission of", (struct item_name){REGISTRY_PERMISSION, vhost_of(i, o), text_of(o, "user"), {0}},
-        members_of(o, members));
+    set(i, "permission of", (struct item_name){REGISTRY_PERMISSION, vhost_of(i, o), json_text(o, "user"), {0}},
+        definitions_project(o, members));
 }
 
 static void import_topic_permission(struct import *i, const json_t *o)
 {
     static const char *const members[] = {"write", "read", NULL};
     set(i, "topic permission of",
-        (struct item_name){REGISTRY_TOPIC_PERMISSION, vhost_of(i, o), text_of(o, "user"), text_of(o, "exchange")},
-        members_of(o, members));
+        (struct item_name){REGISTRY_TOPIC_PERMISSION, vhost_of(i, o), json_text(o, "user"), json_text(o, "exchange")},
+        definitions_project(o, members));
 }
 
 static void import_policy(struct import *i, const json_t *o)
 {
-    set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost_of(i, o), text_of(o, "name"), {0}}, policy_value(o));
+    set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost_of(i, o), json_text(o, "name"), {0}}, policy_value(o));
 }
 
 static void import_vhost_limits(struct import *i, struct slice vhost, const json_t *limits)
@@ -206,7 +193,7 @@ static void set_parameter(struct import *i, struct item_name name, json_t *value
 
 static void import_parameter(struct import *i, const json_t *o)
 {
-    struct slice component = text_of(o, "component"), name = text_of(o, "name"), vhost = vhost_of(i, o);
+    struct slice component = json_text(o, "component"), name = json_text(o, "name"), vhost = vhost_of(i, o);
     json_t *value = json_object_get(o, "value");
     if (slice_is(component, "vhost-limits")) import_vhost_limits(i, vhost, value);
     else if (slice_is(component, "operator_policy"))
@@ -215,13 +202,13 @@ static void import_parameter(struct import *i, const json_t *o)
         set(i, "policy", (struct item_name){REGISTRY_POLICY, vhost, name, {0}}, policy_value(value));
     else
         set_parameter(i, (struct item_name){REGISTRY_PARAMETER, vhost, component, name},
-                      parameter_value(component, value), text_of(o, "owner"));
+                      parameter_value(component, value), json_text(o, "owner"));
 }
 
 static void import_global_parameter(struct import *i, const json_t *o)
 {
     json_t *value = json_object_get(o, "value");
-    struct slice name = text_of(o, "name");
+    struct slice name = json_text(o, "name");
     /* These belong to the cluster that the file came from. */
     if (slice_is(name, "internal_cluster_id") || internal_state_is(REGISTRY_GLOBAL_PARAMETER, name)) return;
     set(i, "global parameter", (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER, .name = name},
@@ -298,7 +285,7 @@ static bool short_enough(struct import *i, const char *what, struct slice name)
 static void import_queue(struct import *i, const json_t *o)
 {
     struct buf arguments = {0};
-    struct slice vhost = vhost_of(i, o), name = text_of(o, "name");
+    struct slice vhost = vhost_of(i, o), name = json_text(o, "name");
     if (!short_enough(i, "queue", name) || is_there(i, vhost, name, true)) return;
     if (!read_arguments(i, "queue", name, o, &arguments)) return;
     struct change change = {.kind = CHANGE_DECLARE_QUEUE,
@@ -313,7 +300,7 @@ static void import_queue(struct import *i, const json_t *o)
 static void import_exchange(struct import *i, const json_t *o)
 {
     struct buf arguments = {0};
-    struct slice vhost = vhost_of(i, o), name = text_of(o, "name"), type = text_of(o, "type");
+    struct slice vhost = vhost_of(i, o), name = json_text(o, "name"), type = json_text(o, "type");
     if (!short_enough(i, "exchange", name) || !short_enough(i, "type", type) || is_there(i, vhost, name, false)) return;
     if (slice_is(name, "amq.rabbitmq.log")) return; /* RabbitMQ 4.3 exports this exchange of its own. */
     if (!read_arguments(i, "exchange", name, o, &arguments)) return;
@@ -329,7 +316,7 @@ static void import_exchange(struct import *i, const json_t *o)
 
 static json_t *name_of(const struct import *i, const json_t *o, const char *member)
 {
-    json_t *vhost = json_key(vhost_of(i, o)), *name = json_key(text_of(o, member));
+    json_t *vhost = json_key(vhost_of(i, o)), *name = json_key(json_text(o, member));
     json_t *both = json_sprintf("%s/%s", json_string_value(vhost), json_string_value(name));
     json_decref(vhost);
     json_decref(name);
@@ -360,9 +347,9 @@ static void enable_event_exchange(struct import *i, struct slice vhost)
 static void import_binding(struct import *i, const json_t *o)
 {
     if (is_gone(i, o, "source") || is_gone(i, o, "destination")) return;
-    bool to_exchange = slice_is(text_of(o, "destination_type"), "exchange");
-    struct slice source = text_of(o, "source"), destination = text_of(o, "destination"),
-                 key = text_of(o, "routing_key");
+    bool to_exchange = slice_is(json_text(o, "destination_type"), "exchange");
+    struct slice source = json_text(o, "source"), destination = json_text(o, "destination"),
+                 key = json_text(o, "routing_key");
     struct buf arguments = {0};
     if (!source.size || !short_enough(i, "binding", source) || !short_enough(i, "binding", destination) ||
         !short_enough(i, "binding", key))
@@ -405,13 +392,13 @@ static void leave_out(struct import *i, const struct section *part, const json_t
     json_object_set_new(i->gone, json_string_value(name), json_true());
     json_decref(name);
     if (!i->rehearsal) {
-        report(i, part->what, text_of(o, "name"), why);
+        report(i, part->what, json_text(o, "name"), why);
         return;
     }
     json_t *told = json_object();
     json_put(told, "kind", json_string(part->name));
     json_put(told, "vhost", json_slice(vhost_of(i, o)));
-    json_put(told, "name", json_slice(text_of(o, "name")));
+    json_put(told, "name", json_slice(json_text(o, "name")));
     json_put(told, "reason", json_string(why));
     json_array_append_new(i->left_out, told);
 }
@@ -421,7 +408,7 @@ static struct slice label_of(const json_t *o)
 {
     static const char *const members[] = {"name", "user", "source"};
     struct slice label = {0};
-    for (size_t i = 0; i < sizeof members / sizeof members[0] && !label.size; i++) label = text_of(o, members[i]);
+    for (size_t i = 0; i < sizeof members / sizeof members[0] && !label.size; i++) label = json_text(o, members[i]);
     return label;
 }
 
@@ -449,11 +436,12 @@ enum stage { STAGE_REGISTRY, STAGE_DESTINATIONS, STAGE_OTHER_OBJECTS, STAGE_SHOV
 static bool is_in_stage(const struct import *i, const struct section *part, const json_t *o, enum stage stage)
 {
     bool is_binding = part->import == import_binding;
-    if (part->import == import_parameter && slice_is(text_of(o, "component"), "shovel")) return stage == STAGE_SHOVELS;
+    if (part->import == import_parameter && slice_is(json_text(o, "component"), "shovel"))
+        return stage == STAGE_SHOVELS;
     if (!is_binding && part->import != import_queue && part->import != import_exchange) return stage == STAGE_REGISTRY;
     if (stage != STAGE_DESTINATIONS && stage != STAGE_OTHER_OBJECTS) return false;
-    bool is_destination = is_binding ? destinations_include(&i->destinations, "exchange", text_of(o, "source"))
-                                     : destinations_include(&i->destinations, part->what, text_of(o, "name"));
+    bool is_destination = is_binding ? destinations_include(&i->destinations, "exchange", json_text(o, "source"))
+                                     : destinations_include(&i->destinations, part->what, json_text(o, "name"));
     return is_destination == (stage == STAGE_DESTINATIONS);
 }
 
@@ -518,8 +506,8 @@ static void import_later_stages(struct import *i, const json_t *file)
 static void read_versions(struct import *i, const json_t *file)
 {
     const json_t *stated = json_object_get(file, QUEUE_DEFAULTS_MEMBER);
-    i->version = text_of(file, "rabbit_version");
-    if (!i->version.data) i->version = text_of(file, "rabbitmq_version");
+    i->version = json_text(file, "rabbit_version");
+    if (!i->version.data) i->version = json_text(file, "rabbitmq_version");
     i->queue_defaults = queue_defaults_of_version(stated ? slice_json(stated) : i->version);
     if (stated && !i->queue_defaults)
         report(i, "member", slice_str(QUEUE_DEFAULTS_MEMBER), "must be a string with a version, such as \"4.2\"");

@@ -20,11 +20,6 @@ static const struct {
     {"dest-queue", "queue", NULL},
 };
 
-static struct slice text_of(const json_t *o, const char *member)
-{
-    return slice_json(json_object_get(o, member));
-}
-
 static json_t *key_of(const char *kind, struct slice name)
 {
     json_t *text = json_key(name), *key = json_sprintf("%s %s", kind, json_string_value(text));
@@ -36,7 +31,7 @@ static void append_named(json_t *keys, const json_t *table)
 {
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         if (!json_object_get(table, settings[i].key)) continue;
-        struct slice name = text_of(table, settings[i].key);
+        struct slice name = json_text(table, settings[i].key);
         if (!name.size && settings[i].routing_key && json_object_get(table, settings[i].routing_key)) continue;
         json_array_append_new(keys, key_of(settings[i].kind, name));
     }
@@ -61,11 +56,11 @@ static void read_document(struct destinations *d, const json_t *document, json_t
         append_named(named, json_object_get(o, "arguments"));
     for (size_t i = 0; (o = json_array_get(json_object_get(document, "queues"), i)); i++) {
         append_named(named, json_object_get(o, "arguments"));
-        add_route(d, slice_str(""), "queue", text_of(o, "name"));
+        add_route(d, slice_str(""), "queue", json_text(o, "name"));
     }
     for (size_t i = 0; (o = json_array_get(json_object_get(document, "bindings"), i)); i++) {
-        const char *kind = slice_is(text_of(o, "destination_type"), "exchange") ? "exchange" : "queue";
-        add_route(d, text_of(o, "source"), kind, text_of(o, "destination"));
+        const char *kind = slice_is(json_text(o, "destination_type"), "exchange") ? "exchange" : "queue";
+        add_route(d, json_text(o, "source"), kind, json_text(o, "destination"));
     }
 }
 

@@ -6,6 +6,7 @@
 #include "node/access/audit/event.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/items.h"
+#include "node/http/state/shards.h"
 #include "router/json.h"
 #include "router/members.h"
 #include "router/policy.h"
@@ -52,18 +53,12 @@ static bool apply(struct rehearsal *r, const struct topology_command *c, struct 
     return !result.reply_code;
 }
 
-static void learn_level(struct shard *s, void *arg)
-{
-    *(uint16_t *)arg = topology_level(broker_topology(shard_broker(s)));
-}
-
 /* The stage has one member, which knows what the cluster knows: some queues are taken from a level on. */
 static void bring_level(struct rehearsal *r)
 {
     struct slice none = {0};
     struct refusal ignored;
-    uint16_t level = 0;
-    shard_call_any(node_shard(r->http->params.node, 0), learn_level, &level);
+    uint16_t level = cluster_level(r->http);
     struct topology_command tell = member_tell_command(1, slice_str("stage"), none, none, none),
                             raise = members_level_command(level);
     tell.group = level;

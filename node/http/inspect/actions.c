@@ -49,13 +49,13 @@ static enum work_state take_step(struct shard *s, void *arg, bool stops)
 json_t *take_here(struct http *h, const json_t *task)
 {
     const json_t *source = json_object_get(task, "source"), *messages = json_object_get(task, "messages");
-    struct taking t = {(uint32_t)number_at(source, "group"), {.queue = number_at(source, "id")}};
+    struct taking t = {(uint32_t)json_get_u64(source, "group"), {.queue = json_get_u64(source, "id")}};
     struct command_take *c = &t.command;
     CHECK(getrandom(&c->request, sizeof c->request, 0) == (ssize_t)sizeof c->request);
     c->request |= 1;
     for (; c->count < json_array_size(messages) && c->count < TAKE_MESSAGES_MAX; c->count++) {
         const json_t *message = json_array_get(messages, c->count);
-        c->messages[c->count] = (struct taken_message){number_at(message, "place"), number_at(message, "target")};
+        c->messages[c->count] = (struct taken_message){json_get_u64(message, "place"), json_get_u64(message, "target")};
     }
     work_on_group(h, t.group, take_step, &t);
     return t.is_proposed ? json_pack("{s:o?}", "results", t.results) : NULL;
@@ -110,8 +110,8 @@ static json_t *read_message(const struct action *action, json_t *id, uint64_t po
 {
     json_t *task = json_pack("{s:s, s:O, s:i, s:{s:O, s:i}}", "work", "search", "source", action->source, "count", 1,
                              "request", "id", id, "truncate", 0);
-    number_put(task, "from", position);
-    number_put(task, "end", position + 1);
+    json_set_u64(task, "from", position);
+    json_set_u64(task, "end", position + 1);
     json_t *reply = leader_run(action->request->http, task);
     json_decref(task);
     return reply;
@@ -125,12 +125,12 @@ static bool prepare(struct action *action, json_t *id)
     json_t *source = source_list_find(&action->sources, place.key);
     json_t *row = json_pack("{s:O, s:n, s:s}", "id", id, "to", "result", source ? "unavailable" : "gone");
     json_array_append_new(action->results, row);
-    if (!source || number_at(source, "kind") != MESSAGE_READY) return true;
+    if (!source || json_get_u64(source, "kind") != MESSAGE_READY) return true;
     action->source = source;
     json_t *reply = read_message(action, id, place.position);
     if (!reply) return false;
     const json_t *message = json_array_get(json_object_get(reply, "found"), 0);
-    bool is_read = !number_at(reply, "unreadable") && number_at(reply, "next") != place.position;
+    bool is_read = !json_get_u64(reply, "unreadable") && json_get_u64(reply, "next") != place.position;
     const char *obstacle = message ? NULL : is_read ? "gone" : "unavailable";
     uint64_t target = 0;
     if (message && !slice_is(action->name, "delete")) obstacle = choose_target(action, message, row, &target);
@@ -168,7 +168,7 @@ static bool take(const struct action *action)
     json_t *reply = leader_run(action->request->http, task), *results = json_object_get(reply, "results");
     bool is_known = json_array_size(results) == count;
     for (size_t i = 0; is_known && i < count; i++) {
-        json_t *row = json_array_get(action->results, number_at(json_array_get(action->messages, i), "row"));
+        json_t *row = json_array_get(action->results, json_get_u64(json_array_get(action->messages, i), "row"));
         json_put(row, "result", json_incref(json_array_get(results, i)));
         done += slice_is(text_at(row, "result"), "done");
     }

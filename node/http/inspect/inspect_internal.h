@@ -21,6 +21,7 @@
 #include "node/http/state/shards.h"
 #include "node/queue/inspect/batch.h"
 #include "node/queue/inspect/trace_lookup.h"
+#include "router/json.h"
 
 enum {
     SOURCE_TRACE = MESSAGE_NONE,
@@ -36,17 +37,6 @@ _Static_assert(MESSAGE_STATES <= 16, "a source's key has one digit for its kind"
 static inline bool source_is_exchange(uint64_t kind)
 {
     return kind >= MESSAGE_DELAYED && kind != SOURCE_TRACE && kind != MESSAGE_REPLAY;
-}
-
-/* Positions use all 64 bits, so they travel as signed numbers. */
-static inline uint64_t number_at(const json_t *o, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(o, key));
-}
-
-static inline void number_put(json_t *o, const char *key, uint64_t number)
-{
-    json_put(o, key, json_integer((json_int_t)number));
 }
 
 /* The result is borrowed. Its data is NULL unless the member is a string. */

@@ -64,8 +64,8 @@ struct consumer_group_change {
 static enum rule_result put_offset(struct principal *p, const json_t *entry, struct buf *data, struct refusal *refusal)
 {
     struct kafka_group_offset offset = {.topic = text_at(entry, "topic"),
-                                        .partition = (uint32_t)number_at(entry, "partition"),
-                                        .offset = (int64_t)number_at(entry, "offset"),
+                                        .partition = (uint32_t)json_get_u64(entry, "partition"),
+                                        .offset = (int64_t)json_get_u64(entry, "offset"),
                                         .metadata = text_at(entry, "metadata")};
     const struct topology *t = access_topology(p);
     struct slice name = text_at(entry, "stream");

@@ -69,7 +69,7 @@ json_t *leaders_run(struct request *r, json_t *task, struct answer *a)
     json_t *replies = json_array();
     all = listing_sort(all, "group"); /* During an election, a group can reply twice. */
     for (size_t i = 0; i < json_array_size(all) && json_array_size(replies) < groups; i++)
-        if (number_at(json_array_get(all, i), "group") == json_array_size(replies) + 1)
+        if (json_get_u64(json_array_get(all, i), "group") == json_array_size(replies) + 1)
             json_array_append(replies, json_array_get(all, i));
     buf_close(&question);
     json_decref(task);
@@ -89,7 +89,7 @@ void answer_no_leader(struct answer *a)
 struct shard *shard_of_source(struct http *h, const json_t *source)
 {
     return node_shard(h->params.node,
-                      (uint16_t)(number_at(source, "group") % node_settings(h->params.node)->shard_count));
+                      (uint16_t)(json_get_u64(source, "group") % node_settings(h->params.node)->shard_count));
 }
 
 /* --- scanning --- */
@@ -120,14 +120,14 @@ static void start_batch(struct shard *shard, void *arg)
 bool scan_open(struct scan *s, struct http *h, const json_t *task)
 {
     const json_t *source = json_object_get(task, "source");
-    uint64_t from = number_at(task, "from"), end = number_at(task, "end");
+    uint64_t from = json_get_u64(task, "from"), end = json_get_u64(task, "end");
     *s = (struct scan){h, shard_of_source(h, source), .end = end, .progress.next = from};
-    s->until_ms = now_ms(s) + number_at(task, "ms");
+    s->until_ms = now_ms(s) + json_get_u64(task, "ms");
     s->name = source_name(source, "name", &s->name_bytes);
     s->request = (struct batch_request){
-        .group = (uint32_t)number_at(source, "group"),
-        .source = {(uint8_t)number_at(source, "kind"), number_at(source, "id"), text_at(task, "vhost"), s->name,
-                   source_name(source, "routing_key", &s->key_bytes), number_at(source, "vhost_id")},
+        .group = (uint32_t)json_get_u64(source, "group"),
+        .source = {(uint8_t)json_get_u64(source, "kind"), json_get_u64(source, "id"), text_at(task, "vhost"), s->name,
+                   source_name(source, "routing_key", &s->key_bytes), json_get_u64(source, "vhost_id")},
         .from = from,
         .is_single = end == from + 1};
     shard_call_any(s->shard, start_batch, s);
@@ -164,10 +164,10 @@ json_t *scan_close(struct scan *s, json_t *found)
 {
     json_t *reply = json_pack("{s:o}", "found", found);
     finish_batch(s);
-    number_put(reply, "next", s->progress.next);
-    number_put(reply, "scanned", s->scanned);
-    number_put(reply, "unreadable", s->progress.unreadable);
-    number_put(reply, "compressed", s->progress.compressed);
+    json_set_u64(reply, "next", s->progress.next);
+    json_set_u64(reply, "scanned", s->scanned);
+    json_set_u64(reply, "unreadable", s->progress.unreadable);
+    json_set_u64(reply, "compressed", s->progress.compressed);
     batch_destroy(s->ahead);
     buf_close(&s->key_bytes);
     buf_close(&s->name_bytes);

@@ -33,7 +33,7 @@ struct retained_page {
 
 static bool is_full(const struct retained_page *g)
 {
-    return json_array_size(g->items) >= number_at(g->task, "count");
+    return json_array_size(g->items) >= json_get_u64(g->task, "count");
 }
 
 static bool list_message(void *arg, const struct retained_message *m)
@@ -52,10 +52,10 @@ static bool list_message(void *arg, const struct retained_message *m)
 static void start_step(struct shard *s, void *arg)
 {
     struct retained_page *g = arg;
-    uint32_t group = (uint32_t)number_at(g->task, "group");
+    uint32_t group = (uint32_t)json_get_u64(g->task, "group");
     const struct host *h = host_of_led_group(shard_broker(s), group);
-    struct retained_scan scan = {text_at(g->task, "vhost"), number_at(g->task, "vhost_id"), text_at(g->task, "filter"),
-                                 slice_json(g->after), STEP_TOPICS};
+    struct retained_scan scan = {text_at(g->task, "vhost"), json_get_u64(g->task, "vhost_id"),
+                                 text_at(g->task, "filter"), slice_json(g->after), STEP_TOPICS};
     *g = (struct retained_page){g->task, g->items, g->after};
     if (!h) return;
     g->now_ms = group_machine_ms(broker_group(shard_broker(s), group));
@@ -76,8 +76,8 @@ static void put_contents(struct retained_page *g)
         json_t *item = json_array_get(g->items, m.position);
         struct slice shown = content.body;
         if (shown.size > SHOWN_PAYLOAD_BYTES) shown = whole_characters(slice_of(shown.data, SHOWN_PAYLOAD_BYTES));
-        if (mqtt_details_read(content.mqtt, &details)) number_put(item, "qos", details.qos);
-        number_put(item, "payload_bytes", content.body.size);
+        if (mqtt_details_read(content.mqtt, &details)) json_set_u64(item, "qos", details.qos);
+        json_set_u64(item, "payload_bytes", content.body.size);
         message_put_payload(item, shown, false);
     }
 }
@@ -139,9 +139,9 @@ static json_t *read_page(struct request *r, struct scope *scope, struct slice af
     }
     json_t *task = json_pack("{s:s, s:o, s:o, s:o}", "work", "mqtt retained", "vhost", json_slice(r->captures[0]),
                              "filter", json_slice(scope->filter), "after", json_slice(after));
-    number_put(task, "vhost_id", scope->vhost_id);
-    number_put(task, "group", scope->group);
-    number_put(task, "count", count);
+    json_set_u64(task, "vhost_id", scope->vhost_id);
+    json_set_u64(task, "group", scope->group);
+    json_set_u64(task, "count", count);
     json_t *reply = leader_run(r->http, task);
     while (json_object_get(reply, "after") && !json_array_size(json_object_get(reply, "items"))) {
         json_object_set(task, "after", json_object_get(reply, "after"));

@@ -151,7 +151,7 @@ static bool import_session(struct api_session *s, struct session_import *i, stru
 static bool read_subscription(struct session_import *i, const json_t *entry)
 {
     struct slice filter = text_at(entry, "filter");
-    uint64_t options = number_at(entry, "options"), id = number_at(entry, "identifier");
+    uint64_t options = json_get_u64(entry, "options"), id = json_get_u64(entry, "identifier");
     if (!filter.size || !mqtt_is_string(filter) || !mqtt_filter_is_valid(filter) || id > IDENTIFIER_MAX) return false;
     if (options >= MQTT_OPTION_COPYING || (options & MQTT_OPTION_QOS) == MQTT_OPTION_QOS) return false;
     struct binding binding = binding_of(i, filter);
@@ -164,7 +164,7 @@ static bool read_subscription(struct session_import *i, const json_t *entry)
 static const char *read_session(struct session_import *i, const json_t *entry)
 {
     const json_t *subscriptions = json_object_get(entry, "subscriptions");
-    uint64_t expiry_s = number_at(entry, "expiry_interval_s"), expiry_max_s = i->settings->session_expiry_max_s;
+    uint64_t expiry_s = json_get_u64(entry, "expiry_interval_s"), expiry_max_s = i->settings->session_expiry_max_s;
     i->client_id = text_at(entry, "client_id");
     i->owner = text_at(entry, "owner");
     i->expiry_s = (uint32_t)(expiry_s < expiry_max_s ? expiry_s : expiry_max_s);

@@ -147,14 +147,14 @@ static void survey_group(struct http *h, const json_t *task, const struct listin
                          json_t *replies)
 {
     struct survey v = {json_object_get(task, "vhosts"), text_at(task, "owner"), group,
-                       .needed = number_at(task, "needed"), .items = json_array()};
+                       .needed = json_get_u64(task, "needed"), .items = json_array()};
     json_t *reply = json_pack("{s:i, s:o}", "group", (int)group, "items", v.items);
     struct shard *shard = shard_of_source(h, reply);
     shard_call_any(shard, copy_names, &v);
     select_names(&v, search);
     while (needs_more(&v)) shard_call_any(shard, describe_some, &v);
-    number_put(reply, "total", v.total);
-    number_put(reply, "count", v.count - v.described + json_array_size(v.items));
+    json_set_u64(reply, "total", v.total);
+    json_set_u64(reply, "count", v.count - v.described + json_array_size(v.items));
     if (v.leads) json_array_append(replies, reply);
     json_decref(reply);
     mem_free(v.names);
@@ -165,7 +165,7 @@ json_t *mqtt_sessions_here(struct http *h, const json_t *task)
 {
     json_t *replies = json_array();
     struct listing search;
-    if (listing_of_name(&search, (const char *)text_at(task, "name").data, number_at(task, "is_regex")))
+    if (listing_of_name(&search, (const char *)text_at(task, "name").data, json_get_u64(task, "is_regex")))
         for (uint32_t group = 1; group < node_settings(h->params.node)->placement.group_count; group++)
             survey_group(h, task, &search, group, replies);
     listing_close(&search);
@@ -184,8 +184,8 @@ static json_t *task_of(struct request *r, const struct listing *l)
         json_put(task, "owner", json_slice(buf_slice(&owner)));
     }
     if (l->name) json_put(task, "name", json_slice(slice_str(l->name)));
-    number_put(task, "is_regex", l->pattern != NULL);
-    number_put(task, "needed", listing_needs(l));
+    json_set_u64(task, "is_regex", l->pattern != NULL);
+    json_set_u64(task, "needed", listing_needs(l));
     buf_close(&owner);
     return task;
 }
@@ -198,8 +198,8 @@ void api_mqtt_sessions_list(struct request *r, struct answer *a)
     json_t *replies = leaders_run(r, task_of(r, &l), a), *items = json_array();
     for (size_t i = 0; i < json_array_size(replies); i++) {
         const json_t *reply = json_array_get(replies, i);
-        count += number_at(reply, "count");
-        total += number_at(reply, "total");
+        count += json_get_u64(reply, "count");
+        total += json_get_u64(reply, "total");
         json_array_extend(items, json_object_get(reply, "items"));
     }
     if (replies) listing_answer_first(&l, json_incref(items), count, total, "vhost,client_id", a);

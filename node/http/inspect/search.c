@@ -83,7 +83,7 @@ static void keep_states(struct source_list *sources, unsigned states)
     if (states & (1U << MESSAGE_UNACKED | 1U << MESSAGE_RETRY)) states |= 1U << MESSAGE_READY;
     for (size_t i = 0; i < json_array_size(sources->items); i++) {
         json_t *source = json_array_get(sources->items, i);
-        if (states >> number_at(source, "kind") % MESSAGE_STATES & 1) json_array_append(kept, source);
+        if (states >> json_get_u64(source, "kind") % MESSAGE_STATES & 1) json_array_append(kept, source);
     }
     json_decref(sources->items);
     sources->items = kept;
@@ -96,8 +96,8 @@ void api_messages_search(struct request *r, struct answer *a)
     struct source_list sources;
     if (!vhost_answer(r, r->captures[0], a) || !check_request(r, a) || !source_list_open(&sources, r, false, a)) return;
     json_t *task = json_pack("{s:s, s:I}", "work", "search", "routed_to", (json_int_t)sources.queue), *reply = NULL;
-    uint64_t count = number_at(r->body, "count");
-    number_put(task, "shows_bcc", caller_has(r, TAG_ADMINISTRATOR));
+    uint64_t count = json_get_u64(r->body, "count");
+    json_set_u64(task, "shows_bcc", caller_has(r, TAG_ADMINISTRATOR));
     keep_states(&sources, wanted_states(r->body));
     if (json_object_get(r->body, "offset") && !sources.is_stream) answer_bad(a, "'offset' applies only to one stream");
     else reply = walk_sources(r, &sources, task, count ? count : DEFAULT_COUNT, "messages", NULL, a);

@@ -111,13 +111,13 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     json_put(o, "state", json_string(message_state_name(m->state)));
     export_put_name(o, source_is_exchange(m->state) ? "to_exchange" : "queue", s->scan.name);
     json_put(o, "redelivered", json_boolean(m->redelivered));
-    if (m->state < MESSAGE_STREAM) number_put(o, "delivery_count", m->delivery_count);
+    if (m->state < MESSAGE_STREAM) json_set_u64(o, "delivery_count", m->delivery_count);
     if (m->state == MESSAGE_UNACKED) json_put(o, "holder", holder_json(&(struct message_details){0}));
     if (m->state == MESSAGE_RETRY) json_put(o, "due_at_ms", json_null());
     if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_RETRY) map_u64_set(&s->incomplete, m->position, o);
-    if (message_state_has_offset(m->state)) number_put(o, "offset", m->position);
-    if (message_state_has_offset(m->state)) number_put(o, "timestamp_ms", m->wall_ms);
-    if (m->state == MESSAGE_DELAYED) number_put(o, "due_at_ms", m->wall_ms);
+    if (message_state_has_offset(m->state)) json_set_u64(o, "offset", m->position);
+    if (message_state_has_offset(m->state)) json_set_u64(o, "timestamp_ms", m->wall_ms);
+    if (m->state == MESSAGE_DELAYED) json_set_u64(o, "due_at_ms", m->wall_ms);
     if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_name(o, "user", m->name);
 }
 
@@ -131,8 +131,9 @@ struct slice whole_characters(struct slice cut)
 static void put_content(struct search *s, json_t *o, const struct content *content)
 {
     struct reader body = reader_of(content->body);
-    uint64_t size = json_object_get(s->request, "truncate") ? number_at(s->request, "truncate") : DEFAULT_PAYLOAD_BYTES;
-    reader_bytes(&body, number_at(s->request, "payload_offset"));
+    uint64_t size =
+        json_object_get(s->request, "truncate") ? json_get_u64(s->request, "truncate") : DEFAULT_PAYLOAD_BYTES;
+    reader_bytes(&body, json_get_u64(s->request, "payload_offset"));
     struct slice payload = reader_bytes(&body, size < reader_left(&body) ? size : reader_left(&body));
     if (json_is_true(json_object_get(s->request, "exact"))) {
         export_put_content(o, content);
@@ -141,7 +142,7 @@ static void put_content(struct search *s, json_t *o, const struct content *conte
         json_put(o, "routing_key", json_slice(content->routing_key));
         json_put(o, "properties", json_properties(content->properties));
     }
-    number_put(o, "payload_bytes", content->body.size);
+    json_set_u64(o, "payload_bytes", content->body.size);
     bool as_base64 = slice_is(text_at(s->request, "encoding"), "base64");
     message_put_payload(o, as_base64 || !reader_left(&body) ? payload : whole_characters(payload), as_base64);
     s->bytes += payload.size + content->properties.size + content->bcc.size + content->mqtt.size;
@@ -151,7 +152,7 @@ static void put_content(struct search *s, json_t *o, const struct content *conte
 static bool put_stored_form(struct search *s, json_t *o, const struct content *content)
 {
     struct run_line line;
-    if (!json_is_true(json_object_get(s->request, "exact")) || number_at(s->request, "payload_offset")) return true;
+    if (!json_is_true(json_object_get(s->request, "exact")) || json_get_u64(s->request, "payload_offset")) return true;
     struct log_message stored = batch_stored_message(s->scan.current, &line);
     export_put_stored_form(o, &line, &stored, content);
     size_t size = text_at(o, "entry_base64").size + text_at(o, "kafka_base64").size;
@@ -207,9 +208,9 @@ json_t *search_here(struct http *h, const json_t *task)
     struct search s = {.source = json_object_get(task, "source"),
                        .request = request,
                        .states = message_states_of(json_object_get(request, "states")),
-                       .shows_bcc = number_at(task, "shows_bcc"),
-                       .count_max = number_at(task, "count"),
-                       .routed_to = number_at(task, "routed_to")};
+                       .shows_bcc = json_get_u64(task, "shows_bcc"),
+                       .count_max = json_get_u64(task, "count"),
+                       .routed_to = json_get_u64(task, "routed_to")};
     struct buf headers = {0};
     if (!scan_open(&s.scan, h, task)) return NULL;
     if (json_object_get(request, "headers")) table_of_json(&headers, json_object_get(request, "headers"));
@@ -219,8 +220,8 @@ json_t *search_here(struct http *h, const json_t *task)
     while (scan_next_batch(&s.scan) && search_batch(&s)) continue;
     if (s.incomplete.count) shard_call_any(s.scan.shard, find_details, &s);
     json_t *reply = scan_close(&s.scan, s.found);
-    number_put(reply, "bytes", s.bytes);
-    number_put(reply, "too_large", s.too_large);
+    json_set_u64(reply, "bytes", s.bytes);
+    json_set_u64(reply, "too_large", s.too_large);
     map_u64_close(&s.incomplete);
     map_u64_close(&s.verdicts);
     buf_close(&headers);

@@ -37,10 +37,10 @@ static json_t *add(const struct survey *v, unsigned kind, uint64_t id, struct sl
         source = json_pack("{s:s, s:i, s:i, s:I, s:i}", "key", key, "kind", (int)kind, "group", (int)v->group, "id",
                            (json_int_t)id, "end", -1);
         export_put_name(source, "name", name);
-        if (source_is_exchange(kind)) number_put(source, "vhost_id", v->vhost_id);
+        if (source_is_exchange(kind)) json_set_u64(source, "vhost_id", v->vhost_id);
         json_put(v->by_key, key, source);
     }
-    number_put(source, "size", size);
+    json_set_u64(source, "size", size);
     return source;
 }
 
@@ -49,8 +49,8 @@ static void add_replay_copies(const struct survey *v, const struct queue_record 
     uint64_t first, next;
     if (!queue_machine_log(v->machine, q->id, &first, &next)) return;
     json_t *source = add(v, MESSAGE_REPLAY, q->id, q->name, next - first);
-    number_put(source, "end", next);
-    number_put(source, "exclusive", q->exclusive);
+    json_set_u64(source, "end", next);
+    json_set_u64(source, "exclusive", q->exclusive);
 }
 
 static void add_queue(const struct survey *v, const struct queue_stat *stat)
@@ -60,12 +60,12 @@ static void add_queue(const struct survey *v, const struct queue_stat *stat)
     uint64_t size = q->is_log ? stat->log_messages : stat->ready + stat->unacked + stat->delayed;
     if (size) {
         json_t *source = add(v, q->is_log ? MESSAGE_STREAM : MESSAGE_READY, q->id, q->name, size);
-        number_put(source, "end", queue_machine_browse_end(v->machine, q->id));
-        number_put(source, "exclusive", q->exclusive);
+        json_set_u64(source, "end", queue_machine_browse_end(v->machine, q->id));
+        json_set_u64(source, "exclusive", q->exclusive);
     }
     if (!q->is_log && stat->log_messages) add_replay_copies(v, q);
     if (stat->dead_letters_pending)
-        number_put(add(v, MESSAGE_FORWARDING, q->id, q->name, stat->dead_letters_pending), "exclusive", q->exclusive);
+        json_set_u64(add(v, MESSAGE_FORWARDING, q->id, q->name, stat->dead_letters_pending), "exclusive", q->exclusive);
 }
 
 /* Adds messages to a source. Returns the source if it is new, and otherwise NULL. */
@@ -95,7 +95,7 @@ static void add_arriving(void *arg, uint64_t queue, uint64_t messages)
     const struct queue_record *q = topology_queue_by_id(v->topology, queue);
     if (!q || !slice_equal(q->vhost, v->vhost) || (v->only_queue && queue != v->only_queue)) return;
     json_t *source = add_more(v, MESSAGE_ARRIVING, queue, q->name, messages);
-    if (source) number_put(source, "exclusive", q->exclusive || topology_is_reply_queue(q->name));
+    if (source) json_set_u64(source, "exclusive", q->exclusive || topology_is_reply_queue(q->name));
 }
 
 static void add_delayed(void *arg, struct slice vhost, struct slice exchange, uint64_t owner, bool is_delayed)
@@ -128,7 +128,7 @@ static void add_traces(const struct survey *v)
         if (!slice_equal(settings->vhost, v->vhost) || settings->vhost_id != v->vhost_id) continue;
         uint64_t end = t->stored.next + (t->newest.records.size > 0);
         json_t *source = add(v, SOURCE_TRACE, t->queue, settings->queue, end - segment_list_first(&t->stored));
-        number_put(source, "end", end);
+        json_set_u64(source, "end", end);
         json_put(source, "coverage",
                  json_pack("{s:o, s:o, s:s, s:o, s:o}", "queue", json_slice(settings->queue), "trace_key",
                            json_slice(settings->key), "state", states[t->state], "since_ms",
@@ -164,7 +164,7 @@ static void survey_group(struct shard *s, void *arg)
 json_t *sources_here(struct http *h, const json_t *task)
 {
     const struct node_settings *settings = node_settings(h->params.node);
-    struct survey v = {text_at(task, "vhost"), number_at(task, "queue"), number_at(task, "of_traces")};
+    struct survey v = {text_at(task, "vhost"), json_get_u64(task, "queue"), json_get_u64(task, "of_traces")};
     json_t *groups = json_array();
     v.mqtt_exchange = slice_str(settings->mqtt.exchange);
     for (v.group = 1; v.group < settings->placement.group_count; v.group++) {
@@ -222,7 +222,7 @@ static void ask_leaders(struct source_list *s, struct request *r, bool of_traces
     question_encode(&question, "inspect", task);
     json_t *groups = peers_list(r->http->peers, sources_here(r->http, task), (const char *)question.data);
     for (size_t i = 0; i < json_array_size(groups); i++) {
-        remove_group(s->leaderless, number_at(json_array_get(groups, i), "group"));
+        remove_group(s->leaderless, json_get_u64(json_array_get(groups, i), "group"));
         json_object_update(by_key, json_object_get(json_array_get(groups, i), "sources"));
     }
     json_object_foreach(by_key, key, source) json_array_append(s->items, source);

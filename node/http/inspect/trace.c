@@ -40,13 +40,13 @@ static void put_limits(struct request *r, const struct source_list *sources, jso
     for (size_t i = 0; i < json_array_size(sources->items); i++) {
         json_t *source = json_array_get(sources->items, i);
         if (slice_is(text_at(json_object_get(source, "coverage"), "state"), "active"))
-            map_u64_set(&u.traced, number_at(source, "id"), source);
+            map_u64_set(&u.traced, json_get_u64(source, "id"), source);
     }
     do shard_call_any(node_shard(r->http->params.node, 0), find_untraced, &u);
     while (u.has_more);
     map_u64_close(&u.traced);
     json_put(reply, "untraced", u.names);
-    number_put(reply, "untraced_count", u.count);
+    json_set_u64(reply, "untraced_count", u.count);
     json_put(reply, "not_covered",
              json_pack(
                  "[s, s, s, s]", "Messages that matched no queue, or that a queue refused, are not traced.",

@@ -65,7 +65,7 @@ static void describe_removal(struct event *e, enum removal_reason reason)
 {
     if (!removal_discards(reason)) {
         begin(e, "forwarded", "Forwarding from this queue has finished");
-        number_put(e->o, "order", 2);
+        json_set_u64(e->o, "order", 2);
         return;
     }
     begin(e, "discarded", "Discarded");
@@ -120,10 +120,10 @@ void trace_events_add(json_t *events, const json_t *source, const struct trace_r
 {
     bool is_refused = record->event == TRACE_NOT_ENQUEUED;
     json_t *common = json_pack("{s:O}", "queue", json_object_get(source, "name"));
-    number_put(common, "time_ms", record->wall_ms);
-    number_put(common, "order", record->wall_ms == message->forwarded_wall_ms); /* after its departure elsewhere */
+    json_set_u64(common, "time_ms", record->wall_ms);
+    json_set_u64(common, "order", record->wall_ms == message->forwarded_wall_ms); /* after its departure elsewhere */
     json_put(common, "message",
-             json_sprintf("%" PRIx64 "%c%" PRIx64, number_at(source, "id"), is_refused ? '@' : '-',
+             json_sprintf("%" PRIx64 "%c%" PRIx64, json_get_u64(source, "id"), is_refused ? '@' : '-',
                           is_refused ? record->wall_ms : message->position));
     add_event(events, common, record, target);
     struct trace_record outcome = {TRACE_REMOVED, record->detail};

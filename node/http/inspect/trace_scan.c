@@ -50,7 +50,7 @@ static json_t *look_up(struct trace_scan *s, const json_t *task)
 {
     struct buf state = {0};
     s->source = json_object_get(task, "source");
-    s->count_max = number_at(task, "count");
+    s->count_max = json_get_u64(task, "count");
     s->events = json_array();
     s->lookup.key = text_at(json_object_get(task, "request"), "key");
     s->lookup.found = add_events;

@@ -52,14 +52,14 @@ struct walk {
 
 static bool is_exchange(const json_t *source)
 {
-    return source_is_exchange(number_at(source, "kind"));
+    return source_is_exchange(json_get_u64(source, "kind"));
 }
 
 static void skip(struct walk *w, const json_t *source, const char *reason, uint64_t messages)
 {
     json_t *row = json_pack("{s:s}", "reason", reason);
     json_object_set(row, is_exchange(source) ? "exchange" : "queue", json_object_get(source, "name"));
-    if (number_at(source, "kind") != SOURCE_TRACE) number_put(row, "messages", messages);
+    if (json_get_u64(source, "kind") != SOURCE_TRACE) json_set_u64(row, "messages", messages);
     json_array_append_new(w->skipped, row);
 }
 
@@ -87,7 +87,7 @@ static bool may_read_all_topics(struct request *r, const json_t *source)
 static const char *obstacle_of(struct request *r, const json_t *source)
 {
     /* The default exchange leads to every queue, and only the content of such a message tells which one. */
-    uint64_t kind = number_at(source, "kind");
+    uint64_t kind = json_get_u64(source, "kind");
     if ((kind == MESSAGE_UNROUTED || kind == MESSAGE_DELAYED) && !text_at(source, "name").size &&
         !caller_has(r, TAG_ADMINISTRATOR))
         return "not_permitted";
@@ -95,7 +95,7 @@ static const char *obstacle_of(struct request *r, const json_t *source)
         (is_exchange(source) && !may_read_all_topics(r, source)) ||
         (json_object_get(source, "routing_key") && !may_read(r, source, "routing_key", RESOURCE_QUEUE)))
         return "not_permitted";
-    return number_at(source, "exclusive") ? "exclusive" : NULL;
+    return json_get_u64(source, "exclusive") ? "exclusive" : NULL;
 }
 
 static void take_reply(struct walk *w, json_t *source, const json_t *reply, uint64_t end)
@@ -103,11 +103,12 @@ static void take_reply(struct walk *w, json_t *source, const json_t *reply, uint
     static const char *const gaps[] = {"unreadable", "compressed", "too_large"};
     const char *state = json_string_value(json_object_get(reply, "state"));
     json_array_extend(w->found, json_object_get(reply, "found"));
-    w->bytes += number_at(reply, "bytes");
-    w->scanned += number_at(reply, "scanned");
+    w->bytes += json_get_u64(reply, "bytes");
+    w->scanned += json_get_u64(reply, "scanned");
     for (size_t i = 0; i < sizeof gaps / sizeof *gaps; i++)
-        if (number_at(reply, gaps[i])) skip(w, source, gaps[i], number_at(reply, gaps[i]));
-    if (number_at(reply, "next") < end) w->next = place_json(source, number_at(reply, "next"), end, state ? state : "");
+        if (json_get_u64(reply, gaps[i])) skip(w, source, gaps[i], json_get_u64(reply, gaps[i]));
+    if (json_get_u64(reply, "next") < end)
+        w->next = place_json(source, json_get_u64(reply, "next"), end, state ? state : "");
     else if (w->finished) json_array_append(w->finished, source);
 }
 
@@ -116,10 +117,10 @@ static bool scan_source(struct walk *w, json_t *source, struct place range, uint
 {
     json_put(w->task, "source", json_incref(source));
     json_put(w->task, "state", json_string(range.state));
-    number_put(w->task, "from", range.position);
-    number_put(w->task, "end", range.number);
-    number_put(w->task, "ms", ms);
-    number_put(w->task, "count", w->count - json_array_size(w->found));
+    json_set_u64(w->task, "from", range.position);
+    json_set_u64(w->task, "end", range.number);
+    json_set_u64(w->task, "ms", ms);
+    json_set_u64(w->task, "count", w->count - json_array_size(w->found));
     json_t *reply =
         range.position < range.number ? leader_run(w->request->http, w->task) : json_pack("{s:i}", "next", -1);
     const char *refusal = json_string_value(json_object_get(reply, "refusal"));
@@ -135,11 +136,12 @@ static bool scan_source(struct walk *w, json_t *source, struct place range, uint
 static bool visit(struct walk *w, json_t *source)
 {
     int order = slice_compare(text_at(source, "key"), slice_str(w->start.key));
-    struct place range = order ? (struct place){.number = number_at(source, "end"), .state = ""} : w->start;
+    struct place range = order ? (struct place){.number = json_get_u64(source, "end"), .state = ""} : w->start;
     uint64_t now_ms = node_uptime_ms(w->request->http->params.node);
     if (order < 0 || (order && w->is_by_id)) return true;
     if (w->is_by_id) range.number = range.position + 1;
-    if (order && number_at(source, "kind") == MESSAGE_STREAM) range.position = number_at(w->request->body, "offset");
+    if (order && json_get_u64(source, "kind") == MESSAGE_STREAM)
+        range.position = json_get_u64(w->request->body, "offset");
     if (!w->until_ms) w->until_ms = now_ms + INSPECT_MS;
     if (now_ms >= w->until_ms || json_array_size(w->found) >= w->count || w->bytes >= INSPECT_RESULT_BYTES) {
         w->next = place_json(source, range.position, range.number, range.state);
@@ -148,7 +150,7 @@ static bool visit(struct walk *w, json_t *source)
     const char *obstacle = obstacle_of(w->request, source);
     struct slice queue = w->request->captures[1], addressee = text_at(source, "routing_key");
     bool is_for_another_queue = queue.data && addressee.data && !slice_equal(queue, addressee);
-    if (obstacle && !is_for_another_queue) skip(w, source, obstacle, number_at(source, "size"));
+    if (obstacle && !is_for_another_queue) skip(w, source, obstacle, json_get_u64(source, "size"));
     return obstacle || scan_source(w, source, range, w->until_ms - now_ms);
 }
 
@@ -193,7 +195,7 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
     json_put(task, "request", r->body ? json_incref(r->body) : json_object());
     bool is_open = read_start(&w) && note_leaderless(&w, sources->leaderless);
     for (size_t i = 0; is_open && i < json_array_size(sources->items); i++) {
-        total += number_at(json_array_get(sources->items, i), "size");
+        total += json_get_u64(json_array_get(sources->items, i), "size");
         if (!w.next) is_open = visit(&w, json_array_get(sources->items, i));
     }
     json_t *reply = json_pack("{s:o, s:o?, s:o, s:o, s:o}", results_key, w.found, "next", w.next, "scanned",

@@ -2,11 +2,11 @@
 #include "node/http/metrics/metrics.h"
 
 #include <stdio.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "node/http/request/request.h"
 #include "node/http/stats/totals.h"
+#include "replication/sys/clock.h"
 
 /* --- the format --- */
 
@@ -128,13 +128,6 @@ bool scrape_figure(struct scrape *s, struct exposition *e, const void *figures, 
 
 /* --- the body, part by part --- */
 
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
-
 static bool scrape_next(void *self, struct buf *out)
 {
     struct scrape *s = self;
@@ -151,7 +144,8 @@ static bool scrape_next(void *self, struct buf *out)
 static void scrape_close(void *self, bool gzip, uint64_t made, uint64_t sent)
 {
     struct scrape *s = self;
-    if (!*s->parts) telemetry_note(s->http->telemetry, s->kind, gzip, now_ns() - s->begun_ns, made, sent);
+    if (!*s->parts)
+        telemetry_note(s->http->telemetry, s->kind, gzip, clock_read_ns(CLOCK_MONOTONIC) - s->begun_ns, made, sent);
     mem_free(s->families);
     mem_free(s->vhosts);
     mem_free(s->queue);
@@ -164,7 +158,7 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
     s->http = r->http;
     s->kind = kind;
     s->parts = parts;
-    s->begun_ns = now_ns();
+    s->begun_ns = clock_read_ns(CLOCK_MONOTONIC);
     totals_gather(r->http, &s->totals);
     a->content_type = "text/plain; version=0.0.4";
     a->stream = (struct stream_source){s, scrape_next, scrape_close};

@@ -45,8 +45,7 @@ struct tally {
 
 struct tallies {
     struct map_str by_labels; /* struct tally */
-    uint64_t cursor;
-    bool more, pairs;
+    bool pairs;
     const struct scrape *scrape;
     struct buf labels;
 };
@@ -102,15 +101,12 @@ static void add(struct tallies *t, const struct topology *topology, struct slice
         ((uint64_t *)&one->counts)[i] += ((const uint64_t *)&info->counts)[i];
 }
 
-static void look_at_open(struct shard *s, void *arg)
+static void look_at_open(struct shard *s, const struct shard_connection_info *c, void *arg)
 {
     struct tallies *t = arg;
-    struct shard_connection_info c;
     struct session_exchange_info info;
-    t->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE / 4 && (t->more = shard_next_connection(s, &t->cursor, &c)); i++)
-        for (uint64_t at = 0; session_next_exchange(c.handle, &at, &info);)
-            add(t, broker_topology(shard_broker(s)), c.session.vhost, &info);
+    for (uint64_t at = 0; session_next_exchange(c->handle, &at, &info);)
+        add(t, broker_topology(shard_broker(s)), c->session.vhost, &info);
 }
 
 static void look_at_closed(struct shard *s, void *arg)
@@ -124,13 +120,7 @@ static void look_at_closed(struct shard *s, void *arg)
 
 static void gather(struct scrape *s, struct tallies *t)
 {
-    for (uint16_t i = 0; i < node_settings(s->http->params.node)->shard_count; i++) {
-        struct shard *shard = node_shard(s->http->params.node, i);
-        t->cursor = 0;
-        do shard_call_any(shard, look_at_open, t);
-        while (t->more);
-        shard_call_any(shard, look_at_closed, t);
-    }
+    each_connection(s->http, HTTP_SLICE / 4, look_at_open, look_at_closed, t);
 }
 
 static void put_all(struct scrape *s, struct exposition *e, const struct exchange_figure *f)

@@ -4,10 +4,7 @@ import {h} from "./dom.js";
 
 const STORAGE_KEY = "warren.vhost";
 
-let selected = localStorage.getItem(STORAGE_KEY) ?? "";
-
-/** Returns "" if all virtual hosts are selected. */
-export const selectedVhost = () => selected;
+let selected = localStorage.getItem(STORAGE_KEY) ?? ""; // "" selects all virtual hosts.
 
 /** Returns the virtual host that a form proposes. */
 export const defaultVhost = () => selected || "/";

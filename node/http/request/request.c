@@ -10,14 +10,7 @@
 
 struct slice http_unescape(char *text, size_t size)
 {
-    size_t to = 0;
-    for (size_t at = 0; at < size; at++, to++) {
-        int value = hex_escape(slice_of(text, size), at);
-        if (value >= 0) at += 2;
-        else value = (unsigned char)text[at];
-        text[to] = (char)value;
-    }
-    return slice_of(text, to);
+    return hex_unescape(slice_of(text, size), (uint8_t *)text);
 }
 
 /* Values come escaped, as paths do (keep_escapes()): each is decoded once and kept with the request. */

@@ -1,21 +1,14 @@
 #include "node/http/server/logins.h"
 
 #include <arpa/inet.h>
-#include <time.h>
 
 #include "node/access/auth/guess.h"
-
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
+#include "replication/sys/clock.h"
 
 /* The socket of this machine has no address: who reaches it is not slowed. */
 static uint32_t weigh(struct guesses *g, struct slice address, bool welcome)
 {
-    return !welcome && address.size ? guess_failed(g, address, now_ms()) : 0;
+    return !welcome && address.size ? guess_failed(g, address, clock_read_ms(CLOCK_MONOTONIC)) : 0;
 }
 
 uint32_t logins_note(struct http *h, const struct sockaddr *from, const char *user, bool welcome)

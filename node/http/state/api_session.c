@@ -211,12 +211,9 @@ static void get_info(const struct session *session, struct session_info *info)
                                   .ended = ""};
 }
 
-static bool next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info)
+static const struct counts *channel_counts(const struct session *session, uint16_t channel)
 {
-    size_t at = *cursor;
-    bool found = counts_next_exchange(&own(session)->counts, &at, info);
-    *cursor = at;
-    return found;
+    return channel == 1 ? &own(session)->counts : NULL;
 }
 
 static const struct session_protocol api_protocol = {
@@ -227,7 +224,7 @@ static const struct session_protocol api_protocol = {
     .confirm = on_confirm,
     .deliver = on_delivery,
     .piece = on_piece,
-    .next_exchange = next_exchange,
+    .channel_counts = channel_counts,
 };
 
 static void connect_to_broker(struct api_session *s)

@@ -38,11 +38,6 @@ static bool is_local(const struct request *r)
     return IN6_IS_ADDR_LOOPBACK(v6) || (IN6_IS_ADDR_V4MAPPED(v6) && v6->s6_addr[12] == 127);
 }
 
-static char *name_of(struct slice user)
-{
-    return mem_strndup(user.size ? (const char *)user.data : "", user.size);
-}
-
 /* Counts the attempt, too. `user` is NULL for a bearer token. */
 static bool check(struct request *r, const char *user, const char *password, struct access_identity *identity,
                   unsigned *has)
@@ -54,7 +49,7 @@ static bool check(struct request *r, const char *user, const char *password, str
         return false;
     }
     bool fits = api_session_authenticate(r, &given, is_local(r), identity, has);
-    char *name = name_of(fits ? buf_slice(&identity->user) : given.user);
+    char *name = mem_slice_dup(fits ? buf_slice(&identity->user) : given.user);
     r->refused_after_ms = logins_note(r->http, address_of(r), name, fits);
     mem_free(name);
     return fits;
@@ -134,7 +129,7 @@ static bool login(struct request *r)
     bool is_given = bearer_token(r, &password) || credentials(r, &user, &password);
     bool ok = is_given && check(r, user, password, &r->caller.identity, &has);
     if (ok) {
-        r->caller.user = name_of(buf_slice(&r->caller.identity.user)); /* A token names its own. */
+        r->caller.user = mem_slice_dup(buf_slice(&r->caller.identity.user)); /* A token names its own. */
         for (size_t i = 0; i < sizeof tags / sizeof tags[0]; i++)
             if (has & tags[i].has) r->caller.tags |= 1u << tags[i].tag;
     }

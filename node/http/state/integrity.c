@@ -1,8 +1,8 @@
 #include "node/http/state/integrity.h"
 
-#include <time.h>
-
+#include "base/u64.h"
 #include "node/http/state/shards.h"
+#include "replication/sys/clock.h"
 
 struct gathering {
     struct integrity *integrity;
@@ -10,18 +10,13 @@ struct gathering {
     uint64_t oldest_ms; /* from which the age counts */
 };
 
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static void add_scrub(struct scrub_status *sum, const struct scrub_status *one)
 {
     sum->running |= one->running;
     sum->pass_bytes += one->pass_bytes;
     sum->pass_bytes_expected += one->pass_bytes_expected;
-    sum->completed_ms = lesser(sum->completed_ms, one->completed_ms);
-    sum->passes = lesser(sum->passes, one->passes);
+    sum->completed_ms = u64_min(sum->completed_ms, one->completed_ms);
+    sum->passes = u64_min(sum->passes, one->passes);
     sum->read_bytes += one->read_bytes;
     sum->found_files += one->found_files;
     sum->replaced_files += one->replaced_files;
@@ -29,7 +24,7 @@ static void add_scrub(struct scrub_status *sum, const struct scrub_status *one)
     sum->comparisons += one->comparisons;
     sum->mismatches += one->mismatches;
     sum->differing_replicas += one->differing_replicas;
-    sum->requested_ms = lesser(sum->requested_ms, one->requested_ms);
+    sum->requested_ms = u64_min(sum->requested_ms, one->requested_ms);
     sum->request_is_open |= one->request_is_open;
     sum->request_found_files += one->request_found_files;
 }
@@ -47,7 +42,7 @@ static void add_shard(struct shard *s, void *arg)
     }
     add_scrub(&g->integrity->scrub, &one);
     shard_add_repairs(s, &g->integrity->repairs);
-    g->oldest_ms = lesser(g->oldest_ms, one.completed_ms ? one.completed_ms : one.since_ms);
+    g->oldest_ms = u64_min(g->oldest_ms, one.completed_ms ? one.completed_ms : one.since_ms);
 }
 
 void integrity_gather(struct http *h, bool starts_pass, struct integrity *integrity)
@@ -57,10 +52,8 @@ void integrity_gather(struct http *h, bool starts_pass, struct integrity *integr
         (struct integrity){.scrub = {.completed_ms = UINT64_MAX, .passes = UINT64_MAX, .requested_ms = UINT64_MAX},
                            .interval_ms = node_settings(h->params.node)->scrub.interval_ms};
     each_shard(h, add_shard, &g);
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    integrity->age_ms = now_ms - lesser(now_ms, g.oldest_ms);
+    uint64_t now_ms = clock_read_ms(CLOCK_REALTIME);
+    integrity->age_ms = now_ms - u64_min(now_ms, g.oldest_ms);
 }
 
 bool integrity_is_overdue(const struct integrity *integrity)

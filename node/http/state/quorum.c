@@ -8,6 +8,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
+#include "router/json.h"
 #include "router/zones.h"
 
 enum { CATCH_UP_MS = 1000, CATCH_UP_POLL_MS = 100 };
@@ -107,11 +108,6 @@ static bool is_behind(const struct survey *v, const struct group_progress *g)
 
 /* --- asking --- */
 
-static uint64_t number_in(const json_t *row, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(row, key));
-}
-
 static json_t *ask(const struct survey *v)
 {
     json_t *replies = peers_ask(v->http->peers, "replicas");
@@ -123,7 +119,7 @@ static json_t *ask(const struct survey *v)
 
 static struct group_progress *group_of(const struct survey *v, const json_t *row)
 {
-    uint64_t id = number_in(row, "group");
+    uint64_t id = json_get_u64(row, "group");
     return id < v->group_count ? &v->groups[id] : NULL;
 }
 
@@ -133,7 +129,8 @@ static void raise_targets(const struct survey *v, const json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         struct group_progress *g = group_of(v, row);
-        if (g && number_in(row, "Commit Index") > g->target_index) g->target_index = number_in(row, "Commit Index");
+        if (g && json_get_u64(row, "Commit Index") > g->target_index)
+            g->target_index = json_get_u64(row, "Commit Index");
     }
 }
 
@@ -144,12 +141,12 @@ static void note_up_to_date(struct survey *v, const json_t *rows)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         struct group_progress *g = group_of(v, row);
-        uint64_t node = bit_of((unsigned)number_in(row, "node"));
+        uint64_t node = bit_of((unsigned)json_get_u64(row, "node"));
         if (!g) continue;
-        bool has_all =
-            number_in(row, "Commit Index") >= g->target_index && number_in(row, "Last Written") >= g->target_index;
+        bool has_all = json_get_u64(row, "Commit Index") >= g->target_index &&
+                       json_get_u64(row, "Last Written") >= g->target_index;
         if (has_all || v->witnesses & node) g->up_to_date |= node;
-        v->unreached[number_in(row, "node") % NODE_IDS] = number_in(row, "unreached");
+        v->unreached[json_get_u64(row, "node") % NODE_IDS] = json_get_u64(row, "unreached");
         g->lacks_witness |= g->voters & node && !json_is_true(json_object_get(row, "can_degrade"));
     }
 }

@@ -80,3 +80,29 @@ void members_close(struct members *m)
 {
     for (unsigned i = 0; i < NODE_IDS; i++) mem_free(m->names[i]);
 }
+
+struct connection_walk {
+    connection_visit *visit;
+    void *arg;
+    unsigned at_once;
+    uint64_t cursor;
+    bool more;
+};
+
+static void visit_connections(struct shard *s, void *arg)
+{
+    struct connection_walk *w = arg;
+    struct shard_connection_info c;
+    for (unsigned i = 0; i < w->at_once && (w->more = shard_next_connection(s, &w->cursor, &c)); i++)
+        w->visit(s, &c, w->arg);
+}
+
+void each_connection(struct http *h, unsigned at_once, connection_visit *visit,
+                     void (*after)(struct shard *s, void *arg), void *arg)
+{
+    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
+        struct connection_walk w = {visit, arg, at_once, .more = true};
+        while (w.more) shard_call_any(node_shard(h->params.node, i), visit_connections, &w);
+        if (after) shard_call_any(node_shard(h->params.node, i), after, arg);
+    }
+}

@@ -23,6 +23,11 @@ uint16_t cluster_level(struct http *h); /* the feature level */
 const char *member_name(struct shard *s, uint8_t node);
 /* Runs `call` on each shard in turn, with `arg`. */
 void each_shard(struct http *h, void (*call)(struct shard *s, void *arg), void *arg);
+/* Runs `visit` for each connection, on its shard, which serves its clients again after every `at_once` of them.
+ * `after` follows a shard's last connection, and may be NULL. */
+typedef void connection_visit(struct shard *s, const struct shard_connection_info *c, void *arg);
+void each_connection(struct http *h, unsigned at_once, connection_visit *visit,
+                     void (*after)(struct shard *s, void *arg), void *arg);
 bool vhost_exists(struct http *h, struct slice vhost);
 
 #endif

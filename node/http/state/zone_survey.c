@@ -7,6 +7,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/runtime/shard/redundancy.h"
+#include "router/json.h"
 #include "router/zones.h"
 
 enum { REPLY_TIMEOUT_MS = 1000 };
@@ -135,26 +136,21 @@ json_t *zone_voters_here(struct http *h)
     return rows;
 }
 
-static uint64_t number_in(const json_t *row, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(row, key));
-}
-
 /* The newest configuration wins, and among its replicas the newest leader. */
 static void take_view(struct zone_survey *survey, const json_t *row)
 {
-    uint64_t id = number_in(row, "group"), index = number_in(row, "configuration"),
-             term = number_in(row, "leader_term");
-    survey->cannot_write |= number_in(row, "cannot_write");
-    survey->cannot_degrade |= number_in(row, "cannot_degrade");
-    survey->unreached[number_in(row, "node") % MEMBERS_MAX] = ~number_in(row, "running");
+    uint64_t id = json_get_u64(row, "group"), index = json_get_u64(row, "configuration"),
+             term = json_get_u64(row, "leader_term");
+    survey->cannot_write |= json_get_u64(row, "cannot_write");
+    survey->cannot_degrade |= json_get_u64(row, "cannot_degrade");
+    survey->unreached[json_get_u64(row, "node") % MEMBERS_MAX] = ~json_get_u64(row, "running");
     if (id >= survey->group_count) return;
     struct surveyed_group *g = &survey->groups[id];
     if (index < g->configuration_index || (index == g->configuration_index && term < g->leader_term)) return;
     g->configuration_index = index;
     g->leader_term = term;
-    g->voters = number_in(row, "voters");
-    g->behind = number_in(row, "behind");
+    g->voters = json_get_u64(row, "voters");
+    g->behind = json_get_u64(row, "behind");
 }
 
 void zone_survey_complete(struct zone_survey *survey, struct http *h)

@@ -31,14 +31,12 @@ static void add(json_t *sums, struct slice vhost, const struct session_exchange_
     json_decref(name);
 }
 
-static void open_ones(struct shard *s, void *arg)
+static void open_ones(struct shard *s, const struct shard_connection_info *c, void *arg)
 {
     struct gathering *g = arg;
-    struct shard_connection_info c;
     struct session_exchange_info info;
-    g->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && (g->more = shard_next_connection(s, &g->cursor, &c)); i++)
-        for (uint64_t at = 0; session_next_exchange(c.handle, &at, &info);) add(g->sums, c.session.vhost, &info);
+    (void)s;
+    for (uint64_t at = 0; session_next_exchange(c->handle, &at, &info);) add(g->sums, c->session.vhost, &info);
 }
 
 static void closed_ones(struct shard *s, void *arg)
@@ -52,13 +50,7 @@ static void closed_ones(struct shard *s, void *arg)
 json_t *exchange_counts_here(struct http *h)
 {
     struct gathering g = {.sums = json_object()};
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        struct shard *s = node_shard(h->params.node, i);
-        g.cursor = 0;
-        do shard_call_any(s, open_ones, &g);
-        while (g.more);
-        shard_call_any(s, closed_ones, &g);
-    }
+    each_connection(h, HTTP_SLICE, open_ones, closed_ones, &g);
     return g.sums;
 }
 

@@ -12,12 +12,6 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 
-struct walk {
-    json_t *rows; /* key -> row */
-    uint64_t cursor;
-    bool more;
-};
-
 static json_t *name_json(struct slice vhost, struct slice name)
 {
     json_t *o = json_object();
@@ -33,10 +27,10 @@ static json_t *queue_name_json(struct shard *s, uint64_t id)
 }
 
 /* Adds to the row of these two. Moves them. */
-static void add(struct walk *w, const char *key, const char *from, json_t *one, const char *to, json_t *other,
+static void add(json_t *rows, const char *key, const char *from, json_t *one, const char *to, json_t *other,
                 const struct stats *stats)
 {
-    json_t *row = json_object_get(w->rows, key), *counts = json_object();
+    json_t *row = json_object_get(rows, key), *counts = json_object();
     for (unsigned k = 0; k < STAT_MESSAGE_KINDS; k++)
         if (stats->values[k]) json_put_stat(counts, k, stats);
     if (row) {
@@ -50,10 +44,10 @@ static void add(struct walk *w, const char *key, const char *from, json_t *one, 
     json_put(row, "stats", counts);
     json_put(row, from, one);
     json_put(row, to, other);
-    json_put(w->rows, key, row);
+    json_put(rows, key, row);
 }
 
-static void add_routed(struct walk *w, struct shard *s, struct slice vhost, const struct session_exchange_info *x)
+static void add_routed(json_t *rows, struct shard *s, struct slice vhost, const struct session_exchange_info *x)
 {
     char key[1024];
     for (size_t i = 0; i < x->routed_count; i++) {
@@ -63,11 +57,11 @@ static void add_routed(struct walk *w, struct shard *s, struct slice vhost, cons
         stats.values[STAT_PUBLISH] = x->routed[i].count;
         snprintf(key, sizeof key, "flow exchange %.*s/%.*s queue %llu", (int)vhost.size, (const char *)vhost.data,
                  (int)x->name.size, (const char *)x->name.data, (unsigned long long)x->routed[i].queue);
-        add(w, key, "exchange", name_json(vhost, x->name), "queue", queue, &stats);
+        add(rows, key, "exchange", name_json(vhost, x->name), "queue", queue, &stats);
     }
 }
 
-static void add_channel(struct walk *w, struct shard *s, const struct shard_connection_info *c, uint16_t number)
+static void add_channel(json_t *rows, struct shard *s, const struct shard_connection_info *c, uint16_t number)
 {
     struct session_exchange_info x;
     struct session_queue_counts q;
@@ -80,8 +74,8 @@ static void add_channel(struct walk *w, struct shard *s, const struct shard_conn
         stats.values[STAT_DROP_UNROUTABLE] = x.counts.dropped;
         snprintf(key, sizeof key, "flow channel %s (%u) exchange %.*s", c->session.peer, number, (int)x.name.size,
                  (const char *)x.name.data);
-        add(w, key, "channel_details", channel_details(s, c, number), "exchange", name_json(c->session.vhost, x.name),
-            &stats);
+        add(rows, key, "channel_details", channel_details(s, c, number), "exchange",
+            name_json(c->session.vhost, x.name), &stats);
     }
     for (size_t at = 0; session_next_channel_queue(c->handle, number, &at, &q);) {
         struct stats stats = {0};
@@ -90,29 +84,25 @@ static void add_channel(struct walk *w, struct shard *s, const struct shard_conn
         stats_of_channel_queue(&stats, &q);
         snprintf(key, sizeof key, "flow queue %llu channel %s (%u)", (unsigned long long)q.queue, c->session.peer,
                  number);
-        add(w, key, "queue", queue, "channel_details", channel_details(s, c, number), &stats);
+        add(rows, key, "queue", queue, "channel_details", channel_details(s, c, number), &stats);
     }
 }
 
-static void open_ones(struct shard *s, void *arg)
+static void open_ones(struct shard *s, const struct shard_connection_info *c, void *arg)
 {
-    struct walk *w = arg;
-    struct shard_connection_info c;
+    json_t *rows = arg;
     struct session_exchange_info x;
     struct session_channel_info channel;
-    w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE / 8 && (w->more = shard_next_connection(s, &w->cursor, &c)); i++) {
-        for (uint64_t at = 0; session_next_exchange(c.handle, &at, &x);) add_routed(w, s, c.session.vhost, &x);
-        for (uint64_t at = 0; session_next_channel(c.handle, &at, &channel);) add_channel(w, s, &c, channel.number);
-    }
+    for (uint64_t at = 0; session_next_exchange(c->handle, &at, &x);) add_routed(rows, s, c->session.vhost, &x);
+    for (uint64_t at = 0; session_next_channel(c->handle, &at, &channel);) add_channel(rows, s, c, channel.number);
 }
 
 static void closed_ones(struct shard *s, void *arg)
 {
-    struct walk *w = arg;
+    json_t *rows = arg;
     struct slice vhost;
     struct session_exchange_info x;
-    for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &x);) add_routed(w, s, vhost, &x);
+    for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &x);) add_routed(rows, s, vhost, &x);
 }
 
 static bool are_wanted(const struct http *h)
@@ -122,16 +112,10 @@ static bool are_wanted(const struct http *h)
 
 json_t *flow_counts_here(struct http *h)
 {
-    struct walk w = {.rows = json_object()};
-    if (!are_wanted(h)) return w.rows;
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        struct shard *s = node_shard(h->params.node, i);
-        w.cursor = 0;
-        do shard_call_any(s, open_ones, &w);
-        while (w.more);
-        shard_call_any(s, closed_ones, &w);
-    }
-    return w.rows;
+    json_t *rows = json_object(); /* key -> row */
+    if (!are_wanted(h)) return rows;
+    each_connection(h, HTTP_SLICE / 8, open_ones, closed_ones, rows);
+    return rows;
 }
 
 json_t *flows_here(struct http *h, const struct view *v)

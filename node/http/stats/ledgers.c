@@ -34,10 +34,3 @@ void group_ledgers_close(struct group_ledgers *ledgers)
     mem_free(ledgers->items);
     *ledgers = (struct group_ledgers){0};
 }
-
-uint64_t ledger_counts_removed(const struct ledger_counts *counts)
-{
-    uint64_t removed = 0;
-    for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++) removed += counts->removed[reason];
-    return removed;
-}

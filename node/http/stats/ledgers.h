@@ -23,7 +23,4 @@ struct group_ledgers {
 void group_ledgers_open(struct group_ledgers *ledgers, struct http *h);
 void group_ledgers_close(struct group_ledgers *ledgers);
 
-/* Returns the number of messages that have left for any reason. */
-uint64_t ledger_counts_removed(const struct ledger_counts *counts);
-
 #endif

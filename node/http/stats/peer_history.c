@@ -33,11 +33,6 @@ struct peer_history {
     struct node_copy nodes[NODE_IDS]; /* Guarded by `lock`. */
 };
 
-static uint64_t number_in(const json_t *object, const char *key)
-{
-    return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
 static const json_t *last_of(const json_t *array)
 {
     return json_array_size(array) ? json_array_get(array, json_array_size(array) - 1) : NULL;
@@ -77,7 +72,7 @@ json_t *peer_history_reply(struct http *h)
     for (unsigned kind = 0; kind < STAT_KINDS; kind++)
         if (stats.values[kind]) json_put_stat(values, kind, &stats);
     for (size_t i = json_array_size(events); i-- > 0;)
-        if (number_in(json_array_get(events, i), "at") + EVENT_REPEAT_MS < at_ms) json_array_remove(events, i);
+        if (json_get_u64(json_array_get(events, i), "at") + EVENT_REPEAT_MS < at_ms) json_array_remove(events, i);
     json_put(reply, "id", json_integer(node_settings(h->params.node)->node));
     json_put(reply, "started", json_number(node_started_ms(h->params.node)));
     json_put(reply, "at", json_number(at_ms));
@@ -88,17 +83,17 @@ json_t *peer_history_reply(struct http *h)
 
 static void store_events(struct node_copy *copy, const json_t *events)
 {
-    uint64_t known_ms = number_in(last_of(copy->events), "at");
+    uint64_t known_ms = json_get_u64(last_of(copy->events), "at");
     for (size_t i = 0; i < json_array_size(events); i++) {
         const json_t *event = json_array_get(events, i);
-        if (number_in(event, "at") > known_ms) json_array_append_new(copy->events, json_deep_copy(event));
+        if (json_get_u64(event, "at") > known_ms) json_array_append_new(copy->events, json_deep_copy(event));
         if (json_array_size(copy->events) > PEER_EVENTS_MAX) json_array_remove(copy->events, 0);
     }
 }
 
 static void store_reply(struct peer_history *p, const json_t *reply)
 {
-    uint64_t id = number_in(reply, "id"), values[COLUMN_COUNT] = {[COLUMN_IS_PRESENT] = 1};
+    uint64_t id = json_get_u64(reply, "id"), values[COLUMN_COUNT] = {[COLUMN_IS_PRESENT] = 1};
     if (!id || id >= NODE_IDS) return;
     struct node_copy *copy = &p->nodes[id];
     if (!copy->samples) {
@@ -106,10 +101,10 @@ static void store_reply(struct peer_history *p, const json_t *reply)
         copy->events = json_array();
     }
     copy->missed_replies = 0;
-    copy->started_ms = number_in(reply, "started");
-    copy->sampled_ms = number_in(reply, "at");
+    copy->started_ms = json_get_u64(reply, "started");
+    copy->sampled_ms = json_get_u64(reply, "at");
     for (unsigned kind = 0; kind < STAT_KINDS; kind++)
-        values[kind] = number_in(json_object_get(reply, "values"), stat_names[kind]);
+        values[kind] = json_get_u64(json_object_get(reply, "values"), stat_names[kind]);
     samples_add(copy->samples, copy->sampled_ms, values);
     store_events(copy, json_object_get(reply, "events"));
 }
@@ -153,7 +148,7 @@ static void extend_series(const struct node_copy *copy, unsigned kind, const str
     json_t *details = ensure_member(section ? ensure_member(node, section, json_object) : node, name, json_object);
     json_t *samples = ensure_member(details, "samples", json_array);
     uint64_t step_ms = (uint64_t)range->incr_s * 1000, newest_ms = (uint64_t)time(NULL) * 1000 / step_ms * step_ms;
-    if (json_array_size(samples)) newest_ms = number_in(json_array_get(samples, 0), "timestamp");
+    if (json_array_size(samples)) newest_ms = json_get_u64(json_array_get(samples, 0), "timestamp");
     for (size_t i = json_array_size(samples); i <= range->age_s / range->incr_s && i * step_ms <= newest_ms; i++) {
         uint64_t at_ms = newest_ms - i * step_ms, is_present, value;
         if (!samples_at(copy->samples, range->age_s, at_ms, COLUMN_IS_PRESENT, &is_present)) break;
@@ -181,7 +176,7 @@ void peer_history_add_samples(struct peer_history *p, const struct view *view, j
     pthread_mutex_lock(&p->lock);
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         json_t *node = json_array_get(nodes, i);
-        const struct node_copy *copy = &p->nodes[number_in(node, "id") % NODE_IDS];
+        const struct node_copy *copy = &p->nodes[json_get_u64(node, "id") % NODE_IDS];
         if (copy->samples) extend_node(copy, view, node);
     }
     pthread_mutex_unlock(&p->lock);
@@ -196,7 +191,7 @@ void peer_history_add_events(struct peer_history *p, json_t *events)
         const struct node_copy *copy = &p->nodes[id];
         for (size_t i = 0; i < json_array_size(copy->events); i++) {
             const json_t *event = json_array_get(copy->events, i);
-            if (!members.up[id] || number_in(event, "at") < copy->started_ms)
+            if (!members.up[id] || json_get_u64(event, "at") < copy->started_ms)
                 json_array_append_new(events, json_deep_copy(event));
         }
     }

@@ -7,16 +7,6 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-uint64_t process_resident_bytes(void)
-{
-    unsigned long long size = 0, resident = 0;
-    FILE *f = fopen("/proc/self/statm", "r");
-    if (!f) return 0;
-    if (fscanf(f, "%llu %llu", &size, &resident) != 2) resident = 0;
-    fclose(f);
-    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 uint64_t process_open_files(void)
 {
     struct stat folder; /* Linux 6.2 and newer tell the number as its size, which spares the list */

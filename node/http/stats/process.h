@@ -4,7 +4,6 @@
 
 #include <stdint.h>
 
-uint64_t process_resident_bytes(void);
 uint64_t process_open_files(void);
 uint64_t process_files_max(void);
 uint64_t disk_free_bytes(const char *path);

@@ -15,6 +15,7 @@
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/samples.h"
 #include "node/http/stats/stats.h"
+#include "replication/sys/clock.h"
 #include "replication/sys/wait.h"
 
 struct series {
@@ -45,13 +46,6 @@ struct sampler {
     struct births queues;          /* guarded by `lock` */
     json_t *no_rate, *no_messages; /* shared by all that stands still: lists of many queues are made of little else */
 };
-
-static uint64_t now_ms(clockid_t clock)
-{
-    struct timespec now;
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* --- what is kept of whom --- */
 
@@ -132,7 +126,7 @@ static void want_samples(struct sampler *s, struct series *wanting)
         drop_samples(s, oldest);
     }
     keep_samples(s, wanting);
-    add_samples(wanting, now_ms(CLOCK_REALTIME));
+    add_samples(wanting, clock_read_ms(CLOCK_REALTIME));
 }
 
 /* --- booking --- */
@@ -212,8 +206,8 @@ static void book_slice(void *arg, const struct look *items, size_t count)
 
 static void round_of_looks(struct sampler *s)
 {
-    uint64_t now = now_ms(CLOCK_MONOTONIC);
-    struct round r = {s, s->looked_at_ms ? (double)(now - s->looked_at_ms) / 1000 : 0, now_ms(CLOCK_REALTIME)};
+    uint64_t now = clock_read_ms(CLOCK_MONOTONIC);
+    struct round r = {s, s->looked_at_ms ? (double)(now - s->looked_at_ms) / 1000 : 0, clock_read_ms(CLOCK_REALTIME)};
     s->looked_at_ms = now;
     looks_take(&s->looks, s->http, book_slice, &r);
     pthread_mutex_lock(&s->lock);
@@ -321,7 +315,7 @@ void sampler_close(struct sampler *s)
 static void put_samples(json_t *details, const struct series *series, unsigned column, const struct range *range,
                         uint64_t now)
 {
-    uint64_t step = (uint64_t)range->incr_s * 1000, last = now_ms(CLOCK_REALTIME) / step * step;
+    uint64_t step = (uint64_t)range->incr_s * 1000, last = clock_read_ms(CLOCK_REALTIME) / step * step;
     unsigned count = range->age_s / range->incr_s;
     json_t *array = json_array();
     for (unsigned i = 0; i <= count && i * step <= last; i++) {

@@ -69,22 +69,19 @@ static void gather(struct shard *s, void *arg)
     gather_groups(t, s);
 }
 
-static void gather_connections(struct shard *s, void *arg)
+static void gather_connection(struct shard *s, const struct shard_connection_info *info, void *arg)
 {
     struct gathering *g = arg;
     struct totals *t = g->totals;
-    struct shard_connection_info info;
-    g->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && (g->more = shard_next_connection(s, &g->cursor, &info)); i++) {
-        t->channels += info.session.channels;
-        struct stream_publisher_info publisher;
-        struct stream_reader_info reader;
-        for (size_t at = 0; stream_next_publisher(info.handle, &at, &publisher);) t->stream_publishers++;
-        for (size_t at = 0; stream_next_reader(info.handle, &at, &reader);) t->stream_readers++;
-        struct session_channel_info channel;
-        for (uint64_t at = 0; session_next_channel(info.handle, &at, &channel);)
-            t->publishers[info.counted_as] += channel.stats.publish != 0;
-    }
+    (void)s;
+    t->channels += info->session.channels;
+    struct stream_publisher_info publisher;
+    struct stream_reader_info reader;
+    for (size_t at = 0; stream_next_publisher(info->handle, &at, &publisher);) t->stream_publishers++;
+    for (size_t at = 0; stream_next_reader(info->handle, &at, &reader);) t->stream_readers++;
+    struct session_channel_info channel;
+    for (uint64_t at = 0; session_next_channel(info->handle, &at, &channel);)
+        t->publishers[info->counted_as] += channel.stats.publish != 0;
 }
 
 /* Of a group that this node leads. */
@@ -103,11 +100,7 @@ void totals_gather(struct http *h, struct totals *t)
     *t = (struct totals){0};
     CHECK(settings->shard_count > 0);
     each_shard(h, gather, t);
-    for (uint16_t i = 0; i < settings->shard_count; i++) {
-        g.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), gather_connections, &g);
-        while (g.more);
-    }
+    each_connection(h, HTTP_SLICE, gather_connection, NULL, &g);
     for (g.group = 1; g.group < settings->placement.group_count; g.group++) {
         g.cursor = 0;
         do shard_call_any(node_shard(h->params.node, (uint16_t)(g.group % settings->shard_count)), gather_queues, &g);

@@ -47,7 +47,7 @@ struct unacked_entry *unacked_find(const struct unacked *u, uint64_t tag)
     return e && e->tag == tag && !e->is_taken ? e : NULL;
 }
 
-static int compare_tags(const void *left, const void *right)
+int unacked_compare_tags(const void *left, const void *right)
 {
     const struct unacked_entry *a = left, *b = right;
     return a->tag < b->tag ? -1 : a->tag > b->tag;
@@ -56,7 +56,7 @@ static int compare_tags(const void *left, const void *right)
 void unacked_restore(struct unacked *u, struct unacked_entry *entries, size_t count)
 {
     if (!count) return;
-    qsort(entries, count, sizeof *entries, compare_tags);
+    qsort(entries, count, sizeof *entries, unacked_compare_tags);
     compact(u);
     size_t kept = u->live;
     u->tail = u->live = kept + count;

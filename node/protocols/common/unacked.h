@@ -69,5 +69,7 @@ static inline void unacked_take(struct unacked *u, struct unacked_entry *e)
     if (!--u->live) u->head = u->tail = 0;
     while (u->live && u->entries[u->head].is_taken) u->head++;
 }
+/* Orders two struct unacked_entry for qsort(). */
+int unacked_compare_tags(const void *left, const void *right);
 
 #endif

@@ -301,4 +301,10 @@ static inline bool access_permit_holds(const struct principal *p, const struct p
 /* Returns a permit for a check that has just returned RULE_DONE. */
 struct permit access_permit(const struct principal *p, uint64_t now_ms);
 
+/* Returns the queue of this name in the principal's virtual host, or NULL. It checks no permission. */
+static inline const struct queue_record *access_find_queue(const struct principal *p, struct slice name)
+{
+    return topology_queue(access_topology(p), access_vhost(p), name);
+}
+
 #endif

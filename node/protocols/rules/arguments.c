@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/field_table.h"
+#include "base/split.h"
 #include "node/formats/message/table.h"
 #include "replication/store/run.h"
 #include "router/members.h"
@@ -308,13 +309,7 @@ enum rule_result arguments_read_consumer(const struct principal *p, struct slice
 
 bool arguments_parse_digits(struct slice text, int64_t *number)
 {
-    *number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        int digit = text.data[i] - '0';
-        if (digit < 0 || digit > 9 || *number > (INT64_MAX - digit) / 10) return false;
-        *number = *number * 10 + digit;
-    }
-    return text.size > 0;
+    return split_decimal(text, INT64_MAX, (uint64_t *)number);
 }
 
 void arguments_put_stream(struct buf *table, bool (*find)(void *arg, const char *name, struct slice *text), void *arg)

@@ -1,6 +1,7 @@
 #include "node/protocols/rules/counts.h"
 
 #include "base/mem.h"
+#include "node/queue/client/protocol.h"
 
 void counts_close(struct counts *c)
 {
@@ -109,4 +110,29 @@ uint16_t counts_number(struct counts *c, uint64_t queue)
 struct session_queue_counts *counts_queue(struct counts *c, uint16_t number)
 {
     return number ? &c->queues[number - 1] : NULL;
+}
+
+bool session_next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
+                                   struct session_exchange_info *info)
+{
+    const struct counts *c = s->protocol->channel_counts ? s->protocol->channel_counts(s, channel) : NULL;
+    return c && counts_next_exchange(c, cursor, info);
+}
+
+bool session_next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
+                                struct session_queue_counts *counts)
+{
+    const struct counts *c = s->protocol->channel_counts ? s->protocol->channel_counts(s, channel) : NULL;
+    if (!c || *cursor >= c->queue_count) return false;
+    *counts = c->queues[(*cursor)++];
+    return true;
+}
+
+bool session_next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
+{
+    if (s->protocol->next_exchange) return s->protocol->next_exchange(s, cursor, info);
+    size_t at = *cursor;
+    bool found = session_next_channel_exchange(s, 1, &at, info);
+    *cursor = at;
+    return found;
 }

@@ -1,4 +1,5 @@
 /* Plans, the broker's replies to them, and names. */
+#include "base/split.h"
 #include "node/access/auth/keys.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/declare_internal.h"
@@ -8,15 +9,9 @@
 
 enum { GENERATED_NAME_BYTES = 16 };
 
-bool declare_name_begins(struct slice name, const char *prefix)
-{
-    size_t size = strlen(prefix);
-    return name.size >= size && memcmp(name.data, prefix, size) == 0;
-}
-
 bool declare_name_is_reserved(struct slice name)
 {
-    return declare_name_begins(name, "amq.");
+    return split_begins(name, "amq.");
 }
 
 struct slice declare_strip_name(struct slice name, uint8_t space[TOPOLOGY_NAME_MAX])

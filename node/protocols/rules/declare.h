@@ -51,9 +51,6 @@ struct slice declare_strip_name(struct slice name, uint8_t space[TOPOLOGY_NAME_M
 /* Writes `prefix` and 22 random characters to `space`, and returns them. */
 struct slice declare_generate_name(const struct principal *p, const char *prefix, uint8_t space[TOPOLOGY_NAME_MAX]);
 
-/* Returns true if `name` begins with `prefix`. */
-bool declare_name_begins(struct slice name, const char *prefix);
-
 /* Returns true for names that only the broker may give: those that begin with "amq.". */
 bool declare_name_is_reserved(struct slice name);
 

@@ -1,4 +1,5 @@
 /* Queues: declare, find and delete. The checks come in RabbitMQ's order, which shows when two of them fail. */
+#include "base/split.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare_internal.h"
@@ -12,7 +13,7 @@ static const char generated_prefix[] = "amq.gen-";
 
 static const struct queue_record *look_up(const struct principal *p, struct slice name)
 {
-    return topology_queue(access_topology(p), access_vhost(p), name);
+    return access_find_queue(p, name);
 }
 
 static bool is_locked(const struct principal *p, const struct queue_record *queue)
@@ -112,7 +113,7 @@ static enum rule_result choose_name(struct principal *p, const struct queue_requ
 {
     struct slice *name = &plan->command.name;
     if (name->size) {
-        bool restored = p->kind != PRINCIPAL_CLIENT && declare_name_begins(*name, generated_prefix);
+        bool restored = p->kind != PRINCIPAL_CLIENT && split_begins(*name, generated_prefix);
         if (!declare_name_is_reserved(*name) || restored) return RULE_DONE;
         return rule_refuse(refusal, REFUSED_ACCESS, "queue name '%.*s' contains reserved prefix 'amq.*'",
                            SLICE_ARG(*name));

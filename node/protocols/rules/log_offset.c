@@ -3,20 +3,16 @@
 
 #include <time.h>
 
+#include "base/split.h"
 #include "node/queue/machine/log_command.h"
 #include "router/queue_arguments.h"
 
 /* Exactly `digits` of them. */
 static bool number(struct slice *text, size_t digits, int *value)
 {
-    *value = 0;
-    if (text->size < digits) return false;
-    for (size_t i = 0; i < digits; i++) {
-        if (text->data[i] < '0' || text->data[i] > '9') return false;
-        *value = *value * 10 + text->data[i] - '0';
-    }
-    *text = slice_of(text->data + digits, text->size - digits);
-    return true;
+    *value = text->size < digits ? -1 : (int)split_number(slice_of(text->data, digits), INT32_MAX);
+    if (*value >= 0) *text = slice_of(text->data + digits, text->size - digits);
+    return *value >= 0;
 }
 
 static bool sign(struct slice *text, const char *signs)

@@ -117,7 +117,7 @@ enum rule_result publish_check_target(struct principal *p, struct slice exchange
     if (result == RULE_DONE) result = publish_check_not_internal(p, exchange, refusal);
     if (result != RULE_DONE || !key) return result;
     if (!queue) return access_check_topic(p, AUTH_WRITE, exchange, *key, refusal);
-    *queue = topology_queue(access_topology(p), access_vhost(p), *key);
+    *queue = access_find_queue(p, *key);
     return *queue ? RULE_DONE : declare_refuse_missing(p, RESOURCE_QUEUE, *key, refusal);
 }
 

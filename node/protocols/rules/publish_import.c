@@ -186,7 +186,7 @@ static enum rule_result route_to_transaction(struct import *i, struct refusal *r
     i->plan.half_command.user = i->message->half_user;
     /* If this queue was lost in the failover, nobody would be asked, and the message would be abandoned. */
     struct slice check_queue = i->plan.half_command.check_queue;
-    if (!check_queue.data || topology_queue(access_topology(p), access_vhost(p), check_queue)) return RULE_DONE;
+    if (!check_queue.data || access_find_queue(p, check_queue)) return RULE_DONE;
     return rule_refuse(refusal, REFUSED_NOT_FOUND, "the queue '%.*s' for the message's status checks does not exist",
                        SLICE_ARG(check_queue));
 }

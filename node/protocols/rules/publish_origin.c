@@ -7,7 +7,7 @@
 
 static bool is_federated(const struct principal *p, struct slice name)
 {
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    const struct queue_record *queue = access_find_queue(p, name);
     struct policy_match match;
     if (!queue) return false;
     policy_of_queue(access_topology(p), queue, &match);

@@ -63,15 +63,6 @@ enum rule_result publish_check_properties(const struct principal *p, const struc
     return check_copy_keys(brief->headers, refusal);
 }
 
-static void copy_without_bcc(struct buf *to, struct slice headers)
-{
-    struct reader r = reader_of(headers);
-    struct slice key;
-    struct amqp_value value;
-    while (amqp_table_next(&r, &key, &value))
-        if (!slice_is(key, "BCC")) amqp_table_put_value(to, key, &value);
-}
-
 void publish_rewrite_properties(const struct publish_request *request, struct publish_plan *plan)
 {
     const struct amqp_properties_brief *brief = request->brief;
@@ -84,7 +75,7 @@ void publish_rewrite_properties(const struct publish_request *request, struct pu
     struct buf headers = {0};
     CHECK(amqp_properties_decode(request->properties, &properties) == 0);
     if (has_bcc) {
-        copy_without_bcc(&headers, brief->headers);
+        amqp_table_put_without(&headers, brief->headers, "BCC");
         properties.headers = buf_slice(&headers);
     }
     if (wants_reply) properties.reply_to = request->reply_queue;

@@ -17,7 +17,7 @@ static int compare_partitions(const void *left, const void *right)
 
 static bool is_stream(const struct principal *p, struct slice name)
 {
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    const struct queue_record *queue = access_find_queue(p, name);
     return queue && queue->is_log;
 }
 

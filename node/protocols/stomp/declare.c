@@ -1,4 +1,5 @@
 /* The queues that SEND and SUBSCRIBE declare, and the headers that describe them. */
+#include "base/split.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/stomp/session_internal.h"
 #include "router/setting_table.h"
@@ -33,11 +34,6 @@ static void read_flags(const struct stomp_frame *f, uint8_t kind, struct queue_r
     request->exclusive = stomp_header_bool(f, "exclusive", !request->durable && !shared);
 }
 
-static const struct queue_record *look_up(const struct stomp_session *s, struct slice name)
-{
-    return topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
-}
-
 static enum stomp_progress submit(struct stomp_session *s, const struct queue_request *request)
 {
     struct declare_plan plan;
@@ -56,7 +52,7 @@ enum stomp_progress stomp_declare(struct stomp_session *s, const struct stomp_fr
     read_flags(f, kind, &request);
     bool described = s->table.size || stomp_header(f, "durable").data || stomp_header(f, "auto-delete").data ||
                      stomp_header(f, "exclusive").data;
-    const struct queue_record *existing = kind == STOMP_TO_QUEUE ? look_up(s, name) : NULL;
+    const struct queue_record *existing = kind == STOMP_TO_QUEUE ? access_find_queue(&s->principal, name) : NULL;
     /* A client that only names a queue need not know how another client has declared it. */
     if (existing && (!described || stomp_has_declared(s, name))) {
         request.durable = existing->durable;
@@ -75,15 +71,15 @@ enum stomp_progress stomp_declare_temp_queue(struct stomp_session *s)
 
 void stomp_declared(struct stomp_session *s, bool created)
 {
-    const struct queue_record *queue = look_up(s, buf_slice(&s->request.queue_name));
+    const struct queue_record *queue = access_find_queue(&s->principal, buf_slice(&s->request.queue_name));
     s->stats.queues_declared++;
     s->stats.queues_created += created;
     if (s->declared.count == DECLARED_MAX) map_u64_close(&s->declared);
-    if (queue && !declare_name_begins(queue->name, STOMP_SUBSCRIPTION_PREFIX)) map_u64_set(&s->declared, queue->id, s);
+    if (queue && !split_begins(queue->name, STOMP_SUBSCRIPTION_PREFIX)) map_u64_set(&s->declared, queue->id, s);
 }
 
 bool stomp_has_declared(const struct stomp_session *s, struct slice name)
 {
-    const struct queue_record *queue = look_up(s, name);
+    const struct queue_record *queue = access_find_queue(&s->principal, name);
     return queue && map_u64_get(&s->declared, queue->id);
 }

@@ -117,14 +117,10 @@ bool stomp_parse_integer(struct slice text, int64_t min, int64_t max, int64_t *n
 {
     text = split_trim(text);
     bool negative = split_prefix(&text, "-");
-    int64_t value = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        int digit = text.data[i] - '0';
-        if (digit < 0 || digit > 9 || value > (INT64_MAX - digit) / 10) return false;
-        value = value * 10 + digit;
-    }
+    int64_t value = split_number(text, INT64_MAX);
+    if (value < 0) return false;
     *number = negative ? -value : value;
-    return text.size && *number >= min && *number <= max;
+    return *number >= min && *number <= max;
 }
 
 /* --- Encoding --- */

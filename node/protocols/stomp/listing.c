@@ -49,27 +49,9 @@ bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct 
     return true;
 }
 
-bool stomp_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info)
+const struct counts *stomp_channel_counts(const struct session *session, uint16_t channel)
 {
-    size_t at = *cursor;
-    bool found = counts_next_exchange(&stomp_of(session)->counts, &at, info);
-    *cursor = at;
-    return found;
-}
-
-bool stomp_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                 struct session_exchange_info *info)
-{
-    return channel == STOMP_CHANNEL && counts_next_exchange(&stomp_of(session)->counts, cursor, info);
-}
-
-bool stomp_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                              struct session_queue_counts *counts)
-{
-    const struct stomp_session *s = stomp_of(session);
-    if (channel != STOMP_CHANNEL || *cursor >= s->counts.queue_count) return false;
-    *counts = s->counts.queues[(*cursor)++];
-    return true;
+    return channel == STOMP_CHANNEL ? &stomp_of(session)->counts : NULL;
 }
 
 bool stomp_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,

@@ -1,6 +1,7 @@
 /* SEND and its receipt, which is the publisher confirm. Receipts leave in the order of their SEND frames, because STOMP
  * lets a client take a receipt as covering the frames before it. */
 #include "base/reader.h"
+#include "base/split.h"
 #include "node/protocols/stomp/headers.h"
 #include "node/protocols/stomp/session_internal.h"
 
@@ -69,7 +70,7 @@ enum stomp_progress stomp_on_send(struct stomp_session *s, const struct stomp_fr
         if (d.kind == STOMP_TO_QUEUE && !stomp_has_declared(s, d.key)) return stomp_declare(s, f, d.kind, d.key);
         s->request.step++;
     }
-    if (declare_name_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body);
+    if (split_begins(p.reply_to, STOMP_TEMP_QUEUE_PREFIX)) return publish_request(s, &d, &p, f->body);
     return publish(s, &d, &p, f->body);
 }
 

@@ -105,9 +105,7 @@ static const struct conn_protocol protocol = {
     .session.consumer_cancelled = stomp_consumer_cancelled,
     .session.cancel_consumers = stomp_cancel_consumers,
     .session.next_channel = stomp_next_channel,
-    .session.next_exchange = stomp_next_exchange,
-    .session.next_channel_exchange = stomp_next_channel_exchange,
-    .session.next_channel_queue = stomp_next_channel_queue,
+    .session.channel_counts = stomp_channel_counts,
     .session.next_consumer = stomp_next_consumer,
     CONN_SESSION_FUNCTIONS,
 };

@@ -311,11 +311,7 @@ void stomp_transactions_close(struct stomp_session *s);
 
 void stomp_info(const struct session *session, struct session_info *info);
 bool stomp_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
-bool stomp_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
-bool stomp_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                 struct session_exchange_info *info);
-bool stomp_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                              struct session_queue_counts *counts);
+const struct counts *stomp_channel_counts(const struct session *session, uint16_t channel);
 bool stomp_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
                          struct session_consumer_info *info);
 

@@ -1,4 +1,5 @@
 /* The frames SUBSCRIBE and UNSUBSCRIBE. */
+#include "base/split.h"
 #include "base/utf8.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/stomp/session_internal.h"
@@ -12,7 +13,7 @@ static bool read_tag(struct stomp_session *s, const struct stomp_frame *f, struc
         stomp_reject(s, "Missing Header", NULL, "Header 'id' is required for durable subscriptions");
     else if (!id.data && !destination.data)
         stomp_reject(s, "Missing destination or id", NULL, "UNSUBSCRIBE must include a 'destination' or 'id' header");
-    else if (declare_name_begins(id, STOMP_TEMP_QUEUE_PREFIX))
+    else if (split_begins(id, STOMP_TEMP_QUEUE_PREFIX))
         stomp_reject(s, "Invalid id", NULL, "%.*s 'id' may not start with /temp-queue/\n", SLICE_ARG(f->command));
     else return stomp_make_tag(s, id, destination, tag);
     return false;
@@ -154,8 +155,7 @@ static enum stomp_progress replace_queue(struct stomp_session *s, const struct s
     struct declare_plan plan;
     struct refusal refusal;
     if (access_when_current(p, RULE_DONE) == RULE_WAIT) return stomp_follow(s, RULE_WAIT, NULL);
-    const struct queue_record *queue =
-        topology_queue(access_topology(p), access_vhost(p), buf_slice(&s->request.queue_name));
+    const struct queue_record *queue = access_find_queue(p, buf_slice(&s->request.queue_name));
     if (!queue || slice_equal(client_selector_of_subscription(queue->arguments), selector)) return stomp_next_step(s);
     if (stomp_header(f, "x-queue-name").size)
         return stomp_reject(s, "Invalid header", NULL,

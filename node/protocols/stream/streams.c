@@ -4,7 +4,7 @@
 
 const struct queue_record *stream_find(const struct stream_session *s, struct slice name)
 {
-    const struct queue_record *q = topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
+    const struct queue_record *q = access_find_queue(&s->principal, name);
     return q && q->is_log ? q : NULL;
 }
 

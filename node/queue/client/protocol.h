@@ -46,11 +46,9 @@ struct session_protocol {
 
     /* For listings and metrics. */
     bool (*next_channel)(const struct session *s, uint64_t *cursor, struct session_channel_info *info);
+    /* NULL if channel 1 is the only one. */
     bool (*next_exchange)(const struct session *s, uint64_t *cursor, struct session_exchange_info *info);
-    bool (*next_channel_exchange)(const struct session *s, uint16_t channel, size_t *cursor,
-                                  struct session_exchange_info *info);
-    bool (*next_channel_queue)(const struct session *s, uint16_t channel, size_t *cursor,
-                               struct session_queue_counts *counts);
+    const struct counts *(*channel_counts)(const struct session *s, uint16_t channel); /* NULL: no such channel */
     bool (*next_consumer)(const struct session *s, uint16_t channel, size_t *cursor,
                           struct session_consumer_info *info);
 };

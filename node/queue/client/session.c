@@ -1,4 +1,5 @@
-/* Hands the broker's calls to the session's protocol. The folder `connection` implements the shard's calls. */
+/* Hands the broker's calls to the session's protocol. The folder `connection` implements the shard's calls, and
+ * node/protocols/rules/counts.c the walks over counters. */
 #include "node/queue/client/protocol.h"
 
 bool session_wants_deliveries(const struct session *s)
@@ -115,23 +116,6 @@ void session_info(const struct session *s, struct session_info *info)
 bool session_next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info)
 {
     return s->protocol->next_channel && s->protocol->next_channel(s, cursor, info);
-}
-
-bool session_next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
-{
-    return s->protocol->next_exchange && s->protocol->next_exchange(s, cursor, info);
-}
-
-bool session_next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
-                                   struct session_exchange_info *info)
-{
-    return s->protocol->next_channel_exchange && s->protocol->next_channel_exchange(s, channel, cursor, info);
-}
-
-bool session_next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
-                                struct session_queue_counts *counts)
-{
-    return s->protocol->next_channel_queue && s->protocol->next_channel_queue(s, channel, cursor, counts);
 }
 
 bool session_next_consumer(const struct session *s, uint16_t channel, size_t *cursor,

@@ -18,14 +18,9 @@ struct headers {
     struct header items[HEADERS_MAX];
 };
 
-static bool is_text(struct slice s)
-{
-    return (!s.size || !memchr(s.data, 0, s.size)) && utf8_is_valid(s);
-}
-
 static bool is_usable_name(struct slice name)
 {
-    return name.size <= UINT8_MAX && is_text(name) && !slice_is(name, KAFKA_HEADER_KEY) &&
+    return name.size <= UINT8_MAX && utf8_is_text(name) && !slice_is(name, KAFKA_HEADER_KEY) &&
            !slice_is(name, KAFKA_HEADER_TOMBSTONE) && !slice_is(name, KAFKA_HEADER_OMITTED);
 }
 
@@ -75,7 +70,7 @@ static uint32_t put_headers(struct buf *out, const struct headers *headers, bool
         if (annotations) amqp10_put_symbol(out, h->name);
         else amqp10_put_string(out, h->name);
         if (!h->value.data) amqp10_put_null(out);
-        else if (is_text(h->value)) amqp10_put_string(out, h->value);
+        else if (utf8_is_text(h->value)) amqp10_put_string(out, h->value);
         else amqp10_put_binary(out, h->value);
         count++;
     }

@@ -1,5 +1,6 @@
 #include "node/queue/leader/deaths.h"
 
+#include "base/split.h"
 #include "node/formats/message/table.h"
 
 enum { DEATHS_GROUPED_MAX = 256 /* entries that are compared with each other; RabbitMQ never writes so many */ };
@@ -31,13 +32,7 @@ static bool count_of(struct slice entry, int64_t *count)
 {
     if (amqp_table_find_integer(entry, "count", count)) return true;
     struct slice text = text_of(entry, "count");
-    if (!text.size || text.size > 18) return false;
-    *count = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') return false;
-        *count = *count * 10 + (text.data[i] - '0');
-    }
-    return true;
+    return text.size && text.size <= 18 && split_decimal(text, INT64_MAX, (uint64_t *)count);
 }
 
 static void put_count(struct buf *b, int64_t count)
@@ -47,12 +42,8 @@ static void put_count(struct buf *b, int64_t count)
 
 static void put_with_count(struct buf *b, struct slice entry, int64_t count)
 {
-    struct reader r = reader_of(entry);
-    struct slice key;
-    struct amqp_value v;
     put_count(b, count);
-    while (amqp_table_next(&r, &key, &v))
-        if (!slice_is(key, "count")) amqp_table_put_value(b, key, &v);
+    amqp_table_put_without(b, entry, "count");
 }
 
 /* --- entries --- */

@@ -112,8 +112,7 @@ struct host {
     uint64_t dead_letter_cursor; /* highest number taken up */
     uint64_t dead_letter_done;   /* up to here nothing waits for its targets */
     bool dead_letter_wake;
-    struct list dead_letters; /* struct dead_letter, rising numbers */
-    size_t dead_letter_count;
+    struct list dead_letters;        /* struct dead_letter, rising numbers */
     uint64_t dead_letter_bytes;      /* of their contents */
     struct port **dead_letter_ports; /* per target group */
     struct map_u64 missed_refusals;  /* ports of groups to which a refusal could not be sent */

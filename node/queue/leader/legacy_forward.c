@@ -43,10 +43,7 @@ static void drop(struct dead_letter *d)
     blob_unref(d->content.blob);
     buf_close(&d->names);
     mem_free(d->targets);
-    if (d->host) {
-        d->host->dead_letter_count--;
-        d->host->dead_letter_bytes -= d->size;
-    }
+    if (d->host) d->host->dead_letter_bytes -= d->size;
     mem_free(d);
 }
 
@@ -67,7 +64,6 @@ void dead_letter_stop(struct host *h)
         list_remove(&d->link);
         d->host = NULL;
     }
-    h->dead_letter_count = 0;
     h->dead_letter_bytes = 0;
     for (uint32_t group = 0; group < h->broker->params.group_count; group++) {
         if (h->dead_letter_ports[group]) port_free(h->dead_letter_ports[group]);
@@ -107,7 +103,6 @@ static void take_up(struct host *h, const struct effect *e)
     d->owner = e->pending.owner;
     list_append(&h->dead_letters, &d->link);
     d->size = e->content.blob ? e->content.size : e->location.size;
-    h->dead_letter_count++;
     h->dead_letter_bytes += d->size;
     h->dead_letter_cursor = e->number;
     struct part content = e->content.blob ? e->content : store_cached(h->store, e->location);

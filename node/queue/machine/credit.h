@@ -18,6 +18,5 @@ struct command_credit {
 };
 
 void command_credit_encode(struct chunk_writer *w, const struct command_credit *c);
-bool command_credit_decode(struct slice payload, struct command_credit *c);
 
 #endif

@@ -32,8 +32,6 @@ struct command_discard {
     uint32_t set_aside_ms;
 };
 void command_discard_encode(struct chunk_writer *w, const struct command_discard *c);
-/* Returns false if the payload is malformed. */
-bool command_discard_decode(struct slice payload, struct command_discard *c);
 
 /* Returns how many messages this replica has removed for `request`. It remembers only the latest request that removed
  * any, and only until it is closed. */

@@ -59,5 +59,7 @@ struct queue_machine;
  * for messages that belong to no queue. */
 void ledger_accept(struct queue_machine *m, struct queue *q, uint64_t count);
 void ledger_remove(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);
+/* Returns the number of messages that have left for any reason. */
+uint64_t ledger_counts_removed(const struct ledger_counts *ledger);
 
 #endif

@@ -35,7 +35,6 @@ struct command_move {
     uint64_t places[MOVE_PLACES_MAX];
 };
 void command_move_encode(struct chunk_writer *w, const struct command_move *c);
-bool command_move_decode(struct slice payload, struct command_move *c);
 
 struct waiting_message {
     uint64_t place;

@@ -11,7 +11,7 @@ void port_table_init(struct port_table *t, const struct port_table_ops *ops, voi
     list_init(&t->order);
 }
 
-static void forget(struct port_table *t, struct port_base *port, struct effects *effects)
+void port_table_remove(struct port_table *t, struct port_base *port, struct effects *effects)
 {
     map_u64_remove(&t->ports, port->id);
     list_remove(&port->link);
@@ -22,7 +22,7 @@ static void forget(struct port_table *t, struct port_base *port, struct effects 
 
 void port_table_close(struct port_table *t)
 {
-    while (!list_empty(&t->order)) forget(t, LIST_ITEM(t->order.next, struct port_base, link), NULL);
+    while (!list_empty(&t->order)) port_table_remove(t, LIST_ITEM(t->order.next, struct port_base, link), NULL);
     map_u64_close(&t->ports);
 }
 
@@ -35,11 +35,6 @@ void port_table_insert(struct port_table *t, struct port_base *port)
 {
     map_u64_set(&t->ports, port->id, port);
     list_append(&t->order, &port->link);
-}
-
-void port_table_remove(struct port_table *t, struct port_base *port, struct effects *effects)
-{
-    forget(t, port, effects);
 }
 
 static bool closed_for_ever(const struct port_table *t, uint64_t id)
@@ -202,7 +197,7 @@ void port_table_node_down(struct port_table *t, uint8_t node, uint32_t epoch, st
     LIST_FOR_SAFE(&t->order, link)
     {
         struct port_base *port = LIST_ITEM(link, struct port_base, link);
-        if (dies_with(port, node, epoch)) forget(t, port, effects);
+        if (dies_with(port, node, epoch)) port_table_remove(t, port, effects);
     }
 }
 

@@ -17,8 +17,6 @@
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
 
-enum { TEAM_NAME_MAX = 255 };
-
 /* COMMAND_TEAM_JOIN: replied. */
 struct command_join {
     uint64_t queue;

@@ -39,7 +39,7 @@ static void change(struct meta_machine *m, const struct topology_command *c, str
                    struct topology_result *result)
 {
     topology_apply(m->topology, m->index, c, result);
-    if (!result->reply_code) m->applied(m->arg, m->index, bytes);
+    if (!result->reply_code && m->applied) m->applied(m->arg, m->index, bytes);
 }
 
 static void apply_topology(struct meta_machine *m, struct port_base *port, const struct command *command,
@@ -120,7 +120,7 @@ struct meta_machine *meta_machine_create(struct topology *topology,
      * top of it a deletion of long ago would hit what bears the name today. */
     if (topology_index(topology)) {
         topology_reset(topology);
-        applied(arg, 0, (struct slice){0});
+        if (applied) applied(arg, 0, (struct slice){0});
     }
     return m;
 }
@@ -207,7 +207,7 @@ static int restore(void *self, struct slice manifest, struct err *err)
     cut_history_decode(&m->cuts, &r);
     if (r.failed) return (int)err_set(err, ERR_FORMAT, "meta group checkpoint: the data is truncated");
     int code = topology_restore(m->topology, topology, err);
-    if (!code) m->applied(m->arg, topology_index(m->topology), (struct slice){0});
+    if (!code && m->applied) m->applied(m->arg, topology_index(m->topology), (struct slice){0});
     return code;
 }
 

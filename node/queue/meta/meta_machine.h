@@ -14,7 +14,7 @@ struct meta_machine;
 
 /* `applied` is called synchronously for every command that changed the topology (and, after a restore, once with an
  * empty slice: copy the whole topology anew), on every replica. The topology is emptied: a replica that is opened
- * again begins from the group's first entry. */
+ * again begins from the group's first entry. `applied` may be NULL. */
 struct meta_machine *meta_machine_create(struct topology *topology,
                                          void (*applied)(void *arg, uint64_t index, struct slice command), void *arg);
 /* Has `entry_applied` called with the same `arg` after each entry, when `applied` has seen all its commands. */

@@ -71,26 +71,16 @@ static struct topology *backend_topology(void *self)
     return broker_of(self)->params.topology;
 }
 
-bool broker_may_come(const struct broker *b, struct slice user, bool loopback)
+static bool backend_may_come(void *self, struct slice user, bool loopback)
 {
-    const char *const *local = b->params.local_users;
+    const char *const *local = broker_of(self)->params.local_users;
     while (!loopback && local && *local && !slice_is(user, *local)) local++;
     return loopback || !local || !*local;
 }
 
-bool broker_login(struct broker *b, struct slice user, struct slice password, bool loopback)
-{
-    return broker_may_come(b, user, loopback) && auth_password_fits(b->ports->auth, user, password);
-}
-
 static bool backend_login(void *self, struct slice user, struct slice password, bool loopback)
 {
-    return broker_login(broker_of(self), user, password, loopback);
-}
-
-static bool backend_may_come(void *self, struct slice user, bool loopback)
-{
-    return broker_may_come(broker_of(self), user, loopback);
+    return backend_may_come(self, user, loopback) && auth_password_fits(broker_of(self)->ports->auth, user, password);
 }
 
 static struct auth *backend_auth(void *self)
@@ -112,7 +102,7 @@ static uint32_t backend_logged_in(void *self, struct slice address, struct slice
 static bool backend_admit(void *self, struct slice user, bool loopback)
 {
     struct broker *b = broker_of(self);
-    return auth_has_user(b->ports->auth, user) && broker_may_come(b, user, loopback);
+    return auth_has_user(b->ports->auth, user) && backend_may_come(self, user, loopback);
 }
 
 static uint64_t backend_count(void *self, enum backend_census what, struct slice name)
@@ -618,7 +608,7 @@ static void backend_random_bytes(void *self, void *bytes, size_t size)
     b->io->random_bytes(b->io->self, bytes, size);
 }
 
-void backend_fill(struct backend *backend, struct broker_connection *c)
+static void backend_fill(struct backend *backend, struct broker_connection *c)
 {
     *backend = (struct backend){
         .self = c,

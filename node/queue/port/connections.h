@@ -46,10 +46,7 @@ struct broker_changed {
  * when it is applied on every reachable node, refused, or had no answer in time (541). */
 void broker_change(struct broker *b, const struct topology_command *command,
                    void (*done)(void *arg, const struct broker_changed *changed), void *arg);
-/* A name and a password, as a client would log in. */
-bool broker_login(struct broker *b, struct slice user, struct slice password, bool loopback);
 struct auth *broker_auth(struct broker *b);
-bool broker_may_come(const struct broker *b, struct slice user, bool loopback);
 /* An HTTP server's word, good for so long; and that the asker with this id may go on. */
 void broker_outside_learn(struct broker *b, const uint8_t key[AUTH_OUTSIDE_KEY_SIZE], enum auth_word word,
                           struct slice tags, uint64_t keep_ms);

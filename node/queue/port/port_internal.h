@@ -295,7 +295,6 @@ void question_claim(struct port *p, uint64_t queue); /* a client declares it: be
 void question_change_again(struct question *q);      /* the same change, and its answer counts */
 void questions_tick(struct broker *b);
 void questions_look_at_topology(struct broker *b); /* it has changed */
-void backend_fill(struct backend *backend, struct broker_connection *c);
 
 /* ---------------------------------------------------------------- owners.c */
 

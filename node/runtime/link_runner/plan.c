@@ -27,20 +27,15 @@ void plan_close(struct plan *p)
     *p = (struct plan){0};
 }
 
-static char *copy(struct slice s)
-{
-    return mem_strndup(s.size ? (const char *)s.data : "", s.size);
-}
-
 struct plan_item *plan_add(struct plan *p, enum plan_kind kind, struct slice vhost, struct slice name,
                            struct slice upstream, struct slice text, uint32_t group)
 {
     p->items = mem_grow(p->items, &p->capacity, p->count + 1, sizeof *p->items);
     p->items[p->count++] = (struct plan_item){.kind = (uint8_t)kind,
-                                              .vhost = copy(vhost),
-                                              .name = copy(name),
-                                              .upstream = copy(upstream),
-                                              .text = copy(text),
+                                              .vhost = mem_slice_dup(vhost),
+                                              .name = mem_slice_dup(name),
+                                              .upstream = mem_slice_dup(upstream),
+                                              .text = mem_slice_dup(text),
                                               .group = group,
                                               .entry = mem_strdup(""),
                                               .nodes = UINT64_MAX};

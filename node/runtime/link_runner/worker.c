@@ -1,31 +1,22 @@
 #include <stdio.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/queue/port/connections.h"
 #include "node/runtime/link_runner/worker_internal.h"
+#include "replication/sys/clock.h"
 #include "replication/sys/loop.h"
 #include "router/json.h"
 #include "router/link_owner.h"
 
 enum { SHORT_RUN_MS = 5000, UNDELIVERABLE_NOTE_MS = 10000 /* between two log lines of a link */ };
 
-static void turn(struct worker *w);
-
-static uint64_t wall_ms(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 /* --- the link's host --- */
 
 static void on_moved(void *self)
 {
-    turn(self);
+    worker_turn(self);
 }
 
 static bool all_are_local(const struct json_uris *uris, const char *vhost)
@@ -77,7 +68,7 @@ static const struct bridge_host bridge_host = {.connect = on_connect, .disconnec
 static void note_since(struct worker *w, bool running, uint64_t now_ms)
 {
     if (running == (w->state_noted == BRIDGE_RUNNING)) return;
-    w->since_wall_s = wall_ms() / 1000;
+    w->since_wall_s = clock_wall_ms() / 1000;
     if (running) {
         w->run_ms = now_ms;
         w->accepted_before_run = w->bridge->relay.accepted;
@@ -128,7 +119,7 @@ static void set_timer(struct worker *w, uint64_t now_ms)
 }
 
 /* Whatever moved: the machine's turn, then its bytes, until nothing is left to do. */
-static void turn(struct worker *w)
+void worker_turn(struct worker *w)
 {
     uint64_t now_ms = loop_now_ms(w->host->loop);
     w->again = true;
@@ -173,7 +164,7 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .progress = item->progress,
                                        .backup_ms = w->host->backup_ms,
                                        .clock_id = w->host->clock_id};
-    w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), wall_ms());
+    w->shovel = shovel_create(&d, &identity, &bridge_host, w, loop_now_ms(w->host->loop), clock_wall_ms());
     w->bridge = shovel_bridge(w->shovel);
     return 0;
 }
@@ -228,7 +219,7 @@ static uint64_t identity_of(const struct plan_item *item, const struct worker_ho
 
 static void on_timer(void *self)
 {
-    turn(self);
+    worker_turn(self);
 }
 
 struct worker *worker_open(const struct plan_item *item, const struct worker_host *host, struct err *err)
@@ -246,9 +237,9 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
     }
     w->bridge->identity = identity_of(item, host);
     w->state_noted = BRIDGE_WAITING;
-    w->since_wall_s = wall_ms() / 1000;
+    w->since_wall_s = clock_wall_ms() / 1000;
     w->timer = loop_timer_open(host->loop, on_timer, w);
-    turn(w);
+    worker_turn(w);
     return w;
 }
 
@@ -257,7 +248,7 @@ bool worker_drain(struct worker *w)
     uint64_t now_ms = loop_now_ms(w->host->loop);
     if (!w->drain_until_ms) w->drain_until_ms = now_ms + WORKER_DRAIN_MS;
     bridge_drain(w->bridge);
-    turn(w);
+    worker_turn(w);
     enum shovel_save_need need = w->shovel ? shovel_save_need(w->shovel, now_ms) : SHOVEL_SAVE_NOTHING;
     if (need == SHOVEL_SAVE_PENDING) return false; /* The messages that it counts have to be acknowledged. */
     return (bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) || now_ms >= w->drain_until_ms;
@@ -306,11 +297,6 @@ struct queue_link *worker_queue_link(const struct worker *w)
     return w->queue_link;
 }
 
-void worker_turn(struct worker *w)
-{
-    turn(w);
-}
-
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
     return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) &&
@@ -330,7 +316,7 @@ bool worker_has_finished(const struct worker *w)
 void worker_restart(struct worker *w, const char *why)
 {
     bridge_restart(w->bridge, why);
-    turn(w);
+    worker_turn(w);
 }
 
 const char *worker_owner(const struct worker *w)

@@ -5,15 +5,11 @@
 #include "base/hash.h"
 #include "node/runtime/link_runner/worker_internal.h"
 #include "replication/sys/loop.h"
+#include "router/json.h"
 
 static void set_text(json_t *o, const char *key, const char *value)
 {
     if (value) json_object_set_new(o, key, json_string(value));
-}
-
-static void set_count(json_t *o, const char *key, uint64_t count)
-{
-    json_object_set_new(o, key, json_integer((json_int_t)count));
 }
 
 static void set_uri(json_t *o, const char *key, const struct client_uri *uri)
@@ -62,7 +58,7 @@ static void shovel_status(json_t *o, const struct worker *w)
     if (d->dest_await_consumer)
         json_object_set_new(o, "awaits_consumer", json_boolean(shovel_awaits_consumer(w->shovel)));
     uint64_t offset;
-    if (l->stream.kind == STREAM_CERTAIN && bridge_stream_offset(l, &offset)) set_count(o, "src_offset", offset);
+    if (l->stream.kind == STREAM_CERTAIN && bridge_stream_offset(l, &offset)) json_set_u64(o, "src_offset", offset);
     if (shovel_remaining(w->shovel) == UINT64_MAX) return;
     json_object_set_new(o, "remaining", json_integer((json_int_t)shovel_remaining(w->shovel)));
     json_object_set_new(o, "remaining_unacked", json_integer((json_int_t)relay_pending(&l->relay)));
@@ -92,20 +88,20 @@ static json_t *local_channel(const struct worker *w, const char *id)
     snprintf(connection, sizeof connection, "<federation link %s>", id);
     snprintf(name, sizeof name, "%s (%d)", connection, BRIDGE_CHANNEL);
     json_t *stats = json_object(), *o = json_object();
-    set_count(stats, "publish", l->relay.forwarded);
-    set_count(stats, "confirm", confirms ? l->relay.accepted : 0);
-    set_count(stats, "return_unroutable", l->returned);
+    json_set_u64(stats, "publish", l->relay.forwarded);
+    json_set_u64(stats, "confirm", confirms ? l->relay.accepted : 0);
+    json_set_u64(stats, "return_unroutable", l->returned);
     json_object_set_new(o, "message_stats", stats);
     json_object_set_new(o, "connection_details", json_pack("{ss}", "name", connection));
     set_text(o, "name", name);
-    set_count(o, "number", BRIDGE_CHANNEL);
+    json_set_u64(o, "number", BRIDGE_CHANNEL);
     set_text(o, "vhost", worker_item(w)->vhost);
     set_text(o, "user", *w->owner ? w->owner : "none");
     set_text(o, "state", l->state == BRIDGE_FLOW ? "flow" : "running");
     json_object_set_new(o, "confirm", json_boolean(confirms));
     json_object_set_new(o, "transactional", json_false());
-    set_count(o, "messages_unconfirmed", l->relay.in_flight);
-    for (size_t i = 0; i < sizeof always_zero / sizeof always_zero[0]; i++) set_count(o, always_zero[i], 0);
+    json_set_u64(o, "messages_unconfirmed", l->relay.in_flight);
+    for (size_t i = 0; i < sizeof always_zero / sizeof always_zero[0]; i++) json_set_u64(o, always_zero[i], 0);
     return o;
 }
 
@@ -153,13 +149,13 @@ json_t *worker_status(const struct worker *w)
     set_time(o, w->since_wall_s);
     set_text(o, "blocked_status", l->state == BRIDGE_FLOW ? "flow" : "running");
     json_object_set_new(o, "lag_seconds", json_real((double)bridge_lag_ms(l, now_ms) / 1000));
-    if (bridge_lag_is_known(l)) set_count(o, "lag_messages", bridge_lag_messages(l));
+    if (bridge_lag_is_known(l)) json_set_u64(o, "lag_messages", bridge_lag_messages(l));
     else json_object_set_new(o, "lag_messages", worker_is_done(w) ? json_integer(0) : json_null());
     if (l->looked_ms) json_object_set_new(o, "lag_age_seconds", json_real((double)(now_ms - l->looked_ms) / 1000));
-    set_count(o, "forwarded", l->relay.forwarded);
-    set_count(o, "pending", relay_pending(&l->relay));
-    if (l->subscription.state != SUBSCRIPTION_NONE) set_count(o, "prefetch_count", l->subscription.prefetch);
-    set_count(o, "undeliverable", l->relay.undeliverable.count);
+    json_set_u64(o, "forwarded", l->relay.forwarded);
+    json_set_u64(o, "pending", relay_pending(&l->relay));
+    if (l->subscription.state != SUBSCRIPTION_NONE) json_set_u64(o, "prefetch_count", l->subscription.prefetch);
+    json_set_u64(o, "undeliverable", l->relay.undeliverable.count);
     if (l->relay.undeliverable.count) set_text(o, "undeliverable_reason", l->relay.undeliverable.reason);
     return o;
 }

@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "node/runtime/shard/redundancy.h"
+#include "replication/sys/clock.h"
 #include "router/members.h"
 #include "router/site.h"
 
@@ -20,9 +20,7 @@ unsigned agent_weight(unsigned busy_permille)
  * answers on data of the release that said "drain" take that word back, or HAProxy would remember it for ever. */
 static bool takes_back(struct node *n)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return now.tv_sec < node_settings(n)->agent_takes_back_until_s;
+    return (int64_t)(clock_read_ms(CLOCK_MONOTONIC) / 1000) < node_settings(n)->agent_takes_back_until_s;
 }
 
 static void describe(struct node *n, char line[AGENT_LINE_MAX])

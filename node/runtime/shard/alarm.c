@@ -81,7 +81,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     return answer.low;
 }
 
-uint64_t resident_bytes(void)
+uint64_t process_resident_bytes(void)
 {
     unsigned long long size = 0, resident = 0;
     FILE *f = fopen("/proc/self/statm", "re");
@@ -95,7 +95,7 @@ uint64_t alarm_memory_excess(const struct shard *s, bool was_low)
 {
     uint64_t limit = node_limit_any(s->node, NODE_LIMIT_MEMORY);
     uint64_t clear = limit > CLEAR_BYTES ? limit - CLEAR_BYTES : 0;
-    uint64_t used = limit ? resident_bytes() : 0, allowed = was_low ? clear : limit;
+    uint64_t used = limit ? process_resident_bytes() : 0, allowed = was_low ? clear : limit;
     return used > allowed ? used - allowed : 0;
 }
 

@@ -13,6 +13,7 @@
 #include "node/queue/port/events.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
+#include "replication/sys/clock.h"
 
 struct connection {
     struct shard *shard;
@@ -635,7 +636,5 @@ size_t shard_connection_count(const struct shard *s)
 
 uint64_t shard_work_clock_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return clock_read_ms(CLOCK_MONOTONIC_COARSE);
 }

@@ -1,7 +1,7 @@
 /* The provider's lifecycle, and the thread that decides when to fetch. */
-#include <ctype.h>
 #include <uv.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "node/runtime/shard/identity_provider_internal.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -18,21 +18,12 @@ enum {
     KEY_FILE_MAX = 1 << 20,
 };
 
-static void put_encoded(struct buf *form, struct slice text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        if (isalnum(byte) || byte == '-' || byte == '_' || byte == '.' || byte == '~') buf_put_u8(form, byte);
-        else buf_printf(form, "%%%02X", byte);
-    }
-}
-
 void form_put(struct buf *form, const char *name, struct slice value)
 {
     if (form->size) buf_put_u8(form, '&');
-    put_encoded(form, slice_str(name));
+    hex_put_escaped(form, slice_str(name), "-._~");
     buf_put_u8(form, '=');
-    put_encoded(form, value);
+    hex_put_escaped(form, value, "-._~");
 }
 
 void form_put_list(struct buf *form, const struct oauth2_list *fields)

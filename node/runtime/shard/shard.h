@@ -278,5 +278,7 @@ struct shard_figures {
 };
 void shard_figures(const struct shard *s, struct shard_figures *f);
 void shard_store_figures(const struct shard *s, uint32_t group, struct store_figures *f); /* zeros: it is not here */
+/* Returns the resident memory of the process, or 0 if it is unknown. Any thread. */
+uint64_t process_resident_bytes(void);
 
 #endif

@@ -118,8 +118,7 @@ struct shard {
 
     enum shard_phase phase;
     uint64_t phase_until_ms;
-    uint64_t held_at_close; /* see shard_held_messages() */
-    atomic_bool stop_wanted;
+    uint64_t held_at_close;               /* see shard_held_messages() */
     atomic_uint busy_permille;            /* busy.c */
     atomic_uint cut_off_from;             /* standing.c */
     uint64_t step_ns;                     /* when the last step of a turn ended */
@@ -234,7 +233,6 @@ struct disk_room; /* node/runtime/engine/disk_room.h */
 void room_look(struct shard *s, const struct disk_room *room);
 
 /* alarm.c */
-uint64_t resident_bytes(void); /* of this process; 0: unknown */
 /* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
 uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */

@@ -20,7 +20,7 @@ static void gave_back(struct job *job)
 {
     struct thrift *t = (struct thrift *)job;
     t->running = false;
-    t->left_bytes = resident_bytes();
+    t->left_bytes = process_resident_bytes();
 }
 
 static bool is_busy(const struct shard *s)
@@ -41,7 +41,7 @@ void thrift_second(struct shard *s)
     }
     if (s->id != 0 || t->running || s->phase != SHARD_RUNNING) return;
     if (!has_alarm && (++t->seconds % THRIFT_LOOK_S || is_busy(s))) return;
-    if (has_alarm || resident_bytes() >= t->left_bytes + THRIFT_GROWN_BYTES) t->rounds = THRIFT_ROUNDS;
+    if (has_alarm || process_resident_bytes() >= t->left_bytes + THRIFT_GROWN_BYTES) t->rounds = THRIFT_ROUNDS;
     if (!t->rounds) return;
     t->rounds--;
     t->job = (struct job){.run = give_back, .done = gave_back};

@@ -1,16 +1,8 @@
 #include "node/runtime/start/amqp10.h"
 
-#include <time.h>
-
 #include "base/hash.h"
 #include "node/protocols/rules/rule.h"
-
-static uint64_t wall_clock_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
+#include "replication/sys/clock.h"
 
 /* Returns false if the user is known already, or if there is no room. Any thread. */
 static bool remember_user(struct amqp10_setup *setup, struct slice user)
@@ -58,7 +50,7 @@ void amqp10_setup_init(struct amqp10_setup *setup, const struct config *c, struc
                                                 .link_max = (uint32_t)c->amqp10.link_max,
                                                 .link_credit = (uint32_t)c->amqp10.link_credit,
                                                 .incoming_window = (uint32_t)c->amqp10.incoming_window,
-                                                .wall_clock_ms = wall_clock_ms,
+                                                .wall_clock_ms = clock_wall_ms,
                                                 .on_old_address = log_old_address,
                                                 .on_old_address_arg = setup};
     settings->web_amqp = settings->amqp10;

@@ -410,7 +410,6 @@ static int judge_check(const struct admission_reply *reply, const char *address,
     case ADMISSION_RUNNING:
         return (int)err_set(err, ERR_EXISTS, "%s", reply->reason);
     case ADMISSION_REFUSED:
-    case ADMISSION_OLD_LEVEL:
         return (int)err_set(err, ERR_REFUSED, "%s", reply->reason);
     case ADMISSION_EMPTY:
     case ADMISSION_NO_MEMBER:

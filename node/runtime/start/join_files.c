@@ -118,18 +118,13 @@ static bool is_node_data(const char *name)
     return false;
 }
 
-static void collect_name(void *arg, const char *name)
-{
-    buf_put(arg, name, strlen(name) + 1);
-}
-
 int damaged_move_aside(const char *data_dir, unsigned number, struct err *err)
 {
     struct fs *fs = fs_posix();
     struct buf names = {0};
     char aside[PATH_SIZE];
     snprintf(aside, sizeof aside, "%s/%s%u", data_dir, damaged_prefix, number);
-    int code = fs->list(fs, data_dir, collect_name, &names, err);
+    int code = fs->list(fs, data_dir, fs_collect_name, &names, err);
     if (!code) code = fs_make_folder(fs, aside, err);
     for (size_t at = 0; !code && at < names.size; at += strlen((const char *)names.data + at) + 1) {
         const char *name = (const char *)names.data + at;

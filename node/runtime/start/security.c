@@ -101,13 +101,6 @@ static void fill_mechanisms(struct security *s, const struct config *c, struct n
     }
 }
 
-static bool any(const char (*list)[CONFIG_TEXT_MAX])
-{
-    for (int i = 0; i < CONFIG_LIST_MAX; i++)
-        if (*list[i]) return true;
-    return false;
-}
-
 static enum net_proxy proxy_mode(const char *setting)
 {
     return !strcmp(setting, "true") ? NET_PROXY_NEEDED : !strcmp(setting, "auto") ? NET_PROXY_AUTO : NET_PROXY_NONE;
@@ -145,7 +138,7 @@ static int add_protocol(struct security *s, const struct config *c, enum config_
     entrance.backlog = (int)l->backlog;
     s->plain_entrances[entrance.speaks] = entrance;
     int code = add_listeners(s, l->tcp, entrance, listeners, err);
-    if (!code && !s->clients && any(l->ssl)) code = open_clients(s, c, err);
+    if (!code && !s->clients && config_list_is_set(l->ssl)) code = open_clients(s, c, err);
     entrance.tls = s->clients;
     if (!code) code = add_listeners(s, l->ssl, entrance, listeners, err);
     if (code) return code;
@@ -158,7 +151,7 @@ static int add_kafka(struct security *s, const struct config *c, struct node_lis
     entrance.speaks = SHARD_SPEAKS_KAFKA;
     entrance.proxy = proxy_mode(c->kafka.proxy_protocol);
     int code = add_listeners(s, c->kafka.tcp, entrance, listeners, err);
-    if (!code && !s->clients && any(c->kafka.ssl)) code = open_clients(s, c, err);
+    if (!code && !s->clients && config_list_is_set(c->kafka.ssl)) code = open_clients(s, c, err);
     entrance.tls = s->clients;
     return code ? code : add_listeners(s, c->kafka.ssl, entrance, listeners, err);
 }
@@ -178,7 +171,8 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     s->plain_entrances[SHARD_SPEAKS_AMQP] = entrance;
     s->plain_entrances[SHARD_SPEAKS_STREAM] = streams;
     if (!code) code = add_listeners(s, c->stream_tcp, streams, listeners, err);
-    if (!code && (any(c->listeners_ssl) || any(c->stream_ssl))) code = open_clients(s, c, err);
+    if (!code && (config_list_is_set(c->listeners_ssl) || config_list_is_set(c->stream_ssl)))
+        code = open_clients(s, c, err);
     entrance.tls = streams.tls = s->clients;
     if (!code) code = add_listeners(s, c->listeners_ssl, entrance, listeners, err);
     if (!code) code = add_listeners(s, c->stream_ssl, streams, listeners, err);

@@ -54,15 +54,10 @@ static void correct_file(const struct node_settings *s, const char *name, const 
     mem_free(data);
 }
 
-static void collect_name(void *names, const char *name)
-{
-    buf_put(names, name, strlen(name) + 1);
-}
-
 void small_files_correct(const struct node_settings *s)
 {
     struct buf names = {0};
-    fs_posix()->list(fs_posix(), s->data_dir, collect_name, &names, NULL);
+    fs_posix()->list(fs_posix(), s->data_dir, fs_collect_name, &names, NULL);
     for (size_t at = 0; at < names.size; at += strlen((const char *)names.data + at) + 1) {
         const char *name = (const char *)names.data + at;
         for (size_t i = 0; i < sizeof small_files / sizeof small_files[0]; i++)

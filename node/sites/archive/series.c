@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "router/json.h"
 #include "router/site.h"
 
 enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12, TIME_DIGITS = 12 };
@@ -16,11 +17,6 @@ enum { SPARES_MAX = 16, GROUP_KEY_SIZE = 12, TIME_DIGITS = 12 };
 uint64_t archive_number(const json_t *object, const char *key)
 {
     return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
-void archive_set_number(json_t *object, const char *key, uint64_t value)
-{
-    json_object_set_new(object, key, json_integer((json_int_t)value));
 }
 
 json_t *archive_string(struct slice text)
@@ -35,15 +31,9 @@ json_t *archive_string(struct slice text)
     return string;
 }
 
-static int put_text(const char *text, size_t size, void *out)
-{
-    buf_put(out, text, size);
-    return 0;
-}
-
 void archive_put_json(struct buf *out, const json_t *json)
 {
-    int result = json_dump_callback(json, put_text, out, JSON_COMPACT);
+    int result = json_dump_callback(json, json_append_to_buf, out, JSON_COMPACT);
     CHECK(!result);
 }
 
@@ -141,7 +131,7 @@ void series_encode(const struct series *s, struct buf *out)
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         uint64_t value;
         memcpy(&value, (const char *)s + numbers[i].offset, sizeof value);
-        archive_set_number(json, numbers[i].key, value);
+        json_set_u64(json, numbers[i].key, value);
     }
     archive_put_json(out, json);
     json_decref(json);

@@ -7,6 +7,7 @@
 #include "node/queue/meta/meta_machine.h"
 #include "node/sites/backup/export_line.h"
 #include "node/sites/backup/group_fs.h"
+#include "replication/cluster/inline_executor.h"
 #include "replication/cluster/placement.h"
 #include "replication/store/file_scan.h"
 
@@ -63,14 +64,9 @@ int backup_read_manifest(const struct backup *b, uint32_t group, struct buf *byt
 
 /* --- the meta group --- */
 
-static void ignore_change(void *arg, uint64_t index, struct slice command)
-{
-    (void)arg, (void)index, (void)command;
-}
-
 static int restore_topology(struct topology *topology, struct slice state, struct err *err)
 {
-    struct meta_machine *meta = meta_machine_create(topology, ignore_change, NULL);
+    struct meta_machine *meta = meta_machine_create(topology, NULL, NULL);
     struct machine machine = meta_machine_as_machine(meta);
     int code = machine.ops->restore(meta, state, err);
     if (!code && !machine.ops->check(meta, err)) code = ERR_CORRUPT;
@@ -113,16 +109,9 @@ void backup_put_lost(const struct backup *b, json_t *report)
 
 /* --- queue groups --- */
 
-static void run_at_once(struct executor *executor, struct job *job)
-{
-    (void)executor;
-    job->run(job);
-    job->done(job);
-}
-
 static int open_store(struct backup_replica *replica, uint32_t group, struct err *err)
 {
-    static const struct executor at_once = {run_at_once};
+    static const struct executor at_once = {inline_executor_submit};
     char directory[32];
     snprintf(directory, sizeof directory, "groups/%u", group);
     struct store_params params = {.fs = replica->fs,

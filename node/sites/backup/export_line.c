@@ -87,18 +87,12 @@ void export_put_stored_form(json_t *line, const struct run_line *batch, const st
     buf_close(&entry);
 }
 
-static int append_text(const char *text, size_t size, void *buf)
-{
-    buf_put(buf, text, size);
-    return 0;
-}
-
 /* Jansson would look for characters to escape in the body, which takes five times as long as encoding it. */
 void export_line_encode(const json_t *line, const struct slice *body, struct buf *out)
 {
     CHECK(json_object_size(line) > 0);
     buf_put_u8(out, '{');
-    CHECK(json_dump_callback(line, append_text, out, JSON_COMPACT | JSON_EMBED) == 0);
+    CHECK(json_dump_callback(line, json_append_to_buf, out, JSON_COMPACT | JSON_EMBED) == 0);
     if (body) {
         buf_put_slice(out, slice_str(",\"body_base64\":\""));
         base64_encode(out, *body);

@@ -13,6 +13,7 @@
 #include "node/system/logger/console.h"
 #include "node/system/logger/journal.h"
 #include "node/system/logger/writer.h"
+#include "replication/sys/clock.h"
 
 enum output { OUTPUT_FILE, OUTPUT_CONSOLE, OUTPUT_SYSLOG, OUTPUT_JOURNALD, OUTPUT_RECENT, OUTPUT_COUNT };
 
@@ -58,13 +59,6 @@ void logger_settings_init(struct logger_settings *s)
     s->syslog_settings =
         (struct syslog_settings){.host = "localhost", .port = 514, .facility = "daemon", .identity = identity};
     for (int c = 0; c < LOG_CATEGORY_COUNT; c++) s->category_levels[c] = LOGGER_LEVEL_INHERIT;
-}
-
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 /* --- levels --- */
@@ -162,7 +156,7 @@ static void write_line(void *arg, const struct log_line *line)
     snprintf(text, sizeof text, "node log_lines_dropped count=%llu", lost);
     l->dropped_told = dropped;
     l->dropped_told_ms = line->at_ms;
-    struct log_line told = {.at_ms = now_ms(), .level = LOG_WARN, .shard = -1, .node = l->node, .text = text};
+    struct log_line told = {.at_ms = clock_wall_ms(), .level = LOG_WARN, .shard = -1, .node = l->node, .text = text};
     told.category = line_category(text);
     write_everywhere(l, &told);
     keep(l, &told);
@@ -191,7 +185,7 @@ int logger_open(struct logger **out, const struct logger_settings *s, struct err
     set_levels(l, OUTPUT_SYSLOG, s->syslog, s->syslog_level, s);
     set_levels(l, OUTPUT_JOURNALD, s->journald, s->journald_level, s);
     set_levels(l, OUTPUT_RECENT, true, LOGGER_LEVEL_INHERIT, s);
-    int code = file ? log_file_open(&l->file, s->file, &s->rotation, now_ms(), err) : 0;
+    int code = file ? log_file_open(&l->file, s->file, &s->rotation, clock_wall_ms(), err) : 0;
     if (!code && s->syslog) code = syslog_open(&l->syslog, &s->syslog_settings, err);
     if (code) {
         logger_close(l);
@@ -224,7 +218,7 @@ static int on_file(struct logger *l, int (*act)(struct log_file *f, uint64_t now
     if (pthread_mutex_clocklock(&l->file_lock, CLOCK_MONOTONIC, &until))
         return (int)err_set(err, ERR_BUSY, "%s: the disk that holds the log file is not responding",
                             log_file_path(l->file));
-    int code = act(l->file, now_ms(), err);
+    int code = act(l->file, clock_wall_ms(), err);
     pthread_mutex_unlock(&l->file_lock);
     return code;
 }
@@ -266,7 +260,7 @@ void logger_line(struct logger *l, int level, int shard, const char *text)
 {
     struct log_line line = {.level = level, .category = line_category(text), .shard = shard, .node = l->node};
     if (level < 0 || level > logger_get_level(l, line.category)) return;
-    line.at_ms = now_ms();
+    line.at_ms = clock_wall_ms();
     line.text = text;
     if (wants(l, OUTPUT_RECENT, &line)) keep(l, &line);
     if (!log_writer_put(l->writer, &line)) atomic_fetch_add(&l->dropped, 1);

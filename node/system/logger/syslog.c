@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "node/system/logger/stream.h"
+#include "replication/sys/clock.h"
 
 struct syslog {
     int fd;                    /* of datagrams; -1: there is a stream */
@@ -62,13 +63,6 @@ void syslog_format(const struct syslog_settings *s, const char *host, int pid, c
     else line_who(line, out);
 }
 
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static int connect_path(struct syslog *s, const char *path, struct err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -89,7 +83,7 @@ static int connect_server(struct syslog *s, const char *host, int port, struct e
     int code = getaddrinfo(host, service, &wanted, &found);
     if (code)
         return (int)err_set(err, ERR_BUSY, "log.syslog.host = %s: %s", host, gai_strerror(code)); /* perhaps later */
-    if (s->settings.tcp) s->stream = log_stream_open(found->ai_addr, found->ai_addrlen, now_ms());
+    if (s->settings.tcp) s->stream = log_stream_open(found->ai_addr, found->ai_addrlen, clock_read_ms(CLOCK_MONOTONIC));
     else s->fd = socket(found->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     bool good = s->stream || (s->fd >= 0 && !connect(s->fd, found->ai_addr, found->ai_addrlen));
     if (!good) err_set_errno(err, errno, "log.syslog.host = %s, port %d", host, port);
@@ -118,7 +112,7 @@ void syslog_send(struct syslog *s, const struct log_line *line)
     buf_clear(&s->text);
     syslog_format(&s->settings, s->machine, (int)getpid(), line, &s->text);
     if (s->stream) {
-        log_stream_send(s->stream, buf_slice(&s->text), now_ms());
+        log_stream_send(s->stream, buf_slice(&s->text), clock_read_ms(CLOCK_MONOTONIC));
         return;
     }
     if (send(s->fd, s->text.data, s->text.size, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return;
@@ -129,7 +123,7 @@ void syslog_send(struct syslog *s, const struct log_line *line)
 
 void syslog_flush(struct syslog *s)
 {
-    if (s->stream) log_stream_flush(s->stream, now_ms());
+    if (s->stream) log_stream_flush(s->stream, clock_read_ms(CLOCK_MONOTONIC));
 }
 
 void syslog_close(struct syslog *s)

@@ -1,5 +1,6 @@
 /* Source: "The PROXY protocol, versions 1 & 2" (haproxy, doc/proxy-protocol.txt), section 2. */
 #include "node/system/net/proxy_protocol.h"
+#include "base/split.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -84,13 +85,8 @@ static enum proxy_verdict read_binary(struct slice bytes, struct proxy_header *h
 
 static bool read_port(const char *word, uint8_t port[static 2])
 {
-    unsigned value = 0;
-    if (!*word || (*word == '0' && word[1])) return false;
-    for (; *word; word++) {
-        if (*word < '0' || *word > '9') return false;
-        value = value * 10 + (unsigned)(*word - '0');
-        if (value > UINT16_MAX) return false;
-    }
+    int64_t value = split_number(slice_str(word), UINT16_MAX);
+    if (value < 0 || (*word == '0' && word[1])) return false;
     port[0] = (uint8_t)(value >> 8);
     port[1] = (uint8_t)value;
     return true;

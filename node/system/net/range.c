@@ -1,4 +1,5 @@
 #include "node/system/net/range.h"
+#include "base/split.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -18,14 +19,8 @@ static void map_v4(uint8_t to[static 16], const void *four)
 /* Digits alone, at most `high`. */
 static bool read_bits(const char *text, unsigned high, unsigned *bits)
 {
-    *bits = 0;
-    if (!*text) return false;
-    for (; *text; text++) {
-        if (*text < '0' || *text > '9') return false;
-        *bits = *bits * 10 + (unsigned)(*text - '0');
-        if (*bits > high) return false;
-    }
-    return true;
+    *bits = (unsigned)split_number(slice_str(text), high);
+    return *bits <= high;
 }
 
 int net_range_parse(const char *text, struct net_range *range, struct err *err)

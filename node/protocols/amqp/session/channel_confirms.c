@@ -29,9 +29,9 @@ void channel_confirms_flush(struct channel *ch)
     if (count) send_confirm(ch, last, true, count > 1);
 }
 
-void amqp_session_confirm(struct amqp_session *s, uint16_t number, uint64_t tag, bool ok)
+void amqp_session_confirm(struct session *session, uint16_t number, uint64_t tag, bool ok)
 {
-    struct channel *ch = session_channel(s, number);
+    struct channel *ch = session_channel(amqp_of(session), number);
     if (ch && ch->state == CHANNEL_OPEN && confirms_reply(&ch->publisher.confirms, tag, ok)) session_mark_dirty(ch);
 }
 

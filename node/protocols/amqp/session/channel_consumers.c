@@ -92,8 +92,10 @@ static void tell_cancelled(struct channel *ch, const struct consumer *c)
     s->conn.sent_frames++;
 }
 
-void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t number, uint32_t group, uint32_t id, uint64_t timeout_ms)
+void amqp_session_consumer_cancelled(struct session *session, uint16_t number, uint32_t group, uint32_t id,
+                                     uint64_t timeout_ms)
 {
+    struct amqp_session *s = amqp_of(session);
     struct channel *ch = session_channel(s, number);
     if (!ch || ch->state != CHANNEL_OPEN) return;
     if (!id) { /* The group has requeued gets, and sends the number of the last one in place of a time. */
@@ -123,14 +125,15 @@ static void cancel_of_channel(struct channel *ch, bool (*gone)(void *arg, uint32
     }
     for (size_t i = 0; i < count; i++) {
         c = map_u64_get(&ch->consumers, ids[i]);
-        amqp_session_consumer_cancelled(ch->session, ch->number, c->group, c->id, 0);
+        amqp_session_consumer_cancelled(&ch->session->conn.session, ch->number, c->group, c->id, 0);
     }
     mem_free(ids);
 }
 
-void amqp_session_cancel_consumers(struct amqp_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
+void amqp_session_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint32_t group, uint64_t queue),
+                                   void *arg)
 {
     struct channel *ch;
-    for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
+    for (uint64_t at = 0; (ch = session_walk_channels(amqp_of(session), &at));)
         if (ch->state == CHANNEL_OPEN) cancel_of_channel(ch, gone, arg);
 }

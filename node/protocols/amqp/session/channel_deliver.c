@@ -89,8 +89,9 @@ static bool put_body(struct amqp_delivery *out, const struct session_delivery *d
     return large;
 }
 
-void amqp_session_deliver(struct amqp_session *s, uint16_t number, const struct session_delivery *d)
+void amqp_session_deliver(struct session *session, uint16_t number, const struct session_delivery *d)
 {
+    struct amqp_session *s = amqp_of(session);
     struct channel *ch = session_channel(s, number);
     if (!ch || ch->state != CHANNEL_OPEN || s->conn.phase != CONN_RUNNING) return;
     if (!d->consumer) {
@@ -170,7 +171,8 @@ static void pay(struct channel *ch)
 void session_settle_flush(struct amqp_session *s)
 {
     struct channel *ch;
-    if (!amqp_session_wants_deliveries(s)) /* Automatic acknowledgements are owed only while the output is full. */
+    if (!amqp_session_wants_deliveries(
+            &s->conn.session)) /* Automatic acknowledgements are owed only while the output is full. */
         for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
             if (ch->state == CHANNEL_OPEN && ch->deliveries.owed.size) pay(ch);
     LIST_FOR(&s->dirty, link) deliveries_flush(&LIST_ITEM(link, struct channel, dirty_link)->deliveries);
@@ -193,7 +195,7 @@ static void record(struct channel *ch, const struct session_delivery *d, uint64_
 {
     ch->session->conn.sent_frames++;
     if (no_ack) {
-        deliveries_auto_ack(&ch->deliveries, d, !amqp_session_wants_deliveries(ch->session));
+        deliveries_auto_ack(&ch->deliveries, d, !amqp_session_wants_deliveries(&ch->session->conn.session));
         session_mark_dirty(ch);
         return;
     }

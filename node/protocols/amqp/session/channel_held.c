@@ -22,14 +22,6 @@ bool channel_must_hold(const struct channel *ch)
     return !list_empty(&ch->held) || is_full(ch); /* behind those that wait: order stays */
 }
 
-static struct slice copy(uint8_t **at, struct slice bytes)
-{
-    struct slice kept = slice_of(*at, bytes.size);
-    if (bytes.size) memcpy(*at, bytes.data, bytes.size);
-    *at += bytes.size;
-    return kept;
-}
-
 void channel_hold(struct channel *ch, const struct session_delivery *d)
 {
     const struct content *c = &d->content;
@@ -38,8 +30,8 @@ void channel_hold(struct channel *ch, const struct session_delivery *d)
     uint8_t *at = h->bytes;
     h->delivery = *d;
     h->delivery.blob = NULL;
-    h->delivery.content = (struct content){copy(&at, c->exchange), copy(&at, c->routing_key), copy(&at, c->properties),
-                                           copy(&at, c->body)};
+    h->delivery.content = (struct content){slice_copy_to(&at, c->exchange), slice_copy_to(&at, c->routing_key),
+                                           slice_copy_to(&at, c->properties), slice_copy_to(&at, c->body)};
     list_append(&ch->held, &h->link);
 }
 
@@ -69,8 +61,8 @@ void channel_held_give_back(struct channel *ch, const struct consumer *c)
     }
 }
 
-bool amqp_session_is_holding(const struct amqp_session *s, uint16_t number)
+bool amqp_session_is_holding(const struct session *session, uint16_t number)
 {
-    const struct channel *ch = session_channel(s, number);
+    const struct channel *ch = session_channel(amqp_of(session), number);
     return ch && ch->state == CHANNEL_OPEN && !list_empty(&ch->held);
 }

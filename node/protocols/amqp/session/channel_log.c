@@ -262,16 +262,17 @@ void channel_log_free(struct consumer *c)
 
 /* --- pieces --- */
 
-struct stream_reader *amqp_session_reader(struct amqp_session *s, uint16_t number, uint32_t id)
+struct stream_reader *amqp_session_reader(struct session *session, uint16_t number, uint32_t id)
 {
-    struct channel *ch = session_channel(s, number);
+    struct channel *ch = session_channel(amqp_of(session), number);
     struct consumer *c = ch && ch->state == CHANNEL_OPEN ? channel_consumer_by_id(ch, id) : NULL;
     return c && c->log ? &c->log->reader : NULL;
 }
 
-void amqp_session_piece(struct amqp_session *s, uint16_t number, uint32_t id, struct part piece, uint64_t next)
+void amqp_session_piece(struct session *session, uint16_t number, uint32_t id, struct part piece, uint64_t next)
 {
-    struct stream_reader *reader = amqp_session_reader(s, number, id);
+    struct amqp_session *s = amqp_of(session);
+    struct stream_reader *reader = amqp_session_reader(session, number, id);
     (void)next;
     if (!reader) return;
     stream_reader_receive(reader, piece);
@@ -286,18 +287,12 @@ static struct slice with_offset(struct log_consumer *l, struct slice properties,
     static const char key[] = "x-stream-offset";
     struct amqp_value v = {.type = 'l', .integer = (int64_t)offset};
     struct amqp_properties_brief brief;
-    struct slice name;
     if (amqp_properties_brief(properties, &brief)) return properties;
     buf_clear(&l->headers);
     buf_clear(&l->properties);
     amqp_table_put_value(&l->headers, slice_str(key), &v);
-    if (amqp_table_find(brief.headers, key, &v)) {
-        struct reader r = reader_of(brief.headers);
-        while (amqp_table_next(&r, &name, &v))
-            if (!slice_is(name, key)) amqp_table_put_value(&l->headers, name, &v);
-    } else {
-        buf_put_slice(&l->headers, brief.headers);
-    }
+    if (amqp_table_find(brief.headers, key, &v)) amqp_table_put_without(&l->headers, brief.headers, key);
+    else buf_put_slice(&l->headers, brief.headers);
     amqp_properties_replace_headers(&l->properties, properties, buf_slice(&l->headers), 0);
     return buf_slice(&l->properties);
 }
@@ -328,7 +323,7 @@ static void show(struct channel *ch, struct consumer *c)
     uint32_t before = l->unacked;
     uint64_t start = l->reader.offset;
     struct content content;
-    while (l->unacked < c->prefetch && amqp_session_wants_deliveries(ch->session) &&
+    while (l->unacked < c->prefetch && amqp_session_wants_deliveries(&ch->session->conn.session) &&
            stream_reader_next(&l->reader, q ? q->name : (struct slice){0}, &m, &content))
         deliver(ch, c, m.offset, &content);
     if (l->kept && l->reader.offset > start) log_place_passed(l->kept, l->reader.offset - 1, false);
@@ -341,7 +336,7 @@ static bool browse(struct channel *ch, struct consumer *c)
     struct log_consumer *l = c->log;
     struct session_delivery d;
     uint32_t limit = c->prefetch ? c->prefetch : DELIVERIES_UNBOUNDED_MAX;
-    while (l->reader.has_begun && l->unacked < limit && amqp_session_wants_deliveries(ch->session) &&
+    while (l->reader.has_begun && l->unacked < limit && amqp_session_wants_deliveries(&ch->session->conn.session) &&
            queue_browser_next(l->reader.browser, &d)) {
         d.dseq = c->id;
         l->unacked += !c->no_ack;
@@ -360,7 +355,7 @@ void channel_log_show(struct channel *ch)
         if (!c->log) continue;
         if (c->log->reader.browser) {
             if (!browse(ch, c)) continue;
-            amqp_session_consumer_cancelled(ch->session, ch->number, c->group, c->id, 0);
+            amqp_session_consumer_cancelled(&ch->session->conn.session, ch->number, c->group, c->id, 0);
             at = 0; /* That has changed the map. */
             continue;
         }

@@ -62,8 +62,9 @@ static void answered_ahead(struct channel *ch, const struct backend_reply *reply
     ch->stats.queues_created += reply->created;
 }
 
-void amqp_session_reply(struct amqp_session *s, uint16_t number, const struct backend_reply *reply)
+void amqp_session_reply(struct session *session, uint16_t number, const struct backend_reply *reply)
 {
+    struct amqp_session *s = amqp_of(session);
     struct channel *ch = session_channel(s, number);
     if (!number && s->principal.waiting) {
         access_resume(&s->principal);

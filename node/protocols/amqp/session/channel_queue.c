@@ -1,4 +1,5 @@
 /* queue.declare, queue.purge and queue.delete. node/protocols/rules/declare.h decides. */
+#include "base/split.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 
 static void remember_queue(struct channel *ch, struct slice name)
@@ -85,7 +86,7 @@ static void declare_reply_to(struct channel *ch, const struct amqp_method *m, st
 {
     struct principal *p = &ch->session->principal;
     struct refusal refusal;
-    if (!slice_is(name, PUBLISH_DIRECT_REPLY_TO) && !topology_queue(access_topology(p), access_vhost(p), name)) {
+    if (!slice_is(name, PUBLISH_DIRECT_REPLY_TO) && !access_find_queue(p, name)) {
         channel_proceeds(ch, m, declare_refuse_missing(p, RESOURCE_QUEUE, name, &refusal), &refusal);
         return;
     }
@@ -130,7 +131,7 @@ void channel_queue_declare(struct channel *ch, const struct amqp_method *m)
     const struct amqp_queue_declare *d = &m->queue_declare;
     uint8_t space[TOPOLOGY_NAME_MAX];
     struct slice name = declare_strip_name(d->queue, space);
-    if (declare_name_begins(name, PUBLISH_DIRECT_REPLY_TO)) {
+    if (split_begins(name, PUBLISH_DIRECT_REPLY_TO)) {
         declare_reply_to(ch, m, name);
         return;
     }

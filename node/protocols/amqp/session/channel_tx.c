@@ -104,18 +104,12 @@ static void publish(struct channel *ch, struct transaction *t)
     transaction_drop_message(t);
 }
 
-static int by_tag(const void *left, const void *right)
-{
-    const struct unacked_entry *a = left, *b = right;
-    return a->tag < b->tag ? -1 : a->tag > b->tag;
-}
-
 /* Neighbours with the same outcome are sorted, because RabbitMQ dead-letters them in the order of their delivery. */
 static void sort_settlements(struct unacked_entry *held, size_t count)
 {
     for (size_t first = 0, end = 0; first < count; first = end) {
         while (end < count && held[end].outcome == held[first].outcome) end++;
-        qsort(&held[first], end - first, sizeof *held, by_tag);
+        qsort(&held[first], end - first, sizeof *held, unacked_compare_tags);
     }
 }
 

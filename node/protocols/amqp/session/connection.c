@@ -1,3 +1,4 @@
+#include "base/split.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 
 static inline bool take_frame(struct amqp_session *s, const struct amqp_frame *f);
@@ -115,8 +116,7 @@ static size_t take_header(struct amqp_session *s, struct slice input)
         return AMQP_PROTOCOL_HEADER_SIZE;
     default:
         amqp_protocol_header_put(&s->conn.output);
-        if (declare_name_begins(input, "GET ") || declare_name_begins(input, "HEAD ") ||
-            declare_name_begins(input, "POST "))
+        if (split_begins(input, "GET ") || split_begins(input, "HEAD ") || split_begins(input, "POST "))
             conn_drop(&s->conn, "HTTP request on the AMQP port");
         else if (input.data[0] == 0x16) conn_drop(&s->conn, "TLS client hello on the plain AMQP port");
         else conn_drop(&s->conn, "client did not start with the AMQP 0-9-1 protocol header");
@@ -197,13 +197,15 @@ void amqp_session_turn_end(struct conn *conn)
     }
 }
 
-bool amqp_session_wants_deliveries(const struct amqp_session *s)
+bool amqp_session_wants_deliveries(const struct session *session)
 {
+    const struct amqp_session *s = amqp_of(session);
     return s->conn.phase == CONN_RUNNING && conn_output_size(&s->conn) < s->settings->output_high_water;
 }
 
-void amqp_session_close(struct amqp_session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
+void amqp_session_close(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)
 {
+    struct amqp_session *s = amqp_of(session);
     s->conn.now_ms = now_ms;
     s->class_id = s->method_id = 0;
     /* some callers have the whole reply text, name and dash */

@@ -1,8 +1,9 @@
 /* What listings show of a session. */
 #include "node/protocols/amqp/session/channel_internal.h"
 
-void amqp_session_info(const struct amqp_session *s, struct session_info *info)
+void amqp_session_info(const struct session *session, struct session_info *info)
 {
+    const struct amqp_session *s = amqp_of(session);
     *info = (struct session_info){0};
     info->client_properties = buf_slice(&s->client_properties);
     info->connection_name = buf_slice(&s->connection_name);
@@ -17,9 +18,9 @@ void amqp_session_info(const struct amqp_session *s, struct session_info *info)
     conn_describe(&s->conn, info);
 }
 
-bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, struct session_channel_info *info)
+bool amqp_session_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info)
 {
-    const struct channel *ch = session_walk_channels(s, cursor);
+    const struct channel *ch = session_walk_channels(amqp_of(session), cursor);
     if (!ch) return false;
     *info = (struct session_channel_info){
         .number = ch->number,
@@ -35,9 +36,10 @@ bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, s
     return true;
 }
 
-bool amqp_session_next_consumer(const struct amqp_session *s, uint16_t number, size_t *cursor, struct session_consumer_info *info)
+bool amqp_session_next_consumer(const struct session *session, uint16_t number, size_t *cursor,
+                                struct session_consumer_info *info)
 {
-    const struct channel *ch = session_channel(s, number);
+    const struct channel *ch = session_channel(amqp_of(session), number);
     uint64_t id;
     const struct consumer *c = ch ? map_u64_next(&ch->consumers, cursor, &id) : NULL;
     if (!c) return false;
@@ -57,8 +59,9 @@ bool amqp_session_next_consumer(const struct amqp_session *s, uint16_t number, s
 }
 
 /* The closed channels' together, then each open one's: the cursor's upper half says which. */
-bool amqp_session_next_exchange(const struct amqp_session *s, uint64_t *cursor, struct session_exchange_info *info)
+bool amqp_session_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info)
 {
+    const struct amqp_session *s = amqp_of(session);
     for (;;) {
         uint64_t which = *cursor >> 32; /* 0: the closed ones; else a number plus 1 */
         size_t at = (uint32_t)*cursor;
@@ -77,18 +80,8 @@ bool amqp_session_next_exchange(const struct amqp_session *s, uint64_t *cursor, 
     }
 }
 
-bool amqp_session_next_channel_exchange(const struct amqp_session *s, uint16_t number, size_t *cursor,
-                                   struct session_exchange_info *info)
+const struct counts *amqp_session_channel_counts(const struct session *session, uint16_t channel)
 {
-    const struct channel *ch = session_channel(s, number);
-    return ch && counts_next_exchange(&ch->counts, cursor, info);
-}
-
-bool amqp_session_next_channel_queue(const struct amqp_session *s, uint16_t number, size_t *cursor,
-                                struct session_queue_counts *counts)
-{
-    const struct channel *ch = session_channel(s, number);
-    if (!ch || *cursor >= ch->counts.queue_count) return false;
-    *counts = ch->counts.queues[(*cursor)++];
-    return true;
+    const struct channel *ch = session_channel(amqp_of(session), channel);
+    return ch ? &ch->counts : NULL;
 }

@@ -1,10 +1,11 @@
 /* The AMQP 0-9-1 side of a login: connection.start-ok, secure-ok and update-secret. node/protocols/rules/access.h decides. */
+#include "base/split.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 
 static bool is_shovel(struct slice properties, struct slice name)
 {
     struct slice product;
-    return declare_name_begins(name, "Shovel ") && amqp_table_find_string(properties, "product", &product) &&
+    return split_begins(name, "Shovel ") && amqp_table_find_string(properties, "product", &product) &&
            (slice_is(product, "RabbitMQ") || slice_is(product, "Warren"));
 }
 
@@ -113,7 +114,7 @@ enum rule_result session_login_secure(struct amqp_session *s, struct slice respo
 {
     static const char prefix[] = "My password is ";
     size_t size = sizeof prefix - 1;
-    if (!declare_name_begins(response, prefix)) return fail_response(s);
+    if (!split_begins(response, prefix)) return fail_response(s);
     return log_in(s, &(struct credentials){.user = buf_slice(&s->claimed_user),
                                            .password = slice_of(response.data + size, response.size - size)});
 }

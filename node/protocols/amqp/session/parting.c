@@ -62,8 +62,9 @@ void session_look_at_partings(struct amqp_session *s)
     s->parting_until_ms = next == UINT64_MAX ? 0 : next;
 }
 
-void amqp_session_parted(struct amqp_session *s, uint16_t number)
+void amqp_session_parted(struct session *session, uint16_t number)
 {
+    struct amqp_session *s = amqp_of(session);
     struct channel *ch = number ? session_channel(s, number) : NULL;
     if (ch && ch->parting) say_last_word(ch);
     conn_parted(&s->conn.session, number);

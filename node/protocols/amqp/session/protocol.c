@@ -76,94 +76,6 @@ static bool reads_large(const struct session *s)
     return amqp_of(s)->reads_large;
 }
 
-static bool wants_deliveries(const struct session *s)
-{
-    return amqp_session_wants_deliveries(amqp_of(s));
-}
-
-static void reply(struct session *s, uint16_t channel, const struct backend_reply *reply)
-{
-    amqp_session_reply(amqp_of(s), channel, reply);
-}
-
-static void parted(struct session *s, uint16_t channel)
-{
-    amqp_session_parted(amqp_of(s), channel);
-}
-
-static void confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
-{
-    amqp_session_confirm(amqp_of(s), channel, tag, ok);
-}
-
-static void deliver(struct session *s, uint16_t channel, const struct session_delivery *delivery)
-{
-    amqp_session_deliver(amqp_of(s), channel, delivery);
-}
-
-static void piece(struct session *s, uint16_t channel, uint32_t reader, struct part bytes, uint64_t next)
-{
-    amqp_session_piece(amqp_of(s), channel, reader, bytes, next);
-}
-
-static struct stream_reader *idle_reader(struct session *s, uint16_t channel, uint32_t reader)
-{
-    return amqp_session_reader(amqp_of(s), channel, reader);
-}
-
-static bool is_holding(const struct session *s, uint16_t channel)
-{
-    return amqp_session_is_holding(amqp_of(s), channel);
-}
-
-static void consumer_cancelled(struct session *s, uint16_t channel, uint32_t group, uint32_t consumer,
-                               uint64_t timeout_ms)
-{
-    amqp_session_consumer_cancelled(amqp_of(s), channel, group, consumer, timeout_ms);
-}
-
-static void cancel_consumers(struct session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue), void *arg)
-{
-    amqp_session_cancel_consumers(amqp_of(s), gone, arg);
-}
-
-static void end(struct session *s, uint16_t reply_code, const char *text, uint64_t now_ms)
-{
-    amqp_session_close(amqp_of(s), reply_code, text, now_ms);
-}
-
-static void info(const struct session *s, struct session_info *info)
-{
-    amqp_session_info(amqp_of(s), info);
-}
-
-static bool next_channel(const struct session *s, uint64_t *cursor, struct session_channel_info *info)
-{
-    return amqp_session_next_channel(amqp_of(s), cursor, info);
-}
-
-static bool next_exchange(const struct session *s, uint64_t *cursor, struct session_exchange_info *info)
-{
-    return amqp_session_next_exchange(amqp_of(s), cursor, info);
-}
-
-static bool next_channel_exchange(const struct session *s, uint16_t channel, size_t *cursor,
-                                  struct session_exchange_info *info)
-{
-    return amqp_session_next_channel_exchange(amqp_of(s), channel, cursor, info);
-}
-
-static bool next_channel_queue(const struct session *s, uint16_t channel, size_t *cursor,
-                               struct session_queue_counts *counts)
-{
-    return amqp_session_next_channel_queue(amqp_of(s), channel, cursor, counts);
-}
-
-static bool next_consumer(const struct session *s, uint16_t channel, size_t *cursor, struct session_consumer_info *info)
-{
-    return amqp_session_next_consumer(amqp_of(s), channel, cursor, info);
-}
-
 static const uint8_t heartbeat[] = {AMQP_FRAME_HEARTBEAT, 0, 0, 0, 0, 0, 0, AMQP_FRAME_END};
 
 const struct conn_protocol amqp_protocol = {
@@ -184,23 +96,22 @@ const struct conn_protocol amqp_protocol = {
     .trim_ms = SESSION_IDLE_MS,
     .reads_in_place = true,
     .session.reads_large = reads_large,
-    .session.wants_deliveries = wants_deliveries,
-    .session.reply = reply,
-    .session.parted = parted,
-    .session.confirm = confirm,
-    .session.deliver = deliver,
-    .session.piece = piece,
-    .session.idle_reader = idle_reader,
-    .session.is_holding = is_holding,
-    .session.consumer_cancelled = consumer_cancelled,
-    .session.cancel_consumers = cancel_consumers,
+    .session.wants_deliveries = amqp_session_wants_deliveries,
+    .session.reply = amqp_session_reply,
+    .session.parted = amqp_session_parted,
+    .session.confirm = amqp_session_confirm,
+    .session.deliver = amqp_session_deliver,
+    .session.piece = amqp_session_piece,
+    .session.idle_reader = amqp_session_reader,
+    .session.is_holding = amqp_session_is_holding,
+    .session.consumer_cancelled = amqp_session_consumer_cancelled,
+    .session.cancel_consumers = amqp_session_cancel_consumers,
     .session.registry_changed = conn_registry_changed,
-    .session.close = end,
-    .session.info = info,
-    .session.next_channel = next_channel,
-    .session.next_exchange = next_exchange,
-    .session.next_channel_exchange = next_channel_exchange,
-    .session.next_channel_queue = next_channel_queue,
-    .session.next_consumer = next_consumer,
+    .session.close = amqp_session_close,
+    .session.info = amqp_session_info,
+    .session.next_channel = amqp_session_next_channel,
+    .session.next_exchange = amqp_session_next_exchange,
+    .session.channel_counts = amqp_session_channel_counts,
+    .session.next_consumer = amqp_session_next_consumer,
     CONN_SESSION_FUNCTIONS,
 };

@@ -90,27 +90,24 @@ void amqp_session_drained(struct conn *conn);
 void amqp_session_alarm_changed(struct conn *conn);
 
 /* --- what the door leads to; node/queue/client/session.h has a word on each --- */
-bool amqp_session_wants_deliveries(const struct amqp_session *s);
-void amqp_session_reply(struct amqp_session *s, uint16_t channel, const struct backend_reply *reply);
-void amqp_session_parted(struct amqp_session *s, uint16_t channel);
-void amqp_session_confirm(struct amqp_session *s, uint16_t channel, uint64_t tag, bool ok);
-void amqp_session_deliver(struct amqp_session *s, uint16_t channel, const struct session_delivery *delivery);
-void amqp_session_piece(struct amqp_session *s, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
-struct stream_reader *amqp_session_reader(struct amqp_session *s, uint16_t channel, uint32_t reader); /* or NULL */
-bool amqp_session_is_holding(const struct amqp_session *s, uint16_t channel);
-void amqp_session_consumer_cancelled(struct amqp_session *s, uint16_t channel, uint32_t group, uint32_t consumer,
+bool amqp_session_wants_deliveries(const struct session *session);
+void amqp_session_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
+void amqp_session_parted(struct session *session, uint16_t channel);
+void amqp_session_confirm(struct session *session, uint16_t channel, uint64_t tag, bool ok);
+void amqp_session_deliver(struct session *session, uint16_t channel, const struct session_delivery *delivery);
+void amqp_session_piece(struct session *session, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);
+struct stream_reader *amqp_session_reader(struct session *session, uint16_t channel, uint32_t reader); /* or NULL */
+bool amqp_session_is_holding(const struct session *session, uint16_t channel);
+void amqp_session_consumer_cancelled(struct session *session, uint16_t channel, uint32_t group, uint32_t consumer,
                                      uint64_t timeout_ms);
-void amqp_session_cancel_consumers(struct amqp_session *s, bool (*gone)(void *arg, uint32_t group, uint64_t queue),
+void amqp_session_cancel_consumers(struct session *session, bool (*gone)(void *arg, uint32_t group, uint64_t queue),
                                    void *arg);
-void amqp_session_close(struct amqp_session *s, uint16_t reply_code, const char *text, uint64_t now_ms);
-void amqp_session_info(const struct amqp_session *s, struct session_info *info);
-bool amqp_session_next_channel(const struct amqp_session *s, uint64_t *cursor, struct session_channel_info *info);
-bool amqp_session_next_exchange(const struct amqp_session *s, uint64_t *cursor, struct session_exchange_info *info);
-bool amqp_session_next_channel_exchange(const struct amqp_session *s, uint16_t channel, size_t *cursor,
-                                        struct session_exchange_info *info);
-bool amqp_session_next_channel_queue(const struct amqp_session *s, uint16_t channel, size_t *cursor,
-                                     struct session_queue_counts *counts);
-bool amqp_session_next_consumer(const struct amqp_session *s, uint16_t channel, size_t *cursor,
+void amqp_session_close(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms);
+void amqp_session_info(const struct session *session, struct session_info *info);
+bool amqp_session_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
+bool amqp_session_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
+const struct counts *amqp_session_channel_counts(const struct session *session, uint16_t channel);
+bool amqp_session_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
                                 struct session_consumer_info *info);
 
 /* --- connection.c --- */

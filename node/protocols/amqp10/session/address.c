@@ -1,7 +1,5 @@
 #include "node/protocols/amqp10/session/address.h"
 
-#include <ctype.h>
-
 #include "base/hex.h"
 #include "base/split.h"
 #include "base/utf8.h"
@@ -46,11 +44,7 @@ static bool decode_slashes(struct amqp10_name *name, struct slice text)
 
 void amqp10_name_encode(struct buf *out, struct slice name)
 {
-    for (size_t i = 0; i < name.size; i++) {
-        uint8_t byte = name.data[i];
-        if (byte && isascii(byte) && (isalnum(byte) || strchr("-._~", byte))) buf_put_u8(out, byte);
-        else buf_printf(out, "%%%02X", byte);
-    }
+    hex_put_escaped(out, name, "-._~");
 }
 
 static const char *parse_exchanges(struct slice rest, struct amqp10_address *a)

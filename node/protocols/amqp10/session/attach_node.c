@@ -96,7 +96,7 @@ static enum amqp10_progress declare(const struct attaching *a)
     struct slice name = amqp10_name_slice(&a->link->queue_name);
     struct declare_plan plan;
     struct refusal refusal;
-    if (name.size && topology_queue(access_topology(p), access_vhost(p), name)) return amqp10_go_to(a->c, FIND);
+    if (name.size && access_find_queue(p, name)) return amqp10_go_to(a->c, FIND);
     if (name.size && access_when_current(p, RULE_DONE) == RULE_WAIT) return amqp10_wait(a->c);
     struct buf arguments = {0};
     amqp10_attach_put_arguments(a, &arguments);
@@ -153,8 +153,7 @@ static enum amqp10_progress bind_queue(const struct attaching *a)
                               .routing_key = amqp10_name_slice(&link->node.key)};
     struct declare_plan plan;
     struct refusal refusal;
-    const struct queue_record *queue =
-        topology_queue(access_topology(&a->c->principal), access_vhost(&a->c->principal), binding.destination);
+    const struct queue_record *queue = access_find_queue(&a->c->principal, binding.destination);
     link->queue = queue ? queue->id : 0;
     if (queue && amqp10_link_is_subscription(link) && !has_same_filters(a, queue)) return subscribe_again(a);
     struct buf arguments = {0};

@@ -169,8 +169,7 @@ const struct conn_protocol amqp10_protocol = {
     .session.queues_deleted = amqp10_queues_deleted,
     .session.next_channel = amqp10_next_channel,
     .session.next_exchange = amqp10_next_exchange,
-    .session.next_channel_exchange = amqp10_next_channel_exchange,
-    .session.next_channel_queue = amqp10_next_channel_queue,
+    .session.channel_counts = amqp10_channel_counts,
     .session.next_consumer = amqp10_next_consumer,
     CONN_SESSION_FUNCTIONS,
 };

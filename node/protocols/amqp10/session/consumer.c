@@ -25,7 +25,7 @@ static void copy_property(struct buf *arguments, const char *argument, struct sl
 {
     struct amqp10_value v;
     if (!amqp10_fields_find(properties, property, &v) || v.type == AMQP10_NULL) return;
-    if (v.type >= AMQP10_UBYTE && v.type <= AMQP10_LONG) amqp10_table_put(arguments, slice_str(argument), &v);
+    if (v.type >= AMQP10_UBYTE && v.type <= AMQP10_LONG) amqp10_header_put(arguments, slice_str(argument), &v);
     else amqp_table_put_bool(arguments, argument, false);
 }
 

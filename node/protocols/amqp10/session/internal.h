@@ -346,10 +346,7 @@ void amqp10_session_add_stats(const struct amqp10_session *s, struct session_sta
 void amqp10_info(const struct session *session, struct session_info *info);
 bool amqp10_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
 bool amqp10_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
-bool amqp10_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                  struct session_exchange_info *info);
-bool amqp10_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                               struct session_queue_counts *counts);
+const struct counts *amqp10_channel_counts(const struct session *session, uint16_t channel);
 bool amqp10_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
                           struct session_consumer_info *info);
 

@@ -83,20 +83,10 @@ bool amqp10_next_exchange(const struct session *session, uint64_t *cursor, struc
     return false;
 }
 
-bool amqp10_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                  struct session_exchange_info *info)
+const struct counts *amqp10_channel_counts(const struct session *session, uint16_t channel)
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
-    return s && counts_next_exchange(&s->counts, cursor, info);
-}
-
-bool amqp10_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                               struct session_queue_counts *counts)
-{
-    const struct amqp10_session *s = amqp10_session_of(session, channel);
-    if (!s || *cursor >= s->counts.queue_count) return false;
-    *counts = s->counts.queues[(*cursor)++];
-    return true;
+    return s ? &s->counts : NULL;
 }
 
 bool amqp10_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,

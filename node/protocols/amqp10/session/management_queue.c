@@ -51,7 +51,7 @@ static enum amqp10_progress describe(struct amqp10_call *call, bool declared)
     struct slice name = amqp10_name_slice(&call->name);
     struct refusal refusal;
     if (amqp10_read_reply(c, false, &refusal) != RULE_DONE) return amqp10_call_refuse(call, &refusal);
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    const struct queue_record *queue = access_find_queue(p, name);
     if (!queue) return amqp10_call_follow(call, declare_refuse_missing(p, RESOURCE_QUEUE, name, &refusal), &refusal);
     bool created = declared && c->request.reply.created;
     call->link->session->stats.queues_declared += declared;
@@ -69,7 +69,7 @@ enum amqp10_progress amqp10_get_queue(struct amqp10_call *call)
     struct slice name = amqp10_name_slice(&call->name);
     struct refusal refusal;
     if (c->request.step == AMQP10_CALL_ASKED) return describe(call, false);
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    const struct queue_record *queue = access_find_queue(p, name);
     if (!queue) return amqp10_call_follow(call, declare_refuse_missing(p, RESOURCE_QUEUE, name, &refusal), &refusal);
     amqp10_expect_reply(call->link->session, name);
     c->backend->stat(c->backend->self, call->link->session->channel, queue->group, queue->id, NULL);

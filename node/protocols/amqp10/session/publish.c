@@ -108,7 +108,7 @@ static bool lacks_jms_queue(const struct amqp10_link *link, const struct amqp10_
 {
     const struct principal *p = &link->session->connection->principal;
     return link->node.kind == AMQP10_ADDRESS_ANONYMOUS && to->kind == AMQP10_ADDRESS_QUEUE && to->declares &&
-           !topology_queue(access_topology(p), access_vhost(p), amqp10_name_slice(&to->key));
+           !access_find_queue(p, amqp10_name_slice(&to->key));
 }
 
 /* A producer without a destination declares a JMS queue as one with a destination does when it attaches. */

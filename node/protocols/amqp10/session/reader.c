@@ -118,7 +118,7 @@ static bool read_filters(struct amqp10_reader *r, struct slice filters, struct b
         if (e.kind != FILTER_VALUES && e.kind != FILTER_UNFILTERED) continue;
         key = e.kind == FILTER_VALUES ? "x-stream-filter" : "x-stream-match-unfiltered";
         size_t before = arguments->size;
-        amqp10_table_put(arguments, slice_str(key), &e.value);
+        amqp10_header_put(arguments, slice_str(key), &e.value);
         if (arguments->size == before) return !err_set(err, ERR_INVALID, "invalid stream filter");
     }
     if (amqp_table_validate(buf_slice(arguments))) return !err_set(err, ERR_INVALID, "invalid stream filter");

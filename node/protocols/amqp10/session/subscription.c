@@ -82,7 +82,7 @@ enum rule_result amqp10_subscription_plan(const struct amqp10_link *link, struct
     if (result != RULE_DONE) return result;
     put_arguments(arguments, link);
     CHECK(amqp_table_find_string(buf_slice(arguments), TOPIC_ARGUMENT, &wanted));
-    const struct queue_record *queue = topology_queue(access_topology(p), access_vhost(p), name);
+    const struct queue_record *queue = access_find_queue(p, name);
     struct slice topic = queue ? amqp10_subscription_topic(queue) : wanted;
     if (!topic.data)
         return rule_refuse(refusal, REFUSED_PRECONDITION, "queue '%.*s' in vhost '%.*s' is not a subscription",

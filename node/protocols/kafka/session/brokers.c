@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/split.h"
 #include "node/protocols/kafka/session/core.h"
 #include "node/protocols/rules/declare.h"
 #include "router/cluster_settings.h"
@@ -42,7 +43,7 @@ static bool find_recorded(const struct kafka_session *s, uint8_t node, struct ka
 
 static bool is_loopback(struct slice host)
 {
-    return declare_name_begins(host, "127.") || slice_is(host, "::1") || slice_is(host, "localhost");
+    return split_begins(host, "127.") || slice_is(host, "::1") || slice_is(host, "localhost");
 }
 
 /* Returns false if the client has to stay with `reached`. */

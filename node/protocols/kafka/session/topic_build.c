@@ -26,18 +26,14 @@ enum rule_result kafka_build_topic(struct kafka_session *s, struct kafka_job *jo
     return kafka_job_next(job, check_partitions);
 }
 
-static const struct queue_record *find_queue(const struct kafka_session *s, struct slice name)
-{
-    return topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
-}
-
 const struct queue_record *kafka_job_own_stream(const struct kafka_session *s, const struct kafka_job *job,
                                                 uint32_t partition)
 {
     char space[KAFKA_STREAM_NAME_SIZE];
     struct slice topic;
     if (job->topic.size > KAFKA_TOPIC_NAME_MAX) return NULL;
-    const struct queue_record *queue = find_queue(s, kafka_partition_name(job->topic, partition, space));
+    const struct queue_record *queue =
+        access_find_queue(&s->principal, kafka_partition_name(job->topic, partition, space));
     if (!queue || !queue->is_log || !amqp_table_find_string(queue->arguments, KAFKA_TOPIC_ARGUMENT, &topic))
         return NULL;
     return slice_equal(topic, job->topic) ? queue : NULL;
@@ -79,7 +75,7 @@ static enum rule_result check_partitions(struct kafka_session *s, struct kafka_j
     if (!kafka_job_partition(s, job, job->cursor)) {
         enum rule_result result = super_stream_check_partition(&s->principal, &b, &job->refusal);
         if (result != RULE_DONE) return result;
-        if (find_queue(s, b.destination) && !kafka_job_own_stream(s, job, job->cursor))
+        if (access_find_queue(&s->principal, b.destination) && !kafka_job_own_stream(s, job, job->cursor))
             return refuse_name(job, b.destination);
     }
     if (!job->cursor && check_limits(s, job) != RULE_DONE) return RULE_REFUSED;
@@ -171,7 +167,7 @@ static enum rule_result declare_stream(struct kafka_session *s, struct kafka_job
     struct queue_request request = {.name = kafka_partition_name(job->topic, partition, space), .durable = true};
     struct declare_plan plan;
     struct buf arguments = {0};
-    if (find_queue(s, request.name)) return RULE_DONE;
+    if (access_find_queue(&s->principal, request.name)) return RULE_DONE;
     put_arguments(s, job, &arguments);
     request.arguments = buf_slice(&arguments);
     enum rule_result result =
@@ -186,7 +182,7 @@ static enum rule_result configure_stream(struct kafka_session *s, struct kafka_j
     char space[KAFKA_STREAM_NAME_SIZE];
     struct slice name = kafka_partition_name(job->topic, partition, space);
     const struct queue_record *stream = kafka_job_own_stream(s, job, partition);
-    if (!stream && find_queue(s, name)) return refuse_name(job, name);
+    if (!stream && access_find_queue(&s->principal, name)) return refuse_name(job, name);
     if (!stream) return KAFKA_JOB_FAIL(job, KAFKA_UNKNOWN_TOPIC_OR_PARTITION, "a partition was deleted meanwhile");
     enum rule_result result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, name, &job->refusal);
     if (result == RULE_DONE) kafka_job_configure(s, job, stream);

@@ -54,7 +54,7 @@ void mqtt_leave_share(struct mqtt_session *s, struct slice filter)
     struct mqtt_name space;
     struct slice name = mqtt_queue_of(s, filter, &space);
     if (!mqtt_filter_is_shared(filter) || !name.data) return;
-    const struct queue_record *q = topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
+    const struct queue_record *q = access_find_queue(&s->principal, name);
     if (!q) return;
     struct command_mqtt command = {MQTT_OP_SHARE, MQTT_LEAVES, .queue = q->id, .number = s->client_hash,
                                    .generation = s->generation};

@@ -125,7 +125,8 @@ void mqtt_flights_record(struct mqtt_session *s)
     }
 }
 
-void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
+/* Takes a message at QoS 2 out of its queue. PUBREL follows when that is committed. */
+static void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f)
 {
     CHECK(f->state == MQTT_AWAITS_PUBREC);
     f->state = MQTT_RECORDING_PUBREC;

@@ -47,27 +47,9 @@ bool mqtt_next_channel(const struct session *session, uint64_t *cursor, struct s
     return true;
 }
 
-bool mqtt_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info)
+const struct counts *mqtt_channel_counts(const struct session *session, uint16_t channel)
 {
-    size_t at = *cursor;
-    bool found = counts_next_exchange(&mqtt_of(session)->counts, &at, info);
-    *cursor = at;
-    return found;
-}
-
-bool mqtt_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                struct session_exchange_info *info)
-{
-    return channel == MQTT_CHANNEL && counts_next_exchange(&mqtt_of(session)->counts, cursor, info);
-}
-
-bool mqtt_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                             struct session_queue_counts *counts)
-{
-    const struct mqtt_session *s = mqtt_of(session);
-    if (channel != MQTT_CHANNEL || *cursor >= s->counts.queue_count) return false;
-    *counts = s->counts.queues[(*cursor)++];
-    return true;
+    return channel == MQTT_CHANNEL ? &mqtt_of(session)->counts : NULL;
 }
 
 bool mqtt_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,

@@ -119,9 +119,7 @@ static const struct conn_protocol protocol = {
     .session.consumer_cancelled = mqtt_consumer_cancelled,
     .session.cancel_consumers = mqtt_cancel_consumers,
     .session.next_channel = mqtt_next_channel,
-    .session.next_exchange = mqtt_next_exchange,
-    .session.next_channel_exchange = mqtt_next_channel_exchange,
-    .session.next_channel_queue = mqtt_next_channel_queue,
+    .session.channel_counts = mqtt_channel_counts,
     .session.next_consumer = mqtt_next_consumer,
     CONN_SESSION_FUNCTIONS,
 };

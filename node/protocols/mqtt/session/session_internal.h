@@ -386,8 +386,6 @@ uint16_t mqtt_last_id_at_qos_2(const struct mqtt_session *s);
 /* Gives a delivery its packet ID. `reserved` is the one that it had on an earlier connection, or NULL. */
 struct mqtt_flight *mqtt_flight_begin(struct mqtt_session *s, const struct mqtt_consumer *c,
                                       const struct session_delivery *d, uint8_t qos, struct mqtt_flight *reserved);
-/* Takes a message at QoS 2 out of its queue. PUBREL follows when that is committed. */
-void mqtt_flight_release(struct mqtt_session *s, struct mqtt_flight *f);
 /* Ends a reserved flight whose delivery cannot be sent again. */
 void mqtt_flight_drop(struct mqtt_session *s, struct mqtt_flight *f);
 /* Records the unacknowledged messages at QoS 1, so that a later connection repeats them whatever its subscriptions are.
@@ -408,11 +406,7 @@ void mqtt_flights_free(struct mqtt_session *s, bool all);
 
 void mqtt_info(const struct session *session, struct session_info *info);
 bool mqtt_next_channel(const struct session *session, uint64_t *cursor, struct session_channel_info *info);
-bool mqtt_next_exchange(const struct session *session, uint64_t *cursor, struct session_exchange_info *info);
-bool mqtt_next_channel_exchange(const struct session *session, uint16_t channel, size_t *cursor,
-                                struct session_exchange_info *info);
-bool mqtt_next_channel_queue(const struct session *session, uint16_t channel, size_t *cursor,
-                             struct session_queue_counts *counts);
+const struct counts *mqtt_channel_counts(const struct session *session, uint16_t channel);
 bool mqtt_next_consumer(const struct session *session, uint16_t channel, size_t *cursor,
                         struct session_consumer_info *info);
 

@@ -85,11 +85,6 @@ static enum mqtt_progress check_access(struct mqtt_session *s, const struct want
 
 /* --- The queue --- */
 
-static const struct queue_record *look_up(const struct mqtt_session *s, struct slice name)
-{
-    return topology_queue(access_topology(&s->principal), access_vhost(&s->principal), name);
-}
-
 /* Returns true for a queue that somebody else has declared in a way that no subscription can use. */
 static bool is_unusable(const struct mqtt_session *s, const struct wanted *w, const struct queue_record *queue)
 {
@@ -105,7 +100,7 @@ static enum mqtt_progress refuse_unusable(struct mqtt_session *s, const struct w
 /* A declaration of a queue that is being deleted is answered when it has made a new one. */
 static enum mqtt_progress declare(struct mqtt_session *s, const struct wanted *w)
 {
-    const struct queue_record *existing = look_up(s, w->queue);
+    const struct queue_record *existing = access_find_queue(&s->principal, w->queue);
     struct queue_request request = {.name = w->queue, .durable = true, .auto_delete = true};
     struct buf arguments = {0};
     struct declare_plan plan;

@@ -21,8 +21,7 @@ uint8_t mqtt_batch_add_ending(struct mqtt_session *s, struct slice filter)
 static enum mqtt_progress mark(struct mqtt_session *s)
 {
     if (s->request.bindings) return MQTT_BLOCKED;
-    const struct queue_record *queue =
-        topology_queue(access_topology(&s->principal), access_vhost(&s->principal), buf_slice(&s->queue_name));
+    const struct queue_record *queue = access_find_queue(&s->principal, buf_slice(&s->queue_name));
     s->request.batch->bound_queue = queue ? queue->id : 0;
     s->request.batch->binds = queue ? (uint32_t)queue->binds : 0;
     s->request.stage = MARKED;

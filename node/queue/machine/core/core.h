@@ -99,8 +99,6 @@ bool discard_finds_prefix(const struct queue_machine *m, const struct content_ra
                           struct content_range *prefix);
 /* Appends a message, which borrows `content`. */
 void browsed_list_add(struct browsed_list *list, struct browsed_message message, const struct stored *content);
-/* Appends the IDs of the last fork, which must exist. */
-void fork_encode_ids(const struct queue_machine *m, struct buf *b);
 
 /* Counts messages that are confirmed to their sender but never stored. `q` may be NULL. */
 void ledger_discard_arrival(struct queue_machine *m, struct queue *q, enum removal_reason reason, uint64_t count);

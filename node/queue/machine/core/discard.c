@@ -19,7 +19,8 @@ void command_discard_encode(struct chunk_writer *w, const struct command_discard
     if (c->set_aside_ms) buf_put_le32(&w->bytes, c->set_aside_ms);
 }
 
-bool command_discard_decode(struct slice payload, struct command_discard *c)
+/* Returns false if the payload is malformed. */
+static bool command_discard_decode(struct slice payload, struct command_discard *c)
 {
     struct reader r = reader_of(payload);
     c->request = reader_le64(&r);

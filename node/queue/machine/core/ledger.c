@@ -75,7 +75,7 @@ static uint64_t stored_in_group(const struct queue_machine *m)
     return count + queue_machine_counted_copies(m);
 }
 
-static uint64_t removed_of(const struct ledger_counts *ledger)
+uint64_t ledger_counts_removed(const struct ledger_counts *ledger)
 {
     uint64_t count = 0;
     for (unsigned reason = 0; reason < REMOVAL_REASONS; reason++) count += ledger->removed[reason];
@@ -84,11 +84,11 @@ static uint64_t removed_of(const struct ledger_counts *ledger)
 
 void ledger_derive_accepted(struct queue_machine *m)
 {
-    m->ledger.accepted = stored_in_group(m) + removed_of(&m->ledger);
+    m->ledger.accepted = stored_in_group(m) + ledger_counts_removed(&m->ledger);
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         queue_parts_of(q)->ledger.accepted =
-            queue_messages(q) + queue_parts_of(q)->pending + removed_of(&queue_parts_of(q)->ledger);
+            queue_messages(q) + queue_parts_of(q)->pending + ledger_counts_removed(&queue_parts_of(q)->ledger);
     }
 }
 
@@ -97,16 +97,16 @@ void ledger_reset(struct queue_machine *m)
     m->ledger = (struct ledger_counts){0};
     for (size_t i = 0; i < m->queue_count; i++) queue_parts_of(m->order[i])->ledger = (struct ledger_counts){0};
     ledger_derive_accepted(m);
-    CHECK(!removed_of(&m->ledger));
+    CHECK(!ledger_counts_removed(&m->ledger));
 }
 
 static bool balances(const struct ledger_counts *ledger, uint64_t stored, const char *owner, uint64_t id,
                      struct err *err)
 {
-    if (ledger->accepted == stored + removed_of(ledger)) return true;
+    if (ledger->accepted == stored + ledger_counts_removed(ledger)) return true;
     err_set(err, ERR_INVALID, "%s %llu has accepted %llu messages, but stores %llu and has removed %llu", owner,
             (unsigned long long)id, (unsigned long long)ledger->accepted, (unsigned long long)stored,
-            (unsigned long long)removed_of(ledger));
+            (unsigned long long)ledger_counts_removed(ledger));
     return false;
 }
 

@@ -129,7 +129,8 @@ static bool has_fork_id(const struct queue_machine *m)
     return m->fork.id;
 }
 
-void fork_encode_ids(const struct queue_machine *m, struct buf *b)
+/* Appends the IDs of the last fork, which must exist. */
+static void fork_encode_ids(const struct queue_machine *m, struct buf *b)
 {
     CHECK(m->fork.id);
     buf_put_le64(b, m->fork.id);

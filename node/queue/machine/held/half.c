@@ -101,11 +101,7 @@ void halves_clear(struct queue_machine *m)
 
 static struct slice keep(uint8_t **at, struct slice bytes)
 {
-    if (!bytes.data) return bytes;
-    struct slice kept = slice_of(*at, bytes.size);
-    if (bytes.size) memcpy(*at, bytes.data, bytes.size);
-    *at += bytes.size;
-    return kept;
+    return bytes.data ? slice_copy_to(at, bytes) : bytes;
 }
 
 struct half *half_make(const struct half_names *names)

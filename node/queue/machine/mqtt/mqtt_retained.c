@@ -1,5 +1,6 @@
 /* A vhost's retained messages, sorted by topic. */
 #include "base/mem.h"
+#include "base/split.h"
 #include "node/formats/mqtt/topic.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/outbox.h"
@@ -129,11 +130,6 @@ static struct slice literal_prefix(struct slice filter)
     return slice_of(filter.data, size);
 }
 
-static bool begins_with(struct slice topic, struct slice prefix)
-{
-    return topic.size >= prefix.size && slice_equal(slice_of(topic.data, prefix.size), prefix);
-}
-
 /* Returns the topic to continue after, or nothing at the end. */
 static struct slice fetch(struct queue_machine *m, const struct mqtt_vhost *v, const struct command_mqtt *c,
                           struct effects *effects)
@@ -148,7 +144,8 @@ static struct slice fetch(struct queue_machine *m, const struct mqtt_vhost *v, c
     if (kept) copies += copy_if_wanted(m, kept, c, effects);
     if (!has_wildcard) return (struct slice){0};
     struct sorted_cursor at = c->data.size ? mqtt_retained_after(v, c->data) : sorted_set_seek(&v->retained, prefix);
-    for (size_t examined = 1; (kept = mqtt_retained_next(v, &at)) && begins_with(kept->topic, prefix); examined++) {
+    for (size_t examined = 1; (kept = mqtt_retained_next(v, &at)) && split_begins_with(kept->topic, prefix);
+         examined++) {
         copies += copy_if_wanted(m, kept, c, effects);
         if (copies >= bound_or(m->bounds.due_per_entry, MQTT_FETCH_COPIES_MAX) || examined == MQTT_FETCH_EXAMINED_MAX)
             return kept->topic;

@@ -14,7 +14,7 @@ void command_credit_encode(struct chunk_writer *w, const struct command_credit *
     buf_put_u8(&w->bytes, c->drain ? CREDIT_DRAIN : 0);
 }
 
-bool command_credit_decode(struct slice payload, struct command_credit *c)
+static bool command_credit_decode(struct slice payload, struct command_credit *c)
 {
     struct reader r = reader_of(payload);
     c->consumer = reader_le32(&r);

@@ -3,6 +3,7 @@
  * which no time runs is never in it. */
 #include <stdlib.h>
 
+#include "base/u64.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/queues/lookahead.h"
@@ -144,12 +145,6 @@ bool queue_machine_expires_queue(const struct queue_machine *m, uint64_t now_ms,
     return expires_queue(m, 0, now_ms, began_ms);
 }
 
-static int by_id(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 /* The queues whose time is up, in the order of their ids, into m->queueing->due. */
 static void collect_due(struct queue_machine *m)
 {
@@ -164,7 +159,8 @@ static void collect_due(struct queue_machine *m)
                                     sizeof *m->queueing->due);
         m->queueing->due[m->queueing->due_count++] = q->id;
     }
-    if (m->queueing->due_count > 1) qsort(m->queueing->due, m->queueing->due_count, sizeof *m->queueing->due, by_id);
+    if (m->queueing->due_count > 1)
+        qsort(m->queueing->due, m->queueing->due_count, sizeof *m->queueing->due, u64_compare);
 }
 
 void timers_run(struct queue_machine *m, struct effects *effects)
@@ -184,6 +180,6 @@ void timers_run(struct queue_machine *m, struct effects *effects)
         queue_update_timer(m, q);
     }
     if (m->queueing->changed_count > 1)
-        qsort(m->queueing->changed, m->queueing->changed_count, sizeof *m->queueing->changed, by_id);
+        qsort(m->queueing->changed, m->queueing->changed_count, sizeof *m->queueing->changed, u64_compare);
     queues_deliver_changed(m, effects);
 }

@@ -1,6 +1,7 @@
 #include "base/field_table.h"
 #include "base/hash.h"
 #include "node/formats/message/properties.h"
+#include "node/queue/machine/move.h"
 #include "node/queue/machine/queues/fair_parking.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
@@ -66,21 +67,6 @@ uint64_t group_key_in(const struct queue_machine *m, const struct queue *q, cons
 }
 
 /* --- places: the highest priority first, then as they came --- */
-
-static uint64_t place_of(uint8_t level, uint64_t number)
-{
-    return (uint64_t)(UINT8_MAX - level) << 56 | number;
-}
-
-static uint8_t place_level(uint64_t place)
-{
-    return (uint8_t)(UINT8_MAX - (place >> 56));
-}
-
-static uint64_t place_number(uint64_t place)
-{
-    return place & ((UINT64_C(1) << 56) - 1);
-}
 
 static bool place_before(const void *a, const void *b)
 {
@@ -399,7 +385,7 @@ void groups_back(struct queue *q, uint8_t level, uint64_t number, bool was_delay
     if (!passed && !(key && was_delayed)) return;
     struct message_group *g = find_or_make(gs, key);
     if (key) g->delayed -= was_delayed;
-    if (passed) push_place(g, place_of(level, number));
+    if (passed) push_place(g, move_place(level, number));
     file(gs, g);
 }
 
@@ -415,7 +401,7 @@ static void index_passed(struct queue_machine *m, struct queue *q)
         if (l) l->passed = 0;
         for (uint64_t at = 0; l && at < l->scanned && level_seek(l, m->store, &at, &slot) && at < l->scanned; at++) {
             struct message_group *g = find_or_make(gs, level_key(l, at));
-            push_place(g, place_of((uint8_t)i, at));
+            push_place(g, move_place((uint8_t)i, at));
             file(gs, g);
             l->passed++;
         }
@@ -430,7 +416,7 @@ static struct message_group *first_of(struct queue_machine *m, struct queue *q, 
     while (h->count) {
         struct message_group *g = h->items[0];
         uint64_t place = g->places[0];
-        *slot = level_slot(q->levels[place_level(place)], place_number(place), m->store);
+        *slot = level_slot(q->levels[move_place_priority(place)], move_place_number(place), m->store);
         if (*slot && (*slot)->state == SLOT_READY) return g;
         pop_place(g);
         file(q->groups, g);
@@ -489,7 +475,8 @@ static void consider(struct queue_machine *m, struct queue *q, struct search *s,
     struct message_group *g = first_of(m, q, h, &slot);
     if (!g || (s->group && s->group->places[0] < g->places[0])) return;
     s->group = g;
-    *s->choice = (struct group_choice){consumer, slot, place_number(g->places[0]), place_level(g->places[0])};
+    *s->choice =
+        (struct group_choice){consumer, slot, move_place_number(g->places[0]), move_place_priority(g->places[0])};
 }
 
 static void consider_passed(struct queue_machine *m, struct queue *q, struct search *s)
@@ -528,8 +515,8 @@ static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, 
     for (unsigned i = q->level_count; i-- > 0;) {
         struct level *l = q->levels[i];
         if (!l || !l->ready) continue;
-        for (uint64_t at = l->scanned; l->passed < GROUPS_PASSED_MAX && place_of((uint8_t)i, at) < before; at++) {
-            if (!level_seek(l, m->store, &at, &slot) || place_of((uint8_t)i, at) >= before) break;
+        for (uint64_t at = l->scanned; l->passed < GROUPS_PASSED_MAX && move_place((uint8_t)i, at) < before; at++) {
+            if (!level_seek(l, m->store, &at, &slot) || move_place((uint8_t)i, at) >= before) break;
             uint64_t key = level_key(l, at);
             l->scanned = at + 1;
             l->passed++;
@@ -538,7 +525,7 @@ static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, 
                 return true;
             }
             struct message_group *g = find_or_make(s->groups, key);
-            push_place(g, place_of((uint8_t)i, at));
+            push_place(g, move_place((uint8_t)i, at));
             file(s->groups, g);
         }
     }

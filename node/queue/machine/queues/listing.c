@@ -69,22 +69,10 @@ size_t queue_machine_count(const struct queue_machine *m)
     return m->queue_count;
 }
 
-/* The first queue whose id is not below. */
-static size_t place_of(const struct queue_machine *m, uint64_t id)
-{
-    size_t low = 0, high = m->queue_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (m->order[middle]->id < id) low = middle + 1;
-        else high = middle;
-    }
-    return low;
-}
-
 bool queue_machine_sum(const struct queue_machine *m, uint64_t *cursor, size_t count_max, struct queue_stat *sum)
 {
     struct queue_stat one;
-    size_t at = place_of(m, *cursor);
+    size_t at = queue_order_position(m, *cursor);
     for (; at < m->queue_count && count_max--; at++) {
         fill(m, m->order[at], &one);
         *cursor = one.id + 1;
@@ -97,7 +85,7 @@ bool queue_machine_sum(const struct queue_machine *m, uint64_t *cursor, size_t c
 
 bool queue_machine_next(const struct queue_machine *m, uint64_t *cursor, struct queue_stat *s)
 {
-    size_t at = place_of(m, *cursor);
+    size_t at = queue_order_position(m, *cursor);
     if (at == m->queue_count) return false;
     fill(m, m->order[at], s);
     *cursor = s->id + 1;

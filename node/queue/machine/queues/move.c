@@ -13,7 +13,7 @@ void command_move_encode(struct chunk_writer *w, const struct command_move *c)
     for (uint32_t i = 0; i < c->count; i++) buf_put_le64(&w->bytes, c->places[i]);
 }
 
-bool command_move_decode(struct slice payload, struct command_move *c)
+static bool command_move_decode(struct slice payload, struct command_move *c)
 {
     struct reader r = reader_of(payload);
     c->queue = reader_le64(&r);

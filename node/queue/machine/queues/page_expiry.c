@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/heap.h"
+#include "base/u64.h"
 #include "node/queue/machine/queues/page_span.h"
 
 static bool before(const void *left, const void *right)
@@ -56,12 +57,6 @@ uint64_t level_earliest(const struct level *l)
     return l->expiry_count ? l->expiry[0]->earliest_ms : UINT64_MAX;
 }
 
-static int by_number(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 size_t level_expiry_due(struct level *l, uint64_t now_ms, uint64_t *pages, size_t count_max)
 {
     size_t count = 0;
@@ -69,7 +64,7 @@ size_t level_expiry_due(struct level *l, uint64_t now_ms, uint64_t *pages, size_
         pages[count++] = l->expiry[0]->number;
         take_out(l, l->expiry[0]);
     }
-    if (count > 1) qsort(pages, count, sizeof *pages, by_number);
+    if (count > 1) qsort(pages, count, sizeof *pages, u64_compare);
     return count;
 }
 

@@ -376,5 +376,7 @@ void delivery_report_request(struct queue *q, uint64_t place, uint32_t source, u
 void delivery_report_send(struct queue *q, uint64_t place, struct effects *effects); /* if one is requested */
 void delivery_report_cancel(struct queue *q, uint64_t place);
 void delivery_reports_expire(struct queue *q, uint64_t now_ms);
+/* Returns the position in `order` of the first queue whose ID is not below `id`. */
+size_t queue_order_position(const struct queue_machine *m, uint64_t id);
 
 #endif

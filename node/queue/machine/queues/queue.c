@@ -12,7 +12,7 @@ struct queue *queue_find(struct queue_machine *m, uint64_t id)
     return q;
 }
 
-static size_t place_of(const struct queue_machine *m, uint64_t id)
+size_t queue_order_position(const struct queue_machine *m, uint64_t id)
 {
     size_t low = 0, high = m->queue_count;
     while (low < high) {
@@ -31,7 +31,7 @@ struct queue *queue_make(struct queue_machine *m, uint64_t id)
     q->used_ms = m->now_ms;
     q->timeout_at_ms = UINT64_MAX;
     list_init(&q->consumers);
-    size_t at = place_of(m, id);
+    size_t at = queue_order_position(m, id);
     m->order = mem_grow(m->order, &m->order_capacity, m->queue_count + 1, sizeof(struct queue *));
     memmove(&m->order[at + 1], &m->order[at], (m->queue_count - at) * sizeof(struct queue *));
     m->order[at] = q;
@@ -104,7 +104,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     delivery_reports_expire(q, UINT64_MAX);
     annotations_close(q);
     queue_stream_destroy(m, q->parts.stream);
-    size_t at = place_of(m, q->id);
+    size_t at = queue_order_position(m, q->id);
     CHECK(m->order[at] == q);
     memmove(&m->order[at], &m->order[at + 1], (m->queue_count - at - 1) * sizeof(struct queue *));
     m->queue_count--;

@@ -174,13 +174,13 @@ int folder_write_index(const struct player *p, struct err *err)
     json_t *index =
         json_pack("{si ss so so s[]}", "format", BACKUP_FORMAT, "cluster_id", identity.id, "cluster_name",
                   archive_string(slice_str(identity.name)), "cut", json_sprintf("%" PRIu64, p->cut.id), "groups");
-    archive_set_number(index, "timeline", p->cut.timeline);
-    archive_set_number(index, "taken_at_ms", p->cut.wall_ms);
-    archive_set_number(index, "level", topology_level(t));
-    archive_set_number(index, "group_count", p->group_count);
-    archive_set_number(index, "spares", p->cut.spares);
+    json_set_u64(index, "timeline", p->cut.timeline);
+    json_set_u64(index, "taken_at_ms", p->cut.wall_ms);
+    json_set_u64(index, "level", topology_level(t));
+    json_set_u64(index, "group_count", p->group_count);
+    json_set_u64(index, "spares", p->cut.spares);
     int code = folder_check(p, json_object_get(index, "groups"), err);
-    archive_set_number(index, "checksum", backup_index_checksum(index));
+    json_set_u64(index, "checksum", backup_index_checksum(index));
     archive_put_json(&text, index);
     snprintf(path.text, sizeof path.text, "%s/" BACKUP_INDEX_NAME, p->options->folder);
     if (!code) code = fs_write_file(p->options->fs, path.text, buf_slice(&text), err);

@@ -38,11 +38,6 @@ static void on_damage(void *arg, const struct store_damage *damage)
     on_failed(arg, damage->err);
 }
 
-static void ignore_change(void *arg, uint64_t index, struct slice command)
-{
-    (void)arg, (void)index, (void)command;
-}
-
 static int open_queues(struct player *p, struct played_group *g, struct err *err)
 {
     struct replay_path path = folder_path(p, g->id, NULL);
@@ -70,7 +65,7 @@ static int open_queues(struct player *p, struct played_group *g, struct err *err
 static void open_meta(struct player *p, struct played_group *g)
 {
     struct topology *t = topology_create_with_spare(p->group_count - 1 - p->spare_count, p->spare_count);
-    site_machine_init_meta(&g->machine, meta_machine_create(t, ignore_change, NULL), t, p->group_count, p->spare_count,
+    site_machine_init_meta(&g->machine, meta_machine_create(t, NULL, NULL), t, p->group_count, p->spare_count,
                            (struct site_machine_events){0});
     g->player = p;
 }

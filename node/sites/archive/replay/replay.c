@@ -66,10 +66,10 @@ static int replay_open(struct replay *r, const struct replay_options *o, struct 
 /* Takes over `report`, and returns `code`. */
 static int replay_close(struct replay *r, int code, json_t *report, json_t **result)
 {
-    archive_set_number(report, "batches", r->counts.batches);
-    archive_set_number(report, "bytes", r->counts.bytes);
-    archive_set_number(report, "digests_compared", r->counts.digests_compared);
-    archive_set_number(report, "digests_skipped", r->counts.digests_skipped);
+    json_set_u64(report, "batches", r->counts.batches);
+    json_set_u64(report, "bytes", r->counts.bytes);
+    json_set_u64(report, "digests_compared", r->counts.digests_compared);
+    json_set_u64(report, "digests_skipped", r->counts.digests_skipped);
     if (code) json_decref(report);
     else *result = report;
     catalogue_close(&r->catalogue);
@@ -222,7 +222,7 @@ static int restore(struct replay *r, struct archived_cut limit, json_t *report, 
         bool is_damaged = code == ERR_CORRUPT || code == ERR_NOT_FOUND;
         if (!code) code = play(r, &p, at, limit, err);
         json_object_set_new(report, "cut", json_sprintf("%" PRIu64, p.cut.id));
-        archive_set_number(report, "taken_at_ms", p.cut.wall_ms);
+        json_set_u64(report, "taken_at_ms", p.cut.wall_ms);
         player_close(&p);
         if (!is_damaged) break;
     }

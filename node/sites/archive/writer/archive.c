@@ -13,15 +13,9 @@ enum { ASK_EVERY_MS = 500, STATUS_VALID_MS = 15000 };
 
 /* --- the configuration --- */
 
-static json_t *read_item(const struct topology *t, const char *name)
-{
-    const struct registry_item *item = internal_state_find(t, name);
-    return item ? json_of(item->value, NULL) : NULL;
-}
-
 static bool names_site(const struct topology *t, const json_t *config, uint64_t home)
 {
-    json_t *heir = read_item(t, HEIR_ITEM);
+    json_t *heir = internal_state_json(t, HEIR_ITEM);
     bool is_heir = archive_number(heir, "home") == home && archive_number(heir, "id") == archive_number(config, "id");
     json_decref(heir);
     return home && (is_heir || archive_number(config, "home") == home);
@@ -38,13 +32,13 @@ static bool is_own(const struct topology *t, const json_t *config)
 char *archive_config_text(const struct topology *t, const json_t *destination, uint64_t retention_ms,
                           uint64_t base_interval_ms)
 {
-    json_t *previous = read_item(t, ARCHIVE_CONFIG_ITEM);
+    json_t *previous = internal_state_json(t, ARCHIVE_CONFIG_ITEM);
     json_t *config = json_object();
-    archive_set_number(config, "id", is_own(t, previous) ? archive_number(previous, "id") : cluster_home_id(t));
-    archive_set_number(config, "home", cluster_home_id(t));
-    archive_set_number(config, "revision", archive_number(previous, "revision") + 1);
-    archive_set_number(config, "retention_ms", retention_ms);
-    archive_set_number(config, "base_interval_ms", base_interval_ms);
+    json_set_u64(config, "id", is_own(t, previous) ? archive_number(previous, "id") : cluster_home_id(t));
+    json_set_u64(config, "home", cluster_home_id(t));
+    json_set_u64(config, "revision", archive_number(previous, "revision") + 1);
+    json_set_u64(config, "retention_ms", retention_ms);
+    json_set_u64(config, "base_interval_ms", base_interval_ms);
     if (destination) json_object_set_new(config, "destination", json_deep_copy(destination));
     char *text = json_dumps(config, JSON_COMPACT | JSON_SORT_KEYS);
     CHECK(text);
@@ -55,7 +49,7 @@ char *archive_config_text(const struct topology *t, const json_t *destination, u
 
 json_t *archive_config_read(const struct topology *t)
 {
-    json_t *config = read_item(t, ARCHIVE_CONFIG_ITEM);
+    json_t *config = internal_state_json(t, ARCHIVE_CONFIG_ITEM);
     json_object_del(config, "id");
     json_object_del(config, "home");
     json_object_del(config, "revision");
@@ -87,7 +81,7 @@ void archive_watch(struct standby *s)
     if (a->config_hash != hash_config(t)) {
         archive_close(s);
         a->config_hash = hash_config(t);
-        a->config = read_item(t, ARCHIVE_CONFIG_ITEM);
+        a->config = internal_state_json(t, ARCHIVE_CONFIG_ITEM);
         a->is_active = false;
         s->has_news = true;
     }
@@ -155,7 +149,7 @@ json_t *standby_archive_status(const struct standby *s)
 {
     const struct topology *t = s->broker->params.topology;
     const struct archive_state *a = &s->archive;
-    json_t *config = read_item(t, ARCHIVE_CONFIG_ITEM);
+    json_t *config = internal_state_json(t, ARCHIVE_CONFIG_ITEM);
     const char *passive = passive_state(t, config);
     json_t *status;
     json_decref(config);
@@ -165,7 +159,7 @@ json_t *standby_archive_status(const struct standby *s)
     if (a->writer) status = archive_writer_status(a->writer);
     else if (a->status && now_of(s) < a->heard_ms + STATUS_VALID_MS) status = json_deep_copy(a->status);
     else status = json_pack("{ss}", "state", "starting");
-    archive_set_number(status, "age_ms", (uint64_t)((int64_t)now_of(s) - a->fresh_ms));
+    json_set_u64(status, "age_ms", (uint64_t)((int64_t)now_of(s) - a->fresh_ms));
     return status;
 }
 

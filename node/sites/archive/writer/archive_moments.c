@@ -65,7 +65,7 @@ static json_t *of_queue(const struct queue_names *names, uint64_t id, const char
     if (!name) name = map_u64_get(&names->previous, id);
     if (!name) return NULL;
     json_t *moment = with_event(json_copy(name), event);
-    archive_set_number(moment, "queue", id);
+    json_set_u64(moment, "queue", id);
     return moment;
 }
 
@@ -104,9 +104,9 @@ static void collect_from_chunk(struct archive_writer *w, uint32_t group, uint64_
         json_object_set_new(moment, "position",
                             json_sprintf("%u-%" PRIu64 "-%" PRIu64, group, index, archive_number(moment, "queue")));
         json_object_del(moment, "queue");
-        archive_set_number(moment, "cut", before->cut);
-        archive_set_number(moment, "cut_ms", before->cut_ms);
-        archive_set_number(moment, "at_ms", clocks_site_wall_ms(w->standby->coordinator));
+        json_set_u64(moment, "cut", before->cut);
+        json_set_u64(moment, "cut_ms", before->cut_ms);
+        json_set_u64(moment, "at_ms", clocks_site_wall_ms(w->standby->coordinator));
         json_array_append_new(moments, moment);
     }
 }

@@ -106,7 +106,7 @@ static void scan_entries(struct archive_writer *w, uint32_t group, const struct 
         position->cut_ms = marker.wall_ms;
         count_marker(w, &marker);
         while (timed < json_array_size(moments))
-            archive_set_number(json_array_get(moments, timed++), "at_ms", marker.wall_ms);
+            json_set_u64(json_array_get(moments, timed++), "at_ms", marker.wall_ms);
     }
 }
 

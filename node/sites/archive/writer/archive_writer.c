@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/u64.h"
 #include "router/cluster_identity.h"
 
 enum {
@@ -18,11 +19,6 @@ enum {
     STATUS_PERIODS_MAX = 100,
 };
 #define LOG_PER_BASE_MIN_BYTES (UINT64_C(32) << 30) /* bounds the time of a replay */
-
-static uint64_t at_most(uint64_t value, uint64_t max)
-{
-    return value < max ? value : max;
-}
 
 static uint64_t wall_ms_of(const struct archive_writer *w)
 {
@@ -104,7 +100,7 @@ static bool base_is_due(const struct archive_writer *w)
     const struct series *series = w->series;
     const json_t *config = w->standby->archive.config;
     uint64_t interval_ms = archive_number(config, "base_interval_ms");
-    if (!interval_ms) interval_ms = at_most(archive_number(config, "retention_ms"), BASE_EVERY_MAX_MS);
+    if (!interval_ms) interval_ms = u64_min(archive_number(config, "retention_ms"), BASE_EVERY_MAX_MS);
     if (w->upload.stage != UPLOAD_NONE || !series->logged_bytes) return false;
     return wall_ms_of(w) >= series->copied_ms + interval_ms ||
            series->logged_bytes >= LOG_PER_BASE_MIN_BYTES + (LOG_PER_BASE_FACTOR * series->copied_bytes);
@@ -220,10 +216,10 @@ static void sweep(struct archive_writer *w)
     if (lane->task != LANE_IDLE || now_of(s) < w->sweep_at_ms) return;
     if (!w->has_index || !w->series->origin || !s->coordinator->cut.current) return;
     uint64_t wall_ms = wall_ms_of(w);
-    lane->keep_from_ms = wall_ms - at_most(retention_ms + at_most(retention_ms / 4, RESTORE_GRACE_MAX_MS), wall_ms);
+    lane->keep_from_ms = wall_ms - u64_min(retention_ms + u64_min(retention_ms / 4, RESTORE_GRACE_MAX_MS), wall_ms);
     snprintf(lane->name.text, sizeof lane->name.text, "%s", w->series->id);
     lane_start(lane, LANE_SWEEPS);
-    w->sweep_at_ms = now_of(s) + at_most(BATCH_EVERY_MS + (retention_ms / 4), SWEEP_EVERY_MAX_MS);
+    w->sweep_at_ms = now_of(s) + u64_min(BATCH_EVERY_MS + (retention_ms / 4), SWEEP_EVERY_MAX_MS);
 }
 
 /* --- status --- */
@@ -237,7 +233,7 @@ static void measure_age(struct archive_writer *w)
     if (last->id == cut->current) archive_note_fresh(s, (int64_t)cut->current_ms);
     if (last->id == w->measured_cut) return;
     uint64_t wall_ms = wall_ms_of(w);
-    uint64_t age_ms = wall_ms - at_most(last->wall_ms, wall_ms);
+    uint64_t age_ms = wall_ms - u64_min(last->wall_ms, wall_ms);
     w->measured_cut = last->id;
     archive_note_fresh(s, (int64_t)(now_of(s) - age_ms));
     if (age_ms < BATCH_EVERY_MS) w->outage.code = ERR_OK;
@@ -266,8 +262,8 @@ json_t *archive_writer_status(const struct archive_writer *w)
     if (w->has_index || w->sweep_at_ms) state = w->series->origin && !w->gap.code ? "running" : "copying";
     json_t *status = json_pack("{ss so? so?}", "state", error ? "failing" : state, "error",
                                error ? archive_string(slice_str(error)) : NULL, "warning", warning_of(w));
-    archive_set_number(status, "copied_bytes", w->upload.copied_bytes);
-    archive_set_number(status, "copy_bytes", w->upload.copy_bytes);
+    json_set_u64(status, "copied_bytes", w->upload.copied_bytes);
+    json_set_u64(status, "copy_bytes", w->upload.copy_bytes);
     catalogue_describe(&w->catalogue, STATUS_PERIODS_MAX, status);
     return status;
 }

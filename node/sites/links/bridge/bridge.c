@@ -1,6 +1,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/u64.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 
 /* A client's events arrive with its end, so that one callback serves both. */
@@ -254,26 +255,21 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     lag_running(&l->lag, bridge_is_running(l) && !bridge_is_backed_up(l), now_ms);
 }
 
-static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms < b_ms ? a_ms : b_ms;
-}
-
 uint64_t bridge_deadline_ms(const struct bridge *l)
 {
     if (l->failed) return l->now_ms;
     if (l->state == BRIDGE_FINISHED) return UINT64_MAX;
     uint64_t at = l->wake_ms;
     for (int side = 0; side < BRIDGE_SIDES; side++)
-        if (l->ends[side].client) at = earlier(at, client_deadline_ms(l->ends[side].client));
-    at = earlier(at, bridge_look_deadline_ms(l));
+        if (l->ends[side].client) at = u64_min(at, client_deadline_ms(l->ends[side].client));
+    at = u64_min(at, bridge_look_deadline_ms(l));
     if (l->draining) return at;
-    at = earlier(at, subscription_deadline_ms(&l->subscription));
-    if (l->taking && l->rate && !l->rate_left) at = earlier(at, l->rate_at_ms + 1000);
-    if (l->state == BRIDGE_WAITING) return earlier(at, l->restart_at_ms);
-    if (l->state == BRIDGE_STARTING) return earlier(at, l->setup_ms + BRIDGE_SETUP_MS);
-    at = earlier(at, undeliverable_deadline_ms(&l->relay.undeliverable));
-    return earlier(at, relay_deadline_ms(&l->relay));
+    at = u64_min(at, subscription_deadline_ms(&l->subscription));
+    if (l->taking && l->rate && !l->rate_left) at = u64_min(at, l->rate_at_ms + 1000);
+    if (l->state == BRIDGE_WAITING) return u64_min(at, l->restart_at_ms);
+    if (l->state == BRIDGE_STARTING) return u64_min(at, l->setup_ms + BRIDGE_SETUP_MS);
+    at = u64_min(at, undeliverable_deadline_ms(&l->relay.undeliverable));
+    return u64_min(at, relay_deadline_ms(&l->relay));
 }
 
 /* --- for the types --- */

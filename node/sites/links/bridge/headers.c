@@ -10,15 +10,6 @@ static void put_array(struct buf *b, const char *key, struct slice info, struct 
     amqp_nested_close(b, array);
 }
 
-void headers_without(struct buf *b, struct slice headers, const char *key)
-{
-    struct reader r = reader_of(headers);
-    struct slice name;
-    struct amqp_value value;
-    while (amqp_table_next(&r, &name, &value))
-        if (!slice_is(name, key)) amqp_table_put_value(b, name, &value);
-}
-
 bool headers_array(struct slice headers, const char *key, struct slice *items)
 {
     struct amqp_value value;
@@ -34,7 +25,7 @@ static void put_invalid(struct buf *b, struct slice headers, const char *key, co
     if (moved.type == 'F' && !amqp_table_fits_at(moved.bytes, 2)) moved.type = 'x';
     size_t at = amqp_table_open_table(b, "x-invalid-headers");
     if (amqp_table_find(headers, "x-invalid-headers", &before) && before.type == 'F')
-        headers_without(b, before.bytes, key);
+        amqp_table_put_without(b, before.bytes, key);
     size_t array = amqp_table_open_array(b, key);
     amqp_array_put_value(b, &moved);
     amqp_nested_close(b, array);
@@ -48,10 +39,10 @@ void headers_prepend(struct buf *b, struct slice headers, const char *key, struc
     bool invalid = amqp_table_find(headers, key, &value) && value.type != 'A';
     struct buf rest = {0};
     headers_array(headers, key, &items);
-    headers_without(&rest, headers, key);
+    amqp_table_put_without(&rest, headers, key);
     if (invalid) {
         struct buf others = {0};
-        headers_without(&others, buf_slice(&rest), "x-invalid-headers");
+        amqp_table_put_without(&others, buf_slice(&rest), "x-invalid-headers");
         put_invalid(&others, headers, key, &value);
         buf_close(&rest);
         rest = others;

@@ -11,9 +11,13 @@
  * RabbitMQ's links mark where a message has been. What stood there and is no array is kept under
  * "x-invalid-headers". */
 void headers_prepend(struct buf *b, struct slice headers, const char *key, struct slice info);
-/* Appends all entries of `headers` but the one under `key`. */
-void headers_without(struct buf *b, struct slice headers, const char *key);
 /* The items of the array under `key`; false: there is none. */
 bool headers_array(struct slice headers, const char *key, struct slice *items);
+
+/* Returns the headers, which are empty if the message has none. */
+static inline struct slice headers_of(const struct amqp_properties *p)
+{
+    return p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
+}
 
 #endif

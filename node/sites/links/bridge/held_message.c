@@ -7,14 +7,6 @@
 
 enum { SMALL_BODY_MAX = 256, SIZE_CLASS_BITS = 3 };
 
-static struct slice copy(uint8_t **at, struct slice bytes)
-{
-    struct slice kept = slice_of(*at, bytes.size);
-    if (bytes.size) memcpy(*at, bytes.data, bytes.size);
-    *at += bytes.size;
-    return kept;
-}
-
 /* Sizes in one class differ by an eighth at most, and each power of two ends a class. */
 static uint64_t size_class(size_t size)
 {
@@ -38,10 +30,10 @@ struct held_message *held_message_create(const struct amqp_basic_publish *publis
     struct held_message *m = mem_alloc(sizeof *m + content);
     *m = (struct held_message){.size = sizeof *m + content, .mandatory = publish->mandatory};
     uint8_t *at = m->bytes;
-    m->exchange = copy(&at, publish->exchange);
-    m->routing_key = copy(&at, publish->routing_key);
-    m->properties = copy(&at, properties);
-    m->body = copy(&at, body);
+    m->exchange = slice_copy_to(&at, publish->exchange);
+    m->routing_key = slice_copy_to(&at, publish->routing_key);
+    m->properties = slice_copy_to(&at, properties);
+    m->body = slice_copy_to(&at, body);
     inspect(m);
     return m;
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/circular.h"
+#include "base/u64.h"
 #include "node/sites/links/bridge/relay_internal.h"
 
 enum {
@@ -16,11 +17,6 @@ enum {
     STALL_DOUBLINGS_MAX = 10,
 };
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t *flight(const struct relay *r, uint64_t number)
 {
     return &r->flight[number & (r->flight_capacity - 1)];
@@ -34,7 +30,7 @@ static void set_aside(struct relay *r, struct relay_entry *e, bool retried, cons
     char text[UNDELIVERABLE_REASON_SIZE];
     struct held_message *m = relay_release(r, e);
     snprintf(text, sizeof text, "a message of %zu bytes with routing key '%.*s': %s", m->body.size,
-             (int)least(m->routing_key.size, 64), (const char *)m->routing_key.data, reason);
+             (int)u64_min(m->routing_key.size, 64), (const char *)m->routing_key.data, reason);
     e->state = ENTRY_SET_ASIDE;
     r->backoff_ms = 0;
     if (!e->delivery.tag) held_message_destroy(m);
@@ -203,8 +199,8 @@ static void on_refused(struct relay *r, struct relay_entry *e, uint64_t now_ms)
     r->halted = true;
     if (!r->backoff_ms || !r->refusing_since_ms) r->refusing_since_ms = now_ms;
     r->backoff_ms =
-        r->backoff_ms ? (uint32_t)least(r->backoff_ms * UINT64_C(2), RELAY_BACKOFF_MAX_MS) : RELAY_BACKOFF_MIN_MS;
-    r->resume_ms = now_ms + r->backoff_ms + least(e->message->size / BACKOFF_BYTES_PER_MS, RELAY_BACKOFF_MAX_MS);
+        r->backoff_ms ? (uint32_t)u64_min(r->backoff_ms * UINT64_C(2), RELAY_BACKOFF_MAX_MS) : RELAY_BACKOFF_MIN_MS;
+    r->resume_ms = now_ms + r->backoff_ms + u64_min(e->message->size / BACKOFF_BYTES_PER_MS, RELAY_BACKOFF_MAX_MS);
 }
 
 static void on_answer(struct relay *r, uint64_t number, bool ok, uint64_t now_ms)
@@ -214,7 +210,7 @@ static void on_answer(struct relay *r, uint64_t number, bool ok, uint64_t now_ms
     *flight(r, number) = 0;
     r->in_flight--;
     if (number == r->timed) {
-        r->round_trip_ms = least(now_ms - r->timed_ms + 1, r->round_trip_ms ? r->round_trip_ms : UINT64_MAX);
+        r->round_trip_ms = u64_min(now_ms - r->timed_ms + 1, r->round_trip_ms ? r->round_trip_ms : UINT64_MAX);
         r->timed = 0;
     }
     if (ok) on_accepted(r, e, now_ms);
@@ -281,7 +277,7 @@ bool relay_check_stall(struct relay *r, const struct client *dest, uint64_t now_
         return false;
     }
     size_t size = relay_entry(r, *flight(r, r->flight_first))->message->body.size;
-    r->stall_ms = (RELAY_STALL_MS + least(size / STALL_BYTES_PER_S * 1000, STALL_FOR_SIZE_MAX_MS)) << r->stalls;
+    r->stall_ms = (RELAY_STALL_MS + u64_min(size / STALL_BYTES_PER_S * 1000, STALL_FOR_SIZE_MAX_MS)) << r->stalls;
     if (now_ms < r->progress_ms + r->stall_ms) return false;
     if (r->stalls < STALL_DOUBLINGS_MAX) r->stalls++;
     return true;

@@ -137,6 +137,6 @@ void stream_source_put_arguments(const struct stream_source *s, struct buf *b, s
         buf_put_slice(b, arguments);
         return;
     }
-    headers_without(b, arguments, key);
+    amqp_table_put_without(b, arguments, key);
     amqp_table_put_value(b, slice_str(key), &start);
 }

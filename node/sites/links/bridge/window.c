@@ -1,4 +1,5 @@
 #include "node/sites/links/bridge/window.h"
+#include "base/u64.h"
 
 #include <stdbool.h>
 
@@ -6,11 +7,6 @@ enum {
     HEADROOM = 4, /* the window, as a multiple of the messages per round trip */
     TOO_LARGE = 16,
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 void window_init(struct window *w, uint32_t size, struct window_sample now)
 {
@@ -27,9 +23,9 @@ uint32_t window_update(struct window *w, struct window_sample now, uint64_t roun
     uint64_t elapsed_ms = now.now_ms - w->period.now_ms;
     if (elapsed_ms < WINDOW_PERIOD_MIN_MS || elapsed_ms < 2 * round_trip_ms) return w->size;
     uint64_t messages = now.messages - w->period.messages, bytes = now.bytes - w->period.bytes;
-    uint64_t per_round_trip = least(messages * round_trip_ms / elapsed_ms, w->size);
-    uint64_t wanted = least(least(per_round_trip * HEADROOM, WINDOW_MAX), limit);
-    if (bytes) wanted = least(wanted, messages * WINDOW_BYTES_MAX / bytes);
+    uint64_t per_round_trip = u64_min(messages * round_trip_ms / elapsed_ms, w->size);
+    uint64_t wanted = u64_min(u64_min(per_round_trip * HEADROOM, WINDOW_MAX), limit);
+    if (bytes) wanted = u64_min(wanted, messages * WINDOW_BYTES_MAX / bytes);
     if (wanted < w->initial) wanted = w->initial;
     w->period = now;
     if (per_round_trip * TOO_LARGE >= w->size) w->needed_ms = now.now_ms;

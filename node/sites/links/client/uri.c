@@ -6,6 +6,7 @@
 
 #include "base/hex.h"
 #include "base/mem.h"
+#include "base/split.h"
 #include "base/uri_secrets.h"
 #include "node/formats/amqp/spec.h"
 
@@ -77,13 +78,8 @@ static int take(struct slice s, char **text, struct err *err)
 
 static int read_port(struct slice s, struct client_uri *uri, struct err *err)
 {
-    unsigned port = 0;
-    if (!s.size || s.size > 5) return bad(err, "the port is not a number from 1 to 65535");
-    for (size_t i = 0; i < s.size; i++) {
-        if (s.data[i] < '0' || s.data[i] > '9') return bad(err, "the port is not a number from 1 to 65535");
-        port = port * 10 + (unsigned)(s.data[i] - '0');
-    }
-    if (!port || port > UINT16_MAX) return bad(err, "the port is not a number from 1 to 65535");
+    int64_t port = split_number(s, UINT16_MAX);
+    if (port < 1 || s.size > 5) return bad(err, "the port is not a number from 1 to 65535");
     uri->port = (uint16_t)port;
     return 0;
 }
@@ -320,16 +316,6 @@ void client_uri_close(struct client_uri *uri)
     *uri = (struct client_uri){0};
 }
 
-static void put_escaped(struct buf *b, const char *text)
-{
-    for (; *text; text++) {
-        unsigned char c = (unsigned char)*text;
-        bool plain = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || strchr("-._~", c);
-        if (plain) buf_put_u8(b, c);
-        else buf_printf(b, "%%%02X", c);
-    }
-}
-
 void client_uri_public(struct buf *b, const struct client_uri *uri)
 {
     bool v6 = strchr(uri->host, ':') != NULL;
@@ -341,7 +327,7 @@ void client_uri_public(struct buf *b, const struct client_uri *uri)
     if (!uri->local) buf_printf(b, v6 ? "[%s]:%u" : "%s:%u", uri->host, uri->port);
     if (!strcmp(uri->vhost, "/") && uri->local) return; /* amqp:// */
     buf_put_u8(b, '/');
-    put_escaped(b, uri->vhost);
+    hex_put_escaped(b, slice_str(uri->vhost), "-._~");
 }
 
 void client_uri_written(struct buf *b, const struct client_uri *uri)

@@ -65,8 +65,7 @@ char *federated_queue_text(const struct queue_record *q, const char *cluster_nam
 
 static char *text_of(const json_t *o, const char *key)
 {
-    struct slice s = json_text(o, key);
-    return mem_strndup(s.size ? (const char *)s.data : "", s.size);
+    return mem_slice_dup(json_text(o, key));
 }
 
 static void bytes_of(struct buf *b, const json_t *o, const char *key)

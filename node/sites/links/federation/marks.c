@@ -31,11 +31,6 @@ static void encode(struct buf *b, struct amqp_properties *p, const struct buf *h
     amqp_properties_encode(b, p);
 }
 
-static struct slice headers_of(const struct amqp_properties *p)
-{
-    return p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
-}
-
 struct slice marks_headers(struct slice properties)
 {
     struct amqp_properties_brief p;

@@ -1,15 +1,11 @@
 #include "node/sites/links/shovel/amqp10_edits.h"
 
 #include "node/formats/amqp10/operand.h"
+#include "router/json.h"
 
 #define DEDUPLICATION_KEY "x-deduplication-header"
 
 /* --- Reading the definition --- */
-
-static struct slice text_of(const json_t *string)
-{
-    return slice_of(json_string_value(string), json_string_length(string));
-}
 
 static bool is_ascii(struct slice text)
 {
@@ -20,7 +16,7 @@ static bool is_ascii(struct slice text)
 
 static bool put_plain(struct buf *b, const json_t *value)
 {
-    if (json_is_string(value)) amqp10_put_string(b, text_of(value));
+    if (json_is_string(value)) amqp10_put_string(b, slice_json(value));
     else if (json_is_integer(value)) amqp10_put_integer(b, json_integer_value(value));
     else if (json_is_real(value)) amqp10_put_double(b, json_real_value(value));
     else if (json_is_boolean(value)) amqp10_put_boolean(b, json_is_true(value));
@@ -45,10 +41,10 @@ static const char *put_property(struct buf *b, struct slice key, const json_t *v
         return NULL;
     }
     if (!json_is_string(value)) return "should be a string";
-    if (is_symbol && !is_ascii(text_of(value))) return "should be an ASCII string";
-    if (is_symbol) amqp10_put_symbol(b, text_of(value));
-    else if (property == AMQP10_USER_ID) amqp10_put_binary(b, text_of(value));
-    else amqp10_put_string(b, text_of(value));
+    if (is_symbol && !is_ascii(slice_json(value))) return "should be an ASCII string";
+    if (is_symbol) amqp10_put_symbol(b, slice_json(value));
+    else if (property == AMQP10_USER_ID) amqp10_put_binary(b, slice_json(value));
+    else amqp10_put_string(b, slice_json(value));
     return NULL;
 }
 

@@ -102,41 +102,36 @@ void shovel_progress_read(struct shovel_progress *p, const char *text, const str
     json_decref(o);
 }
 
-static void put(json_t *o, const char *key, uint64_t number)
-{
-    json_object_set_new(o, key, json_integer((json_int_t)number));
-}
-
 char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_definition *d, const char *vhost,
                            const char *name)
 {
     json_t *o = json_object();
     if (*vhost) json_object_set_new(o, "vhost", json_string(vhost));
     json_object_set_new(o, "name", json_string(name));
-    put(o, "serial", p->serial);
-    put(o, "route", (uint64_t)route_of(d));
+    json_set_u64(o, "serial", p->serial);
+    json_set_u64(o, "route", (uint64_t)route_of(d));
     if (p->remaining != PROGRESS_UNLIMITED) {
-        put(o, "limit", (uint64_t)limit_of(d));
-        put(o, "remaining", p->remaining);
+        json_set_u64(o, "limit", (uint64_t)limit_of(d));
+        json_set_u64(o, "remaining", p->remaining);
     }
     if (p->ends_ms) {
-        put(o, "duration", (uint64_t)d->delete_after_duration_s);
-        put(o, "ends", p->ends_ms);
-        if (p->backup_ms) put(o, "backup", p->backup_ms);
+        json_set_u64(o, "duration", (uint64_t)d->delete_after_duration_s);
+        json_set_u64(o, "ends", p->ends_ms);
+        if (p->backup_ms) json_set_u64(o, "backup", p->backup_ms);
     }
-    if (p->has_offset || p->began_ms) put(o, "start", (uint64_t)start_of(d));
-    if (p->began_ms) put(o, "began", p->began_ms);
+    if (p->has_offset || p->began_ms) json_set_u64(o, "start", (uint64_t)start_of(d));
+    if (p->began_ms) json_set_u64(o, "began", p->began_ms);
     if (p->clock_id && (p->ends_ms || p->began_ms)) {
-        put(o, "clock", p->clock_id);
-        put(o, "saved", p->wall_ms);
+        json_set_u64(o, "clock", p->clock_id);
+        json_set_u64(o, "saved", p->wall_ms);
     }
     if (p->has_offset) {
-        put(o, "offset", p->offset);
-        put(o, "source", (uint64_t)source_of(d));
-        put(o, "host", (uint64_t)host_of(&d->src_uris.uris[0]));
-        put(o, "stream", p->stream_id);
-        if (p->fork_id) put(o, "fork", p->fork_id);
-        if (p->restart_id) put(o, "restart", p->restart_id);
+        json_set_u64(o, "offset", p->offset);
+        json_set_u64(o, "source", (uint64_t)source_of(d));
+        json_set_u64(o, "host", (uint64_t)host_of(&d->src_uris.uris[0]));
+        json_set_u64(o, "stream", p->stream_id);
+        if (p->fork_id) json_set_u64(o, "fork", p->fork_id);
+        if (p->restart_id) json_set_u64(o, "restart", p->restart_id);
     }
     char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(o);

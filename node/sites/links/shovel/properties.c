@@ -105,7 +105,7 @@ static void mark(struct amqp_properties *p, const struct shovel_forward *f, stru
     struct slice headers = p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
     struct buf before = {0};
     if (f->definition->add_timestamp_header) {
-        headers_without(&before, headers, "x-shovelled-timestamp");
+        amqp_table_put_without(&before, headers, "x-shovelled-timestamp");
         struct amqp_value seconds = {.type = 'l', .integer = (int64_t)f->wall_s};
         amqp_table_put_value(&before, slice_str("x-shovelled-timestamp"), &seconds);
         headers = buf_slice(&before);
@@ -115,11 +115,6 @@ static void mark(struct amqp_properties *p, const struct shovel_forward *f, stru
     buf_close(&before);
     p->flags |= AMQP_HAS_HEADERS;
     p->headers = buf_slice(spare);
-}
-
-static struct slice headers_of(const struct amqp_properties *p)
-{
-    return p->flags & AMQP_HAS_HEADERS ? p->headers : (struct slice){NULL, 0};
 }
 
 /* A dead letter may have crossed the shovel before, so the destination may remember its key. The new key follows from the
@@ -148,7 +143,7 @@ static void identify(struct amqp_properties *p, const struct amqp_properties *re
     bool is_dead_letter = amqp_table_find(headers_of(received), "x-death", &(struct amqp_value){0});
     if (had_key && !is_dead_letter && p->headers.data == received->headers.data) return; /* The headers were not replaced. */
     if (!had_key && !has_id && !headers_of(p).size) return;
-    headers_without(spare, headers_of(p), key);
+    amqp_table_put_without(spare, headers_of(p), key);
     if (!had_key) v = (struct amqp_value){.type = 'S', .bytes = received->message_id};
     if ((had_key || has_id) && is_dead_letter && v.type != 'V') {
         struct buf retry = {0};

@@ -389,7 +389,7 @@ static void put_consumer_arguments(struct buf *b, const struct shovel_definition
         buf_put_slice(b, buf_slice(&d->src_consumer_args));
         return;
     }
-    headers_without(b, buf_slice(&d->src_consumer_args), key);
+    amqp_table_put_without(b, buf_slice(&d->src_consumer_args), key);
     amqp_table_put_value(b, slice_str(key), &(struct amqp_value){.type = 't', .boolean = true});
 }
 

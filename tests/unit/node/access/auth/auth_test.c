@@ -81,20 +81,23 @@ static void permissions_are_expressions_per_vhost(void **state)
     set(t, REGISTRY_PERMISSION, "/", "u", "", "{\"configure\":\"^my-\",\"read\":\".*\",\"write\":\"\"}");
     assert_true(auth_may_enter(a, S("u"), S("/")));
     assert_false(auth_may_enter(a, S("u"), S("v")));
-    assert_true(auth_may(a, S("u"), S("/"), AUTH_CONFIGURE, S("my-queue")));
-    assert_false(auth_may(a, S("u"), S("/"), AUTH_CONFIGURE, S("not-my-queue")));
-    assert_true(auth_may(a, S("u"), S("/"), AUTH_READ, S("anything")));
-    assert_false(auth_may(a, S("u"), S("/"), AUTH_WRITE, S("anything")));
-    assert_false(auth_may(a, S("u"), S("/"), AUTH_WRITE, S(""))); /* it is called amq.default */
-    assert_false(auth_may(a, S("u"), S("v"), AUTH_READ, S("anything")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_CONFIGURE, S("my-queue")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_CONFIGURE, S("not-my-queue")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_READ, S("anything")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_WRITE, S("anything")));
+    assert_false(
+        auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_WRITE, S(""))); /* it is called amq.default */
+    assert_false(auth_client_may(a, &(struct auth_client){S("u"), S("v")}, AUTH_READ, S("anything")));
     set(t, REGISTRY_PERMISSION, "/", "u", "",
         "{\"configure\":\"queue\",\"read\":\"(\",\"write\":\"^amq\\\\.default$\"}");
-    assert_true(auth_may(a, S("u"), S("/"), AUTH_CONFIGURE, S("not-my-queue-at-all"))); /* found within */
-    assert_true(auth_may(a, S("u"), S("/"), AUTH_WRITE, S("")));
-    assert_false(auth_may(a, S("u"), S("/"), AUTH_READ, S("("))); /* no expression: nothing fits */
+    assert_true(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_CONFIGURE,
+                                S("not-my-queue-at-all"))); /* found within */
+    assert_true(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_WRITE, S("")));
+    assert_false(
+        auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_READ, S("("))); /* no expression: nothing fits */
     apply(t, registry_clear_command(REGISTRY_PERMISSION, S("/"), S("u"), S("")));
     assert_false(auth_may_enter(a, S("u"), S("/")));
-    assert_false(auth_may(a, S("u"), S("/"), AUTH_WRITE, S("")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("u"), S("/")}, AUTH_WRITE, S("")));
     auth_destroy(a);
     topology_destroy(t);
 }
@@ -106,15 +109,19 @@ static void topic_permissions_know_variables(void **state)
     struct auth *a = auth_create(t, false);
     set_user(t, "ann", "", "sha256", "");
     set(t, REGISTRY_VHOST, "", "v", "", "{}");
-    assert_true(auth_may_topic(a, S("ann"), S("v"), AUTH_WRITE, S("amq.topic"), S("x")));
+    assert_true(auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_WRITE, S("amq.topic"), S("x")));
     set(t, REGISTRY_TOPIC_PERMISSION, "v", "ann", "amq.topic",
         "{\"read\":\"\",\"write\":\"^{username}\\\\.{vhost}-{username}$\"}");
-    assert_true(auth_may_topic(a, S("ann"), S("v"), AUTH_WRITE, S("amq.topic"), S("ann.v-ann")));
-    assert_false(auth_may_topic(a, S("ann"), S("v"), AUTH_WRITE, S("amq.topic"), S("bob.v-bob")));
-    assert_false(auth_may_topic(a, S("ann"), S("v"), AUTH_READ, S("amq.topic"), S("ann.v-ann")));
-    assert_true(auth_may_topic(a, S("ann"), S("v"), AUTH_READ, S("amq.topic"), S("")));
-    assert_true(auth_may_topic(a, S("ann"), S("v"), AUTH_WRITE, S("other"), S("bob")));
-    assert_true(auth_may_topic(a, S("ann"), S("/"), AUTH_WRITE, S("amq.topic"), S("bob")));
+    assert_true(
+        auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_WRITE, S("amq.topic"), S("ann.v-ann")));
+    assert_false(
+        auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_WRITE, S("amq.topic"), S("bob.v-bob")));
+    assert_false(
+        auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_READ, S("amq.topic"), S("ann.v-ann")));
+    assert_true(auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_READ, S("amq.topic"), S("")));
+    assert_true(auth_client_may_topic(a, &(struct auth_client){S("ann"), S("v")}, AUTH_WRITE, S("other"), S("bob")));
+    assert_true(
+        auth_client_may_topic(a, &(struct auth_client){S("ann"), S("/")}, AUTH_WRITE, S("amq.topic"), S("bob")));
     auth_destroy(a);
     topology_destroy(t);
 }
@@ -183,9 +190,9 @@ static void a_seed_makes_a_user_who_may_log_in(void **state)
     apply(t, registry_seed_command(buf_slice(&items)));
     assert_true(auth_password_fits(a, S("boss"), S("secret")));
     assert_int_equal(auth_tags(a, S("boss")), AUTH_TAG_ADMINISTRATOR);
-    assert_true(auth_may(a, S("boss"), S("home"), AUTH_CONFIGURE, S("q")));
-    assert_true(auth_may(a, S("boss"), S("home"), AUTH_WRITE, S("w")));
-    assert_false(auth_may(a, S("boss"), S("home"), AUTH_WRITE, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("boss"), S("home")}, AUTH_CONFIGURE, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("boss"), S("home")}, AUTH_WRITE, S("w")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("boss"), S("home")}, AUTH_WRITE, S("q")));
     assert_false(topology_has_vhost(t, S("/")));
     const struct registry_item *id =
         registry_find(t, REGISTRY_GLOBAL_PARAMETER, S(""), S("internal_cluster_id"), S(""));
@@ -215,7 +222,7 @@ static void an_open_house_asks_nobody(void **state)
     struct auth *a = auth_create(t, true);
     assert_true(auth_password_fits(a, S("x"), S("")));
     assert_true(auth_may_enter(a, S("x"), S("/")));
-    assert_true(auth_may(a, S("x"), S("/"), AUTH_CONFIGURE, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("x"), S("/")}, AUTH_CONFIGURE, S("q")));
     auth_destroy(a);
     topology_destroy(t);
 }

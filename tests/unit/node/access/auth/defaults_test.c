@@ -87,12 +87,12 @@ static void a_user_has_password_tags_and_permissions(void **state)
     struct auth *a = auth_create(t, false);
     assert_true(auth_password_fits(a, S("anna.b"), S("secret")));
     assert_int_equal(auth_tags(a, S("anna.b")), AUTH_TAG_MONITORING);
-    assert_true(auth_may(a, S("anna.b"), S("orders"), AUTH_WRITE, S("w1")));
-    assert_false(auth_may(a, S("anna.b"), S("orders"), AUTH_WRITE, S("q")));
-    assert_true(auth_may(a, S("anna.b"), S("orders"), AUTH_READ, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("anna.b"), S("orders")}, AUTH_WRITE, S("w1")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("anna.b"), S("orders")}, AUTH_WRITE, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("anna.b"), S("orders")}, AUTH_READ, S("q")));
     assert_false(auth_password_fits(a, S("silent"), S("")));
-    assert_true(auth_may(a, S("silent"), S("orders"), AUTH_WRITE, S("q")));
-    assert_false(auth_may(a, S("silent"), S("orders"), AUTH_READ, S("q")));
+    assert_true(auth_client_may(a, &(struct auth_client){S("silent"), S("orders")}, AUTH_WRITE, S("q")));
+    assert_false(auth_client_may(a, &(struct auth_client){S("silent"), S("orders")}, AUTH_READ, S("q")));
     assert_false(auth_has_user(a, S("other")));
     assert_true(auth_password_fits(a, S("boss"), S("x")));
     auth_destroy(a);
