@@ -46,6 +46,7 @@ static int copy_entries(const struct retired_params *p, const char *target, stru
     int code = replica_remove_files(p->fs, directory, err);
     if (!code) code = log_open(&copy, &params, err);
     if (code) return code;
+    log_avoid_allocation(copy, true);
     log_copy_group(p->log, copy, p->group, &unreadable);
     log_flush(copy);
     log_close(copy);

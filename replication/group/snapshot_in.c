@@ -105,6 +105,7 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     in->data_ms = g->now_ms;
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
+    in->is_dispensable = reader_left(r) && reader_u8(r);
     ask(g);
     transfer_plan_commit_own_log(g, r);
 }
@@ -167,19 +168,6 @@ static bool needs_empty_store(struct group *g)
     return !machine->ops->shares_history(machine->self, m.machine);
 }
 
-/* Returns whether the group has a majority of full replicas without this one, and can therefore be drained. */
-static bool is_dispensable(const struct group *g)
-{
-    uint32_t voters = 0, others = 0;
-    for (uint32_t i = 0; i < g->member_count; i++) {
-        uint8_t node = g->members[i].node;
-        if (g->members[i].role != GROUP_VOTER) continue;
-        voters++;
-        others += node != g->params.node && !witness_is(g, node) && g->params.io->connected(g->params.io->self, node);
-    }
-    return others > voters / 2;
-}
-
 static void open_sink(struct group *g, struct slice manifest)
 {
     struct incoming *in = &installs(g)->in;
@@ -198,7 +186,7 @@ static void open_sink(struct group *g, struct slice manifest)
     if (in->delta) transfer_sink_use_delta(in->sink, in->delta);
     /* A new replica is not worth blocking all publishers. An existing one frees its old files, and its vote may be needed. */
     if (!g->applied && !g->member_count && !g->params.rebuilds && g->params.id) transfer_sink_avoid_alarm(in->sink);
-    else if (is_dispensable(g)) transfer_sink_bound_overdraft(in->sink);
+    else if (in->is_dispensable) transfer_sink_bound_overdraft(in->sink);
     uint64_t kept = transfer_sink_kept_bytes(in->sink);
     if (kept) note(g, 2, "transfer_continues from=%u bytes_here=%llu", in->node, (unsigned long long)kept);
     in->stage = FETCHING_SEGMENTS;

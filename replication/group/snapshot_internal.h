@@ -71,6 +71,7 @@ struct incoming {
     bool abandoned; /* closes when the sink is idle */
     uint64_t lsn;   /* of the log's record, once written */
     bool told;
+    bool is_dispensable; /* The leader has a majority without this replica. */
 };
 
 struct installs {

@@ -110,6 +110,8 @@ void log_tighten(struct log *log, bool tight);
 void log_avoid_allocation(struct log *log, bool avoids);
 /* Bytes of all groups after their last checkpoints: the next ones write so much to segments, at most. */
 uint64_t log_unsaved_bytes(const struct log *log);
+/* Returns the bytes of records that are not durable yet. */
+uint64_t log_unwritten_bytes(const struct log *log);
 
 /* What operators and the checkpoint policy look at. */
 uint64_t log_group_bytes(const struct log *log, uint32_t group); /* of entries after the last trim's snapshot index */

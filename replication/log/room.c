@@ -95,6 +95,11 @@ uint64_t log_unsaved_bytes(const struct log *l)
     return l->unsaved_bytes;
 }
 
+uint64_t log_unwritten_bytes(const struct log *l)
+{
+    return l->next_lsn - l->durable;
+}
+
 uint64_t log_entry_count(const struct log *l)
 {
     uint64_t count = 0;

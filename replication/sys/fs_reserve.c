@@ -21,6 +21,7 @@ struct fs_reserve {
     struct buf path;
     pthread_mutex_t lock;
     atomic_ullong bytes, target;
+    atomic_bool was_used;
 };
 
 /* --- the placeholder --- */
@@ -98,7 +99,13 @@ static bool release(struct fs_reserve *r, uint64_t bytes, enum urgency urgency)
     bool is_allowed = urgency == FOR_METADATA ? r->bytes > 0 : r->bytes >= bytes + r->target / 8 * urgency;
     bool has_shrunk = is_allowed && set_size(r, r->bytes > bytes ? r->bytes - bytes : 0);
     pthread_mutex_unlock(&r->lock);
+    if (has_shrunk) r->was_used = true;
     return has_shrunk;
+}
+
+bool fs_reserve_take_use(struct fs_reserve *r)
+{
+    return r->was_used && atomic_exchange(&r->was_used, false);
 }
 
 void fs_reserve_release(struct fs_reserve *r, uint64_t bytes)

@@ -4,7 +4,7 @@
  * and only by what that write needs, and it grows again as soon as the node deletes a file. Segments can use only half of
  * it, and the log must leave an eighth, because nothing can be deleted without a record in the log and a manifest.
  *
- * Thread: any. All functions but fs_reserve_bytes() and fs_reserved_init() block. */
+ * Thread: any. Opening, resizing and releasing block. */
 #ifndef WARREN_REPLICATION_SYS_FS_RESERVE_H
 #define WARREN_REPLICATION_SYS_FS_RESERVE_H
 
@@ -17,6 +17,8 @@ struct fs_reserve *fs_reserve_open(struct fs *fs, const char *directory);
 void fs_reserve_close(struct fs_reserve *r);
 
 uint64_t fs_reserve_bytes(const struct fs_reserve *r);
+/* Returns whether a write has drawn on the reserve since the last call. */
+bool fs_reserve_take_use(struct fs_reserve *r);
 /* Sets the size that the file should have, and gives it as much of that as there is space for. */
 void fs_reserve_resize(struct fs_reserve *r, uint64_t bytes);
 /* Frees up to so many bytes for a write that does not go through a struct fs_reserved. */

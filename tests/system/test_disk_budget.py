@@ -76,7 +76,6 @@ def test_fan_out_to_streams(way):
 
         with repeating(lambda: seen.append(free_bytes(small))):
             kit.wait_for("the alarm", lambda: publish_until(lambda: free_bytes(small) < LIMIT + MIB and "alarm set" in kit.read_log(small)))
-            assert "has a disk alarm" in ctl(cluster.nodes[0], "recover", code=65)
             for number in range(1, 40):
                 operator.call(1, "queue.delete", queue=f"target-{number}")
             kit.wait_for("all replies", lambda: publish_until(lambda: len(publisher.confirmed) + len(publisher.nacked) == count))
@@ -140,6 +139,7 @@ def test_drains_while_another_program_takes_every_byte():
             kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(node))
             kit.kill(node)
             kit.start(cluster, node)
+            assert "has a disk alarm" in ctl(node, "recover", code=65)
             with kit.connected(node) as client:
                 assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
             kit.wait_for("the segments are deleted", lambda: not list(node.dir.glob("data/groups/*/*.seg")))

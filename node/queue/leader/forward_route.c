@@ -7,6 +7,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/port/disk_credit.h"
 #include "router/members.h"
 #include "router/route_limit.h"
 
@@ -127,6 +128,8 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     struct command_route c = {.topology_index = topology_index(h->broker->params.topology), .number = record->number};
     forward_message_open(&message, h, record, content);
     enum forward_way way = forward_message_route(&message, h, &route, &reason);
+    /* Nobody can answer a status check now, and their copies would keep the alarm on. An undelivered check is repeated. */
+    if (record->code == PENDING_STATUS_CHECK && disk_credit_has_alarm(h->broker)) way = FORWARD_WAY_NONE;
     if (way == FORWARD_WAY_FOUND) put_destinations(&destinations, h, &message, &route);
     c.verdict = way == FORWARD_WAY_FOUND ? VERDICT_SEND : way == FORWARD_WAY_LATER ? VERDICT_RETRY : VERDICT_DISCARD;
     c.value = way == FORWARD_WAY_LATER ? forward_retry_ms(h) : way == FORWARD_WAY_NONE ? reason : 0;

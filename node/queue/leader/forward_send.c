@@ -20,7 +20,7 @@ enum {
     BACKOFF_MAX_MS = 1000,
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
-    LAST_RESORT_BYTES = 256 << 10,       /* of a batch without reserved disk space, unless it is a single message */
+    EMERGENCY_MS = 3000, /* without space for a single message; checkpoints have then freed what they can */
     WARNING_MS = 10000,
     SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
@@ -58,8 +58,10 @@ struct forward_peer {
     struct leader leader;         /* that they were sent to */
     uint64_t heard_ms;            /* of the last reply to the oldest batch, repetition or change of leader */
     unsigned silences;
-    uint64_t warning_ms;     /* the earliest time of the next warning about disk space */
+    uint64_t
+        warning_ms[2]; /* the earliest times of the next warnings about disk space; the second is for emergencies */
     uint64_t space_retry_ms; /* No batch is made before, because the last one lacked disk space. */
+    uint64_t starved_ms;     /* since when no batch has fitted above the floor, or 0 */
     struct content_reader reader;
 };
 
@@ -314,12 +316,17 @@ static bool may_share(const struct host *h, const struct sending_lane *sent, con
            queue_machine_lanes_agree(h->queues, sent->target, other->target, first - 1, sent->batch_end);
 }
 
+static uint64_t disk_cost_of(const struct batch *batch)
+{
+    return DISK_COST_WRITES * batch->commands.bytes.size + (uint64_t)batch->commands.count * QUEUED_INDEX_BYTES;
+}
+
 /* Launches the lane and its equals, unless the disk space for all their copies cannot be reserved. */
 static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, const struct batch *batch,
                                     struct buf *targets)
 {
     uint64_t bytes = batch->commands.bytes.size, count = batch->commands.count;
-    uint64_t cost = DISK_COST_WRITES * bytes + count * QUEUED_INDEX_BYTES;
+    uint64_t cost = disk_cost_of(batch);
     struct buf equal = {0};
     unsigned misses = 0;
     lane->batch_end = batch->number;
@@ -336,6 +343,7 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     if (fits) {
         launch(h, lane, batch->number, bytes, targets);
         lane->disk_cost = cost;
+        peer_of(h, lane)->starved_ms = 0;
     }
     for (struct reader r = reader_of(buf_slice(&equal)); fits && reader_left(&r);)
         launch(h, map_u64_get(&h->forwarding.sending.lanes, reader_le64(&r)), batch->number, 0, targets);
@@ -344,20 +352,30 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
 }
 
 /* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A drained target therefore
- * gets a small batch beyond the grants. Empties the batch if the target has to be asked first. */
+ * gets a batch beyond the grants. Empties the batch if the target has to be asked first. */
 static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
 {
-    uint64_t bytes = batch->commands.bytes.size;
+    struct broker *b = h->broker;
+    struct forward_peer *peer = peer_of(h, lane);
     bool probes = !lane->is_drained;
-    if (bytes > LAST_RESORT_BYTES && batch->commands.count > 1) return false;
-    if (!disk_credit_has_last_resort(h->broker, DISK_COST_WRITES * (peer_of(h, lane)->bytes + bytes))) return false;
+    if (!peer->starved_ms) peer->starved_ms = b->now_ms;
+    /* The targets may have no consumers, so each lane gets only its share, or a single message. */
+    bool is_single = batch->commands.count == 1;
+    uint64_t needed = disk_cost_of(batch) * (is_single ? 1 : h->forwarding.sending.lanes.count);
+    bool is_emergency = !disk_credit_may_overdraw(b, needed, false);
+    if (is_emergency && (!is_single || b->now_ms - peer->starved_ms < EMERGENCY_MS)) return false;
+    if (is_emergency && !disk_credit_may_overdraw(b, needed, true)) return false;
     if (probes) buf_clear(&batch->commands.bytes);
     launch(h, lane, probes ? 0 : batch->number, batch->commands.bytes.size, targets);
     lane->is_probing = probes;
-    if (!probes && h->broker->now_ms >= peer_of(h, lane)->warning_ms) {
-        peer_of(h, lane)->warning_ms = h->broker->now_ms + WARNING_MS;
-        broker_note(h->broker, 1, "disk forwarding_slowed group=%u node=%u action=\"free disk space on that node\"",
-                    h->id, disk_credit_shortest_node(h->broker));
+    if (probes) return true;
+    lane->disk_cost = disk_cost_of(batch);
+    disk_credit_overdraw(b, lane->disk_cost);
+    if (!is_emergency) peer->starved_ms = 0;
+    if (b->now_ms >= peer->warning_ms[is_emergency]) {
+        peer->warning_ms[is_emergency] = b->now_ms + WARNING_MS;
+        broker_note(b, 1, "disk %s group=%u node=%u action=\"free disk space on that node\"",
+                    is_emergency ? "forwarding_overdraws" : "forwarding_slowed", h->id, disk_credit_shortest_node(b));
     }
     return true;
 }

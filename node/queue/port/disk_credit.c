@@ -7,10 +7,14 @@
 enum {
     RENEW_MS = 5000,
     SMALL_GRANT_BYTES = 64 << 20,
-    SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
-    SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
-    YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
-    LAST_RESORT_PART = 4,
+    SMALL_RENEW_MS = 300,  /* On a short disk, busy shards need what idle ones hold. */
+    SILENCE_MS = 1000,     /* A node that hangs must not stop the others' publishers. */
+    YIELD_EVERY = 8,       /* Otherwise two large messages could each hold the space that the other lacks. */
+    OVERDRAFT_PART = 4,    /* of the space above the floor, which all shards are offered at once */
+    EMERGENCY_PART = 2,    /* of all free space */
+    BELOW_FLOOR_PART = 32, /* of all free space, for the overdraft of a disk that is already below its floor */
+    SLACK_PART = 8,        /* of the floor, which stays free above it for acks and compactions */
+    SLACK_MAX = 8 << 20,
     CHUNK_COST_MIN = 16 << 10,
     CHUNK_COST_MAX = 4 << 20,
 };
@@ -18,7 +22,8 @@ enum {
 struct grant {
     uint64_t limit;     /* for `charged` */
     uint64_t bytes;     /* that were left when it arrived */
-    uint64_t disk_left; /* on that node, including the space below its limit */
+    uint64_t overdraft_limit; /* for `charged`, if the space down to that node's floor may be used */
+    uint64_t emergency_limit; /* the same for the space below its floor */
     uint64_t asked_ms;  /* of the last request */
     uint64_t asked_for; /* the sum of `charged`, `settled` and `wanted` at that time */
     unsigned requests;  /* in a row for the same */
@@ -31,7 +36,9 @@ struct disk_credit {
     uint64_t wanted;           /* the smallest charge that was refused in this version, or 0 */
     uint64_t limit, renew_at;  /* the lowest of all grants that bind */
     uint64_t version;
+    uint64_t floor; /* free bytes that this node keeps, except in an emergency */
     uint8_t shortest_node;
+    bool has_alarm;
     struct grant grants[BROKER_NODES_MAX];
     struct disk_grants given;
 };
@@ -71,12 +78,22 @@ bool disk_credit_is_short(const struct broker *b)
     return b->io->disk_grantable && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
 }
 
-bool disk_credit_has_last_resort(const struct broker *b, uint64_t bytes)
+bool disk_credit_may_overdraw(const struct broker *b, uint64_t bytes, bool is_emergency)
 {
-    const struct grant *grants = b->ports->disk_credit->grants;
-    for (unsigned node = 1; node < BROKER_NODES_MAX; node++)
-        if (grants[node].binds && grants[node].disk_left / LAST_RESORT_PART < bytes) return false;
+    const struct disk_credit *c = b->ports->disk_credit;
+    for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++)
+        if (g->binds && c->charged + bytes > (is_emergency ? g->emergency_limit : g->overdraft_limit)) return false;
     return true;
+}
+
+void disk_credit_overdraw(struct broker *b, uint64_t bytes)
+{
+    b->ports->disk_credit->charged += bytes;
+}
+
+void disk_credit_set_floor(struct broker *b, uint64_t bytes)
+{
+    b->ports->disk_credit->floor = bytes;
 }
 
 uint64_t disk_credit_version(const struct broker *b)
@@ -151,6 +168,7 @@ static void request(struct broker *b, uint8_t node)
 
 static void take_request(struct broker *b, uint8_t node, struct reader *r)
 {
+    struct disk_credit *c = b->ports->disk_credit;
     struct disk_request asked = {node, reader_le16(r)};
     uint64_t charged = reader_varint(r);
     struct buf fields = {0};
@@ -159,8 +177,12 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     if (r->failed || b->params.shard) return;
     uint64_t left, grantable = b->io->disk_grantable(b->io->self, &left);
     buf_put_u8(&fields, b->params.node);
-    buf_put_varint(&fields, charged + disk_grants_give(&b->ports->disk_credit->given, asked, grantable, b->now_ms));
-    buf_put_varint(&fields, left);
+    buf_put_varint(&fields, charged + disk_grants_give(&c->given, asked, grantable, b->now_ms));
+    uint64_t unpromised = left > c->given.bytes ? left - c->given.bytes : 0;
+    uint64_t kept = c->floor + (c->floor / SLACK_PART < SLACK_MAX ? c->floor / SLACK_PART : SLACK_MAX);
+    uint64_t overdraft = unpromised > kept ? (unpromised - kept) / OVERDRAFT_PART : 0;
+    buf_put_varint(&fields, charged + (left < c->floor ? unpromised / BELOW_FLOOR_PART : overdraft));
+    buf_put_varint(&fields, charged + unpromised / EMERGENCY_PART);
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
@@ -168,10 +190,11 @@ static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
 {
     struct disk_credit *c = ports->disk_credit;
     struct grant *g = &c->grants[node];
-    uint64_t limit = reader_varint(r), left = reader_varint(r);
+    uint64_t limit = reader_varint(r), overdraft_limit = reader_varint(r), emergency_limit = reader_varint(r);
     if (r->failed) return;
     g->limit = limit;
-    g->disk_left = left;
+    g->overdraft_limit = overdraft_limit;
+    g->emergency_limit = emergency_limit;
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
     g->binds = true;
@@ -202,6 +225,19 @@ void disk_credit_node_up(struct broker *b, uint8_t node)
     c->grants[node] = (struct grant){.limit = c->charged, .binds = disk_credit_is_short(b)};
     request(b, node);
     combine_grants(b->ports);
+}
+
+void disk_credit_note_alarm(struct broker *b, bool has_alarm)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    for (uint8_t node = 1; has_alarm && !c->has_alarm && node < (uint8_t)BROKER_NODES_MAX; node++)
+        if (c->grants[node].binds && !c->grants[node].is_awaited) request(b, node);
+    c->has_alarm = has_alarm;
+}
+
+bool disk_credit_has_alarm(const struct broker *b)
+{
+    return b->ports->disk_credit->has_alarm;
 }
 
 void disk_credit_flush(struct broker *b)

@@ -21,8 +21,11 @@ bool disk_credit_charge(struct broker *b, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
 /* Returns whether this node's disk is within about a GiB of its limit. */
 bool disk_credit_is_short(const struct broker *b);
-/* Returns whether `bytes` are a small part of the free space of every disk, regardless of its limit. */
-bool disk_credit_has_last_resort(const struct broker *b, uint64_t bytes);
+/* Messages that keep a disk full until they are forwarded may exceed the grants. They leave every node its floor of free
+ * bytes, except in an emergency. disk_credit_overdraw() charges them. */
+bool disk_credit_may_overdraw(const struct broker *b, uint64_t bytes, bool is_emergency);
+void disk_credit_overdraw(struct broker *b, uint64_t bytes);
+void disk_credit_set_floor(struct broker *b, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */
 uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */
@@ -43,6 +46,9 @@ uint64_t disk_cost_in_queue(const struct broker *b, uint64_t queue, uint64_t mes
 void disk_credit_node_up(struct broker *b, uint8_t node);
 void disk_credit_flush(struct broker *b);
 void disk_credit_tick(struct broker *b);
+/* A disk alarm on any node renews all grants, because another program may have taken the space that they promise. */
+void disk_credit_note_alarm(struct broker *b, bool has_alarm);
+bool disk_credit_has_alarm(const struct broker *b);
 
 /* Takes over a MAIL_DISK_REQUEST or a MAIL_DISK_GRANT. */
 void disk_credit_mail(struct broker *b, struct mail *m);

@@ -29,6 +29,7 @@ uint64_t disk_grants_give(struct disk_grants *g, struct disk_request request, ui
     }
     uint64_t needed = bytes + (now_ms < g->unmet_until_ms ? g->unmet_bytes : 0);
     if (rest > needed) bytes += (rest - needed) / SPARE_PART;
+    g->bytes = promised + bytes;
     g->count = kept + 1;
     g->items = mem_grow(g->items, &g->capacity, g->count, sizeof *g->items);
     g->items[kept] =

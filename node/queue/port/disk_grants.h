@@ -10,6 +10,7 @@ enum { DISK_GRANT_VALID_MS = 15000 };
 struct disk_grants {
     struct disk_promise *items;
     size_t count, capacity;
+    uint64_t bytes;                       /* of all promises */
     uint64_t unmet_bytes, unmet_until_ms; /* a request that would fit if less were promised in advance */
 };
 

@@ -23,9 +23,14 @@ static uint64_t beyond_limit(const struct disk_room *r)
     return less(less(r->free_bytes, r->unsaved_bytes), r->limit);
 }
 
+uint64_t disk_room_floor(uint64_t limit)
+{
+    return limit - 2 * least(limit / 4, DISK_ROOM_OVERDRAFT_MAX);
+}
+
 static uint64_t overdraft(const struct disk_room *r)
 {
-    return least(r->limit / 4, DISK_ROOM_OVERDRAFT_MAX);
+    return (r->limit - disk_room_floor(r->limit)) / 2;
 }
 
 /* Each log may take its next file at any moment. */
@@ -40,7 +45,7 @@ static uint64_t unanswered_for(const struct disk_room *r)
 static uint64_t compaction_bytes(const struct disk_room *r)
 {
     uint64_t left = less(r->free_bytes, r->unsaved_bytes), bytes = least(beyond_limit(r) + overdraft(r), left);
-    if (r->free_bytes < r->limit - 2 * overdraft(r)) return bytes;
+    if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
     return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2) + overdraft(r) / 4);
 }
 
@@ -73,7 +78,7 @@ uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)
     if (beyond) return beyond + overdraft(r);
     uint64_t left = less(r->free_bytes, r->unsaved_bytes);
     uint64_t bytes = least(less(*ceiling + overdraft(r), usage), left / 2);
-    if (r->free_bytes < r->limit - 2 * overdraft(r)) return bytes;
+    if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
     /* The usage is too high while a checkpoint runs, and so is a ceiling from that time. The free space is exact. */
     return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2));
 }

@@ -45,6 +45,9 @@ struct disk_room_answer {
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);
 
+/* Returns the free bytes that the node's own writes leave on a disk with this limit. */
+uint64_t disk_room_floor(uint64_t limit);
+
 /* Returns the bytes that stay free after the next checkpoints. Without a limit, there is no end to them. */
 uint64_t disk_room_left(const struct disk_room *r);
 

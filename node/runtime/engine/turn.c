@@ -7,6 +7,8 @@
  * write per connection. */
 #include "base/moments.h"
 #include "node/queue/machine/usage.h"
+#include "node/queue/port/disk_credit.h"
+#include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/log/move.h"
 #include "router/members.h"
@@ -58,16 +60,16 @@ static void relieve_log(struct engine *e)
     uint64_t limit = e->params.log_bytes_max, few = LOG_FILES_SAVING * e->params.log_file_size;
     if (e->saves_room && few < limit) limit = few;
     log_tighten(e->log, e->saves_room);
-    /* Until a checkpoint, even consumed messages count as unsaved, and could keep an alarm on. */
-    for (uint32_t g = 1; e->disk.spare_bytes && g < e->params.placement->group_count; g++)
-        if (engine_group(e, g) && log_group_bytes(e->log, g) > e->params.checkpoint_log_bytes / EARLY_CHECKPOINT_PART)
-            group_request_checkpoint(engine_group(e, g));
-    if (log_total_bytes(e->log) <= limit) return;
-    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
+    for (uint32_t g = 0; log_total_bytes(e->log) > limit && g < e->params.placement->group_count; g++) {
         if (log_group_reach(e->log, g) <= limit / 2) continue;
         if (e->groups[g].group) group_relieve(e->groups[g].group, e->saves_room);
         move_stranded_entries(e, g);
     }
+    /* Until a checkpoint, even consumed messages count as unsaved, and could keep an alarm on. This comes second, because
+     * an ordinary checkpoint keeps the last entries. */
+    for (uint32_t g = 1; e->disk.spare_bytes && g < e->params.placement->group_count; g++)
+        if (engine_group(e, g) && log_group_bytes(e->log, g) > e->params.checkpoint_log_bytes / EARLY_CHECKPOINT_PART)
+            group_request_checkpoint(engine_group(e, g));
 }
 
 static void groups_turn(struct engine *e, uint64_t clock)
@@ -116,19 +118,20 @@ void engine_save_room(struct engine *e, bool save)
 
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
 {
+    if (bytes != e->disk.free_limit) disk_credit_set_floor(e->broker, disk_room_floor(bytes));
     e->disk.free_limit = bytes;
 }
 
 void engine_set_disk_spare(struct engine *e, uint64_t bytes)
 {
     e->disk.spare_bytes = bytes;
-    log_avoid_allocation(e->log, bytes && bytes < 2 * e->params.log_file_size);
+    log_avoid_allocation(e->log, bytes && bytes < 4 * e->params.log_file_size);
 }
 
 /* A shard writes one manifest at a time, beside the old one. */
 struct engine_disk_usage engine_disk_usage(const struct engine *e)
 {
-    struct engine_disk_usage usage = {log_unsaved_bytes(e->log)};
+    struct engine_disk_usage usage = {log_unsaved_bytes(e->log) + log_unwritten_bytes(e->log)};
     uint64_t largest_manifest = 0;
     for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
         struct store_manifest manifest;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/moments.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/shard/audit.h"
@@ -201,8 +202,10 @@ void alarm_look(struct shard *s)
     engine_set_disk_free_limit(s->engine, is_watched ? node_limit_any(s->node, NODE_LIMIT_DISK) : 0);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
     read_budget_set_watermark(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_MEMORY));
+    disk_credit_note_alarm(engine_broker(s->engine), s->alarm_bits & ALARM_DISK);
     standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));
+    if (fs_reserve_take_use(node_disk_reserve(s->node))) alarm_hurry_any(node_shard(s->node, 0));
     if (s->id != 0 || (shard_now_ms(s) < s->alarm_at_ms && !atomic_load_explicit(&s->alarm_hurried, memory_order_relaxed))) return;
     atomic_store(&s->alarm_hurried, false);
     uint8_t own = s->settings->node & 63, before = s->alarms[own];
