@@ -17,6 +17,7 @@ enum { SECTOR = 512, NAME_SIZE = 200 };
 struct inode {
     unsigned references;
     bool folder;
+    bool is_counted; /* by used_bytes(), because a file with several names takes its space once */
     struct buf bytes, synced;
     uint8_t *dirty; /* per sector of `bytes` */
     size_t dirty_capacity;
@@ -248,7 +249,12 @@ static bool is_repeated(const struct inode *i, const struct iovec *iov, int coun
 static uint64_t used_bytes(const struct disk *d)
 {
     uint64_t used = 0;
-    for (size_t i = 0; i < d->now.count; i++) used += d->now.items[i].inode->bytes.size;
+    for (size_t i = 0; i < d->now.count; i++) d->now.items[i].inode->is_counted = false;
+    for (size_t i = 0; i < d->now.count; i++) {
+        struct inode *inode = d->now.items[i].inode;
+        if (!inode->is_counted) used += inode->bytes.size;
+        inode->is_counted = true;
+    }
     return used;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "node/queue/port/connections.h"
+#include "node/queue/port/disk_credit.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/group/group.h"
@@ -29,8 +30,8 @@ void filling_setup(struct world *w)
         bool is_long = w->options.seed % 2 && node != 1 + w->options.seed / 2 % w->node_count;
         w->nodes[node]->disk_bytes = (uint64_t)(is_long ? LONG_DISK : SHORT_DISK) + shards * DISK_PER_SHARD;
         w->nodes[node]->disk_limit = w->nodes[node]->disk_bytes / LIMIT_SHARE;
+        w->nodes[node]->checks_overdraft = w->options.calm && w->options.seed % 3;
     }
-    w->checks_overdraft = w->options.calm && w->options.seed % 3;
 }
 
 void filling_no_room(struct sim_node *n)
@@ -40,7 +41,7 @@ void filling_no_room(struct sim_node *n)
 
 void filling_start(struct sim_node *n)
 {
-    if (n->disk_ceiling) n->w->checks_overdraft = false;
+    if (n->disk_ceiling) n->checks_overdraft = false;
     n->disk_ceiling = UINT64_MAX;
     n->look_at_ms = 0;
     fs_reserved_init(&n->fs, disk_fs(n->disk), fs_reserve_open(disk_fs(n->disk), ""));
@@ -73,25 +74,25 @@ uint64_t filling_grantable(void *shard, uint64_t *left)
     return disk_room_grantable(&room, &n->disk_ceiling);
 }
 
-/* The bound of docs/reference/damage.md. It does not cover a node that returns, so the check pauses from a restart
- * until filling_resume_check(). */
+/* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
+ * restart or a slow network until filling_resume_check(). */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
-    if (room->free_bytes < room->limit / 2 && !exception_if("overdraft", !n->w->checks_overdraft))
-        world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
-                   (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
+    const char *name;
+    if (room->free_bytes >= room->limit / 2 || exception_if("overdraft", !n->checks_overdraft)) return;
+    if (exception_if("forwarded-overdraft", n->forwarding_overdraws)) return;
+    for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
+        world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
+    world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
+               (unsigned long long)room->free_bytes, (unsigned long long)room->limit);
 }
 
 void filling_resume_check(struct world *w)
 {
-    for (uint8_t node = 1; node <= w->node_count; node++)
-        if (w->nodes[node]->running && w->nodes[node]->disk_bytes &&
-            (w->nodes[node]->room.low || w->nodes[node]->full_until_ms))
-            return;
-    for (uint8_t node = 1; node <= w->node_count; node++)
-        for (uint32_t id = 1; id < w->placement.group_count; id++)
-            if (node_group(w->nodes[node], id) && group_lacks_space(node_group(w->nodes[node], id))) return;
-    w->checks_overdraft = true;
+    for (uint8_t node = 1; node <= w->node_count; node++) {
+        w->nodes[node]->checks_overdraft = !w->nodes[node]->removed;
+        w->nodes[node]->forwarding_overdraws = false;
+    }
 }
 
 /* A node never deletes the replicas that a forced recovery has replaced. Its operator does, to end an alarm. */
@@ -132,6 +133,7 @@ void filling_turn(struct sim_shard *s)
     struct sim_node *n = s->node;
     uint64_t bound = 0;
     if (!n->disk_bytes || n->ghost) return;
+    if (fs_reserve_take_use(n->fs.reserve)) n->look_at_ms = 0;
     if (s->id == 0 && n->w->now_ms >= n->look_at_ms) look(n);
     for (uint8_t node = 1; node <= n->w->node_count; node++) {
         const struct sim_node *other = n->w->nodes[node];
@@ -140,6 +142,7 @@ void filling_turn(struct sim_shard *s)
     engine_save_room(s->engine, n->room.near || filling_blocks(n->w));
     engine_set_disk_free_limit(s->engine, n->disk_limit);
     engine_set_disk_spare(s->engine, n->room.spare_bytes);
+    disk_credit_note_alarm(engine_broker(s->engine), filling_blocks(n->w));
     broker_bound_unanswered(engine_broker(s->engine), bound);
 }
 

@@ -8,50 +8,52 @@
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/scenarios.h"
 
-static const char help[] = "usage: warren-sim [OPTIONS]\n\n"
-                           "Runs whole clusters in one thread with simulated time, disk and network, breaks things, "
-                           "and checks every promise.\n\n"
-                           "  --seeds A-B      seeds to run (default 1-20); the same seed repeats a run exactly\n"
-                           "  --forever        goes on after B until something fails\n"
-                           "  --run MS         of faults (default 12000), then everything heals\n"
-                           "  --settle MS      time allowed for recovery (default 40000)\n"
-                           "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
-                           "                   only with --seeds, --forever, --run, --wipes, --witness, --stomp, --amqp10,\n"
-                           "                   --mqtt, --kafka, --scenario, --keep-going and -v\n"
-                           "  --keep-going     with --swarm: reports a finding in one line and continues\n"
-                           "  --witness        with --swarm: every seed has zones, and most have a witness\n"
-                           "  --stomp          with --swarm: the publishers and some consumers speak STOMP\n"
-                           "  --amqp10         with --swarm: the publishers and most consumers speak AMQP 1.0\n"
-                           "  --mqtt           with --swarm: there are MQTT clients too, with their own model\n"
-                           "  --kafka          with --swarm: there are Kafka clients too, with their own model\n"
-                           "  --wipes N        with --swarm: a light load that lasts until N wiped nodes have rejoined\n"
-                           "  --scenario NAME  with --swarm: first runs a script of tests/sim/swarm/scenarios.c\n"
-                           "  --calm           no faults\n"
-                           "  --membership     five nodes; replicas come and go, too\n"
-                           "  --replicas       five nodes; queues want different numbers of replicas, operators order\n"
-                           "  --features       queues of all kinds, and policies that change\n"
-                           "  --logs           log queues, with publishers and readers that come back, and policies that truncate\n"
-                           "  --shards N       of each node: 1 to 3 (default 1); 0: each has a number of its own,\n"
-                           "                   which changes at its starts\n"
-                           "  --pressure       slow links, and clients that have more under way than these hold\n"
-                           "  --slow-lines     now and then a slow line, and a message that it needs long for\n"
-                           "  --full-disks     disks fill, and consumers make room\n"
-                           "  --slow-disks     one write in twenty takes up to a second\n"
-                           "  --bad-syncs      syncs of segments, runs, manifests and lists fail often\n"
-                           "  --trap NAME      instead of faults by chance what leads to one of the Raft library's\n"
-                           "                   faults: lost-answers, old-disk, old-term\n"
-                           "  --bug NAME       breaks the product on purpose; then it is a failure when no seed finds "
-                           "it: confirm-before-sync, skip-sync, drop-acks,\n"
-                           "                   skip-resend, send-before-vote, trust-cache, forget-log, accept-copies,\n"
-                           "                   wall-clock (with --features),\n"
-                           "                   repair-1 .. repair-13;\n"
-                           "                   with --pressure: flood; with --slow-lines --calm: slow-heartbeats;\n"
-                           "                   with --features: ignore-KIND for dedup, delayed, priority, single,\n"
-                           "                   rejected, retry, half, group, timeout (priority and timeout: with --calm);\n"
-                           "                   with --logs: forget-references, skip-on-return\n"
-                           "  --expect REGEX   with --bug: only a finding that matches counts; a crash never does\n"
-                           "  -v               tells everything that happens; with --swarm, -vv adds queue lengths\n\n"
-                           "Exit code: 0 all promises kept (or the planted bug was found), 1 not, 2 usage.\n";
+static const char help[] =
+    "usage: warren-sim [OPTIONS]\n\n"
+    "Runs whole clusters in one thread with simulated time, disk and network, breaks things, "
+    "and checks every promise.\n\n"
+    "  --seeds A-B      seeds to run (default 1-20); the same seed repeats a run exactly\n"
+    "  --forever        goes on after B until something fails\n"
+    "  --run MS         of faults (default 12000), then everything heals\n"
+    "  --settle MS      time allowed for recovery (default 40000)\n"
+    "  --swarm          each seed draws its own features, faults, cluster and bounds; combines\n"
+    "                   only with --seeds, --forever, --run, --wipes, --witness, --stomp, --amqp10,\n"
+    "                   --mqtt, --kafka, --scenario, --plan, --keep-going and -v\n"
+    "  --keep-going     with --swarm: reports a finding in one line and continues\n"
+    "  --plan REGEX     with --swarm: skips the seeds whose plan, as -v prints it, does not match\n"
+    "  --witness        with --swarm: every seed has zones, and most have a witness\n"
+    "  --stomp          with --swarm: the publishers and some consumers speak STOMP\n"
+    "  --amqp10         with --swarm: the publishers and most consumers speak AMQP 1.0\n"
+    "  --mqtt           with --swarm: there are MQTT clients too, with their own model\n"
+    "  --kafka          with --swarm: there are Kafka clients too, with their own model\n"
+    "  --wipes N        with --swarm: a light load that lasts until N wiped nodes have rejoined\n"
+    "  --scenario NAME  with --swarm: first runs a script of tests/sim/swarm/scenarios.c\n"
+    "  --calm           no faults\n"
+    "  --membership     five nodes; replicas come and go, too\n"
+    "  --replicas       five nodes; queues want different numbers of replicas, operators order\n"
+    "  --features       queues of all kinds, and policies that change\n"
+    "  --logs           log queues, with publishers and readers that come back, and policies that truncate\n"
+    "  --shards N       of each node: 1 to 3 (default 1); 0: each has a number of its own,\n"
+    "                   which changes at its starts\n"
+    "  --pressure       slow links, and clients that have more under way than these hold\n"
+    "  --slow-lines     now and then a slow line, and a message that it needs long for\n"
+    "  --full-disks     disks fill, and consumers make room\n"
+    "  --slow-disks     one write in twenty takes up to a second\n"
+    "  --bad-syncs      syncs of segments, runs, manifests and lists fail often\n"
+    "  --trap NAME      instead of faults by chance what leads to one of the Raft library's\n"
+    "                   faults: lost-answers, old-disk, old-term\n"
+    "  --bug NAME       breaks the product on purpose; then it is a failure when no seed finds "
+    "it: confirm-before-sync, skip-sync, drop-acks,\n"
+    "                   skip-resend, send-before-vote, trust-cache, forget-log, accept-copies,\n"
+    "                   wall-clock (with --features),\n"
+    "                   repair-1 .. repair-13;\n"
+    "                   with --pressure: flood; with --slow-lines --calm: slow-heartbeats;\n"
+    "                   with --features: ignore-KIND for dedup, delayed, priority, single,\n"
+    "                   rejected, retry, half, group, timeout (priority and timeout: with --calm);\n"
+    "                   with --logs: forget-references, skip-on-return\n"
+    "  --expect REGEX   with --bug: only a finding that matches counts; a crash never does\n"
+    "  -v               tells everything that happens; with --swarm, -vv adds queue lengths\n\n"
+    "Exit code: 0 all promises kept (or the planted bug was found), 1 not, 2 usage.\n";
 
 static int usage(const char *word)
 {
@@ -116,20 +118,21 @@ static int run(const struct course *c)
 int main(int argc, char **argv)
 {
     static const struct option names[] = {
-        {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
-        {"run", required_argument, NULL, 'r'},   {"settle", required_argument, NULL, 't'},
-        {"calm", no_argument, NULL, 'c'},        {"bug", required_argument, NULL, 'b'},
-        {"membership", no_argument, NULL, 'm'},  {"features", no_argument, NULL, 'F'},
-        {"replicas", no_argument, NULL, 'R'},    {"pressure", no_argument, NULL, 'P'},
-        {"trap", required_argument, NULL, 'T'},  {"shards", required_argument, NULL, 'S'},
-        {"slow-lines", no_argument, NULL, 'L'},  {"help", no_argument, NULL, 'h'},
-        {"full-disks", no_argument, NULL, 'U'}, {"logs", no_argument, NULL, 'G'},
-        {"slow-disks", no_argument, NULL, 'D'},  {"bad-syncs", no_argument, NULL, 'B'},
-        {"witness", no_argument, NULL, 'Z'},     {"stomp", no_argument, NULL, 'O'},
-        {"wipes", required_argument, NULL, 'I'}, {"amqp10", no_argument, NULL, 'A'},
-        {"mqtt", no_argument, NULL, 'Q'},        {"expect", required_argument, NULL, 'E'},
+        {"seeds", required_argument, NULL, 's'},    {"forever", no_argument, NULL, 'f'},
+        {"run", required_argument, NULL, 'r'},      {"settle", required_argument, NULL, 't'},
+        {"calm", no_argument, NULL, 'c'},           {"bug", required_argument, NULL, 'b'},
+        {"membership", no_argument, NULL, 'm'},     {"features", no_argument, NULL, 'F'},
+        {"replicas", no_argument, NULL, 'R'},       {"pressure", no_argument, NULL, 'P'},
+        {"trap", required_argument, NULL, 'T'},     {"shards", required_argument, NULL, 'S'},
+        {"slow-lines", no_argument, NULL, 'L'},     {"help", no_argument, NULL, 'h'},
+        {"full-disks", no_argument, NULL, 'U'},     {"logs", no_argument, NULL, 'G'},
+        {"slow-disks", no_argument, NULL, 'D'},     {"bad-syncs", no_argument, NULL, 'B'},
+        {"witness", no_argument, NULL, 'Z'},        {"stomp", no_argument, NULL, 'O'},
+        {"wipes", required_argument, NULL, 'I'},    {"amqp10", no_argument, NULL, 'A'},
+        {"mqtt", no_argument, NULL, 'Q'},           {"expect", required_argument, NULL, 'E'},
         {"scenario", required_argument, NULL, 'N'}, {"kafka", no_argument, NULL, 'k'},
-        {"swarm", no_argument, NULL, 'W'},       {"keep-going", no_argument, NULL, 'K'}, {0}};
+        {"swarm", no_argument, NULL, 'W'},          {"keep-going", no_argument, NULL, 'K'},
+        {"plan", required_argument, NULL, 'p'},     {0}};
     struct course c = {.options = {.run_ms = 12000, .settle_ms = 40000, .shards = 1}, .first = 1, .last = 20};
     unsigned long long first, last;
     int option;
@@ -222,6 +225,9 @@ int main(int argc, char **argv)
         case 'N':
             c.options.scenario = optarg;
             if (!scenario_find(optarg)) return usage("there is no such scenario");
+            break;
+        case 'p':
+            c.options.plan = optarg;
             break;
         case 'v':
             c.options.verbose++;

@@ -95,6 +95,7 @@ struct sim_options {
     bool kafka;             /* with `swarm`: there are Kafka clients too (kafka/) */
     bool witness;           /* with `swarm`: every seed has zones, and most have a witness */
     const char *scenario;   /* with `swarm`: the name of a script that runs before the load, or NULL */
+    const char *plan;       /* NULL, or an expression that the printed plan of a seed must match */
     struct sim_bugs bugs;
 };
 
@@ -195,6 +196,8 @@ struct sim_node {
     struct disk *disk;
     uint64_t disk_bytes; /* 0: without end */
     uint64_t disk_limit, disk_ceiling, look_at_ms, low_told_ms;
+    bool checks_overdraft;        /* filling.c */
+    bool forwarding_overdraws;    /* A leader has logged so since the cluster was last healthy. */
     struct fs_reserved fs;        /* while it runs */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */
@@ -479,7 +482,6 @@ struct world {
     uint64_t groups_from_ms; /* what is published from here on belongs to its message group */
     uint64_t
         others_stay_from_ms; /* what other programs take of disks they keep from here on until queues are drained */
-    bool checks_overdraft;   /* filling.c */
     bool failed;
     char why[512];
     unsigned alarms, crashes, transfers, elections, changes, dropped;

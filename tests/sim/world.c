@@ -68,7 +68,7 @@ static void pause_node(struct world *w, uint8_t node)
 /* Nothing may grow any more, but for a little. */
 void world_fill_disk(struct world *w, uint8_t node, uint64_t left, uint64_t for_ms)
 {
-    w->checks_overdraft = false;
+    w->nodes[node]->checks_overdraft = false;
     w->nodes[node]->full_until_ms = w->now_ms + 1 + for_ms;
     disk_leave_room(w->nodes[node]->disk, left);
     world_say(w, "the disk of node %u is full until %llu", node, (unsigned long long)w->nodes[node]->full_until_ms);

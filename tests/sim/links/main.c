@@ -8,6 +8,7 @@ static const char help[] =
     "  --seeds A-B   seeds to run (default 1-20); the same seed repeats a run exactly\n"
     "  --forever     continue after B until there is a finding\n"
     "  --run MS      duration of the load and the faults, in simulated time (default 20000)\n"
+    "  --plan REGEX  skip the seeds whose plan, as -v prints it, does not match\n"
     "  --keep-going  report a finding in one line and continue\n"
     "  -v            trace what happens; -vv adds queue lengths\n\n"
     "Exit code: 0 no finding, 1 a finding, 2 usage.\n";

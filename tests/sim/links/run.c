@@ -14,11 +14,11 @@ enum {
     PHASE_MAX_MS = 1500000,
 };
 
-void swarm_print_plan(const struct sim_options *options)
+void swarm_print_plan(const struct sim_options *options, FILE *out)
 {
     struct scenario *s = mem_zalloc(sizeof *s);
     scenario_draw(s, options->seed);
-    scenario_print(s, stdout);
+    scenario_print(s, out);
     mem_free(s);
 }
 

@@ -69,12 +69,12 @@ bool swarm_close_links(struct swarm *s, uint8_t node)
     return true;
 }
 
-void swarm_print_plan(const struct sim_options *options)
+void swarm_print_plan(const struct sim_options *options, FILE *out)
 {
     struct scenario scenario;
     scenario_draw(&scenario, options->seed);
     if (options->mqtt) plan_for_mqtt(&scenario.plans[0]);
-    scenario_print(&scenario, stdout);
+    scenario_print(&scenario, out);
 }
 
 /* --- setting up --- */

@@ -42,8 +42,8 @@ void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
     witness_note_line(s, s->w->nodes[node], line);
     if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
-    /* These two write without a reservation. */
-    if (strstr(line, "replica retired") || strstr(line, "forwarding_slowed")) s->w->checks_overdraft = false;
+    for (uint8_t id = 1; id <= s->w->node_count && strstr(line, "forwarding_overdraws"); id++)
+        s->w->nodes[id]->forwarding_overdraws = true;
     bool is_false_damage = strstr(line, "file_damaged") && !s->plan.faults[FAULT_BIT_FLIP] && !s->plan.discards;
     if (is_false_damage || strstr(line, "state_differs"))
         world_fail(s->w, "node %u raises a false alarm: %s", node, line);
@@ -56,7 +56,7 @@ static void give_small_disk(struct sim_node *n, const struct plan *plan)
     uint64_t new_files = (plan->shards ? plan->shards : SIM_SHARDS_MAX) * plan->bounds.wal_file_bytes;
     n->disk_limit = LIMIT_MIN + LIMIT_IN_FILES * new_files;
     n->disk_bytes = 2 * n->disk_limit + FILES_PER_LOG * new_files + plan->disk_spare_bytes;
-    n->w->checks_overdraft = true;
+    n->checks_overdraft = true;
 }
 
 static void create_cluster(struct swarm *s)

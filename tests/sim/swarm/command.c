@@ -1,6 +1,7 @@
 /* warren-sim --swarm: runs each seed in a process of its own, so that a failed CHECK is reported with its seed. */
 #include <getopt.h>
 #include <inttypes.h>
+#include <regex.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -43,6 +44,26 @@ static bool run_seed(const struct sim_options *options, bool brief)
     return WIFEXITED(status) && WEXITSTATUS(status) == EXIT_SUCCESS;
 }
 
+static bool plan_matches(const struct sim_options *options)
+{
+    regex_t expression;
+    char *text;
+    size_t size;
+    if (!options->plan) return true;
+    if (regcomp(&expression, options->plan, REG_EXTENDED | REG_NOSUB)) {
+        fprintf(stderr, "--plan needs an extended regular expression\n");
+        exit(2);
+    }
+    FILE *out = open_memstream(&text, &size);
+    if (!out) abort();
+    swarm_print_plan(options, out);
+    fclose(out);
+    bool matches = !regexec(&expression, text, 0, NULL, 0);
+    regfree(&expression);
+    free(text);
+    return matches;
+}
+
 int swarm_command(const char *program, const struct sim_options *options, uint64_t first, uint64_t last,
                   bool keep_going)
 {
@@ -50,11 +71,12 @@ int swarm_command(const char *program, const struct sim_options *options, uint64
     int code = 0;
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (one.seed = first; one.seed <= last; one.seed++) {
-        if (one.verbose) swarm_print_plan(&one);
+        if (!plan_matches(&one)) continue;
+        if (one.verbose) swarm_print_plan(&one, stdout);
         if (run_seed(&one, keep_going)) continue;
         code = 1;
         if (keep_going) continue;
-        swarm_print_plan(&one);
+        swarm_print_plan(&one, stdout);
         printf("repeat it with: %s --seeds %" PRIu64 "-%" PRIu64 " --run %" PRIu64 " -v", program, one.seed, one.seed,
                one.run_ms);
         if (one.stomp) printf(" --stomp");
@@ -91,7 +113,8 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
         {"seeds", required_argument, NULL, 's'}, {"forever", no_argument, NULL, 'f'},
         {"run", required_argument, NULL, 'r'},   {"keep-going", no_argument, NULL, 'k'},
         {"help", no_argument, NULL, 'h'},        {"amqp10", no_argument, NULL, 'a'},
-        {"mqtt", no_argument, NULL, 'm'},        {"kafka", no_argument, NULL, 'K'}, {0}};
+        {"mqtt", no_argument, NULL, 'm'},        {"kafka", no_argument, NULL, 'K'},
+        {"plan", required_argument, NULL, 'p'},  {0}};
     struct sim_options options = {.swarm = true, .run_ms = run_ms};
     uint64_t first = 1, last = 20;
     bool forever = false, keep_going = false;
@@ -102,6 +125,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
             return usage(program, "--run needs a positive number");
         if (option == '?') return usage(program, "unknown option");
         if (option == 'h') return fputs(help, stdout) < 0;
+        if (option == 'p') options.plan = optarg;
         options.amqp10 |= option == 'a';
         options.mqtt |= option == 'm';
         options.kafka |= option == 'K';

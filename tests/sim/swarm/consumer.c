@@ -17,6 +17,8 @@ enum {
     TRANSACTION_DELIVERIES_MAX = 8,
 };
 
+enum { BLOCKED_TIMEOUT_MS = 60000 };
+
 enum mode { CONSUME, CONSUME_WITHOUT_ACKS, POLL, READ_SOME, READ_ALL };
 
 struct held {
@@ -444,6 +446,9 @@ static void record_block(struct consumer *c)
 void consumer_tick(struct consumer *c)
 {
     record_block(c);
+    /* As in RabbitMQ, a connection that has published is not read during an alarm. Clients have a timeout for that. */
+    if (c->block && c->connection.node && swarm_now_ms(c->s) > c->block->from_ms + BLOCKED_TIMEOUT_MS)
+        connection_drop(&c->connection);
     if (!c->connection.node && !wants_subscription(c)) return;
     if (c->connection.ready && c->subscription) work(c);
     else if (c->connection.ready && wants_subscription(c)) subscribe(c);

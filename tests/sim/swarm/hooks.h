@@ -2,6 +2,8 @@
 #ifndef WARREN_TESTS_SIM_SWARM_HOOKS_H
 #define WARREN_TESTS_SIM_SWARM_HOOKS_H
 
+#include <stdio.h>
+
 #include "tests/sim/sim.h"
 
 /* Runs the seeds from `first` to `last` and prints the results; `program` starts the command that repeats a finding.
@@ -14,7 +16,7 @@ int swarm_main(const char *program, const char *help, uint64_t run_ms, int argc,
 
 /* Runs one seed. Returns true and a summary in `text`, or false and the finding; the finding's details go to stdout. */
 bool swarm_run(const struct sim_options *options, char *text, size_t text_size);
-void swarm_print_plan(const struct sim_options *options);
+void swarm_print_plan(const struct sim_options *options, FILE *out);
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params);
 /* Applies the bounds that are not parameters of the engine. */

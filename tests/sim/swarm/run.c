@@ -162,11 +162,11 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 
-void swarm_print_plan(const struct sim_options *options)
+void swarm_print_plan(const struct sim_options *options, FILE *out)
 {
     struct plan plan;
     draw_plan(&plan, options);
-    plan_print(&plan, stdout);
+    plan_print(&plan, out);
 }
 
 static struct swarm *create(const struct sim_options *options)

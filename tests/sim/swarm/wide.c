@@ -4,7 +4,7 @@
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
-enum { VHOST = 0, PUBLISH_GAP_MS = 1000, WORKERS = 8, FULL_MS = 100 };
+enum { VHOST = 0, PUBLISH_GAP_MS = 1000, WORKERS = 8, FULL_MS = 100, FILLING_MS = 1500 };
 enum step { STEP_DECLARE, STEP_PUBLISH, STEP_COUNT, STEP_GET, STEP_DELETE, STEP_DONE };
 
 /* Each worker has a connection, and every WORKERS-th queue. The first also publishes. */
@@ -20,7 +20,7 @@ struct wide {
     struct swarm *s;
     struct worker workers[WORKERS];
     unsigned sent, stored;
-    uint64_t publish_ms;
+    uint64_t publish_ms, full_at_ms;
     bool has_filled_disks;
 };
 
@@ -125,19 +125,24 @@ static void fill_disks(struct wide *w)
     w->has_filled_disks = true;
 }
 
-/* See "A disk that fills in an instant" in docs/operate/known-issues.md. FAULT_FULL_DISK strikes under load, but ends. */
-static bool is_calm(const struct swarm *s)
+/* Another program first takes the disks below their limits, while the publishers are still busy. */
+static void begin_to_fill_disks(struct wide *w)
 {
-    for (unsigned p = 0; p < s->plan.publishers; p++)
-        if (!publisher_is_done(s->publishers[p])) return false;
-    return s->history.healthy && wipes_are_repaired(s->wipes);
+    struct world *world = w->s->w;
+    for (uint8_t node = 1; node <= world->node_count; node++)
+        if (world->nodes[node]->disk_bytes)
+            world_fill_disk(world, node, world->nodes[node]->disk_limit / 2, FILLING_MS);
+    history_note_health(&w->s->history, false);
+    w->full_at_ms = world->now_ms + FILLING_MS;
 }
 
 void wide_tick(struct wide *w)
 {
     if (!w) return;
     struct swarm *s = w->s;
-    if (s->phase == PHASE_DRAIN && !w->has_filled_disks && is_calm(s)) fill_disks(w);
+    if (s->phase == PHASE_DRAIN && !w->full_at_ms && s->history.healthy && wipes_are_repaired(s->wipes))
+        begin_to_fill_disks(w);
+    if (w->full_at_ms && swarm_now_ms(s) >= w->full_at_ms && !w->has_filled_disks) fill_disks(w);
     for (uint8_t node = 1; w->has_filled_disks && !wide_is_done(w) && node <= s->w->node_count; node++)
         s->w->nodes[node]->full_until_ms = swarm_now_ms(s) + FULL_MS;
     for (struct worker *k = w->workers; k < w->workers + WORKERS; k++) {

@@ -29,9 +29,9 @@ static struct plan draw_plan(uint64_t seed)
     return plan;
 }
 
-void swarm_print_plan(const struct sim_options *options)
+void swarm_print_plan(const struct sim_options *options, FILE *out)
 {
-    printf("  nodes: %u\n", draw_plan(options->seed).nodes);
+    fprintf(out, "  nodes: %u\n", draw_plan(options->seed).nodes);
 }
 
 void fuzzer_wait(struct fuzzer *f, uint64_t ms)
