@@ -1,4 +1,4 @@
-/* Reads the clocks of the operating system. Any thread, but no code that the simulator runs. */
+/* Reads the clocks of the operating system. Any thread. */
 #ifndef WARREN_REPLICATION_SYS_CLOCK_H
 #define WARREN_REPLICATION_SYS_CLOCK_H
 

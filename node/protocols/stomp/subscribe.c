@@ -13,7 +13,7 @@ static bool read_tag(struct stomp_session *s, const struct stomp_frame *f, struc
         stomp_reject(s, "Missing Header", NULL, "Header 'id' is required for durable subscriptions");
     else if (!id.data && !destination.data)
         stomp_reject(s, "Missing destination or id", NULL, "UNSUBSCRIBE must include a 'destination' or 'id' header");
-    else if (split_begins(id, STOMP_TEMP_QUEUE_PREFIX))
+    else if (id.data && split_begins(id, STOMP_TEMP_QUEUE_PREFIX))
         stomp_reject(s, "Invalid id", NULL, "%.*s 'id' may not start with /temp-queue/\n", SLICE_ARG(f->command));
     else return stomp_make_tag(s, id, destination, tag);
     return false;
