@@ -204,8 +204,9 @@ static void crash_everywhere(uint16_t from, uint16_t to, bool power)
 {
     unsigned old = 0, new = 0;
     struct err err;
+    struct disk *original = create_node(from);
     for (uint64_t at = 0; at < FAR; at++) {
-        struct disk *d = create_node(from), *left;
+        struct disk *d = disk_after_kill(original), *left;
         if (power) disk_crash_at(d, at, at * 7919 + from);
         else disk_kill_at(d, at);
         assert_int_equal(change(d, from, to, &err), 0);
@@ -219,6 +220,7 @@ static void crash_everywhere(uint16_t from, uint16_t to, bool power)
         change_well(left, from, to);
         disk_destroy(left);
     }
+    disk_destroy(original);
     assert_true(old > 20 && new > 5);
 }
 

@@ -110,14 +110,18 @@ static void give(struct end *to, struct slice bytes)
 /* Carries everything both ways, in pieces of `step` bytes. */
 static void carry(struct end *a, struct end *b, size_t step)
 {
+    size_t carried[2] = {0}; /* Consuming each piece would move the rest of the buffer every time. */
     while (tls_ciphertext(a->tls)->size || tls_ciphertext(b->tls)->size)
         for (int way = 0; way < 2; way++) {
             struct end *from = way ? b : a, *to = way ? a : b;
             struct buf *out = tls_ciphertext(from->tls);
-            size_t part = out->size < step ? out->size : step;
+            size_t left = out->size - carried[way], part = left < step ? left : step;
             if (!part) continue;
-            give(to, slice_of(out->data, part));
-            buf_consume(out, part);
+            give(to, slice_of(out->data + carried[way], part));
+            carried[way] += part;
+            if (carried[way] < out->size) continue;
+            buf_consume(out, carried[way]);
+            carried[way] = 0;
         }
 }
 

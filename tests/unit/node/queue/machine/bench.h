@@ -338,7 +338,7 @@ static inline void bench_on_content(void *arg, struct part content, const struct
 
 static inline void bench_put_body(struct bench *b, const struct effect *e)
 {
-    struct part content = e->content;
+    struct part content = e->content.blob ? e->content : store_cached(b->store, e->location);
     struct content c;
     if (content.blob) blob_ref(content.blob);
     else store_fetch(b->store, e->location, bench_on_content, &content);
