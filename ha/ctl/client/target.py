@@ -9,7 +9,6 @@ none of these knows is looked up among the listeners that the node found so far 
 import glob
 import json
 import os
-import pathlib
 import re
 import socket
 
@@ -179,6 +178,7 @@ def _api(options, url, timeout, settings):
 
 def cluster_directory(options):
     """What ha/cluster has written down about its cluster: (directory, state), or (directory, None)."""
+    import pathlib      # A command with --url does not need it, and every import delays the start.
     named = options.get("dir") or os.environ.get("WARREN_DIR")
     directory = pathlib.Path(named or DEFAULT_DIR)
     try:

@@ -4,7 +4,6 @@ import json
 import os
 import re
 import socket
-import subprocess
 
 from ..cli.outcome import CONFIGURATION, Failure
 
@@ -81,6 +80,7 @@ def warren_config() -> str | None:
 
 def _read_script(path: str) -> dict[str, str]:
     """Runs rabbitmq-env.conf, where a variable may be written with or without RABBITMQ_."""
+    import subprocess   # Few commands need it, and every import delays the start.
     values = " ".join(f'"${{RABBITMQ_{name}:-${name}}}"' for name in SCRIPT_VARIABLES)
     script = f'unset {" ".join(SCRIPT_VARIABLES)}; . "$1" >/dev/null; printf "%s\\0" {values}'
     done = subprocess.run(["sh", "-c", script, "sh", os.path.abspath(path)], stdin=subprocess.DEVNULL, capture_output=True, check=False)

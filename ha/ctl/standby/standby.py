@@ -13,7 +13,7 @@ from ..cli.outcome import DATA, TEMPORARY, BadUsage, Failure, Refused, TimedOut,
 from ..cli.progress import Progress
 from ..cluster.joining import post_with_retries
 from ..commands import OWN, command
-from . import standby_export, standby_guard, standby_import
+from . import standby_guard
 from .standby_text import STALE_REASON, age_lines, as_data, copy_progress, duration, is_heard, status_lines
 
 PATH = "/api/standby"
@@ -261,6 +261,18 @@ def show_status(call: Call) -> Report:
 
 # --- the command ---
 
+def export_messages(call: Call) -> Report:
+    """Loads the code for backups and messages only now, because it would delay the start of every subcommand."""
+    from . import standby_export
+    return standby_export.run(call)
+
+
+def import_messages(call: Call) -> Report:
+    """See export_messages()."""
+    from . import standby_import
+    return standby_import.run(call)
+
+
 class Subcommand(typing.NamedTuple):
     run: typing.Callable[[Call], Report]
     about: str
@@ -280,9 +292,9 @@ SUBCOMMANDS = {
     "failover": Subcommand(failover, "on the standby: take over with the state that it has", ("yes", "discard")),
     "confirm": Subcommand(confirm, "on a restarted primary that cannot reach its standby: declare that the standby was not promoted"),
     "disable": Subcommand(disable, "on the primary: end the pairing", ("discard",)),
-    "export": Subcommand(standby_export.run, "on a fenced site: write the messages that only it has into <file>",
+    "export": Subcommand(export_messages, "on a fenced site: write the messages that only it has into <file>",
                          ("primary", "primary-username", "primary-password", "skip-lost-groups", "skip-damaged", "all"), 1),
-    "import": Subcommand(standby_import.run, "on the primary: publish the messages in <file>", (), 1),
+    "import": Subcommand(import_messages, "on the primary: publish the messages in <file>", (), 1),
 }
 
 
