@@ -20,6 +20,7 @@ from .results import Test, write_junit
 ESLINT = ROOT / "build/clients/node_modules/.bin/eslint"
 ESLINT_CONFIG = "tests/lint/eslint.config.mjs"
 PLAYBOOKS = "ha/deploy/ansible"
+CHECKS_PER_PROGRESS_LINE = 20
 DEEP_ANALYSIS = [f"--extra-arg={word}" for word in ("-Xclang", "-analyzer-config", "-Xclang", "max-nodes=20000")]
 CONFIG_NAMES = (".clang-tidy", ".flake8", "setup.cfg", "tox.ini", "mypy.ini", "pyproject.toml", ".shellcheckrc", ".ansible-lint")
 
@@ -29,6 +30,7 @@ class Check(typing.NamedTuple):
     command: list[str]
     inputs: Collection[str]     # every source file that the linter may read
     settings: str = ""          # whatever else the result depends on
+    by_file: bool = False       # Each input is judged alone. Those that have not passed before are appended to the command.
 
 
 @functools.cache
@@ -76,7 +78,7 @@ def all_checks(build: str, deep: bool, cache: lint_cache.Cache) -> Iterator[Chec
         files.setdefault(language_of(ROOT / name), []).append(name)
     new = {language: [name for name in names if name not in older] for language, names in files.items()}
     typed = [name for name in new["python"] if not name.startswith("tests/")]
-    yield Check("flake8", ["flake8", "--max-line-length=140", "--extend-ignore=E402", *new["python"]], new["python"])
+    yield Check("flake8", ["flake8", "--max-line-length=140", "--extend-ignore=E402", "--jobs=1"], new["python"], by_file=True)
     yield Check("mypy", ["mypy", "--strict", "--allow-untyped-calls", "--follow-imports=silent", "--ignore-missing-imports",
                          "--scripts-are-modules", *typed], files["python"])
     yield Check("shellcheck", ["shellcheck", "--external-sources", *new["shell"]], files["shell"])
@@ -95,18 +97,24 @@ def run_check(check: Check, cache: lint_cache.Cache) -> Test:
         return Test(name, "skipped" if program == "ansible-lint" else "failed", f"{program} is not installed; run ha/setup test")
     # ansible-lint --version would ask the Internet for a newer version.
     version = pathlib.Path(path).stat().st_mtime if program == "ansible-lint" else output_of(program, "--version")
-    settings, inputs = repr((version, check.command, check.settings)), [*check.inputs, *config_files()]
-    key = cache.key(settings, inputs)
-    if cache.has_passed(key):
+
+    def key_of(files: Collection[str]) -> str:
+        return cache.key(repr((version, check.command, check.settings)), [*files, *config_files()])
+
+    parts: list[Collection[str]] = [[file] for file in check.inputs] if check.by_file else [check.inputs]
+    pending = {key: files for files in parts if not cache.has_passed(key := key_of(files))}
+    if not pending:
         return Test(name, "passed")
-    with subprocess.Popen(check.command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as linter:
+    arguments = [file for files in pending.values() for file in files] if check.by_file else []
+    with subprocess.Popen([*check.command, *arguments], cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as linter:
         assert linter.stdout
         output = linter.stdout.read().decode(errors="replace")
         code, cpu_seconds = wait(linter)
     if code:
         print(f"{name} failed with exit code {code}\n{output}", flush=True)
-    elif key == cache.key(settings, inputs):    # A file may have been edited meanwhile.
-        cache.record_pass(key)
+    for key, files in pending.items():
+        if not code and key == key_of(files):   # A file may have been edited meanwhile.
+            cache.record_pass(key)
     return Test(name, "failed" if code else "passed", "", time.monotonic() - began, cpu_seconds)
 
 
@@ -118,8 +126,13 @@ def main() -> int:
     parser.add_argument("--deep", action="store_true", help="let clang's analyzer follow more paths")
     options = parser.parse_args()
     cache = lint_cache.Cache(ROOT, lint_cache.default_directory())
+    tests = []
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
-        tests = list(pool.map(lambda check: run_check(check, cache), all_checks(options.build, options.deep, cache)))
+        futures = [pool.submit(run_check, check, cache) for check in all_checks(options.build, options.deep, cache)]
+        for future in concurrent.futures.as_completed(futures):
+            tests.append(future.result())
+            if len(tests) % CHECKS_PER_PROGRESS_LINE == 1:
+                print(f"[{len(tests)}/{len(futures)}] {tests[-1].name}", flush=True)
     write_junit(options.junit, tests)
     return int(any(test.outcome == "failed" for test in tests))
 

@@ -16,7 +16,7 @@ from .resume import Record
 
 PROGRESS_SECONDS = 60
 PROGRESS_WIDTH = 100
-PROGRESS_LINE = re.compile(r"\[\d+/\d+\] |-- | +Start +\d+: ")     # of ninja, CMake and ctest
+PROGRESS_LINE = re.compile(r"\[\d+/\d+\] |-- | +Start +\d+: ")     # of ninja, lint.py, CMake and ctest
 
 
 class Run:

@@ -114,6 +114,17 @@ def test_lint_cache_keeps_only_passes(tmp_path):
     assert (tmp_path / "calls").read_text().split() == ["0", "1", "1"]
 
 
+def test_only_changed_files_are_linted_again(tmp_path):
+    """A linter that judges each file alone gets those that have not passed with their present content"""
+    cache, files = lint_cache.Cache(lint.ROOT, tmp_path / "cache"), [tmp_path / "a", tmp_path / "b"]
+    command = ["bash", "-c", f'cat "$@" >>{tmp_path}/seen; ! grep -q bad "$@"', "linter"]
+    files[0].write_text("same ")
+    for text, outcome in ("good ", "passed"), ("bad ", "failed"), ("bad ", "failed"), ("good ", "passed"):
+        files[1].write_text(text)
+        assert lint.run_check(lint.Check("linter", command, list(map(str, files)), by_file=True), cache).outcome == outcome
+    assert (tmp_path / "seen").read_text() == "same good bad bad "
+
+
 def test_a_long_run_continues(tmp_path):
     """A second run repeats only the stage that has failed, and still reports both"""
     steps = [plan.Step(name, "quick", (), ["sh", "-c", f"echo {name} >>{tmp_path}/ran; {name}"], has_junit=False)
