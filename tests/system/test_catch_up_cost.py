@@ -9,7 +9,7 @@ import types
 import pytest
 
 import kit
-from backup_kit import ctl
+from backup_kit import start
 from test_standby import pair, two_sites, wait_caught_up
 
 SETTINGS = {"wal.file_size": "1MiB", "wal.size": "8MiB", "checkpoint.log_bytes": "2MiB", "cluster.groups": 1}
@@ -48,6 +48,7 @@ def test_only_missed_messages_are_written(kind):
         leader = cluster.leader(queues[0])
         away, other = kit.others(cluster, leader)
         kit.wait_for("the backlog on all nodes", lambda: kit.has_all(away, queues[0]))
+        kit.wait_for("its checkpoints", lambda: sum(stored(away).values()) > 0.8 * BACKLOG * SIZE)
         kit.kill(away)
         before = stored(away)
         assert 0.8 < sum(before.values()) / (BACKLOG * SIZE) < 1.1, "copies of the backlog"
@@ -85,12 +86,16 @@ def test_the_cluster_is_not_settled_meanwhile(where):
             members = leader.get_json("/api/cluster/members")
             return any(0 < one.get("received_bytes", 0) < one["total_bytes"] for one in members["catching_up"]) and members
 
+        def recover():
+            command = start(leader.http_port, "recover")
+            output, _ = command.communicate()
+            return "" if command.returncode else output     # It may fail while a group changes its leader.
+
         assert kit.wait_for("progress", members_with_progress)["settled"] is False
         page = ["/usr/bin/python3", pathlib.Path(__file__).parent / "clients/page_health.py",
                 f"http://127.0.0.1:{leader.http_port}", "body"]
         wanted = re.compile(f"{away.name} is catching up with 1 Raft group(, and|; it) has received")
-        kit.wait_for(f"{where} shows it",
-                     lambda: wanted.search(subprocess.check_output(page, text=True) if where == "page" else ctl(leader, "recover")))
+        kit.wait_for(f"{where} shows it", lambda: wanted.search(subprocess.check_output(page, text=True) if where == "page" else recover()))
 
 
 def test_a_standby_fetches_only_what_it_missed():

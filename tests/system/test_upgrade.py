@@ -141,13 +141,13 @@ def test_a_peer_before_version_1_is_refused() -> None:
         cluster.binary = new
         first.start()
         kit.wait_for("the refusal", lambda: path in kit.read_log(first) and path in kit.read_log(second))
-        assert first.get("/health/ready")[0] == 503
+        assert kit.wait_for("the HTTP listener", lambda: first.get("/health/ready"))[0] == 503
 
         for program, nodes in (old, [first]), (new, cluster.nodes):
             kit.terminate(*nodes)
             cluster.binary = program
             kit.start(cluster, *nodes)
-        assert level_of(cluster) > last_release.LEVEL
+        kit.wait_for("the next feature level", lambda: level_of(cluster) > last_release.LEVEL)
         with kit.connected(first) as client:
             assert kit.get(client, "orders").body == b"kept"
 
@@ -208,6 +208,7 @@ def test_upgrade_of_a_pair(release: str) -> None:
             publish(a, 2)
         upgrade(a)
         a.wait_healthy()
+        kit.wait_for("the feature level of 1.0", lambda: level_of(a.made) > last_release.LEVEL)
         a.ctl("backup", folder)
         switch_over(a, b)
         b.ctl("backup", folder)
