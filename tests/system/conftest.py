@@ -1,6 +1,7 @@
 """Options, test order, isolation and fixtures of the system tests. README.md describes them."""
 
 import contextlib
+import gc
 import inspect
 import os
 import pathlib
@@ -102,6 +103,15 @@ def cores_of(item):
         return cores.available()
     estimate = max((demand for marker, demand in UNMEASURED_CORES.items() if is_marked(item, marker)), default=USUAL_CORES)
     return (COSTS[name_of(item)].cores if name_of(item) in COSTS else estimate) * (kit.SANITIZER_SLOWNESS if kit.is_sanitized() else 1)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """Every worker imports all tests. Searching these objects for garbage would only cost time."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
 
 
 def pytest_ignore_collect(collection_path, config):

@@ -5,16 +5,21 @@ has a layer of its own.
 """
 
 import contextlib
+import fcntl
+import hashlib
 import os
 import pathlib
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 
 import kit
 from namespaces import Namespaces
 from proxy_pair import Switch
 
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "warren" / "servers"
+CACHE_SECONDS = 7 * 24 * 3600
 CONTROL_GROUPS = pathlib.Path("/sys/fs/cgroup")
 OPERATOR = "olga"  # may become root without a password
 KEYS = "etc/ssh/keys"  # who has one of these is let in, as root or as the operator
@@ -51,8 +56,29 @@ exec env -i container=test PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/syste
 
 
 def make_base(folder: pathlib.Path, release: str, mirror: str, package: pathlib.Path) -> pathlib.Path:
-    """A Debian with ssh, and with everything that the package needs but the package itself: servers here have no network."""
-    base = folder / "base"
+    """A Debian with ssh, and with everything that the package needs but the package itself: servers here have no network.
+
+    It is kept for a week, unless this file or the package's dependencies or scripts change."""
+    recipe = hashlib.sha256(pathlib.Path(__file__).read_bytes())
+    for words in ("--field", package, "Architecture", "Depends"), ("--info", package, "postinst", "prerm", "postrm"):
+        recipe.update(subprocess.check_output(["dpkg-deb", *words]))
+    base, archive = folder / "base", CACHE / f"{release}-{recipe.hexdigest()[:12]}.tar"
+    CACHE.mkdir(mode=0o700, parents=True, exist_ok=True)
+    base.mkdir()
+    with open(CACHE / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for kept in CACHE.glob("*.tar"):
+            if kept.stat().st_mtime < time.time() - CACHE_SECONDS:
+                kept.unlink()
+        if not archive.exists():
+            bootstrap(CACHE / "partial.tar", release, mirror, package)
+            (CACHE / "partial.tar").replace(archive)
+        subprocess.run(["tar", "--extract", "--numeric-owner", "--exclude=./dev/*", "--file", archive], cwd=base, check=True)
+    return base
+
+
+def bootstrap(archive: pathlib.Path, release: str, mirror: str, package: pathlib.Path) -> None:
+    """Installs the system of make_base() into a tar file."""
     bring = f"apt-get install -y --no-install-recommends /{package.name} && dpkg --purge warren && rm /{package.name}"
     hooks = [
         f"copy-in {package} /",
@@ -63,10 +89,9 @@ def make_base(folder: pathlib.Path, release: str, mirror: str, package: pathlib.
         f"echo '{OPERATOR} ALL=(ALL) NOPASSWD: ALL' > \"$1/etc/sudoers.d/{OPERATOR}\"",
         f"echo AuthorizedKeysFile /{KEYS} > \"$1/etc/ssh/sshd_config.d/keys.conf\""]
     command = ["mmdebstrap", "--variant=apt", "--include=dbus,haproxy,keepalived,openssh-server,python3,socat,sudo,systemd-sysv",
-               *(f"--customize-hook={hook}" for hook in hooks), release, str(base), mirror]
+               *(f"--customize-hook={hook}" for hook in hooks), release, str(archive), mirror]
     made = subprocess.run(command, capture_output=True, text=True, check=False)
     assert made.returncode == 0, made.stderr[-3000:]
-    return base
 
 
 class Server:
