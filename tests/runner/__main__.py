@@ -1,9 +1,9 @@
 """Builds Warren, runs its test suites and prints one summary.
 
-  tests/run                 the first stage: unit, wire, sim, and the system tests that cost little
-  tests/run extended        the second stage: lint, fuzz, the simulator's planted faults, and the system tests
-                            that are costly or need old releases, system images, containers, a browser,
-                            RabbitMQ or an object store
+  tests/run                 the first stage: unit, wire, the first seeds of sim, and the system tests that cost little
+  tests/run extended        the second stage: lint, fuzz, the other seeds and the planted faults of sim, and the
+                            system tests that are costly or need old releases, system images, containers, a
+                            browser, RabbitMQ or an object store
   tests/run quick           most unit tests, all wire tests, and a few simulations and system tests:
                             under three minutes on a built tree
   tests/run long            what both stages leave out; run it before a release. In a tree without

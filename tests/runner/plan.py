@@ -13,6 +13,7 @@ TEST_TIMEOUT_SECONDS = 1800     # It ends a test that hangs, and is far above wh
 OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which names the skipped cases.
 PROGRAMS = ("warrend", "load-generators")
 PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
+MORE_SEEDS = "^sim/.*-extended$"
 
 QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
                       "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"]
@@ -71,12 +72,13 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             ctest("unit", "asan", "unit"),
             ctest("unit-unsanitized", "quick", "unit_base_mem", "-C", "unsanitized"),
             ctest("wire", "asan", "warrend"),
-            ctest("sim", "quick", "simulators", "-E", PLANTED_FAULTS),
+            ctest("sim", "quick", "simulators", "-E", f"{PLANTED_FAULTS}|{MORE_SEEDS}"),
             system("system", "quick", "--stage=first"),
         ],
         "extended": [
             lint(),
             Step("sim-planted", "quick", ("simulators",), ctest_command("sim-planted", DIRECTORIES["quick"], "-R", PLANTED_FAULTS)),
+            Step("sim-extended", "quick", ("simulators",), ctest_command("sim-extended", DIRECTORIES["quick"], "-R", MORE_SEEDS)),
             ctest("fuzz", "asan", "fuzzers"),
             # Otherwise the first test that needs a release would build it within its own time limit.
             Step("system-old-releases", "quick", (), [sys.executable, "tests/releases/last_release.py"], has_junit=False),

@@ -35,10 +35,14 @@ endforeach()
 
 add_custom_target(simulators DEPENDS warren-sim warren-pair-sim warren-link-sim)
 
-# sim_seeds(NAME FIRST LAST LAST_LONG PROGRAM OPTION...): the default run has the seeds FIRST to LAST, and the long run the rest.
+# sim_seeds(NAME FIRST LAST LAST_LONG PROGRAM OPTION...): the two stages share the seeds FIRST to LAST, and the long run has the rest.
+# The first stage gets a fifth of them, and at least one.
 function(sim_seeds name first last last_long)
     math(EXPR first_long "${last} + 1")
-    warren_test(sim/${name} ${ARGN} --seeds ${first}-${last})
+    math(EXPR last_default "${first} + (${last} - ${first}) / 5")
+    math(EXPR first_extended "${last_default} + 1")
+    warren_test(sim/${name} ${ARGN} --seeds ${first}-${last_default})
+    warren_test(sim/${name}-extended ${ARGN} --seeds ${first_extended}-${last})
     warren_test(sim/${name}-long ${ARGN} --seeds ${first_long}-${last_long} ONLY_IN long)
 endfunction()
 

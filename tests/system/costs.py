@@ -13,7 +13,7 @@ import typing
 HERE = pathlib.Path(__file__).resolve().parent
 TABLE = HERE / "costs.txt"
 HEADING = "# The CPU seconds and elapsed seconds of each system test. tests/system/costs.py writes this file.\n"
-FIRST_STAGE_CPU_SECONDS = 600   # The budget is meant for a table that was measured on 2.0 GHz cores.
+FIRST_STAGE_CPU_SECONDS = 380   # The budget is meant for a table that was measured on 2.0 GHz cores.
 
 
 class Cost(typing.NamedTuple):
