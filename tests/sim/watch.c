@@ -1,4 +1,5 @@
 /* The machines of a node's groups under watch: after each entry their invariants hold, and all replicas agree. */
+#include "node/queue/machine/core/core.h"
 #include "node/queue/port/check.h"
 #include "replication/group/check.h"
 #include "replication/group/group_internal.h"
@@ -48,10 +49,20 @@ static void watched_checkpoint(void *self, struct checkpoint *c)
     g->inner.ops->checkpoint(g->inner.self, c);
 }
 
+static void check_location(void *self, const struct visited_message *message)
+{
+    const struct sim_group *g = self;
+    if (message->content.where.segment && !store_has(node_queues(g->node, g->id)->store, message->content.where))
+        world_fail(g->node->w, "node %u group %u has a message in a segment that was never written", g->node->id,
+                   g->id);
+}
+
 static void watched_checkpoint_done(void *self, bool durable, struct fiber *f)
 {
     struct sim_group *g = self;
     g->inner.ops->checkpoint_done(g->inner.self, durable, f);
+    if (!durable && g->id && g->node->running && node_queues(g->node, g->id))
+        parts_visit_messages(node_queues(g->node, g->id), check_location, g);
 }
 
 static int watched_restore(void *self, struct slice manifest, struct err *err)

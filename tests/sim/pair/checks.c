@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/hash.h"
+#include "node/queue/machine/core/core.h"
 #include "node/sites/standby/clock_readings.h"
 #include "node/sites/standby/machine.h"
 #include "router/registry.h"
@@ -304,6 +305,21 @@ static void check_rpo(struct checks *c, const struct sim_node *n, uint64_t missi
                  true_ms);
 }
 
+/* Downtime that a Raft group waits to confirm will expire its messages. The skew between the sites is no downtime. */
+static void check_downtime(struct run *r)
+{
+    const struct world *w = r->serving->cluster.w;
+    for (unsigned site = 0; site < PAIRED_SITES; site++)
+        if (faults_clock_was_wrong(r->sites[site].cluster.faults)) return;
+    for (uint8_t node = 1; node <= w->node_count; node++)
+        for (uint32_t group = 1; node_alive(w->nodes[node]) && group < w->placement.group_count; group++) {
+            const struct queue_machine *m = node_queues(w->nodes[node], group);
+            if (m && m->clock.pending_ms > r->now_ms + SWARM_CLOCK_ERROR_MS)
+                run_fail(r, "group %u counts %" PRIu64 " ms of downtime, which is more than the whole run", group,
+                         m->clock.pending_ms);
+        }
+}
+
 void checks_tick(struct checks *c)
 {
     struct run *r = c->run;
@@ -312,6 +328,7 @@ void checks_tick(struct checks *c)
     note_wrong_clocks(c, standby);
     if (standby->state.pair != r->serving->state.pair) return;
     if (r->now_ms % CHECK_MS) return;
+    check_downtime(r);
     uint64_t missing_ms = first_missing_ms(c, standby);
     for (unsigned site = 0; site < PAIRED_SITES; site++)
         for (uint8_t node = 1; node <= r->sites[site].cluster.w->node_count; node++) {
