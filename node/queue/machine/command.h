@@ -75,8 +75,10 @@ enum command_type {
     COMMAND_DELIVERED = 40, /* forward_command.h */
     COMMAND_SELECT = 41,    /* selector_scan.h */
     /* from ports, from level 13 on */
-    COMMAND_PARTITION = 42, /* partition_command.h */
+    COMMAND_PARTITION = 42,   /* partition_command.h */
     COMMAND_KAFKA_GROUP = 43, /* kafka_group_command.h */
+    /* from ports, from level 14 on */
+    COMMAND_WINDOW = 44, /* window.h */
     /* meta group (node/queue/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */

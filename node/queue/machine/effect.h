@@ -34,6 +34,8 @@ enum effect_type {
     EFFECT_CREDIT,
     /* From level 13 on. To a port, before its EFFECT_APPLIED: the result of the COMMAND_PARTITION `number`. */
     EFFECT_APPENDED,
+    /* From level 14 on. To a port: its next message needs a window of `number` bytes (window.h). */
+    EFFECT_WINDOW,
 };
 
 /* The `code` of EFFECT_DELIVER: the ack frees a deduplication key that a publish may need, so do not defer it. */

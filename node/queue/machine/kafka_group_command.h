@@ -1,7 +1,7 @@
 /* COMMAND_KAFKA_GROUP: a request to the Raft group that stores a Kafka consumer group, which is the
  * topology_home_group() of its vhost and name (docs/internals/formats/kafka-groups.md). From feature level 13 on.
  *
- * A reply has an enum consumer_group_error in `a`, and the generation in `b`.
+ * A reply has an enum consumer_group_error and the generation.
  *
  * Pure; any thread. Decoded slices borrow from the bytes that were read. */
 #ifndef WARREN_NODE_QUEUE_KAFKA_GROUP_COMMAND_H

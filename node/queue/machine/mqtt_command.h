@@ -11,7 +11,7 @@
 
 /* The operations for which mqtt_op_is_replied() is false are refused if they have no effect. */
 enum mqtt_op {
-    /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags in `a`, the session's queue in `b`, and its
+    /* The port takes the session `name`. REPLY_OK has MQTT_CONNECTED_ flags and the session's queue, and its
      * counted lists of subscriptions, received IDs and struct mqtt_outbound, and then the generation, as text.
      * `packet_id` is the highest that a connection uses for QoS 2 after a fork. REPLY_EXCLUSIVE: the session is
      * another user's. REPLY_IN_USE: a limit is reached. */
@@ -24,7 +24,7 @@ enum mqtt_op {
     /* REPLY_IN_USE unless the group can forward a message to the queues in `data`, and a retained message of `number`
      * bytes for the topic `name`, if there is one, is within `limits`. */
     MQTT_OP_FITS,
-    /* Replies in `a` how many messages of the publisher `number` the group has yet to forward, and in `b` MQTT_BACKLOG_
+    /* Replies how many messages of the publisher `number` the group has yet to forward, and with MQTT_BACKLOG_
      * flags. `queue` and `generation` are a struct mqtt_stamp, which raises the fence. REPLY_EXCLUSIVE: it is higher. */
     MQTT_OP_PENDING,
     /* Sets the session's expiry, and with MQTT_DROPS_WILL discards its will. With MQTT_LEAVES the client then goes
@@ -37,12 +37,12 @@ enum mqtt_op {
     MQTT_OP_SHARE,   /* The client `number` wants `queue` kept for `expiry_s` without consumers; 0 withdraws that. */
     /* The following ones exist from feature level 13 on. */
     MQTT_OP_PROGRESS, /* MQTT_OP_SUBSCRIBE_MANY without a reply, for changes of MQTT_OPTION_COPYING. */
-    /* Adds or replaces all subscriptions in `data`, or none with REPLY_IN_USE. `a` is the ready messages of `queue`. */
+    /* Adds or replaces all subscriptions in `data`, or none with REPLY_IN_USE. It replies with the ready messages of `queue`. */
     MQTT_OP_SUBSCRIBE_MANY,
     MQTT_OP_UNSUBSCRIBE_MANY, /* Removes the subscriptions in `data`. */
-    /* Replies in `a` with a serial number that separates earlier retained messages from later ones, and in `b` with the
+    /* Replies with a serial number that separates earlier retained messages from later ones, and with the
      * group's time. REPLY_EMPTY: the vhost has none. REPLY_IN_USE: earlier messages may be on their way to `queue`; ask
-     * again with `b` as the `number`. */
+     * again with `awaited` as the `number`. */
     MQTT_OP_BARRIER,
     MQTT_OPS
 };

@@ -11,17 +11,18 @@
  * the counted vhost and the counted exchange. */
 enum {
     PENDING_DELAYED = 4,      /* It continues from its exchange when its delay is over. */
-    PENDING_HISTORY = 5,      /* a copy for a new binding: to queue `a`, or to the exchange if that is 0 */
+    PENDING_HISTORY = 5,      /* a copy for a new binding: to queue `details`, or to the exchange if that is 0 */
     PENDING_COMMITTED = 6,    /* a half message whose transaction is committed */
     PENDING_ABANDONED = 7,    /* a half message whose status checks got no answer: to its dead-letter exchange */
-    PENDING_STATUS_CHECK = 8, /* The exchange's name is that of the queue, and `a` is half_question(). */
-    PENDING_OUTCOME = 9,      /* the reply to a commit or a rollback; `a` is an enum half_outcome */
+    PENDING_STATUS_CHECK = 8, /* The exchange's name is that of the queue, and `details` is half_question(). */
+    PENDING_OUTCOME = 9,      /* the reply to a commit or a rollback; `details` is an enum half_outcome */
     PENDING_MOVED = 10,       /* It goes to another queue unchanged (move.h). The names are empty. */
-    /* For the next two, `a` is the publisher's mqtt_client_hash(). */
+    /* For the next two, `details` is the publisher's mqtt_client_hash(). */
     PENDING_MQTT_PUBLISHED = 11, /* a will, or a publish that is retained or has QoS 2: to its exchange */
     PENDING_MQTT_RETAINING = 12, /* such a message on its way to the group that retains it */
-    PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `a` is mqtt_copy_value() */
-    PENDING_MQTT_DEPARTURE = 14, /* tells a shared queue that a session has ended; `a` is its mqtt_client_hash() */
+    PENDING_MQTT_COPY = 13,      /* a retained message for a new subscription's queue; `details` is mqtt_copy_value() */
+    PENDING_MQTT_DEPARTURE =
+        14, /* tells a shared queue that a session has ended; `details` is its mqtt_client_hash() */
     /* These are variants of the first two kinds of MQTT. */
     PENDING_MQTT_STORING = 15,  /* It is only to be retained. A twin goes to its exchange. */
     PENDING_MQTT_REFUSED = 16,  /* It was refused for the sake of some queues, and goes to the others. */

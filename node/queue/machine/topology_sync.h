@@ -22,6 +22,7 @@ struct command_sync {
     bool links;   /* the cluster has reached feature level 6 */
     bool repair;  /* ... and feature level 7 */
     bool version_1; /* ... and feature level 13 */
+    bool version_1_1; /* ... and feature level 14 */
 };
 void command_sync_encode(struct chunk_writer *w, const struct command_sync *c);
 

@@ -1,4 +1,5 @@
 /* The broker's side of connections and channels: implements node/queue/client/backend.h. */
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
@@ -444,6 +445,7 @@ static void backend_attach(void *self, struct backend_channel *c, uint32_t group
         broker_note(broker_of(self), 1, "node limit_applied key=x-priority limit=%d", attach->priority);
     struct port *p = channel_port(c, group);
     p->attended = true;
+    delivery_window_open(p);
     command_attach_encode(port_write(p), attach);
     question_ask(c, p, QUESTION_ATTACH);
     events_expect_consumer(c->question, attach);

@@ -3,6 +3,8 @@
 #include "base/check.h"
 #include "base/circular.h"
 #include "node/queue/machine/port_table.h"
+#include "node/queue/machine/queue_machine.h"
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/port_trim.h"
@@ -32,6 +34,7 @@ static struct port *port_open_as(struct broker *b, uint64_t id, uint32_t group, 
     p->id = id;
     p->group = group;
     p->kind = kind;
+    p->window_bytes = PORT_WINDOW_BYTES;
     list_init(&p->questions);
     list_init(&p->dirty_link);
     list_init(&p->closing_link);
@@ -73,6 +76,7 @@ uint64_t port_applied(const struct port *p)
 static void drop_tags(struct port *p)
 {
     if (p->channel) connection_count_unanswered(p->channel->connection, -(int64_t)p->sent_bytes);
+    delivery_window_close(p);
     p->channel = NULL;
     p->tag_count = p->refused_count = 0;
 }
@@ -428,6 +432,7 @@ static void applied(struct port *p, uint64_t number)
     confirm_up_to(p, number);
     if (p->channel) channel_touched(p->channel);
     if (p->last_number < number) p->last_number = number; /* a group's port goes on where an earlier leader stopped */
+    if (p->window) delivery_window_update(p);
 }
 
 /* A client that is not told of cancelled consumers loses its channel, and this port may be gone with it. */
@@ -482,6 +487,9 @@ void port_effect(struct port *p, const struct effect *e)
         return;
     case EFFECT_APPENDED:
         port_appended(p, e);
+        return;
+    case EFFECT_WINDOW:
+        if (p->window) delivery_window_request(p, (uint32_t)e->number);
         return;
     case EFFECT_SETTLED:
         port_settled(p, e);

@@ -1,6 +1,7 @@
 /* Deliveries at the port they are for: taken in their order, without a loss, and told as received in time. */
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
 
 /* A publisher's confirms and a consumer's receipts take equally long, one entry. So whoever may have more under way is
@@ -96,8 +97,14 @@ void port_credit(struct port *p, const struct effect *e)
     connection_touched(connection);
 }
 
+/* The output must not hold much more than a small window either. */
 void port_shown(struct port *p)
 {
+    if (p->window_bytes < PORT_WINDOW_BYTES &&
+        session_output_bytes(p->channel->connection->session) > p->window_bytes) {
+        p->channel->connection->behind = true;
+        return;
+    }
     p->received = p->in_hand;
     p->received_bytes = p->in_hand_bytes;
 }
@@ -105,8 +112,10 @@ void port_shown(struct port *p)
 /* The window is one of messages and of bytes: a client that acks nothing yet may have filled either. */
 void port_receipt(struct port *p)
 {
-    bool due =
-        p->received - p->received_told >= RECEIPT_EVERY || p->received_bytes - p->received_bytes_told >= RECEIPT_BYTES;
+    bool due = p->received - p->received_told >= RECEIPT_EVERY ||
+               p->received_bytes - p->received_bytes_told >= p->window_bytes / 4;
+    if (p->window && (due || p->window_bytes < PORT_WINDOW_BYTES || p->received != p->in_hand))
+        delivery_window_update(p);
     if (due && p->writer_open) {
         port_hurry(p); /* each chunk tells it */
     } else if (due) {

@@ -100,6 +100,8 @@ struct port {
     uint64_t heard_up_to, silent_since_ms; /* port_look_at_silence() */
     struct port_pace pace;
     struct port_admission admission;
+    struct delivery_window *window; /* NULL unless its channel has had a consumer */
+    uint32_t window_bytes;          /* its size, up to the default */
     struct port_tag *tags; /* ring of publishes that wait for a confirm */
     size_t tag_head, tag_count, tag_capacity;
     uint64_t *refused;
@@ -379,6 +381,7 @@ struct ports {
     struct readers *readers;
     bool readers_look; /* queues were deleted: some may be theirs */
     struct read_budget *read_budgets;
+    struct delivery_budget *delivery_budget;
     struct map_u64 owners;    /* token -> struct broker_connection */
     struct list owners_asked; /* struct mail: answered when the sockets were looked at */
     struct list owner_waits;  /* struct question */

@@ -1,4 +1,5 @@
 /* The room's life and turn, and what happens to all ports and connections of a shard at once. */
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
@@ -32,6 +33,7 @@ void ports_open(struct broker *b)
     list_init(&ports->owner_waits);
     readers_open(b);
     read_budget_open(b);
+    delivery_budget_open(b);
 }
 
 void ports_close(struct broker *b)
@@ -44,6 +46,7 @@ void ports_close(struct broker *b)
     owners_close(b);
     readers_close(b);
     read_budget_close(b);
+    delivery_budget_close(b);
     read_counts_close(b);
     map_u64_close(&ports->by_id);
     auth_destroy(ports->auth);
@@ -67,6 +70,7 @@ void ports_tick(struct broker *b)
     disk_credit_tick(b);
     admission_tick(b);
     read_budget_tick(b);
+    delivery_budget_tick(b);
     readers_tick(b);
     owners_look(b);
 }

@@ -1,11 +1,10 @@
 #include "node/queue/port/read_budget.h"
 
+#include "base/memory_budget.h"
 #include "node/queue/content/range_limit.h"
 #include "node/queue/port/port_internal.h"
 
 enum {
-    WATERMARK_SHARE = 16,        /* With its conversions and the output, a result takes up to four times its size. */
-    RETAINED_SHARE = 4,          /* A retained message is either in its page or in the output. */
     BUDGET_BYTES_MIN = 32 << 20, /* of a shard */
     DROP_MS = 250,               /* after which a consumer has to drop its result */
     HOLD_MS = 30000,             /* after which a connection has to make way, ... */
@@ -77,8 +76,8 @@ void read_budget_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t byt
 void read_budget_set_watermark(struct broker *b, uint64_t watermark)
 {
     for (int i = 0; i < BUDGETS; i++) {
-        uint64_t divisor = i == RETAINED ? RETAINED_SHARE : WATERMARK_SHARE;
-        uint64_t share = watermark ? watermark / divisor / b->params.shard_count : UINT64_MAX;
+        uint64_t share =
+            memory_budget_bytes(watermark, i == RETAINED ? MEMORY_RETAINED : MEMORY_READS, b->params.shard_count);
         b->ports->read_budgets[i].bytes_max = share > BUDGET_BYTES_MIN ? share : BUDGET_BYTES_MIN;
     }
 }

@@ -127,6 +127,8 @@ uint64_t engine_look_at_clock(struct engine *e); /* between turns */
 void engine_save_room(struct engine *e, bool save);
 /* Sets the free disk space, in bytes, that filling a new replica must leave. */
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes);
+/* Derives the shard's memory budgets from the node's watermark in bytes. 0 means that there is none. */
+void engine_set_memory_watermark(struct engine *e, uint64_t bytes);
 void engine_set_disk_spare(struct engine *e, uint64_t bytes); /* as in struct disk_room_answer */
 /* The shard's share of the fields of struct disk_room with these names. */
 struct engine_disk_usage {

@@ -151,6 +151,7 @@ struct engine {
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
     uint64_t work_left; /* struct group_params */
     bool saves_room;
+    uint64_t memory_watermark, unsaved_max; /* memory.c; 0: no bound */
     struct store_disk disk;
     uint64_t transfer_waits_until_ms;
     bool idle;                                   /* idle.c */
@@ -253,5 +254,8 @@ void adoptions_turn(struct engine *e);
 /* removal.c */
 void removal_begin(struct engine *e, uint32_t group,
                    const char *directory); /* of a closed replica that is listed as dropped */
+
+/* memory.c: starts a checkpoint if the unsaved messages exceed their budget */
+void engine_bound_unsaved(struct engine *e);
 
 #endif

@@ -154,18 +154,6 @@ bool engine_transfer_waits_for_space(struct engine *e)
     return e->now_ms < e->transfer_waits_until_ms;
 }
 
-/* Blocked publishers add nothing to the WAL, so no checkpoint would become due by itself. */
-void engine_release_memory(struct engine *e)
-{
-    enum { WORTHWHILE_LOG_BYTES = 64 << 10 }; /* This covers delayed messages, and a checkpoint that has failed. */
-    for (uint32_t g = 1; g < e->params.placement->group_count && !e->stopping; g++) {
-        struct group *group = engine_group(e, g);
-        if (!group || !e->groups[g].queues) continue; /* A witness has no messages. */
-        if (queue_machine_has_unsaved(e->groups[g].queues) || log_group_bytes(e->log, g) > WORTHWHILE_LOG_BYTES)
-            group_request_checkpoint(group);
-    }
-}
-
 static void step_ended(const struct engine *e)
 {
     if (e->io->step_ended) e->io->step_ended(e->io->self);
@@ -219,6 +207,7 @@ void engine_turn(struct engine *e)
     rebuilds_turn(e);
     adoptions_turn(e);
     scrub_turn(e);
+    engine_bound_unsaved(e);
     bulk_memory_turn(&e->bulk_memory, e->now_ms);
     if (e->now_ms >= e->log_retry_at_ms) {
         e->log_retry_at_ms = e->now_ms + LOG_RETRY_MS;

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/memory_budget.h"
 #include "base/moments.h"
 #include "node/queue/port/disk_credit.h"
-#include "node/queue/port/read_budget.h"
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -15,6 +15,7 @@
 #include "router/members.h"
 
 enum {
+    UNANSWERED_BYTES_MIN = 16 << 20,
     CLEAR_BYTES = 32 << 20, /* so much memory below its limit must be free again: no flicker */
 };
 
@@ -62,7 +63,9 @@ static void bound_unanswered(struct shard *s, uint64_t bytes)
         uint64_t theirs = node != (s->settings->node & 63) && s->disk_bounds[node] ? UINT64_C(1) << s->disk_bounds[node] : 0;
         if (theirs && (!bytes || theirs < bytes)) bytes = theirs;
     }
-    node_set_limit(s->node, NODE_LIMIT_UNANSWERED, bytes);
+    uint64_t memory = memory_budget_bytes(s->settings->memory_limit, MEMORY_PUBLISHES, 1);
+    if (memory < UNANSWERED_BYTES_MIN) memory = UNANSWERED_BYTES_MIN;
+    node_set_limit(s->node, NODE_LIMIT_UNANSWERED, bytes && bytes < memory ? bytes : memory);
 }
 
 /* Also says when to look again, whether logs have to be short, and how much clients may have under way. */
@@ -201,7 +204,7 @@ void alarm_look(struct shard *s)
     bool is_watched = node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED);
     engine_set_disk_free_limit(s->engine, is_watched ? node_limit_any(s->node, NODE_LIMIT_DISK) : 0);
     broker_bound_unanswered(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_UNANSWERED));
-    read_budget_set_watermark(engine_broker(s->engine), node_limit_any(s->node, NODE_LIMIT_MEMORY));
+    engine_set_memory_watermark(s->engine, node_limit_any(s->node, NODE_LIMIT_MEMORY));
     disk_credit_note_alarm(engine_broker(s->engine), s->alarm_bits & ALARM_DISK);
     standby_note_disk_alarm(engine_standby(s->engine), s->alarm_bits & ALARM_DISK);
     leaders_note_clients(engine_broker(s->engine), !node_suspended_any(s->node), !s->alarm_bits, shard_now_ms(s));

@@ -1,4 +1,5 @@
 /* A shard's life: opened by the main thread, run by its own, stopped in phases. */
+#include "base/memory_budget.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -35,8 +36,9 @@ static void fill_membership(struct shard *s)
 static uint64_t checkpoint_defer_bytes(const struct node_settings *settings)
 {
     enum { DEFAULT_LOG_BYTES = 32 << 20, DEFER_BYTES_MAX = 128 << 20 };
-    uint64_t share = settings->log_bytes_max / 3 * 2, memory = settings->memory_limit / 4 / settings->shard_count;
-    if (settings->memory_limit && memory < share) share = memory;
+    uint64_t share = settings->log_bytes_max / 3 * 2,
+             memory = memory_budget_bytes(settings->memory_limit, MEMORY_UNSAVED, settings->shard_count);
+    if (memory < share) share = memory;
     if (settings->checkpoint_log_bytes < DEFAULT_LOG_BYTES) return 0;
     return share < DEFER_BYTES_MAX ? share : DEFER_BYTES_MAX;
 }

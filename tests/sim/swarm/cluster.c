@@ -1,4 +1,5 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/read_budget.h"
 #include "router/members.h"
 #include "tests/sim/swarm/copies.h"
@@ -7,6 +8,7 @@
 
 void swarm_bound_broker(const struct swarm *s, struct broker *b)
 {
+    if (s->plan.bounds.delivery_budget_bytes) delivery_budget_set_bytes(b, s->plan.bounds.delivery_budget_bytes);
     if (s->plan.bounds.read_budget_bytes) read_budget_set_bounds(b, 0, s->plan.bounds.read_budget_bytes);
 }
 

@@ -376,6 +376,7 @@ void plan_draw_clients(struct plan *plan)
     plan->exclusive_queues = random_percent(&random, 20);
     plan->non_durable_queues = random_percent(&random, 20);
     plan->bounds.read_budget_bytes = (uint32_t)DRAW(&random, 0, 0, 0, 1, 4 << 10);
+    if (plan->seed % 5 == 0) plan->bounds.delivery_budget_bytes = plan->seed % 2 ? 2 << 10 : 64 << 10;
 }
 
 unsigned plan_zone_of(const struct plan *plan, unsigned node)
@@ -469,6 +470,7 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);
     if (plan->wide_queues) fprintf(out, "  a fan-out to %u queues\n", plan->wide_queues);
     if (plan->disk_spare_bytes) fprintf(out, "  small disks, with %u bytes to spare\n", plan->disk_spare_bytes);
+    if (b->delivery_budget_bytes) fprintf(out, "  delivery budget: %u bytes\n", b->delivery_budget_bytes);
     if (b->read_budget_bytes) fprintf(out, "  read budget: %u bytes\n", b->read_budget_bytes);
     if (plan->node_id_max) fprintf(out, "  node IDs up to %u\n", plan->node_id_max);
     fprintf(out, "  cluster: nodes=%u replicas=%u groups=%u shards=%u replace-failed-after=%u\n", plan->nodes,

@@ -18,7 +18,8 @@ enum machine_version {
     MACHINE_VERSION_LINKS = 3,      /* feature level 6 */
     MACHINE_VERSION_REPAIR = 4,     /* feature levels 7 to 12 */
     MACHINE_VERSION_1_0 = 5,        /* feature level 13 */
-    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_0,
+    MACHINE_VERSION_1_1 = 6,        /* feature level 14 */
+    MACHINE_VERSION_NEWEST = MACHINE_VERSION_1_1,
 };
 
 /* The version that has introduced each change. The parts ask with machine_has(), and never compare versions. */

@@ -43,6 +43,7 @@ enum block_id {
     BLOCK_SELECTORS,
     BLOCK_PARTITIONS,
     BLOCK_KAFKA_GROUPS,
+    BLOCK_WINDOWS,
     BLOCK_COUNT
 };
 
@@ -65,6 +66,7 @@ enum section {
     SECTION_SELECTORS = 31,
     SECTION_PARTITIONS = 45,
     SECTION_KAFKA_GROUPS = 46,
+    SECTION_WINDOWS = 47,
 };
 
 struct state_block {

@@ -1,7 +1,15 @@
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
 
-enum { SYNC_RESUME = 1, SYNC_REWIND = 2, SYNC_SUSPEND = 4, SYNC_LINKS = 8, SYNC_REPAIR = 16, SYNC_VERSION_1 = 32 };
+enum {
+    SYNC_RESUME = 1,
+    SYNC_REWIND = 2,
+    SYNC_SUSPEND = 4,
+    SYNC_LINKS = 8,
+    SYNC_REPAIR = 16,
+    SYNC_VERSION_1 = 32,
+    SYNC_VERSION_1_1 = 64
+};
 
 uint64_t queue_machine_topology_index(const struct queue_machine *m)
 {
@@ -42,7 +50,8 @@ void command_sync_encode(struct chunk_writer *w, const struct command_sync *c)
     buf_put_le64(&w->bytes, c->topology_index);
     buf_put_u8(&w->bytes, (c->resume ? SYNC_RESUME : 0) | (c->rewind ? SYNC_REWIND : 0) |
                               (c->suspend ? SYNC_SUSPEND : 0) | (c->links ? SYNC_LINKS : 0) |
-                              (c->repair ? SYNC_REPAIR : 0) | (c->version_1 ? SYNC_VERSION_1 : 0));
+                              (c->repair ? SYNC_REPAIR : 0) | (c->version_1 ? SYNC_VERSION_1 : 0) |
+                              (c->version_1_1 ? SYNC_VERSION_1_1 : 0));
 }
 
 void sync_apply(struct queue_machine *m, const struct command *command, struct effects *effects)
@@ -56,6 +65,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     if (flags & SYNC_LINKS) machine_upgrade(m, MACHINE_VERSION_LINKS);
     if (flags & SYNC_REPAIR) machine_upgrade(m, MACHINE_VERSION_REPAIR);
     if (flags & SYNC_VERSION_1) machine_upgrade(m, MACHINE_VERSION_1_0);
+    if (flags & SYNC_VERSION_1_1) machine_upgrade(m, MACHINE_VERSION_1_1);
     if (flags & SYNC_SUSPEND) sync_suspend(m);
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;

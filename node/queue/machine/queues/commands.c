@@ -304,6 +304,9 @@ bool queues_apply(struct queue_machine *m, struct machine_port *port, const stru
     case COMMAND_LIMIT:
         limit(m, port, command, effects);
         return true;
+    case COMMAND_WINDOW:
+        window_apply(m, port, command, effects);
+        return true;
     case COMMAND_GET:
         get(m, port, command, effects);
         return true;

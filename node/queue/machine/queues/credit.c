@@ -60,7 +60,8 @@ void credit_continue_drain(struct consumer *c, struct effects *effects)
     struct credit *credit = &c->credit;
     CHECK(credit->draining);
     CHECK(credit->delivered <= credit->limit);
-    if (credit->delivered < credit->limit && c->queue->ready && (!port_has_room(c->port) || selection_is_searching(c)))
+    if (credit->delivered < credit->limit && c->queue->ready &&
+        (!port_has_room(c->port, c->queue) || selection_is_searching(c)))
         return;
     credit->limit = credit->delivered;
     credit->answered = credit->draining;

@@ -3,10 +3,11 @@
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/traces/traces.h"
 
-bool port_has_room(const struct machine_port *p)
+bool port_has_room(const struct machine_port *p, const struct queue *q)
 {
     uint64_t outstanding = p->next_dseq - 1 > p->base.received ? p->next_dseq - 1 - p->base.received : 0;
     if (outstanding >= PORT_WINDOW_MESSAGES) return false;
+    if (p->window.bytes) return window_has_room(p, q);
     return outstanding == 0 || p->window_bytes < PORT_WINDOW_BYTES;
 }
 
@@ -29,7 +30,7 @@ bool consumer_can_take(const struct consumer *c)
     if (c->prefetch && c->unacked >= c->prefetch) return false;
     if ((c->flags & ATTACH_CREDIT) && c->credit.delivered == c->credit.limit) return false;
     if (p->limit && p->held >= p->limit) return false;
-    return port_has_room(p);
+    return port_has_room(p, c->queue);
 }
 
 struct consumer *next_consumer(const struct queue *q)
@@ -164,8 +165,9 @@ void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *eff
             dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
             continue;
         }
-        if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
         struct consumer *c = next.consumer;
+        if (c->port->window.bytes && !window_admit(m, c, next.slot, effects)) continue;
+        if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
         uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
         if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);
         rotate(q, c);

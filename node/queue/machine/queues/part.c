@@ -117,6 +117,7 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_QUEUES] = {.encode = queues_encode, .restore = queues_restore, .digest = queues_digest},
     .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
     .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
+    .blocks[BLOCK_WINDOWS] = {SECTION_WINDOWS, windows_exist, NULL, windows_restore, windows_encode},
     .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},
     .blocks[BLOCK_SELECTORS] = {SECTION_SELECTORS, selections_exist, NULL, selections_restore, selections_encode},
     .blocks[BLOCK_ANNOTATIONS] = {SECTION_ANNOTATIONS, annotations_exist, NULL, annotations_restore,

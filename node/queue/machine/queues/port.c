@@ -206,6 +206,7 @@ void queue_machine_hello(struct queue_machine *m, uint64_t id, bool known, uint6
     port_table_hello(&m->ports, id, known, effects);
     tell_cancelled(port, effects);
     consumer_groups_tell(port, effects);
+    window_tell_needed(port, effects);
     LIST_FOR(&port->consumers, link) credit_tell(LIST_ITEM(link, struct consumer, port_link), effects);
 }
 

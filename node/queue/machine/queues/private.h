@@ -11,6 +11,7 @@
 #include "node/queue/machine/queues/page_span.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/take.h"
+#include "node/queue/machine/window.h"
 
 /* credit.c. All zero unless the consumer has ATTACH_CREDIT. */
 struct credit {
@@ -130,6 +131,8 @@ struct machine_port {
     size_t window_capacity;
     uint64_t window_from; /* dseq up to which sizes were taken off */
     uint64_t window_bytes;
+    struct command_window window; /* Its size is 0 until the port has set one. */
+    uint32_t window_needed;       /* the size that the port has been asked for, or 0 */
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
     struct link_port link;
@@ -232,7 +235,7 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
 bool queue_is_too_long(const struct queue *q);
 
 /* --- deliver.c --- */
-bool port_has_room(const struct machine_port *p); /* in its window */
+bool port_has_room(const struct machine_port *p, const struct queue *q); /* in its window */
 bool consumer_can_take(const struct consumer *c);
 struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
 void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects);
@@ -378,5 +381,18 @@ void delivery_report_cancel(struct queue *q, uint64_t place);
 void delivery_reports_expire(struct queue *q, uint64_t now_ms);
 /* Returns the position in `order` of the first queue whose ID is not below `id`. */
 size_t queue_order_position(const struct queue_machine *m, uint64_t id);
+
+/* --- window.c; the first two are only for a port that has set its window --- */
+
+bool window_has_room(const struct machine_port *p, const struct queue *q);
+/* Returns false, and asks the port for a larger window, if the message is too large for the current one. */
+bool window_admit(const struct queue_machine *m, const struct consumer *c, const struct slot *slot,
+                  struct effects *effects);
+void window_tell_needed(const struct machine_port *port, struct effects *effects);
+void window_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
+                  struct effects *effects);
+bool windows_exist(const struct queue_machine *m);
+void windows_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void windows_restore(struct queue_machine *m, struct reader *r);
 
 #endif

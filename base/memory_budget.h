@@ -1,0 +1,23 @@
+/* Divides a node's memory watermark among its purposes (docs/internals/decisions/0048-memory-budget.md). Pure. */
+#ifndef WARREN_BASE_MEMORY_BUDGET_H
+#define WARREN_BASE_MEMORY_BUDGET_H
+
+#include <stdint.h>
+
+/* Each value is the purpose's share of the watermark, in sixty-fourths. */
+enum memory_share {
+    MEMORY_UNSAVED = 16,   /* messages that no checkpoint has written yet */
+    MEMORY_PUBLISHES = 8,  /* messages that are not committed yet */
+    MEMORY_DELIVERIES = 6, /* With the buffers of the output, a delivery takes up to three times its size. */
+    MEMORY_READS = 4,      /* With its conversions and the output, a large read takes up to four times its size. */
+    MEMORY_RETAINED = 16,  /* A retained message is either in its page or in the output. */
+    MEMORY_UNACKED = 8,    /* the index of one channel's unacknowledged messages */
+};
+
+/* Returns the bytes that each of so many shards may use for a purpose. A watermark of 0 means that there is no bound. */
+static inline uint64_t memory_budget_bytes(uint64_t watermark, enum memory_share share, unsigned shards)
+{
+    return watermark ? watermark / 64 * share / shards : UINT64_MAX >> 8;
+}
+
+#endif

@@ -1,0 +1,22 @@
+/* A port's delivery window: the bytes that its consumers may have been sent, but not have received yet.
+ *
+ * It is PORT_WINDOW_BYTES until the port sets another size, for which its node has reserved memory
+ * (node/queue/port/delivery_budget.h). A message far above that size then waits until the port has answered an
+ * EFFECT_WINDOW with a new window. Queues that would soon discard a waiting message keep the default size, unless the
+ * port is paused.
+ *
+ * Thread: any. */
+#ifndef WARREN_NODE_QUEUE_MACHINE_WINDOW_H
+#define WARREN_NODE_QUEUE_MACHINE_WINDOW_H
+
+#include "node/queue/machine/command.h"
+
+struct command_window {
+    uint32_t bytes;
+    bool is_paused;
+};
+
+/* Appends COMMAND_WINDOW. `bytes` must not be 0. */
+void command_window_encode(struct chunk_writer *w, struct command_window window);
+
+#endif

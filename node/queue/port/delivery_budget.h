@@ -1,0 +1,36 @@
+/* Bounds the memory of the deliveries that a shard's clients have not read yet.
+ *
+ * A port with consumers reserves its delivery window (node/queue/machine/window.h) before its Raft group can use it, so
+ * messages for a client that does not read stay on disk. A window grows while its client reads all of it, and shrinks
+ * while it is idle and memory is short. Every port keeps a small window, whatever the others hold.
+ *
+ * Thread: the shard's. */
+#ifndef WARREN_NODE_QUEUE_PORT_DELIVERY_BUDGET_H
+#define WARREN_NODE_QUEUE_PORT_DELIVERY_BUDGET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct broker;
+struct port;
+
+void delivery_budget_open(struct broker *b);
+void delivery_budget_close(struct broker *b);
+/* Derives the budget from the node's memory watermark in bytes. 0 means that there is none. */
+void delivery_budget_set_watermark(struct broker *b, uint64_t watermark);
+/* For simulations, whose messages are small: sets the budget itself. */
+void delivery_budget_set_bytes(struct broker *b, uint64_t bytes);
+/* Shrinks idle windows while memory is short. */
+void delivery_budget_tick(struct broker *b);
+
+/* Reserves the port's window. Call it before each consumer is attached. */
+void delivery_window_open(struct port *p);
+/* Releases it, if the port has one. */
+void delivery_window_close(struct port *p);
+/* The next two need a port with a window. Call this one when it has taken a delivery, its client has read some, or its
+ * commands have been applied. */
+void delivery_window_update(struct port *p);
+/* The next message needs a window of this size. */
+void delivery_window_request(struct port *p, uint32_t bytes);
+
+#endif

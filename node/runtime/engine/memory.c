@@ -1,0 +1,42 @@
+/* Applies the memory budget (base/memory_budget.h) to a shard, and frees memory with checkpoints. */
+#include "base/memory_budget.h"
+#include "node/queue/machine/usage.h"
+#include "node/queue/port/delivery_budget.h"
+#include "node/queue/port/read_budget.h"
+#include "node/runtime/engine/engine_internal.h"
+
+enum { UNSAVED_BYTES_MIN = 8 << 20 }; /* Smaller checkpoints would cost more than they free. */
+
+void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
+{
+    if (bytes == e->memory_watermark) return;
+    uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
+    e->memory_watermark = bytes;
+    e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
+    read_budget_set_watermark(e->broker, bytes);
+    delivery_budget_set_watermark(e->broker, bytes);
+}
+
+/* Each group has its own threshold too, but all of them together can exceed the memory of a small node. */
+void engine_bound_unsaved(struct engine *e)
+{
+    uint32_t count = e->params.placement->group_count;
+    uint64_t total = log_unsaved_bytes(e->log);
+    if (!e->unsaved_max || total < e->unsaved_max || e->stopping) return;
+    for (uint32_t g = 1; g < count; g++)
+        if (engine_group(e, g) && e->groups[g].queues && queue_machine_has_unsaved(e->groups[g].queues) &&
+            log_group_bytes(e->log, g) >= total / count)
+            group_request_checkpoint(engine_group(e, g));
+}
+
+/* Blocked publishers add nothing to the WAL, so no checkpoint would become due by itself. */
+void engine_release_memory(struct engine *e)
+{
+    enum { WORTHWHILE_LOG_BYTES = 64 << 10 }; /* This covers delayed messages, and a checkpoint that has failed. */
+    for (uint32_t g = 1; g < e->params.placement->group_count && !e->stopping; g++) {
+        struct group *group = engine_group(e, g);
+        if (!group || !e->groups[g].queues) continue; /* A witness has no messages. */
+        if (queue_machine_has_unsaved(e->groups[g].queues) || log_group_bytes(e->log, g) > WORTHWHILE_LOG_BYTES)
+            group_request_checkpoint(group);
+    }
+}
