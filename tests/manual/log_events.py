@@ -32,7 +32,7 @@ VARIANTS = {
     "alarm %s": ("node/runtime/shard/alarm.c", r'now \? ("\w+" : "\w+"), now &'),
     "audit %s": None,
     "audit listeners %s": ("node/http/api/runtime.c", r'"listeners %s",(.*)'),
-    "disk %s": ("node/queue/leader/forward_send.c", r"is_emergency \? (.*)"),
+    "disk %s": ("node/queue/leader/forward_send.c", r'is_emergency \? (".*)'),
     "group %s": ("node/runtime/engine/carrier.c", r"leads \? (.*)"),
     "group=G member_%s": ("replication/group/change.c", r"names\[\] = (.*)"),
     "link %s": ("node/runtime/link_runner/plan.c", r"words\[\] = (.*)"),

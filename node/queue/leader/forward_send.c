@@ -6,10 +6,12 @@
  *                          +--------- WAITING <---------+ */
 #include "base/heap.h"
 #include "node/queue/leader/discard.h"
+#include "node/queue/leader/forward_loan.h"
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/machine/target_state.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/publish.h"
 #include "node/queue/port/reach.h"
@@ -21,6 +23,7 @@ enum {
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
     EMERGENCY_MS = 3000, /* without space for a single message; checkpoints have then freed what they can */
+    LOAN_PART = 16,      /* of the emergency grant, for the batches of all lanes together */
     WARNING_MS = 10000,
     SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
@@ -43,8 +46,10 @@ struct sending_lane {
     uint64_t disk_cost;  /* of the batch in flight, with the lanes that share it */
     uint64_t unreadable; /* the last message that could not be read */
     uint32_t batch_max;  /* messages; shrinks while the target refuses */
-    bool is_probing;     /* The batch in flight is empty, and asks whether ... */
-    bool is_drained;     /* ... the target has no waiting messages. That allows one batch without reserved space. */
+    bool is_probing;     /* The batch in flight is empty, and asks for ... */
+    uint64_t drained;    /* ... the target's state. This is that state if it allows a batch beyond the grants, or 0. */
+    uint64_t loan_cost;  /* of the batch that is asked for, if that would pass the bound; otherwise 0 */
+    struct forward_loan loan;
     bool repeats;        /* the last batch got no reply, so only its first message is sent again */
     uint32_t backoff_ms; /* 0 unless the target is refusing */
     uint64_t at_ms;      /* LANE_WAITING: the next attempt. LANE_IDLE: since when */
@@ -175,6 +180,14 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
     if (lane->state == LANE_IDLE) make_ready(h, lane);
 }
 
+/* Many queues that nobody reads could each take one message, so those have only their share. */
+static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane, uint64_t target)
+{
+    uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
+    if (!(target & TARGET_IS_ACTIVE) && !disk_credit_may_overdraw(h->broker, share, true)) return 0;
+    return forward_loan_limit(&lane->loan, target, h->broker->now_ms);
+}
+
 void forward_send_replied(struct host *h, const struct effect *e)
 {
     if (e->code == FORWARD_DELIVERED) {
@@ -199,8 +212,11 @@ void forward_send_replied(struct host *h, const struct effect *e)
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         propose_forwarded(h, lane, true);
         make_idle(h, lane);
-    } else if (lane->is_probing && e->forwarded.target_is_drained) {
-        lane->is_drained = true;
+    } else if (lane->is_probing && (e->forwarded.target & TARGET_IS_DRAINED) &&
+               (!lane->loan_cost || loan_limit(h, lane, e->forwarded.target))) {
+        lane->drained = e->forwarded.target;
+        if (lane->loan_cost && lane->batch_max > loan_limit(h, lane, lane->drained))
+            lane->batch_max = loan_limit(h, lane, lane->drained);
         make_ready(h, lane);
     } else if (lane->batch_end && lane->taken >= lane->batch_end) {
         lane->backoff_ms = 0;
@@ -297,7 +313,8 @@ static void launch(struct host *h, struct sending_lane *lane, uint64_t batch_end
     if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
     lane->state = LANE_IN_FLIGHT;
     lane->batch_end = batch_end;
-    lane->is_probing = lane->is_drained = false;
+    lane->is_probing = false;
+    lane->drained = 0;
     lane->batch_bytes = bytes + BATCH_OVERHEAD;
     peer->bytes += lane->batch_bytes;
     list_remove(&lane->peer_link);
@@ -344,6 +361,7 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
         launch(h, lane, batch->number, bytes, targets);
         lane->disk_cost = cost;
         peer_of(h, lane)->starved_ms = 0;
+        if (!disk_credit_has_alarm(h->broker)) lane->loan = (struct forward_loan){0};
     }
     for (struct reader r = reader_of(buf_slice(&equal)); fits && reader_left(&r);)
         launch(h, map_u64_get(&h->forwarding.sending.lanes, reader_le64(&r)), batch->number, 0, targets);
@@ -351,32 +369,42 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     return fits;
 }
 
+static void warn_of_space(struct host *h, struct forward_peer *peer, bool is_emergency)
+{
+    if (h->broker->now_ms < peer->warning_ms[is_emergency]) return;
+    peer->warning_ms[is_emergency] = h->broker->now_ms + WARNING_MS;
+    broker_note(h->broker, 1, "disk %s group=%u node=%u action=\"free disk space on that node\"",
+                is_emergency ? "forwarding_overdraws" : "forwarding_slowed", h->id,
+                disk_credit_shortest_node(h->broker));
+}
+
 /* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A drained target therefore
- * gets a batch beyond the grants. Empties the batch if the target has to be asked first. */
+ * gets a batch beyond the grants: its lane's share, or a single message. Empties the batch if the target has to be asked
+ * first. */
 static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, struct batch *batch, struct buf *targets)
 {
     struct broker *b = h->broker;
     struct forward_peer *peer = peer_of(h, lane);
-    bool probes = !lane->is_drained;
+    uint32_t count = batch->commands.count;
+    uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
     if (!peer->starved_ms) peer->starved_ms = b->now_ms;
-    /* The targets may have no consumers, so each lane gets only its share, or a single message. */
-    bool is_single = batch->commands.count == 1;
-    uint64_t needed = disk_cost_of(batch) * (is_single ? 1 : h->forwarding.sending.lanes.count);
-    bool is_emergency = !disk_credit_may_overdraw(b, needed, false);
-    if (is_emergency && (!is_single || b->now_ms - peer->starved_ms < EMERGENCY_MS)) return false;
-    if (is_emergency && !disk_credit_may_overdraw(b, needed, true)) return false;
-    if (probes) buf_clear(&batch->commands.bytes);
-    launch(h, lane, probes ? 0 : batch->number, batch->commands.bytes.size, targets);
-    lane->is_probing = probes;
-    if (probes) return true;
-    lane->disk_cost = disk_cost_of(batch);
-    disk_credit_overdraw(b, lane->disk_cost);
-    if (!is_emergency) peer->starved_ms = 0;
-    if (b->now_ms >= peer->warning_ms[is_emergency]) {
-        peer->warning_ms[is_emergency] = b->now_ms + WARNING_MS;
-        broker_note(b, 1, "disk %s group=%u node=%u action=\"free disk space on that node\"",
-                    is_emergency ? "forwarding_overdraws" : "forwarding_slowed", h->id, disk_credit_shortest_node(b));
+    bool is_emergency = !disk_credit_may_overdraw(b, count == 1 ? cost : all_lanes, false);
+    if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
+    if (is_emergency || lane->drained) warn_of_space(h, peer, false);
+    if (is_emergency && !disk_credit_may_overdraw(b, count == 1 ? cost : all_lanes * LOAN_PART, true)) return false;
+    lane->loan_cost = is_emergency ? cost : 0;
+    if (!lane->drained || (is_emergency && count > loan_limit(h, lane, lane->drained))) {
+        buf_clear(&batch->commands.bytes);
+        launch(h, lane, 0, 0, targets);
+        lane->is_probing = true;
+        return true;
     }
+    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
+    else peer->starved_ms = 0;
+    warn_of_space(h, peer, is_emergency);
+    launch(h, lane, batch->number, batch->commands.bytes.size, targets);
+    lane->disk_cost = cost;
+    disk_credit_overdraw(b, cost);
     return true;
 }
 
@@ -499,7 +527,7 @@ static void look_at_peer(struct host *h, struct forward_peer *peer)
 static void look_at_idle_lane(struct host *h, struct sending_lane *lane)
 {
     if (!queue_machine_lane_after(h->queues, lane->target, 0)) {
-        destroy_lane(&h->forwarding.sending, lane);
+        if (!lane->loan.messages || !disk_credit_has_alarm(h->broker)) destroy_lane(&h->forwarding.sending, lane);
     } else if (h->broker->now_ms - lane->at_ms >= FORWARD_REPEAT_MS) {
         propose_forwarded(h, lane, false);
         make_ready(h, lane);

@@ -111,7 +111,7 @@ struct effect {
         struct { uint64_t timeout_ms; } cancelled;  /* 0 unless it held a message for too long */
         struct { uint64_t details, owner; } pending; /* EFFECT_DEAD_LETTER: as in struct pending_message */
         struct { uint64_t last_port; } unused;      /* that had a consumer; 0 after x-expires */
-        struct { uint64_t batch_end, target_is_drained /* only after an empty batch */; } forwarded;
+        struct { uint64_t batch_end, target /* after an empty batch: target_state.h */; } forwarded;
         struct { uint64_t group; } lane;
         struct { uint64_t ready, delivered; } credit;
         struct { uint64_t offset, first; } appended; /* as in struct partition_result */

@@ -7,13 +7,12 @@
 enum {
     RENEW_MS = 5000,
     SMALL_GRANT_BYTES = 64 << 20,
-    SMALL_RENEW_MS = 300,  /* On a short disk, busy shards need what idle ones hold. */
-    SILENCE_MS = 1000,     /* A node that hangs must not stop the others' publishers. */
-    YIELD_EVERY = 8,       /* Otherwise two large messages could each hold the space that the other lacks. */
-    OVERDRAFT_PART = 4,    /* of the space above the floor, which all shards are offered at once */
-    EMERGENCY_PART = 2,    /* of all free space */
-    BELOW_FLOOR_PART = 32, /* of all free space, for the overdraft of a disk that is already below its floor */
-    SLACK_PART = 8,        /* of the floor, which stays free above it for acks and compactions */
+    SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
+    SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
+    YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
+    OVERDRAFT_PART = 4,   /* of the space above the floor, which all shards are offered at once */
+    EMERGENCY_PART = 2,   /* of all free space */
+    SLACK_PART = 8,       /* of the floor, which stays free above it for acks and compactions */
     SLACK_MAX = 8 << 20,
     CHUNK_COST_MIN = 16 << 10,
     CHUNK_COST_MAX = 4 << 20,
@@ -181,7 +180,7 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     uint64_t unpromised = left > c->given.bytes ? left - c->given.bytes : 0;
     uint64_t kept = c->floor + (c->floor / SLACK_PART < SLACK_MAX ? c->floor / SLACK_PART : SLACK_MAX);
     uint64_t overdraft = unpromised > kept ? (unpromised - kept) / OVERDRAFT_PART : 0;
-    buf_put_varint(&fields, charged + (left < c->floor ? unpromised / BELOW_FLOOR_PART : overdraft));
+    buf_put_varint(&fields, charged + overdraft);
     buf_put_varint(&fields, charged + unpromised / EMERGENCY_PART);
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }

@@ -66,7 +66,7 @@ static void receive(struct queue_machine *m, uint64_t target, const struct comma
     e->queue = target;
     e->number = taken_from(inbox, c->source);
     e->forwarded.batch_end = last_number(c->batch);
-    e->forwarded.target_is_drained = q && !c->batch.size && queue_is_drained(q);
+    e->forwarded.target = q && !c->batch.size ? queue_target_state(q) : 0;
 }
 
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects)

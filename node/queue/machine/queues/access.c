@@ -1,5 +1,6 @@
 /* What the other parts and the leader may read of a queue, or ask of it. */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/target_state.h"
 
 _Static_assert(offsetof(struct queue, parts) == 0, "queue_parts_of() relies on it");
 
@@ -18,9 +19,12 @@ bool queue_is_suspended(const struct queue *q)
     return q->suspended;
 }
 
-bool queue_is_drained(const struct queue *q)
+uint64_t queue_target_state(const struct queue *q)
 {
-    return !q->ready && !q->delayed_count && !q->settings.is_log && !q->settings.keeps;
+    bool is_drained = !q->ready && !q->delayed_count && !q->settings.is_log && !q->settings.keeps;
+    bool is_active = q->consumer_count || q->settings.has_dead_letter_exchange;
+    return (is_drained ? TARGET_IS_DRAINED : 0) | (is_active ? TARGET_IS_ACTIVE : 0) |
+           (q->unacked + q->parts.pending) << TARGET_HELD_SHIFT;
 }
 
 bool queue_accepts_forwarded(const struct queue *q)

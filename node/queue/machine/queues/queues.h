@@ -50,8 +50,8 @@ void queue_update_timer(struct queue_machine *m, struct queue *q);
 void queue_request_deletion(struct queue *q, struct effects *effects);
 /* Returns false while the queue is about to be deleted, or has a length limit that may have been lifted. */
 bool queue_accepts_forwarded(const struct queue *q);
-/* Returns whether no message waits in the queue, and it keeps none after their delivery. */
-bool queue_is_drained(const struct queue *q);
+/* Returns the number that node/queue/machine/target_state.h describes. */
+uint64_t queue_target_state(const struct queue *q);
 /* Takes one message of a COMMAND_FORWARD into `q`, or into the exchanges that it names if `q` is NULL. Returns false if
  * the source has to keep it and try again. */
 bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source, const struct command *command,

@@ -1,0 +1,41 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "node/queue/leader/forward_loan.h"
+#include "node/queue/machine/target_state.h"
+
+static void a_day_of_rejections_gets_few_messages(void **state)
+{
+    (void)state;
+    struct forward_loan loan = {0};
+    uint64_t held = 0;
+    for (uint64_t now_ms = 0; now_ms < UINT64_C(86400000); now_ms += 1000) {
+        uint64_t target = held << TARGET_HELD_SHIFT | TARGET_IS_DRAINED;
+        uint32_t limit = forward_loan_limit(&loan, target, now_ms);
+        if (limit) forward_loan_take(&loan, target, limit, now_ms);
+        held += limit;
+    }
+    assert_in_range(held, 20, 25);
+}
+
+static void repaid_batches_follow_at_once(void **state)
+{
+    (void)state;
+    struct forward_loan loan = {0};
+    uint64_t target = 500 << TARGET_HELD_SHIFT | TARGET_IS_DRAINED;
+    for (uint32_t expected = 1; expected < 100; expected *= 2) {
+        assert_int_equal(forward_loan_limit(&loan, target, 1), expected);
+        forward_loan_take(&loan, target, expected, 1);
+    }
+    assert_int_equal(forward_loan_limit(&loan, 0, 100000), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_day_of_rejections_gets_few_messages),
+                                       cmocka_unit_test(repaid_batches_follow_at_once)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
