@@ -1,0 +1,56 @@
+"""Consumers that do not read or acknowledge wait, instead of exhausting the node's memory."""
+
+import contextlib
+
+import pytest
+
+import kit
+
+MIB = 1 << 20
+# One group and a short log keep the backlog out of memory. The deliveries get 12 MiB of this watermark.
+SETTINGS = {"vm_memory_high_watermark.absolute": 128 * MIB, "shards": 1, "cluster.groups": 1, "checkpoint.log_bytes": 4 * MIB,
+            "tcp_listen_options.sndbuf": 256 << 10}
+
+
+def ready(client, queue):
+    return kit.declare(client, queue, passive=True).fields["message_count"]
+
+
+@pytest.mark.parametrize("size, count", [(64 << 10, 1000), (6 * MIB, 20)])
+def test_workers_that_do_not_read(size, count):
+    """A part of the backlog stays ready, another consumer is served, and nothing is lost"""
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as client:
+        for queue in "jobs", "other":
+            kit.declare(client, queue)
+        kit.publish(client, "other", kit.numbered(2000))
+        kit.publish(client, "jobs", [bytes(size)] * count, window=1 + MIB // size)
+        with contextlib.ExitStack() as stack:
+            for _ in range(24):
+                worker = kit.connect(cluster.nodes[0])
+                stack.callback(worker.abort)
+                worker.send(1, "basic.consume", queue="jobs")
+                worker.flush()
+            kit.wait_for("all workers", lambda: kit.declare(client, "jobs", passive=True).fields["consumer_count"] == 24)
+            assert kit.bodies_of(kit.consume(client, "other", 2000)) == kit.numbered(2000)
+            assert 0 < ready(client, "jobs") < count
+        kit.wait_for("the messages are requeued", lambda: ready(client, "jobs") == count)
+        assert {len(event.body) for event in kit.consume(client, "jobs", 10, prefetch=2)} == {size}
+
+
+def test_a_consumer_that_never_acknowledges():
+    """It stops at its limit, and continues after an acknowledgement"""
+    limit, queues = 1 << 16, [f"jobs-{number}" for number in range(35)]
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as client:
+        for queue in queues:
+            kit.declare(client, queue)
+            client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        kit.publish(client, "", kit.numbered(2000), exchange="amq.fanout")
+        with kit.connected(cluster.nodes[0]) as worker:
+            for queue in queues:
+                worker.send(1, "basic.consume", queue=queue)
+            while worker.poll(kit.PATIENCE).fields.get("delivery_tag") != limit:
+                pass
+            assert sum(ready(client, queue) for queue in queues) == 70000 - limit
+            worker.ack(1, limit, multiple=True)
+            while worker.poll(kit.PATIENCE).fields.get("delivery_tag") != 70000:
+                pass
