@@ -32,6 +32,7 @@ struct queue_bounds {
     uint32_t trace_block_bytes; /* TRACE_BLOCK_BYTES */
     uint32_t span_pages;        /* SPAN_PAGES */
     uint32_t selector_matches;  /* SELECTION_MATCHES_MAX */
+    uint32_t removal_step;      /* REMOVAL_STEP */
 };
 static inline uint32_t bound_or(uint32_t bound, uint32_t usual)
 {

@@ -81,6 +81,7 @@ static void create_cluster(struct swarm *s)
                                             .due_per_entry = plan->bounds.table_size,
                                             .expire_pages = plan->bounds.table_size / 2,
                                             .span_pages = 2,
+                                            .removal_step = plan->seed % 13 == 8 ? 2 : 0,
                                             .selector_matches = plan->bounds.table_size,
                                             .trace_block_bytes = plan->bounds.table_size * 200,
                                             .group_refusals = 2 * plan->bounds.table_size};

@@ -89,6 +89,11 @@ enum machine_change {
     SINCE_DELETE_REPORTS_PENDING = MACHINE_VERSION_1_0,
     /* A page that has lost messages can be paged out, so the digest omits its slots. */
     SINCE_PAGE_HOLES = MACHINE_VERSION_1_0,
+
+    /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
+    SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
+    /* A message that pending downtime would expire is not delivered. */
+    SINCE_DOWNTIME_HOLDS = MACHINE_VERSION_1_1,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

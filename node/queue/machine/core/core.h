@@ -56,6 +56,7 @@ struct queue_machine {
     /* The rest is local to this replica, and never influences the result of a later entry. */
     uint64_t entry_index;                   /* of the entry that is being applied */
     uint64_t entry_selector_work;           /* what that entry has used of SELECTION_ENTRY_WORK */
+    uint32_t entry_removals;                /* what it has used of REMOVAL_STEP */
     struct pile pinned;                     /* the kept messages that the running checkpoint stores */
     uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */
     uint64_t saving_count, unsaved_count;   /* queued messages before that checkpoint, and all that none has stored */

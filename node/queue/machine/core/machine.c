@@ -40,6 +40,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (time_ms > m->now_ms) m->now_ms = time_ms;
     if (!machine_has(m, SINCE_WALL_CLOCK)) return;
     bool was_after_outage = m->clock.after_outage;
+    uint64_t was_pending_ms = m->clock.pending_ms;
     struct entry_wall wall = entry_wall(entry);
     uint64_t downtime_ms = machine_clock_take(&m->clock, m->now_ms, wall);
     if (m->now_ms < m->fork.forwarding_until_ms) m->fork.forwarding_until_ms += downtime_ms;
@@ -50,6 +51,8 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (downtime_ms) queues_skip_downtime(m, downtime_ms);
     if (downtime_ms) kafka_groups_skip_downtime(m, downtime_ms);
     if (was_after_outage && !m->clock.after_outage) streams_correct_ages(m);
+    if (was_after_outage != m->clock.after_outage || (wall.after_outage && m->clock.pending_ms > was_pending_ms))
+        queues_mark_outage(m);
 }
 
 static void machine_apply(void *self, const struct entry *entry, struct effects *effects)
@@ -60,6 +63,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     m->entry_index = entry->index;
     m->entry_selector_work = 0;
+    m->entry_removals = 0;
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
     sync_note_term(m, entry->term);

@@ -44,6 +44,7 @@ enum block_id {
     BLOCK_PARTITIONS,
     BLOCK_KAFKA_GROUPS,
     BLOCK_WINDOWS,
+    BLOCK_PACING,
     BLOCK_COUNT
 };
 
@@ -67,6 +68,7 @@ enum section {
     SECTION_PARTITIONS = 45,
     SECTION_KAFKA_GROUPS = 46,
     SECTION_WINDOWS = 47,
+    SECTION_PACING = 48,
 };
 
 struct state_block {

@@ -61,11 +61,13 @@ static void change_cluster(struct queue_machine *m, const struct promotion *p)
     memset(m->ports.floor, 0, sizeof m->ports.floor);
     memcpy(m->ports.floor, p->floors, sizeof p->floors);
     if (machine_has(m, SINCE_WALL_CLOCK)) machine_clock_change_site(&m->clock, m->now_ms, p->skipped_ms, p->wall_ms);
+    queues_mark_outage(m);
 }
 
 static void promote(struct queue_machine *m, const struct promotion *p)
 {
     CHECK(p->is_fork || !p->is_recovery);
+    m->entry_removals = 0;
     if (!p->is_recovery) change_cluster(m, p);
     if (p->is_fork)
         m->fork = (struct fork){.id = p->fork_id,

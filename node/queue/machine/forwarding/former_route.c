@@ -32,6 +32,7 @@ void forwarding_begins(struct queue_machine *m, uint64_t queue)
     struct queue *q = queue_find(m, queue);
     struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
     CHECK(queue);
+    m->forwarding->from_queues++;
     if (q) queue_parts_of(q)->pending++;
     if (route) route->pending++;
 }
@@ -42,8 +43,16 @@ void forwarding_ends(struct queue_machine *m, uint64_t queue)
     struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
     CHECK(!q || queue_parts_of(q)->pending);
     CHECK(!route || route->pending);
+    CHECK(m->forwarding->from_queues);
+    m->forwarding->from_queues--;
     if (q) queue_parts_of(q)->pending--;
+    if (q) queue_continue_removals(m, q);
     if (route && !--route->pending) destroy(map_u64_remove(&m->forwarding->former_routes, queue));
+}
+
+uint64_t forwarding_from_queues(const struct queue_machine *m)
+{
+    return m->forwarding->from_queues;
 }
 
 static void encode_former_route(const struct former_route *route, struct buf *b)

@@ -71,6 +71,8 @@ struct slice pending_list_targets(const struct queue_machine *m, const struct pe
 enum { FORWARD_LONG_LANE = 16384 /* messages; replicated behaviour */ };
 /* Returns whether at least so many routed messages wait for the target. */
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
+/* Returns the number of pending messages that have left a queue of this group. */
+uint64_t forwarding_from_queues(const struct queue_machine *m);
 /* Returns the last number that was given to a message. */
 uint64_t forwarding_last_number(const struct queue_machine *m);
 /* Returns the oldest unrouted message whose number is at least `number`, or NULL. */

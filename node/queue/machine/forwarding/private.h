@@ -45,6 +45,7 @@ struct former_route {
 
 struct forwarding_state {
     uint64_t last_number, last_serial;
+    uint64_t from_queues;               /* pending messages that have a source */
     uint16_t tag;                       /* forward_command.h; 0 unless the group was recreated */
     struct pending_message **scheduled; /* a heap, by due time */
     size_t scheduled_count, scheduled_capacity;

@@ -1,4 +1,5 @@
 /* The invariants of ports and queues. Tests and the simulator ask after each entry, a restore once. */
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 
@@ -139,7 +140,7 @@ static bool check_queue(struct queue *q, struct err *err)
     if (q->fair && !fair_check(q, err)) return false;
     if (!selections_check(q, err)) return false;
     uint64_t next_ms = timer_next(q);
-    if (next_ms != UINT64_MAX && (!q->timer_ms || q->timer_ms > next_ms))
+    if ((next_ms != UINT64_MAX || q->postponed) && (!q->timer_ms || q->timer_ms > next_ms))
         return err_set(err, ERR_INVALID, "queue %llu has a timer that is set too late", (unsigned long long)q->id),
                false;
     return true;
@@ -257,6 +258,7 @@ bool queues_check_progress(struct queue_machine *m, struct err *err)
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         if (!gate_check(q, err)) return false;
+        if (q->postponed & POSTPONED_DELIVERY) continue;
         if (q->ready && next_consumer(q) && has_missed_delivery(m, q))
             return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
                            (unsigned long long)q->id),

@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
@@ -16,7 +17,10 @@ static bool next_for_get(struct queue_machine *m, struct queue *q, struct machin
                          struct effects *effects)
 {
     while (q->groups ? groups_next(m, q, port, next) : priority_next(m, q, next)) {
-        if (!next->slot->expires_ms || next->slot->expires_ms > m->now_ms) return true;
+        if (!next->slot->expires_ms) return true;
+        bool is_expired = next->slot->expires_ms <= m->now_ms;
+        if (pacing_holds_back(m, q, next, is_expired)) return false;
+        if (!is_expired) return true;
         dead_letter(m, q, next->level, next->number, next->slot, DEAD_EXPIRED, effects);
     }
     return false;
@@ -27,7 +31,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
 {
     uint64_t id;
     uint8_t flags;
-    struct group_choice next;
+    struct group_choice next = {0};
     struct queue *q = command_get_decode(command->payload, &id, &flags) ? queue_find(m, id) : NULL;
     if (!q) {
         reply(port, command, REPLY_NOT_FOUND, NO_RESULT, effects);

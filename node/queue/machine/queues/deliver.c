@@ -1,4 +1,5 @@
 /* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/traces/traces.h"
@@ -161,7 +162,10 @@ void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *eff
     yield(q);
     if (q->active_changed) credit_tell_active(q, effects);
     while (next_delivery(m, q, &next)) {
-        if (next.slot->expires_ms && next.slot->expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms)) {
+        uint64_t expires_ms = next.slot->expires_ms;
+        bool is_expired = expires_ms && expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms);
+        if (expires_ms && pacing_holds_back(m, q, &next, is_expired)) return;
+        if (is_expired) {
             dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
             continue;
         }

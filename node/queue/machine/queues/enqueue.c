@@ -4,6 +4,7 @@
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
@@ -68,6 +69,7 @@ static void drop_one_by_one(struct queue_machine *m, struct queue *q, struct eff
     uint64_t bytes = messages ? SELECTION_GRACE_BYTES : 0;
     while (over_length(&q->settings, beyond(q->ready, messages), beyond(q->ready_bytes, bytes))) {
         struct group_choice victim;
+        if ((!q->fair || q->settings.has_dead_letter_exchange) && !pacing_admit_trim(m, q)) return;
         if (!q->fair) {
             CHECK(queue_front(m, q, &victim.level, &victim.number, &victim.slot));
         } else if (!fair_find_victim(m, q, over_length(&q->settings, 0, q->ready_bytes), &victim)) {
@@ -90,6 +92,7 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
     uint64_t number;
     struct slot *slot;
     while (over_length(&q->settings, q->ready, q->ready_bytes) && queue_front(m, q, &level, &number, &slot)) {
+        if (q->settings.has_dead_letter_exchange && !pacing_admit_trim(m, q)) return;
         dead_letter(m, q, level, number, slot, DEAD_MAXLEN, effects);
         if ((number + 1) % PAGE_SLOTS == 0) drop_head_pages(m, q, level, number + 1, effects);
     }
@@ -409,6 +412,19 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
     return true;
 }
 
+/* Expired messages that wait for their own target must not keep others out, or two full queues that dead-letter to each
+ * other would wait for ever. */
+static bool put_beside_expired(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
+                               const struct stored *content, struct effects *effects)
+{
+    if (!(q->postponed & POSTPONED_EXPIRY) || q->settings.is_log || (c->flags & ENQUEUE_REPORT_DELIVERY)) return false;
+    if (would_take(m, q, c, content->body, is_windowed(c, 0)) || level_full(queue_level(q, level_of(q, c))))
+        return false;
+    put(m, q, c, content, is_windowed(c, 0), effects);
+    if (q->parts.stream) queue_stream_keep_for_replay(m, q, content);
+    return true;
+}
+
 /* In a stream, the place is the offset. */
 static uint64_t next_place(struct queue *q, const struct command_enqueue *c)
 {
@@ -458,6 +474,7 @@ bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source
     if (c.flags & ENQUEUE_WITH_ACKS) release_unacked_key(m, q, &c);
     fork_note_forwarded(m, q, level_of(q, &c));
     if (!may_drop_head(m, q, &c) && would_drop_head(m, q, &parsed)) return false;
+    if (put_beside_expired(m, q, &c, &content, effects)) return true;
     if (waits_while_full(q, &c) && !would_take(m, q, &c, content.body, windowed))
         return put_if_empty(m, q, &c, &content, effects);
     uint64_t accepted = q->parts.ledger.accepted;

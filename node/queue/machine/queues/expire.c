@@ -7,11 +7,12 @@
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 
-enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4 };
+enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4, LEASE_EXTENSION_MS = 1000 };
 
 /* Equal times in the order of queues: the same on every replica, whatever its heap went through. */
 static bool before(const void *left, const void *right)
@@ -58,6 +59,7 @@ uint64_t timer_next(const struct queue *q)
     if (q->gate) at = least(at, gate_deadline_ms(q));
     if (q->suspended) return at;
     at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
+    if (q->postponed & POSTPONED_EXPIRY) return at;
     for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
         uint64_t due_ms;
         if (q->levels[i] && !__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms))
@@ -95,8 +97,9 @@ static void expire_page(struct queue_machine *m, struct queue *q, unsigned level
     struct level *l = q->levels[level];
     for (uint64_t number = page * PAGE_SLOTS; number < (page + 1) * PAGE_SLOTS; number++) {
         struct slot *slot = level_slot(l, number, m->store);
-        if (slot && slot->state == SLOT_READY && slot->expires_ms && slot->expires_ms <= until_ms)
-            dead_letter(m, q, (uint8_t)level, number, slot, DEAD_EXPIRED, effects);
+        if (!slot || slot->state != SLOT_READY || !slot->expires_ms || slot->expires_ms > until_ms) continue;
+        if (!pacing_admit_expiry(m, q)) break;
+        dead_letter(m, q, (uint8_t)level, number, slot, DEAD_EXPIRED, effects);
     }
     level_expiry_back(l, page);
 }
@@ -109,13 +112,22 @@ static void expire_messages(struct queue_machine *m, struct queue *q, size_t *bu
     uint64_t pages[EXPIRE_PAGES_MAX], until_ms = m->now_ms - least(m->now_ms, expiry_grace_ms(q));
     for (unsigned i = 0; q->expiring && *budget && i < q->level_count; i++) {
         if (!q->levels[i]) continue;
-        size_t count = level_expiry_due(q->levels[i], until_ms, pages, *budget);
+        size_t wanted = least(*budget, pacing_allowance(m, q) / PAGE_SLOTS + 1);
+        size_t count = level_expiry_due(q->levels[i], until_ms, pages, wanted);
         for (size_t p = 0; p < count; p++) expire_page(m, q, i, pages[p], until_ms, effects);
         *budget -= count;
     }
 }
 
 /* --- queues --- */
+
+static bool owes_dead_letters(const struct queue_machine *m, const struct queue *q)
+{
+    if (!q->settings.has_dead_letter_exchange || !machine_has(m, SINCE_PACED_REMOVALS)) return false;
+    for (unsigned i = 0; i < q->level_count; i++)
+        if (q->levels[i] && level_earliest(q->levels[i]) <= m->now_ms) return true;
+    return q->settings.overflow == OVERFLOW_DROP_HEAD && queue_is_too_long(q);
+}
 
 static void expire_queue(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
@@ -126,6 +138,10 @@ static void expire_queue(struct queue_machine *m, struct queue *q, struct effect
         uint64_t grace_ms = least(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);
         q->used_ms += m->now_ms + grace_ms - until;
         if (grace_ms) return;
+    }
+    if (owes_dead_letters(m, q)) { /* They would be deleted with the queue. */
+        lease_start(q, m->now_ms + LEASE_EXTENSION_MS);
+        return;
     }
     q->unused_told = true;
     if (effects) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = q->id;
@@ -170,6 +186,8 @@ void timers_run(struct queue_machine *m, struct effects *effects)
     for (size_t i = 0; i < m->queueing->due_count; i++) {
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
+        if (q->postponed & POSTPONED_DELIVERY) queue_mark_changed(m, q);
+        q->postponed = 0;
         retry_due(m, q);
         if (q->gate || lookahead_is_limited(q) || (queue_is_too_long(q) && machine_has(m, SINCE_SELECTORS)))
             queue_mark_changed(m, q);

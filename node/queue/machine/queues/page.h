@@ -76,6 +76,7 @@ struct level {
     uint64_t ready;
     uint64_t upgrade_next;      /* `next` when the group reached feature level 6 */
     uint64_t fork_next;         /* `next` at the last fork (promotion.h) */
+    uint64_t outage_next;       /* `next` at an outage whose length is not confirmed yet, or 0 */
     uint64_t redelivered_below; /* Another cluster may have delivered the messages with lower numbers. */
     uint64_t scanned;           /* message groups have looked at all below it; 0 in other queues ... */
     uint64_t passed;            /* ... and of that so many are ready */

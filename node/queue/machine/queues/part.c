@@ -1,4 +1,5 @@
 /* The queues part, as the core sees it. */
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/trace_block.h"
@@ -57,6 +58,7 @@ static void restored(struct queue_machine *m)
     /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
+        if (q->postponed & POSTPONED_DELIVERY) continue;
         if (q->ready && !q->groups && !q->selections && next_consumer(q)) capacity_block(m, q, true);
     }
 }
@@ -118,6 +120,7 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
     .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
     .blocks[BLOCK_WINDOWS] = {SECTION_WINDOWS, windows_exist, NULL, windows_restore, windows_encode},
+    .blocks[BLOCK_PACING] = {SECTION_PACING, pacing_exists, NULL, pacing_restore, pacing_encode},
     .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},
     .blocks[BLOCK_SELECTORS] = {SECTION_SELECTORS, selections_exist, NULL, selections_restore, selections_encode},
     .blocks[BLOCK_ANNOTATIONS] = {SECTION_ANNOTATIONS, annotations_exist, NULL, annotations_restore,

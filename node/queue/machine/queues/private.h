@@ -91,6 +91,7 @@ struct queue {
     uint64_t fork_offset;             /* the next offset of its stream at the last fork (promotion.h) */
     bool upgraded;                    /* It existed when the group reached feature level 6. */
     bool suspended;                   /* the settings may be outdated (topology_sync.h) */
+    uint8_t postponed;                /* See pacing.h. */
 };
 
 /* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port

@@ -46,6 +46,8 @@ struct dedup *queue_open_dedup(const struct queue_machine *m, struct queue *q);
 void queue_count_enqueued(struct queue *q, uint64_t count);
 /* Call it whenever one of the queue's deadlines may have moved earlier. */
 void queue_update_timer(struct queue_machine *m, struct queue *q);
+/* Call it when the queue may be able to dead-letter more messages. Continues the removals that have waited for that. */
+void queue_continue_removals(struct queue_machine *m, struct queue *q);
 /* Asks the leader to delete the queue as unused. */
 void queue_request_deletion(struct queue *q, struct effects *effects);
 /* Returns false while the queue is about to be deleted, or has a length limit that may have been lifted. */
@@ -125,6 +127,8 @@ void queues_revive_expired(struct queue_machine *m);
 /* Notes which messages exist now, because they keep the deduplication keys with which links may have sent them. */
 void queues_mark_upgrade(struct queue_machine *m);
 
+/* Notes which messages are older than the pending downtime, or forgets that if the clock is trusted again. */
+void queues_mark_outage(struct queue_machine *m);
 /* Keeps downtime that has just been added to the elapsed time from counting for delivery rates. */
 void queues_skip_downtime(struct queue_machine *m, uint64_t downtime_ms);
 

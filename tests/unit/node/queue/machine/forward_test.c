@@ -70,6 +70,23 @@ static void a_message_that_does_not_wait_is_counted_by_the_full_target(void **st
     expect(forward(b, 6, 6, ENQUEUE_WAITS), FORWARD_REFUSED, 5);
 }
 
+static void expired_messages_that_cannot_leave_do_not_block_a_cycle(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = with_dead_letter_exchange();
+    s.overflow = OVERFLOW_REJECT_PUBLISH;
+    s.max_length = 2;
+    s.message_ttl_ms = 100;
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.removal_step = 1});
+    command_sync_encode(begin_system(b), &(struct command_sync){.resume = true, .version_1_1 = true});
+    end_system(b);
+    configure_at(b, 1, TARGET, s);
+    expect(forward(b, 1, 5, ENQUEUE_WHOLE), FORWARD_REFUSED, 2);
+    pass(b, 100);
+    counts(b, TARGET, 1, 0);
+    expect(forward(b, 3, 5, ENQUEUE_WHOLE), FORWARD_TAKEN, 5);
+}
+
 static void a_moved_message_makes_no_queue_drop_its_head(void **state)
 {
     struct bench *b = *state;
@@ -251,6 +268,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_target_takes_each_message_once_and_in_order_however_often_it_refuses),
         BENCH_TEST(a_message_that_does_not_wait_is_counted_by_the_full_target),
+        BENCH_TEST(expired_messages_that_cannot_leave_do_not_block_a_cycle),
         BENCH_TEST(a_moved_message_makes_no_queue_drop_its_head),
         BENCH_TEST(a_limit_that_may_be_outdated_discards_nothing),
         BENCH_TEST(a_message_above_the_byte_limit_enters_an_empty_queue),

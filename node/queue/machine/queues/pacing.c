@@ -1,0 +1,154 @@
+#include "node/queue/machine/queues/pacing.h"
+
+#include "node/queue/machine/queues/selection.h"
+
+/* All replicas must use the same values, so they change only with the feature level. */
+enum {
+    REMOVAL_STEP = 16384, /* removals in one entry, and the pending messages at which a queue pauses */
+    CROWDED_STEPS = 2,    /* If the whole group has so many steps pending, ... */
+    CROWDED_SHARE = 64,   /* ... a queue pauses at this fraction of a step. */
+    /* Consumers wait for the removal of expired messages, so deliveries have a higher bound. */
+    DELIVERY_PENDING_MAX = 4 * REMOVAL_STEP,
+    RETRY_MS = 1000, /* Covers the rare reasons to continue, such as a purge, a new policy or a corrected clock. */
+    COST_QUEUE = 50, /* ns, for the fiber */
+};
+
+static uint32_t step_of(const struct queue_machine *m)
+{
+    return bound_or(m->bounds.removal_step, REMOVAL_STEP);
+}
+
+static void postpone(struct queue_machine *m, struct queue *q, uint8_t what, uint64_t delay_ms)
+{
+    CHECK(delay_ms);
+    q->postponed |= what;
+    queue_trim_at(m, q, m->now_ms + delay_ms);
+}
+
+/* --- removals --- */
+
+/* A queue without pending messages always has an allowance, so the stuck targets of other queues cannot stop it. */
+uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
+{
+    if (!q->settings.has_dead_letter_exchange || !machine_has(m, SINCE_PACED_REMOVALS)) return UINT32_MAX;
+    uint32_t bound = step_of(m);
+    if (forwarding_from_queues(m) >= (uint64_t)CROWDED_STEPS * bound)
+        bound = (bound + CROWDED_SHARE - 1) / CROWDED_SHARE;
+    return q->parts.pending < bound ? bound - (uint32_t)q->parts.pending : 0;
+}
+
+static bool admit(struct queue_machine *m, struct queue *q, uint8_t what, bool is_paused)
+{
+    if (!machine_has(m, SINCE_PACED_REMOVALS)) return true;
+    if (is_paused || m->entry_removals >= step_of(m)) {
+        postpone(m, q, what, is_paused ? RETRY_MS : 1);
+        return false;
+    }
+    m->entry_removals++;
+    return true;
+}
+
+bool pacing_admit_trim(struct queue_machine *m, struct queue *q)
+{
+    return admit(m, q, POSTPONED_TRIM, !pacing_allowance(m, q));
+}
+
+/* EXPIRE_PAGES_MAX already bounds this work for an entry. */
+bool pacing_admit_expiry(struct queue_machine *m, struct queue *q)
+{
+    if (pacing_allowance(m, q)) return true;
+    postpone(m, q, POSTPONED_EXPIRY, RETRY_MS);
+    return false;
+}
+
+void queue_continue_removals(struct queue_machine *m, struct queue *q)
+{
+    if (!q->postponed) return;
+    if ((q->postponed & POSTPONED_DELIVERY) || pacing_allowance(m, q)) queue_trim_at(m, q, m->now_ms);
+}
+
+/* --- deliveries --- */
+
+void queues_mark_outage(struct queue_machine *m)
+{
+    if (!machine_has(m, SINCE_DOWNTIME_HOLDS)) return;
+    for (size_t i = 0; i < m->queue_count; i++) {
+        const struct queue *q = m->order[i];
+        for (unsigned level = 0; level < q->level_count; level++) {
+            struct level *l = q->levels[level];
+            if (l) l->outage_next = m->clock.after_outage && q->expiring ? l->next : 0;
+        }
+    }
+}
+
+/* The time alone does not tell, because a short TTL that began after the outage is not extended by the downtime. */
+static bool may_have_expired(const struct queue_machine *m, const struct queue *q, const struct group_choice *next)
+{
+    return m->clock.pending_ms && next->number < q->levels[next->level]->outage_next &&
+           next->slot->expires_ms <= m->now_ms + m->clock.pending_ms;
+}
+
+bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool is_expired)
+{
+    CHECK(next->slot->expires_ms);
+    CHECK(next->slot->state == SLOT_READY);
+    if (is_expired) {
+        bool is_paused = q->settings.has_dead_letter_exchange && q->parts.pending >= DELIVERY_PENDING_MAX;
+        if (admit(m, q, POSTPONED_DELIVERY, is_paused)) return false;
+    } else {
+        if (!may_have_expired(m, q, next)) return false;
+        postpone(m, q, POSTPONED_DELIVERY, RETRY_MS);
+    }
+    if (next->consumer && next->consumer->selection) selections_note_return(q, next->level, next->number);
+    else if (q->groups) groups_back(q, next->level, next->number, false);
+    return true;
+}
+
+/* --- the manifest --- */
+
+static unsigned count_marks(const struct queue *q)
+{
+    unsigned count = 0;
+    for (unsigned level = 0; level < q->level_count; level++)
+        count += q->levels[level] && q->levels[level]->outage_next;
+    return count;
+}
+
+bool pacing_exists(const struct queue_machine *m)
+{
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (m->order[i]->postponed || count_marks(m->order[i])) return true;
+    return false;
+}
+
+void pacing_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    for (size_t i = 0; i < m->queue_count; i++) {
+        const struct queue *q = m->order[i];
+        buf_put_varint(b, q->postponed);
+        buf_put_varint(b, count_marks(q));
+        for (unsigned level = 0; level < q->level_count; level++) {
+            if (!q->levels[level] || !q->levels[level]->outage_next) continue;
+            buf_put_varint(b, level);
+            buf_put_varint(b, q->levels[level]->outage_next);
+        }
+        fiber_worked(f, COST_QUEUE);
+    }
+}
+
+void pacing_restore(struct queue_machine *m, struct reader *r)
+{
+    for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
+        struct queue *q = m->order[i];
+        uint64_t postponed = reader_varint(r);
+        if (postponed > POSTPONED_ALL) reader_fail(r);
+        q->postponed = (uint8_t)postponed;
+        for (uint64_t count = reader_varint(r); count && !r->failed; count--) {
+            uint64_t level = reader_varint(r);
+            uint64_t next = reader_varint(r);
+            struct level *l = level < q->level_count ? q->levels[level] : NULL;
+            if (l && next <= l->next) l->outage_next = next;
+            else reader_fail(r);
+        }
+    }
+}

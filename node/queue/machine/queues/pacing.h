@@ -1,0 +1,33 @@
+/* Removals and deliveries that a queue postpones.
+ *
+ * A pending dead letter takes memory on every replica, and a queued message does not. Length limits and expiry therefore
+ * work in steps, and pause while many dead letters are pending. A delivery waits while the next message has expired but
+ * cannot be removed yet, or would expire with downtime that is not confirmed (clock.h).
+ *
+ * A queue that has postponed something always has a timer, which clears `queue.postponed` and tries again.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_MACHINE_QUEUES_PACING_H
+#define WARREN_NODE_QUEUE_MACHINE_QUEUES_PACING_H
+
+#include "node/queue/machine/queues/private.h"
+
+/* The bits of `queue.postponed`. They are stored in manifests. */
+enum { POSTPONED_TRIM = 1, POSTPONED_EXPIRY = 2, POSTPONED_DELIVERY = 4, POSTPONED_ALL = 7 };
+
+/* Returns how many more messages the queue's length limit and expiry may dead-letter now. */
+uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q);
+/* Returns whether the length limit may remove one message, and counts it. Otherwise postpones the trimming. */
+bool pacing_admit_trim(struct queue_machine *m, struct queue *q);
+/* Returns whether the timer may remove one expired message. Otherwise postpones the expiry. */
+bool pacing_admit_expiry(struct queue_machine *m, struct queue *q);
+/* Returns true if the chosen message, which has a TTL, can be neither delivered nor removed now. The choice is then
+ * undone, and the delivery is postponed. */
+bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool is_expired);
+
+/* These implement a block of core/part.h. */
+bool pacing_exists(const struct queue_machine *m);
+void pacing_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void pacing_restore(struct queue_machine *m, struct reader *r);
+
+#endif
