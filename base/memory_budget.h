@@ -12,6 +12,7 @@ enum memory_share {
     MEMORY_READS = 4,      /* With its conversions and the output, a large read takes up to four times its size. */
     MEMORY_RETAINED = 16,  /* A retained message is either in its page or in the output. */
     MEMORY_UNACKED = 8,    /* the index of one channel's unacknowledged messages */
+    MEMORY_HTTP = 8,       /* listings and exports that have not been sent yet */
 };
 
 /* Returns the bytes that each of so many shards may use for a purpose. A watermark of 0 means that there is no bound. */

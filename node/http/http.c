@@ -10,6 +10,7 @@
 #include "node/access/auth/guess.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/metrics/metrics.h"
+#include "node/http/request/budget.h"
 #include "node/http/routes.h"
 #include "node/http/server/closer.h"
 #include "node/http/server/lobby.h"
@@ -30,6 +31,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     pthread_mutex_init(&h->plugins_lock, NULL);
     h->guesses = guess_create();
     h->lobby = lobby_create(HTTP_CONNECTIONS_MAX, server_send_away);
+    h->budget = http_budget_create(node_settings(params->node)->memory_limit);
     h->closer = closer_open();
     snprintf(h->address, sizeof h->address, "%s", *params->address ? params->address : params->tls.address);
     h->restore_inbox = restore_inbox_open(params->node);
@@ -38,7 +40,7 @@ int http_open(struct http **out, const struct http_params *params, struct err *e
     h->sampler = sampler_open(h); /* before requests come */
     int code = 0;
     if (params->definitions) boot_open(&h->boot, h, params->definitions);
-    h->peers = peers_open(h, question_answer);
+    h->peers = peers_open(h, question_answer, question_list);
     sampler_start(h->sampler);
     struct MHD_Daemon *plain = NULL, *metrics = NULL;
     if (!code && *params->address) code = server_open_plain(h, params->address, false, &plain, err);
@@ -92,6 +94,7 @@ void http_close(struct http *h)
     guess_destroy(h->guesses);
     lobby_destroy(h->lobby);
     closer_close(h->closer);
+    http_budget_destroy(h->budget);
     pthread_mutex_destroy(&h->sources_lock);
     pthread_mutex_destroy(&h->plugins_lock);
     json_decref(h->plugins_unsaved);

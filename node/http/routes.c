@@ -9,6 +9,7 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/definitions/definitions.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/request.h"
 #include "node/http/route_table.h"
 #include "node/http/routes.h"
@@ -196,15 +197,20 @@ static void call(struct request *r, const struct route_entry *e, struct answer *
     }
 }
 
-/* Neither a refusal nor a listing with gaps may pass for a definite answer. */
-static void withdraw_if_undecided(const struct request *r, struct answer *a)
+static void withdraw(struct answer *a, const char *reason)
 {
-    if (!r->undecided || a->status >= 500 || (a->status < 400 && r->method != HTTP_GET)) return;
     if (a->stream.self) a->stream.close(a->stream.self, false, 0, 0);
     buf_close(&a->body);
     mem_free(a->location);
     *a = (struct answer){.content_type = "application/json"};
-    answer_error(a, 503, "service_unavailable", AUTH_UNDECIDED_MARK "; try again, or see the node's log");
+    answer_error(a, 503, "service_unavailable", reason);
+}
+
+/* Neither a refusal nor a listing with gaps may pass for a definite answer. */
+static void withdraw_if_undecided(const struct request *r, struct answer *a)
+{
+    if (!r->undecided || a->status >= 500 || (a->status < 400 && r->method != HTTP_GET)) return;
+    withdraw(a, AUTH_UNDECIDED_MARK "; try again, or see the node's log");
 }
 
 static void call_within_quotas(struct request *r, struct answer *a)
@@ -271,5 +277,8 @@ void routes_answer(struct request *r, const char *method, struct answer *a)
     else if (!strcmp(method, "OPTIONS")) a->allow = allowed(r->entry);
     else if (r->local || r->entry->handlers[HTTP_GET] == api_health_get) call(r, r->entry, a);
     else call_within_quotas(r, a);
+    http_budget_release(r);
+    if (r->permit == PERMIT_REFUSED)
+        withdraw(a, "other large listings are using this node's memory for HTTP replies; try again, or ask for a page");
     withdraw_if_undecided(r, a);
 }

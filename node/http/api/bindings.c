@@ -100,9 +100,10 @@ static void consider(struct walk *w, const struct binding *b)
     struct buf properties = {0};
     put_properties_key(&properties, b);
     if (fits(f->properties, buf_slice(&properties))) {
-        if (w->key && !json_array_size(w->array)) {
+        if (w->key) {
             buf_put_slice(w->key, b->routing_key);
             buf_put_slice(w->arguments, b->arguments);
+            w->key = NULL;
         }
         json_array_append_new(w->array, binding_json(b, buf_slice(&properties)));
     }
@@ -133,24 +134,32 @@ static void list_explicit(struct shard *s, void *arg)
     while (i++ < HTTP_SLICE && (w->more = topology_next_binding(t, &w->cursor, &b))) consider(w, &b);
 }
 
-static json_t *collect(struct request *r, const struct filter *filter, struct buf *key, struct buf *arguments)
+static void walk_over(struct request *r, void (*slice)(struct shard *s, void *arg), struct walk *w, struct sink sink)
 {
-    struct walk w = {.filter = *filter, .array = json_array(), .key = key, .arguments = arguments, .more = true};
-    struct shard *s = node_shard(r->http->params.node, 0);
+    w->cursor = 0;
+    do {
+        w->array = json_array();
+        shard_call_any(node_shard(r->http->params.node, 0), slice, w);
+        sink.add(sink.self, caller_filter(r, w->array));
+    } while (w->more);
+}
+
+static void collect(struct request *r, const struct filter *filter, struct buf *key, struct buf *arguments,
+                    struct sink sink)
+{
+    struct walk w = {.filter = *filter, .key = key, .arguments = arguments};
     bool implicit = (!filter->source.data || !filter->source.size) && !(filter->has_type && filter->to_exchange);
-    while (implicit && w.more) shard_call_any(s, list_implicit, &w);
-    w.cursor = 0;
-    w.more = !filter->source.data || filter->source.size;
-    while (w.more) shard_call_any(s, list_explicit, &w);
-    return w.array;
+    if (implicit) walk_over(r, list_implicit, &w, sink);
+    if (!filter->source.data || filter->source.size) walk_over(r, list_explicit, &w, sink);
 }
 
 static void answer_list(struct request *r, const struct filter *filter, struct answer *a)
 {
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
-    json_t *found = caller_filter(r, collect(r, filter, NULL, NULL));
-    listing_answer(&listing, found, json_array_size(found), "", a);
+    listing_begin(&listing, "");
+    collect(r, filter, NULL, NULL, listing_sink(&listing));
+    listing_finish(&listing, listing.count, listing.count, a);
 }
 
 void api_bindings_list(struct request *r, struct answer *a)
@@ -271,7 +280,8 @@ static json_t *collect_named(struct request *r, struct filter f, struct buf *key
     buf_reserve(&canonical, 1); /* An empty name must not become the filter that fits all. */
     put_canonical_key(&canonical, f.properties);
     f.properties = buf_slice(&canonical);
-    json_t *found = collect(r, &f, key, arguments);
+    json_t *found = json_array();
+    collect(r, &f, key, arguments, sink_of_array(found));
     buf_close(&canonical);
     return found;
 }

@@ -9,6 +9,7 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/queue_json.h"
+#include "node/http/api/selection.h"
 #include "node/http/api/streams.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
@@ -22,6 +23,7 @@
 
 struct walk {
     uint64_t connection, channel; /* cursors: a slice may end between two channels of a connection */
+    uint64_t resumed;             /* the connection that `channel` belongs to */
     bool more, consumers;
     json_t *array;
 };
@@ -122,6 +124,8 @@ static void walk_slice(struct shard *s, void *arg)
     for (;;) {
         uint64_t before = w->connection;
         if (!shard_next_connection(s, &w->connection, &c)) break;
+        if (w->connection != w->resumed) w->channel = 0; /* The previous one is done, or has closed. */
+        w->resumed = w->connection;
         while (made < HTTP_SLICE / 4 && session_next_channel(c.handle, &w->channel, &channel)) {
             made += w->consumers ? add_consumers(w, s, &c, channel.number) : 1;
             if (!w->consumers) json_array_append_new(w->array, channel_json(s, &c, &channel));
@@ -131,42 +135,43 @@ static void walk_slice(struct shard *s, void *arg)
             w->more = true;
             return;
         }
-        w->channel = 0;
     }
     w->more = false;
 }
 
-static json_t *walk(struct http *h, bool consumers)
+static void put_rates(struct http *h, const struct view *v, json_t *channels)
 {
-    struct walk w = {.array = json_array(), .consumers = consumers};
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        w.connection = w.channel = 0;
-        do shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-        while (w.more);
-    }
-    return w.array;
-}
-
-json_t *channels_here(struct http *h, const struct view *v)
-{
-    json_t *all = walk(h, false);
-    for (size_t i = 0; i < json_array_size(all); i++) {
+    for (size_t i = 0; i < json_array_size(channels); i++) {
         char key[200];
-        json_t *o = json_array_get(all, i);
+        json_t *o = json_array_get(channels, i);
         snprintf(key, sizeof key, "channel %s", json_string_value(json_object_get(o, "name")));
         sampler_details(h->sampler, key, v, RANGE_MSG_RATES, json_object_get(o, "message_stats"));
         sampler_put_idle(h->sampler, key, o);
         erlang_fields_put_process(o, v);
     }
-    return all;
 }
 
-json_t *consumers_here(struct http *h)
+static void walk(struct http *h, const struct view *v, bool consumers, struct sink sink)
 {
-    json_t *all = walk(h, true), *streams = stream_consumers_here(h);
-    json_array_extend(all, streams);
-    json_decref(streams);
-    return all;
+    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
+        for (struct walk w = {.more = true, .consumers = consumers}; w.more;) {
+            w.array = json_array();
+            shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
+            if (!consumers) put_rates(h, v, w.array);
+            sink.add(sink.self, w.array);
+        }
+    }
+}
+
+void channels_here(struct http *h, const struct view *v, struct sink sink)
+{
+    walk(h, v, false, sink);
+}
+
+void consumers_here(struct http *h, struct sink sink)
+{
+    walk(h, NULL, true, sink);
+    sink.add(sink.self, stream_consumers_here(h));
 }
 
 /* --- single active consumers: which one it is, the queue's replica here knows --- */
@@ -202,46 +207,74 @@ static void look(struct shard *s, void *arg)
     }
 }
 
-static json_t *consumers_everywhere(struct request *r)
+struct consumer_search {
+    struct request *request;
+    json_t *readers; /* Consumers of streams are kept to the end, so that other nodes are asked for lags only once. */
+    struct sink sink;
+};
+
+static void complete_consumers(void *self, json_t *all)
 {
-    json_t *all = peers_list(r->http->peers, consumers_here(r->http), "consumers");
+    struct consumer_search *search = self;
+    struct request *r = search->request;
+    json_t *complete = json_array();
     for (size_t i = 0; i < json_array_size(all); i += HTTP_SLICE / 4) {
         size_t left = json_array_size(all) - i;
         struct looking l = {all, i, i + (left < HTTP_SLICE / 4 ? left : HTTP_SLICE / 4)};
         each_shard(r->http, look, &l);
     }
     for (size_t i = 0; i < json_array_size(all); i++) {
-        json_object_del(json_array_get(all, i), "consumer_id");
-        json_object_del(json_array_get(all, i), "port_id");
+        json_t *o = json_array_get(all, i);
+        json_object_del(o, "consumer_id");
+        json_object_del(o, "port_id");
+        json_array_append(json_object_get(o, LOG_ID) ? search->readers : complete, o);
     }
-    log_lags_put(r, all);
-    return all;
+    json_decref(all);
+    search->sink.add(search->sink.self, complete);
+}
+
+static void each_consumer(struct request *r, const char *object, const char *member, struct slice text,
+                          struct sink sink)
+{
+    struct consumer_search search = {r, json_array(), sink};
+    struct selection wanted = {object, member, text, .next = {complete_consumers, &search}};
+    consumers_here(r->http, selection_sink(&wanted));
+    peers_each(r, "consumers", (struct slice){0}, selection_sink(&wanted));
+    log_lags_put(r, search.readers);
+    sink.add(sink.self, search.readers);
 }
 
 /* --- paths --- */
 
-static json_t *channels_seen(struct request *r)
+static void each_channel(struct request *r, const char *object, const char *member, struct slice text, struct sink sink)
 {
-    json_t *all = peers_list_view(r, channels_here(r->http, &r->view), "channels");
-    for (size_t i = json_array_size(all); i-- > 0 && !caller_monitors(r);)
-        if (!caller_owns(r, json_array_get(all, i))) json_array_remove(all, i);
-    return all;
+    struct selection seen = {object, member, text, r, sink};
+    channels_here(r->http, &r->view, selection_sink(&seen));
+    peers_each(r, "channels", (struct slice){0}, selection_sink(&seen));
+}
+
+static void answer_list(struct request *r, const char *object, const char *member, struct slice text, struct answer *a)
+{
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "name");
+    each_channel(r, object, member, text, listing_named_sink(&listing));
+    listing_finish(&listing, listing.count, listing.total, a);
 }
 
 void api_channels_list(struct request *r, struct answer *a)
 {
-    listing_answer_named(r, channels_seen(r), "name", a);
+    answer_list(r, NULL, NULL, (struct slice){0}, a);
 }
 
 void api_channels_of_vhost(struct request *r, struct answer *a)
 {
-    if (vhost_answer(r, r->captures[0], a))
-        listing_answer_named(r, listing_keep(channels_seen(r), NULL, "vhost", r->captures[0]), "name", a);
+    if (vhost_answer(r, r->captures[0], a)) answer_list(r, NULL, "vhost", r->captures[0], a);
 }
 
 void api_channels_of_connection(struct request *r, struct answer *a)
 {
-    listing_answer_named(r, listing_keep(channels_seen(r), "connection_details", "name", r->captures[0]), "name", a);
+    answer_list(r, "connection_details", "name", r->captures[0], a);
 }
 
 /* The channel as rows name it; borrowed; NULL: none does. */
@@ -256,16 +289,19 @@ static json_t *details_of(const json_t *channel, const json_t *flows)
 
 void api_channel_get(struct request *r, struct answer *a)
 {
-    json_t *found = listing_keep(channels_seen(r), NULL, "name", r->captures[0]), *one = json_array_get(found, 0);
+    json_t *found = json_array();
+    each_channel(r, NULL, "name", r->captures[0], sink_of_array(found));
+    json_t *one = json_array_get(found, 0);
     if (!one) {
         answer_not_found(a);
     } else {
-        json_t *consumers = consumers_everywhere(r);
+        json_t *consumers = json_array();
+        each_consumer(r, "channel_details", "name", r->captures[0], sink_of_array(consumers));
         json_t *flows = flows_everywhere(r), *self = details_of(one, flows);
         json_put(one, "publishes", flows_of(flows, "channel_details", self, "exchange"));
         json_put(one, "deliveries", flows_of(flows, "channel_details", self, "queue"));
         json_decref(flows);
-        json_put(one, "consumer_details", listing_keep(consumers, "channel_details", "name", r->captures[0]));
+        json_put(one, "consumer_details", consumers);
         answer_json(a, columns_of(one, request_query(r, "columns")));
     }
     json_decref(found);
@@ -273,18 +309,29 @@ void api_channel_get(struct request *r, struct answer *a)
 
 json_t *consumers_of_queue(struct request *r, struct slice vhost, struct slice name)
 {
-    json_t *all = consumers_everywhere(r);
-    return listing_keep(listing_keep(all, "queue", "vhost", vhost), "queue", "name", name);
+    json_t *found = json_array();
+    struct selection in_vhost = {"queue", "vhost", vhost, .next = sink_of_array(found)};
+    each_consumer(r, "queue", "name", name, selection_sink(&in_vhost));
+    return found;
+}
+
+static void add_seen_consumers(void *self, json_t *batch)
+{
+    struct listing *listing = self;
+    struct sink sink = listing_named_sink(listing);
+    for (size_t i = json_array_size(batch); i-- > 0;) {
+        const json_t *queue = json_object_get(json_array_get(batch, i), "queue");
+        if (!caller_sees(listing->request, slice_json(json_object_get(queue, "vhost")))) json_array_remove(batch, i);
+    }
+    sink.add(sink.self, batch);
 }
 
 void api_consumers_list(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    json_t *all = consumers_everywhere(r);
-    if (vhost.data) listing_keep(all, "queue", "vhost", vhost);
-    for (size_t i = json_array_size(all); i-- > 0;)
-        if (!caller_sees(r, slice_json(json_object_get(json_object_get(json_array_get(all, i), "queue"), "vhost"))))
-            json_array_remove(all, i);
-    listing_answer_named(r, all, "channel_details.name,consumer_tag", a);
+    struct listing listing;
+    if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "channel_details.name,consumer_tag");
+    each_consumer(r, "queue", "vhost", vhost, (struct sink){add_seen_consumers, &listing});
+    listing_finish(&listing, listing.count, listing.total, a);
 }

@@ -110,28 +110,30 @@ void api_check_metadata_with_data(struct request *r, struct answer *a)
     else check_failed_because(a, NULL, "Metadata store has not yet reported as initialized with data");
 }
 
+static void add_leaderless(void *queues, const struct queue_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const struct queue_facts *q = &list->items[i];
+        if (q->leader) continue;
+        json_t *o = json_object();
+        json_put(o, "name", json_slice(queue_name(list, q)));
+        json_put(o, "virtual_host", json_slice(queue_vhost(list, q)));
+        json_put(o, "type", json_string("quorum"));
+        json_array_append_new(queues, o);
+    }
+}
+
 /* {vhost} or all-vhosts, and a pattern of names. */
 void api_check_leaderless_queues(struct request *r, struct answer *a)
 {
     bool of_vhost = strstr(r->pattern, "/vhost/{}") != NULL;
     struct slice vhost = of_vhost ? r->captures[0] : (struct slice){0}, pattern = r->captures[of_vhost];
     struct listing listing = {0};
-    struct queue_list list;
     if ((of_vhost && !vhost_answer(r, vhost, a)) || !listing_of_pattern(&listing, r, pattern, a)) return;
     json_t *queues = json_array();
-    queue_list_open(&list, r->http, vhost, (struct slice){0}, &listing);
-    for (size_t i = 0; i < list.count; i++) {
-        const struct queue_facts *q = &list.items[i];
-        if (q->leader) continue;
-        json_t *o = json_object();
-        json_put(o, "name", json_slice(queue_name(&list, q)));
-        json_put(o, "virtual_host", json_slice(queue_vhost(&list, q)));
-        json_put(o, "type", json_string("quorum"));
-        json_array_append_new(queues, o);
-    }
+    queue_list_each(r->http, vhost, &listing, add_leaderless, queues);
     if (!json_array_size(queues)) check_passed(a);
     else check_failed_because(a, json_pack("{s:O}", "queues", queues), "There are queues without an elected leader");
     json_decref(queues);
-    queue_list_close(&list);
     listing_close(&listing);
 }

@@ -7,6 +7,7 @@
 #include "node/http/api/erlang_fields.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/api/selection.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
@@ -73,9 +74,18 @@ static json_t *connection_json(struct shard *s, const struct shard_connection_in
     return o;
 }
 
-static void list_connection(struct shard *s, const struct shard_connection_info *info, void *arg)
+struct walk {
+    uint64_t cursor;
+    bool more;
+    json_t *batch;
+};
+
+static void list_slice(struct shard *s, void *arg)
 {
-    json_array_append_new(arg, connection_json(s, info));
+    struct walk *w = arg;
+    struct shard_connection_info info;
+    for (unsigned i = 0; i < HTTP_SLICE / 4 && (w->more = shard_next_connection(s, &w->cursor, &info)); i++)
+        json_array_append_new(w->batch, connection_json(s, &info));
 }
 
 static void put_rates(struct http *h, const struct view *v, json_t *o)
@@ -86,43 +96,61 @@ static void put_rates(struct http *h, const struct view *v, json_t *o)
     erlang_fields_put_process(o, v);
 }
 
-json_t *connections_here(struct http *h, const struct view *v)
+void connections_here(struct http *h, const struct view *v, struct sink sink)
 {
-    json_t *all = json_array();
-    each_connection(h, HTTP_SLICE / 4, list_connection, NULL, all);
-    for (size_t i = 0; i < json_array_size(all); i++) put_rates(h, v, json_array_get(all, i));
-    return all;
+    for (uint16_t shard = 0; shard < node_settings(h->params.node)->shard_count; shard++) {
+        for (struct walk w = {.more = true}; w.more;) {
+            w.batch = json_array();
+            shard_call_any(node_shard(h->params.node, shard), list_slice, &w);
+            for (size_t i = 0; i < json_array_size(w.batch); i++) put_rates(h, v, json_array_get(w.batch, i));
+            sink.add(sink.self, w.batch);
+        }
+    }
+}
+
+static void each_seen(struct request *r, const char *member, struct slice text, struct sink sink)
+{
+    struct selection seen = {NULL, member, text, r, sink};
+    connections_here(r->http, &r->view, selection_sink(&seen));
+    peers_each(r, "connections", (struct slice){0}, selection_sink(&seen));
 }
 
 /* Those that the caller may see: monitoring sees all, others their own. */
-json_t *connections_seen(struct request *r)
+json_t *connections_seen(struct request *r, const char *member, struct slice text)
 {
-    json_t *all = peers_list_view(r, connections_here(r->http, &r->view), "connections");
-    for (size_t i = json_array_size(all); i-- > 0 && !caller_monitors(r);)
-        if (!caller_owns(r, json_array_get(all, i))) json_array_remove(all, i);
-    return all;
+    json_t *found = json_array();
+    each_seen(r, member, text, sink_of_array(found));
+    return found;
+}
+
+static void answer_list(struct request *r, const char *member, struct slice text, struct answer *a)
+{
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "vhost,name");
+    each_seen(r, member, text, listing_named_sink(&listing));
+    listing_finish(&listing, listing.count, listing.total, a);
 }
 
 void api_connections_list(struct request *r, struct answer *a)
 {
-    listing_answer_named(r, connections_seen(r), "vhost,name", a);
+    answer_list(r, NULL, (struct slice){0}, a);
 }
 
 void api_connections_of_vhost(struct request *r, struct answer *a)
 {
-    if (vhost_answer(r, r->captures[0], a))
-        listing_answer_named(r, listing_keep(connections_seen(r), NULL, "vhost", r->captures[0]), "vhost,name", a);
+    if (vhost_answer(r, r->captures[0], a)) answer_list(r, "vhost", r->captures[0], a);
 }
 
 void api_connections_of_user(struct request *r, struct answer *a)
 {
-    listing_answer_named(r, listing_keep(connections_seen(r), NULL, "user", r->captures[0]), "vhost,name", a);
+    answer_list(r, "user", r->captures[0], a);
 }
 
 /* New; NULL when there is none. */
 static json_t *find(struct request *r)
 {
-    json_t *found = listing_keep(connections_seen(r), NULL, "name", r->captures[0]);
+    json_t *found = connections_seen(r, "name", r->captures[0]);
     json_t *first = json_incref(json_array_get(found, 0));
     json_decref(found);
     return first;
@@ -202,7 +230,7 @@ void api_connection_delete(struct request *r, struct answer *a)
 
 void api_connections_of_user_delete(struct request *r, struct answer *a)
 {
-    json_t *found = listing_keep(connections_seen(r), NULL, "user", r->captures[0]);
+    json_t *found = connections_seen(r, "user", r->captures[0]);
     bool allowed = true;
     for (size_t i = 0; allowed && i < json_array_size(found); i++)
         allowed = connection_close_anywhere(r, json_array_get(found, i), a);

@@ -82,18 +82,23 @@ static void list_slice(struct shard *s, void *arg)
 void api_exchanges_list(struct request *r, struct answer *a)
 {
     struct listing listing;
-    struct walk w = {.request = r, .listing = &listing, .vhost = r->captures[0], .array = json_array()};
+    struct walk w = {.request = r, .listing = &listing, .vhost = r->captures[0]};
     if (!listing_open(&listing, r, a)) return;
     if (w.vhost.data && !vhost_answer(r, w.vhost, a)) {
         listing_close(&listing);
-        json_decref(w.array);
         return;
     }
-    do shard_call_any(node_shard(r->http->params.node, 0), list_slice, &w);
-    while (w.more);
-    w.array = caller_filter(r, w.array);
-    exchange_stats_put(r, w.array);
-    listing_answer(&listing, w.array, w.total, "vhost,name", a);
+    json_t *stats = listing_uses(&listing, "message") ? exchange_stats_everywhere(r) : NULL;
+    struct sink sink = listing_sink(&listing);
+    listing_begin(&listing, "vhost,name");
+    do {
+        w.array = json_array();
+        shard_call_any(node_shard(r->http->params.node, 0), list_slice, &w);
+        exchange_stats_put(stats, caller_filter(r, w.array));
+        sink.add(sink.self, w.array);
+    } while (w.more);
+    json_decref(stats);
+    listing_finish(&listing, listing.count, w.total, a);
 }
 
 static void look(struct shard *s, void *arg)
@@ -124,7 +129,9 @@ void api_exchange_get(struct request *r, struct answer *a)
     if (!found) return;
     json_t *array = json_array();
     json_array_append(array, found);
-    exchange_stats_put(r, array);
+    json_t *stats = exchange_stats_everywhere(r);
+    exchange_stats_put(stats, array);
+    json_decref(stats);
     json_decref(array);
     json_t *flows = flows_everywhere(r), *self = columns_of(found, "name,vhost");
     json_put(found, "incoming", flows_of(flows, "exchange", self, "channel_details"));

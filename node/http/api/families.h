@@ -4,6 +4,7 @@
 #define WARREN_NODE_HTTP_API_FAMILIES_H
 
 #include "node/http/request/request.h"
+#include "node/http/request/sink.h"
 #include "node/http/request/view.h"
 #include "router/registry.h"
 
@@ -11,12 +12,13 @@ enum { LOG_LINES_DEFAULT = 50 };
 
 /* --- of this node --- */
 struct totals;
-json_t *connections_here(struct http *h, const struct view *v);
+void connections_here(struct http *h, const struct view *v, struct sink sink);
 /* Returns a new array with the sessions of the AMQP 1.0 connection of this name, which is empty if it is not here. */
 json_t *sessions_here(struct http *h, struct slice connection);
-json_t *channels_here(struct http *h, const struct view *v);
-json_t *consumers_here(struct http *h);
-json_t *queues_here(struct http *h, const struct view *v); /* those whose group this node leads */
+void channels_here(struct http *h, const struct view *v, struct sink sink);
+void consumers_here(struct http *h, struct sink sink);
+/* Lists the queues that this node leads. If `ids` has decimal queue IDs, it lists only those. */
+void queues_here(struct http *h, const struct view *v, struct slice ids, struct sink sink);
 /* Logs and records a change of this node. `format` makes the text after "audit ". */
 void this_node_audit(struct request *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Replies to a request to resume the listeners of a blank node, by starting the real one. */
@@ -97,7 +99,7 @@ json_t *exchange_types_json(void);
 void this_node_note_health_check(struct request *r); /* this_node.c */
 json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
-json_t *connections_seen(struct request *r);
+json_t *connections_seen(struct request *r, const char *member, struct slice text); /* with this text in `member` */
 /* Closes a listed connection on whichever node has it. Only its user or an administrator may; for anyone else, it
  * answers 401 and returns false. */
 bool connection_close_anywhere(struct request *r, const json_t *connection, struct answer *a);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
+#include "node/http/api/selection.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/holders.h"
@@ -123,7 +124,10 @@ void holders_put(struct request *r, json_t *queue)
     json_t *reply = holders_anywhere(r->http, r->captures[0], r->captures[1]);
     json_t *holders = json_object_get(reply, "holders");
     if (json_array_size(holders)) {
-        json_t *consumers = peers_list(r->http->peers, consumers_here(r->http), "consumers");
+        json_t *consumers = json_array();
+        struct selection of_queue = {"queue", "name", r->captures[1], .next = sink_of_array(consumers)};
+        consumers_here(r->http, selection_sink(&of_queue));
+        peers_each(r, "consumers", (struct slice){0}, selection_sink(&of_queue));
         for (size_t i = 0; i < json_array_size(holders); i++) add_channel(json_array_get(holders, i), queue, consumers);
         json_decref(consumers);
     }

@@ -58,22 +58,22 @@ static void put_readers(json_t *queue, const json_t *nodes)
     json_put(queue, "max_offset_lag", json_number(end - lowest));
 }
 
-void log_readers_put(struct request *r, json_t *queues)
+void log_readers_put(struct request *r, struct log_readers *readers, json_t *queue)
 {
-    json_t *nodes = NULL, *reads = NULL;
-    for (size_t i = 0; i < json_array_size(queues); i++) {
-        json_t *queue = json_array_get(queues, i);
-        if (!json_object_get(queue, LOG_ID)) continue;
-        if (!nodes) {
-            nodes = peers_ask(r->http->peers, "log readers");
-            json_array_append_new(nodes, log_readers_here(r->http));
-            reads = stream_reads_everywhere(r);
-        }
-        stream_reads_add_to_stream(queue, (uint64_t)json_integer_value(json_object_get(queue, LOG_ID)), reads);
-        put_readers(queue, nodes);
+    if (!json_object_get(queue, LOG_ID)) return;
+    if (!readers->nodes) {
+        readers->nodes = peers_ask(r->http->peers, "log readers");
+        json_array_append_new(readers->nodes, log_readers_here(r->http));
+        readers->reads = stream_reads_everywhere(r);
     }
-    json_decref(reads);
-    json_decref(nodes);
+    stream_reads_add_to_stream(queue, (uint64_t)json_integer_value(json_object_get(queue, LOG_ID)), readers->reads);
+    put_readers(queue, readers->nodes);
+}
+
+void log_readers_close(struct log_readers *readers)
+{
+    json_decref(readers->reads);
+    json_decref(readers->nodes);
 }
 
 /* --- consumers --- */

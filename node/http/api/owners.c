@@ -72,7 +72,7 @@ static void ask(struct request *r, struct buf *tokens, json_t *found)
     buf_clear(tokens);
 }
 
-static void put(json_t *queue, const json_t *found)
+void owner_put(json_t *queue, const json_t *found)
 {
     char token[24];
     json_t *owner = json_object_get(queue, OWNER);
@@ -84,19 +84,14 @@ static void put(json_t *queue, const json_t *found)
     else json_put(queue, "owner_pid_details", json_object()); /* it is about to go */
 }
 
-void owners_put(struct request *r, json_t *queues)
+json_t *owners_find(struct request *r, const uint64_t *owners, size_t count)
 {
     struct buf tokens = {0};
     json_t *found = json_object();
-    unsigned count = 0;
-    for (size_t i = 0; i < json_array_size(queues); i++) {
-        const json_t *owner = json_object_get(json_array_get(queues, i), OWNER);
-        if (!owner) continue;
-        buf_printf(&tokens, "%llu ", (unsigned long long)json_integer_value(owner));
-        if (++count % OWNERS_ASKED_MAX == 0) ask(r, &tokens, found);
+    for (size_t i = 1; i <= count; i++) {
+        buf_printf(&tokens, "%llu ", (unsigned long long)owners[i - 1]);
+        if (i % OWNERS_ASKED_MAX == 0 || i == count) ask(r, &tokens, found);
     }
-    if (tokens.size) ask(r, &tokens, found);
-    for (size_t i = 0; i < json_array_size(queues) && count; i++) put(json_array_get(queues, i), found);
-    json_decref(found);
     buf_close(&tokens);
+    return found;
 }

@@ -167,7 +167,7 @@ static void put_arguments(json_t *o, struct slice table)
 }
 
 json_t *queue_json(struct http *h, const struct view *v, const struct members *m, const struct queue_list *l,
-                   const struct queue_facts *q)
+                   const struct queue_facts *q, const struct listing *listing)
 {
     struct slice type = slice_str("classic"), arguments = queue_arguments_of(l, q);
     amqp_table_find_string(arguments, "x-queue-type", &type);
@@ -179,7 +179,7 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     json_put(o, "auto_delete", json_boolean(q->auto_delete));
     json_put(o, "exclusive", json_boolean(q->exclusive));
     if (q->owner) json_put(o, OWNER, json_number(q->owner));
-    put_arguments(o, arguments);
+    if (listing_uses(listing, "arguments," QUEUE_DEFAULTS_MEMBER)) put_arguments(o, arguments);
     json_put(o, "node", node_name(m, q->leader));
     json_put(o, "leader", node_name(m, q->leader));
     json_put(o, "leader_id", json_integer(q->leader));
@@ -189,8 +189,8 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     if (q->waiting_reason) json_put(o, "limited_by", json_string(q->waiting_reason));
     if (q->quota.limit_bytes >= 0) json_put(o, "vhost_storage_quota", quota_json(&q->quota));
     json_put(o, "here", json_boolean(q->here));
-    put_replicas(o, m, q);
-    put_policies(o, q);
+    if (listing_uses(listing, "members,online,slave")) put_replicas(o, m, q);
+    if (listing_uses(listing, "policy")) put_policies(o, q);
     json_put(o, "internal", json_false());
     json_put(o, "internal_owner", json_false());
     if (q->delivery_limit != QUEUE_NO_LIMIT) json_put(o, "delivery_limit", json_integer(q->delivery_limit));
@@ -198,14 +198,15 @@ json_t *queue_json(struct http *h, const struct view *v, const struct members *m
     if (v->stats || v->totals) put_lengths(o, &q->stat);
     if (!v->stats) return o;
     put_counts(o, &q->stat);
-    if (q->has_ledger) json_put(o, "ledger", ledger_json_of_queue(&q->stat));
-    put_stats(o, h, v, q);
-    put_memory(o, &q->stat);
-    put_consumption(o, q);
+    if (q->has_ledger && listing_uses(listing, "ledger")) json_put(o, "ledger", ledger_json_of_queue(&q->stat));
+    if (q->is_log || listing_uses(listing, "message_stats,_details,head_message,idle_since,backing_queue"))
+        put_stats(o, h, v, q);
+    if (listing_uses(listing, "memory,_ram,paged_out")) put_memory(o, &q->stat);
+    if (listing_uses(listing, "consumer_")) put_consumption(o, q);
     if (q->fair_keys) json_object_set(o, FAIR_KEYS_MEMBER, q->fair_keys);
-    if (slice_is(type, "classic")) put_backing_queue(o, q);
+    if (slice_is(type, "classic") && listing_uses(listing, "backing_queue,storage_version")) put_backing_queue(o, q);
     if (q->is_log) put_log(o, q);
     else if (q->stat.log_runs) put_kept(o, &q->stat);
-    erlang_fields_put_process(o, v);
+    if (listing_uses(listing, "reductions,garbage_collection")) erlang_fields_put_process(o, v);
     return o;
 }

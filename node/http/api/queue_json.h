@@ -5,16 +5,27 @@
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 
-#define OWNER "owner_token" /* of an exclusive queue, until owners_put() says who that is */
+#define OWNER "owner_token"  /* of an exclusive queue, until owner_put() says who that is */
 #define LOG_ID "log_id"      /* of a log queue, until log_readers_put() says who reads it */
 
-/* New. With as many figures as the view wants. */
+/* New. With as many figures as the view wants. It may lack members that `listing`, if there is one, does not use. */
 json_t *queue_json(struct http *h, const struct view *v, const struct members *m, const struct queue_list *l,
-                   const struct queue_facts *q);
+                   const struct queue_facts *q, const struct listing *listing);
 
-/* owners.c: gives exclusive queues their owner_pid_details, whichever node the connection is on. */
-void owners_put(struct request *r, json_t *queues);
-/* log_readers.c: gives log queues their readers, whichever node they came by: how many, and how far the last one is behind. */
-void log_readers_put(struct request *r, json_t *queues);
+/* queue_listing.c: adds what only other nodes know. Takes over `queue`, the JSON of `q`, and returns the result. */
+json_t *queue_complete(struct request *r, const struct queue_facts *q, json_t *queue);
+
+/* owners.c: finds the connections with these tokens on all nodes. Returns a new object for owner_put(). */
+json_t *owners_find(struct request *r, const uint64_t *owners, size_t count);
+/* Gives an exclusive queue its owner_pid_details. */
+void owner_put(json_t *queue, const json_t *found);
+
+/* What the nodes have said about the readers of streams. It starts zeroed, and is filled for the first stream. */
+struct log_readers {
+    json_t *nodes, *reads;
+};
+/* log_readers.c: gives a stream the number of its readers on all nodes, and the lag of the slowest. */
+void log_readers_put(struct request *r, struct log_readers *readers, json_t *queue);
+void log_readers_close(struct log_readers *readers);
 
 #endif

@@ -136,7 +136,7 @@ json_t *stream_consumers_here(struct http *h)
 
 static json_t *connections(struct request *r)
 {
-    return listing_keep(connections_seen(r), NULL, "protocol", slice_str("stream"));
+    return connections_seen(r, "protocol", slice_str("stream"));
 }
 
 /* Of the vhost and name in the path; new; NULL: there is none. */

@@ -1,6 +1,8 @@
 /* /api/vhosts */
 #include <stdio.h>
 
+#include "base/map.h"
+#include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -20,15 +22,54 @@ static struct item_name name_of(struct slice vhost)
 
 /* --- showing --- */
 
-static void put_counts(json_t *o, struct request *r, const struct queue_list *queues)
+struct vhost_sum {
+    struct stats stats;
+    uint8_t name[];
+};
+
+struct queue_sums {
+    struct map_str vhosts; /* name -> struct vhost_sum */
+    bool has_streams;
+};
+
+static void add_queues(void *arg, const struct queue_list *part)
+{
+    struct queue_sums *sums = arg;
+    for (const struct queue_facts *q = part->items; q < part->items + part->count; q++) {
+        struct slice name = queue_vhost(part, q);
+        struct vhost_sum *sum = map_str_get(&sums->vhosts, name);
+        if (!sum) {
+            sum = mem_zalloc(sizeof *sum + name.size);
+            memcpy(sum->name, name.data, name.size);
+            map_str_set(&sums->vhosts, slice_of(sum->name, name.size), sum);
+        }
+        stats_add_to_vhost(&sum->stats, &q->stat, q->is_log);
+        sums->has_streams = sums->has_streams || q->is_log;
+    }
+}
+
+static void queue_sums_open(struct queue_sums *sums, struct request *r, struct slice vhost)
+{
+    *sums = (struct queue_sums){0};
+    if (r->view.stats) queue_list_each(r->http, vhost, NULL, add_queues, sums);
+}
+
+static void queue_sums_close(struct queue_sums *sums)
+{
+    struct vhost_sum *sum;
+    struct slice name;
+    for (size_t at = 0; (sum = map_str_next(&sums->vhosts, &at, &name));) mem_free(sum);
+    map_str_close(&sums->vhosts);
+}
+
+static void put_counts(json_t *o, struct request *r, const struct queue_sums *queues)
 {
     struct slice name = slice_json(json_object_get(o, "name"));
     struct stats stats = {0};
     struct buf key = {0};
     if (!r->view.stats) return;
-    for (size_t i = 0; i < queues->count; i++)
-        if (slice_equal(queue_vhost(queues, &queues->items[i]), name))
-            stats_add_to_vhost(&stats, &queues->items[i].stat, queues->items[i].is_log);
+    const struct vhost_sum *sum = map_str_get(&queues->vhosts, name);
+    if (sum) stats = sum->stats;
     json_put_stat(o, STAT_MESSAGES, &stats);
     json_put_stat(o, STAT_READY, &stats);
     json_put_stat(o, STAT_UNACKED, &stats);
@@ -42,11 +83,9 @@ static void put_counts(json_t *o, struct request *r, const struct queue_list *qu
 }
 
 /* The other nodes are asked only if there are streams. Returns NULL otherwise. */
-static json_t *find_stream_reads(struct request *r, const struct queue_list *queues)
+static json_t *find_stream_reads(struct request *r, const struct queue_sums *queues)
 {
-    for (size_t i = 0; r->view.stats && i < queues->count; i++)
-        if (queues->items[i].is_log) return stream_reads_everywhere(r);
-    return NULL;
+    return queues->has_streams ? stream_reads_everywhere(r) : NULL;
 }
 
 static void put_quota(struct shard *s, void *vhost)
@@ -62,7 +101,7 @@ static void set_missing(json_t *o, const char *name, json_t *value)
 }
 
 /* Moves the item as stored; what RabbitMQ's tools look for is always there. */
-static json_t *show(struct request *r, json_t *o, const struct queue_list *queues, const json_t *stream_reads)
+static json_t *show(struct request *r, json_t *o, const struct queue_sums *queues, const json_t *stream_reads)
 {
     static const char *const described[] = {"description", "tags", "default_queue_type"};
     struct members members;
@@ -89,10 +128,10 @@ static json_t *show(struct request *r, json_t *o, const struct queue_list *queue
 void api_vhosts_list(struct request *r, struct answer *a)
 {
     struct listing listing;
-    struct queue_list queues;
+    struct queue_sums queues;
     if (!listing_open(&listing, r, a)) return;
     json_t *all = items_shown(r->http, REGISTRY_VHOST, (struct slice){0}), *shown = json_array();
-    queue_list_open(&queues, r->http, (struct slice){0}, (struct slice){0}, NULL);
+    queue_sums_open(&queues, r, (struct slice){0});
     json_t *reads = find_stream_reads(r, &queues);
     for (size_t i = 0; i < json_array_size(all); i++) {
         json_t *one = json_array_get(all, i);
@@ -102,23 +141,23 @@ void api_vhosts_list(struct request *r, struct answer *a)
     }
     json_decref(reads);
     listing_answer(&listing, shown, json_array_size(all), "name", a);
-    queue_list_close(&queues);
+    queue_sums_close(&queues);
     json_decref(all);
 }
 
 void api_vhost_get(struct request *r, struct answer *a)
 {
-    struct queue_list queues;
+    struct queue_sums queues;
     if (!vhost_answer(r, r->captures[0], a)) return;
     json_t *o = item_get(r->http, name_of(r->captures[0]));
     if (!o) o = json_object();
     json_put(o, "name", json_slice(r->captures[0]));
-    queue_list_open(&queues, r->http, r->captures[0], (struct slice){0}, NULL);
+    queue_sums_open(&queues, r, r->captures[0]);
     json_t *reads = find_stream_reads(r, &queues);
     show(r, o, &queues, reads);
     json_decref(reads);
     answer_json(a, columns_of(o, request_query(r, "columns")));
-    queue_list_close(&queues);
+    queue_sums_close(&queues);
     json_decref(o);
 }
 

@@ -6,6 +6,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/delegation.h"
 #include "node/http/api/families.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/request/secrets.h"
@@ -108,13 +109,14 @@ static void list_bindings(struct shard *s, void *arg)
     }
 }
 
-static json_t *walk(struct http *h, void (*slice)(struct shard *s, void *arg), struct slice vhost, const char *order)
-{
-    struct walk w = {.vhost = vhost, .array = json_array()};
-    do shard_call_any(node_shard(h->params.node, 0), slice, &w);
-    while (w.more);
-    return listing_sort(w.array, order);
-}
+/* These lists end the file, and can be long. */
+static const struct section {
+    const char *name, *order;
+    void (*slice)(struct shard *s, void *arg);
+} sections[] = {{"queues", "vhost,name", list_queues},
+                {"exchanges", "vhost,name", list_exchanges},
+                {"bindings", "vhost,source,destination,routing_key", list_bindings}};
+enum { SECTIONS = sizeof sections / sizeof sections[0] };
 
 /* The owner of a link stands beside its value, where RabbitMQ ignores it. */
 static json_t *parameters_with_owners(struct http *h, struct slice vhost)
@@ -201,6 +203,16 @@ static json_t *without_vhost(json_t *items)
     return items;
 }
 
+static void walk(struct http *h, const struct section *section, struct slice vhost, struct sink sink)
+{
+    struct walk w = {.vhost = vhost};
+    do {
+        w.array = json_array();
+        shard_call_any(node_shard(h->params.node, 0), section->slice, &w);
+        sink.add(sink.self, vhost.data ? without_vhost(w.array) : w.array);
+    } while (w.more);
+}
+
 /* Since 4.2 RabbitMQ says what a file is of, for people and for tools that must not take one kind for the other. */
 static void put_origin(json_t *o, const char *format, const char *kind, const char *key, json_t *name)
 {
@@ -211,7 +223,7 @@ static void put_origin(json_t *o, const char *format, const char *kind, const ch
     json_put(o, QUEUE_DEFAULTS_MEMBER, json_string(queue_defaults_names[DEFAULTS_OF_3_13]));
 }
 
-json_t *definitions_of_vhost(struct http *h, struct slice vhost)
+static json_t *head_of_vhost(struct http *h, struct slice vhost)
 {
     static const char *const policy[] = {"name", "pattern", "apply-to", "definition", "priority", NULL};
     json_t *o = json_object();
@@ -223,13 +235,10 @@ json_t *definitions_of_vhost(struct http *h, struct slice vhost)
     put_vhost(o, h, vhost);
     json_put(o, "parameters", without_vhost(parameters(h, vhost)));
     json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, vhost), policy));
-    json_put(o, "queues", without_vhost(walk(h, list_queues, vhost, "name")));
-    json_put(o, "exchanges", without_vhost(walk(h, list_exchanges, vhost, "name")));
-    json_put(o, "bindings", without_vhost(walk(h, list_bindings, vhost, "source,destination,routing_key")));
     return o;
 }
 
-json_t *definitions_of_all(struct http *h)
+static json_t *head_of_all(struct http *h)
 {
     static const char *const user[] = {"name", "password_hash", "hashing_algorithm", "tags", "limits", NULL};
     static const char *const permission[] = {"user", "vhost", "configure", "write", "read", NULL};
@@ -250,10 +259,27 @@ json_t *definitions_of_all(struct http *h)
     json_put(o, "parameters", parameters(h, all));
     json_put(o, "global_parameters", project_all(global_parameters(h), global));
     json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, all), policy));
-    json_put(o, "queues", walk(h, list_queues, all, "vhost,name"));
-    json_put(o, "exchanges", walk(h, list_exchanges, all, "vhost,name"));
-    json_put(o, "bindings", walk(h, list_bindings, all, "vhost,source,destination,routing_key"));
     return o;
+}
+
+static json_t *with_sections(struct http *h, struct slice vhost, json_t *head)
+{
+    for (size_t i = 0; i < SECTIONS; i++) {
+        json_t *items = json_array();
+        walk(h, &sections[i], vhost, sink_of_array(items));
+        json_put(head, sections[i].name, listing_sort(items, sections[i].order));
+    }
+    return head;
+}
+
+json_t *definitions_of_vhost(struct http *h, struct slice vhost)
+{
+    return with_sections(h, vhost, head_of_vhost(h, vhost));
+}
+
+json_t *definitions_of_all(struct http *h)
+{
+    return with_sections(h, (struct slice){0}, head_of_all(h));
 }
 
 static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
@@ -267,6 +293,30 @@ static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
     return definitions;
 }
 
+/* An export waits for its permit first. After a wait in the middle, it could have bindings without their queues. */
+static void answer_export(struct request *r, struct slice vhost, struct answer *a)
+{
+    struct listing listings[SECTIONS] = {0};
+    struct rows *lists[SECTIONS];
+    struct buf before = {0};
+    if (!http_budget_acquire(r)) return;
+    json_t *head = vhost.data ? without_foreign_secrets(r, head_of_vhost(r->http, vhost)) : head_of_all(r->http);
+    json_append_text(&before, head);
+    json_decref(head);
+    before.size -= strlen("}");
+    for (size_t i = 0; i < SECTIONS; i++) {
+        listing_begin(&listings[i], sections[i].order);
+        walk(r->http, &sections[i], vhost, listing_sink(&listings[i]));
+    }
+    for (size_t i = 0; i < SECTIONS; i++) {
+        lists[i] = listings[i].rows;
+        buf_printf(&before, ",\"%s\":", sections[i].name);
+        rows_finish(lists[i], 0, listings[i].count, buf_slice(&before), slice_str(i == SECTIONS - 1 ? "}" : ""));
+        buf_close(&before);
+    }
+    rows_send(lists, SECTIONS, r->http->budget, a);
+}
+
 void api_definitions_get(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
@@ -274,7 +324,5 @@ void api_definitions_get(struct request *r, struct answer *a)
     site_view_read(r->http, &view);
     /* The site's own topology is outdated then, and an export of it would look valid. */
     if (!site_owns_definitions(&view.site)) answer_error(a, 409, "conflict", view.refusal);
-    else if (!vhost.data) answer_json(a, definitions_of_all(r->http));
-    else if (vhost_answer(r, vhost, a))
-        answer_json(a, without_foreign_secrets(r, definitions_of_vhost(r->http, vhost)));
+    else if (!vhost.data || vhost_answer(r, vhost, a)) answer_export(r, vhost, a);
 }

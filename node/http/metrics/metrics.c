@@ -161,7 +161,7 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
     s->begun_ns = clock_read_ns(CLOCK_MONOTONIC);
     totals_gather(r->http, &s->totals);
     a->content_type = "text/plain; version=0.0.4";
-    a->stream = (struct stream_source){s, scrape_next, scrape_close};
+    a->stream = (struct stream_source){.self = s, .next = scrape_next, .close = scrape_close};
     return s;
 }
 

@@ -161,7 +161,7 @@ struct row {
     bool is_log;
     size_t vhost, name, end;
 };
-struct rows {
+struct queue_rows {
     const struct queue_figure *figure;
     uint32_t group;
     uint64_t cursor;
@@ -181,7 +181,7 @@ static bool ledger_is_current(struct broker *b, uint32_t group)
 
 static void look(struct shard *s, void *arg)
 {
-    struct rows *r = arg;
+    struct queue_rows *r = arg;
     struct broker *b = shard_broker(s);
     struct queue_machine *m = broker_queues(b, r->group);
     r->more = m && broker_leader(b, r->group) == shard_settings(s)->node;
@@ -214,7 +214,7 @@ static void put_discards(struct exposition *e, const char *name, const struct le
     }
 }
 
-static void put_row(struct scrape *s, struct exposition *e, const struct rows *r, const struct row *row,
+static void put_row(struct scrape *s, struct exposition *e, const struct queue_rows *r, const struct row *row,
                     struct buf *labels)
 {
     const struct queue_figure *f = r->figure;
@@ -244,7 +244,7 @@ static bool put_slice(struct scrape *s, struct exposition *e, const struct queue
     struct buf labels = {0};
     if (!s->at.group) s->at.group = 1;
     if (s->at.group >= settings->placement.group_count) return false;
-    struct rows *r = mem_zalloc(sizeof *r);
+    struct queue_rows *r = mem_zalloc(sizeof *r);
     r->figure = f;
     r->group = s->at.group;
     r->cursor = s->at.cursor;

@@ -6,9 +6,10 @@
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
 
-#include "node/http/request/listing.h"
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/http/request/budget.h"
+#include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 
 enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, SORT_KEYS_MAX = 16, PATTERN_STEPS_MAX = 100000 };
@@ -94,7 +95,8 @@ bool listing_open(struct listing *l, struct request *r, struct answer *a)
     *l = (struct listing){.columns = request_query(r, "columns"),
                           .sort = request_query(r, "sort"),
                           .name = request_query(r, "name"),
-                          .reverse = request_flag(r, "sort_reverse")};
+                          .reverse = request_flag(r, "sort_reverse"),
+                          .request = r};
     if (!check_sort(l->sort, a)) return false;
     if (!read_page(l, request_query(r, "page"), request_query(r, "page_size"), a)) return false;
     if (!l->name || !*l->name || !request_flag(r, "use_regex")) return true;
@@ -128,14 +130,15 @@ void listing_close(struct listing *l)
     l->name_kept = NULL;
     pattern_close(l->pattern);
     l->pattern = NULL;
+    rows_destroy(l->rows);
+    l->rows = NULL;
 }
 
 /* --- sorting --- */
 
 struct sortable {
     json_t *item;
-    const json_t *keys[SORT_KEYS_MAX]; /* NULL: it has no such member */
-    size_t at;                         /* where it was: sorting is stable */
+    struct buf key;
 };
 
 /* A member by its dotted path. */
@@ -151,64 +154,60 @@ static const json_t *member(const json_t *o, const char *path, size_t size)
     return o;
 }
 
-static int kind_of(const json_t *v)
+/* The bytes sort as the values do: missing and null first, then numbers, booleans, strings and all others. */
+static void put_key_value(struct buf *key, const json_t *v)
 {
-    return !v || json_is_null(v) ? 0 : json_is_number(v) ? 1 : json_is_boolean(v) ? 2 : json_is_string(v) ? 3 : 4;
+    if (!v || json_is_null(v)) {
+        buf_put_u8(key, 0);
+    } else if (json_is_number(v)) {
+        double number = json_number_value(v);
+        uint64_t bits;
+        memcpy(&bits, &number, sizeof bits);
+        buf_put_u8(key, 1);
+        buf_put_be64(key, number < 0 ? ~bits : bits | UINT64_C(1) << 63);
+    } else if (json_is_boolean(v)) {
+        buf_put_u8(key, json_is_true(v) ? 3 : 2);
+    } else if (json_is_string(v)) {
+        buf_put_u8(key, 4);
+        buf_put(key, json_string_value(v), strlen(json_string_value(v)) + 1);
+    } else {
+        buf_put_u8(key, 5);
+    }
 }
 
-static int compare_values(const json_t *a, const json_t *b)
+static void put_key(struct buf *key, const json_t *item, const char *order)
 {
-    int kinds = kind_of(a) - kind_of(b);
-    if (kinds) return kinds;
-    double x, y;
-    switch (kind_of(a)) {
-    case 1:
-        x = json_number_value(a), y = json_number_value(b);
-        return (x > y) - (x < y);
-    case 2:
-        return json_is_true(a) - json_is_true(b);
-    case 3:
-        return strcmp(json_string_value(a), json_string_value(b));
-    default:
-        return 0;
+    for (unsigned k = 0; k < SORT_KEYS_MAX && *order; k++) {
+        size_t size = strcspn(order, ",");
+        put_key_value(key, member(item, order, size));
+        order += size + (order[size] == ',');
     }
 }
 
 static int compare(const void *left, const void *right)
 {
     const struct sortable *a = left, *b = right;
-    for (unsigned k = 0; k < SORT_KEYS_MAX; k++) {
-        int order = compare_values(a->keys[k], b->keys[k]);
-        if (order) return order;
-    }
-    return (a->at > b->at) - (a->at < b->at);
-}
-
-static json_t *sorted(json_t *items, const char *order, bool reverse)
-{
-    size_t count = json_array_size(items);
-    struct sortable *all = mem_zalloc((count ? count : 1) * sizeof *all);
-    for (size_t i = 0; i < count; i++) {
-        all[i].item = json_incref(json_array_get(items, i));
-        all[i].at = i;
-        const char *at = order;
-        for (unsigned k = 0; k < SORT_KEYS_MAX && *at; k++) {
-            size_t size = strcspn(at, ",");
-            all[i].keys[k] = member(all[i].item, at, size);
-            at += size + (at[size] == ',');
-        }
-    }
-    qsort(all, count, sizeof *all, compare);
-    json_t *result = json_array();
-    for (size_t i = 0; i < count; i++) json_array_append_new(result, all[reverse ? count - 1 - i : i].item);
-    mem_free(all);
-    json_decref(items);
-    return result;
+    return slice_compare(buf_slice(&a->key), buf_slice(&b->key));
 }
 
 json_t *listing_sort(json_t *items, const char *order)
 {
-    return sorted(items, order, false);
+    size_t count = json_array_size(items);
+    struct sortable *all = mem_zalloc(count * sizeof *all);
+    for (size_t i = 0; i < count; i++) {
+        all[i].item = json_array_get(items, i);
+        put_key(&all[i].key, all[i].item, order);
+        buf_put_be64(&all[i].key, i); /* This makes the sort stable. */
+    }
+    qsort(all, count, sizeof *all, compare);
+    json_t *result = json_array();
+    for (size_t i = 0; i < count; i++) {
+        json_array_append(result, all[i].item);
+        buf_close(&all[i].key);
+    }
+    mem_free(all);
+    json_decref(items);
+    return result;
 }
 
 /* --- columns --- */
@@ -253,13 +252,16 @@ json_t *columns_of(json_t *item, const char *columns)
     return o;
 }
 
-static json_t *thin_out(const struct listing *l, json_t *items, size_t from, size_t count)
+bool listing_uses(const struct listing *l, const char *words)
 {
-    json_t *array = json_array();
-    for (size_t i = from; i < from + count; i++)
-        json_array_append_new(array, columns_of(json_array_get(items, i), l->columns));
-    json_decref(items);
-    return array;
+    if (!l || !l->columns || !*l->columns) return true;
+    for (const char *at = words; *at;) {
+        size_t size = strcspn(at, ",");
+        if (memmem(l->columns, strlen(l->columns), at, size)) return true;
+        if (l->sort && memmem(l->sort, strlen(l->sort), at, size)) return true;
+        at += size + (at[size] == ',');
+    }
+    return false;
 }
 
 /* --- the answer --- */
@@ -281,31 +283,60 @@ bool listing_cut(const struct listing *l, size_t count, size_t *from, size_t *sh
     return true;
 }
 
-void listing_answer_cut(struct listing *l, json_t *items, size_t count, size_t total, struct answer *a)
+void listing_begin(struct listing *l, const char *order)
 {
-    items = l->columns ? thin_out(l, items, 0, json_array_size(items)) : items;
-    if (l->paged) {
-        json_t *o = json_object();
-        size_t size = (size_t)l->page_size, pages = (count + size - 1) / size;
-        json_put(o, "filtered_count", json_number(count));
-        json_put(o, "item_count", json_number(json_array_size(items)));
-        json_put(o, "items", items);
-        json_put(o, "page", json_integer(l->page));
-        json_put(o, "page_count", json_number(pages ? pages : 1));
-        json_put(o, "page_size", json_number(size));
-        json_put(o, "total_count", json_number(total));
-        items = o;
-    }
-    answer_json(a, items);
-    listing_close(l);
+    bool has_end = order && l->paged && l->page <= INT32_MAX;
+    CHECK(!l->rows);
+    l->order = order;
+    l->rows = rows_create(has_end ? (size_t)l->page * (size_t)l->page_size : SIZE_MAX, order && l->reverse);
 }
 
-static json_t *cut_out(json_t *items, size_t from, size_t shown)
+static void add_row(struct listing *l, json_t *item)
 {
-    json_t *array = json_array();
-    for (size_t i = from; i < from + shown; i++) json_array_append(array, json_array_get(items, i));
-    json_decref(items);
-    return array;
+    struct buf key = {0};
+    if (l->order && l->sort) put_key(&key, item, l->sort);
+    if (l->order) put_key(&key, item, l->order); /* Without a fixed order of equal items, pages would overlap. */
+    json_t *shown = columns_of(item, l->columns);
+    rows_add(l->rows, buf_slice(&key), shown);
+    l->count++;
+    json_decref(shown);
+    buf_close(&key);
+}
+
+void listing_add(struct listing *l, json_t *item)
+{
+    if (rows_bytes(l->rows) <= HTTP_SMALL_BYTES_MAX || !l->request || http_budget_acquire(l->request)) add_row(l, item);
+    json_decref(item);
+}
+
+static void add_all(void *self, json_t *batch)
+{
+    for (size_t i = 0; i < json_array_size(batch); i++) listing_add(self, json_incref(json_array_get(batch, i)));
+    json_decref(batch);
+}
+
+struct sink listing_sink(struct listing *l)
+{
+    return (struct sink){add_all, l};
+}
+
+void listing_finish(struct listing *l, size_t count, size_t total, struct answer *a)
+{
+    size_t from = 0, shown = l->count;
+    char before[128] = "", after[160] = "";
+    if (!l->order || listing_cut(l, count, &from, &shown, a)) {
+        if (from + shown > l->count) shown = from < l->count ? l->count - from : 0;
+        if (l->paged) {
+            size_t size = (size_t)l->page_size, pages = (count + size - 1) / size;
+            snprintf(before, sizeof before, "{\"filtered_count\":%zu,\"item_count\":%zu,\"items\":", count, shown);
+            snprintf(after, sizeof after, ",\"page\":%ld,\"page_count\":%zu,\"page_size\":%zu,\"total_count\":%zu}",
+                     l->page, pages ? pages : 1, size, total);
+        }
+        rows_finish(l->rows, from, shown, slice_str(before), slice_str(after));
+        rows_send(&l->rows, 1, l->request ? l->request->http->budget : NULL, a);
+        l->rows = NULL;
+    }
+    listing_close(l);
 }
 
 void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a)
@@ -322,18 +353,11 @@ size_t listing_needs(const struct listing *l)
 void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t total, const char *order,
                           struct answer *a)
 {
-    bool chosen = l->sort && *l->sort;
-    const char *wanted = chosen ? l->sort : order;
-    size_t from, shown;
-    if (!listing_cut(l, count, &from, &shown, a)) {
-        json_decref(items);
-        listing_close(l);
-        return;
-    }
-    if (chosen && *order) items = sorted(items, order, false); /* for equals: or pages would overlap */
-    if (*wanted || l->reverse) items = sorted(items, wanted, l->reverse);
-    if (shown < count) items = cut_out(items, from, shown);
-    listing_answer_cut(l, items, count, total, a);
+    /* The items are in memory already, so waiting for the budget would only keep them there longer. */
+    listing_begin(l, order);
+    for (size_t i = 0; i < json_array_size(items); i++) add_row(l, json_array_get(items, i));
+    json_decref(items);
+    listing_finish(l, count, total, a);
 }
 
 json_t *listing_keep(json_t *items, const char *object, const char *member, struct slice text)
@@ -362,6 +386,18 @@ static json_t *keep_wanted(const struct listing *l, json_t *items)
     for (size_t i = json_array_size(items); i-- > 0;)
         if (!wants_item(l, json_array_get(items, i))) json_array_remove(items, i);
     return items;
+}
+
+static void add_wanted(void *self, json_t *batch)
+{
+    struct listing *l = self;
+    l->total += json_array_size(batch);
+    add_all(l, keep_wanted(l, batch));
+}
+
+struct sink listing_named_sink(struct listing *l)
+{
+    return (struct sink){add_wanted, l};
 }
 
 static void answer_all(struct request *r, json_t *items, const char *order, bool by_name, struct answer *a)

@@ -3,6 +3,8 @@
 #define WARREN_NODE_HTTP_REQUEST_LISTING_H
 
 #include "node/http/request/request.h"
+#include "node/http/request/rows.h"
+#include "node/http/request/sink.h"
 
 struct pattern;
 
@@ -12,6 +14,12 @@ struct listing {
     bool reverse, paged;
     long page, page_size;
     struct pattern *pattern; /* ?use_regex */
+    struct request *request; /* NULL: no memory budget applies */
+    /* These are set by listing_begin(). */
+    const char *order;
+    struct rows *rows;
+    size_t count; /* items that were added */
+    size_t total; /* items that listing_named_sink() has seen */
 };
 bool listing_open(struct listing *l, struct request *r, struct answer *a); /* false: answered 400 */
 /* A listing that only chooses by a pattern; an empty pattern wants all. False: answered 400. */
@@ -29,8 +37,22 @@ void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t
                           struct answer *a);
 /* For lists that are sorted before they are JSON: which of `count` items the page shows. False: answered 400. */
 bool listing_cut(const struct listing *l, size_t count, size_t *from, size_t *shown, struct answer *a);
-/* Those items, in their order; moves, and closes the listing. */
-void listing_answer_cut(struct listing *l, json_t *items, size_t count, size_t total, struct answer *a);
+
+/* Starts to collect a list that may be long. The comma separated `order` applies after ?sort. If it is NULL, the
+ * caller adds only the items that listing_cut() has selected, in their final order. */
+void listing_begin(struct listing *l, const char *order);
+/* Adds an item and takes it over. A large listing waits here for the memory budget, so a shard must not call this. */
+void listing_add(struct listing *l, json_t *item);
+/* Returns a sink that adds every item. */
+struct sink listing_sink(struct listing *l);
+/* Returns a sink that adds the items that match ?name. */
+struct sink listing_named_sink(struct listing *l);
+/* Answers with the collected items, and closes the listing. `count` of `total` items matched ?name. */
+void listing_finish(struct listing *l, size_t count, size_t total, struct answer *a);
+/* Returns false if the answer needs no member whose name contains one of the comma separated `words`. A listing of
+ * NULL needs all members. */
+bool listing_uses(const struct listing *l, const char *words);
+
 void listing_close(struct listing *l);
 /* The whole answer, with whatever the caller asked of the list; moves `items`. `named` heeds ?name= too. */
 void listing_answer_all(struct request *r, json_t *items, const char *order, struct answer *a);

@@ -55,6 +55,7 @@ struct request {
     char address[48]; /* of the client, once request_actor() has looked it up */
     bool looked_at; /* routes_look() was called */
     uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
+    enum { PERMIT_NONE, PERMIT_HELD, PERMIT_REFUSED } permit; /* see budget.h */
     bool too_large;
     bool undecided;    /* an auth backend could not decide something that the answer depends on */
     bool trusted;      /* it is the node's own: nobody asks for rights */

@@ -24,6 +24,7 @@ struct answer;
 struct boot;
 struct guesses;
 struct history;
+struct http_budget;
 struct https;
 struct json_t;
 struct lobby;
@@ -106,6 +107,7 @@ struct http {
     struct guesses *guesses;      /* the same */
     struct lobby *lobby;          /* connections of all ports but the local one */
     struct closer *closer;
+    struct http_budget *budget;
     struct quota requests, changes, sign_ons, auth_backends[AUTH_BACKEND_COUNT];
     atomic_ullong fetched_bytes; /* api/get_reply.c: of the replies that have not been sent yet */
     atomic_bool closing;

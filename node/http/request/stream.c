@@ -76,10 +76,10 @@ struct MHD_Response *stream_response(const struct stream_source *source, bool gz
 {
     struct sending *s = mem_zalloc(sizeof *s);
     s->source = *source;
-    s->gzip =
-        gzip && deflateInit2(&s->z, Z_BEST_SPEED, Z_DEFLATED, GZIP_WINDOW, GZIP_MEMORY, Z_DEFAULT_STRATEGY) == Z_OK;
-    struct MHD_Response *response =
-        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK, read_some, s, stop);
+    s->gzip = gzip && !source->size &&
+              deflateInit2(&s->z, Z_BEST_SPEED, Z_DEFLATED, GZIP_WINDOW, GZIP_MEMORY, Z_DEFAULT_STRATEGY) == Z_OK;
+    struct MHD_Response *response = MHD_create_response_from_callback(source->size ? source->size : MHD_SIZE_UNKNOWN,
+                                                                      STREAM_BLOCK, read_some, s, stop);
     if (!response) stop(s);
     else if (s->gzip) MHD_add_response_header(response, "Content-Encoding", "gzip");
     if (response) MHD_add_response_header(response, "Vary", "Accept-Encoding");

@@ -6,7 +6,9 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/request.h"
+#include "node/http/request/rows.h"
 #include "node/http/state/shards.h"
 #include "replication/sys/wait.h"
 #include "router/members.h"
@@ -35,6 +37,7 @@ struct asked {
 struct peers {
     struct http *http;
     peers_answer *answer;
+    peers_lister *list;
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -79,9 +82,8 @@ json_t *peers_ask(struct peers *p, const char *question)
     return peers_ask_within(p, question, PEERS_PATIENCE_MS);
 }
 
-json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms)
+static struct asking *ask(struct peers *p, const char *question, unsigned timeout_ms)
 {
-    json_t *answers = json_array();
     struct asking *asking = mem_zalloc(sizeof *asking);
     struct ask_call call = {p, asking, slice_str(question)};
     pthread_mutex_lock(&p->lock);
@@ -93,6 +95,13 @@ json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout
     wait_for_all(p, asking, timeout_ms);
     list_remove(&asking->link);
     pthread_mutex_unlock(&p->lock);
+    return asking;
+}
+
+json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms)
+{
+    json_t *answers = json_array();
+    struct asking *asking = ask(p, question, timeout_ms);
     for (unsigned i = 0; i < NODE_IDS; i++) {
         struct from *from = &asking->nodes[i];
         json_t *answer =
@@ -132,6 +141,52 @@ json_t *peers_ask_view(struct request *r, const char *question)
 json_t *peers_list_view(struct request *r, json_t *own, const char *question)
 {
     return joined(own, peers_ask_view(r, question));
+}
+
+/* Parses a compact array of objects, a few at a time. */
+static void parse_list(struct slice text, struct sink sink)
+{
+    json_t *batch = json_array();
+    for (size_t at = 0; at < text.size && text.data[at] == (at ? ',' : '[');) {
+        json_error_t end;
+        at++;
+        json_t *item =
+            json_loadb((const char *)text.data + at, text.size - at, JSON_ALLOW_NUL | JSON_DISABLE_EOF_CHECK, &end);
+        if (!item) break;
+        at += (size_t)end.position;
+        json_array_append_new(batch, item);
+        if (json_array_size(batch) < HTTP_SLICE / 4) continue;
+        sink.add(sink.self, batch);
+        batch = json_array();
+    }
+    sink.add(sink.self, batch);
+}
+
+/* Returns false, and drops the answers, if they are large and the request has no permit for them. */
+static bool try_each(struct request *r, const char *question, struct sink sink)
+{
+    struct asking *asking = ask(r->http->peers, question, PEERS_PATIENCE_MS);
+    size_t bytes = 0;
+    for (unsigned i = 0; i < NODE_IDS; i++) bytes += asking->nodes[i].bytes.size;
+    bool fits = bytes <= HTTP_SMALL_BYTES_MAX || http_budget_try_acquire(r);
+    for (unsigned i = 0; i < NODE_IDS; i++) {
+        if (fits && asking->nodes[i].done) parse_list(buf_slice(&asking->nodes[i].bytes), sink);
+        buf_close(&asking->nodes[i].bytes);
+    }
+    mem_free(asking);
+    return fits;
+}
+
+void peers_each(struct request *r, const char *question, struct slice detail, struct sink sink)
+{
+    struct buf text = {0};
+    buf_printf(&text, "%s\n", question);
+    view_put(&r->view, &text);
+    if (detail.size) buf_put_u8(&text, '\n');
+    buf_put_slice(&text, detail);
+    buf_put_u8(&text, 0);
+    while (r->permit != PERMIT_REFUSED && !try_each(r, (const char *)text.data, sink)) http_budget_acquire(r);
+    buf_close(&text);
 }
 
 /* --- events, on shard 0 --- */
@@ -210,26 +265,53 @@ static void pause_ms(long ms)
     nanosleep(&(struct timespec){0, ms * 1000000}, NULL);
 }
 
+struct outgoing {
+    struct peers *peers;
+    const struct asked *asked;
+    struct buf text; /* not sent yet */
+    unsigned retries_left;
+    bool has_items, is_abandoned;
+};
+
+/* Sends the full parts of the text, and at the end also the rest. */
+static void flush(struct outgoing *o, bool is_end)
+{
+    struct slice rest = buf_slice(&o->text);
+    while (!o->is_abandoned && rest.size > (is_end ? 0 : PEERS_PART)) {
+        struct send_call c = {.asked = o->asked, .part = rest, .last = rest.size <= PEERS_PART};
+        if (!c.last) c.part.size = PEERS_PART;
+        shard_call_any(node_shard(o->peers->http->params.node, 0), send_part, &c);
+        o->is_abandoned = c.outcome == QUESTION_NOBODY || (c.outcome == QUESTION_LATER && !o->retries_left--);
+        if (c.outcome == QUESTION_LATER) pause_ms(10);
+        else rest = slice_of(rest.data + c.part.size, rest.size - c.part.size);
+    }
+    if (rest.size < o->text.size) buf_consume(&o->text, o->text.size - rest.size);
+}
+
+static void send_items(void *self, json_t *batch)
+{
+    struct outgoing *o = self;
+    for (size_t i = 0; i < json_array_size(batch) && !o->is_abandoned; i++) {
+        buf_put_u8(&o->text, o->has_items ? ',' : '[');
+        o->has_items = true;
+        json_append_text(&o->text, json_array_get(batch, i));
+    }
+    json_decref(batch);
+    flush(o, false);
+}
+
 static void answer(struct peers *p, const struct asked *asked)
 {
-    json_t *value = p->answer(p->http, buf_slice(&asked->question));
-    char *text = value ? json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
-    struct slice rest = slice_str(text ? text : "null");
-    unsigned patience = PEERS_PATIENCE_MS / 10;
-    do {
-        struct send_call c = {.asked = asked, .part = rest, .last = rest.size <= PEERS_PART};
-        if (!c.last) c.part.size = PEERS_PART;
-        shard_call_any(node_shard(p->http->params.node, 0), send_part, &c);
-        if (c.outcome == QUESTION_NOBODY) break;
-        if (c.outcome == QUESTION_LATER) {
-            if (!patience--) break; /* the asker waits no more */
-            pause_ms(10);
-            continue;
-        }
-        rest = slice_of(rest.data + c.part.size, rest.size - c.part.size);
-    } while (rest.size);
-    json_decref(value);
-    free(text);
+    struct outgoing o = {.peers = p, .asked = asked, .retries_left = PEERS_PATIENCE_MS / 10};
+    if (p->list(p->http, buf_slice(&asked->question), (struct sink){send_items, &o})) {
+        buf_put_slice(&o.text, slice_str(o.has_items ? "]" : "[]"));
+    } else {
+        json_t *value = p->answer(p->http, buf_slice(&asked->question));
+        json_append_text(&o.text, value ? value : json_null());
+        json_decref(value);
+    }
+    flush(&o, true);
+    buf_close(&o.text);
 }
 
 static struct asked *take(struct peers *p)
@@ -269,12 +351,13 @@ static void listen(struct shard *s, void *arg)
     shard_on_questions(s, arg);
 }
 
-struct peers *peers_open(struct http *h, peers_answer *answers)
+struct peers *peers_open(struct http *h, peers_answer *answers, peers_lister *list)
 {
     struct peers *p = mem_zalloc(sizeof *p);
     struct question_events events = {p, on_asked, on_answered, on_gone};
     p->http = h;
     p->answer = answers;
+    p->list = list;
     list_init(&p->askings);
     list_init(&p->queue);
     pthread_mutex_init(&p->lock, NULL);

@@ -7,6 +7,7 @@
 #define WARREN_NODE_HTTP_STATE_PEERS_H
 
 #include "node/http/request/request.h"
+#include "node/http/request/sink.h"
 
 struct peers;
 
@@ -19,8 +20,10 @@ enum {
 
 /* What this node says of itself; new, NULL when the question is not known. The answering thread. */
 typedef json_t *peers_answer(struct http *h, struct slice question);
+/* Like peers_answer, for long lists. Returns false if the question asks for something else. */
+typedef bool peers_lister(struct http *h, struct slice question, struct sink sink);
 
-struct peers *peers_open(struct http *h, peers_answer *answer);
+struct peers *peers_open(struct http *h, peers_answer *answer, peers_lister *list);
 void peers_close(struct peers *p);
 
 /* The answers of all other nodes that are linked, each one item of the array; new. */
@@ -33,5 +36,9 @@ json_t *peers_list(struct peers *p, json_t *own, const char *question);
 /* The same, and the request's view goes along. */
 json_t *peers_ask_view(struct request *r, const char *question);
 json_t *peers_list_view(struct request *r, json_t *own, const char *question);
+
+/* Passes the lists of all other nodes to `sink`. The request's view goes along, and then `detail` unless it is empty.
+ * Large answers wait for the memory budget. */
+void peers_each(struct request *r, const char *question, struct slice detail, struct sink sink);
 
 #endif

@@ -16,6 +16,8 @@ struct walk {
     struct queue_list *list;
     const struct listing *listing;
     struct slice vhost, name;
+    const uint64_t *ids;
+    size_t id_count;
     uint64_t cursor;
     bool more;
 };
@@ -153,50 +155,43 @@ json_t *quota_json(const struct quota_usage *quota)
                      (json_int_t)quota->used_bytes, "reached", quota->is_reached);
 }
 
-void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name,
-                     const struct listing *listing)
+void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name)
 {
-    struct walk w = {.list = l, .listing = listing, .vhost = vhost, .name = name};
     *l = (struct queue_list){0};
-    if (name.data) {
-        each_shard(h, one, &w);
-        return;
+    each_shard(h, one, &(struct walk){.list = l, .vhost = vhost, .name = name});
+}
+
+static void add_by_id(struct shard *s, void *arg)
+{
+    struct walk *w = arg;
+    for (size_t i = 0; i < w->id_count; i++) {
+        const struct queue_record *record = topology_queue_by_id(broker_topology(shard_broker(s)), w->ids[i]);
+        if (record && record->group % shard_settings(s)->shard_count == shard_id(s)) add(w, s, record);
     }
+}
+
+void queue_list_open_ids(struct queue_list *l, struct http *h, const uint64_t *ids, size_t count)
+{
+    *l = (struct queue_list){0};
+    each_shard(h, add_by_id, &(struct walk){.list = l, .ids = ids, .id_count = count});
+}
+
+size_t queue_list_each(struct http *h, struct slice vhost, const struct listing *listing, queue_list_visitor *visit,
+                       void *arg)
+{
+    size_t total = 0;
     for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), slice, &w);
-        while (w.more);
+        struct queue_list part;
+        struct walk w = {.list = &part, .listing = listing, .vhost = vhost};
+        do {
+            part = (struct queue_list){0};
+            shard_call_any(node_shard(h->params.node, i), slice, &w);
+            total += part.total;
+            if (part.count) visit(arg, &part);
+            queue_list_close(&part);
+        } while (w.more);
     }
-}
-
-struct order {
-    double figure;
-    struct slice vhost, name;
-    size_t at;
-};
-
-static int compare(const void *left, const void *right)
-{
-    const struct order *a = left, *b = right;
-    if (a->figure != b->figure) return a->figure > b->figure ? 1 : -1;
-    int vhosts = slice_compare(a->vhost, b->vhost);
-    return vhosts ? vhosts : slice_compare(a->name, b->name);
-}
-
-void queue_list_sort(struct queue_list *l, const double *figures, bool reverse)
-{
-    size_t count = l->shown;
-    if (!count) return;
-    struct order *orders = mem_alloc(count * sizeof *orders);
-    struct queue_facts *sorted = mem_alloc(count * sizeof *sorted);
-    for (size_t i = 0; i < count; i++)
-        orders[i] =
-            (struct order){figures ? figures[i] : 0, queue_vhost(l, &l->items[i]), queue_name(l, &l->items[i]), i};
-    qsort(orders, count, sizeof *orders, compare);
-    for (size_t i = 0; i < count; i++) sorted[i] = l->items[orders[reverse ? count - 1 - i : i].at];
-    memcpy(l->items, sorted, count * sizeof *sorted);
-    mem_free(orders);
-    mem_free(sorted);
+    return total;
 }
 
 void queue_list_close(struct queue_list *l)

@@ -38,17 +38,21 @@ struct queue_facts {
 struct queue_list {
     struct queue_facts *items;
     size_t count, capacity;
-    size_t shown; /* the first so many are for the caller's eyes; the owner of the list sets it */
     struct buf texts;
     size_t total; /* before names were looked at */
 };
 
-/* All queues, or those of a vhost (data not NULL), or one. Shards are asked in slices. */
-void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name,
-                     const struct listing *listing);
+/* Opens a list that has this queue, if it exists. */
+void queue_list_open(struct queue_list *l, struct http *h, struct slice vhost, struct slice name);
+/* Gets a few queues at a time, and borrows them. */
+typedef void queue_list_visitor(void *arg, const struct queue_list *part);
+/* Visits all queues, or those of a vhost, that the listing wants; it may be NULL. Returns how many there are before
+ * their names are looked at. */
+size_t queue_list_each(struct http *h, struct slice vhost, const struct listing *listing, queue_list_visitor *visit,
+                       void *arg);
+/* Opens a list of those queues with these IDs that still exist, in any order. */
+void queue_list_open_ids(struct queue_list *l, struct http *h, const uint64_t *ids, size_t count);
 void queue_list_close(struct queue_list *l);
-/* Those shown, by vhost and name; `figures` (one for each of them; NULL: none) count before names. */
-void queue_list_sort(struct queue_list *l, const double *figures, bool reverse);
 struct slice queue_vhost(const struct queue_list *l, const struct queue_facts *q);
 struct slice queue_name(const struct queue_list *l, const struct queue_facts *q);
 struct slice queue_arguments_of(const struct queue_list *l, const struct queue_facts *q);

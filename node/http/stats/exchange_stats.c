@@ -122,12 +122,17 @@ static void put_into(json_t *x, json_t *stats)
     if (json_object_size(stats)) json_object_set(x, "message_stats", stats);
 }
 
-/* Gives each exchange its message_stats, summed over all nodes. */
-void exchange_stats_put(struct request *r, json_t *exchanges)
+json_t *exchange_stats_everywhere(struct request *r)
 {
-    if (!r->view.stats) return;
+    if (!r->view.stats) return NULL;
     json_t *total = exchange_stats_here(r->http, &r->view), *others = peers_ask_view(r, "exchanges");
     for (size_t i = 0; i < json_array_size(others); i++) json_sum(total, json_array_get(others, i));
+    json_decref(others);
+    return total;
+}
+
+void exchange_stats_put(json_t *total, json_t *exchanges)
+{
     for (size_t i = 0; i < json_array_size(exchanges); i++) {
         json_t *x = json_array_get(exchanges, i);
         json_t *vhost = json_key(slice_json(json_object_get(x, "vhost")));
@@ -137,6 +142,4 @@ void exchange_stats_put(struct request *r, json_t *exchanges)
         json_decref(vhost);
         json_decref(name);
     }
-    json_decref(others);
-    json_decref(total);
 }

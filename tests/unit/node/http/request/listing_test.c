@@ -72,6 +72,44 @@ static void equals_stand_in_the_usual_order(void **state)
     buf_close(&a.body);
 }
 
+enum { LONG_COUNT = 3000, LONG_KEYS = 3, LONG_PADDING = 1000 };
+
+/* Expects `count` items of a long list with many equal keys, starting at `from`. */
+static void expect_long_list(struct listing l, int from, int count)
+{
+    struct answer a = {.status = 200};
+    listing_begin(&l, "key");
+    for (int i = 0; i < LONG_COUNT; i++)
+        listing_add(&l, json_pack("{s:i, s:i, s:o}", "key", i % LONG_KEYS - 2, "number", i, "padding",
+                                  json_sprintf("%*d", LONG_PADDING, i)));
+    assert_true(rows_bytes(l.rows) < LONG_COUNT * LONG_PADDING / 5);
+    listing_finish(&l, l.count, l.count, &a);
+    while (a.stream.self && a.stream.next(a.stream.self, &a.body)) continue;
+    if (a.stream.self) a.stream.close(a.stream.self, false, 0, 0);
+    if (a.stream.self) assert_int_equal(a.body.size, a.stream.size);
+    buf_put_u8(&a.body, 0);
+    json_t *reply = parse((const char *)a.body.data), *items = l.paged ? json_object_get(reply, "items") : reply;
+    assert_int_equal(json_array_size(items), count);
+    for (int i = 0; i < count; i++) {
+        int rank = l.reverse ? LONG_COUNT - 1 - from - i : from + i, equals = LONG_COUNT / LONG_KEYS;
+        assert_int_equal(json_integer_value(json_object_get(json_array_get(items, (size_t)i), "number")),
+                         rank % equals * LONG_KEYS + rank / equals);
+    }
+    json_decref(reply);
+    buf_close(&a.body);
+}
+
+static void a_long_list_takes_little_memory_and_keeps_its_order(void **state)
+{
+    (void)state;
+    for (int reverse = 0; reverse < 2; reverse++) {
+        expect_long_list((struct listing){.reverse = reverse}, 0, LONG_COUNT);
+        for (int page = 1; page <= 30; page += 7)
+            expect_long_list((struct listing){.reverse = reverse, .paged = true, .page = page, .page_size = 100},
+                             (page - 1) * 100, 100);
+    }
+}
+
 static void a_page_is_cut_or_refused(void **state)
 {
     (void)state;
@@ -105,6 +143,7 @@ int main(void)
         cmocka_unit_test(columns_pick_members_at_any_depth),
         cmocka_unit_test(sorting_knows_numbers_words_and_what_is_missing),
         cmocka_unit_test(equals_stand_in_the_usual_order),
+        cmocka_unit_test(a_long_list_takes_little_memory_and_keeps_its_order),
         cmocka_unit_test(a_page_is_cut_or_refused),
         cmocka_unit_test(a_part_of_a_name_is_found_whatever_its_case),
     };

@@ -1,0 +1,46 @@
+"""Listings that are long enough to be compressed, streamed and made to wait for each other."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import kit
+from http_api import Api
+
+SMALL_NODE = {"total_memory_available_override_value": "512MiB"}
+NAMES = [f"q{number:03}" for number in range(560)]
+
+
+def declare_all(connection):
+    for name in NAMES[1:]:
+        connection.send(1, "queue.declare", queue=name, durable=True, nowait=True)
+    connection.call(1, "queue.declare", queue=NAMES[0], durable=True, timeout=120)
+
+
+def names(items):
+    return [item["name"] for item in items]
+
+
+def test_long_listing():
+    """Agents that list all queues at once get complete replies, and pages and columns agree with them"""
+    with kit.cluster(nodes=1, settings=SMALL_NODE) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        declare_all(connection)
+        api = Api(cluster.nodes[0])
+        with ThreadPoolExecutor(3) as agents:
+            replies = list(agents.map(lambda _: api("GET", "/queues", expect=200), range(3)))
+        for reply in replies:
+            assert int(reply.headers["Content-Length"]) == len(reply.body)
+            assert names(reply.json) == NAMES
+        for order in "name", "messages", "durable":
+            page = api.get(f"/queues?sort={order}&sort_reverse=true&page=2&page_size=10&columns=name")
+            assert (names(page["items"]), page["filtered_count"]) == (NAMES[::-1][10:20], len(NAMES)), order
+        assert names(api.get("/definitions")["queues"]) == NAMES
+        for column in replies[0].json[0].keys() - {"idle_since"}:
+            assert list(api.get(f"/queues?name=q000&columns={column}")[0]) == [column]
+
+
+def test_long_listing_from_other_nodes():
+    """A long listing has the queues that only other nodes have a replica of"""
+    with kit.cluster(settings={"cluster.replicas": 1}) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        declare_all(connection)
+        api = Api(cluster.nodes[1])
+        wanted = [{"name": name, "here": True} for name in NAMES]
+        kit.wait_for("every queue is shown by a node that has it", lambda: api.get("/queues?columns=name,here") == wanted)
