@@ -195,7 +195,7 @@ static const char *action_for(const struct shard *s, uint8_t bits)
 
 void alarm_look(struct shard *s)
 {
-    if (s->usage_ms != shard_now_ms(s)) publish_usage(s);
+    if (s->id && s->usage_ms != shard_now_ms(s)) publish_usage(s); /* Shard 0 does that when it measures. */
     engine_set_disk_spare(s->engine, atomic_load_explicit(&node_shard(s->node, 0)->spare_bytes, memory_order_relaxed));
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
     if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */

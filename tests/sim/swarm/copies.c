@@ -95,7 +95,7 @@ static bool is_image_of(const struct image *image, const struct sim_node *n)
     return image->disk && !memcmp(image->data_id, n->data_id, sizeof n->data_id);
 }
 
-/* docs/operate/known-issues.md: a node that has saved nothing newer than a copy cannot recognise it. */
+/* docs/reference/nodes.md: a node that has saved nothing newer than a copy cannot recognise it. */
 static bool has_saved_newer(const struct sim_node *peer, const struct image *image)
 {
     struct disk *disk = disk_after_kill(peer->disk);

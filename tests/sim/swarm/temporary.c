@@ -53,7 +53,7 @@ static void watch_servers(struct temporary *t)
     }
     if (down) t->stopped_ms = w->now_ms;
     if (t->stopped_servers && history_settled_ms(&t->s->history, t->stopped_ms) != NEVER) t->stopped_servers = 0;
-    /* Two outages count as one if the cluster has not recovered in between (docs/operate/known-issues.md). */
+    /* Two outages count as one if the cluster has not recovered in between (docs/concepts.md). */
     bool has_recovered = servers & ~t->stopped_servers;
     t->stopped_servers |= down;
     t->queue.may_be_gone |= !(servers & ~t->stopped_servers);
