@@ -184,8 +184,10 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
 static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane, uint64_t target)
 {
     uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
-    if (!(target & TARGET_IS_ACTIVE) && !disk_credit_may_overdraw(h->broker, share, true)) return 0;
-    return forward_loan_limit(&lane->loan, target, h->broker->now_ms);
+    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && !disk_credit_may_overdraw(h->broker, share, true))
+        return 0;
+    bool fans_out = queue_machine_lane_fans_out(h->queues, lane->target, lane->taken);
+    return forward_loan_limit(&lane->loan, target, fans_out, h->broker->now_ms);
 }
 
 void forward_send_replied(struct host *h, const struct effect *e)

@@ -32,6 +32,9 @@ uint64_t queue_machine_awaited_by(const struct queue_machine *m, uint64_t target
 bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uint64_t after, struct effects *effects,
                              struct slice *details);
 
+/* Returns whether other lanes also hold that message, so that forwarding it frees nothing. */
+bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target, uint64_t after);
+
 /* Returns the group's source for its FORWARD commands (forward_command.h). */
 uint32_t queue_machine_forward_source(const struct queue_machine *m);
 

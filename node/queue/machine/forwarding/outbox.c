@@ -310,6 +310,12 @@ bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uin
     return true;
 }
 
+bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target, uint64_t after)
+{
+    const struct lane_item *item = item_after(m, target, after);
+    return item && item->record->lanes > 1;
+}
+
 bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target)
 {
     CHECK(d->number || !d->lanes);

@@ -22,9 +22,11 @@ bool queue_is_suspended(const struct queue *q)
 uint64_t queue_target_state(const struct queue *q)
 {
     bool is_drained = !q->ready && !q->delayed_count && !q->settings.is_log && !q->settings.keeps;
-    bool is_active = q->consumer_count || q->settings.has_dead_letter_exchange;
-    return (is_drained ? TARGET_IS_DRAINED : 0) | (is_active ? TARGET_IS_ACTIVE : 0) |
-           (q->unacked + q->parts.pending) << TARGET_HELD_SHIFT;
+    unsigned flags = (is_drained ? TARGET_IS_DRAINED : 0) | (q->consumer_count ? TARGET_HAS_CONSUMERS : 0) |
+                     (q->settings.has_dead_letter_exchange ? TARGET_DEAD_LETTERS : 0);
+    uint64_t consumed = q->parts.ledger.removed[REMOVED_ACKED];
+    for (int reason = REMOVED_REJECTED; reason < REMOVAL_REASONS; reason++) consumed += q->parts.ledger.removed[reason];
+    return target_state(flags, q->unacked + q->parts.pending, consumed);
 }
 
 bool queue_accepts_forwarded(const struct queue *q)
