@@ -54,3 +54,19 @@ def test_a_consumer_that_never_acknowledges():
             worker.ack(1, limit, multiple=True)
             while worker.poll(kit.PATIENCE).fields.get("delivery_tag") != 70000:
                 pass
+
+
+def test_a_burst_that_expires_at_once():
+    """A small window does not hold back messages that cannot wait"""
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as client:
+        for queue in "idle", "live":
+            kit.declare(client, queue)
+        for channel in range(2, 30):
+            client.open_channel(channel)
+            client.call(channel, "basic.consume", queue="idle")
+        client.call(1, "basic.consume", queue="live", no_ack=True)
+        client.call(2, "tx.select")
+        for _ in range(25):
+            client.publish(2, "", "live", bytes(4000), expiration="0")
+        client.call(2, "tx.commit")
+        assert [client.poll(kit.PATIENCE).name for _ in range(25)] == ["basic.deliver"] * 25

@@ -15,6 +15,7 @@ enum {
         256, /* The assured window is the budget divided by the number of windows, within these bounds. */
     ASSURED_BYTES_MAX = 32 << 10,
     LARGE_BUDGETS = 4, /* A large message is not copied to the output as a whole, so more of them fit. */
+    MODEST_PART = 16,  /* Messages up to this part of the budget go first, and have one more budget. */
     IDLE_MS = 1000,    /* in which a port has not used up its window */
     STUCK_MS = 50,     /* in which a client has not read what exceeds its window */
     UNACKED_BYTES = 300,
@@ -138,11 +139,17 @@ static bool has_windows(const struct broker *b)
     return topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_1;
 }
 
+static bool needs_little(const struct delivery_window *w)
+{
+    return w->needed <= budget_of(w)->bytes_max / MODEST_PART;
+}
+
 /* The last message may exceed the budget, so that one of any size gets through. */
 static void serve_waiting(struct delivery_budget *budget)
 {
-    while (!list_empty(&budget->waiting) && budget->bytes < LARGE_BUDGETS * budget->bytes_max) {
+    while (!list_empty(&budget->waiting)) {
         struct delivery_window *w = LIST_ITEM(budget->waiting.next, struct delivery_window, waiting_link);
+        if (budget->bytes >= (LARGE_BUDGETS + needs_little(w)) * budget->bytes_max) return;
         list_remove(&w->waiting_link);
         set_window(w, w->needed, false);
         w->is_for_one_message = true;
@@ -180,7 +187,11 @@ void delivery_window_request(struct port *p, uint32_t bytes)
 {
     struct delivery_window *w = p->window;
     w->needed = bytes;
-    if (list_empty(&w->waiting_link)) list_append(&budget_of(w)->waiting, &w->waiting_link);
+    struct list *waiting = &budget_of(w)->waiting, *behind = waiting;
+    while (needs_little(w) && behind->previous != waiting &&
+           !needs_little(LIST_ITEM(behind->previous, struct delivery_window, waiting_link)))
+        behind = behind->previous;
+    if (list_empty(&w->waiting_link)) list_insert_before(behind, &w->waiting_link);
     serve_waiting(budget_of(w));
 }
 

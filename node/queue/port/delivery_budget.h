@@ -2,7 +2,7 @@
  *
  * A port with consumers reserves its delivery window (node/queue/machine/window.h) before its Raft group can use it, so
  * messages for a client that does not read stay on disk. A window grows while its client reads all of it, and shrinks
- * while it is idle and memory is short. Every port keeps a small window, whatever the others hold.
+ * while it is idle and memory is short. Every port keeps a small window for small messages.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_DELIVERY_BUDGET_H

@@ -133,6 +133,7 @@ struct machine_port {
     uint64_t window_from; /* dseq up to which sizes were taken off */
     uint64_t window_bytes;
     struct command_window window; /* Its size is 0 until the port has set one. */
+    bool is_window_full;          /* A message that can wait has found no room. */
     uint32_t window_needed;       /* the size that the port has been asked for, or 0 */
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;

@@ -68,6 +68,7 @@ void window_received(struct machine_port *port)
         port->window_from++;
         port->window_bytes -= port->window_sizes[port->window_from & (port->window_capacity - 1)];
     }
+    if (port->window_bytes < port->window.bytes) port->is_window_full = false;
 }
 
 /* --- settling --- */

@@ -26,6 +26,7 @@ void window_apply(struct queue_machine *m, struct machine_port *port, const stru
     machine_upgrade(m, MACHINE_VERSION_1_1);
     port->window = window;
     port->window_needed = 0;
+    port->is_window_full = false;
     machine_port_deliver(m, port, effects);
 }
 
@@ -37,12 +38,19 @@ static bool discards_soon(const struct queue *q)
            (uint64_t)s->message_ttl_ms <= SHORT_TTL_MS;
 }
 
+static bool cannot_undo_choice(const struct queue *q)
+{
+    return q->groups || q->fair || q->selections;
+}
+
+/* The next message may have a short TTL of its own, so window_admit() decides where it can. */
 bool window_has_room(const struct machine_port *p, const struct queue *q)
 {
     CHECK(p->window.bytes);
     if (p->window.is_paused) return false;
     if (discards_soon(q)) return p->window_bytes < PORT_WINDOW_BYTES;
-    return !p->window_needed && p->window_bytes < p->window.bytes;
+    if (p->window_needed || p->is_window_full) return false;
+    return p->window_bytes < p->window.bytes || (p->window_bytes < PORT_WINDOW_BYTES && !cannot_undo_choice(q));
 }
 
 void window_tell_needed(const struct machine_port *port, struct effects *effects)
@@ -57,10 +65,13 @@ bool window_admit(const struct queue_machine *m, const struct consumer *c, const
     const struct queue *q = c->queue;
     uint64_t bytes = c->port->window.bytes, excess = EXCESS_WINDOWS_MAX * bytes;
     CHECK(bytes);
-    if (slot->content.size <= bytes + (excess < EXCESS_BYTES_MAX ? excess : EXCESS_BYTES_MAX)) return true;
+    bool is_full = c->port->window_bytes >= bytes;
+    if (!is_full && slot->content.size <= bytes + (excess < EXCESS_BYTES_MAX ? excess : EXCESS_BYTES_MAX)) return true;
     if (discards_soon(q) || slot->content.body > (uint64_t)q->settings.max_length_bytes) return true;
     if (slot->expires_ms && slot->expires_ms <= m->now_ms + SHORT_TTL_MS) return true;
-    if (q->groups || q->fair || q->selections) return true; /* Their choice of a message cannot be undone. */
+    if (cannot_undo_choice(q)) return true;
+    c->port->is_window_full = is_full;
+    if (is_full) return false;
     c->port->window_needed = slot->content.size;
     window_tell_needed(c->port, effects);
     return false;
@@ -82,6 +93,7 @@ void windows_encode(const struct queue_machine *m, struct buf *b, struct fiber *
         const struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
         buf_put_varint(b, p->window.bytes);
         buf_put_u8(b, p->window.is_paused);
+        buf_put_u8(b, p->is_window_full);
         buf_put_varint(b, p->window_needed);
     }
 }
@@ -92,6 +104,7 @@ void windows_restore(struct queue_machine *m, struct reader *r)
         struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
         p->window.bytes = (uint32_t)reader_varint(r);
         p->window.is_paused = reader_u8(r);
+        p->is_window_full = reader_u8(r);
         p->window_needed = (uint32_t)reader_varint(r);
     }
 }
