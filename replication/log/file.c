@@ -48,6 +48,7 @@ struct log_file *file_begin(struct log *l, uint64_t needed, struct record *heade
     f->recyclable = f->data_start + needed <= f->size;
     if (!f->recyclable) f->size = f->data_start + needed;
     else if (l->free_count) f->recycled = l->free_files[--l->free_count];
+    f->is_makeshift = f->grows && !f->recycled;
     if (l->free_least > l->free_count) l->free_least = l->free_count;
     l->files = mem_grow(l->files, &l->file_capacity, l->file_count + 1, sizeof(struct log_file *));
     l->files[l->file_count++] = f;

@@ -45,7 +45,10 @@ static struct record *place(struct log *l, struct record r)
 {
     struct log_file *file = l->file_count ? l->files[l->file_count - 1] : NULL;
     uint64_t span = record_span(r.size);
-    if (!file || file->ended || file->data_start + (l->next_lsn - file->first_lsn) + span > file->size)
+    /* A file that grows would take the last free space, and frees nothing before it is full. */
+    bool switches = file && file->is_makeshift && l->free_count && r.kind == RECORD_FRAME;
+    if (switches) file->recyclable = false;
+    if (!file || switches || file->ended || file->data_start + (l->next_lsn - file->first_lsn) + span > file->size)
         begin_file(l, span);
     r.lsn = l->next_lsn;
     struct record *placed = push(l);

@@ -74,6 +74,7 @@ struct log_file {
     struct file *file;   /* NULL until the writer opened it */
     bool recyclable;
     bool grows; /* There was no space to allocate it, so it is only as long as what has been written. */
+    bool is_makeshift; /* It was begun on a short disk, for lack of a free file. */
     bool ended; /* recovered: only read */
 };
 

@@ -2,6 +2,7 @@
  *
  * To make a file takes tens of milliseconds where new blocks are cleared (in memory, and on disks that cannot mark them as
  * empty). So it grows in steps, with flushes between them. */
+#include "replication/log/room.h"
 #include "base/check.h"
 #include "replication/log/log_internal.h"
 
@@ -88,6 +89,12 @@ void log_tighten(struct log *l, bool tight)
 void log_avoid_allocation(struct log *l, bool avoids)
 {
     l->avoids_allocation = avoids;
+}
+
+bool log_needs_space_of(const struct log *l, uint32_t group)
+{
+    const struct trail_entry *first = trail_at(&l->trails[group], l->trails[group].state.first_index);
+    return l->avoids_allocation && first && first->lsn < l->files[l->file_count - 1]->first_lsn;
 }
 
 uint64_t log_unsaved_bytes(const struct log *l)

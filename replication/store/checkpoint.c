@@ -79,6 +79,9 @@ static bool is_mostly_dead(const struct store *store, const struct segment *s)
     if (spare && needed > spare) return false;
     /* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
     uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
+    /* Near the alarm, messages that move from queue to queue must not leave much behind. */
+    if (spare && spare < store->params.disk->free_limit / 3 && needed * 100 < useful * STORE_EVACUATE_IDLE_PERCENT)
+        return true;
     bool is_eager = spare || s->sharing.references_max > 1;
     return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT || segment_has_idle_waste(s) ||
            (is_eager && needed * 100 < useful * STORE_EVACUATE_EAGER_PERCENT);

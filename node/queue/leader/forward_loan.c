@@ -6,6 +6,7 @@ enum { FIRST_PAUSE_MS = 3000 };
 
 static bool is_repaid(const struct forward_loan *loan, uint64_t target)
 {
+    if ((target & TARGET_HAS_CONSUMERS) && !target_consumed_since(target, loan->target)) return false;
     return loan->messages && target_held(target) <= target_held(loan->target);
 }
 

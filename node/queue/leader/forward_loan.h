@@ -1,6 +1,6 @@
 /* Decides when a lane may use the disk space below the bound (docs/internals/decisions/0047-disk-credit.md).
  *
- * Such a batch is a loan, which is repaid when its messages have left the target. A consumer that rejects them only moves
+ * Such a batch is a loan, which is repaid when its messages have left the target, and its consumers, if any, have finished one. A consumer that rejects them only moves
  * them to the target's outbox, so the next batch has to wait. Single messages still follow, ever more rarely, because
  * nothing else would show that the consumer works again. A fan-out gets no such messages, because each would add to
  * the data. It waits until the target has consumed something.

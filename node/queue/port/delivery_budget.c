@@ -1,6 +1,7 @@
 #include "node/queue/port/delivery_budget.h"
 
 #include "base/memory_budget.h"
+#include "base/u64.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
@@ -42,11 +43,6 @@ struct delivery_budget {
     struct list charged, waiting; /* The oldest come first. */
 };
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t most(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
@@ -72,7 +68,7 @@ void delivery_budget_set_watermark(struct broker *b, uint64_t watermark)
     budget->bytes_max =
         most(memory_budget_bytes(watermark, MEMORY_DELIVERIES, b->params.shard_count), BUDGET_BYTES_MIN);
     budget->unacked_max =
-        least(most(memory_budget_bytes(watermark, MEMORY_UNACKED, 1) / UNACKED_BYTES, UNACKED_MIN), INT32_MAX);
+        u64_min(most(memory_budget_bytes(watermark, MEMORY_UNACKED, 1) / UNACKED_BYTES, UNACKED_MIN), INT32_MAX);
 }
 
 void delivery_budget_set_bytes(struct broker *b, uint64_t bytes)
@@ -94,12 +90,12 @@ static uint64_t unread_bytes(const struct delivery_window *w)
 
 static uint64_t free_share(const struct delivery_budget *budget)
 {
-    return least((budget->bytes_max - least(budget->bytes, budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
+    return u64_min((budget->bytes_max - u64_min(budget->bytes, budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
 }
 
 static uint32_t assured_bytes(const struct delivery_budget *budget)
 {
-    return (uint32_t)least(most(budget->bytes_max / budget->windows, ASSURED_BYTES_MIN), ASSURED_BYTES_MAX);
+    return (uint32_t)u64_min(most(budget->bytes_max / budget->windows, ASSURED_BYTES_MIN), ASSURED_BYTES_MAX);
 }
 
 static void charge(struct delivery_window *w, uint64_t bytes)
@@ -125,7 +121,7 @@ static void set_window(struct delivery_window *w, uint64_t bytes, bool is_paused
     w->assured = assured_bytes(budget_of(w));
     w->previous_bytes = (uint32_t)most(w->previous_bytes, w->current.bytes);
     w->current = (struct command_window){(uint32_t)most(bytes, w->assured), is_paused};
-    p->window_bytes = (uint32_t)least(w->current.bytes, PORT_WINDOW_BYTES);
+    p->window_bytes = (uint32_t)u64_min(w->current.bytes, PORT_WINDOW_BYTES);
     w->used_from = p->received_bytes;
     w->used_ms = p->broker->now_ms;
     w->is_for_one_message = false;
@@ -209,7 +205,7 @@ static void grow_if_used(struct delivery_window *w)
     if (w->port->received_bytes - w->used_from < w->current.bytes) return;
     w->used_from = w->port->received_bytes;
     w->used_ms = w->port->broker->now_ms;
-    uint64_t bytes = least((uint64_t)GROWTH_FACTOR * w->current.bytes, free_share(budget_of(w)));
+    uint64_t bytes = u64_min((uint64_t)GROWTH_FACTOR * w->current.bytes, free_share(budget_of(w)));
     if (bytes > w->current.bytes) set_window(w, bytes, false);
 }
 

@@ -11,6 +11,7 @@
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/log/move.h"
+#include "replication/log/room.h"
 #include "router/members.h"
 
 enum {
@@ -60,8 +61,9 @@ static void relieve_log(struct engine *e)
     uint64_t limit = e->params.log_bytes_max, few = LOG_FILES_SAVING * e->params.log_file_size;
     if (e->saves_room && few < limit) limit = few;
     log_tighten(e->log, e->saves_room);
-    for (uint32_t g = 0; log_total_bytes(e->log) > limit && g < e->params.placement->group_count; g++) {
-        if (log_group_reach(e->log, g) <= limit / 2) continue;
+    for (uint32_t g = 0; g < e->params.placement->group_count; g++) {
+        bool is_far_back = log_total_bytes(e->log) > limit && log_group_reach(e->log, g) > limit / 2;
+        if (!is_far_back && !log_needs_space_of(e->log, g)) continue;
         if (e->groups[g].group) group_relieve(e->groups[g].group, e->saves_room);
         move_stranded_entries(e, g);
     }

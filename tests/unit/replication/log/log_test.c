@@ -1,5 +1,6 @@
 /* What the log promises while nothing breaks. */
 #include "replication/log/log_internal.h"
+#include "replication/log/room.h"
 #include "tests/unit/replication/log/log_bench.h"
 
 static void nothing_is_durable_before_its_flush_is_synced(void **state)
@@ -285,6 +286,32 @@ static void a_recycled_file_is_the_one_that_was_given_back(void **state)
     bench_end(&b);
 }
 
+static void a_short_disk_switches_to_a_free_file(void **state)
+{
+    (void)state;
+    struct bench b;
+    bench_start(&b);
+    bench_open(&b);
+    bench_append_range(&b, 1, 1, 1, 1, 1000);
+    bench_flush(&b);
+    log_avoid_allocation(b.log, true);
+    bench_append_range(&b, 1, 2, 16, 1, 1000);
+    bench_flush(&b);
+    assert_true(log_needs_space_of(b.log, 1));
+    log_trim(b.log, 1, 16, 1, 17);
+    bench_flush(&b);
+    assert_int_equal(bench_count_files(&b, ".free"), 1);
+    bench_append_range(&b, 1, 17, 17, 1, 1000);
+    bench_flush(&b);
+    assert_false(log_needs_space_of(b.log, 1));
+    assert_int_equal(bench_count_files(&b, ".free"), 0);
+    assert_int_equal(bench_count_files(&b, ".wal"), 1);
+    bench_crash(&b, 2);
+    bench_open(&b);
+    assert_true(bench_holds(&b, 1, 17, 1, 1000));
+    bench_end(&b);
+}
+
 /* One burst of five files or so, all of it unneeded at once. */
 static void burst(struct bench *b, uint64_t first)
 {
@@ -546,6 +573,7 @@ int main(void)
         cmocka_unit_test(what_was_there_at_the_last_look_leaves_memory),
         cmocka_unit_test(the_group_that_holds_the_oldest_file_is_named),
         cmocka_unit_test(a_restart_does_not_lengthen_the_reach_of_a_group),
+        cmocka_unit_test(a_short_disk_switches_to_a_free_file),
         cmocka_unit_test(many_groups_share_the_files),
         cmocka_unit_test(files_are_removed_away_from_the_loop),
     };
