@@ -184,10 +184,10 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
 static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane, uint64_t target)
 {
     uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
-    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && !disk_credit_may_overdraw(h->broker, share, true))
+    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && disk_credit_overdraft(h->broker, true) < share)
         return 0;
     bool fans_out = queue_machine_lane_fans_out(h->queues, lane->target, lane->taken);
-    return forward_loan_limit(&lane->loan, target, fans_out, h->broker->now_ms);
+    return forward_loan_limit(&lane->loan, target, fans_out, disk_credit_overdraft(h->broker, true), h->broker->now_ms);
 }
 
 void forward_send_replied(struct host *h, const struct effect *e)
@@ -390,10 +390,10 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     uint32_t count = batch->commands.count;
     uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
     if (!peer->starved_ms) peer->starved_ms = b->now_ms;
-    bool is_emergency = !disk_credit_may_overdraw(b, count == 1 ? cost : all_lanes, false);
+    bool is_emergency = disk_credit_overdraft(b, false) < (count == 1 ? cost : all_lanes);
     if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
     if (is_emergency || lane->drained) warn_of_space(h, peer, false);
-    if (is_emergency && !disk_credit_may_overdraw(b, count == 1 ? cost : all_lanes * LOAN_PART, true)) return false;
+    if (is_emergency && disk_credit_overdraft(b, true) < (count == 1 ? cost : all_lanes * LOAN_PART)) return false;
     lane->loan_cost = is_emergency ? cost : 0;
     if (!lane->drained || (is_emergency && count > loan_limit(h, lane, lane->drained))) {
         buf_clear(&batch->commands.bytes);
@@ -401,7 +401,7 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
         lane->is_probing = true;
         return true;
     }
-    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
+    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, disk_credit_overdraft(b, true), b->now_ms);
     else peer->starved_ms = 0;
     warn_of_space(h, peer, is_emergency);
     launch(h, lane, batch->number, batch->commands.bytes.size, targets);

@@ -1,5 +1,6 @@
 #include "node/queue/port/disk_credit.h"
 
+#include "base/u64.h"
 #include "node/queue/port/disk_grants.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
@@ -77,12 +78,13 @@ bool disk_credit_is_short(const struct broker *b)
     return b->io->disk_grantable && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
 }
 
-bool disk_credit_may_overdraw(const struct broker *b, uint64_t bytes, bool is_emergency)
+uint64_t disk_credit_overdraft(const struct broker *b, bool is_emergency)
 {
     const struct disk_credit *c = b->ports->disk_credit;
+    uint64_t limit = UINT64_MAX;
     for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++)
-        if (g->binds && c->charged + bytes > (is_emergency ? g->emergency_limit : g->overdraft_limit)) return false;
-    return true;
+        if (g->binds) limit = u64_min(limit, is_emergency ? g->emergency_limit : g->overdraft_limit);
+    return limit - u64_min(limit, c->charged);
 }
 
 void disk_credit_overdraw(struct broker *b, uint64_t bytes)

@@ -22,8 +22,8 @@ void disk_credit_settle(struct broker *b, uint64_t bytes);
 /* Returns whether this node's disk is within about a GiB of its limit. */
 bool disk_credit_is_short(const struct broker *b);
 /* Messages that keep a disk full until they are forwarded may exceed the grants. They leave every node its floor of free
- * bytes, except in an emergency. disk_credit_overdraw() charges them. */
-bool disk_credit_may_overdraw(const struct broker *b, uint64_t bytes, bool is_emergency);
+ * bytes, except in an emergency. The first function returns the bytes that they may take, and the second charges them. */
+uint64_t disk_credit_overdraft(const struct broker *b, bool is_emergency);
 void disk_credit_overdraw(struct broker *b, uint64_t bytes);
 void disk_credit_set_floor(struct broker *b, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */

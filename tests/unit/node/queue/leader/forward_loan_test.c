@@ -7,6 +7,8 @@
 #include "node/queue/leader/forward_loan.h"
 #include "node/queue/machine/target_state.h"
 
+enum { SPACE = 30 << 20 };
+
 static void a_day_of_rejections_gets_few_messages(void **state)
 {
     (void)state;
@@ -14,8 +16,8 @@ static void a_day_of_rejections_gets_few_messages(void **state)
     uint64_t held = 0;
     for (uint64_t now_ms = 0; now_ms < UINT64_C(86400000); now_ms += 1000) {
         uint64_t target = target_state(TARGET_IS_DRAINED, held, 0);
-        uint32_t limit = forward_loan_limit(&loan, target, false, now_ms);
-        if (limit) forward_loan_take(&loan, target, limit, now_ms);
+        uint32_t limit = forward_loan_limit(&loan, target, false, SPACE, now_ms);
+        if (limit) forward_loan_take(&loan, target, limit, SPACE, now_ms);
         held += limit;
     }
     assert_in_range(held, 20, 25);
@@ -27,10 +29,10 @@ static void repaid_batches_follow_at_once(void **state)
     struct forward_loan loan = {0};
     uint64_t target = target_state(TARGET_IS_DRAINED, 500, 0);
     for (uint32_t expected = 1; expected < 100; expected *= 2) {
-        assert_int_equal(forward_loan_limit(&loan, target, false, 1), expected);
-        forward_loan_take(&loan, target, expected, 1);
+        assert_int_equal(forward_loan_limit(&loan, target, false, SPACE, 1), expected);
+        forward_loan_take(&loan, target, expected, SPACE, 1);
     }
-    assert_int_equal(forward_loan_limit(&loan, 0, false, 100000), 0);
+    assert_int_equal(forward_loan_limit(&loan, 0, false, SPACE, 100000), 0);
 }
 
 static void a_fan_out_waits_for_an_acknowledgement(void **state)
@@ -38,16 +40,30 @@ static void a_fan_out_waits_for_an_acknowledgement(void **state)
     (void)state;
     struct forward_loan loan = {0};
     unsigned flags = TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS;
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 5, UINT32_MAX), true, 1), 1);
-    forward_loan_take(&loan, target_state(flags, 5, UINT32_MAX), 1, 1);
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX), true, 100000), 0);
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX + UINT64_C(1)), true, 2), 2);
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 5, UINT32_MAX), true, SPACE, 1), 1);
+    forward_loan_take(&loan, target_state(flags, 5, UINT32_MAX), 1, SPACE, 1);
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX), true, SPACE, 100000), 0);
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX + UINT64_C(1)), true, SPACE, 2), 2);
+}
+
+static void a_fan_out_continues_after_occasional_rejections(void **state)
+{
+    (void)state;
+    struct forward_loan loan = {0};
+    for (uint64_t acked = 0, now_ms = 0; acked < 20; acked++, now_ms += 3000) {
+        uint64_t target = target_state(TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS, 0, acked);
+        forward_loan_take(&loan, target, 1, SPACE, now_ms);
+        assert_int_equal(forward_loan_limit(&loan, target, true, SPACE / 4, now_ms + 3000), 0);
+        assert_int_equal(forward_loan_limit(&loan, target, true, SPACE, now_ms + 3000), 1);
+        forward_loan_take(&loan, target, 1, SPACE, now_ms + 3000);
+    }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_day_of_rejections_gets_few_messages),
                                        cmocka_unit_test(repaid_batches_follow_at_once),
-                                       cmocka_unit_test(a_fan_out_waits_for_an_acknowledgement)};
+                                       cmocka_unit_test(a_fan_out_waits_for_an_acknowledgement),
+                                       cmocka_unit_test(a_fan_out_continues_after_occasional_rejections)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
