@@ -257,6 +257,8 @@ uint64_t group_verify_damage(struct group *g);
 bool group_transfer_predates_damage(struct group *g, uint8_t node);
 /* Returns whether this replica cannot catch up, because a recent snapshot transfer has lacked disk space. */
 bool group_lacks_space(const struct group *g);
+/* Returns whether the replica is receiving a snapshot, or lacks the space for one. It gets no entries meanwhile. */
+bool group_awaits_copy(const struct group *g);
 /* Of the checkpoint that this replica is fetching. Both are 0 until it knows what it lacks. */
 struct group_transfer_progress {
     uint64_t received_bytes, total_bytes;

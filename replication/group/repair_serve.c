@@ -91,7 +91,7 @@ void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
         return;
     }
     g->damage.serving |= bit;
-    s->awaits_copy = (g->installs && g->installs->receiving) || group_lacks_space(g);
+    s->awaits_copy = group_awaits_copy(g);
     m->ops->find_contents(m->self, s->items, count);
     store_read_items(g->params.store, s->items, count, true, on_read, s);
 }

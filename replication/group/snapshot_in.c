@@ -122,6 +122,11 @@ bool group_lacks_space(const struct group *g)
     return g->installs && g->installs->pause_ms && g->now_ms < g->installs->again_ms + TRANSFER_PAUSE_MAX_MS;
 }
 
+bool group_awaits_copy(const struct group *g)
+{
+    return (g->installs && g->installs->receiving) || group_lacks_space(g);
+}
+
 /* A newer one may be smaller: what consumers have taken since is not in it. */
 static void want_a_newer_one(struct group *g, const struct err *err, uint32_t rejected_file)
 {

@@ -65,13 +65,12 @@ static struct disk_room measure(struct sim_node *n)
     return room;
 }
 
-uint64_t filling_grantable(void *shard, uint64_t *left)
+struct disk_offer filling_offer(void *shard)
 {
     struct sim_node *n = ((struct sim_shard *)shard)->node;
     struct disk_room room = n->disk_bytes && !n->ghost ? measure(n) : (struct disk_room){0};
     if (disk_room_judge(&room).near) n->look_at_ms = 0;
-    *left = disk_room_left(&room);
-    return disk_room_grantable(&room, &n->disk_ceiling);
+    return disk_room_offer(&room, &n->disk_ceiling);
 }
 
 /* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
@@ -79,8 +78,8 @@ uint64_t filling_grantable(void *shard, uint64_t *left)
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
-    if (room->free_bytes >= room->limit / 2 || exception_if("overdraft", !n->checks_overdraft)) return;
-    if (exception_if("forwarded-overdraft", n->forwarding_overdraws)) return;
+    uint64_t bound = room->limit / (n->forwarding_overdraws ? 8 : 2);
+    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
     world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,

@@ -276,7 +276,7 @@ static void fill_io(struct sim_shard *s)
                                .note = io_note,
                                .fail = io_fail,
                                .no_room = io_no_room,
-                               .disk_grantable = filling_grantable,
+                               .disk_offer = filling_offer,
                                .send = io_send,
                                .send_to_site = io_send_to_site,
                                .applied_source = io_applied_source,

@@ -415,7 +415,7 @@ bool planted_skips(struct sim_shard *s, uint8_t type, struct slice head, const s
 void filling_setup(struct world *w);
 void filling_turn(struct sim_shard *s);
 void filling_start(struct sim_node *n);     /* opens its reserve */
-uint64_t filling_grantable(void *shard, uint64_t *left); /* engine_io.disk_grantable */
+struct disk_offer filling_offer(void *shard); /* engine_io.disk_offer */
 void filling_no_room(struct sim_node *n);   /* a log finds none */
 bool filling_blocks(const struct world *w); /* publishers wait */
 void filling_resume_check(struct world *w); /* The cluster is healthy, so no disk may fall far below its limit. */

@@ -9,7 +9,7 @@ import time
 import pytest
 
 import kit
-from backup_kit import ctl
+from backup_kit import ctl, start
 from test_disk import small_disk
 from test_standby import pair, two_sites, wait_caught_up
 
@@ -50,6 +50,11 @@ def repeating(action):
 
 def free_bytes(node):
     return shutil.disk_usage(node.dir / "data").free
+
+
+def wait_for_advice(node, text):
+    """An alarm can end and begin again while checkpoints run."""
+    kit.wait_for(f"recover says {text!r}", lambda: text in start(node.http_port, "recover").communicate()[1], interval=1)
 
 
 def declare_fan_out(client, count, arguments):
@@ -104,6 +109,46 @@ def test_dead_letters_drain_during_an_alarm(other_program):
         assert not publisher.nacked
 
 
+@pytest.mark.parametrize("batch", [1, 10])
+def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
+    """Services with retry queues reject everything on a full disk, and receive all messages when they work again"""
+    services, bodies = ["a", "b", "c"], [b"%*d" % (30000, number) for number in range(100)]
+    with with_small_disk(1) as (_, node), kit.connected(node) as client, kit.connected(node) as worker:
+        kit.declare(client, "source", arguments={"x-dead-letter-exchange": "amq.fanout"})
+        worker.call(1, "basic.qos", prefetch_count=batch)
+        for name in services:
+            kit.declare(client, name, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"retry-{name}"})
+            kit.declare(client, f"retry-{name}",
+                        arguments={"x-message-ttl": 500, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": name})
+            client.call(1, "queue.bind", queue=name, exchange="amq.fanout")
+            worker.call(1, "basic.consume", queue=name, consumer_tag=name)
+        kit.publish(client, "source", bodies, window=5)
+        (node.dir / "data" / "other.log").write_bytes(bytes(free_bytes(node) - LIMIT * 7 // 8))
+        kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(node))
+        received, seen = {name: [] for name in services}, []
+
+        def reject():
+            if event := worker.poll(0.1):
+                worker.send(1, "basic.reject", delivery_tag=event.fields["delivery_tag"], requeue=False)
+            return "forwarding_overdraws" in kit.read_log(node)
+
+        def acknowledge():
+            while event := worker.poll(0.1):
+                events = received[event.fields["consumer_tag"]]
+                events.append(event)
+                for done in events[-batch:] if len(events) % batch == 0 else []:
+                    worker.ack(1, done.fields["delivery_tag"])
+            return all(len(events) >= len(bodies) for events in received.values())
+
+        with repeating(lambda: seen.append(free_bytes(node))):
+            ctl(node, "set_policy", "release", "^source$", '{"max-length": 0}')
+            kit.wait_for("a loan", reject, timeout=kit.seconds(120), interval=0)
+            wait_for_advice(node, "dead letters hold disk space")
+            kit.wait_for("all messages", acknowledge, timeout=kit.seconds(120))
+        assert all(sorted(kit.bodies_of(events)) == bodies for events in received.values())
+        assert min(seen) >= LIMIT // 8, "the least free space"
+
+
 def test_a_message_that_cannot_fit():
     """It is not stored, other publishers continue, and it is dropped when its client leaves"""
     with with_small_disk(1) as (_, node), kit.connected(node) as other:
@@ -112,7 +157,7 @@ def test_a_message_that_cannot_fit():
         publisher = kit.Publisher(client)
         publisher.send("work", bytes(25 * MIB))
         kit.wait_for("the warning", lambda: not publisher.take(0.1) and "disk publish_waits" in kit.read_log(node))
-        assert f"did not fit on the disk of {node.name}" in ctl(node, "recover", code=65)
+        wait_for_advice(node, f"did not fit on the disk of {node.name}")
         kit.publish(other, "work", [b"small"])
         client.abort()
         kit.wait_for("the message is dropped", lambda: "disk publishes_dropped" in kit.read_log(node))
@@ -139,7 +184,7 @@ def test_drains_while_another_program_takes_every_byte():
             kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(node))
             kit.kill(node)
             kit.start(cluster, node)
-            assert "has a disk alarm" in ctl(node, "recover", code=65)
+            wait_for_advice(node, "has a disk alarm")
             with kit.connected(node) as client:
                 assert [event.body for event in kit.consume(client, "backlog", len(bodies), prefetch=10)] == bodies
             kit.wait_for("the segments are deleted", lambda: not list(node.dir.glob("data/groups/*/*.seg")))
@@ -164,7 +209,7 @@ def test_a_fan_out_is_charged_to_the_quota(node):
 
         kit.wait_for("the quota is reached", publish_until_blocked)
         assert 10 <= kit.declare(operator, "target-0", passive=True).fields["message_count"] <= 25
-        assert "has reached its storage quota" in ctl(node, "recover", code=65)
+        wait_for_advice(node, "has reached its storage quota")
         client.abort()
 
 
@@ -216,8 +261,7 @@ def test_a_standby_keeps_its_limit(size):
             pair(a, b)
             wait_caught_up(a, b)
             kit.publish(client, "", [bytes(size)] * (2 * MIB // size), exchange="amq.fanout")
-            kit.wait_for("it stops", lambda: any(line in kit.read_log(b.first) for line in ("publish_waits", "alarm set")))
-            assert "Add space to that disk" in ctl(b.first, "recover", code=65)
+            wait_for_advice(b.first, "Add space to that disk")
             assert free_bytes(b.first) >= LIMIT // 2
 
 

@@ -31,6 +31,18 @@ def of_node(node: Json, is_standby: bool = False) -> list[Finding]:
     return findings
 
 
+def of_dead_letters(api: Api) -> list[Finding]:
+    """During a disk alarm, names the queues whose dead letters hold space that no consumer or purge of that queue frees."""
+    queues = [queue for queue in api.get("/api/queues?columns=vhost,name,messages_dlx") if queue.get("messages_dlx")]
+    if not queues:
+        return []
+    count = sum(queue["messages_dlx"] for queue in queues)
+    return [Finding("dead_letters_wait", f"{count} dead letters hold disk space until their target queues have received them.",
+                    [Option("Consume and acknowledge the messages of the target queues, and of their dead-letter queues.", "nothing"),
+                     Option("If the number does not fall, add space to the disk.", "nothing"),
+                     Option("Delete the target queues.", "their messages, and the dead letters that wait for them")], queues)]
+
+
 def role_of(api: Api) -> str:
     return str((api.find("/api/standby") or {}).get("role"))
 
@@ -39,6 +51,8 @@ def of_cluster(api: Api) -> list[Finding]:
     """Asks a cluster whose meta group has a leader."""
     is_standby = role_of(api) == "standby"
     findings = [finding for node in api.get("/api/nodes") if node.get("running") for finding in of_node(node, is_standby)]
+    if not is_standby and any(finding.kind == "disk_alarm" for finding in findings):
+        findings += of_dead_letters(api)
     for vhost in api.get("/api/vhosts"):
         if vhost.get("storage_quota", {}).get("reached"):
             findings.append(Finding("storage_quota", f"The vhost {escape.line(vhost['name'])} has reached its storage quota, so its "

@@ -2,7 +2,7 @@
 
 #include "node/queue/machine/target_state.h"
 
-enum { FIRST_PAUSE_MS = 3000, KEPT_PART = 3 };
+enum { FIRST_PAUSE_MS = 3000 };
 
 static bool is_repaid(const struct forward_loan *loan, uint64_t target)
 {
@@ -10,21 +10,26 @@ static bool is_repaid(const struct forward_loan *loan, uint64_t target)
     return loan->messages && target_held(target) <= target_held(loan->target);
 }
 
-uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, uint64_t space,
-                            uint64_t now_ms)
+/* A consumer may wait for more messages before it acknowledges any. Its prefetch count ends this. */
+static bool is_with_consumers(uint64_t target)
 {
-    if (!(target & TARGET_IS_DRAINED)) return 0;
-    bool adds_data = fans_out && loan->messages;
-    if (adds_data && target_held(target) && !target_consumed_since(target, loan->target)) return 0;
-    if (is_repaid(loan, target)) return 2 * loan->messages;
-    if (adds_data && space < loan->first_space / KEPT_PART) return 0;
-    return now_ms >= loan->at_ms + loan->pause_ms;
+    return !(target & TARGET_IS_FORWARDING) && target_held(target);
 }
 
-void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t space, uint64_t now_ms)
+uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, bool has_spare,
+                            uint64_t now_ms)
 {
-    uint64_t pause_ms = is_repaid(loan, target) ? loan->pause_ms : loan->pause_ms / 2 * 3;
+    if (!(target & TARGET_IS_DRAINED) || (fans_out && !has_spare)) return 0;
+    if (fans_out && loan->messages && (target & TARGET_IS_FORWARDING) && !target_consumed_since(target, loan->target))
+        return 0;
+    if (is_repaid(loan, target)) return 2 * loan->messages;
+    return (has_spare && is_with_consumers(target)) || now_ms >= loan->at_ms + loan->pause_ms;
+}
+
+void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t now_ms)
+{
+    uint64_t pause_ms = is_repaid(loan, target) || is_with_consumers(target) ? loan->pause_ms : loan->pause_ms / 2 * 3;
     if (!loan->messages || (!target_held(target) && target_consumed_since(target, loan->target)))
         pause_ms = FIRST_PAUSE_MS;
-    *loan = (struct forward_loan){target, now_ms, pause_ms, messages, loan->messages ? loan->first_space : space};
+    *loan = (struct forward_loan){target, now_ms, pause_ms, messages};
 }

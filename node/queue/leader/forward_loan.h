@@ -1,12 +1,14 @@
-/* Decides when a lane may use the disk space below the bound (docs/internals/decisions/0047-disk-credit.md).
+/* Decides when a lane may use the disk space below the floor (docs/internals/decisions/0047-disk-credit.md).
  *
  * Such a batch is a loan. It is repaid when the target holds no more messages than before, and its consumers, if any,
  * have finished one. Until then, only single messages follow, ever more rarely, because nothing else would show that a
- * consumer which rejects them works again. Those of a fan-out add to the data, so they need a target that consumes or
- * holds nothing, and they leave a part of the space to the lanes that drain it.
+ * consumer which rejects them works again. Those of a fan-out add to the data, so they need spare space, and a target
+ * that consumes or has no dead letters pending.
  *
- * Pure. A zeroed struct has no loan. `target` is as in node/queue/machine/target_state.h, and `space` is the bytes that
- * can be lent. */
+ * These rules only save space for the lanes that drain the disk. The bound is kept by disk_credit_overdraw(), so a new
+ * leader can begin without loans.
+ *
+ * Pure. A zeroed struct has no loan. `target` is as in node/queue/machine/target_state.h. */
 #ifndef WARREN_NODE_QUEUE_LEADER_FORWARD_LOAN_H
 #define WARREN_NODE_QUEUE_LEADER_FORWARD_LOAN_H
 
@@ -17,13 +19,12 @@ struct forward_loan {
     uint64_t target; /* before the last batch */
     uint64_t at_ms, pause_ms;
     uint32_t messages; /* of that batch */
-    uint64_t first_space;
 };
 
 /* Returns how many messages the lane may send now. The number doubles with each batch that is repaid. */
-uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, uint64_t space,
+uint32_t forward_loan_limit(const struct forward_loan *loan, uint64_t target, bool fans_out, bool has_spare,
                             uint64_t now_ms);
 /* Records a batch within that limit. */
-void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t space, uint64_t now_ms);
+void forward_loan_take(struct forward_loan *loan, uint64_t target, uint32_t messages, uint64_t now_ms);
 
 #endif

@@ -23,7 +23,7 @@ enum {
     BACKOFF_BYTES_PER_MS = 1024, /* A refused batch is written to the target's log, so a large one waits longer. */
     SPACE_RETRY_BYTES_PER_MS = 64 << 10, /* A batch that lacked disk space has to be made again. */
     EMERGENCY_MS = 3000, /* without space for a single message; checkpoints have then freed what they can */
-    LOAN_PART = 16,      /* of the emergency grant, for the batches of all lanes together */
+    LOAN_PART = 32,      /* of the lendable space, for the batches of all lanes together */
     WARNING_MS = 10000,
     SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
@@ -48,7 +48,7 @@ struct sending_lane {
     uint32_t batch_max;  /* messages; shrinks while the target refuses */
     bool is_probing;     /* The batch in flight is empty, and asks for ... */
     uint64_t drained;    /* ... the target's state. This is that state if it allows a batch beyond the grants, or 0. */
-    uint64_t loan_cost;  /* of the batch that is asked for, if that would pass the bound; otherwise 0 */
+    uint64_t loan_cost;  /* of the batch that is asked for, if that would be a loan; otherwise 0 */
     struct forward_loan loan;
     bool repeats;        /* the last batch got no reply, so only its first message is sent again */
     uint32_t backoff_ms; /* 0 unless the target is refusing */
@@ -184,10 +184,11 @@ void forward_send_lane_grew(struct host *h, uint64_t target, uint32_t group)
 static uint32_t loan_limit(const struct host *h, const struct sending_lane *lane, uint64_t target)
 {
     uint64_t share = lane->loan_cost * h->forwarding.sending.lanes.count;
-    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && disk_credit_overdraft(h->broker, true) < share)
-        return 0;
+    struct disk_offer offer = disk_credit_offer(h->broker);
+    if (!(target & (TARGET_HAS_CONSUMERS | TARGET_DEAD_LETTERS)) && offer.spare < share) return 0;
     bool fans_out = queue_machine_lane_fans_out(h->queues, lane->target, lane->taken);
-    return forward_loan_limit(&lane->loan, target, fans_out, disk_credit_overdraft(h->broker, true), h->broker->now_ms);
+    return forward_loan_limit(&lane->loan, target, fans_out, offer.spare >= lane->loan_cost / DISK_COST_WRITES,
+                              h->broker->now_ms);
 }
 
 void forward_send_replied(struct host *h, const struct effect *e)
@@ -390,10 +391,11 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     uint32_t count = batch->commands.count;
     uint64_t cost = disk_cost_of(batch), all_lanes = cost * h->forwarding.sending.lanes.count;
     if (!peer->starved_ms) peer->starved_ms = b->now_ms;
-    bool is_emergency = disk_credit_overdraft(b, false) < (count == 1 ? cost : all_lanes);
+    struct disk_offer offer = disk_credit_offer(b);
+    bool is_emergency = offer.overdraft < (count == 1 ? cost : all_lanes);
     if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
     if (is_emergency || lane->drained) warn_of_space(h, peer, false);
-    if (is_emergency && disk_credit_overdraft(b, true) < (count == 1 ? cost : all_lanes * LOAN_PART)) return false;
+    if (is_emergency && offer.lendable < (count == 1 ? cost : all_lanes * LOAN_PART)) return false;
     lane->loan_cost = is_emergency ? cost : 0;
     if (!lane->drained || (is_emergency && count > loan_limit(h, lane, lane->drained))) {
         buf_clear(&batch->commands.bytes);
@@ -401,12 +403,12 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
         lane->is_probing = true;
         return true;
     }
-    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, disk_credit_overdraft(b, true), b->now_ms);
+    if (!disk_credit_overdraw(b, cost)) return false;
+    if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
     else peer->starved_ms = 0;
     warn_of_space(h, peer, is_emergency);
     launch(h, lane, batch->number, batch->commands.bytes.size, targets);
     lane->disk_cost = cost;
-    disk_credit_overdraw(b, cost);
     return true;
 }
 

@@ -8,7 +8,8 @@ enum {
     TARGET_IS_DRAINED = 1, /* It has no waiting messages, and keeps no copies. */
     TARGET_HAS_CONSUMERS = 2,
     TARGET_DEAD_LETTERS = 4,
-    TARGET_HELD_SHIFT = 3,
+    TARGET_IS_FORWARDING = 8, /* Some of its own dead letters are pending. */
+    TARGET_HELD_SHIFT = 4,
     TARGET_CONSUMED_SHIFT = 32,
 };
 

@@ -8,6 +8,7 @@
 #define WARREN_NODE_MAIL_POST_H
 
 #include "node/queue/machine/port_id.h"
+#include "node/queue/mail/disk_offer.h"
 #include "node/queue/mail/mail.h"
 #include "router/topology.h"
 
@@ -44,7 +45,7 @@ struct broker_io {
                  struct buf *items); /* what a new cluster starts with (registry_seed_command()); NULL: nothing */
     void (*ask)(void *self, uint64_t id, struct slice question); /* of an HTTP server; then broker_outside_answered() */
     void (*note)(void *self, int level, const char *line);
-    uint64_t (*disk_grantable)(void *self, uint64_t *left); /* as in engine_io; NULL: no disk space is reserved */
+    struct disk_offer (*disk_offer)(void *self); /* as in engine_io; NULL: no disk space is reserved */
 };
 
 struct broker_params {

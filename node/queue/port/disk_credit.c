@@ -8,13 +8,11 @@
 enum {
     RENEW_MS = 5000,
     SMALL_GRANT_BYTES = 64 << 20,
-    SMALL_RENEW_MS = 300, /* On a short disk, busy shards need what idle ones hold. */
-    SILENCE_MS = 1000,    /* A node that hangs must not stop the others' publishers. */
-    YIELD_EVERY = 8,      /* Otherwise two large messages could each hold the space that the other lacks. */
-    OVERDRAFT_PART = 4,   /* of the space above the floor, which all shards are offered at once */
-    EMERGENCY_PART = 2,   /* of all free space */
-    SLACK_PART = 8,       /* of the floor, which stays free above it for acks and compactions */
-    SLACK_MAX = 8 << 20,
+    SMALL_RENEW_MS = 300,  /* On a short disk, busy shards need what idle ones hold. */
+    SILENCE_MS = 1000,     /* A node that hangs must not stop the others' publishers. */
+    LOAN_WANTED_MS = 3000, /* A lane with a large message tries again only after a pause. */
+    YIELD_EVERY = 8,       /* Otherwise two large messages could each hold the space that the other lacks. */
+    OVERDRAFT_PART = 4,    /* of the space above the floor, which all shards are offered at once */
     CHUNK_COST_MIN = 16 << 10,
     CHUNK_COST_MAX = 4 << 20,
 };
@@ -22,10 +20,10 @@ enum {
 struct grant {
     uint64_t limit;     /* for `charged` */
     uint64_t bytes;     /* that were left when it arrived */
-    uint64_t overdraft_limit; /* for `charged`, if the space down to that node's floor may be used */
-    uint64_t emergency_limit; /* the same for the space below its floor */
+    uint64_t loan_limit;     /* for `charged`, if the space that the node has lent may be used */
+    struct disk_offer offer; /* as limits for `charged`; nothing of it is reserved */
     uint64_t asked_ms;  /* of the last request */
-    uint64_t asked_for; /* the sum of `charged`, `settled` and `wanted` at that time */
+    uint64_t asked_for; /* the sum that demand() returned at that time */
     unsigned requests;  /* in a row for the same */
     bool is_awaited;
     bool binds; /* The node replies. One of version 1.0 never does. */
@@ -36,11 +34,11 @@ struct disk_credit {
     uint64_t wanted;           /* the smallest charge that was refused in this version, or 0 */
     uint64_t limit, renew_at;  /* the lowest of all grants that bind */
     uint64_t version;
-    uint64_t floor; /* free bytes that this node keeps, except in an emergency */
+    uint64_t wanted_loan, wanted_loan_ms; /* the smallest overdraft that was refused since the last one fitted, or 0 */
     uint8_t shortest_node;
     bool has_alarm;
     struct grant grants[BROKER_NODES_MAX];
-    struct disk_grants given;
+    struct disk_grants given, lent;
 };
 
 void disk_credit_open(struct broker *b)
@@ -48,12 +46,13 @@ void disk_credit_open(struct broker *b)
     struct disk_credit *c = b->ports->disk_credit = mem_zalloc(sizeof *c);
     c->grants[b->params.node].binds = true;
     b->ports->chunk_cost_max = CHUNK_COST_MAX;
-    if (!b->io->disk_grantable) c->limit = c->renew_at = UINT64_MAX;
+    if (!b->io->disk_offer) c->limit = c->renew_at = UINT64_MAX;
 }
 
 void disk_credit_close(struct broker *b)
 {
     disk_grants_close(&b->ports->disk_credit->given);
+    disk_grants_close(&b->ports->disk_credit->lent);
     mem_free(b->ports->disk_credit);
 }
 
@@ -75,26 +74,41 @@ void disk_credit_settle(struct broker *b, uint64_t bytes)
 
 bool disk_credit_is_short(const struct broker *b)
 {
-    return b->io->disk_grantable && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
+    return b->io->disk_offer && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
 }
 
-uint64_t disk_credit_overdraft(const struct broker *b, bool is_emergency)
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a - u64_min(a, b);
+}
+
+struct disk_offer disk_credit_offer(const struct broker *b)
 {
     const struct disk_credit *c = b->ports->disk_credit;
-    uint64_t limit = UINT64_MAX;
+    struct disk_offer offer = {less(c->limit, c->charged), UINT64_MAX, UINT64_MAX, UINT64_MAX};
+    for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++) {
+        if (!g->binds) continue;
+        offer.overdraft = u64_min(offer.overdraft, less(g->offer.overdraft, c->charged));
+        offer.spare = u64_min(offer.spare, less(g->offer.spare, c->charged));
+        offer.lendable = u64_min(offer.lendable, less(g->offer.lendable, c->charged));
+    }
+    return offer;
+}
+
+bool disk_credit_overdraw(struct broker *b, uint64_t bytes)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    bool fits = true;
     for (const struct grant *g = c->grants; g < c->grants + BROKER_NODES_MAX; g++)
-        if (g->binds) limit = u64_min(limit, is_emergency ? g->emergency_limit : g->overdraft_limit);
-    return limit - u64_min(limit, c->charged);
-}
-
-void disk_credit_overdraw(struct broker *b, uint64_t bytes)
-{
-    b->ports->disk_credit->charged += bytes;
-}
-
-void disk_credit_set_floor(struct broker *b, uint64_t bytes)
-{
-    b->ports->disk_credit->floor = bytes;
+        fits &= !g->binds || c->charged + bytes <= g->loan_limit;
+    if (fits) {
+        c->charged += bytes;
+        if (bytes >= c->wanted_loan) c->wanted_loan = 0;
+    } else if (!c->wanted_loan || bytes <= c->wanted_loan) {
+        c->wanted_loan = bytes;
+        c->wanted_loan_ms = b->now_ms;
+    }
+    return fits;
 }
 
 uint64_t disk_credit_version(const struct broker *b)
@@ -150,20 +164,27 @@ static void send_fields(struct broker *b, uint8_t type, uint8_t node, uint16_t s
     else broker_send_mail(b, node, m);
 }
 
+/* Changes whenever a node may give another answer. */
+static uint64_t demand(const struct disk_credit *c)
+{
+    return c->charged + c->settled + c->wanted + c->wanted_loan;
+}
+
 static void request(struct broker *b, uint8_t node)
 {
     struct disk_credit *c = b->ports->disk_credit;
     struct grant *g = &c->grants[node];
     struct buf fields = {0};
-    g->requests = c->wanted && g->asked_for == c->charged + c->settled + c->wanted ? g->requests + 1 : 1;
+    g->requests = c->wanted && g->asked_for == demand(c) ? g->requests + 1 : 1;
     g->is_awaited = true;
     g->asked_ms = b->now_ms;
-    g->asked_for = c->charged + c->settled + c->wanted;
+    g->asked_for = demand(c);
     buf_put_u8(&fields, b->params.node);
     buf_put_le16(&fields, b->params.shard);
     buf_put_varint(&fields, c->charged);
     buf_put_varint(&fields, c->charged - c->settled);
     buf_put_varint(&fields, g->requests % YIELD_EVERY ? c->wanted : 0);
+    buf_put_varint(&fields, g->requests % YIELD_EVERY ? c->wanted_loan : 0);
     send_fields(b, MAIL_DISK_REQUEST, node, 0, &fields);
 }
 
@@ -175,15 +196,15 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     struct buf fields = {0};
     asked.unsettled = reader_varint(r);
     asked.wanted = reader_varint(r);
+    struct disk_request loan = {node, asked.shard, asked.unsettled, reader_varint(r)};
     if (r->failed || b->params.shard) return;
-    uint64_t left, grantable = b->io->disk_grantable(b->io->self, &left);
+    struct disk_offer offer = b->io->disk_offer(b->io->self);
     buf_put_u8(&fields, b->params.node);
-    buf_put_varint(&fields, charged + disk_grants_give(&c->given, asked, grantable, b->now_ms));
-    uint64_t unpromised = left > c->given.bytes ? left - c->given.bytes : 0;
-    uint64_t kept = c->floor + (c->floor / SLACK_PART < SLACK_MAX ? c->floor / SLACK_PART : SLACK_MAX);
-    uint64_t overdraft = unpromised > kept ? (unpromised - kept) / OVERDRAFT_PART : 0;
-    buf_put_varint(&fields, charged + overdraft);
-    buf_put_varint(&fields, charged + unpromised / EMERGENCY_PART);
+    buf_put_varint(&fields, charged + disk_grants_give(&c->given, asked, offer.grantable, b->now_ms));
+    buf_put_varint(&fields, charged + disk_grants_give(&c->lent, loan, offer.lendable, b->now_ms));
+    buf_put_varint(&fields, charged + less(offer.overdraft, c->given.bytes) / OVERDRAFT_PART);
+    buf_put_varint(&fields, charged + less(offer.spare, c->given.bytes));
+    buf_put_varint(&fields, charged + less(offer.lendable, c->given.bytes));
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
@@ -191,11 +212,12 @@ static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
 {
     struct disk_credit *c = ports->disk_credit;
     struct grant *g = &c->grants[node];
-    uint64_t limit = reader_varint(r), overdraft_limit = reader_varint(r), emergency_limit = reader_varint(r);
+    uint64_t limit = reader_varint(r), loan_limit = reader_varint(r);
+    uint64_t overdraft = reader_varint(r), spare = reader_varint(r), lendable = reader_varint(r);
     if (r->failed) return;
     g->limit = limit;
-    g->overdraft_limit = overdraft_limit;
-    g->emergency_limit = emergency_limit;
+    g->loan_limit = loan_limit;
+    g->offer = (struct disk_offer){limit, overdraft, spare, lendable};
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
     g->binds = true;
@@ -210,7 +232,7 @@ void disk_credit_mail(struct broker *b, struct mail *m)
     }
     struct reader r = reader_of(m->part.blob ? part_slice(m->part) : slice_str(""));
     uint8_t node = reader_u8(&r);
-    if (node && node < BROKER_NODES_MAX && m->disk.to_shard == b->params.shard && b->io->disk_grantable) {
+    if (node && node < BROKER_NODES_MAX && m->disk.to_shard == b->params.shard && b->io->disk_offer) {
         if (m->type == MAIL_DISK_REQUEST) take_request(b, node, &r);
         else take_grant(b->ports, node, &r);
     }
@@ -221,7 +243,7 @@ void disk_credit_mail(struct broker *b, struct mail *m)
 void disk_credit_node_up(struct broker *b, uint8_t node)
 {
     struct disk_credit *c = b->ports->disk_credit;
-    if (!b->io->disk_grantable || node >= BROKER_NODES_MAX) return;
+    if (!b->io->disk_offer || node >= BROKER_NODES_MAX) return;
     request(b, b->params.node);
     c->grants[node] = (struct grant){.limit = c->charged, .binds = disk_credit_is_short(b)};
     request(b, node);
@@ -246,7 +268,7 @@ void disk_credit_flush(struct broker *b)
     struct disk_credit *c = b->ports->disk_credit;
     for (uint8_t node = 1; node < BROKER_NODES_MAX && c->charged + c->wanted > c->renew_at; node++) {
         const struct grant *g = &c->grants[node];
-        bool has_changed = g->asked_for != c->charged + c->settled + c->wanted;
+        bool has_changed = g->asked_for != demand(c);
         if (g->binds && !g->is_awaited && has_changed && c->charged + c->wanted > renewal_point(g)) request(b, node);
     }
 }
@@ -254,7 +276,7 @@ void disk_credit_flush(struct broker *b)
 void disk_credit_tick(struct broker *b)
 {
     struct disk_credit *c = b->ports->disk_credit;
-    if (!b->io->disk_grantable) return;
+    if (!b->io->disk_offer) return;
     for (uint8_t node = 1; node < (uint8_t)BROKER_NODES_MAX; node++) {
         struct grant *g = &c->grants[node];
         uint64_t age_ms = g->asked_ms ? b->now_ms - g->asked_ms : UINT64_MAX;
@@ -269,6 +291,7 @@ void disk_credit_tick(struct broker *b)
         }
     }
     combine_grants(b->ports);
+    if (b->now_ms - c->wanted_loan_ms >= LOAN_WANTED_MS) c->wanted_loan = 0;
     c->wanted = 0; /* Whoever still waits asks again. */
     c->version++;
 }

@@ -21,11 +21,11 @@ bool disk_credit_charge(struct broker *b, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
 /* Returns whether this node's disk is within about a GiB of its limit. */
 bool disk_credit_is_short(const struct broker *b);
-/* Messages that keep a disk full until they are forwarded may exceed the grants. They leave every node its floor of free
- * bytes, except in an emergency. The first function returns the bytes that they may take, and the second charges them. */
-uint64_t disk_credit_overdraft(const struct broker *b, bool is_emergency);
-void disk_credit_overdraw(struct broker *b, uint64_t bytes);
-void disk_credit_set_floor(struct broker *b, uint64_t bytes);
+/* Messages that keep a disk full until they are forwarded may exceed the grants. Returns this shard's part of the smallest
+ * offers, as a guide to the size of a batch. */
+struct disk_offer disk_credit_offer(const struct broker *b);
+/* Is like disk_credit_charge(), but uses the space that the nodes can lend. */
+bool disk_credit_overdraw(struct broker *b, uint64_t bytes);
 /* Changes whenever a refused charge is worth another attempt. */
 uint64_t disk_credit_version(const struct broker *b);
 /* Returns the node with the smallest grant. */

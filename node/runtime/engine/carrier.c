@@ -174,10 +174,10 @@ static void io_send(void *self, uint8_t node, struct slice head, const struct pa
     e->io->send(e->io->self, node, mail_way(head), ENGINE_FRAME_MAIL, head, parts, part_count);
 }
 
-static uint64_t io_disk_grantable(void *self, uint64_t *left)
+static struct disk_offer io_disk_offer(void *self)
 {
     struct engine *e = self;
-    return e->io->disk_grantable(e->io->self, left);
+    return e->io->disk_offer(e->io->self);
 }
 
 static bool io_connected(void *self, uint8_t node)
@@ -359,7 +359,7 @@ void carrier_open(struct engine *e)
         .clock_ms = io_clock_ms,
         .seed = e->io->seed ? io_seed : NULL,
         .ask = io_ask,
-        .disk_grantable = e->io->disk_grantable ? io_disk_grantable : NULL,
+        .disk_offer = e->io->disk_offer ? io_disk_offer : NULL,
         .note = io_note,
     };
     e->group_io = (struct group_io){

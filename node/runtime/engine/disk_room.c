@@ -8,6 +8,13 @@ enum {
     RESERVE_SHARE = 8            /* of what is free, at most one part in so many */
 };
 
+enum {
+    SLACK_PART = 8, /* of the floor, which stays free above it for acks and compactions */
+    SLACK_MAX = 8 << 20,
+    KEPT_PART = 8,     /* of the limit */
+    DRAINING_PART = 4, /* of the space for loans, which is kept for those that add no data */
+};
+
 static uint64_t less(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
@@ -23,7 +30,8 @@ static uint64_t beyond_limit(const struct disk_room *r)
     return less(less(r->free_bytes, r->unsaved_bytes), r->limit);
 }
 
-uint64_t disk_room_floor(uint64_t limit)
+/* Returns the free bytes that only loans may take. */
+static uint64_t disk_room_floor(uint64_t limit)
 {
     return limit - 2 * least(limit / 4, DISK_ROOM_OVERDRAFT_MAX);
 }
@@ -63,24 +71,29 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     return a;
 }
 
-uint64_t disk_room_left(const struct disk_room *r)
-{
-    return r->limit ? less(r->free_bytes, r->unsaved_bytes) : UINT64_MAX;
-}
-
 /* Messages in flight and dead letters continue below the limit, also if another program or a raised limit has put the disk
- * there, until the node itself has added the overdraft. */
-uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling)
+ * there, until the node itself has added the overdraft. They leave half of a smaller space to the loans. */
+static uint64_t grantable_below_limit(const struct disk_room *r, uint64_t added, uint64_t lendable)
 {
-    uint64_t beyond = beyond_limit(r), usage = r->stored_bytes + r->unsaved_bytes;
-    if (!r->limit) return UINT64_MAX >> 8;
-    *ceiling = beyond ? usage + beyond : least(*ceiling, usage);
-    if (beyond) return beyond + overdraft(r);
-    uint64_t left = less(r->free_bytes, r->unsaved_bytes);
-    uint64_t bytes = least(less(*ceiling + overdraft(r), usage), left / 2);
+    uint64_t bytes = least(less(overdraft(r), added), less(lendable, added) / 2);
     if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
     /* The usage is too high while a checkpoint runs, and so is a ceiling from that time. The free space is exact. */
-    return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2));
+    return least(bytes, less(less(r->free_bytes, r->unsaved_bytes), r->limit - overdraft(r) * 3 / 2));
+}
+
+struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
+{
+    const uint64_t endless = UINT64_MAX >> 8;
+    if (!r->limit) return (struct disk_offer){endless, endless, endless, endless};
+    uint64_t beyond = beyond_limit(r), usage = r->stored_bytes + r->unsaved_bytes, floor = disk_room_floor(r->limit);
+    *ceiling = beyond ? usage + beyond : least(*ceiling, usage);
+    uint64_t added = less(usage, *ceiling), left = less(r->free_bytes, r->unsaved_bytes);
+    uint64_t lendable =
+        least(less(left, least(r->limit / KEPT_PART, DISK_ROOM_KEPT_MAX)), beyond + less(DISK_ROOM_LOANS_MAX, added));
+    return (struct disk_offer){.grantable = beyond ? beyond + overdraft(r) : grantable_below_limit(r, added, lendable),
+                               .overdraft = less(left, floor + least(floor / SLACK_PART, SLACK_MAX)),
+                               .spare = less(lendable, (lendable + added) / DRAINING_PART),
+                               .lendable = lendable};
 }
 
 /* A node that is short of space, or whose replica waits for it, keeps only a quarter. */

@@ -13,11 +13,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "node/queue/mail/disk_offer.h"
+
 enum {
     DISK_ROOM_LOOK_MS = 1000,
     DISK_ROOM_LOOK_MS_MIN = 10,
     DISK_ROOM_UNANSWERED_MIN = 512 << 10, /* bytes that may always be under way: acks and deletes make room */
     DISK_ROOM_OVERDRAFT_MAX = 32 << 20,   /* bytes that are granted below the limit, or a quarter of the limit */
+    DISK_ROOM_LOANS_MAX = 1 << 30,        /* bytes that a node adds below the limit, with all loans */
+    DISK_ROOM_KEPT_MAX = 16 << 20,        /* bytes that no message takes, or an eighth of the limit */
     DISK_ROOM_RESERVE_MIN = 64 << 10,     /* bytes; less is not worth a file */
     DISK_ROOM_RESERVE_CHECKPOINTS =
         2, /* the reserve is for so many, each of as much log as begins one and of a log file */
@@ -45,15 +49,9 @@ struct disk_room_answer {
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);
 
-/* Returns the free bytes that the node's own writes leave on a disk with this limit. */
-uint64_t disk_room_floor(uint64_t limit);
-
-/* Returns the bytes that stay free after the next checkpoints. Without a limit, there is no end to them. */
-uint64_t disk_room_left(const struct disk_room *r);
-
-/* Returns how many bytes the node can promise (node/queue/port/disk_credit.h). `ceiling` carries the node's own usage at
- * the limit from call to call, and begins as UINT64_MAX. */
-uint64_t disk_room_grantable(const struct disk_room *r, uint64_t *ceiling);
+/* Returns what the node can promise (node/queue/port/disk_credit.h). `ceiling` carries the node's own usage at the limit
+ * from call to call, and begins as UINT64_MAX. */
+struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling);
 
 /* Returns the size that the reserve should get, which has `held` bytes. */
 uint64_t disk_room_reserve(const struct disk_room *r, uint64_t held);

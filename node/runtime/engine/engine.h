@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "node/cluster/broker/broker.h"
+#include "node/queue/mail/disk_offer.h"
 #include "node/runtime/engine/scrub.h"
 #include "replication/log/log.h"
 #include "replication/store/store.h"
@@ -44,8 +45,7 @@ struct engine_io {
      * simulator it returns, and nothing that follows counts. */
     void (*fail)(void *self, int code);
     void (*no_room)(void *self);            /* the disk is full, and the log waits */
-    uint64_t (*disk_grantable)(
-        void *self, uint64_t *left); /* On shard 0: disk_room_grantable() and disk_room_left(). It may be NULL. */
+    struct disk_offer (*disk_offer)(void *self); /* On shard 0: disk_room_offer(). It may be NULL. */
     /* --- links to the shards of other nodes that have the same groups: node/runtime/engine/lines.h --- */
     void (*send)(void *self, uint8_t node, uint64_t way, uint8_t type, struct slice head, const struct part *parts,
                  uint32_t part_count);                         /* `way`: see replication/link/link.h */

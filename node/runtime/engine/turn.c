@@ -7,8 +7,6 @@
  * write per connection. */
 #include "base/moments.h"
 #include "node/queue/machine/usage.h"
-#include "node/queue/port/disk_credit.h"
-#include "node/runtime/engine/disk_room.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/log/move.h"
 #include "replication/log/room.h"
@@ -34,17 +32,19 @@ static bool rests(const struct engine *e, uint32_t group)
     return e->now_ms < e->rests_until_ms[group];
 }
 
-/* A replica can release its last entries only while it is open, and only with the help of a leader. */
+/* A replica can release its last entries only while it is open, and only after a new entry from its leader. */
 static void move_stranded_entries(struct engine *e, uint32_t id)
 {
     struct err err;
-    if (engine_group(e, id) && broker_leader(e->broker, id)) return;
+    const struct group *g = engine_group(e, id);
+    bool has_leader = g && broker_leader(e->broker, id);
+    if (has_leader && !group_awaits_copy(g)) return;
     if (topology_level(e->topology) < LEVEL_OF_VERSION_1 || log_waits_for_room(e->log) || e->stall.disk.suspect) return;
     uint64_t bytes = log_copy_bytes(e->log, id);
     if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
     /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */
     if (e->saves_room && bytes > MOVE_SMALL_BYTES) {
-        if (e->disk.spare_bytes && bytes > e->disk.spare_bytes / MOVE_GAIN_MIN) return;
+        if (e->disk.spare_bytes && bytes > e->disk.spare_bytes / (has_leader ? 1 : MOVE_GAIN_MIN)) return;
         e->move_again_ms = e->now_ms + STUCK_MS;
     }
     if (!log_move_group(e->log, id, &err)) return;
@@ -120,7 +120,6 @@ void engine_save_room(struct engine *e, bool save)
 
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
 {
-    if (bytes != e->disk.free_limit) disk_credit_set_floor(e->broker, disk_room_floor(bytes));
     e->disk.free_limit = bytes;
 }
 

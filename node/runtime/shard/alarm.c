@@ -44,15 +44,14 @@ static bool measure_disk(struct shard *s, struct disk_room *room)
     return !fs_posix()->free_bytes(fs_posix(), s->settings->data_dir, &room->free_bytes, NULL);
 }
 
-uint64_t alarm_disk_grantable(void *shard, uint64_t *left)
+struct disk_offer alarm_disk_offer(void *shard)
 {
     struct shard *s = shard;
     struct disk_room room;
     if (!measure_disk(s, &room) || s->settings->witness || !node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED))
         room.limit = 0;
     if (disk_room_judge(&room).near) s->alarm_at_ms = 0;
-    *left = disk_room_left(&room);
-    return disk_room_grantable(&room, &s->disk_ceiling);
+    return disk_room_offer(&room, &s->disk_ceiling);
 }
 
 /* What clients of this node may have under way goes to every disk: the shortest one counts. */

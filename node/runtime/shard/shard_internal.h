@@ -130,7 +130,7 @@ struct shard {
     atomic_ullong unsaved_bytes, stored_bytes; /* engine_disk_usage() ... */
     uint64_t usage_ms;                         /* ... at this time */
     atomic_ullong spare_bytes;                 /* shard 0: of the last struct disk_room_answer */
-    uint64_t disk_ceiling;                     /* shard 0: see disk_room_grantable() */
+    uint64_t disk_ceiling;                     /* shard 0: see disk_room_offer() */
     struct fs_reserved reserved_fs;
     uint64_t alarm_at_ms;      /* the next look at disk and memory; shard 0 */
     atomic_bool alarm_hurried; /* ... unless a log has found no room */
@@ -236,7 +236,7 @@ void room_look(struct shard *s, const struct disk_room *room);
 /* Returns the bytes of memory that must be freed to avoid the alarm or, if `was_low`, to end it. */
 uint64_t alarm_memory_excess(const struct shard *s, bool was_low);
 void alarm_hurry_any(struct shard *first);                          /* a log has found no room: shard 0 looks at once */
-uint64_t alarm_disk_grantable(void *shard, uint64_t *left);         /* engine_io.disk_grantable */
+struct disk_offer alarm_disk_offer(void *shard);                    /* engine_io.disk_offer */
 void alarm_look(struct shard *s);                                   /* in each turn; looks when it is time */
 void alarm_set(struct shard *s, uint8_t node, uint8_t bits);        /* told by a sibling */
 void alarm_heard(struct shard *s, uint8_t node, struct slice told); /* by another node; not empty */

@@ -228,7 +228,7 @@ void shard_world(struct shard *s, struct engine_io *io)
         .begin = io_begin,
         .second = io_second,
         .no_room = io_no_room,
-        .disk_grantable = alarm_disk_grantable,
+        .disk_offer = alarm_disk_offer,
         .step_ended = io_step_ended,
         .sessions = io_sessions,
         .write = io_write,

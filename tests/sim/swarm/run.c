@@ -7,6 +7,7 @@
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/quota.h"
+#include "tests/sim/swarm/retry_loop.h"
 #include "tests/sim/swarm/scenarios.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -195,6 +196,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (health_replica_lags(s)) finish_phase(s, PHASE_DRAIN);
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);
+    if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;

@@ -7,17 +7,15 @@
 #include "node/queue/leader/forward_loan.h"
 #include "node/queue/machine/target_state.h"
 
-enum { SPACE = 30 << 20 };
-
 static void a_day_of_rejections_gets_few_messages(void **state)
 {
     (void)state;
     struct forward_loan loan = {0};
     uint64_t held = 0;
     for (uint64_t now_ms = 0; now_ms < UINT64_C(86400000); now_ms += 1000) {
-        uint64_t target = target_state(TARGET_IS_DRAINED, held, 0);
-        uint32_t limit = forward_loan_limit(&loan, target, false, SPACE, now_ms);
-        if (limit) forward_loan_take(&loan, target, limit, SPACE, now_ms);
+        uint64_t target = target_state(TARGET_IS_DRAINED | TARGET_IS_FORWARDING, held, 0);
+        uint32_t limit = forward_loan_limit(&loan, target, false, true, now_ms);
+        if (limit) forward_loan_take(&loan, target, limit, now_ms);
         held += limit;
     }
     assert_in_range(held, 20, 25);
@@ -29,21 +27,21 @@ static void repaid_batches_follow_at_once(void **state)
     struct forward_loan loan = {0};
     uint64_t target = target_state(TARGET_IS_DRAINED, 500, 0);
     for (uint32_t expected = 1; expected < 100; expected *= 2) {
-        assert_int_equal(forward_loan_limit(&loan, target, false, SPACE, 1), expected);
-        forward_loan_take(&loan, target, expected, SPACE, 1);
+        assert_int_equal(forward_loan_limit(&loan, target, false, true, 1), expected);
+        forward_loan_take(&loan, target, expected, 1);
     }
-    assert_int_equal(forward_loan_limit(&loan, 0, false, SPACE, 100000), 0);
+    assert_int_equal(forward_loan_limit(&loan, 0, false, true, 100000), 0);
 }
 
 static void a_fan_out_waits_for_an_acknowledgement(void **state)
 {
     (void)state;
     struct forward_loan loan = {0};
-    unsigned flags = TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS;
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 5, UINT32_MAX), true, SPACE, 1), 1);
-    forward_loan_take(&loan, target_state(flags, 5, UINT32_MAX), 1, SPACE, 1);
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX), true, SPACE, 100000), 0);
-    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX + UINT64_C(1)), true, SPACE, 2), 2);
+    unsigned flags = TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS | TARGET_IS_FORWARDING;
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 5, UINT32_MAX), true, true, 1), 1);
+    forward_loan_take(&loan, target_state(flags, 5, UINT32_MAX), 1, 1);
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX), true, true, 100000), 0);
+    assert_int_equal(forward_loan_limit(&loan, target_state(flags, 4, UINT32_MAX + UINT64_C(1)), true, true, 2), 2);
 }
 
 static void a_fan_out_continues_after_occasional_rejections(void **state)
@@ -52,18 +50,30 @@ static void a_fan_out_continues_after_occasional_rejections(void **state)
     struct forward_loan loan = {0};
     for (uint64_t acked = 0, now_ms = 0; acked < 20; acked++, now_ms += 3000) {
         uint64_t target = target_state(TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS, 0, acked);
-        forward_loan_take(&loan, target, 1, SPACE, now_ms);
-        assert_int_equal(forward_loan_limit(&loan, target, true, SPACE / 4, now_ms + 3000), 0);
-        assert_int_equal(forward_loan_limit(&loan, target, true, SPACE, now_ms + 3000), 1);
-        forward_loan_take(&loan, target, 1, SPACE, now_ms + 3000);
+        forward_loan_take(&loan, target, 1, now_ms);
+        assert_int_equal(forward_loan_limit(&loan, target, true, false, now_ms + 3000), 0);
+        assert_int_equal(forward_loan_limit(&loan, target, true, true, now_ms + 3000), 1);
+        forward_loan_take(&loan, target, 1, now_ms + 3000);
+    }
+}
+
+static void a_consumer_can_fill_its_batch(void **state)
+{
+    (void)state;
+    struct forward_loan loan = {0};
+    for (uint64_t held = 0; held < 100; held++) {
+        uint64_t target = target_state(TARGET_IS_DRAINED | TARGET_HAS_CONSUMERS, held, 0);
+        assert_int_equal(forward_loan_limit(&loan, target, true, false, 1), 0);
+        assert_int_equal(forward_loan_limit(&loan, target, true, true, 1), 1);
+        forward_loan_take(&loan, target, 1, 1);
     }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_day_of_rejections_gets_few_messages),
-                                       cmocka_unit_test(repaid_batches_follow_at_once),
-                                       cmocka_unit_test(a_fan_out_waits_for_an_acknowledgement),
-                                       cmocka_unit_test(a_fan_out_continues_after_occasional_rejections)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_day_of_rejections_gets_few_messages), cmocka_unit_test(a_consumer_can_fill_its_batch),
+        cmocka_unit_test(repaid_batches_follow_at_once), cmocka_unit_test(a_fan_out_waits_for_an_acknowledgement),
+        cmocka_unit_test(a_fan_out_continues_after_occasional_rejections)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

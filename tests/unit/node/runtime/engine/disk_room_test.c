@@ -113,15 +113,41 @@ static void below_the_limit_only_the_overdraft_is_granted(void **state)
     (void)state;
     struct disk_room r = usual(GIB, 0);
     uint64_t ceiling = UINT64_MAX;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), GIB - r.limit + r.limit / 4);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, GIB - r.limit + r.limit / 4);
     r.limit = 2 * GIB;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), DISK_ROOM_OVERDRAFT_MAX);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, DISK_ROOM_OVERDRAFT_MAX);
     r.stored_bytes = DISK_ROOM_OVERDRAFT_MAX;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, 0);
     r.stored_bytes -= MIB;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), MIB);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, MIB);
     r.free_bytes = 0;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, 0);
+}
+
+static void store(struct disk_room *r, uint64_t bytes)
+{
+    r->stored_bytes += bytes;
+    r->free_bytes -= bytes;
+}
+
+/* Another program may have left any part of the limit. */
+static void each_kind_of_message_leaves_space_for_the_next(void **state)
+{
+    (void)state;
+    for (uint64_t limit = 8 * MIB; limit <= 64 * GIB; limit *= 2) {
+        for (uint64_t start = limit; start > limit / 8; start /= 2) {
+            struct disk_room r = usual(start, 0);
+            uint64_t ceiling = UINT64_MAX;
+            r.limit = limit;
+            for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).grantable);
+            assert_true(disk_room_offer(&r, &ceiling).spare > 0);
+            for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).spare);
+            assert_true(disk_room_offer(&r, &ceiling).lendable >= r.stored_bytes / 4);
+            for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).lendable);
+            assert_true(r.stored_bytes <= DISK_ROOM_LOANS_MAX);
+            assert_true(r.free_bytes >= limit / 8 || r.free_bytes >= DISK_ROOM_KEPT_MAX);
+        }
+    }
 }
 
 static void a_running_checkpoint_does_not_widen_the_overdraft(void **state)
@@ -130,10 +156,10 @@ static void a_running_checkpoint_does_not_widen_the_overdraft(void **state)
     struct disk_room r = usual(GIB, 0);
     uint64_t ceiling = UINT64_MAX;
     r.stored_bytes = GIB;
-    disk_room_grantable(&r, &ceiling);
+    disk_room_offer(&r, &ceiling);
     r.free_bytes = r.limit;
     r.unsaved_bytes = r.limit / 2;
-    assert_int_equal(disk_room_grantable(&r, &ceiling), 0);
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, 0);
 }
 
 /* Usual settings on a disk of some size: what begins a checkpoint fits into it, or the next file of the log. */
@@ -167,6 +193,7 @@ int main(void)
         cmocka_unit_test(what_is_under_way_fits_on_the_shortest_disk),
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
+        cmocka_unit_test(each_kind_of_message_leaves_space_for_the_next),
         cmocka_unit_test(a_running_checkpoint_does_not_widen_the_overdraft),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
