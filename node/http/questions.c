@@ -41,6 +41,7 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
     else if (slice_is(word, "channels")) channels_here(h, &view, sink);
     else if (slice_is(word, "consumers")) consumers_here(h, sink);
     else if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
+    else if (slice_is(word, "half messages")) halves_here(h, sink);
     else return false;
     return true;
 }
@@ -114,7 +115,6 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "stream reads")) return stream_reads_here(h, &view);
     if (slice_is(word, "stream readers")) return stream_readers_here(h);
     if (slice_is(word, "stream publishers")) return stream_publishers_here(h);
-    if (slice_is(word, "half messages")) return halves_here(h);
     if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);

@@ -44,3 +44,23 @@ def test_long_listing_from_other_nodes():
         api = Api(cluster.nodes[1])
         wanted = [{"name": name, "here": True} for name in NAMES]
         kit.wait_for("every queue is shown by a node that has it", lambda: api.get("/queues?columns=name,here") == wanted)
+
+
+def test_many_users():
+    """Listings and exports of users and permissions are complete across their batches"""
+    users = [f"u{number:03}" for number in range(270)]
+    with kit.cluster(nodes=1) as cluster:
+        api = Api(cluster.nodes[0])
+        for user in users:
+            api.put(f"/users/{user}", {"password_hash": "", "tags": ""})
+        for user in users[1:]:
+            api.put(f"/permissions/%2F/{user}", {"configure": "", "write": "", "read": user})
+        api.put("/user-limits/u269/max-channels", {"value": 3}, expect=204)
+        export = api.get("/definitions")
+        assert names(export["users"]) == names(api.get("/users")) == ["guest", *users]
+        assert export["users"][-1]["limits"] == api.get("/users/u269")["limits"] == {"max-channels": 3}
+        assert export["permissions"] == api.get("/permissions") and len(export["permissions"]) == len(users)
+        assert api.get("/users/u269/permissions") == export["permissions"][-1:]
+        assert names(api.get("/users/without-permissions")) == users[:1]
+        page = api.get("/users?name=u26&page=2&page_size=8")
+        assert (names(page["items"]), page["total_count"]) == (users[-2:], len(users) + 1)

@@ -108,7 +108,7 @@ void connections_here(struct http *h, const struct view *v, struct sink sink)
     }
 }
 
-static void each_seen(struct request *r, const char *member, struct slice text, struct sink sink)
+void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink)
 {
     struct selection seen = {NULL, member, text, r, sink};
     connections_here(r->http, &r->view, selection_sink(&seen));
@@ -119,7 +119,7 @@ static void each_seen(struct request *r, const char *member, struct slice text, 
 json_t *connections_seen(struct request *r, const char *member, struct slice text)
 {
     json_t *found = json_array();
-    each_seen(r, member, text, sink_of_array(found));
+    connections_each_seen(r, member, text, sink_of_array(found));
     return found;
 }
 
@@ -128,7 +128,7 @@ static void answer_list(struct request *r, const char *member, struct slice text
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
     listing_begin(&listing, "vhost,name");
-    each_seen(r, member, text, listing_named_sink(&listing));
+    connections_each_seen(r, member, text, listing_named_sink(&listing));
     listing_finish(&listing, listing.count, listing.total, a);
 }
 

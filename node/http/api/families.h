@@ -76,7 +76,7 @@ json_t *damaged_messages_here(struct http *h);
 /* standby.c: a list with one item, which says whether this node listens for the other site */
 json_t *standby_here(struct http *h);
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
-json_t *halves_here(struct http *h);      /* half messages of groups that this node leads */
+void halves_here(struct http *h, struct sink sink); /* half messages of groups that this node leads */
 json_t *fork_marks_here(struct http *h);  /* of the Raft groups that this node leads */
 json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);
@@ -100,6 +100,8 @@ void this_node_note_health_check(struct request *r); /* this_node.c */
 json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
 json_t *connections_seen(struct request *r, const char *member, struct slice text); /* with this text in `member` */
+/* Like connections_seen(), but passes them to `sink`. */
+void connections_each_seen(struct request *r, const char *member, struct slice text, struct sink sink);
 /* Closes a listed connection on whichever node has it. Only its user or an administrator may; for anyone else, it
  * answers 401 and returns false. */
 bool connection_close_anywhere(struct request *r, const json_t *connection, struct answer *a);
@@ -115,7 +117,8 @@ bool exchange_answer(struct request *r, struct answer *a);
 bool queue_answer(struct request *r, struct answer *a);
 
 /* --- objects in the shapes of definitions --- */
-json_t *users_shown(struct http *h);
+/* Passes all users with their limits to `sink`. */
+void users_each(struct http *h, struct sink sink);
 json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner);
 json_t *policy_value(const json_t *body);
 json_t *parameter_value(struct slice component, const json_t *value /* may be NULL */);

@@ -52,17 +52,19 @@ static void slice(struct shard *s, void *arg)
     }
 }
 
-json_t *halves_here(struct http *h)
+void halves_here(struct http *h, struct sink sink)
 {
-    struct walk w = {.array = json_array()};
+    struct walk w = {0};
     const struct node_settings *settings = node_settings(h->params.node);
     for (uint16_t i = 0; i < settings->shard_count; i++) {
         w.group = 1;
         w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), slice, &w);
-        while (w.group < settings->placement.group_count);
+        do {
+            w.array = json_array();
+            shard_call_any(node_shard(h->params.node, i), slice, &w);
+            sink.add(sink.self, w.array);
+        } while (w.group < settings->placement.group_count);
     }
-    return w.array;
 }
 
 /* A half message records only the name of its publisher, so it may be that of an internal namesake. */
@@ -103,11 +105,19 @@ static json_t *readable(struct request *r, json_t *halves)
     return shown;
 }
 
+static json_t *visible(struct request *r, json_t *halves)
+{
+    return readable(r, caller_filter(r, listing_keep(halves, NULL, "vhost", r->captures[0])));
+}
+
 void api_half_messages_list(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    json_t *all = peers_list(r->http->peers, halves_here(r->http), "half messages");
-    all = caller_filter(r, listing_keep(all, NULL, "vhost", vhost));
-    listing_answer_all(r, readable(r, all), "vhost,user,id", a);
+    struct listing listing;
+    if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "vhost,user,id");
+    struct sink sink = listing_prepared_sink(&listing, visible);
+    halves_here(r->http, sink);
+    peers_each(r, "half messages", (struct slice){0}, sink);
+    listing_finish(&listing, listing.count, listing.count, a);
 }

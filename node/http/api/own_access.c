@@ -1,6 +1,7 @@
 #include "node/http/api/own_access.h"
 
 #include "node/formats/json/json_amqp.h"
+#include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/shards.h"
@@ -14,11 +15,12 @@ enum { ACCESS_CHECKS_MAX = 200 };
 static json_t *own_permissions(struct request *r)
 {
     if (r->trusted || r->caller.identity.authz != AUTH_BACKEND_INTERNAL) return json_null();
-    json_t *all = items_list(r->http, REGISTRY_PERMISSION, (struct slice){0}), *own = json_object();
+    json_t *all =
+        items_matching(r->http, (struct item_name){.kind = REGISTRY_PERMISSION, .name = slice_str(r->caller.user)});
+    json_t *own = json_object();
     for (size_t i = 0; i < json_array_size(all); i++) {
-        const json_t *item = json_array_get(all, i);
-        if (slice_is(slice_json(json_object_get(item, "name")), r->caller.user))
-            json_object_set(own, json_string_value(json_object_get(item, "vhost")), json_object_get(item, "value"));
+        json_t *item = json_array_get(all, i);
+        json_put(own, json_string_value(json_object_get(item, "vhost")), columns_of(item, "configure,read,write"));
     }
     json_decref(all);
     return own;

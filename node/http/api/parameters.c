@@ -63,7 +63,7 @@ static void list_policies(struct request *r, enum registry_kind kind, struct ans
 {
     struct slice vhost = r->captures[0];
     if (!vhost.data || vhost_answer(r, vhost, a))
-        listing_answer_all(r, caller_filter(r, items_shown(r->http, kind, vhost)), "vhost,name", a);
+        items_answer(r, (struct item_name){.kind = kind, .vhost = vhost}, caller_filter, "vhost,name", a);
 }
 
 static struct item_name policy_of(const struct request *r, enum registry_kind kind)
@@ -135,19 +135,20 @@ json_t *parameter_value(struct slice component, const json_t *value)
     return whole;
 }
 
-void api_parameters_list(struct request *r, struct answer *a)
+static json_t *visible_parameters(struct request *r, json_t *items)
 {
-    struct slice component = r->captures[0], vhost = r->captures[1];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    json_t *items = items_shown(r->http, REGISTRY_PARAMETER, vhost);
-    for (size_t i = json_array_size(items); i-- > 0 && component.data;)
-        if (!slice_equal(slice_json(json_object_get(json_array_get(items, i), "component")), component))
-            json_array_remove(items, i);
     for (size_t i = 0; i < json_array_size(items); i++) {
         json_t *item = json_array_get(items, i);
         json_put(item, "value", secrets_hide(json_object_get(item, "value")));
     }
-    listing_answer_all(r, caller_filter(r, items), "component,vhost,name", a);
+    return caller_filter(r, items);
+}
+
+void api_parameters_list(struct request *r, struct answer *a)
+{
+    struct item_name wanted = {.kind = REGISTRY_PARAMETER, .vhost = r->captures[1], .name = r->captures[0]};
+    if (wanted.vhost.data && !vhost_answer(r, wanted.vhost, a)) return;
+    items_answer(r, wanted, visible_parameters, "component,vhost,name", a);
 }
 
 static struct item_name parameter_of(const struct request *r)
@@ -215,10 +216,7 @@ static struct item_name global_of(const struct request *r)
 
 void api_global_parameters_list(struct request *r, struct answer *a)
 {
-    struct listing listing;
-    json_t *items = items_shown(r->http, REGISTRY_GLOBAL_PARAMETER, (struct slice){0});
-    if (listing_open(&listing, r, a)) listing_answer(&listing, items, json_array_size(items), "name", a);
-    else json_decref(items);
+    items_answer(r, (struct item_name){.kind = REGISTRY_GLOBAL_PARAMETER}, NULL, "name", a);
 }
 
 void api_global_parameter_get(struct request *r, struct answer *a)

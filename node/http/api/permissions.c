@@ -12,20 +12,19 @@
 
 static void list_all(struct request *r, enum registry_kind kind, struct answer *a)
 {
-    listing_answer_all(r, items_shown(r->http, kind, (struct slice){0}), "vhost,user", a);
+    items_answer(r, (struct item_name){.kind = kind}, NULL, "vhost,user", a);
 }
 
 static void list_of_vhost(struct request *r, enum registry_kind kind, struct answer *a)
 {
     if (vhost_answer(r, r->captures[0], a))
-        listing_answer_all(r, items_shown(r->http, kind, r->captures[0]), "vhost,user", a);
+        items_answer(r, (struct item_name){.kind = kind, .vhost = r->captures[0]}, NULL, "vhost,user", a);
 }
 
 static void list_of_user(struct request *r, enum registry_kind kind, struct answer *a)
 {
     if (user_answer(r, r->captures[0], a))
-        listing_answer_all(r, listing_keep(items_shown(r->http, kind, (struct slice){0}), NULL, "user", r->captures[0]),
-                           "vhost,user", a);
+        items_answer(r, (struct item_name){.kind = kind, .name = r->captures[0]}, NULL, "vhost,user", a);
 }
 
 void api_permissions_list(struct request *r, struct answer *a)
@@ -75,10 +74,14 @@ static bool both_exist(struct request *r, struct answer *a)
     return exist;
 }
 
+static json_t *of_user_in_vhost(struct request *r, enum registry_kind kind)
+{
+    return items_matching(r->http, (struct item_name){.kind = kind, .vhost = r->captures[0], .name = r->captures[1]});
+}
+
 void api_permission_get(struct request *r, struct answer *a)
 {
-    json_t *items =
-        listing_keep(items_shown(r->http, REGISTRY_PERMISSION, r->captures[0]), NULL, "user", r->captures[1]);
+    json_t *items = of_user_in_vhost(r, REGISTRY_PERMISSION);
     if (json_array_size(items)) answer_json(a, json_incref(json_array_get(items, 0)));
     else answer_not_found(a);
     json_decref(items);
@@ -102,8 +105,7 @@ void api_permission_delete(struct request *r, struct answer *a)
 void api_topic_permission_get(struct request *r, struct answer *a)
 {
     if (!both_exist(r, a)) return;
-    json_t *items =
-        listing_keep(items_shown(r->http, REGISTRY_TOPIC_PERMISSION, r->captures[0]), NULL, "user", r->captures[1]);
+    json_t *items = of_user_in_vhost(r, REGISTRY_TOPIC_PERMISSION);
     if (json_array_size(items)) listing_answer_all(r, json_incref(items), "vhost,user", a);
     else answer_not_found(a);
     json_decref(items);
@@ -116,8 +118,7 @@ void api_topic_permission_put(struct request *r, struct answer *a)
     struct item_name name = {REGISTRY_TOPIC_PERMISSION, r->captures[0], r->captures[1],
                              slice_json(json_object_get(r->body, "exchange"))};
     /* As in RabbitMQ it is the user's permissions in the vhost that are new, or not, whatever the exchange. */
-    json_t *before =
-        listing_keep(items_shown(r->http, REGISTRY_TOPIC_PERMISSION, r->captures[0]), NULL, "user", r->captures[1]);
+    json_t *before = of_user_in_vhost(r, REGISTRY_TOPIC_PERMISSION);
     json_t *value =
         json_pack("{s:O, s:O}", "write", json_object_get(r->body, "write"), "read", json_object_get(r->body, "read"));
     if (item_set(r, name, value, a)) answer_done(a, !json_array_size(before));
@@ -127,8 +128,7 @@ void api_topic_permission_put(struct request *r, struct answer *a)
 /* All of the user in the vhost, or those of one exchange. */
 void api_topic_permission_delete(struct request *r, struct answer *a)
 {
-    json_t *items =
-        listing_keep(items_shown(r->http, REGISTRY_TOPIC_PERMISSION, r->captures[0]), NULL, "user", r->captures[1]);
+    json_t *items = of_user_in_vhost(r, REGISTRY_TOPIC_PERMISSION);
     size_t removed = 0;
     for (size_t i = 0; i < json_array_size(items); i++) {
         struct slice exchange = slice_json(json_object_get(json_array_get(items, i), "exchange"));

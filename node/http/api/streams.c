@@ -7,6 +7,7 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/queue_json.h"
+#include "node/http/api/selection.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/ends.h"
@@ -134,16 +135,11 @@ json_t *stream_consumers_here(struct http *h)
 
 /* --- connections --- */
 
-static json_t *connections(struct request *r)
-{
-    return connections_seen(r, "protocol", slice_str("stream"));
-}
-
 /* Of the vhost and name in the path; new; NULL: there is none. */
 static json_t *find_connection(struct request *r)
 {
-    json_t *all =
-        listing_keep(listing_keep(connections(r), NULL, "vhost", r->captures[0]), NULL, "name", r->captures[1]);
+    json_t *all = connections_seen(r, "name", r->captures[1]);
+    listing_keep(listing_keep(all, NULL, "vhost", r->captures[0]), NULL, "protocol", slice_str("stream"));
     json_t *first = json_incref(json_array_get(all, 0));
     json_decref(all);
     return first;
@@ -153,7 +149,12 @@ void api_stream_connections_list(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
     if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    listing_answer_named(r, listing_keep(connections(r), NULL, "vhost", vhost), "vhost,name", a);
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "vhost,name");
+    struct selection in_vhost = {NULL, "vhost", vhost, .next = listing_named_sink(&listing)};
+    connections_each_seen(r, "protocol", slice_str("stream"), selection_sink(&in_vhost));
+    listing_finish(&listing, listing.count, listing.total, a);
 }
 
 void api_stream_connection_get(struct request *r, struct answer *a)

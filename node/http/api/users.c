@@ -18,55 +18,87 @@ static struct item_name name_of(struct slice user)
 
 /* --- showing --- */
 
-/* Adds the user's limits. */
-static void put_limits(json_t *users, const json_t *limits)
+struct user_walk {
+    json_t *limits;   /* by user */
+    json_t *left_out; /* Its keys are the users to skip. It may be NULL. */
+    struct sink next;
+};
+
+static void index_limits(void *by_user, json_t *limits)
 {
-    for (size_t i = 0; i < json_array_size(users); i++) {
-        json_t *user = json_array_get(users, i), *own = json_object();
-        for (size_t k = 0; k < json_array_size(limits); k++) {
-            const json_t *limit = json_array_get(limits, k);
-            if (json_equal(json_object_get(limit, "name"), json_object_get(user, "name")))
-                json_object_set(own, json_string_value(json_object_get(limit, "detail")),
-                                json_object_get(limit, "value"));
-        }
-        json_put(user, "limits", own);
+    for (size_t i = 0; i < json_array_size(limits); i++) {
+        const json_t *limit = json_array_get(limits, i);
+        struct slice user = slice_json(json_object_get(limit, "user"));
+        json_t *own = json_object_getn(by_user, (const char *)user.data, user.size);
+        if (!own) json_object_setn_new_nocheck(by_user, (const char *)user.data, user.size, own = json_object());
+        json_object_set(own, json_string_value(json_object_get(limit, "limit")), json_object_get(limit, "value"));
     }
+    json_decref(limits);
 }
 
-json_t *users_shown(struct http *h)
+static void note_users(void *users, json_t *permissions)
 {
-    json_t *users = items_shown(h, REGISTRY_USER, (struct slice){0});
-    json_t *limits = items_list(h, REGISTRY_USER_LIMIT, (struct slice){0});
-    put_limits(users, limits);
-    json_decref(limits);
-    return users;
+    for (size_t i = 0; i < json_array_size(permissions); i++) {
+        struct slice user = slice_json(json_object_get(json_array_get(permissions, i), "user"));
+        json_object_setn_new_nocheck(users, (const char *)user.data, user.size, json_true());
+    }
+    json_decref(permissions);
+}
+
+static void add_users(void *self, json_t *users)
+{
+    const struct user_walk *w = self;
+    for (size_t i = json_array_size(users); i-- > 0;) {
+        json_t *user = json_array_get(users, i);
+        struct slice name = slice_json(json_object_get(user, "name"));
+        json_t *limits = json_object_getn(w->limits, (const char *)name.data, name.size);
+        json_put(user, "limits", limits ? json_incref(limits) : json_object());
+        if (json_object_getn(w->left_out, (const char *)name.data, name.size)) json_array_remove(users, i);
+    }
+    w->next.add(w->next.self, users);
+}
+
+/* A name without data selects all users. */
+static void walk_users(struct http *h, struct slice name, json_t *left_out, struct sink sink)
+{
+    struct user_walk w = {json_object(), left_out, sink};
+    items_each(h, (struct item_name){.kind = REGISTRY_USER_LIMIT, .name = name}, (struct sink){index_limits, w.limits});
+    items_each(h, name_of(name), (struct sink){add_users, &w});
+    json_decref(w.limits);
+}
+
+void users_each(struct http *h, struct sink sink)
+{
+    walk_users(h, (struct slice){0}, NULL, sink);
+}
+
+static void answer_users(struct request *r, json_t *left_out, struct answer *a)
+{
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, "name");
+    walk_users(r->http, (struct slice){0}, left_out, listing_named_sink(&listing));
+    listing_finish(&listing, listing.count, listing.total, a);
 }
 
 void api_users_list(struct request *r, struct answer *a)
 {
-    listing_answer_named(r, users_shown(r->http), "name", a);
+    answer_users(r, NULL, a);
 }
 
 void api_users_without_permissions(struct request *r, struct answer *a)
 {
-    json_t *users = users_shown(r->http), *permissions = items_list(r->http, REGISTRY_PERMISSION, (struct slice){0});
-    for (size_t i = json_array_size(users); i-- > 0;) {
-        bool any = false;
-        const json_t *name = json_object_get(json_array_get(users, i), "name");
-        for (size_t k = 0; k < json_array_size(permissions) && !any; k++)
-            any = json_equal(json_object_get(json_array_get(permissions, k), "name"), name);
-        if (any) json_array_remove(users, i);
-    }
-    json_decref(permissions);
-    listing_answer_named(r, users, "name", a);
+    json_t *permitted = json_object();
+    items_each(r->http, (struct item_name){.kind = REGISTRY_PERMISSION}, (struct sink){note_users, permitted});
+    answer_users(r, permitted, a);
+    json_decref(permitted);
 }
 
 void api_user_get(struct request *r, struct answer *a)
 {
-    json_t *users = users_shown(r->http), *found = NULL;
-    for (size_t i = 0; i < json_array_size(users) && !found; i++)
-        if (slice_equal(slice_json(json_object_get(json_array_get(users, i), "name")), r->captures[0]))
-            found = json_array_get(users, i);
+    json_t *users = json_array();
+    walk_users(r->http, r->captures[0], NULL, sink_of_array(users));
+    json_t *found = json_array_get(users, 0);
     if (found) answer_json(a, columns_of(found, request_query(r, "columns")));
     else answer_not_found(a);
     json_decref(users);

@@ -238,11 +238,39 @@ static json_t *head_of_vhost(struct http *h, struct slice vhost)
     return o;
 }
 
+/* These lists are long where each device has its own user. */
+static const struct user_section {
+    const char *name;
+    enum registry_kind kind;
+    const char *members[6];
+} user_sections[] = {
+    {"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits", NULL}},
+    {"permissions", REGISTRY_PERMISSION, {"user", "vhost", "configure", "write", "read", NULL}},
+    {"topic_permissions", REGISTRY_TOPIC_PERMISSION, {"user", "vhost", "exchange", "write", "read", NULL}}};
+enum { USER_SECTIONS = sizeof user_sections / sizeof user_sections[0] };
+
+struct projection {
+    const char *const *members;
+    struct sink next;
+};
+
+static void add_projected(void *self, json_t *batch)
+{
+    const struct projection *p = self;
+    p->next.add(p->next.self, project_all(batch, p->members));
+}
+
+static void walk_user_section(struct http *h, const struct user_section *section, struct sink sink)
+{
+    struct projection projection = {section->members, sink};
+    struct sink projected = {add_projected, &projection};
+    if (section->kind == REGISTRY_USER) users_each(h, projected);
+    else items_each(h, (struct item_name){.kind = section->kind}, projected);
+}
+
+/* Leaves the user sections empty. */
 static json_t *head_of_all(struct http *h)
 {
-    static const char *const user[] = {"name", "password_hash", "hashing_algorithm", "tags", "limits", NULL};
-    static const char *const permission[] = {"user", "vhost", "configure", "write", "read", NULL};
-    static const char *const topic[] = {"user", "vhost", "exchange", "write", "read", NULL};
     static const char *const global[] = {"name", "value", NULL};
     static const char *const policy[] = {"vhost", "name", "pattern", "apply-to", "definition", "priority", NULL};
     struct slice all = {0};
@@ -252,10 +280,10 @@ static json_t *head_of_all(struct http *h)
     json_put(o, "product_name", json_string(h->params.product));
     json_put(o, "product_version", json_string(h->params.version));
     put_origin(o, "cluster", "cluster", "original_cluster_name", cluster_name_json(h));
-    json_put(o, "users", project_all(users_shown(h), user));
+    json_put(o, "users", json_array());
     json_put(o, "vhosts", vhosts(h));
-    json_put(o, "permissions", project_all(items_shown(h, REGISTRY_PERMISSION, all), permission));
-    json_put(o, "topic_permissions", project_all(items_shown(h, REGISTRY_TOPIC_PERMISSION, all), topic));
+    json_put(o, "permissions", json_array());
+    json_put(o, "topic_permissions", json_array());
     json_put(o, "parameters", parameters(h, all));
     json_put(o, "global_parameters", project_all(global_parameters(h), global));
     json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, all), policy));
@@ -279,7 +307,10 @@ json_t *definitions_of_vhost(struct http *h, struct slice vhost)
 
 json_t *definitions_of_all(struct http *h)
 {
-    return with_sections(h, (struct slice){0}, head_of_all(h));
+    json_t *head = head_of_all(h);
+    for (size_t i = 0; i < USER_SECTIONS; i++)
+        walk_user_section(h, &user_sections[i], sink_of_array(json_object_get(head, user_sections[i].name)));
+    return with_sections(h, (struct slice){0}, head);
 }
 
 static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
@@ -293,28 +324,52 @@ static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
     return definitions;
 }
 
+/* Makes a list of each user section, with the members before it, and returns their number. Leaves the text of the
+ * remaining members in `text`. */
+static size_t split_head(struct http *h, json_t *head, struct rows **lists, struct buf *text)
+{
+    size_t count = 0;
+    const char *name;
+    json_t *value;
+    json_object_foreach(head, name, value)
+    {
+        buf_printf(text, "%c\"%s\":", count || text->size ? ',' : '{', name);
+        if (count == USER_SECTIONS || strcmp(name, user_sections[count].name) != 0) {
+            json_append_text(text, value);
+            continue;
+        }
+        struct listing listing = {0};
+        listing_begin(&listing, NULL);
+        walk_user_section(h, &user_sections[count], listing_sink(&listing));
+        rows_finish(listing.rows, 0, listing.count, buf_slice(text), slice_str(""));
+        lists[count++] = listing.rows;
+        buf_clear(text);
+    }
+    return count;
+}
+
 /* An export waits for its permit first. After a wait in the middle, it could have bindings without their queues. */
 static void answer_export(struct request *r, struct slice vhost, struct answer *a)
 {
     struct listing listings[SECTIONS] = {0};
-    struct rows *lists[SECTIONS];
+    struct rows *lists[USER_SECTIONS + SECTIONS];
     struct buf before = {0};
     if (!http_budget_acquire(r)) return;
     json_t *head = vhost.data ? without_foreign_secrets(r, head_of_vhost(r->http, vhost)) : head_of_all(r->http);
-    json_append_text(&before, head);
+    size_t count = split_head(r->http, head, lists, &before);
     json_decref(head);
-    before.size -= strlen("}");
     for (size_t i = 0; i < SECTIONS; i++) {
         listing_begin(&listings[i], sections[i].order);
         walk(r->http, &sections[i], vhost, listing_sink(&listings[i]));
     }
     for (size_t i = 0; i < SECTIONS; i++) {
-        lists[i] = listings[i].rows;
+        lists[count++] = listings[i].rows;
         buf_printf(&before, ",\"%s\":", sections[i].name);
-        rows_finish(lists[i], 0, listings[i].count, buf_slice(&before), slice_str(i == SECTIONS - 1 ? "}" : ""));
+        rows_finish(listings[i].rows, 0, listings[i].count, buf_slice(&before),
+                    slice_str(i == SECTIONS - 1 ? "}" : ""));
         buf_close(&before);
     }
-    rows_send(lists, SECTIONS, r->http->budget, a);
+    rows_send(lists, count, r->http->budget, a);
 }
 
 void api_definitions_get(struct request *r, struct answer *a)

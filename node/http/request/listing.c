@@ -320,6 +320,18 @@ struct sink listing_sink(struct listing *l)
     return (struct sink){add_all, l};
 }
 
+static void add_prepared(void *self, json_t *batch)
+{
+    struct listing *l = self;
+    add_all(l, l->prepare(l->request, batch));
+}
+
+struct sink listing_prepared_sink(struct listing *l, json_t *(*prepare)(struct request *r, json_t *batch))
+{
+    l->prepare = prepare;
+    return (struct sink){prepare ? add_prepared : add_all, l};
+}
+
 void listing_finish(struct listing *l, size_t count, size_t total, struct answer *a)
 {
     size_t from = 0, shown = l->count;

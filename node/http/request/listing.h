@@ -20,6 +20,7 @@ struct listing {
     struct rows *rows;
     size_t count; /* items that were added */
     size_t total; /* items that listing_named_sink() has seen */
+    json_t *(*prepare)(struct request *r, json_t *batch);
 };
 bool listing_open(struct listing *l, struct request *r, struct answer *a); /* false: answered 400 */
 /* A listing that only chooses by a pattern; an empty pattern wants all. False: answered 400. */
@@ -47,6 +48,8 @@ void listing_add(struct listing *l, json_t *item);
 struct sink listing_sink(struct listing *l);
 /* Returns a sink that adds the items that match ?name. */
 struct sink listing_named_sink(struct listing *l);
+/* Returns a sink that adds what `prepare` returns for each batch, which it takes over. NULL adds every item. */
+struct sink listing_prepared_sink(struct listing *l, json_t *(*prepare)(struct request *r, json_t *batch));
 /* Answers with the collected items, and closes the listing. `count` of `total` items matched ?name. */
 void listing_finish(struct listing *l, size_t count, size_t total, struct answer *a);
 /* Returns false if the answer needs no member whose name contains one of the comma separated `words`. A listing of

@@ -157,12 +157,12 @@ bool caller_monitors(const struct request *r)
 
 static void learn_vhosts(struct request *r)
 {
-    json_t *permissions = items_list(r->http, REGISTRY_PERMISSION, (struct slice){0});
+    json_t *permissions =
+        items_matching(r->http, (struct item_name){.kind = REGISTRY_PERMISSION, .name = slice_str(r->caller.user)});
     r->caller.vhosts = json_object();
     for (size_t i = 0; i < json_array_size(permissions); i++) {
         const json_t *item = json_array_get(permissions, i);
-        if (slice_is(slice_json(json_object_get(item, "name")), r->caller.user))
-            json_put(r->caller.vhosts, json_string_value(json_object_get(item, "vhost")), json_true());
+        json_put(r->caller.vhosts, json_string_value(json_object_get(item, "vhost")), json_true());
     }
     json_decref(permissions);
 }

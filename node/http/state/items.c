@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
@@ -17,7 +18,7 @@
 
 struct walk {
     enum registry_kind kind;
-    struct slice vhost;
+    struct slice vhost, name;
     uint64_t cursor;
     bool more;
     json_t *array;
@@ -40,6 +41,7 @@ static void list_slice(struct shard *s, void *arg)
     struct topology *t = broker_topology(shard_broker(s));
     for (unsigned i = 0; i < HTTP_SLICE && (item = registry_next(t, w->kind, &w->cursor)); i++) {
         if (w->vhost.data && !slice_equal(w->vhost, item->vhost)) continue;
+        if (w->name.data && !slice_equal(w->name, item->name)) continue;
         if (internal_state_is(item->kind, item->name)) continue;
         json_t *o = json_object();
         json_put(o, "vhost", json_slice(item->vhost));
@@ -281,13 +283,38 @@ json_t *item_json(enum registry_kind kind, const json_t *item)
     return o;
 }
 
+void items_each(struct http *h, struct item_name wanted, struct sink sink)
+{
+    struct walk w = {.kind = wanted.kind, .vhost = wanted.vhost, .name = wanted.name};
+    do {
+        w.array = json_array();
+        shard_call_any(node_shard(h->params.node, 0), list_slice, &w);
+        for (size_t i = 0; i < json_array_size(w.array); i++)
+            json_array_set_new(w.array, i, item_json(wanted.kind, json_array_get(w.array, i)));
+        sink.add(sink.self, w.array);
+    } while (w.more);
+}
+
+json_t *items_matching(struct http *h, struct item_name wanted)
+{
+    json_t *shown = json_array();
+    items_each(h, wanted, sink_of_array(shown));
+    return shown;
+}
+
 json_t *items_shown(struct http *h, enum registry_kind kind, struct slice vhost)
 {
-    json_t *items = items_list(h, kind, vhost), *shown = json_array();
-    for (size_t i = 0; i < json_array_size(items); i++)
-        json_array_append_new(shown, item_json(kind, json_array_get(items, i)));
-    json_decref(items);
-    return shown;
+    return items_matching(h, (struct item_name){.kind = kind, .vhost = vhost});
+}
+
+void items_answer(struct request *r, struct item_name wanted, json_t *(*prepare)(struct request *r, json_t *batch),
+                  const char *order, struct answer *a)
+{
+    struct listing listing;
+    if (!listing_open(&listing, r, a)) return;
+    listing_begin(&listing, order);
+    items_each(r->http, wanted, listing_prepared_sink(&listing, prepare));
+    listing_finish(&listing, listing.count, listing.count, a);
 }
 
 json_t *words_of(const json_t *value)

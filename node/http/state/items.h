@@ -3,6 +3,7 @@
 #define WARREN_NODE_HTTP_STATE_ITEMS_H
 
 #include "node/http/request/request.h"
+#include "node/http/request/sink.h"
 #include "router/registry.h"
 
 struct item_name {
@@ -43,6 +44,15 @@ void item_delete(struct request *r, struct item_name name, struct answer *a); /*
 /* How the API shows items of each kind (users, permissions, policies ...); new. */
 json_t *item_json(enum registry_kind kind, const json_t *item);
 json_t *items_shown(struct http *h, enum registry_kind kind, struct slice vhost);
+
+/* The next three select the items with the kind, vhost and name of `wanted`. A slice without data matches all. */
+/* Returns a new array of them, as the API shows them. */
+json_t *items_matching(struct http *h, struct item_name wanted);
+/* Passes them to `sink` a few at a time. */
+void items_each(struct http *h, struct item_name wanted, struct sink sink);
+/* Answers with a listing of them. `prepare`, which may be NULL, takes over each batch and returns what is shown of it. */
+void items_answer(struct request *r, struct item_name wanted, json_t *(*prepare)(struct request *r, json_t *batch),
+                  const char *order, struct answer *a);
 
 /* "a,b" or ["a","b"] as a list; new. */
 json_t *words_of(const json_t *value);
