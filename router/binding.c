@@ -93,6 +93,16 @@ static void key_remove(struct exchange_record *x, struct binding_record *b)
     if (b->same_key) map_str_set(&x->by_key, b->same_key->routing_key, b->same_key);
 }
 
+static void count_footprint(struct topology *t, const struct binding_record *b, int sign)
+{
+    struct binding binding = {.source = b->source->base.name,
+                              .destination = b->to_queue ? b->to_queue->base.name : b->to_exchange->base.name,
+                              .routing_key = b->routing_key,
+                              .arguments = b->arguments};
+    struct slice creator = b->to_queue ? b->to_queue->creator : b->to_exchange->creator;
+    footprint_count(t, b->source->vhost, creator, footprint_of_binding(&binding), sign);
+}
+
 struct binding_record *binding_create(struct topology *t, struct exchange_record *source,
                                       struct exchange_record *to_exchange, struct queue_entry *to_queue,
                                       struct slice key, struct slice arguments)
@@ -117,6 +127,7 @@ struct binding_record *binding_create(struct topology *t, struct exchange_record
     if (source->kind == EXCHANGE_TOPIC) topic_insert(&source->topics, b);
     if (source->choices) choice_insert(source->choices, source->kind, b);
     source->binding_count++;
+    count_footprint(t, b, 1);
     t->version++;
     return b;
 }
@@ -124,6 +135,7 @@ struct binding_record *binding_create(struct topology *t, struct exchange_record
 void binding_remove(struct topology *t, struct binding_record *b)
 {
     struct exchange_record *source = b->source;
+    count_footprint(t, b, -1);
     if (source->kind == EXCHANGE_DIRECT) key_remove(source, b);
     if (source->kind == EXCHANGE_TOPIC) topic_remove(&source->topics, b);
     if (source->choices) choice_remove(source->choices, b);

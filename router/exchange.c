@@ -30,6 +30,7 @@ struct exchange_record *exchange_create(struct topology *t, struct vhost *v, con
     policy_lay_over_exchange(t, x);
     map_str_set(&v->exchanges, x->base.name, x);
     ordered_add(&t->exchanges, x->serial, x);
+    footprint_count(t, x->vhost, x->creator, footprint_of_exchange(x->base.name, x->base.arguments), 1);
     t->version++;
     return x;
 }
@@ -53,6 +54,7 @@ void exchange_remove(struct topology *t, struct exchange_record *x)
     while (!list_empty(&x->to)) binding_remove(t, LIST_ITEM(x->to.next, struct binding_record, destination_link));
     map_str_remove(&x->vhost->exchanges, x->base.name);
     ordered_remove(&t->exchanges, x->serial);
+    footprint_count(t, x->vhost, x->creator, footprint_of_exchange(x->base.name, x->base.arguments), -1);
     map_str_close(&x->by_key);
     topic_free(x->topics);
     choice_close(x->choices);

@@ -39,6 +39,7 @@ struct queue_entry *queue_create(struct topology *t, struct vhost *v, const stru
     map_u64_set(&t->queues_by_id, q->base.id, q);
     ordered_add(&t->queues, q->base.id, q);
     count_reply_queue(t, q, 1);
+    footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), 1);
     if (q->base.id > t->last_queue_id) t->last_queue_id = q->base.id;
     if (q->base.group <= t->group_count + t->spare_count) t->group_queues[q->base.group]++;
     t->version++;
@@ -55,6 +56,7 @@ void queue_remove(struct topology *t, struct queue_entry *q)
     if (q->base.is_log) registry_remove(t, &config);
     list_remove(&q->owned_link);
     count_reply_queue(t, q, -1);
+    footprint_count(t, q->vhost, q->creator, footprint_of_queue(q->base.name, q->base.arguments), -1);
     map_str_remove(&q->vhost->queues, q->base.name);
     map_u64_remove(&t->queues_by_id, q->base.id);
     ordered_remove(&t->queues, q->base.id);

@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "router/footprint.h"
 #include "router/lives.h"
 #include "router/registry.h"
 
@@ -98,6 +99,7 @@ struct vhost {
     uint64_t serial;
     struct map_str exchanges, queues, bindings;
     size_t reply_queues; /* among its queues */
+    struct footprint footprint;
 };
 
 /* Items of one kind, sorted by vhost, name, detail. */
@@ -121,6 +123,8 @@ struct topology {
     uint32_t *group_queues; /* per group: how many queues */
     size_t reply_queues;
     struct list owned; /* exclusive queues */
+    struct footprint footprint;
+    struct map_str user_footprints;
     struct registry_list registry[REGISTRY_KIND_COUNT];
     uint64_t registry_version, policy_version;
     uint64_t policy_index;     /* topology_policy_index() */

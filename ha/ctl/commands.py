@@ -80,6 +80,7 @@ FAMILIES = {
         "maybe_stuck memory_breakdown message_size_stats metadata_store_status observer os_env "
         "remote_shell report resolve_hostname resolver_info runtime_thread_stats schema_info server_version "
         "tls_versions"),
+    "diagnostics.memory": "memory_top",
     "queues.replicas": (
         "add_member check_if_new_quorum_queue_replicas_have_finished_initial_sync delete_member force_checkpoint grow "
         "grow_to_count peek quorum_status rebalance reclaim_quorum_memory shrink transfer_leadership"),

@@ -20,6 +20,7 @@
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
+#include "node/http/stats/memory_survey.h"
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/stream_reads.h"
 #include "node/runtime/recovery/survey.h"
@@ -52,6 +53,7 @@ json_t *question_answer(struct http *h, struct slice question)
     struct view view = view_of_line(rest); /* of those that have one */
     if (slice_is(word, "sessions")) return sessions_here(h, rest);
     if (slice_is(word, "node")) return node_here(h, &view);
+    if (slice_is(word, "memory")) return memory_survey_of_question(h, rest);
     if (slice_is(word, "exchanges")) return exchange_stats_here(h, &view);
     if (slice_is(word, "reset attempts")) {
         if (slice_is(rest, node_settings(h->params.node)->name)) node_attempts_reset(h);

@@ -55,6 +55,7 @@ const struct route_entry route_table[] = {
      POST = api_node_scrub, AUDITED(POST, "scrub.started", "name")},
     {"/api/nodes/{}/memory", TAG_MONITORING, GET = api_node_memory},
     {"/api/nodes/{}/memory/relative", TAG_MONITORING, GET = api_node_memory_relative},
+    {"/api/nodes/{}/memory/top", TAG_MONITORING, GET = api_node_memory_top},
 
     /* --- Clients --- */
     {"/api/connections", TAG_MANAGEMENT, GET = api_connections_list},

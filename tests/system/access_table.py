@@ -249,6 +249,7 @@ TABLE = [
     *routes(POLICYMAKERS | MONITORS, "GET /api/cluster/drills"),
     *routes(MONITORS, """
         GET /metrics /metrics/per-object /metrics/detailed /metrics/memory-breakdown /api/nodes /api/nodes/none /api/nodes/none/memory
+        /api/nodes/none/memory/top
         /api/nodes/none/memory/relative /api/healthchecks/node /api/healthchecks/node/none /api/shovels /api/shovels/{v}
         /api/shovels/vhost/{v}/none /api/federation-links /api/federation-links/state/down /api/federation-links/{v}
         /api/federation-links/{v}/state/down /api/federation-downstreams /api/federation-downstreams/{v} /api/cluster/members

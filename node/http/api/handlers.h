@@ -5,7 +5,7 @@
 #include "node/http/request/request.h"
 
 request_handler api_overview_get, api_whoami_get, api_version_get, api_extensions_get, api_cluster_name_get;
-request_handler api_nodes_list, api_node_get, api_node_memory, api_node_memory_relative;
+request_handler api_nodes_list, api_node_get, api_node_memory, api_node_memory_relative, api_node_memory_top;
 request_handler api_connections_list, api_connections_of_vhost, api_connections_of_user, api_connections_of_user_delete,
     api_connection_get, api_connection_delete;
 request_handler api_connection_sessions;

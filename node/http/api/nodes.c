@@ -15,6 +15,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/http/stats/memory_survey.h"
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/process.h"
 #include "node/http/stats/stats.h"
@@ -263,8 +264,24 @@ json_t *nodes_find_named(struct request *r, json_t *nodes)
     return NULL;
 }
 
+/* Returns the resident memory that the purposes add up to. */
+static json_int_t put_purposes(json_t *o, const json_t *survey)
+{
+    static const char *const names[][2] = {{"binary", "messages"},
+                                           {"quorum_queue_procs", "queues"},
+                                           {"metadata_store", "definitions"},
+                                           {"connection_other", "connections"},
+                                           {"connection_channels", "channels"},
+                                           {"connection_readers", "publishes"},
+                                           {"connection_writers", "deliveries"},
+                                           {"other_system", "other"}};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        json_object_set(o, names[i][0], json_object_get(json_object_get(survey, "purposes"), names[i][1]));
+    return json_integer_value(json_object_get(survey, "mem_used"));
+}
+
 /* RabbitMQ's names of what memory is for; what this node does not know apart is other_system. */
-static json_t *memory_json(const json_t *node, bool relative)
+static json_t *memory_json(struct request *r, const json_t *node, bool relative)
 {
     static const char *const none[] = {"connection_readers",
                                        "connection_writers",
@@ -298,6 +315,9 @@ static json_t *memory_json(const json_t *node, bool relative)
     json_put(o, "quorum_queue_procs", json_integer(queues));
     json_put(o, "binary", json_integer(contents));
     json_put(o, "other_system", json_integer(rest > 0 ? rest : 0));
+    json_t *survey = memory_survey_of_node(r->http, r->captures[0]);
+    if (survey) used = put_purposes(o, survey);
+    json_decref(survey);
     if (relative) {
         const char *name;
         json_t *part;
@@ -314,7 +334,7 @@ void api_node_get(struct request *r, struct answer *a)
 {
     json_t *nodes = nodes_everywhere(r), *found = nodes_find_named(r, nodes);
     peer_history_add_samples(sampler_peer_history(r->http->sampler), &r->view, nodes);
-    if (found && request_flag(r, "memory")) json_put(found, "memory", memory_json(found, false));
+    if (found && request_flag(r, "memory")) json_put(found, "memory", memory_json(r, found, false));
     if (found) answer_json(a, columns_of(found, request_query(r, "columns")));
     else answer_not_found(a);
     json_decref(nodes);
@@ -323,7 +343,7 @@ void api_node_get(struct request *r, struct answer *a)
 static void answer_memory(struct request *r, bool relative, struct answer *a)
 {
     json_t *nodes = nodes_everywhere(r), *found = nodes_find_named(r, nodes);
-    if (found) answer_json(a, json_pack("{s:o}", "memory", memory_json(found, relative)));
+    if (found) answer_json(a, json_pack("{s:o}", "memory", memory_json(r, found, relative)));
     else answer_not_found(a);
     json_decref(nodes);
 }
@@ -336,4 +356,11 @@ void api_node_memory(struct request *r, struct answer *a)
 void api_node_memory_relative(struct request *r, struct answer *a)
 {
     answer_memory(r, true, a);
+}
+
+void api_node_memory_top(struct request *r, struct answer *a)
+{
+    json_t *survey = memory_survey_of_node(r->http, r->captures[0]);
+    if (survey) answer_json(a, survey);
+    else answer_not_found(a);
 }

@@ -170,14 +170,23 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
     scrape_churn, scrape_node, scrape_io, scrape_logins, scrape_queues, scrape_streams, scrape_exchanges, scrape_connections, \
         scrape_channels, scrape_raft, scrape_queue_ledgers, scrape_kafka
 
-static scrape_part *const whole[] = {scrape_identity,      scrape_totals,
-                                     scrape_globals,       scrape_refusals,
-                                     scrape_sizes,         FIGURES_OF_ALL,
-                                     scrape_links,         scrape_telemetry,
-                                     scrape_own,           scrape_safety,
-                                     scrape_integrity,     scrape_standby,
-                                     scrape_group_ledgers, scrape_zones,
-                                     scrape_quotas,        NULL};
+static scrape_part *const whole[] = {scrape_identity,
+                                     scrape_totals,
+                                     scrape_globals,
+                                     scrape_refusals,
+                                     scrape_sizes,
+                                     FIGURES_OF_ALL,
+                                     scrape_links,
+                                     scrape_telemetry,
+                                     scrape_own,
+                                     scrape_safety,
+                                     scrape_integrity,
+                                     scrape_standby,
+                                     scrape_group_ledgers,
+                                     scrape_zones,
+                                     scrape_memory_budgets,
+                                     scrape_quotas,
+                                     NULL};
 
 void api_metrics_get(struct request *r, struct answer *a)
 {
@@ -212,6 +221,6 @@ void api_metrics_detailed(struct request *r, struct answer *a)
 
 void api_metrics_memory(struct request *r, struct answer *a)
 {
-    static scrape_part *const parts[] = {scrape_identity, scrape_memory, NULL};
+    static scrape_part *const parts[] = {scrape_identity, scrape_memory, scrape_memory_holders, NULL};
     begin(r, a, SCRAPE_MEMORY, parts);
 }

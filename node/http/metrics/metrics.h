@@ -76,6 +76,8 @@ scrape_part scrape_raft, scrape_own;
 scrape_part scrape_vhosts, scrape_exchange_names, scrape_exchange_bindings;
 /* metrics_ledger.c, metrics_queues.c: accepted, removed and discarded messages of Raft groups and of queues */
 scrape_part scrape_group_ledgers, scrape_queue_ledgers;
+/* metrics_memory.c */
+scrape_part scrape_memory_budgets, scrape_memory_holders;
 /* metrics_safety.c: what may end the service soon */
 scrape_part scrape_safety;
 /* metrics_integrity.c: damage, repairs and scrubbing */

@@ -4,6 +4,7 @@ import {timeChart} from "./chart.js";
 import {button, bytes, card, count, duration, facts, h, rate, table} from "./dom.js";
 import {events, happenings, history, perSecond, rangePicker} from "./history.js";
 import {integrityPanel} from "./integrity.js";
+import {memoryPanels} from "./memory.js";
 
 const LOG_LINES = 40;
 
@@ -117,11 +118,12 @@ function log(answer) {
 }
 
 export async function node([name], context) {
-    const [nodes, {members = []}, past, answer] = await Promise.all([
+    const [nodes, {members = []}, past, answer, memory] = await Promise.all([
         tryGet("nodes", []),
         tryGet("cluster/members", {}),
         history(COLUMNS, context),
         tryGet(`nodes/${encodeURIComponent(name)}/log?lines=${LOG_LINES}`, null),
+        tryGet(`nodes/${encodeURIComponent(name)}/memory/top`, null),
     ]);
     const found = nodes.find(one => one.name === name),
         member = members.find(one => one.name === name);
@@ -163,6 +165,7 @@ export async function node([name], context) {
                 }),
             ),
         ),
+        memoryPanels(memory),
         h("h2", {}, "Log"),
         log(answer),
     ];

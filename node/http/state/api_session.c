@@ -7,6 +7,7 @@
 #include "node/http/state/audit.h"
 #include "node/queue/client/protocol.h"
 #include "node/queue/port/connections.h"
+#include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/local_client.h"
 #include "replication/sys/wait.h"
 
@@ -31,6 +32,7 @@ struct api_session {
 
     struct api_client client;
     struct counts counts;
+    struct object_account account;
     struct broker_connection *connection; /* NULL before the first operation, and after the last. */
     struct quota *quota;                  /* Held while it waits for an auth backend. */
     bool ended;                           /* The channel is closed, and further operations are refused. */
@@ -236,6 +238,8 @@ static void connect_to_broker(struct api_session *s)
     access_init(&c->principal, &shard_settings(c->shard)->session, broker_connection_backend(s->connection), peer,
                 s->loopback);
     if (!s->has_vhost) return;
+    s->account.budget = shard_object_budget(c->shard);
+    c->principal.account = &s->account;
     access_identity_copy(&c->principal.identity, &s->request->caller.identity);
     if (!s->request->trusted) return;
     access_trust(&c->principal, (struct slice){0});

@@ -62,6 +62,9 @@ struct principal {
     bool is_replacement;
     bool traced; /* Tracing is on in the vhost. */
 
+    bool is_admitted;               /* The request in hand has passed the memory budget already. */
+    struct object_account *account; /* See object_budget.h. It may be NULL. */
+
     /* The topology was refreshed for the request in hand, so a refusal is final. Whoever repeats a request sets this
      * for its duration; access_resume() and access_finish() do so for a session with one request at a time. */
     bool refreshed;

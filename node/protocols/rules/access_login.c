@@ -5,6 +5,7 @@
 #include "node/access/auth/token.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/access_internal.h"
+#include "node/protocols/rules/object_budget.h"
 
 /* --- Mechanisms --- */
 
@@ -356,6 +357,7 @@ enum rule_result access_open_connection(struct principal *p, struct slice vhost,
     if (result != RULE_DONE) return result;
     find_limits(p);
     result = check_connection_limits(p, vhost, refusal);
+    if (result == RULE_DONE) result = object_admit(p, OBJECT_CONNECTION, refusal);
     if (result != RULE_DONE) return result;
     set_vhost(p, vhost);
     p->backend->entered(p->backend->self, counted_user(p), vhost);
@@ -377,7 +379,7 @@ enum rule_result access_check_channel_limit(const struct principal *p, struct re
             refusal, REFUSED_NOT_ALLOWED,
             "number of channels opened for user '%.*s' has reached the maximum allowed user limit of (%lld)",
             SLICE_ARG(p->identity.user), (long long)of_user);
-    return RULE_DONE;
+    return object_admit(p, OBJECT_CHANNEL, refusal);
 }
 
 static uint64_t expiry_ms(const struct principal *p)

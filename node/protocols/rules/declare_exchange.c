@@ -4,6 +4,7 @@
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare_internal.h"
 #include "node/protocols/rules/forwarding.h"
+#include "node/protocols/rules/object_budget.h"
 #include "router/kafka_topic.h"
 
 static bool exists(const struct principal *p, struct slice name)
@@ -68,7 +69,7 @@ enum rule_result declare_exchange(struct principal *p, const struct exchange *re
     c->arguments = request->arguments;
     if (declare_examine(p, c, &examined, refusal) != RULE_DONE) return RULE_REFUSED;
     if (!examined.created && !examined.renewed) plan->action = DECLARE_NOTHING;
-    return RULE_DONE;
+    return exists(p, c->name) ? RULE_DONE : object_admit_declaration(p, c, refusal);
 }
 
 enum rule_result declare_find_exchange(struct principal *p, struct slice name, struct refusal *refusal)
@@ -160,5 +161,6 @@ enum rule_result declare_binding(struct principal *p, const struct binding *requ
     if (result == RULE_DONE) result = check_kafka_partition(p, &stripped, refusal);
     if (result == RULE_DONE && !unbind) result = check_new_partition(p, &stripped, refusal);
     if (result == RULE_DONE && c->to_exchange && !unbind) result = check_destination_topics(p, c, refusal);
-    return result == RULE_DONE ? declare_examine(p, c, &examined, refusal) : result;
+    if (result == RULE_DONE) result = declare_examine(p, c, &examined, refusal);
+    return result == RULE_DONE && !unbind ? object_admit_binding(p, &stripped, refusal) : result;
 }

@@ -3,6 +3,7 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare_internal.h"
+#include "node/protocols/rules/object_budget.h"
 #include "router/cluster_settings.h"
 #include "router/policy.h"
 #include "router/queue_arguments.h"
@@ -204,6 +205,7 @@ static enum rule_result plan_new(struct principal *p, const struct queue_request
         result = check_stream_flags(p, request, c->name, refusal);
         if (result == RULE_DONE) result = arguments_check_stream_sizes(c->arguments, refusal);
     }
+    if (result == RULE_DONE) result = object_admit_declaration(p, c, refusal);
     if (result != RULE_DONE) return result;
     record_defaults(p, request, plan);
     declare_place_queue(p, c);

@@ -2,6 +2,7 @@
  * permission check and no routing until the registry or the topology changes. */
 #include "base/mem.h"
 #include "node/protocols/rules/declare.h"
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/rules/publish_internal.h"
 #include "router/jms.h"
 #include "router/policy.h"
@@ -56,7 +57,7 @@ void publisher_close(struct publisher *publisher)
 enum rule_result publish_check_size(const struct principal *principal, uint64_t body_size, struct refusal *refusal)
 {
     uint64_t max = principal->settings->message_size_max;
-    if (body_size <= max) return RULE_DONE;
+    if (body_size <= max) return object_check_message(principal, body_size, refusal);
     return rule_refuse(refusal, REFUSED_PRECONDITION, "message size %llu is larger than configured max size %llu",
                        (unsigned long long)body_size, (unsigned long long)max);
 }

@@ -50,6 +50,7 @@ static bool next_frame(struct stomp_session *s, struct fifo *source, struct stom
     if (result == STOMP_TOO_LARGE)
         stomp_fail(s, "Frame too large", "The frame is larger than the limit of %zu bytes (%s)\n", s->decoder.frame_max,
                    s->conn.phase == CONN_LOGIN ? "before the login" : "stomp.max_frame_size");
+    conn_expect(&s->conn, result == STOMP_INCOMPLETE ? s->decoder.scanned : 0);
     return result == STOMP_DECODED;
 }
 

@@ -1,6 +1,7 @@
 /* The lifecycle of a subscription, which is a consumer of one queue. */
 #include "base/utf8.h"
 #include "node/protocols/rules/arguments.h"
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stomp/session_internal.h"
 
 enum { TAG_PREFIX_SIZE = 2 };
@@ -100,6 +101,7 @@ enum stomp_progress stomp_attach(struct stomp_session *s, const struct stomp_con
     }
     enum rule_result result =
         declare_find_queue(&s->principal, buf_slice(&s->request.queue_name), QUEUE_USE_CONSUME, &queue, &refusal);
+    if (result == RULE_DONE) result = object_admit(&s->principal, OBJECT_CONSUMER, &refusal);
     if (result == RULE_DONE && consumer->browses) result = attach_browser(s, consumer, queue, &refusal);
     else if (result == RULE_DONE) result = (queue->is_log ? attach_stream : attach_queue)(s, consumer, queue, &refusal);
     return stomp_follow(s, result, &refusal);

@@ -224,6 +224,7 @@ enum conn_step stream_step(struct conn *conn, struct fifo *input)
     enum stream_parse outcome = stream_frame_cut(rest, s->frame_max, &whole);
     s->repeat = false;
     conn->gathers = outcome == STREAM_PARSE_MORE && whole > STREAM_COLLECT_MIN;
+    conn_expect(conn, outcome == STREAM_PARSE_MORE ? whole : 0);
     if (outcome == STREAM_PARSE_MORE) return CONN_NEEDS_INPUT;
     if (outcome != STREAM_PARSE_DONE) bad_frame(s, outcome);
     else if (conn_output_is_full(conn) || !take_frame(s, slice_of(rest.data, whole)))

@@ -1,5 +1,6 @@
 /* Publishers: from frames to batches of a log, and back to lists of ids. */
 #include "base/circular.h"
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stream/message.h"
 #include "node/protocols/stream/session_internal.h"
 
@@ -31,6 +32,9 @@ bool stream_declare_publisher(struct stream_session *s, const struct stream_fram
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
     }
+    struct refusal refusal;
+    if (object_admit(&s->principal, OBJECT_PUBLISHER, &refusal) != RULE_DONE)
+        return stream_refuse(s, f, RULE_REFUSED, &refusal);
     struct stream_publisher *p = mem_zalloc(sizeof *p);
     stream_target_set(&p->to, q);
     p->serial = ++s->publisher_serial;

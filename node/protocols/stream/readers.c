@@ -1,5 +1,6 @@
 /* Subscribe, Credit and Unsubscribe. deliver.c sends the chunks. */
 #include "node/formats/message/table.h"
+#include "node/protocols/rules/object_budget.h"
 #include "node/protocols/stream/session_internal.h"
 
 static void forget(struct stream_session *s, uint8_t id);
@@ -92,6 +93,9 @@ bool stream_subscribe(struct stream_session *s, const struct stream_frame *f)
         stream_answer(s, f, STREAM_PRECONDITION_FAILED);
         return true;
     }
+    struct refusal refusal;
+    if (object_admit(&s->principal, OBJECT_CONSUMER, &refusal) != RULE_DONE)
+        return stream_refuse(s, f, RULE_REFUSED, &refusal);
     struct stream_subscription *u = mem_zalloc(sizeof *u);
     stream_target_set(&u->from, q);
     u->credit = f->credit;

@@ -257,6 +257,16 @@ void ports_trim(struct broker *b)
     }
 }
 
+void ports_trim_connection(struct broker_connection *c)
+{
+    LIST_FOR(&c->channels, link) {
+        for (uint32_t group = 1; group < c->broker->params.group_count; group++) {
+            struct port *p = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), group);
+            if (p && !p->writer_open) chunk_writer_close(&p->writer);
+        }
+    }
+}
+
 void port_send_now(struct port *p)
 {
     if (p->writer_open) finish_chunk(p);

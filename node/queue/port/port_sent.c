@@ -4,6 +4,7 @@
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/uncommitted.h"
 
 enum { SENT_CAPACITY_MIN = 4 };
 
@@ -15,6 +16,11 @@ void port_count_bytes(struct port *p, int64_t bytes)
     p->sent_bytes += (uint64_t)bytes;
     if (p->kind == PORT_OF_CHANNEL) b->ports->sent_bytes += (uint64_t)bytes;
     if (c) connection_count_unanswered(c, bytes);
+}
+
+uint64_t broker_connection_uncommitted_bytes(const struct broker_connection *c)
+{
+    return c->unanswered_bytes;
 }
 
 /* `c` has so many bytes more, or less, without an answer. */

@@ -13,6 +13,7 @@
 #include "node/queue/port/events.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
+#include "node/runtime/shard/client_memory.h"
 #include "replication/sys/clock.h"
 
 struct connection {
@@ -20,6 +21,7 @@ struct connection {
     struct net_socket *socket;
     struct session *session; /* NULL: nothing was said yet */
     struct broker_connection *broker;
+    struct client_memory memory;
     struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
     struct buf owner;           /* of the link whose local end this is */
     char *refused;              /* why it was sent away before it had a session; NULL: it was not */
@@ -124,6 +126,7 @@ static void resume_backlog(struct connection *c)
 {
     if (session_has_backlog(c->session) && session_resume(c->session, shard_now_ms(c->shard))) touch(c);
     follow_backlog(c);
+    if (!client_memory_may_read(&c->memory) && list_empty(&c->congested_link)) stop_reading(c, WAIT_UNANSWERED);
     if (c->backlogged && list_empty(&c->congested_link) && broker_connection_congested(c->broker))
         stop_reading(c, WAIT_UNANSWERED);
 }
@@ -154,7 +157,8 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
     size_t used = session_input(c->session, data, size, shard_now_ms(c->shard));
     if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
     follow_backlog(c);
-    if (broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
+    client_memory_note_input(&c->memory, used);
+    if (!client_memory_may_read(&c->memory) || broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
     else if (engine_is_congested(c->shard->engine)) stop_reading(c, WAIT_SHARDS);
     else if (session_reads_large(c->session) && pause_bulk(c)) net_socket_read(c->socket, false);
     return used;
@@ -344,6 +348,7 @@ static void start_session(struct connection *c)
     broker_connection_exempt(c->broker, c->exemptions);
     if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
     c->session = create_session(c, peer);
+    if (!c->hidden) client_memory_open(&c->memory, s, c->session, c->broker);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
     quota_watch(c->broker, follow_quota);
@@ -411,6 +416,7 @@ static void close_socket(struct connection *c)
     c->closing = true;
     list_remove(&c->congested_link);
     if (c->session) session_abandon(c->session);
+    client_memory_close(&c->memory);
     note_end(c);
     net_socket_close_lingering(c->socket, c->hidden ? NULL : &c->shard->linger);
 }
@@ -467,6 +473,7 @@ static void read_again(struct shard *s)
     LIST_FOR_SAFE(&s->congested, link) {
         struct connection *c = LIST_ITEM(link, struct connection, congested_link);
         if (is_stuck_without_alarm(c)) net_socket_mind_hangup(c->socket, true);
+        if (!client_memory_may_read(&c->memory)) continue;
         if (broker_connection_congested(c->broker) || engine_is_congested(s->engine)) continue;
         list_remove(&c->congested_link);
         net_socket_read(c->socket, !c->backlogged);
@@ -575,6 +582,13 @@ void connections_shed(struct shard *s, bool (*chooses)(void *arg, size_t bytes),
                       shard_now_ms(s));
         touch(c);
     }
+}
+
+void connection_close_for_memory(struct client_memory *m, uint16_t code, const char *reason)
+{
+    struct connection *c = LIST_ITEM(m, struct connection, memory);
+    session_close(c->session, code, reason, shard_now_ms(c->shard));
+    touch(c);
 }
 
 void connections_close_all(struct shard *s, const char *why)

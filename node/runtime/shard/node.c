@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "node/runtime/shard/agent.h"
+#include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/link_hold.h"
@@ -49,6 +50,7 @@ struct node {
     atomic_ullong limits[NODE_LIMIT_COUNT];
     struct foreground foreground;
     struct fs_reserve *disk_reserve;
+    struct client_budgets *client_budgets;
     uint64_t started_ms, up_since_ms; /* wall clock; and one that nobody sets */
 };
 
@@ -90,6 +92,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     atomic_init(&n->limits[NODE_LIMIT_MEMORY], settings->memory_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK], n->settings.disk_free_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
+    n->client_budgets = client_budgets_create(&n->settings);
     n->shards = mem_zalloc(n->settings.shard_count * sizeof(struct shard *));
     *out = n;
     struct group_floor *floors = mem_zalloc(n->settings.placement.group_count * sizeof *floors);
@@ -270,10 +273,16 @@ void node_close(struct node *n)
 {
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_close(n->shards[i]);
     mem_free(n->shards);
+    client_budgets_destroy(n->client_budgets);
     fs_reserve_close(n->disk_reserve);
     tokens_destroy(n->settings.tokens);
     pthread_mutex_destroy(&n->epoch_lock);
     mem_free(n);
+}
+
+struct client_budgets *node_client_budgets(struct node *n)
+{
+    return n->client_budgets;
 }
 
 struct shard *node_shard(struct node *n, uint16_t id)
@@ -409,6 +418,7 @@ uint64_t node_limit_any(const struct node *n, enum node_limit which)
 
 void node_set_limit(struct node *n, enum node_limit which, uint64_t value)
 {
+    if (which == NODE_LIMIT_MEMORY) client_budgets_set_watermark(n->client_budgets, value);
     atomic_store_explicit(&n->limits[which], value, memory_order_relaxed);
 }
 

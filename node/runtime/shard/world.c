@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "node/runtime/shard/client_memory.h"
 
 /* --- the world --- */
 
@@ -185,6 +186,7 @@ static void io_second(void *self)
     spread_second(self);
     thrift_second(self);
     shed_second(self);
+    client_memory_second(self);
 }
 
 static void io_sessions(void *self)

@@ -1,5 +1,6 @@
 /* basic.qos, consume, cancel, get and recover. */
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/rules/object_budget.h"
 
 static void consume_reply_to(struct channel *ch, const struct amqp_method *m);
 
@@ -37,6 +38,15 @@ static void attach(struct channel *ch, struct consumer *c, uint8_t flags, const 
     deliveries_attach(&ch->deliveries, c->group, command, arguments);
 }
 
+/* Returns false if it has closed the channel. */
+static bool admit_consumer(struct channel *ch)
+{
+    struct refusal refusal;
+    if (object_admit(&ch->session->principal, OBJECT_CONSUMER, &refusal) == RULE_DONE) return true;
+    channel_refuse(ch, &refusal);
+    return false;
+}
+
 /* False: the channel failed. */
 static bool tag_is_free(struct channel *ch, struct slice tag)
 {
@@ -46,7 +56,7 @@ static bool tag_is_free(struct channel *ch, struct slice tag)
     }
     uint32_t most = ch->session->settings->consumer_max;
     if (!most) most = SESSION_CONSUMERS_MAX;
-    if (ch->consumers.count < most) return true;
+    if (ch->consumers.count < most) return admit_consumer(ch);
     channel_fail(ch, AMQP_NOT_ALLOWED, "reached maximum (%u) of consumers per channel", most);
     return false;
 }

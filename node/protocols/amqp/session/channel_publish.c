@@ -88,6 +88,8 @@ void channel_publish_header(struct channel *ch, const struct amqp_frame *f)
     else p->properties = header.properties;
     p->body_size = header.body_size;
     p->state = CONTENT_BODY;
+    p->is_expected = true;
+    conn_expect(&s->conn, s->conn.expected_bytes + p->body_size);
     if (!header.body_size) complete(ch);
 }
 
@@ -125,8 +127,20 @@ void channel_publish_body(struct channel *ch, struct slice part)
     if (p->body.size == p->body_size) complete(ch);
 }
 
+static void stop_expecting(struct channel *ch)
+{
+    struct conn *conn = &ch->session->conn;
+    struct publishing *p = &ch->publishing;
+    if (!p->is_expected) return;
+    p->is_expected = false;
+    /* A small message that overtakes a large one on another channel does not end the reservation. */
+    if (p->body_size < conn->expected_bytes / 2 && !p->large) conn->expected_bytes -= p->body_size;
+    else conn_expect(conn, conn->expected_bytes - p->body_size);
+}
+
 void channel_publishing_close(struct channel *ch)
 {
+    stop_expecting(ch);
     buf_close(&ch->publishing.store);
     blob_unref(ch->publishing.large);
     ch->publishing = (struct publishing){0};
@@ -135,6 +149,7 @@ void channel_publishing_close(struct channel *ch)
 static void reset(struct channel *ch)
 {
     struct publishing *p = &ch->publishing;
+    stop_expecting(ch);
     p->state = CONTENT_NONE;
     p->held = false;
     blob_unref(p->large);

@@ -30,6 +30,7 @@ struct publishing {
     bool mandatory;
     bool owned; /* the slices point into `store`; else into the input of this call */
     bool held;  /* complete, and a rule has to wait */
+    bool is_expected; /* `body_size` is a part of the connection's `expected_bytes`. */
     struct slice exchange, routing_key, properties;
     uint64_t body_size;
     struct slice body; /* what is there of it */

@@ -3,6 +3,7 @@
 
 #include "node/protocols/amqp10/session/subscription.h"
 #include "node/protocols/common/client_selector.h"
+#include "node/protocols/rules/object_budget.h"
 #include "router/jms.h"
 
 /* --- The answer --- */
@@ -181,6 +182,9 @@ static enum amqp10_progress begin(struct amqp10_session *s, struct attaching *a)
             a, FAULT(CONDITION_INVALID_FIELD, "the link's name is longer than %d bytes", AMQP10_LINK_NAME_MAX));
     if (has_entries(frame->unsettled) || frame->incomplete_unsettled)
         return amqp10_attach_refuse(a, FAULT(CONDITION_NOT_IMPLEMENTED, "links cannot be resumed"));
+    struct refusal refusal;
+    if (object_admit(&a->c->principal, frame->is_receiver ? OBJECT_CONSUMER : OBJECT_PUBLISHER, &refusal) != RULE_DONE)
+        return amqp10_attach_refuse(a, FAULT(CONDITION_LIMIT_EXCEEDED, "%s", refusal_reason(&refusal)));
     if (a->link->kind == AMQP10_PUBLISHER || a->link->kind == AMQP10_CONSUMER) return read_address(a);
     buf_set(&a->link->address, a->node.address);
     return amqp10_attach_accept(a, a->link->kind == AMQP10_CONTROLLER ? NO_PROPERTIES : frame->properties);

@@ -61,5 +61,7 @@ struct slice amqp10_connection_container(const struct session *session);
 bool amqp10_connection_next_session(const struct session *session, size_t *cursor, struct amqp10_session_info *info);
 bool amqp10_connection_next_link(const struct session *session, uint16_t channel, size_t *cursor,
                                  struct amqp10_link_info *info);
+/* Returns the number of links in all sessions, or 0 for a connection of another protocol. */
+size_t amqp10_connection_link_count(const struct session *session);
 
 #endif

@@ -156,3 +156,11 @@ bool amqp10_connection_next_link(const struct session *session, uint16_t channel
         .unconfirmed = link->unconfirmed};
     return true;
 }
+
+size_t amqp10_connection_link_count(const struct session *session)
+{
+    size_t count = 0;
+    if (session->protocol->next_channel != amqp10_next_channel) return 0;
+    LIST_FOR(&amqp10_connection_of(session)->turns, turn) count += amqp10_session_at(turn)->links.count;
+    return count;
+}

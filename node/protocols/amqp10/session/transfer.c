@@ -14,6 +14,7 @@ void amqp10_link_grant_credit(struct amqp10_link *link)
 void amqp10_arrival_clear(struct amqp10_link *link)
 {
     link->session->connection->partial_bytes -= link->arrival.payload.size;
+    conn_expect(&link->session->connection->conn, link->session->connection->partial_bytes);
     if (link->arrival.payload.data) buf_close(&link->arrival.payload);
     link->arrival = (struct amqp10_arrival){0};
 }
@@ -96,6 +97,7 @@ static bool take_payload(struct amqp10_link *link, struct slice payload, bool mo
     }
     buf_put_slice(gathered, payload);
     c->partial_bytes += payload.size;
+    conn_expect(&c->conn, c->partial_bytes);
     return true;
 }
 

@@ -136,6 +136,17 @@ static void trim(struct conn *c)
     c->trim_at_ms = 0;
 }
 
+void conn_trim_input(struct conn *c)
+{
+    struct buf *input = &c->input.bytes;
+    bool was_low = c->memory_is_low;
+    if (!input->size) buf_close(input);
+    else mem_discard(input->data + input->size, input->capacity - input->size);
+    c->memory_is_low = true;
+    if (c->phase == CONN_RUNNING && conn_protocol_of(c)->trim) conn_protocol_of(c)->trim(c);
+    c->memory_is_low = was_low;
+}
+
 void session_tick(struct session *s, uint64_t now_ms)
 {
     struct conn *c = conn_of(s);

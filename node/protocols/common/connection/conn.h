@@ -109,6 +109,9 @@ struct conn {
     bool blocked;      /* The input waits for the end of the alarm. */
     const char *alarm; /* Its reason; NULL: there is none. */
 
+    size_t expected_bytes;     /* See conn_expect(). */
+    bool has_finished_message; /* They have fallen since the shard cleared this. */
+
     struct buf output; /* The protocol appends its frames here. */
     struct buf front;  /* What the socket has been given. */
     struct list large; /* What comes between the two. */
@@ -177,6 +180,17 @@ static inline bool conn_blocks_publish(struct conn *c)
     if (c->alarm) c->blocked = true;
     return c->alarm != NULL;
 }
+
+/* Notes the full size of the messages or the frame that have begun to arrive, as far as it is known. The shard reserves
+ * that much memory before it reads on. */
+static inline void conn_expect(struct conn *c, size_t bytes)
+{
+    c->has_finished_message |= bytes < c->expected_bytes;
+    c->expected_bytes = bytes;
+}
+
+/* Frees the memory of the input that holds no data. Do not call it during a step. */
+void conn_trim_input(struct conn *c);
 
 /* Returns the size of what has been received but cannot be published during an alarm. Closing frees it. */
 size_t conn_unfinished_bytes(const struct conn *c);

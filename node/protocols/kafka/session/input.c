@@ -154,6 +154,7 @@ static enum conn_step take_frame(struct kafka_session *s, struct fifo *input)
         return CONN_ADVANCED;
     }
     if (!needs_login(key) && frame.size > KAFKA_LOGIN_REQUEST_MAX) return drop(s, "the login request is too large");
+    conn_expect(&s->conn, result == KAFKA_FRAME_INCOMPLETE ? frame.size : 0);
     if (result == KAFKA_FRAME_INCOMPLETE) return CONN_NEEDS_INPUT;
     return may_begin(s, key) ? begin_request(s, key, frame, input) : CONN_WAITS;
 }

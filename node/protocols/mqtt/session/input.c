@@ -56,6 +56,7 @@ static bool next_frame(struct mqtt_session *s, struct mqtt_frame *frame)
     else if (frame->size > max)
         mqtt_fail(s, MQTT_TOO_LARGE, "a packet of %zu bytes is larger than the limit of %u (mqtt.max_packet_size_%s)",
                   frame->size, max, is_first ? "unauthenticated" : "authenticated");
+    conn_expect(&s->conn, framing == MQTT_FRAME_WHOLE ? 0 : frame->size);
     return framing == MQTT_FRAME_WHOLE && s->conn.phase <= CONN_RUNNING;
 }
 

@@ -4,6 +4,7 @@
  * and leaves it afterwards, so all that a crash can leave is a missing binding, which the next CONNECT adds. */
 #include "node/formats/message/table.h"
 #include "node/protocols/mqtt/session/batch.h"
+#include "node/protocols/rules/object_budget.h"
 
 enum { CHECK_ACCESS, DECLARE, DECLARED, PREPARED, ATTACH, ATTACHED, BIND };
 enum { ATTACH_TRIES_MAX = 8 /* Each fails only if the queue has just been deleted. */ };
@@ -66,6 +67,14 @@ enum rule_result mqtt_check_subscription(struct mqtt_session *s, struct slice fi
     return result == RULE_DONE && filter.size ? declare_check_binding(&s->principal, &binding, refusal) : result;
 }
 
+static enum rule_result admit(struct mqtt_session *s, const struct wanted *w, struct refusal *refusal)
+{
+    struct binding binding = binding_of(s, w->queue, w->key);
+    enum rule_result result = object_admit_binding(&s->principal, &binding, refusal);
+    if (result != RULE_DONE || mqtt_consumer_of(s, w->sub->filter)) return result;
+    return object_admit(&s->principal, OBJECT_CONSUMER, refusal);
+}
+
 /* This comes first, so that a refused subscription changes nothing. */
 static enum mqtt_progress check_access(struct mqtt_session *s, const struct wanted *w)
 {
@@ -79,6 +88,7 @@ static enum mqtt_progress check_access(struct mqtt_session *s, const struct want
         result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, w->queue, &refusal);
     if (result == RULE_DONE) result = declare_find_exchange(&s->principal, mqtt_exchange(s), &refusal);
     if (result == RULE_DONE) result = access_when_current(&s->principal, RULE_DONE);
+    if (result == RULE_DONE && !w->is_restored) result = admit(s, w, &refusal);
     if (result != RULE_DONE) return wait_or_decline(s, w, result, &refusal);
     return go_to(s, mqtt_consumer_of(s, w->sub->filter) ? PREPARED : DECLARE);
 }
@@ -115,7 +125,9 @@ static enum mqtt_progress declare(struct mqtt_session *s, const struct wanted *w
         amqp_table_put_integer(&arguments, "x-expires", MQTT_UNOWNED_QUEUE_MS);
     }
     request.arguments = buf_slice(&arguments);
+    s->principal.is_admitted = w->is_restored;
     enum rule_result result = declare_queue(&s->principal, &request, &plan, &refusal);
+    s->principal.is_admitted = false;
     if (result == RULE_DONE) mqtt_submit(s, &plan);
     declare_plan_close(&plan);
     buf_close(&arguments);
@@ -180,7 +192,9 @@ static enum mqtt_progress bind_queue(struct mqtt_session *s, const struct wanted
     if (!w->sub->filter.size) return finish(s, MQTT_SUCCESS);
     if (w->existed && topology_has_binding(access_topology(p), access_vhost(p), binding.source, w->queue, w->key))
         return finish(s, MQTT_SUCCESS);
+    p->is_admitted = true; /* The subscription is recorded, so a refusal would lock the session out. */
     enum rule_result result = declare_binding(p, &binding, false, &plan, &refusal);
+    p->is_admitted = false;
     if (result == RULE_DONE) mqtt_change_binding(s, &plan.command);
     declare_plan_close(&plan);
     return result == RULE_DONE ? finish(s, MQTT_SUCCESS) : mqtt_follow(s, result, &refusal);

@@ -1,0 +1,68 @@
+/* The memory budgets of clients, memory by purpose, and those who hold most (node/http/stats/memory_survey.h). */
+#include "node/formats/json/json_amqp.h"
+#include "node/http/metrics/metrics.h"
+#include "node/http/stats/memory_survey.h"
+#include "node/runtime/shard/client_memory.h"
+
+/* `vhost` may be NULL. */
+static void put(struct exposition *e, const char *name, const json_t *vhost, const char *label, struct slice text,
+                uint64_t value)
+{
+    struct buf labels = {0};
+    buf_put_u8(&labels, '{');
+    if (vhost) {
+        label_put(&labels, "vhost", slice_json(vhost));
+        buf_put_u8(&labels, ',');
+    }
+    label_put(&labels, label, text);
+    buf_put_u8(&labels, '}');
+    expose_count(e, name, buf_slice(&labels), value);
+    buf_close(&labels);
+}
+
+bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
+{
+    struct exposition own = {e->out, "warren_"};
+    const struct client_budgets *budgets = node_client_budgets(s->http->params.node);
+    const struct object_totals *totals = client_budgets_totals(budgets);
+    expose(&own, "memory_objects_bytes", "gauge",
+           "Estimated memory of connections, channels, consumers, queues, exchanges and bindings",
+           memory_of_objects(s->http));
+    expose(&own, "memory_objects_limit_bytes", "gauge",
+           "Memory of such objects at which refusals begin, or 0 without a limit", object_budget_bytes(totals));
+    expose(&own, "memory_publishers_waiting", "gauge", "Connections that wait for memory to send a large message",
+           client_budgets_waiting(budgets));
+    expose_head(&own, "memory_refusals_total", "counter", "Objects that were refused for lack of memory, by kind");
+    for (unsigned kind = 0; kind < OBJECT_KINDS; kind++)
+        put(&own, "memory_refusals_total", NULL, "kind", slice_str(object_kind_name(kind)),
+            atomic_load(&totals->refusals[kind]));
+    return false;
+}
+
+static void put_top(struct exposition *e, const char *name, const char *label, const json_t *rows, const char *help)
+{
+    if (json_array_size(rows)) expose_head(e, name, "gauge", help);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        put(e, name, json_object_get(row, "vhost"), label, slice_json(json_object_get(row, "name")),
+            (uint64_t)json_integer_value(json_object_get(row, "bytes")));
+    }
+}
+
+bool scrape_memory_holders(struct scrape *s, struct exposition *e)
+{
+    struct exposition own = {e->out, "warren_"};
+    json_t *survey = memory_survey_here(s->http), *bytes;
+    const char *purpose;
+    expose_head(&own, "memory_used_bytes", "gauge", "Resident memory by purpose");
+    json_object_foreach(json_object_get(survey, "purposes"), purpose, bytes)
+        put(&own, "memory_used_bytes", NULL, "purpose", slice_str(purpose), (uint64_t)json_integer_value(bytes));
+    put_top(&own, "memory_top_connection_bytes", "connection", json_object_get(survey, "connections"),
+            "Estimated memory of each of the ten connections that hold most");
+    put_top(&own, "memory_top_queue_bytes", "queue", json_object_get(survey, "queues"),
+            "Estimated memory of each of the ten queues that hold most");
+    put_top(&own, "memory_top_vhost_bytes", "vhost", json_object_get(survey, "vhosts"),
+            "Estimated memory of each of the ten vhosts that hold most");
+    json_decref(survey);
+    return false;
+}

@@ -1,0 +1,266 @@
+#include "node/protocols/rules/object_budget.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "base/memory_budget.h"
+#include "node/access/auth/auth.h"
+#include "router/creator.h"
+
+enum {
+    RESERVE_DIVISOR = 16,      /* Each reserve is this part of the budget, and a user who holds as much is heavy. */
+    GUARANTEE_DIVISOR = 5,     /* Clients and definitions each get this part, however much the others take. */
+    SUSPECT_BYTES = 256 << 10, /* A connection or an application that holds less is not taken for a leak. */
+    MEASURE_BYTES_MIN = 32 << 10,
+    CAUSE_SIZE = 128,
+    SHOWN_NAME_MAX = 48,
+};
+
+/* Each value is the number of reserves that the client may use. */
+enum rank { RANK_SUSPECT, RANK_HEAVY_USER, RANK_ORDINARY, RANK_ADMINISTRATOR };
+
+/* What a user or an application holds on one shard. */
+struct object_holder {
+    uint64_t bytes;
+    size_t key_size;
+    uint8_t key[];
+};
+
+struct demand {
+    enum object_kind kind;
+    struct slice user;
+    uint64_t user_bytes;
+    uint64_t own_bytes; /* Of the connection or, for a new connection, of its application. */
+};
+
+static const struct {
+    const char *name;
+    uint16_t code;
+    uint32_t bytes;
+} kinds[OBJECT_KINDS] = {
+    [OBJECT_CONNECTION] = {"connection", REFUSED_NOT_ALLOWED, OBJECT_CONNECTION_BYTES},
+    [OBJECT_CHANNEL] = {"channel", REFUSED_NOT_ALLOWED, OBJECT_CHANNEL_BYTES + OBJECT_PORT_BYTES},
+    [OBJECT_CONSUMER] = {"consumer", REFUSED_PRECONDITION, OBJECT_CONSUMER_BYTES},
+    [OBJECT_PUBLISHER] = {"publisher", REFUSED_PRECONDITION, OBJECT_LINK_BYTES},
+    [OBJECT_QUEUE] = {"queue", REFUSED_PRECONDITION, 0},
+    [OBJECT_EXCHANGE] = {"exchange", REFUSED_PRECONDITION, 0},
+    [OBJECT_BINDING] = {"binding", REFUSED_PRECONDITION, 0},
+};
+
+const char *object_kind_name(enum object_kind kind)
+{
+    return kinds[kind].name;
+}
+
+uint64_t object_budget_bytes(const struct object_totals *totals)
+{
+    uint64_t watermark = atomic_load(&totals->watermark);
+    return watermark ? memory_budget_bytes(watermark, MEMORY_OBJECTS, 1) : 0;
+}
+
+uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint)
+{
+    return footprint.bytes * totals->shard_count + footprint.queues * atomic_load(&totals->queue_bytes);
+}
+
+/* --- The decision --- */
+
+static bool is_definition(enum object_kind kind)
+{
+    return kind >= OBJECT_QUEUE;
+}
+
+static enum rank rank_of(const struct principal *p, const struct demand *d, uint64_t budget)
+{
+    if (d->user_bytes >= budget / RESERVE_DIVISOR)
+        return d->own_bytes >= SUSPECT_BYTES ? RANK_SUSPECT : RANK_HEAVY_USER;
+    return access_tags(p) & AUTH_TAG_ADMINISTRATOR ? RANK_ADMINISTRATOR : RANK_ORDINARY;
+}
+
+static bool fits(const struct principal *p, const struct demand *d)
+{
+    const struct object_totals *totals = p->account->budget->totals;
+    uint64_t budget = object_budget_bytes(totals), clients = atomic_load(&totals->client_bytes);
+    uint64_t definitions = object_definition_bytes(totals, footprint_total(access_topology(p)));
+    if (!budget || clients + definitions < budget) return true;
+    uint64_t same = is_definition(d->kind) ? definitions : clients, others = clients + definitions - same;
+    uint64_t others_max = budget - budget / GUARANTEE_DIVISOR;
+    return same + (others < others_max ? others : others_max) <
+           budget + budget / RESERVE_DIVISOR * rank_of(p, d, budget);
+}
+
+static enum rule_result refuse(const struct principal *p, const struct demand *d, struct refusal *refusal)
+{
+    struct object_totals *totals = p->account->budget->totals;
+    uint64_t budget = object_budget_bytes(totals);
+    char cause[CAUSE_SIZE] = "";
+    if (d->user.size && rank_of(p, d, budget) <= RANK_HEAVY_USER)
+        snprintf(cause, sizeof cause, " of user '%.*s'",
+                 (int)(d->user.size < SHOWN_NAME_MAX ? d->user.size : SHOWN_NAME_MAX), (const char *)d->user.data);
+    atomic_fetch_add(&totals->refusals[d->kind], 1);
+    return rule_refuse(refusal, kinds[d->kind].code,
+                       "no memory for another %s: too many %s%s (the node's budget is %llu MiB); %s unused ones, or "
+                       "raise vm_memory_high_watermark",
+                       kinds[d->kind].name,
+                       is_definition(d->kind) ? "queues, exchanges and bindings"
+                                              : "connections, channels and consumers",
+                       cause, (unsigned long long)(budget >> 20), is_definition(d->kind) ? "delete" : "close");
+}
+
+static bool is_exempt(const struct principal *p)
+{
+    return !p->account || p->kind != PRINCIPAL_CLIENT || p->is_admitted;
+}
+
+/* --- Connections, channels and consumers --- */
+
+static struct object_holder *holder_charge(struct object_budget *b, struct slice key, uint64_t bytes)
+{
+    struct object_holder *holder = map_str_get(&b->holders, key);
+    if (!holder) {
+        if (!b->holders.count) map_str_guard(&b->holders);
+        holder = mem_zalloc(sizeof *holder + key.size);
+        holder->key_size = key.size;
+        memcpy(holder->key, key.data, key.size);
+        map_str_set(&b->holders, slice_of(holder->key, key.size), holder);
+    }
+    holder->bytes += bytes;
+    return holder;
+}
+
+static void holder_refund(struct object_budget *b, struct object_holder *holder, uint64_t bytes)
+{
+    CHECK(holder->bytes >= bytes);
+    holder->bytes -= bytes;
+    if (!holder->bytes) mem_free(map_str_remove(&b->holders, slice_of(holder->key, holder->key_size)));
+    if (!b->holders.count) map_str_close(&b->holders);
+}
+
+/* An application is a user, a host and a connection name without its digits, because libraries number their connections. */
+static void open_account(const struct principal *p)
+{
+    struct object_account *a = p->account;
+    struct session_info info;
+    struct buf key = {0};
+    session_info(a->session, &info);
+    a->connection_bytes = OBJECT_CONNECTION_BYTES + info.client_properties.size + (p->tls ? OBJECT_TLS_BYTES : 0);
+    buf_put_counted(&key, access_user(p));
+    a->user = holder_charge(a->budget, buf_slice(&key), a->connection_bytes);
+    buf_put_counted(&key, access_host_of(p->peer));
+    for (size_t i = 0; i < info.connection_name.size && i < TOPOLOGY_NAME_MAX; i++)
+        if (info.connection_name.data[i] < '0' || info.connection_name.data[i] > '9')
+            buf_put_u8(&key, info.connection_name.data[i]);
+    a->application = holder_charge(a->budget, buf_slice(&key), a->connection_bytes);
+    atomic_fetch_add(&a->budget->totals->client_bytes, a->connection_bytes);
+    buf_close(&key);
+}
+
+static void set_channel_bytes(struct object_account *a, uint64_t bytes)
+{
+    uint64_t difference = bytes - a->channel_bytes; /* It wraps around if they shrink. */
+    if (!difference) return;
+    a->channel_bytes = bytes;
+    a->user->bytes += difference;
+    atomic_fetch_add(&a->budget->totals->client_bytes, difference);
+}
+
+void object_account_measure(struct object_account *a)
+{
+    if (a->user) set_channel_bytes(a, a->budget->measure(a->session));
+    a->unmeasured_bytes = 0;
+}
+
+void object_account_close(struct object_account *a)
+{
+    if (!a->user) return;
+    set_channel_bytes(a, 0);
+    holder_refund(a->budget, a->user, a->connection_bytes);
+    holder_refund(a->budget, a->application, a->connection_bytes);
+    atomic_fetch_sub(&a->budget->totals->client_bytes, a->connection_bytes);
+    *a = (struct object_account){.budget = a->budget, .session = a->session};
+}
+
+/* Connections go to the shards in turn, so one shard's sums stand for the others. */
+static struct demand client_demand(const struct principal *p, enum object_kind kind)
+{
+    const struct object_account *a = p->account;
+    uint64_t shards = a->budget->totals->shard_count;
+    uint64_t own =
+        kind == OBJECT_CONNECTION ? (a->application->bytes - a->connection_bytes) * shards : a->channel_bytes;
+    return (struct demand){kind, access_user(p), a->user->bytes * shards, own};
+}
+
+static enum rule_result admit_connection(const struct principal *p, struct refusal *refusal)
+{
+    if (p->account->user) return RULE_DONE;
+    open_account(p);
+    struct demand demand = client_demand(p, OBJECT_CONNECTION);
+    if (p->is_replacement || fits(p, &demand)) return RULE_DONE;
+    object_account_close(p->account);
+    return refuse(p, &demand, refusal);
+}
+
+enum rule_result object_admit(const struct principal *p, enum object_kind kind, struct refusal *refusal)
+{
+    struct object_account *a = p->account;
+    CHECK(!is_definition(kind));
+    if (is_exempt(p) || !a->session) return RULE_DONE;
+    if (kind == OBJECT_CONNECTION) return admit_connection(p, refusal);
+    if (!a->user) return RULE_DONE; /* The only channel of MQTT and STOMP comes with the connection. */
+    /* A measurement walks all channels, so the interval grows with their number. */
+    if (a->unmeasured_bytes > MEASURE_BYTES_MIN + a->channel_bytes / 8) object_account_measure(a);
+    struct demand demand = client_demand(p, kind);
+    if (!fits(p, &demand)) return refuse(p, &demand, refusal);
+    a->unmeasured_bytes += kinds[kind].bytes;
+    set_channel_bytes(a, a->channel_bytes + kinds[kind].bytes);
+    return RULE_DONE;
+}
+
+/* --- Queues, exchanges and bindings --- */
+
+static enum rule_result admit_definition(struct principal *p, enum object_kind kind, struct slice creator,
+                                         struct footprint object, struct refusal *refusal)
+{
+    const struct object_totals *totals = p->account->budget->totals;
+    uint64_t user_bytes = object_definition_bytes(totals, footprint_of_user(access_topology(p), creator));
+    struct demand demand = {kind, creator, user_bytes, p->account->declared_bytes};
+    if (!fits(p, &demand)) /* The object may exist already, or others may have been deleted. */
+        return access_when_current(p, RULE_DONE) == RULE_WAIT ? RULE_WAIT : refuse(p, &demand, refusal);
+    p->account->declared_bytes += object_definition_bytes(totals, object);
+    return RULE_DONE;
+}
+
+enum rule_result object_admit_declaration(struct principal *p, const struct topology_command *declare,
+                                          struct refusal *refusal)
+{
+    if (is_exempt(p)) return RULE_DONE;
+    bool is_queue = declare->type == TOPOLOGY_QUEUE_DECLARE;
+    struct footprint object =
+        (is_queue ? footprint_of_queue : footprint_of_exchange)(declare->name, declare->arguments);
+    return admit_definition(p, is_queue ? OBJECT_QUEUE : OBJECT_EXCHANGE, declare->source, object, refusal);
+}
+
+static struct slice creator_of_destination(const struct principal *p, const struct binding *b)
+{
+    if (b->to_exchange) {
+        const struct exchange *exchange = topology_exchange(access_topology(p), access_vhost(p), b->destination);
+        return exchange ? creator_of_exchange(exchange) : access_user(p);
+    }
+    const struct queue_record *queue = access_find_queue(p, b->destination);
+    return queue ? creator_of_queue(queue) : access_user(p);
+}
+
+enum rule_result object_admit_binding(struct principal *p, const struct binding *binding, struct refusal *refusal)
+{
+    if (is_exempt(p) || footprint_includes_binding(access_topology(p), access_vhost(p), binding)) return RULE_DONE;
+    return admit_definition(p, OBJECT_BINDING, creator_of_destination(p, binding), footprint_of_binding(binding),
+                            refusal);
+}
+
+enum rule_result object_check_message(const struct principal *p, uint64_t bytes, struct refusal *refusal)
+{
+    if (!p->account || bytes <= p->account->budget->totals->message_bytes_max) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "message size %llu is larger than %llu, a third of the node's memory; send smaller messages",
+                       (unsigned long long)bytes, (unsigned long long)p->account->budget->totals->message_bytes_max);
+}

@@ -1,0 +1,90 @@
+/* Refuses new connections, channels, consumers, queues, exchanges and bindings before they raise the memory alarm.
+ *
+ * Their memory is estimated, so a burst of messages refuses nothing. When the budget is used up, only the likely cause of
+ * a leak is refused. Three reserves follow: for its user's other clients, for other users, and for administrators.
+ * What exists is never taken away.
+ *
+ * Thread: the shard's. Only struct object_totals is shared. */
+#ifndef WARREN_NODE_RULES_OBJECT_BUDGET_H
+#define WARREN_NODE_RULES_OBJECT_BUDGET_H
+
+#include <stdatomic.h>
+
+#include "base/map.h"
+#include "node/protocols/rules/access.h"
+#include "router/footprint.h"
+
+enum object_kind {
+    OBJECT_CONNECTION,
+    OBJECT_CHANNEL,
+    OBJECT_CONSUMER,
+    OBJECT_PUBLISHER, /* Of AMQP 1.0 and the stream protocol. */
+    OBJECT_QUEUE,
+    OBJECT_EXCHANGE,
+    OBJECT_BINDING,
+    OBJECT_KINDS
+};
+
+/* Estimates, which include their replicated state. */
+enum {
+    OBJECT_CONNECTION_BYTES = 3000,
+    OBJECT_TLS_BYTES = 18000,
+    OBJECT_CHANNEL_BYTES = 2400,
+    OBJECT_PORT_BYTES = 3200,    /* A channel takes this much more once it publishes or consumes. */
+    OBJECT_ROUTING_BYTES = 2400, /* And this much more once it publishes. */
+    OBJECT_CONSUMER_BYTES = 700,
+    OBJECT_LINK_BYTES = 1200,
+    OBJECT_REPLICA_BYTES = 2100,
+};
+
+/* One for the node. Its owner sets the first four members. */
+struct object_totals {
+    unsigned shard_count;
+    uint64_t message_bytes_max; /* A larger message could never fit. */
+    atomic_ullong watermark;    /* 0: nothing is refused. */
+    atomic_uint queue_bytes;    /* This node's average part of the replicas of one queue. */
+    atomic_ullong client_bytes;
+    atomic_ullong refusals[OBJECT_KINDS];
+};
+
+/* One for each shard. It owns no memory once all of its accounts are closed. */
+struct object_budget {
+    struct object_totals *totals;
+    uint64_t (*measure)(const struct session *session); /* Returns the bytes of its channels, consumers and links. */
+    struct map_str holders;
+};
+
+/* One for each client. Set the first two members, and point the principal's `account` at it. A principal without an
+ * account is never refused. */
+struct object_account {
+    struct object_budget *budget;
+    const struct session *session;            /* NULL: an HTTP request, which needs no object_account_close(). */
+    struct object_holder *user, *application; /* NULL until the connection is admitted. */
+    uint64_t connection_bytes, channel_bytes;
+    uint64_t unmeasured_bytes; /* The part of `channel_bytes` that was admitted since the last measurement. */
+    uint64_t declared_bytes;
+};
+
+/* Admits and counts a connection, channel, consumer or publisher, or refuses it. Never waits. */
+enum rule_result object_admit(const struct principal *p, enum object_kind kind, struct refusal *refusal);
+/* The same for a queue or an exchange that does not exist yet. May wait for the topology before it refuses. */
+enum rule_result object_admit_declaration(struct principal *p, const struct topology_command *declare,
+                                          struct refusal *refusal);
+/* The same for a binding in the principal's vhost. One that exists is always admitted. */
+enum rule_result object_admit_binding(struct principal *p, const struct binding *binding, struct refusal *refusal);
+/* Refuses a message that could never fit in the node's memory. Never waits. */
+enum rule_result object_check_message(const struct principal *p, uint64_t bytes, struct refusal *refusal);
+
+/* Gives back what the client has closed. Call it regularly while the client is active. */
+void object_account_measure(struct object_account *a);
+/* Gives back everything. */
+void object_account_close(struct object_account *a);
+
+/* Returns the budget without its reserves, or 0 if there is no limit. */
+uint64_t object_budget_bytes(const struct object_totals *totals);
+/* Returns the memory that queues, exchanges and bindings with this footprint take on the node. */
+uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint);
+/* Returns the kind's name in the singular. */
+const char *object_kind_name(enum object_kind kind);
+
+#endif

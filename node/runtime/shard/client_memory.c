@@ -1,0 +1,256 @@
+#include "node/runtime/shard/client_memory.h"
+
+#include "base/memory_budget.h"
+#include "node/protocols/common/connection/conn.h"
+#include "node/protocols/stream/listing.h"
+#include "node/queue/port/port_trim.h"
+#include "node/queue/port/uncommitted.h"
+#include "node/runtime/shard/input_pool.h"
+#include "node/runtime/shard/shard_internal.h"
+#include "router/vhost_quota.h"
+
+enum {
+    WATERMARK_MIN = 64 << 20,
+    MESSAGE_COPIES = 3,               /* in the input, in the log and in the queue */
+    UNRESERVED_BYTES = NET_READ_SIZE, /* One read can bring this much anyway. */
+    MEDIUM_BYTES_MAX = 2 << 20,       /* This covers the usual batches of small messages. */
+    STALL_S = 10,
+    STALL_BYTES = 64 << 10, /* A client that sends less in that time has stopped. */
+};
+
+/* A message of unknown size moves from the first pool to the second, and never back. */
+enum { POOL_MEDIUM, POOL_LARGE, POOLS };
+
+struct reservation {
+    struct input_claim claims[POOLS];
+    uint64_t received_bytes;
+    unsigned stalled_s;
+    bool has_waited;
+};
+
+struct client_budgets {
+    struct object_totals totals;
+    uint64_t configured_watermark;
+    struct input_pool pools[POOLS];
+    struct shard_clients {
+        struct object_budget objects;
+        struct list active; /* They have a reservation, or have sent something in this second. */
+    } shards[];
+};
+
+/* --- The node --- */
+
+static uint64_t measure(const struct session *session)
+{
+    struct session_channel_info channel;
+    struct stream_publisher_info publisher;
+    struct stream_reader_info reader;
+    uint64_t bytes = amqp10_connection_link_count(session) * OBJECT_LINK_BYTES;
+    for (uint64_t at = 0; session_next_channel(session, &at, &channel);) {
+        bool has_port = channel.consumers || channel.stats.publish || channel.stats.get || channel.stats.get_no_ack ||
+                        channel.stats.get_empty;
+        bytes += OBJECT_CHANNEL_BYTES + (has_port ? OBJECT_PORT_BYTES : 0) + channel.consumers * OBJECT_CONSUMER_BYTES;
+        if (channel.stats.publish) bytes += OBJECT_ROUTING_BYTES;
+    }
+    for (size_t at = 0; stream_next_publisher(session, &at, &publisher);) bytes += OBJECT_LINK_BYTES;
+    for (size_t at = 0; stream_next_reader(session, &at, &reader);) bytes += OBJECT_LINK_BYTES;
+    return bytes;
+}
+
+static void wake_shard(void *shard)
+{
+    wake_any(&((struct shard *)shard)->wake);
+}
+
+struct client_budgets *client_budgets_create(const struct node_settings *settings)
+{
+    struct client_budgets *b = mem_zalloc(sizeof *b + settings->shard_count * sizeof b->shards[0]);
+    b->totals.shard_count = settings->shard_count;
+    b->totals.message_bytes_max = settings->memory_total ? settings->memory_total / MESSAGE_COPIES : UINT64_MAX;
+    atomic_init(&b->totals.queue_bytes, OBJECT_REPLICA_BYTES);
+    b->configured_watermark = settings->memory_limit;
+    for (unsigned i = 0; i < POOLS; i++) input_pool_init(&b->pools[i], wake_shard);
+    for (unsigned i = 0; i < settings->shard_count; i++) {
+        b->shards[i].objects = (struct object_budget){.totals = &b->totals, .measure = measure};
+        list_init(&b->shards[i].active);
+    }
+    client_budgets_set_watermark(b, settings->memory_limit);
+    return b;
+}
+
+void client_budgets_destroy(struct client_budgets *b)
+{
+    for (unsigned i = 0; i < POOLS; i++) input_pool_close(&b->pools[i]);
+    mem_free(b);
+}
+
+/* Operators lower the watermark to block publishers, and consumers must still be able to connect then. */
+void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark)
+{
+    if (!b->configured_watermark || (watermark && watermark < b->configured_watermark))
+        watermark = b->configured_watermark;
+    if (watermark && watermark < WATERMARK_MIN) watermark = WATERMARK_MIN;
+    atomic_store(&b->totals.watermark, watermark);
+    for (unsigned i = 0; i < POOLS; i++)
+        input_pool_set_limit(&b->pools[i], memory_budget_bytes(watermark, MEMORY_INPUT, POOLS));
+}
+
+const struct object_totals *client_budgets_totals(const struct client_budgets *b)
+{
+    return &b->totals;
+}
+
+unsigned client_budgets_waiting(const struct client_budgets *b)
+{
+    return atomic_load(&b->pools[POOL_MEDIUM].waiter_count) + atomic_load(&b->pools[POOL_LARGE].waiter_count);
+}
+
+static struct shard_clients *clients_of(struct shard *s)
+{
+    return &node_client_budgets(s->node)->shards[s->id];
+}
+
+struct object_budget *shard_object_budget(struct shard *s)
+{
+    return &clients_of(s)->objects;
+}
+
+/* --- Large messages --- */
+
+static struct input_pool *pool_of(const struct client_memory *m, unsigned pool)
+{
+    return &node_client_budgets(m->shard->node)->pools[pool];
+}
+
+static bool waits(const struct reservation *r)
+{
+    return atomic_load(&r->claims[POOL_MEDIUM].waits) || atomic_load(&r->claims[POOL_LARGE].waits);
+}
+
+static void release(struct client_memory *m)
+{
+    for (unsigned i = 0; m->reservation && i < POOLS; i++)
+        input_pool_release(pool_of(m, i), &m->reservation->claims[i]);
+    mem_free(m->reservation);
+    m->reservation = NULL;
+}
+
+static bool reserve(struct client_memory *m, uint64_t bytes)
+{
+    if (!m->reservation) {
+        m->reservation = mem_zalloc(sizeof *m->reservation);
+        for (unsigned i = 0; i < POOLS; i++)
+            m->reservation->claims[i] = (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large};
+        client_memory_note_input(m, 0);
+    }
+    struct reservation *r = m->reservation;
+    unsigned pool = bytes > MEDIUM_BYTES_MAX ? POOL_LARGE : POOL_MEDIUM;
+    if (waits(r)) return false;
+    if (bytes > r->claims[pool].wanted_bytes && !input_pool_claim(pool_of(m, pool), &r->claims[pool], bytes)) {
+        r->has_waited = true;
+        conn_trim_input(conn_of(m->session));
+        return false;
+    }
+    if (pool == POOL_LARGE) input_pool_release(pool_of(m, POOL_MEDIUM), &r->claims[POOL_MEDIUM]);
+    return true;
+}
+
+static bool is_held_back(const struct client_memory *m)
+{
+    return broker_connection_congested(m->broker) && broker_connection_uncommitted_bytes(m->broker) > UNRESERVED_BYTES;
+}
+
+/* Returns false while the whole message is still in the input, or is more than flow control allows. */
+static bool finish(struct client_memory *m)
+{
+    struct conn *conn = conn_of(m->session);
+    const struct reservation *r = m->reservation;
+    if (is_held_back(m) || (!conn->expected_bytes && fifo_rest(&conn->input).size > UNRESERVED_BYTES)) return false;
+    if (r->has_waited || r->claims[POOL_LARGE].wanted_bytes) {
+        conn_trim_input(conn);
+        ports_trim_connection(m->broker);
+    }
+    release(m);
+    m->has_sent_large = true;
+    return true;
+}
+
+bool client_memory_may_read(struct client_memory *m)
+{
+    struct conn *conn = conn_of(m->session);
+    struct refusal refusal;
+    if (!conn || (!m->reservation && conn->expected_bytes <= UNRESERVED_BYTES)) return true;
+    if (conn->phase <= CONN_RUNNING &&
+        object_check_message(conn->principal, conn->expected_bytes, &refusal) != RULE_DONE)
+        connection_close_for_memory(m, refusal.code, refusal_reason(&refusal));
+    /* A storage quota can block its vhost for days, and must not hold up the others. */
+    if (conn->phase > CONN_RUNNING || (conn->blocked && conn->alarm && vhost_quota_is_reason(conn->alarm))) {
+        if (m->reservation) conn_trim_input(conn);
+        release(m);
+        return true;
+    }
+    if (m->reservation && conn->has_finished_message && !finish(m)) return true;
+    conn->has_finished_message = false;
+    return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes);
+}
+
+static void close_if_stalled(struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    struct reservation *r = m->reservation;
+    /* An alarm also closes the window of an AMQP 1.0 client. A client that does not read is its own obstacle. */
+    bool is_obstructed = waits(r) || m->shard->alarm_reason || broker_connection_congested(m->broker) ||
+                         engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
+    if (is_obstructed || r->received_bytes >= STALL_BYTES) r->received_bytes = r->stalled_s = 0;
+    else r->stalled_s++;
+    unsigned pool = r->claims[POOL_LARGE].wanted_bytes ? POOL_LARGE : POOL_MEDIUM;
+    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && atomic_load(&pool_of(m, pool)->waiter_count))
+        connection_close_for_memory(m, REFUSED_BY_SITE,
+                                    "a large message has stopped arriving, and other publishers wait for its memory; "
+                                    "reconnect and publish it again");
+}
+
+/* --- A connection --- */
+
+void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
+                        struct broker_connection *broker)
+{
+    *m = (struct client_memory){.shard = s, .session = session, .broker = broker};
+    m->account = (struct object_account){.budget = shard_object_budget(s), .session = session};
+    list_init(&m->active_link);
+    conn_of(session)->principal->account = &m->account;
+}
+
+void client_memory_close(struct client_memory *m)
+{
+    if (!m->session) return;
+    release(m);
+    object_account_close(&m->account);
+    list_remove(&m->active_link);
+    m->session = NULL;
+}
+
+void client_memory_note_input(struct client_memory *m, size_t bytes)
+{
+    if (m->reservation) m->reservation->received_bytes += bytes;
+    if (m->session && list_empty(&m->active_link)) list_append(&clients_of(m->shard)->active, &m->active_link);
+}
+
+static void follow_cluster_size(struct shard *s)
+{
+    uint8_t nodes[64];
+    uint32_t members = shard_members(s, nodes), replicas = s->settings->placement.replicas;
+    uint32_t bytes = replicas && replicas < members ? OBJECT_REPLICA_BYTES * replicas / members : OBJECT_REPLICA_BYTES;
+    atomic_store(&node_client_budgets(s->node)->totals.queue_bytes, bytes);
+}
+
+void client_memory_second(struct shard *s)
+{
+    if (s->id == 0) follow_cluster_size(s);
+    LIST_FOR_SAFE(&clients_of(s)->active, link) {
+        struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);
+        object_account_measure(&m->account);
+        if (m->reservation) close_if_stalled(m);
+        else if (!conn_of(m->session)->has_work) list_remove(&m->active_link);
+    }
+}

@@ -1,0 +1,56 @@
+/* Applies two memory budgets to a node's client connections: that of their objects (object_budget.h), and that of the
+ * large messages that they send (input_pool.h).
+ *
+ * A connection whose message has no reservation is not read. The reservation lasts until flow control bounds the
+ * message. While others wait, a client that has stopped in the middle of its message is disconnected.
+ *
+ * Thread: the shard's, unless stated. */
+#ifndef WARREN_NODE_SHARD_CLIENT_MEMORY_H
+#define WARREN_NODE_SHARD_CLIENT_MEMORY_H
+
+#include "node/protocols/rules/object_budget.h"
+#include "node/runtime/shard/node.h"
+
+struct client_budgets;
+
+/* A connection's part. A zeroed one is exempt from both budgets. */
+struct client_memory {
+    struct shard *shard;
+    struct session *session;
+    struct broker_connection *broker;
+    struct object_account account;
+    struct reservation *reservation; /* NULL: no large message is arriving. */
+    struct list active_link;
+    bool has_sent_large;
+};
+
+/* On the main thread, before the shards open and after they have closed. */
+struct client_budgets *client_budgets_create(const struct node_settings *settings);
+void client_budgets_destroy(struct client_budgets *b);
+/* In node.c. Any thread. */
+struct client_budgets *node_client_budgets(struct node *n);
+/* Follows a change of the memory watermark. Any thread. */
+void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark);
+/* Returns the node's sums. Any thread. */
+const struct object_totals *client_budgets_totals(const struct client_budgets *b);
+/* Returns the number of connections that wait to send a large message. Any thread. */
+unsigned client_budgets_waiting(const struct client_budgets *b);
+/* Returns the budget for the accounts of this shard. */
+struct object_budget *shard_object_budget(struct shard *s);
+
+/* `m` must be zeroed, and stay in place until it is closed. */
+void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
+                        struct broker_connection *broker);
+void client_memory_close(struct client_memory *m);
+/* Notes that the session has taken so many bytes. */
+void client_memory_note_input(struct client_memory *m, size_t bytes);
+/* Updates the reservation, and returns false while the socket must not be read. The shard is woken when that changes.
+ * Closes the session if its message could never fit. Do not call it from within the session. */
+bool client_memory_may_read(struct client_memory *m);
+/* Call it once a second on every shard. */
+void client_memory_second(struct shard *s);
+
+/* In connection.c: closes the connection that `m` belongs to. */
+void connection_close_for_memory(struct client_memory *m, uint16_t code, const char *reason);
+
+#endif

@@ -1,0 +1,174 @@
+"""Leaks are refused before the memory alarm, large messages reserve their memory, and the operator sees who holds it."""
+
+import concurrent.futures
+import contextlib
+import threading
+
+import pytest
+
+import kit
+import amqp
+from http_api import Api, name
+from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Mqtt, Stomp, Stream
+from test_protocols import PausingSocket, for_each, serving, wait_for_messages
+from test_witness import ctl
+
+MIB = 1 << 20
+SMALL = {"vm_memory_high_watermark.absolute": 64 * MIB}     # Objects get 36 MiB.
+LARGE_FRAMES = {"stream.frame_max": 16 * MIB, "stomp.max_frame_size": 16 * MIB}
+BULKY = {"note": "x" * 100000}
+REFUSED = amqp.Closed, amqp.ChannelClosed
+
+
+def top(node):
+    return Api(node).get(f"/nodes/{name(node.get_json('/api/overview')['node'])}/memory/top")
+
+
+def add_user(node, user):
+    Api(node).put(f"/users/{user}", {"password": "guest", "tags": "management"})
+    Api(node).put(f"/permissions/%2F/{user}", {"configure": ".*", "write": ".*", "read": ".*"})
+
+
+def leak(cause, step):
+    with pytest.raises(REFUSED, match=f"no memory for another {cause}"):
+        for number in range(2000):
+            step(number)
+
+
+def bind(connection, number, channel=1):
+    connection.call(channel, "queue.bind", queue="leak", exchange="amq.direct", routing_key=str(number), arguments=BULKY)
+
+
+def leak_bindings(connection):
+    kit.declare(connection, "leak")
+    leak("binding: too many queues, exchanges and bindings of user 'guest'", lambda number: bind(connection, number))
+
+
+def test_leaked_definitions():
+    """The leaking connection is refused, then its user; others and redeclarations go on, and a deletion ends the refusals"""
+    with serving(Amqp091, shards=2, **SMALL) as (_, node), kit.connected(node, heartbeat=0) as leaker:
+        add_user(node, "shop")
+        leak_bindings(leaker)
+        for channel in 2, 3, 4:
+            leaker.open_channel(channel)
+        leak("queue", lambda number: kit.declare(leaker, f"q{number}", channel=2))
+        leak("exchange", lambda number: leaker.call(3, "exchange.declare", exchange=f"x{number}", type="direct"))
+        kit.declare(leaker, "leak", channel=4)
+        bind(leaker, 0, channel=4)
+        Amqp091.declare(node, "of-the-same-user")
+        api = Api(node)
+        replies = (api("PUT", f"/exchanges/%2F/e{number}", {"type": "direct", "arguments": BULKY}) for number in range(100))
+        assert "no memory for another exchange" in next(reply for reply in replies if reply.status == 400).json["reason"]
+        device = Mqtt(node)
+        with pytest.raises(amqp.Closed):
+            device.connection.subscribe("news", 1)
+        Api(node, "shop").put("/queues/%2F/orders", {"durable": True})
+        assert top(node)["users"][0]["name"] == "guest"
+        assert 'warren_memory_refusals_total{kind="queue"} 1\n' in node.get("/metrics")[1].decode()
+        api.delete("/queues/%2F/leak")
+        kit.declare(leaker, "again", channel=4)
+        device.connection.subscribe("news", 1)
+
+
+def test_leaked_clients():
+    """Consumers, channels and the connections of every protocol are refused, but not those of another user"""
+    with serving(Amqp091, heartbeat=0, channel_max=0, **SMALL) as (_, node), contextlib.ExitStack() as stack:
+        def connect(**options):
+            connection = kit.connect(node, heartbeat=0, **options)
+            stack.callback(connection.abort)
+            return connection
+
+        add_user(node, "shop")
+        leak_bindings(connect())    # This leaves 7.2 MiB to clients.
+        before, leakers = top(node)["object_bytes"], [connect() for _ in range(4)]
+        for leaker in leakers:
+            for channel in range(2, 600):
+                leaker.open_channel(channel)
+        leak("connection: too many connections, channels and consumers of user 'guest'", lambda n: connect(name=f"{'a' * 3000}{n}"))
+        Amqp091(node).close()       # Another application of the same user gets in.
+        leak("consumer", lambda _: leakers[0].call(1, "basic.consume", queue="source"))
+        leak("channel", lambda number: leakers[1].open_channel(600 + number))
+        leak("(connection|channel)", lambda n: connect(name=chr(0x100 + n) + "a" * 3000))
+        for protocol in Amqp10, Stomp, Mqtt, Stream:
+            kept = []
+            with pytest.raises((*REFUSED, AssertionError, ConnectionError)):
+                kept.extend(protocol(node) for _ in range(500))
+            for client in kept:
+                stack.callback(client.connection.socket.close)
+        connect(user="shop").call(1, "basic.consume", queue="source")
+        stack.close()
+        kit.wait_for("the budget is free", lambda: top(node)["object_bytes"] <= before)
+
+
+def start_and_pause(pool, client, size, resume):
+    member = "_socket" if isinstance(client, Amqp091) else "socket"
+    setattr(client.connection, member, PausingSocket(getattr(client.connection, member), size - 1000, resume))
+    return pool.submit(client.publish, bytes(size))
+
+
+@contextlib.contextmanager
+def crowded(protocol, count, size):
+    """Yields a node on which some publishers have stopped just before the end of their message, and the others wait."""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer's memory would raise the alarm")
+    resume, settings = threading.Event(), {"vm_memory_high_watermark.absolute": 128 * MIB, "heartbeat": 0, **LARGE_FRAMES}
+    with concurrent.futures.ThreadPoolExecutor(count) as pool, serving(protocol, shards=2, **settings) as (_, node):
+        try:
+            publishes = [start_and_pause(pool, client, size, resume) for client in [protocol(node) for _ in range(count)]]
+            kit.wait_for("a publisher waits", lambda: top(node)["publishers_waiting"] or "stopped arriving" in kit.read_log(node))
+            yield node, publishes, resume
+        finally:
+            resume.set()
+
+
+@for_each(PROTOCOLS)
+def test_large_messages_wait(protocol):
+    """Small messages pass those that wait, and all are stored in the end"""
+    with crowded(protocol, 4, 3 * MIB) as (node, publishes, resume):
+        protocol(node).publish(b"small")
+        resume.set()
+        failed = sum(publish.exception(kit.PATIENCE) is not None for publish in publishes)
+        kit.wait_for("only a pause of 10 seconds fails a publish", lambda: kit.read_log(node).count("stopped arriving") == failed)
+        wait_for_messages(node, "target", 5 - failed)
+
+
+@pytest.mark.long
+def test_stalled_publisher():
+    """It is disconnected while another waits for its memory"""
+    with crowded(Amqp091, 2, 7 * MIB) as (node, publishes, resume):
+        kit.wait_for("the other's turn", lambda: not top(node)["publishers_waiting"])
+        resume.set()
+        assert sum(publish.exception(kit.PATIENCE) is None for publish in publishes) == 1
+        kit.wait_for("the reason", lambda: "a large message has stopped arriving" in kit.read_log(node))
+
+
+@for_each(PROTOCOLS)
+def test_message_that_never_fits(protocol):
+    """A message above a third of the memory is refused with that reason"""
+    settings = {"total_memory_available_override_value": 3 * MIB, "vm_memory_high_watermark.absolute": 4096 * MIB}
+    with serving(protocol, **settings) as (_, node):
+        with pytest.raises((*REFUSED, OSError)) as refusal:
+            protocol(node).publish(bytes(2 * MIB))
+        kit.wait_for("the reason", lambda: "a third of the node's memory" in str(refusal.value) + kit.read_log(node))
+        protocol(node).publish(bytes(MIB // 2))
+
+
+def test_who_holds_the_memory():
+    """Another node's API, the metrics and warrenctl name the largest connection and queue"""
+    with kit.cluster() as cluster, kit.connected(cluster.nodes[0], name="greedy", heartbeat=0) as client, \
+            kit.connected(cluster.nodes[0], heartbeat=0):
+        node, api = cluster.nodes[0], Api(cluster.nodes[1])
+        for number in range(2, 14):
+            client.open_channel(number)
+            kit.declare(client, f"q{number}")
+        kit.publish(client, "q7", kit.numbered(100))
+        path = f"/nodes/{name(node.get_json('/api/overview')['node'])}/memory"
+        kit.wait_for("the replicas", lambda: len(queues := top(node)["queues"]) == 10 and queues[0]["name"] == "q7")
+        found = api.get(f"{path}/top")
+        assert (found["connections"][0]["user_provided_name"], found["connections"][0]["channels"]) == ("greedy", 13)
+        assert (found["vhosts"][0]["name"], found["vhosts"][0]["queues"]) == ("/", 12)
+        assert sum(found["purposes"].values()) == found["mem_used"]
+        assert api.get(path)["memory"]["connection_channels"] > 0
+        assert 'warren_memory_top_queue_bytes{vhost="/",queue="q7"}' in node.get("/metrics/memory-breakdown")[1].decode()
+        assert "user_provided_name=greedy" in str(ctl(node, "memory_top"))
+        api("GET", "/nodes/none/memory/top", expect=404)
