@@ -70,3 +70,45 @@ def test_a_burst_that_expires_at_once():
             client.publish(2, "", "live", bytes(4000), expiration="0")
         client.call(2, "tx.commit")
         assert [client.poll(kit.PATIENCE).name for _ in range(25)] == ["basic.deliver"] * 25
+
+
+def test_many_channels_that_never_acknowledge():
+    """Together they fill the budget. A further channel then gets little, but continues while it acknowledges"""
+    queues = [f"jobs-{number}" for number in range(34)]
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as client:
+        for queue in [*queues, "late", "working"]:
+            kit.declare(client, queue)
+            client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        kit.publish(client, "", kit.numbered(2000), exchange="amq.fanout")
+        with kit.connected(cluster.nodes[0]) as late:
+            with kit.connected(cluster.nodes[0]) as greedy:
+                for channel in range(2, 2 + len(queues)):
+                    greedy.open_channel(channel)
+                for channel, queue in enumerate(queues, 2):
+                    greedy.send(channel, "basic.consume", queue=queue)
+                for _ in range(len(queues) + (1 << 16) + 1):  # the replies, and one delivery too many
+                    greedy.poll(kit.PATIENCE)
+                kit.wait_for("the limit", lambda: "unacked_limited" in kit.read_log(cluster.nodes[0]))
+                client.call(1, "basic.consume", queue="working")
+                for _ in range(2000):
+                    client.ack(1, client.poll(kit.PATIENCE).fields["delivery_tag"])
+                late.call(1, "basic.consume", queue="late")
+                for _ in range(256):
+                    late.poll(kit.PATIENCE)
+                assert ready(late, "late") == 2000 - 256
+            while late.poll(kit.PATIENCE).fields.get("delivery_tag") != 2000:
+                pass
+
+
+@pytest.mark.parametrize("method", ["queue.purge", "queue.delete"])
+def test_postponed_dead_letters_outlive_their_queue(method):
+    """The excess of a length limit reaches a target that was full, in order"""
+    count = 18000
+    with kit.cluster(nodes=1, settings=SETTINGS) as cluster, kit.connected(cluster.nodes[0]) as client:
+        kit.declare(client, "dead", arguments={"x-max-length": 1000, "x-overflow": "reject-publish"})
+        kit.declare(client, "jobs", arguments={"x-max-length": 5, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead",
+                                               "x-dead-letter-strategy": "at-least-once"})
+        kit.publish(client, "jobs", kit.numbered(count + 5))
+        assert ready(client, "jobs") > 5
+        assert client.call(1, method, queue="jobs").fields["message_count"] == 5
+        assert kit.bodies_of(kit.consume(client, "dead", count)) == kit.numbered(count)

@@ -5,6 +5,7 @@
 #include "base/moments.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 
 enum {
@@ -183,6 +184,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
     quota_turn(b, broker_queues);
+    unacked_budget_turn(b, broker_queues);
     leaders_guard_leases(b);
     hosts_turn(b);
     if (now_ms >= b->births_at_ms) b->births_at_ms = 0;

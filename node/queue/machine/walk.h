@@ -18,6 +18,8 @@ struct walked_message {
     bool redelivered;
     uint64_t sequence; /* within its priority */
     struct location where;
+    uint64_t expires_ms; /* in the group's elapsed time; 0: never */
+    uint32_t body_bytes;
 };
 typedef int walk_message_cb(void *arg, const struct walked_message *message, struct err *err);
 
@@ -45,5 +47,7 @@ typedef int walk_record_cb(void *arg, const struct walked_record *record, struct
 
 /* Visits them by kind, and then by name. Leaves out status checks and outcomes. */
 int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);
+/* The last part of that walk: the dead letters that remnants owe (queues/owed.h). Their number is UINT64_MAX. */
+int queue_machine_walk_owed(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);
 
 #endif

@@ -2,8 +2,8 @@
  *
  * It is PORT_WINDOW_BYTES until the port sets another size, for which its node has reserved memory
  * (node/queue/port/delivery_budget.h). A message far above that size then waits until the port has answered an
- * EFFECT_WINDOW with a new window. Queues that would soon discard a waiting message keep the default size, unless the
- * port is paused.
+ * EFFECT_WINDOW with a new window. A queue that is about to lose a message to its length limit or to a TTL can still use
+ * the default size, unless the port is paused.
  *
  * Thread: any. */
 #ifndef WARREN_NODE_QUEUE_MACHINE_WINDOW_H
@@ -18,5 +18,13 @@ struct command_window {
 
 /* Appends COMMAND_WINDOW. `bytes` must not be 0. */
 void command_window_encode(struct chunk_writer *w, struct command_window window);
+
+/* Appends the other form of COMMAND_WINDOW. Until this port closes, consumers without a prefetch count wait on every port of
+ * the group that holds so many unacknowledged messages (node/queue/port/unacked_budget.h). */
+void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages);
+
+struct queue_machine;
+/* Returns the number of unacknowledged messages in the group. Call it on the machine's thread. */
+uint64_t queue_machine_unacked(const struct queue_machine *m);
 
 #endif

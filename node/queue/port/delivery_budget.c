@@ -5,6 +5,7 @@
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 
 enum {
@@ -15,10 +16,11 @@ enum {
     ASSURED_BYTES_MIN =
         256, /* The assured window is the budget divided by the number of windows, within these bounds. */
     ASSURED_BYTES_MAX = 32 << 10,
-    LARGE_BUDGETS = 4, /* A large message is not copied to the output as a whole, so more of them fit. */
-    MODEST_PART = 16,  /* Messages up to this part of the budget go first, and have one more budget. */
-    IDLE_MS = 1000,    /* in which a port has not used up its window */
-    STUCK_MS = 50,     /* in which a client has not read what exceeds its window */
+    LARGE_BUDGETS = 4,            /* A large message is not copied to the output as a whole, so more of them fit. */
+    MODEST_PART = 16,             /* Messages up to this part of the budget go first, and have one more budget. */
+    IDLE_MS = 1000,               /* in which a port has not used up its window */
+    STUCK_MS = 50,                /* in which a client has not read what exceeds its window */
+    READING_BYTES_MIN = 32 << 10, /* that a client must receive in either of these times to count as reading */
     UNACKED_BYTES = 300,
     UNACKED_MIN = 1 << 16, /* This is more than any prefetch count. */
 };
@@ -33,14 +35,17 @@ struct delivery_window {
     bool is_for_one_message;     /* It has got that memory. */
     uint64_t charged;            /* to the budget */
     uint64_t used_from, used_ms; /* the port's `received_bytes` when it last used up or changed its window */
-    uint64_t unread_ms;          /* since when it has unread deliveries, or 0 */
+    uint64_t unread_ms;          /* since when it has unread deliveries and has not been seen reading, or 0 */
+    uint64_t acked_bytes;        /* what its client had received at the last check */
     uint64_t limited_at;         /* the port's `in_hand` when its unacknowledged messages were last limited */
-    struct list charged_link, waiting_link;
+    struct list charged_link, waiting_link, unread_link;
 };
 
 struct delivery_budget {
     uint64_t bytes, bytes_max, unacked_max, windows;
     struct list charged, waiting; /* The oldest come first. */
+    struct list unread;           /* the windows with `unread_ms` */
+    struct unacked_budget unacked;
 };
 
 static uint64_t most(uint64_t a, uint64_t b)
@@ -53,13 +58,21 @@ void delivery_budget_open(struct broker *b)
     struct delivery_budget *budget = b->ports->delivery_budget = mem_zalloc(sizeof *budget);
     list_init(&budget->charged);
     list_init(&budget->waiting);
+    list_init(&budget->unread);
+    budget->unacked.assured = UNACKED_ASSURED;
     delivery_budget_set_watermark(b, 0);
 }
 
 void delivery_budget_close(struct broker *b)
 {
     CHECK(!b->ports->delivery_budget->bytes);
+    unacked_budget_close(unacked_budget_of(b));
     mem_free(b->ports->delivery_budget);
+}
+
+struct unacked_budget *unacked_budget_of(const struct broker *b)
+{
+    return &b->ports->delivery_budget->unacked;
 }
 
 void delivery_budget_set_watermark(struct broker *b, uint64_t watermark)
@@ -69,6 +82,7 @@ void delivery_budget_set_watermark(struct broker *b, uint64_t watermark)
         most(memory_budget_bytes(watermark, MEMORY_DELIVERIES, b->params.shard_count), BUDGET_BYTES_MIN);
     budget->unacked_max =
         u64_min(most(memory_budget_bytes(watermark, MEMORY_UNACKED, 1) / UNACKED_BYTES, UNACKED_MIN), INT32_MAX);
+    budget->unacked.messages_max = most(budget->unacked_max / b->params.shard_count, UNACKED_MIN);
 }
 
 void delivery_budget_set_bytes(struct broker *b, uint64_t bytes)
@@ -161,6 +175,7 @@ void delivery_window_open(struct port *p)
     *w = (struct delivery_window){.port = p, .used_ms = p->broker->now_ms};
     list_init(&w->charged_link);
     list_init(&w->waiting_link);
+    list_init(&w->unread_link);
     budget_of(w)->windows++;
     uint64_t bytes = free_share(budget_of(w));
     if (bytes < PORT_WINDOW_BYTES && has_windows(p->broker)) set_window(w, bytes, false);
@@ -175,6 +190,7 @@ void delivery_window_close(struct port *p)
     charge(w, 0);
     budget_of(w)->windows--;
     list_remove(&w->waiting_link);
+    list_remove(&w->unread_link);
     mem_free(w);
     p->window = NULL;
 }
@@ -209,6 +225,26 @@ static void grow_if_used(struct delivery_window *w)
     if (bytes > w->current.bytes) set_window(w, bytes, false);
 }
 
+static void note_unread(struct delivery_window *w)
+{
+    if (!unread_bytes(w) == !w->unread_ms) return;
+    list_remove(&w->unread_link);
+    w->unread_ms = unread_bytes(w) ? w->port->broker->now_ms : 0;
+    if (w->unread_ms) list_append(&budget_of(w)->unread, &w->unread_link);
+}
+
+/* A paused port can lose messages to a length limit or a TTL, so a client that works through a burst is not paused. */
+static bool has_stopped_reading(struct delivery_window *w, uint64_t for_ms)
+{
+    const struct broker_connection *c = w->port->channel->connection;
+    if (c->broker->now_ms - w->unread_ms < for_ms) return false;
+    uint64_t before = w->acked_bytes;
+    if (c->acked_bytes) w->acked_bytes = c->acked_bytes(c->touched_arg);
+    if (w->acked_bytes - before < READING_BYTES_MIN) return true;
+    w->unread_ms = c->broker->now_ms;
+    return false;
+}
+
 void delivery_window_update(struct port *p)
 {
     struct delivery_window *w = p->window;
@@ -216,12 +252,11 @@ void delivery_window_update(struct port *p)
     if (p->applied >= w->command_number) w->command_number = w->previous_bytes = 0;
     limit_unacked(w);
     recharge(w);
-    if (!unread_bytes(w)) w->unread_ms = 0;
-    else if (!w->unread_ms) w->unread_ms = p->broker->now_ms;
+    note_unread(w);
     if (w->current.is_paused) {
         if (!unread_bytes(w)) set_window(w, 0, false);
     } else if (unread_bytes(w) > (uint64_t)2 * w->current.bytes && !free_share(budget) && has_windows(p->broker) &&
-               p->broker->now_ms - w->unread_ms >= STUCK_MS) {
+               has_stopped_reading(w, STUCK_MS)) {
         set_window(w, 0, true);
     } else if (!w->command_number) {
         if (w->is_for_one_message && !list_empty(&budget->waiting)) set_window(w, 0, false);
@@ -230,10 +265,21 @@ void delivery_window_update(struct port *p)
     serve_waiting(budget);
 }
 
+/* Otherwise each stuck client would get a default window as soon as its queue is about to lose messages. */
+static void pause_stuck(struct delivery_budget *budget)
+{
+    LIST_FOR(&budget->unread, link) {
+        struct delivery_window *w = LIST_ITEM(link, struct delivery_window, unread_link);
+        if (w->current.bytes >= PORT_WINDOW_BYTES || w->current.is_paused || !unread_bytes(w)) continue;
+        if (port_is_synced(w->port) && has_stopped_reading(w, IDLE_MS)) set_window(w, 0, true);
+    }
+}
+
 void delivery_budget_tick(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget;
     serve_waiting(budget);
+    pause_stuck(budget);
     if (budget->bytes < budget->bytes_max / 2 || !has_windows(b)) return;
     LIST_FOR(&budget->charged, link) {
         struct delivery_window *w = LIST_ITEM(link, struct delivery_window, charged_link);

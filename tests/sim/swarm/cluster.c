@@ -1,6 +1,7 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/read_budget.h"
+#include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
@@ -10,6 +11,10 @@ void swarm_bound_broker(const struct swarm *s, struct broker *b)
 {
     if (s->plan.bounds.delivery_budget_bytes) delivery_budget_set_bytes(b, s->plan.bounds.delivery_budget_bytes);
     if (s->plan.bounds.read_budget_bytes) read_budget_set_bounds(b, 0, s->plan.bounds.read_budget_bytes);
+    if (plan_has_small_steps(&s->plan)) {
+        unacked_budget_of(b)->messages_max = 4;
+        unacked_budget_of(b)->assured = 2;
+    }
 }
 
 void swarm_engine_params(const struct swarm *s, struct engine_params *params)
@@ -81,7 +86,7 @@ static void create_cluster(struct swarm *s)
                                             .due_per_entry = plan->bounds.table_size,
                                             .expire_pages = plan->bounds.table_size / 2,
                                             .span_pages = 2,
-                                            .removal_step = plan->seed % 13 == 8 ? 2 : 0,
+                                            .removal_step = plan_has_small_steps(plan) ? 2 : 0,
                                             .selector_matches = plan->bounds.table_size,
                                             .trace_block_bytes = plan->bounds.table_size * 200,
                                             .group_refusals = 2 * plan->bounds.table_size};

@@ -135,7 +135,7 @@ static void on_message(void *owner, const struct received *r)
     c->heard_ms = swarm_now_ms(c->s);
     c->polling = false;
     if (c->mode == CONSUME_WITHOUT_ACKS) return;
-    if (c->mode == CONSUME && fills_prefetch(c))
+    if (c->mode == CONSUME && c->prefetch && fills_prefetch(c))
         world_fail(c->s->w, "connection %u received more than its prefetch of %u", c->connection.number, c->prefetch);
     c->held = mem_grow(c->held, &c->held_capacity, c->held_count + 1, sizeof *c->held);
     c->held[c->held_count++] = (struct held){r->tag, swarm_soon_ms(c->s, c->hold_ms), c->mode >= READ_SOME ? NULL : d};
@@ -267,6 +267,10 @@ static void subscribe(struct consumer *c)
         qos.basic_qos.prefetch_count = PAUSING_PREFETCH;
         c->paused_until_ms = swarm_now_ms(c->s) + PAUSE_MS;
     }
+    bool may_be_unlimited = c->s->plan.strains_steps && c->phase == PHASE_LOAD && c->mode == CONSUME;
+    if (may_be_unlimited && !c->connection.speaks_amqp10 && !c->connection.speaks_stomp &&
+        random_percent(c->s->random, 50))
+        qos.basic_qos.prefetch_count = 0;
     c->prefetch = qos.basic_qos.prefetch_count;
     c->is_prefetch_global = qos.basic_qos.global;
     connection_send(&c->connection, OWNER_CHANNEL, &qos);

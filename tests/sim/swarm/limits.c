@@ -23,6 +23,25 @@ void plan_draw_limits(struct plan *plan)
         plan_add_limits(plan, q, &plan->queues[q].arguments, (struct random){random_u64(&random)});
 }
 
+bool plan_has_small_steps(const struct plan *plan)
+{
+    return plan->seed % 13 == 8;
+}
+
+void plan_draw_postponed_removals(struct plan *plan)
+{
+    struct random random = {plan->seed * UINT64_C(0x7374657073)};
+    plan->strains_steps = plan_has_small_steps(plan) && !plan->disk_spare_bytes;
+    if (!plan->strains_steps || !plan->uses[USE_DEAD_LETTERS]) return;
+    plan->uses[USE_PURGE] = plan->uses[USE_QUEUE_DELETE] = plan->uses[USE_POLICIES] = plan->uses[USE_DROP_HEAD] = true;
+    for (unsigned q = 0; q < plan->queue_count; q++) {
+        struct settings *s = &plan->queues[q].arguments;
+        if (plan->queues[q].is_stream || s->overflow != NONE) continue;
+        if (random_percent(&random, 60)) s->max_length = DRAW(&random, 1, 3);
+        else if (s->ttl_ms == NONE) s->ttl_ms = 50;
+    }
+}
+
 void plan_draw_quota(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x71756f7461)};

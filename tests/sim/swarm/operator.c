@@ -446,6 +446,10 @@ static void change_something(struct vhost_operator *o)
                            USE_DELETE_IF_EMPTY, USE_DELETE_IF_EMPTY, USE_EXCHANGE_DELETE, USE_VHOST_DELETE);
     o->next_change_ms = swarm_soon_ms(s, s->plan.operation_gap_ms / 3);
     if (!s->plan.uses[feature]) return;
+    if (s->plan.strains_steps && feature == USE_POLICIES && s->plan.uses[USE_PURGE] && random_percent(s->random, 30)) {
+        purge_queue(o, queue);
+        return;
+    }
     if (feature == USE_POLICIES) change_policy(o, queue);
     else if (feature == USE_PAUSE) pause_queue(o, queue);
     else if (feature == USE_DELETE_IF_EMPTY) delete_while_empty(o, queue, (unsigned)DRAW(s->random, 1, 12));

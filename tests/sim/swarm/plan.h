@@ -176,6 +176,7 @@ struct plan {
     bool exclusive_queues, non_durable_queues; /* temporary.h */
     uint8_t site;                              /* tells the nodes of several clusters apart */
     bool one_move_route;                       /* all moves in a vhost have the same source and target */
+    bool strains_steps;                        /* Purges are frequent, and some consumers have no prefetch count. */
     bool limits_deliveries;                    /* limits.c */
     unsigned quota_bytes;                      /* of the first vhost; 0: it has no quota */
     bool has_fair_keys;                        /* fair.c */
@@ -198,6 +199,10 @@ void plan_draw_discards(struct plan *plan);
 void plan_draw_clients(struct plan *plan);
 /* Adds delivery rates, max-unacked and retry schedules to some plans, and to the settings of such a plan's queue. */
 void plan_draw_limits(struct plan *plan);
+/* Returns whether the bounds on pending dead letters and on unacknowledged messages are tiny. */
+bool plan_has_small_steps(const struct plan *plan);
+/* In such a plan, makes it likely that a queue with postponed dead letters is purged, deleted or reconfigured. */
+void plan_draw_postponed_removals(struct plan *plan);
 void plan_draw_quota(struct plan *plan);
 /* May also widen the fan-outs to all queues. */
 void plan_draw_small_disks(struct plan *plan);

@@ -160,6 +160,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->kafka) plan_draw_small_disks(plan);
+    if (!options->wipes && !options->scenario && !options->mqtt && !options->kafka) plan_draw_postponed_removals(plan);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 

@@ -75,6 +75,11 @@ static uint64_t stored_in_group(const struct queue_machine *m)
     return count + queue_machine_counted_copies(m);
 }
 
+static uint64_t stored_for_queue(const struct queue_machine *m, const struct queue *q)
+{
+    return queue_messages(q) + queue_parts_of(q)->pending + queue_remnant_messages(m, queue_id_of(q));
+}
+
 uint64_t ledger_counts_removed(const struct ledger_counts *ledger)
 {
     uint64_t count = 0;
@@ -87,8 +92,7 @@ void ledger_derive_accepted(struct queue_machine *m)
     m->ledger.accepted = stored_in_group(m) + ledger_counts_removed(&m->ledger);
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        queue_parts_of(q)->ledger.accepted =
-            queue_messages(q) + queue_parts_of(q)->pending + ledger_counts_removed(&queue_parts_of(q)->ledger);
+        queue_parts_of(q)->ledger.accepted = stored_for_queue(m, q) + ledger_counts_removed(&queue_parts_of(q)->ledger);
     }
 }
 
@@ -114,9 +118,7 @@ bool ledger_check(struct queue_machine *m, struct err *err)
 {
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
-        if (!balances(&queue_parts_of(q)->ledger, queue_messages(q) + queue_parts_of(q)->pending, "queue",
-                      queue_id_of(q), err))
-            return false;
+        if (!balances(&queue_parts_of(q)->ledger, stored_for_queue(m, q), "queue", queue_id_of(q), err)) return false;
     }
     return balances(&m->ledger, stored_in_group(m), "group", m->group, err);
 }

@@ -55,5 +55,5 @@ int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *vi
     }
     buf_close(&targets);
     buf_close(&all);
-    return code;
+    return code ? code : queue_machine_walk_owed(m, visit, arg, err);
 }

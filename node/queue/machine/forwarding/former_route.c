@@ -16,15 +16,47 @@ static struct former_route *put(struct queue_machine *m, uint64_t queue, const s
     route->queue = queue;
     route->settings = queue_settings_copy(settings);
     struct former_route *replaced = map_u64_set(&m->forwarding->former_routes, queue, route);
+    if (replaced) route->holds = replaced->holds;
     if (replaced) destroy(replaced);
     return route;
 }
 
 void former_route_keep(struct queue_machine *m, const struct queue *q)
 {
-    if (!queue_parts_of(q)->pending || !queue_current_settings(q)->origin.queue.data) return;
+    if (!queue_current_settings(q)->origin.queue.data) return;
+    const struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue_id_of(q));
+    if (!queue_parts_of(q)->pending && !(route && route->holds)) return;
     CHECK(machine_has(m, SINCE_ACCOUNTING));
     put(m, queue_id_of(q), queue_current_settings(q))->pending = queue_parts_of(q)->pending;
+}
+
+void former_route_hold(struct queue_machine *m, const struct queue *q)
+{
+    struct former_route *route = put(m, queue_id_of(q), queue_current_settings(q));
+    route->pending = queue_parts_of(q)->pending;
+    route->holds++;
+}
+
+bool former_route_restore_hold(struct queue_machine *m, uint64_t queue)
+{
+    struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
+    if (route) route->holds++;
+    return route != NULL;
+}
+
+void former_route_release(struct queue_machine *m, uint64_t queue)
+{
+    struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
+    CHECK(route);
+    CHECK(route->holds);
+    if (!--route->holds && !route->pending) destroy(map_u64_remove(&m->forwarding->former_routes, queue));
+}
+
+uint64_t former_route_pending(const struct queue_machine *m, uint64_t queue)
+{
+    const struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
+    CHECK(route);
+    return route->pending;
 }
 
 void forwarding_begins(struct queue_machine *m, uint64_t queue)
@@ -47,7 +79,10 @@ void forwarding_ends(struct queue_machine *m, uint64_t queue)
     m->forwarding->from_queues--;
     if (q) queue_parts_of(q)->pending--;
     if (q) queue_continue_removals(m, q);
-    if (route && !--route->pending) destroy(map_u64_remove(&m->forwarding->former_routes, queue));
+    if (!route) return;
+    route->pending--;
+    if (route->holds) queue_continue_remnants(m, queue);
+    else if (!route->pending) destroy(map_u64_remove(&m->forwarding->former_routes, queue));
 }
 
 uint64_t forwarding_from_queues(const struct queue_machine *m)

@@ -89,6 +89,13 @@ bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks 
 
 /* Keeps the queue's dead-letter settings for its pending messages. Call it before the queue loses those settings. */
 void former_route_keep(struct queue_machine *m, const struct queue *q);
+/* Keeps them until the release even if nothing is pending, because more dead letters will follow. */
+void former_route_hold(struct queue_machine *m, const struct queue *q);
+void former_route_release(struct queue_machine *m, uint64_t queue);
+/* Repeats a hold after a restore. Returns false if the manifest lacks the route. */
+bool former_route_restore_hold(struct queue_machine *m, uint64_t queue);
+/* Returns the number of pending messages from a queue whose route is held. */
+uint64_t former_route_pending(const struct queue_machine *m, uint64_t queue);
 
 /* The last message that a target has accepted from each source group. A zeroed inbox is empty. */
 struct inbox {

@@ -40,6 +40,7 @@ struct outbox {
 struct former_route {
     uint64_t queue;
     uint64_t pending;
+    uint64_t holds;                 /* See former_route_hold(). */
     struct queue_settings settings; /* owned */
 };
 

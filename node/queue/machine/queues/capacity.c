@@ -21,6 +21,7 @@ void capacity_block(struct queue_machine *m, struct queue *q, bool blocked)
     if (q->consumer_count) count(m, q);
     else q->free_ms = q->blocked_ms = q->counted_ms = 0; /* without consumers nothing is counted */
     q->blocked = blocked;
+    q->is_blocked_by_clients = false;
 }
 
 double capacity_of(const struct queue_machine *m, const struct queue *q)

@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
@@ -40,6 +41,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     queue_used(m, q);
     bool paused = q->settings.deliveries_paused && !(flags & GET_PAUSED);
     bool limited = q->gate && (gate_lacks_tokens(q) || gate_has_max_unacked(q));
+    if (q->postponed & POSTPONED_CONSUMERS) limited = true;
     if (paused || limited || !next_for_get(m, q, port, &next, effects)) {
         q->counts.get_empty++;
         reply(port, command, REPLY_EMPTY, NO_RESULT, effects);
@@ -55,28 +57,36 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
 }
 
-static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first)
+static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
+                       enum removal_reason reason)
 {
     CHECK(first % PAGE_SLOTS == 0);
     struct level *l = q->levels[level];
     for (uint64_t number = first; number < first + PAGE_SLOTS && l->ready; number++) {
         struct slot *slot = level_slot(l, number, m->store);
         if (!slot || slot->state != SLOT_READY) continue;
-        queue_discard(m, q, level, number, slot, REMOVED_PURGED);
+        queue_discard(m, q, level, number, slot, reason);
     }
 }
 
-static uint64_t purge_level(struct queue_machine *m, struct queue *q, uint8_t level)
+static void purge_level(struct queue_machine *m, struct queue *q, uint8_t level, enum removal_reason reason)
 {
     struct level *l = q->levels[level];
-    uint64_t before = l->ready;
     for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
         struct page *p = level_page(l, first);
-        if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, REMOVED_PURGED);
-        else if (p && p->ready) purge_page(m, q, level, first);
+        if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, reason);
+        else if (p && p->ready) purge_page(m, q, level, first, reason);
     }
     CHECK(!l->ready);
-    return before - l->ready;
+}
+
+void queue_discard_ready(struct queue_machine *m, struct queue *q, enum removal_reason reason)
+{
+    retry_all(m, q);
+    for (unsigned i = 0; i < q->level_count; i++)
+        if (q->levels[i]) purge_level(m, q, (uint8_t)i, reason);
+    CHECK(!q->ready);
+    if (q->fair) fair_note_purge(q);
 }
 
 static void purge(struct queue_machine *m, struct machine_port *port, const struct command *command,
@@ -84,11 +94,11 @@ static void purge(struct queue_machine *m, struct machine_port *port, const stru
 {
     uint64_t id, count = 0;
     struct queue *q = command_queue_decode(command->payload, &id) ? queue_find(m, id) : NULL;
-    if (q) retry_all(m, q); /* what waits for another try goes, too */
-    for (unsigned i = 0; q && i < q->level_count; i++)
-        if (q->levels[i]) count += purge_level(m, q, (uint8_t)i);
-    CHECK(!q || !q->ready);
-    if (q && q->fair) fair_note_purge(q);
+    if (q) {
+        count = q->ready + q->delayed_count;
+        count -= remnant_split_off(m, q, REMOVED_PURGED);
+        queue_discard_ready(m, q, REMOVED_PURGED);
+    }
     reply(port, command, q ? REPLY_OK : REPLY_NOT_FOUND, REPLY_RESULT(.counts = {count}), effects);
 }
 
@@ -130,6 +140,8 @@ static void delete_queue(struct queue_machine *m, struct machine_port *port, con
         uint64_t ready = q->ready + q->delayed_count;
         if (machine_has(m, SINCE_TOMBSTONES)) tombstone_create(m, q->id, &q->parts.inbox);
         bool leaves_nothing = machine_has(m, SINCE_DELETE_REPORTS_PENDING) && !q->parts.pending;
+        ready -= remnant_split_off(m, q, REMOVED_QUEUE_DELETED);
+        if (remnant_oldest(m, q->id)) leaves_nothing = false;
         former_route_keep(m, q);
         queue_drop(m, q, effects);
         reply(port, command, REPLY_OK, REPLY_RESULT(.deleted = {ready, leaves_nothing}), effects);
@@ -163,6 +175,7 @@ static void change_settings(struct queue_machine *m, struct queue *q, const stru
     bool regroup = !slice_equal(q->settings.message_group, c->settings.message_group);
     uint64_t in_stream = queue_stream_messages(q), copies = queue_stream_counted_copies(m, q);
     q->active_changed |= q->settings.single_active_consumer != c->settings.single_active_consumer;
+    owed_configure(m, q, &c->settings);
     queue_set(m, q, &c->settings);
     q->topology_index = c->topology_index;
     trace_configure(m, q);
@@ -195,7 +208,7 @@ static void configure(struct queue_machine *m, struct machine_port *port, const 
         tombstone_remove(m, c.queue); /* An ID comes again only after a forced recovery of the meta group. */
         q = queue_make(m, c.queue);
         q->parts.pending = forwarding_count(m, c.queue, UINT32_MAX);
-        q->parts.ledger.accepted = q->parts.pending;
+        q->parts.ledger.accepted = q->parts.pending + queue_remnant_messages(m, q->id);
     }
     if (!outdated) change_settings(m, q, &c);
     CHECK(!tombstone_exists(m, q->id));

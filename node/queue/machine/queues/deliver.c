@@ -31,12 +31,14 @@ bool consumer_can_take(const struct consumer *c)
     if (c->prefetch && c->unacked >= c->prefetch) return false;
     if ((c->flags & ATTACH_CREDIT) && c->credit.delivered == c->credit.limit) return false;
     if (p->limit && p->held >= p->limit) return false;
+    if (p->queueing->unacked_limit && unacked_limit_holds(c)) return false;
     return port_has_room(p, c->queue);
 }
 
 struct consumer *next_consumer(const struct queue *q)
 {
     if (q->is_gated && !gate_is_open(q)) return NULL;
+    if (q->postponed & POSTPONED_CONSUMERS) return NULL;
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (consumer_can_take(c)) return c;
@@ -84,6 +86,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;
     e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
     e->deliver.ready_left = q->ready;
+    if (m->queueing->unacked_limit) e->code |= DELIVER_ACK_AT_ONCE;
     e->deliver.delivery_count = slot->delivery_count;
     e->content = stored_part(&slot->content);
     e->location = slot->content.where;
@@ -110,6 +113,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
     level_set_unacked(q->levels[level], number, slot);
     window_add(port, dseq, slot->content.size);
     port->unacked++;
+    m->queueing->unacked++;
     if (q->has_extras) {
         struct trace_record record = {TRACE_DELIVERED, .position = trace_position(level, number)};
         if (consumer) record.text = consumer->tag;
@@ -156,26 +160,33 @@ static bool next_delivery(struct queue_machine *m, struct queue *q, struct group
     return priority_next(m, q, next);
 }
 
-void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
+bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     struct group_choice next;
+    if (!next_delivery(m, q, &next)) return false;
+    uint64_t expires_ms = next.slot->expires_ms;
+    bool is_expired = expires_ms && expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms);
+    if (expires_ms && pacing_holds_back(m, q, &next, is_expired)) return false;
+    if (is_expired) {
+        dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
+        return true;
+    }
+    struct consumer *c = next.consumer;
+    if (c->port->window.bytes && !window_admit(c, next.slot, effects)) return true;
+    if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
+    uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
+    if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);
+    rotate(q, c);
+    return true;
+}
+
+void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
     yield(q);
     if (q->active_changed) credit_tell_active(q, effects);
-    while (next_delivery(m, q, &next)) {
-        uint64_t expires_ms = next.slot->expires_ms;
-        bool is_expired = expires_ms && expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms);
-        if (expires_ms && pacing_holds_back(m, q, &next, is_expired)) return;
-        if (is_expired) {
-            dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
-            continue;
-        }
-        struct consumer *c = next.consumer;
-        if (c->port->window.bytes && !window_admit(m, c, next.slot, effects)) continue;
-        if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
-        uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
-        if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);
-        rotate(q, c);
+    while (q->ready && queue_deliver_next(m, q, effects)) {
     }
+    if (q->ready) window_deliver_urgent(m, q, NULL, effects);
 }
 
 void queue_mark_changed(struct queue_machine *m, struct queue *q)
@@ -191,6 +202,7 @@ void queues_trim_changed(struct queue_machine *m, struct effects *effects)
 {
     for (size_t i = 0; i < m->queueing->changed_count; i++) {
         struct queue *q = queue_find(m, m->queueing->changed[i]);
+        if (q && queue_is_too_long(q)) window_deliver_urgent(m, q, NULL, effects);
         if (q) drop_heads(m, q, effects);
     }
 }

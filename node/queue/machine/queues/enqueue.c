@@ -4,6 +4,7 @@
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
@@ -43,7 +44,7 @@ static bool over_length(const struct queue_settings *s, uint64_t ready, uint64_t
 static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first,
                             struct effects *effects)
 {
-    for (; !q->settings.has_dead_letter_exchange; first += PAGE_SLOTS) {
+    for (; !queue_dead_letters(q); first += PAGE_SLOTS) {
         struct page *p = level_page(q->levels[level], first);
         if (!queue_may_drop_page(q, p)) return;
         if (!over_length(&q->settings, q->ready - p->ready, q->ready_bytes - page_body_bytes(p))) return;
@@ -55,6 +56,11 @@ static void drop_head_pages(struct queue_machine *m, struct queue *q, uint8_t le
 bool queue_is_too_long(const struct queue *q)
 {
     return over_length(&q->settings, q->ready, q->ready_bytes);
+}
+
+bool queue_lacks_room(const struct queue *q, uint32_t body)
+{
+    return is_full(q, body);
 }
 
 static uint64_t beyond(uint64_t amount, uint64_t spared)
@@ -69,7 +75,7 @@ static void drop_one_by_one(struct queue_machine *m, struct queue *q, struct eff
     uint64_t bytes = messages ? SELECTION_GRACE_BYTES : 0;
     while (over_length(&q->settings, beyond(q->ready, messages), beyond(q->ready_bytes, bytes))) {
         struct group_choice victim;
-        if ((!q->fair || q->settings.has_dead_letter_exchange) && !pacing_admit_trim(m, q)) return;
+        if ((!q->fair || queue_dead_letters(q)) && !pacing_admit_trim(m, q)) return;
         if (!q->fair) {
             CHECK(queue_front(m, q, &victim.level, &victim.number, &victim.slot));
         } else if (!fair_find_victim(m, q, over_length(&q->settings, 0, q->ready_bytes), &victim)) {
@@ -92,7 +98,7 @@ void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effect
     uint64_t number;
     struct slot *slot;
     while (over_length(&q->settings, q->ready, q->ready_bytes) && queue_front(m, q, &level, &number, &slot)) {
-        if (q->settings.has_dead_letter_exchange && !pacing_admit_trim(m, q)) return;
+        if (queue_dead_letters(q) && !pacing_admit_trim(m, q)) return;
         dead_letter(m, q, level, number, slot, DEAD_MAXLEN, effects);
         if ((number + 1) % PAGE_SLOTS == 0) drop_head_pages(m, q, level, number + 1, effects);
     }
@@ -197,6 +203,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
         queue_update_timer(m, q);
     }
     if (!q->blocked) queue_deliver(m, q, effects);
+    else if (!q->is_blocked_by_clients) window_deliver_urgent(m, q, NULL, effects);
     if (!over_length(&q->settings, q->ready, q->ready_bytes)) return;
     drop_heads(m, q, effects);
     if (lookahead_is_limited(q)) queue_deliver(m, q, effects);
@@ -208,11 +215,19 @@ static void trace_not_enqueued(struct queue_machine *m, struct queue *q, const s
     if (q->parts.trace) trace_arrival(m, q, content, (struct trace_record){TRACE_NOT_ENQUEUED, reason});
 }
 
+/* A queue must not refuse a message only because the windows of its consumers are small. */
+static void make_room(struct queue_machine *m, struct queue *q, uint32_t body, struct effects *effects)
+{
+    if (q->settings.overflow != OVERFLOW_DROP_HEAD && !q->is_blocked_by_clients && is_full(q, body))
+        window_deliver_urgent(m, q, &body, effects);
+}
+
 /* False: there is no room. */
 static bool put_if_room(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
                         const struct stored *content, bool windowed, struct effects *effects)
 {
     if (level_full(queue_level(q, level_of(q, c)))) return false;
+    make_room(m, q, content->body, effects);
     if (q->settings.overflow == OVERFLOW_DROP_HEAD || !is_full(q, content->body)) {
         put(m, q, c, content, windowed, effects);
         return true;
@@ -224,7 +239,7 @@ static bool put_if_room(struct queue_machine *m, struct queue *q, const struct c
         blob_ref(content->blob);
         ledger_accept(m, q, 1);
         trace_not_enqueued(m, q, content, REMOVED_DEAD_LETTERED);
-        dead_letter_content(m, q, *content, DEAD_MAXLEN, effects);
+        if (!remnant_take_refused(m, q, *content)) dead_letter_content(m, q, *content, DEAD_MAXLEN, effects);
     }
     return false;
 }
@@ -266,11 +281,13 @@ static bool is_windowed(const struct command_enqueue *c, uint32_t at)
     return (c->flags & ENQUEUE_MARKED) && c->marks.window.data && at < c->marks.windowed;
 }
 
-static bool all_would_take(struct queue_machine *m, const struct command_enqueue *c, uint32_t body)
+static bool all_would_take(struct queue_machine *m, const struct command_enqueue *c, uint32_t body,
+                           struct effects *effects)
 {
     struct reader ids = reader_of(c->queue_ids);
     for (uint32_t i = 0; i < c->queue_count; i++) {
         struct queue *q = queue_find(m, reader_le64(&ids));
+        if (q) make_room(m, q, body, effects);
         if (!q || !would_take(m, q, c, body, is_windowed(c, i))) return false;
     }
     return true;
@@ -366,7 +383,7 @@ void queues_apply_enqueue(struct queue_machine *m, struct machine_port *port, co
     m->fans_out = c.queue_count > 1 || c.marks.store_count;
     if (command->payload.size <= SMALL_MESSAGE_MAX) m->small_bytes += command->payload.size;
     bool is_fenced = parsed.mqtt.size && !mqtt_note_arrival(m, parsed.mqtt);
-    if (is_fenced || ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body)) ||
+    if (is_fenced || ((c.flags & ENQUEUE_WHOLE) && !all_would_take(m, &c, content.body, effects)) ||
         (port && port->link.ordered && !link_may_enqueue(m, port, &c, &parsed))) {
         machine_port_refuse(port, command, effects);
         return;
@@ -413,11 +430,13 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
 }
 
 /* Expired messages that wait for their own target must not keep others out, or two full queues that dead-letter to each
- * other would wait for ever. */
+ * other would wait for ever. The same holds while the consumers wait for that target. */
 static bool put_beside_expired(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
                                const struct stored *content, struct effects *effects)
 {
-    if (!(q->postponed & POSTPONED_EXPIRY) || q->settings.is_log || (c->flags & ENQUEUE_REPORT_DELIVERY)) return false;
+    if (!(q->postponed & (POSTPONED_EXPIRY | POSTPONED_CONSUMERS)) || q->settings.is_log ||
+        (c->flags & ENQUEUE_REPORT_DELIVERY))
+        return false;
     if (would_take(m, q, c, content->body, is_windowed(c, 0)) || level_full(queue_level(q, level_of(q, c))))
         return false;
     put(m, q, c, content, is_windowed(c, 0), effects);

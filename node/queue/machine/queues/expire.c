@@ -7,12 +7,13 @@
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 
-enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4, LEASE_EXTENSION_MS = 1000 };
+enum { LEASE_LATE_MS = 100, LEASE_GRACE_FACTOR = 4 };
 
 /* Equal times in the order of queues: the same on every replica, whatever its heap went through. */
 static bool before(const void *left, const void *right)
@@ -62,8 +63,8 @@ uint64_t timer_next(const struct queue *q)
     if (q->postponed & POSTPONED_EXPIRY) return at;
     for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
         uint64_t due_ms;
-        if (q->levels[i] && !__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms))
-            at = least(at, due_ms);
+        if (!q->levels[i] || (q->owed && level_earliest(q->levels[i]) > owed_expiry_limit_ms(q))) continue;
+        if (!__builtin_add_overflow(level_earliest(q->levels[i]), expiry_grace_ms(q), &due_ms)) at = least(at, due_ms);
     }
     return at;
 }
@@ -110,6 +111,7 @@ static void expire_messages(struct queue_machine *m, struct queue *q, size_t *bu
 {
     CHECK(*budget <= EXPIRE_PAGES_MAX);
     uint64_t pages[EXPIRE_PAGES_MAX], until_ms = m->now_ms - least(m->now_ms, expiry_grace_ms(q));
+    until_ms = least(until_ms, owed_expiry_limit_ms(q));
     for (unsigned i = 0; q->expiring && *budget && i < q->level_count; i++) {
         if (!q->levels[i]) continue;
         size_t wanted = least(*budget, pacing_allowance(m, q) / PAGE_SLOTS + 1);
@@ -121,14 +123,6 @@ static void expire_messages(struct queue_machine *m, struct queue *q, size_t *bu
 
 /* --- queues --- */
 
-static bool owes_dead_letters(const struct queue_machine *m, const struct queue *q)
-{
-    if (!q->settings.has_dead_letter_exchange || !machine_has(m, SINCE_PACED_REMOVALS)) return false;
-    for (unsigned i = 0; i < q->level_count; i++)
-        if (q->levels[i] && level_earliest(q->levels[i]) <= m->now_ms) return true;
-    return q->settings.overflow == OVERFLOW_DROP_HEAD && queue_is_too_long(q);
-}
-
 static void expire_queue(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     uint64_t until = unused_until(q);
@@ -138,10 +132,6 @@ static void expire_queue(struct queue_machine *m, struct queue *q, struct effect
         uint64_t grace_ms = least(LEASE_GRACE_FACTOR * (m->now_ms - until), (uint64_t)q->settings.expires_ms);
         q->used_ms += m->now_ms + grace_ms - until;
         if (grace_ms) return;
-    }
-    if (owes_dead_letters(m, q)) { /* They would be deleted with the queue. */
-        lease_start(q, m->now_ms + LEASE_EXTENSION_MS);
-        return;
     }
     q->unused_told = true;
     if (effects) effects_add(effects, EFFECT_QUEUE_UNUSED, 0)->queue = q->id;
@@ -186,16 +176,17 @@ void timers_run(struct queue_machine *m, struct effects *effects)
     for (size_t i = 0; i < m->queueing->due_count; i++) {
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
-        if (q->postponed & POSTPONED_DELIVERY) queue_mark_changed(m, q);
-        q->postponed = 0;
+        pacing_retry(m, q);
         retry_due(m, q);
         if (q->gate || lookahead_is_limited(q) || (queue_is_too_long(q) && machine_has(m, SINCE_SELECTORS)))
             queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
+        window_deliver_urgent(m, q, NULL, effects);
         if (!q->suspended) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);
         queue_stream_apply_retention(m, q);
         queue_update_timer(m, q);
+        if (q->owed) owed_continue(m, q, effects);
     }
     if (m->queueing->changed_count > 1)
         qsort(m->queueing->changed, m->queueing->changed_count, sizeof *m->queueing->changed, u64_compare);

@@ -1,4 +1,5 @@
 /* What listings and metrics ask a machine. */
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -21,7 +22,7 @@ static void fill(const struct queue_machine *m, const struct queue *q, struct qu
                              .delayed = q->delayed_count,
                              .delayed_bytes = q->delayed_bytes,
                              .consumers = q->consumer_count,
-                             .dead_letters_pending = q->parts.pending,
+                             .dead_letters_pending = q->parts.pending + queue_remnant_messages(m, q->id),
                              .capacity_permille = (uint64_t)(capacity_of(m, q) * 1000 + 0.5),
                              .deliveries_paused = q->settings.deliveries_paused,
                              .publishes_paused = q->settings.publishes_paused,
@@ -66,27 +67,27 @@ unsigned queue_machine_priorities(const struct queue_machine *m, uint64_t id, ui
 
 size_t queue_machine_count(const struct queue_machine *m)
 {
-    return m->queue_count;
+    return m->queueing->remnants.count ? queue_order_position(m, REMNANT_FIRST_ID) : m->queue_count;
 }
 
 bool queue_machine_sum(const struct queue_machine *m, uint64_t *cursor, size_t count_max, struct queue_stat *sum)
 {
     struct queue_stat one;
-    size_t at = queue_order_position(m, *cursor);
-    for (; at < m->queue_count && count_max--; at++) {
+    size_t at = queue_order_position(m, *cursor), end = queue_machine_count(m);
+    for (; at < end && count_max--; at++) {
         fill(m, m->order[at], &one);
         *cursor = one.id + 1;
         if (m->order[at]->settings.is_log) one.ready = one.ready_bytes = 0; /* what a log keeps is no backlog */
         one.id = 1;
         for (size_t i = 0; i < sizeof one / sizeof(uint64_t); i++) ((uint64_t *)sum)[i] += ((const uint64_t *)&one)[i];
     }
-    return at < m->queue_count;
+    return at < end;
 }
 
 bool queue_machine_next(const struct queue_machine *m, uint64_t *cursor, struct queue_stat *s)
 {
     size_t at = queue_order_position(m, *cursor);
-    if (at == m->queue_count) return false;
+    if (at >= queue_machine_count(m)) return false;
     fill(m, m->order[at], s);
     *cursor = s->id + 1;
     return true;

@@ -1,5 +1,6 @@
 #include "node/queue/machine/queues/pacing.h"
 
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/selection.h"
 
 /* All replicas must use the same values, so they change only with the feature level. */
@@ -8,8 +9,8 @@ enum {
     CROWDED_STEPS = 2,    /* If the whole group has so many steps pending, ... */
     CROWDED_SHARE = 64,   /* ... a queue pauses at this fraction of a step. */
     /* Consumers wait for the removal of expired messages, so deliveries have a higher bound. */
-    DELIVERY_PENDING_MAX = 4 * REMOVAL_STEP,
-    RETRY_MS = 1000, /* Covers the rare reasons to continue, such as a purge, a new policy or a corrected clock. */
+    CLIENT_STEPS = 4,
+    DELIVERY_PENDING_MAX = CLIENT_STEPS * REMOVAL_STEP,
     COST_QUEUE = 50, /* ns, for the fiber */
 };
 
@@ -28,20 +29,48 @@ static void postpone(struct queue_machine *m, struct queue *q, uint8_t what, uin
 /* --- removals --- */
 
 /* A queue without pending messages always has an allowance, so the stuck targets of other queues cannot stop it. */
+static uint32_t pending_bound(const struct queue_machine *m, uint32_t steps)
+{
+    uint32_t bound = steps * step_of(m);
+    bool is_crowded = forwarding_from_queues(m) >= (uint64_t)CROWDED_STEPS * bound;
+    return is_crowded ? (bound + CROWDED_SHARE - 1) / CROWDED_SHARE : bound;
+}
+
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
 {
-    if (!q->settings.has_dead_letter_exchange || !machine_has(m, SINCE_PACED_REMOVALS)) return UINT32_MAX;
-    uint32_t bound = step_of(m);
-    if (forwarding_from_queues(m) >= (uint64_t)CROWDED_STEPS * bound)
-        bound = (bound + CROWDED_SHARE - 1) / CROWDED_SHARE;
-    return q->parts.pending < bound ? bound - (uint32_t)q->parts.pending : 0;
+    if (!queue_dead_letters(q) || !machine_has(m, SINCE_PACED_REMOVALS)) return UINT32_MAX;
+    uint64_t source = q->owed ? q->owed->source : q->id;
+    const struct queue *oldest = remnant_oldest(m, source);
+    if (oldest && oldest != q) return 0; /* Dead letters keep their order. */
+    uint64_t pending = oldest ? former_route_pending(m, source) : q->parts.pending;
+    uint32_t bound = pending_bound(m, 1);
+    return pending < bound ? bound - (uint32_t)pending : 0;
+}
+
+bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q)
+{
+    return q->settings.has_dead_letter_exchange && machine_has(m, SINCE_PACED_REMOVALS) &&
+           q->parts.pending >= pending_bound(m, CLIENT_STEPS);
+}
+
+void pacing_note_rejection(struct queue_machine *m, struct queue *q)
+{
+    if (pacing_is_backed_up(m, q)) postpone(m, q, POSTPONED_CONSUMERS, PACING_RETRY_MS);
+}
+
+void pacing_retry(struct queue_machine *m, struct queue *q)
+{
+    uint8_t postponed = q->postponed;
+    q->postponed = 0;
+    if (postponed & (POSTPONED_DELIVERY | POSTPONED_CONSUMERS)) queue_mark_changed(m, q);
+    if (postponed & POSTPONED_CONSUMERS) pacing_note_rejection(m, q);
 }
 
 static bool admit(struct queue_machine *m, struct queue *q, uint8_t what, bool is_paused)
 {
     if (!machine_has(m, SINCE_PACED_REMOVALS)) return true;
     if (is_paused || m->entry_removals >= step_of(m)) {
-        postpone(m, q, what, is_paused ? RETRY_MS : 1);
+        postpone(m, q, what, is_paused ? PACING_RETRY_MS : 1);
         return false;
     }
     m->entry_removals++;
@@ -50,6 +79,7 @@ static bool admit(struct queue_machine *m, struct queue *q, uint8_t what, bool i
 
 bool pacing_admit_trim(struct queue_machine *m, struct queue *q)
 {
+    if (queue_is_remnant(q) && !owed_has_excess(q->owed)) return false;
     return admit(m, q, POSTPONED_TRIM, !pacing_allowance(m, q));
 }
 
@@ -57,14 +87,15 @@ bool pacing_admit_trim(struct queue_machine *m, struct queue *q)
 bool pacing_admit_expiry(struct queue_machine *m, struct queue *q)
 {
     if (pacing_allowance(m, q)) return true;
-    postpone(m, q, POSTPONED_EXPIRY, RETRY_MS);
+    postpone(m, q, POSTPONED_EXPIRY, PACING_RETRY_MS);
     return false;
 }
 
 void queue_continue_removals(struct queue_machine *m, struct queue *q)
 {
     if (!q->postponed) return;
-    if ((q->postponed & POSTPONED_DELIVERY) || pacing_allowance(m, q)) queue_trim_at(m, q, m->now_ms);
+    if ((q->postponed & (POSTPONED_DELIVERY | POSTPONED_CONSUMERS)) || pacing_allowance(m, q))
+        queue_trim_at(m, q, m->now_ms);
 }
 
 /* --- deliveries --- */
@@ -93,11 +124,11 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
     CHECK(next->slot->expires_ms);
     CHECK(next->slot->state == SLOT_READY);
     if (is_expired) {
-        bool is_paused = q->settings.has_dead_letter_exchange && q->parts.pending >= DELIVERY_PENDING_MAX;
+        bool is_paused = queue_dead_letters(q) && q->parts.pending >= DELIVERY_PENDING_MAX;
         if (admit(m, q, POSTPONED_DELIVERY, is_paused)) return false;
     } else {
         if (!may_have_expired(m, q, next)) return false;
-        postpone(m, q, POSTPONED_DELIVERY, RETRY_MS);
+        postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     }
     if (next->consumer && next->consumer->selection) selections_note_return(q, next->level, next->number);
     else if (q->groups) groups_back(q, next->level, next->number, false);
@@ -117,12 +148,13 @@ static unsigned count_marks(const struct queue *q)
 bool pacing_exists(const struct queue_machine *m)
 {
     for (size_t i = 0; i < m->queue_count; i++)
-        if (m->order[i]->postponed || count_marks(m->order[i])) return true;
-    return false;
+        if (m->order[i]->postponed || m->order[i]->owed || count_marks(m->order[i])) return true;
+    return m->queueing->remnants_created;
 }
 
 void pacing_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
 {
+    buf_put_varint(b, m->queueing->remnants_created);
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
         buf_put_varint(b, q->postponed);
@@ -132,12 +164,14 @@ void pacing_encode(const struct queue_machine *m, struct buf *b, struct fiber *f
             buf_put_varint(b, level);
             buf_put_varint(b, q->levels[level]->outage_next);
         }
+        owed_encode(q, b);
         fiber_worked(f, COST_QUEUE);
     }
 }
 
 void pacing_restore(struct queue_machine *m, struct reader *r)
 {
+    m->queueing->remnants_created = reader_varint(r);
     for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
         struct queue *q = m->order[i];
         uint64_t postponed = reader_varint(r);
@@ -150,5 +184,6 @@ void pacing_restore(struct queue_machine *m, struct reader *r)
             if (l && next <= l->next) l->outage_next = next;
             else reader_fail(r);
         }
+        owed_restore(m, q, r);
     }
 }

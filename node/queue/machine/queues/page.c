@@ -345,6 +345,61 @@ void level_close(struct level *l, struct store *store)
     level_init(l);
 }
 
+/* --- moving to another level --- */
+
+static void move_page(struct level *from, struct level *to, struct page *p)
+{
+    uint64_t earliest_ms = p->earliest_ms;
+    level_expiry_move(from, p, UINT64_MAX);
+    *at(from, p->number - from->first_page) = NULL;
+    free_page(level_restore_page(to, p->number));
+    *at(to, to->page_count - 1) = p;
+    p->level = to;
+    level_expiry_move(to, p, earliest_ms);
+    from->ready -= p->ready;
+    to->ready += p->ready;
+    from->slots_out -= p->paged_out ? p->live : 0;
+    to->slots_out += p->paged_out ? p->live : 0;
+    for (uint16_t i = 0; i < p->count; i++) {
+        level_memory_drop(from, &p->slots[i]);
+        if (p->slots[i].content.blob) level_memory_add(to, &p->slots[i]);
+    }
+}
+
+static void move_slots(struct level *from, struct level *to, uint64_t page)
+{
+    struct page *p = level_restore_page(to, page);
+    p->touched = true;
+    for (uint64_t number = page * PAGE_SLOTS; number < (page + 1) * PAGE_SLOTS; number++) {
+        struct slot *slot = level_slot(from, number, NULL);
+        if (!slot || slot->state != SLOT_READY) continue;
+        struct slot *moved = page_restore_slot(p, number % PAGE_SLOTS);
+        *moved = *slot;
+        if (level_tag(from, number)) level_set_tag(to, number, level_tag(from, number));
+        level_take(from, number, slot);
+        level_set_expiry(to, number, moved, moved->expires_ms);
+        if (moved->content.blob) level_memory_add(to, moved);
+        p->live++;
+        p->ready++;
+        to->ready++;
+    }
+}
+
+void level_move_ready(struct level *from, struct level *to)
+{
+    CHECK(!to->next);
+    for (size_t i = 0; i < from->page_count; i++) {
+        struct page *p = *at(from, i);
+        if (!p || !p->ready) continue;
+        if (p->ready == p->live && (p->number + 1) * PAGE_SLOTS <= from->next) move_page(from, to, p);
+        else move_slots(from, to, p->number);
+    }
+    CHECK(!from->ready);
+    from->passed = 0;
+    level_trim(from);
+    level_restore_end(to, from->next);
+}
+
 /* --- restore --- */
 
 struct page *level_restore_page(struct level *l, uint64_t page)

@@ -112,6 +112,8 @@ struct stored level_take(struct level *l, uint64_t number, struct slot *slot);
 bool page_may_go_unread(const struct page *p);
 uint64_t page_body_bytes(const struct page *p); /* Of a page whose messages are all ready. */
 void level_drop_page(struct level *l, struct page *p, struct store *store);
+/* Moves the ready messages to an unused level, where they keep their numbers. It reads nothing. */
+void level_move_ready(struct level *from, struct level *to);
 /* Drops pages at the head that have nothing live. */
 void level_trim(struct level *l);
 

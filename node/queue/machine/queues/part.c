@@ -31,6 +31,7 @@ static void close_state(struct queue_machine *m)
     mem_free((void *)m->order);
     m->order = NULL;
     m->order_capacity = 0;
+    map_u64_close(&m->queueing->remnants);
     mem_free(m->queueing->timers);
     mem_free(m->queueing->due);
     mem_free(m->queueing->changed);

@@ -8,8 +8,8 @@ _Static_assert(offsetof(struct machine_port, base) == 0, "port_base_of() relies 
 
 struct port_base *machine_port_create(void *machine)
 {
-    (void)machine;
     struct machine_port *p = mem_zalloc(sizeof *p);
+    p->queueing = ((struct queue_machine *)machine)->queueing;
     p->next_dseq = 1;
     list_init(&p->consumers);
     list_init(&p->parts.members);
@@ -39,6 +39,7 @@ static void port_destroy(void *machine, struct port_base *base, struct effects *
     struct queue_machine *m = machine;
     struct machine_port *p = (struct machine_port *)base;
     port_leave(m, base, effects);
+    if (p->requested_limit) unacked_limit_request(m, p, 0);
     settle_range(m, p, 1, UINT64_MAX - 1, SETTLE_FAIL, effects);
     queues_deliver_changed(m, effects);
     CHECK(list_empty(&p->parts.members));

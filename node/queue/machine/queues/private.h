@@ -92,6 +92,9 @@ struct queue {
     bool upgraded;                    /* It existed when the group reached feature level 6. */
     bool suspended;                   /* the settings may be outdated (topology_sync.h) */
     uint8_t postponed;                /* See pacing.h. */
+    bool ignores_small_windows;       /* only within window_deliver_urgent() */
+    bool is_blocked_by_clients;       /* It is `blocked`, and larger windows would not help; not part of the state. */
+    struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
 };
 
 /* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port
@@ -119,6 +122,7 @@ struct cancelled {
 
 struct machine_port {
     struct port_base base;
+    const struct queues_state *queueing;
     uint64_t next_dseq; /* of the next delivery; the first is 1 */
     uint32_t limit;
     uint64_t unacked;
@@ -133,7 +137,7 @@ struct machine_port {
     uint64_t window_from; /* dseq up to which sizes were taken off */
     uint64_t window_bytes;
     struct command_window window; /* Its size is 0 until the port has set one. */
-    bool is_window_full;          /* A message that can wait has found no room. */
+    uint32_t requested_limit;     /* See command_unacked_limit_encode(); 0: none. */
     uint32_t window_needed;       /* the size that the port has been asked for, or 0 */
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
@@ -154,7 +158,7 @@ struct pinned_slot {
     struct location after;
 };
 
-/* None of this is in the manifest. */
+/* Only `remnants_created` is in the manifest. */
 struct queues_state {
     uint64_t *changed; /* the IDs of the queues that need a delivery attempt before the command ends */
     size_t changed_count, changed_capacity;
@@ -170,6 +174,11 @@ struct queues_state {
     size_t take_count;
     struct list scans; /* struct selection: those that wait for the leader */
     uint64_t scans_applied;
+    struct map_u64 remnants; /* by source: a list of struct owed */
+    uint64_t remnants_created;
+    uint64_t unacked;       /* of all ports */
+    uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
+    bool has_had_windows;   /* If not, there is no need to look for small ones. */
 };
 
 /* A port's window has about the same weight whether small or large messages fill it. */
@@ -235,12 +244,15 @@ double capacity_of(const struct queue_machine *m, const struct queue *q);
 /* Brings a queue that drops its head down to its maximum length: what would be delivered next goes first. */
 void drop_heads(struct queue_machine *m, struct queue *q, struct effects *effects);
 bool queue_is_too_long(const struct queue *q);
+bool queue_lacks_room(const struct queue *q, uint32_t body); /* for one more message */
 
 /* --- deliver.c --- */
 bool port_has_room(const struct machine_port *p, const struct queue *q); /* in its window */
 bool consumer_can_take(const struct consumer *c);
 struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
 void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects);
+/* Makes one delivery, or removes what is in its way. Returns false if nothing more can be delivered. */
+bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects *effects);
 void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects);
 /* Schedules a delivery attempt, which queues_deliver_changed() makes at the end of the command. */
 void queue_mark_changed(struct queue_machine *m, struct queue *q);
@@ -339,6 +351,18 @@ void message_remove(struct queue_machine *m, struct queue *q, struct stored cont
 void queue_discard(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
                    enum removal_reason reason);
 
+/* --- commands.c --- */
+/* Discards all messages that are ready or wait for a retry. */
+void queue_discard_ready(struct queue_machine *m, struct queue *q, enum removal_reason reason);
+
+/* --- unacked_limit.c --- */
+/* Sets the limit that a port requests, or withdraws it with 0. Call queues_deliver_changed() afterwards. */
+void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t messages);
+/* Computes the group's limit from those of the ports. */
+void unacked_limit_derive(struct queue_machine *m);
+/* Returns whether the group's limit, which must exist, makes the consumer wait. */
+bool unacked_limit_holds(const struct consumer *c);
+
 /* --- move.c --- */
 void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,
                   struct effects *effects);
@@ -388,8 +412,10 @@ size_t queue_order_position(const struct queue_machine *m, uint64_t id);
 
 bool window_has_room(const struct machine_port *p, const struct queue *q);
 /* Returns false, and asks the port for a larger window, if the message is too large for the current one. */
-bool window_admit(const struct queue_machine *m, const struct consumer *c, const struct slot *slot,
-                  struct effects *effects);
+bool window_admit(const struct consumer *c, const struct slot *slot, struct effects *effects);
+/* Delivers beyond small windows, up to the default size, while the queue would otherwise lose a message to its length limit
+ * or to a TTL. `arriving` is the body size of a message that needs room, or NULL. */
+void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint32_t *arriving, struct effects *effects);
 void window_tell_needed(const struct machine_port *port, struct effects *effects);
 void window_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                   struct effects *effects);

@@ -1,5 +1,6 @@
 /* A queue: found, made, dropped. */
 #include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
@@ -103,6 +104,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     dedup_destroy(q->dedup);
     delivery_reports_expire(q, UINT64_MAX);
     annotations_close(q);
+    owed_close(m, q);
     queue_stream_destroy(m, q->parts.stream);
     size_t at = queue_order_position(m, q->id);
     CHECK(m->order[at] == q);

@@ -48,6 +48,10 @@ void queue_count_enqueued(struct queue *q, uint64_t count);
 void queue_update_timer(struct queue_machine *m, struct queue *q);
 /* Call it when the queue may be able to dead-letter more messages. Continues the removals that have waited for that. */
 void queue_continue_removals(struct queue_machine *m, struct queue *q);
+/* The same for the remnants of a queue, which may be deleted (owed.h). */
+void queue_continue_remnants(struct queue_machine *m, uint64_t source);
+/* Returns the number of messages in those remnants. The source's ledger counts them as stored. */
+uint64_t queue_remnant_messages(const struct queue_machine *m, uint64_t source);
 /* Asks the leader to delete the queue as unused. */
 void queue_request_deletion(struct queue *q, struct effects *effects);
 /* Returns false while the queue is about to be deleted, or has a length limit that may have been lifted. */

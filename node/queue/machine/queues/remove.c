@@ -1,4 +1,6 @@
 /* How messages leave their queue: they are removed, or become pending as dead letters. */
+#include "node/queue/machine/queues/owed.h"
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
@@ -25,6 +27,7 @@ static struct pending_message *dead_letter_annotated(struct queue_machine *m, st
     d->kept.content = content;
     d->annotations = annotations;
     pending_submit(m, d, effects);
+    if (reason == DEAD_REJECTED || reason == DEAD_DELIVERY_LIMIT) pacing_note_rejection(m, q);
     return d;
 }
 
@@ -54,6 +57,7 @@ void dead_letter(struct queue_machine *m, struct queue *q, uint8_t level, uint64
                  uint8_t reason, struct effects *effects)
 {
     CHECK(slot->state != SLOT_DELAYED);
+    if (q->owed && owed_dead_letter(m, q, level, number, slot, reason, effects)) return;
     struct blob *annotations = annotations_take(q, dedup_place(level, number));
     struct pending_message *d =
         dead_letter_annotated(m, q, queue_take(q, level, number, slot), annotations, reason, effects);

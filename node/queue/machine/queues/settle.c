@@ -68,7 +68,6 @@ void window_received(struct machine_port *port)
         port->window_from++;
         port->window_bytes -= port->window_sizes[port->window_from & (port->window_capacity - 1)];
     }
-    if (port->window_bytes < port->window.bytes) port->is_window_full = false;
 }
 
 /* --- settling --- */
@@ -135,6 +134,7 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
 {
     struct queue *q = queue_find(m, item->queue);
     port->unacked--;
+    m->queueing->unacked--;
     port->held -= item->consumer != 0;
     struct consumer *c = item->consumer ? consumer_find(port, item->consumer) : NULL;
     if (c && c->queue->id == item->queue) c->unacked--;

@@ -48,5 +48,6 @@ uint64_t queue_machine_newest_index(const struct queue_machine *m)
 
 uint64_t queue_machine_newest_queue(const struct queue_machine *m)
 {
-    return m->queue_count ? m->order[m->queue_count - 1]->id : 0;
+    size_t count = queue_machine_count(m);
+    return count ? m->order[count - 1]->id : 0;
 }

@@ -1,5 +1,6 @@
 #include "node/queue/machine/usage.h"
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/selection.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/trace.h"
@@ -81,6 +82,13 @@ void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, vo
 {
     const struct trace *t;
     parts_visit_messages(m, report_message, &(struct survey){m, each, arg});
+    for (size_t i = queue_machine_count(m); i < m->queue_count; i++) {
+        const struct owed *o = m->order[i]->owed;
+        const struct queue_settings *route =
+            o ? queue_machine_dead_letter_settings(m, o->source, &(bool){false}) : NULL;
+        if (route)
+            each(arg, route->origin.vhost, o->source, queue_machine_queue_usage(m, o->queue->id, &(uint64_t){0}));
+    }
     for (size_t cursor = 0; (t = queue_machine_next_trace(m, &cursor));)
         each(arg, t->settings.trace.vhost, t->queue, t->stored.bytes);
 }

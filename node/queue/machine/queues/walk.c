@@ -1,5 +1,6 @@
 /* Visits the messages of a queue for backups (walk.h). */
 #include "node/queue/machine/walk.h"
+#include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/private.h"
 
 struct queue_walk {
@@ -23,7 +24,9 @@ static int walk_slots(const struct queue_walk *w, const struct page *p, struct e
                                          .state = states[slot->state],
                                          .redelivered = slot->redelivered,
                                          .sequence = p->number * PAGE_SLOTS + p->base + i,
-                                         .where = slot->content.where};
+                                         .where = slot->content.where,
+                                         .expires_ms = slot->expires_ms,
+                                         .body_bytes = slot->content.body};
         code = w->visit(w->arg, &message, err);
     }
     return code;
@@ -41,10 +44,9 @@ static int walk_paged_out(const struct queue_walk *w, const struct page *p, stru
     return code;
 }
 
-int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_message_cb *visit, void *arg,
-                             struct err *err)
+static int walk_queue(const struct queue_machine *m, const struct queue *q, walk_message_cb *visit, void *arg,
+                      struct err *err)
 {
-    const struct queue *q = queue_find(m, queue);
     struct err damage = {0};
     int code = 0;
     for (unsigned i = q ? q->level_count : 0; i-- > 0;) {
@@ -58,4 +60,40 @@ int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_messa
     if (code || !damage.code) return code;
     *err = damage;
     return (int)damage.code;
+}
+
+int queue_machine_walk_queue(struct queue_machine *m, uint64_t queue, walk_message_cb *visit, void *arg,
+                             struct err *err)
+{
+    return walk_queue(m, queue_find(m, queue), visit, arg, err);
+}
+
+struct owed_walk {
+    struct owed left;
+    walk_record_cb *visit;
+    void *arg;
+};
+
+/* With fair keys, any message may belong to the excess. */
+static int visit_if_owed(void *arg, const struct walked_message *message, struct err *err)
+{
+    struct owed_walk *w = arg;
+    bool is_excess = w->left.queue->fair ? owed_has_excess(&w->left) : owed_take_excess(&w->left, message->body_bytes);
+    if (!is_excess && (!message->expires_ms || message->expires_ms > w->left.expired_ms)) return 0;
+    struct walked_record record = {.kind = CONTENT_FORWARDED,
+                                   .reason = is_excess ? DEAD_MAXLEN : DEAD_EXPIRED,
+                                   .number = UINT64_MAX,
+                                   .source = w->left.source,
+                                   .where = message->where};
+    return w->visit(w->arg, &record, err);
+}
+
+int queue_machine_walk_owed(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err)
+{
+    int code = 0;
+    for (size_t i = queue_machine_count(m); i < m->queue_count && !code; i++) {
+        const struct queue *q = m->order[i];
+        if (q->owed) code = walk_queue(m, q, visit_if_owed, &(struct owed_walk){*q->owed, visit, arg}, err);
+    }
+    return code;
 }

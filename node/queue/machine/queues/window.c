@@ -1,11 +1,14 @@
 #include "node/queue/machine/window.h"
-#include "node/queue/machine/queues/private.h"
+
+#include "base/u64.h"
+#include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/pacing.h"
 
 enum {
     WINDOW_PAYLOAD_SIZE = 5,
     EXCESS_WINDOWS_MAX = 3, /* by which a message may exceed its window without asking */
     EXCESS_BYTES_MAX = 128 << 10,
-    SHORT_TTL_MS = 5000,
+    URGENT_MS = 5000, /* before a message expires; this outlasts a change of leader */
 };
 
 void command_window_encode(struct chunk_writer *w, struct command_window window)
@@ -20,22 +23,20 @@ void window_apply(struct queue_machine *m, struct machine_port *port, const stru
                   struct effects *effects)
 {
     struct reader r = reader_of(command->payload);
+    if (reader_left(&r) == sizeof port->requested_limit) {
+        machine_upgrade(m, MACHINE_VERSION_1_1);
+        unacked_limit_request(m, port, reader_le32(&r));
+        queues_deliver_changed(m, effects);
+        return;
+    }
     struct command_window window = {.bytes = reader_le32(&r)};
     window.is_paused = reader_u8(&r);
     if (r.failed || reader_left(&r) || !window.bytes) return;
     machine_upgrade(m, MACHINE_VERSION_1_1);
     port->window = window;
     port->window_needed = 0;
-    port->is_window_full = false;
+    m->queueing->has_had_windows = true;
     machine_port_deliver(m, port, effects);
-}
-
-/* A negative limit, which means none, becomes a very large one. */
-static bool discards_soon(const struct queue *q)
-{
-    const struct queue_settings *s = &q->settings;
-    return (uint64_t)s->max_length <= PORT_WINDOW_MESSAGES || (uint64_t)s->max_length_bytes <= PORT_WINDOW_BYTES ||
-           (uint64_t)s->message_ttl_ms <= SHORT_TTL_MS;
 }
 
 static bool cannot_undo_choice(const struct queue *q)
@@ -43,14 +44,12 @@ static bool cannot_undo_choice(const struct queue *q)
     return q->groups || q->fair || q->selections;
 }
 
-/* The next message may have a short TTL of its own, so window_admit() decides where it can. */
 bool window_has_room(const struct machine_port *p, const struct queue *q)
 {
     CHECK(p->window.bytes);
     if (p->window.is_paused) return false;
-    if (discards_soon(q)) return p->window_bytes < PORT_WINDOW_BYTES;
-    if (p->window_needed || p->is_window_full) return false;
-    return p->window_bytes < p->window.bytes || (p->window_bytes < PORT_WINDOW_BYTES && !cannot_undo_choice(q));
+    if (q->ignores_small_windows && p->window_bytes < PORT_WINDOW_BYTES) return true;
+    return !p->window_needed && p->window_bytes < p->window.bytes;
 }
 
 void window_tell_needed(const struct machine_port *port, struct effects *effects)
@@ -59,22 +58,59 @@ void window_tell_needed(const struct machine_port *port, struct effects *effects
         effects_add(effects, EFFECT_WINDOW, port->base.id)->number = port->window_needed;
 }
 
-bool window_admit(const struct queue_machine *m, const struct consumer *c, const struct slot *slot,
-                  struct effects *effects)
+bool window_admit(const struct consumer *c, const struct slot *slot, struct effects *effects)
 {
     const struct queue *q = c->queue;
     uint64_t bytes = c->port->window.bytes, excess = EXCESS_WINDOWS_MAX * bytes;
     CHECK(bytes);
-    bool is_full = c->port->window_bytes >= bytes;
-    if (!is_full && slot->content.size <= bytes + (excess < EXCESS_BYTES_MAX ? excess : EXCESS_BYTES_MAX)) return true;
-    if (discards_soon(q) || slot->content.body > (uint64_t)q->settings.max_length_bytes) return true;
-    if (slot->expires_ms && slot->expires_ms <= m->now_ms + SHORT_TTL_MS) return true;
-    if (cannot_undo_choice(q)) return true;
-    c->port->is_window_full = is_full;
-    if (is_full) return false;
+    if (slot->content.size <= bytes + (excess < EXCESS_BYTES_MAX ? excess : EXCESS_BYTES_MAX)) return true;
+    if (q->ignores_small_windows || cannot_undo_choice(q)) return true;
     c->port->window_needed = slot->content.size;
     window_tell_needed(c->port, effects);
     return false;
+}
+
+/* --- messages that cannot wait --- */
+
+/* Returns the time from which the queue is about to lose a message, or UINT64_MAX. */
+static uint64_t urgent_from_ms(const struct queue *q, const uint32_t *arriving)
+{
+    uint64_t expires_ms = UINT64_MAX;
+    if (arriving ? queue_lacks_room(q, *arriving) : q->settings.overflow == OVERFLOW_DROP_HEAD && queue_is_too_long(q))
+        return 0;
+    for (unsigned i = 0; q->expiring && i < q->level_count; i++)
+        if (q->levels[i]) expires_ms = u64_min(expires_ms, level_earliest(q->levels[i]));
+    return expires_ms == UINT64_MAX ? UINT64_MAX : expires_ms - u64_min(expires_ms, URGENT_MS);
+}
+
+static bool waits_for_small_window(struct queue *q)
+{
+    LIST_FOR(&q->consumers, link) {
+        const struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
+        if (!c->port->window.bytes || window_has_room(c->port, q)) continue;
+        q->ignores_small_windows = true;
+        bool could_take = consumer_can_take(c);
+        q->ignores_small_windows = false;
+        if (could_take) return true;
+    }
+    q->is_blocked_by_clients = q->blocked && !(q->postponed & POSTPONED_CONSUMERS);
+    return false;
+}
+
+void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint32_t *arriving, struct effects *effects)
+{
+    if (!m->queueing->has_had_windows || !q->ready) return;
+    CHECK(!q->ignores_small_windows);
+    uint64_t from_ms = urgent_from_ms(q, arriving);
+    if (from_ms == UINT64_MAX || !waits_for_small_window(q)) return;
+    if (from_ms <= m->now_ms) {
+        q->ignores_small_windows = true;
+        while (from_ms <= m->now_ms && queue_deliver_next(m, q, effects)) from_ms = urgent_from_ms(q, arriving);
+        q->ignores_small_windows = false;
+        while (lookahead_is_limited(q) && queue_deliver_next(m, q, effects)) {
+        }
+    }
+    if (from_ms > m->now_ms && from_ms != UINT64_MAX) queue_trim_at(m, q, from_ms);
 }
 
 /* --- the manifest --- */
@@ -83,7 +119,7 @@ bool windows_exist(const struct queue_machine *m)
 {
     LIST_FOR(&m->ports.order, link)
         if (LIST_ITEM(link, struct machine_port, base.link)->window.bytes) return true;
-    return false;
+    return m->queueing->unacked_limit;
 }
 
 void windows_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
@@ -93,7 +129,7 @@ void windows_encode(const struct queue_machine *m, struct buf *b, struct fiber *
         const struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
         buf_put_varint(b, p->window.bytes);
         buf_put_u8(b, p->window.is_paused);
-        buf_put_u8(b, p->is_window_full);
+        buf_put_varint(b, p->requested_limit);
         buf_put_varint(b, p->window_needed);
     }
 }
@@ -104,7 +140,9 @@ void windows_restore(struct queue_machine *m, struct reader *r)
         struct machine_port *p = LIST_ITEM(link, struct machine_port, base.link);
         p->window.bytes = (uint32_t)reader_varint(r);
         p->window.is_paused = reader_u8(r);
-        p->is_window_full = reader_u8(r);
+        p->requested_limit = (uint32_t)reader_varint(r);
         p->window_needed = (uint32_t)reader_varint(r);
     }
+    m->queueing->has_had_windows = true;
+    unacked_limit_derive(m);
 }

@@ -1,9 +1,11 @@
 /* Removals in steps, and deliveries that wait for a removal or for the clock. */
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/core/compat.h"
+#include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/walk.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
-enum { QUEUE = 1, STEP = 4, TTL_MS = 30000, HOUR_MS = 3600000 };
+enum { QUEUE = 1, STEP = 4, PAGE = 1024, TTL_MS = 30000, HOUR_MS = 3600000 };
 
 static void run_for(struct bench *b, uint64_t ms)
 {
@@ -109,26 +111,166 @@ static void a_consumer_passes_expired_messages_in_steps(void **state)
     counts(b, QUEUE, 0, 1);
 }
 
-static bool is_reported_unused(struct bench *b)
+/* Forwards until nothing is left, with a restart in each step. Returns the number of all dead letters so far. */
+static uint64_t drain(struct bench *b, uint32_t step)
 {
-    for (unsigned ms = 0; ms < 3000; ms += 50) {
-        run_for(b, 50);
-        for (size_t i = 0; i < b->effects.count; i++)
-            if (b->effects.items[i].type == EFFECT_QUEUE_UNUSED) return true;
+    for (unsigned idle = 0; idle < 3; idle = forwarding_from_queues(b->queues) ? 0 : idle + 1) {
+        restart(b);
+        queue_machine_set_bounds(b->queues, &(struct queue_bounds){.removal_step = step});
+        if (forwarding_from_queues(b->queues))
+            assert_non_null(queue_machine_dead_letter_settings(b->queues, QUEUE, &(bool){false}));
+        forward_all(b);
+        run_for(b, 1);
+        assert_true(forwarding_from_queues(b->queues) <= step);
     }
-    return false;
+    assert_int_equal(b->queues->queue_count, queue_machine_count(b->queues));
+    return b->queues->ledger.removed[REMOVED_DEAD_LETTERED];
 }
 
-static void an_unused_queue_stays_for_its_dead_letters(void **state)
+static void a_purge_spares_the_excess(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    limit_backlog(b, QUEUE);
+    for (int round = 0; round < 2; round++) {
+        ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+        counts(b, QUEUE, 0, 0);
+        fill(b, QUEUE, 3, 0);
+    }
+    assert_int_equal(queue_machine_count(b->queues), 1);
+    assert_int_equal(drain(b, STEP), 10 + 2 + 2);
+    assert_int_equal(stat_of(b, QUEUE).ledger.removed[REMOVED_PURGED], 2);
+    has(b, QUEUE, 1, 0);
+}
+
+static int count_record(void *count, const struct walked_record *record, struct err *err)
+{
+    (void)err;
+    *(unsigned *)count += record->source == QUEUE && record->reason == DEAD_EXPIRED;
+    return 0;
+}
+
+static void expire_every_second_message(struct bench *b)
+{
+    configure_at(b, 1, QUEUE, with_dead_letter_exchange());
+    for (int i = 0; i < 20; i++) fill(b, QUEUE, 1, i % 2 ? TTL_MS : HOUR_MS);
+    run_for(b, TTL_MS);
+}
+
+static void a_deletion_spares_what_has_expired(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    unsigned exported = 0;
+    expire_every_second_message(b);
+    remove_queue(b, QUEUE, 0);
+    run_for(b, HOUR_MS);
+    assert_false(queue_machine_next(b->queues, &(uint64_t){0}, &(struct queue_stat){0}));
+    assert_int_equal(queue_machine_walk_records(b->queues, count_record, &exported, NULL), 0);
+    assert_int_equal(exported, 10);
+    assert_int_equal(drain(b, STEP), 10);
+    assert_int_equal(b->queues->ledger.removed[REMOVED_QUEUE_DELETED], 10);
+    assert_null(queue_machine_dead_letter_settings(b->queues, QUEUE, &(bool){false}));
+}
+
+static void a_former_exchange_gets_what_had_expired(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    expire_every_second_message(b);
+    configure_at(b, 1, QUEUE, plain_settings());
+    run_for(b, HOUR_MS);
+    assert_int_equal(drain(b, STEP), 10);
+    has(b, QUEUE, 0, 0);
+}
+
+static void a_former_exchange_gets_only_the_earlier_excess(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = plain_settings();
+    s.max_length_bytes = 1;
+    limit_backlog(b, QUEUE);
+    configure_at(b, 1, QUEUE, s);
+    fill(b, QUEUE, 5, 0);
+    assert_int_equal(drain(b, STEP), 10);
+    has(b, QUEUE, 1, 0);
+}
+
+static void the_excess_of_a_purged_queue_comes_from_the_longest_lane(void **state)
 {
     struct bench *b = at_version(state, MACHINE_VERSION_1_1);
     struct queue_settings s = with_dead_letter_exchange();
-    s.expires_ms = 200;
+    s.fair_key = slice_str("g");
+    s.max_length = 3;
     configure_at(b, 1, QUEUE, s);
-    fill(b, QUEUE, STEP + 1, 100);
-    assert_false(is_reported_unused(b));
+    for (int i = 0; i < 2; i++) publish_message(b, 0, QUEUE, (struct message){"quiet", "other"});
+    get(b, 1, QUEUE);
+    fill(b, QUEUE, STEP + 3, 0);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    restart(b);
     forward_all(b);
-    assert_true(is_reported_unused(b));
+    assert_non_null(strstr(bench_line(b), "maxlen x"));
+    assert_int_equal(drain(b, STEP), STEP + 1);
+}
+
+static void fill_pages(struct bench *b, unsigned pages)
+{
+    while (pages--) {
+        struct chunk_writer *w = begin(b, 0);
+        for (int i = 0; i < PAGE; i++) put_message(w, &(uint64_t){QUEUE}, 1, (struct message){"x"});
+        end(b, 0);
+    }
+}
+
+static void a_purge_during_a_checkpoint_moves_pages_of_all_kinds(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = with_dead_letter_exchange();
+    configure_at(b, 1, QUEUE, s);
+    fill_pages(b, 8);
+    checkpoint(b);
+    fill_pages(b, 2);
+    fill(b, QUEUE, 2, 0);
+    get(b, 1, QUEUE);
+    s.max_length = 1;
+    configure_at(b, 1, QUEUE, s);
+    checkpoint_begin(b);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    checkpoint_end(b);
+    requeue(b, 1, 1);
+    assert_int_equal(drain(b, 3 * PAGE), 10 * PAGE);
+    has(b, QUEUE, 1, 0);
+}
+
+static void refused_messages_wait_outside_the_pending_ones(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = with_dead_letter_exchange();
+    s.max_length = 0;
+    s.overflow = OVERFLOW_REJECT_PUBLISH_DLX;
+    configure_at(b, 1, QUEUE, s);
+    fill_pages(b, 8);
+    has(b, QUEUE, 0, 8L * PAGE);
+    assert_int_equal(forwarding_from_queues(b->queues), 4 * STEP);
+    assert_int_equal(drain(b, 3 * PAGE), 8 * PAGE);
+}
+
+static void consumers_wait_for_their_dead_letters(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = with_dead_letter_exchange();
+    s.delivery_limit = 0;
+    configure_at(b, 1, QUEUE, s);
+    fill(b, QUEUE, 40, 0);
+    attach(b, 1, QUEUE, 1, 1);
+    for (uint64_t dseq = 1; dseq <= 32; dseq++) {
+        settle(b, 1, dseq <= 16 ? SETTLE_REJECT : SETTLE_REQUEUE, dseq, dseq);
+        if (dseq % 16) continue;
+        restart(b);
+        use_small_steps(b);
+        run_for(b, HOUR_MS);
+        get(b, 2, QUEUE);
+        counts(b, QUEUE, 40 - dseq, 0);
+        forward_all(b);
+        counts(b, QUEUE, 39 - dseq, 1);
+    }
 }
 
 static void outage(struct bench *b)
@@ -190,7 +332,14 @@ int main(void)
         BENCH_TEST(a_crowded_group_takes_smaller_steps),
         BENCH_TEST(expiry_pauses_without_spinning),
         BENCH_TEST(a_consumer_passes_expired_messages_in_steps),
-        BENCH_TEST(an_unused_queue_stays_for_its_dead_letters),
+        BENCH_TEST(a_purge_spares_the_excess),
+        BENCH_TEST(a_deletion_spares_what_has_expired),
+        BENCH_TEST(a_former_exchange_gets_what_had_expired),
+        BENCH_TEST(a_former_exchange_gets_only_the_earlier_excess),
+        BENCH_TEST(the_excess_of_a_purged_queue_comes_from_the_longest_lane),
+        BENCH_TEST(a_purge_during_a_checkpoint_moves_pages_of_all_kinds),
+        BENCH_TEST(refused_messages_wait_outside_the_pending_ones),
+        BENCH_TEST(consumers_wait_for_their_dead_letters),
         BENCH_TEST(confirmed_downtime_expires_held_messages),
         BENCH_TEST(a_corrected_clock_releases_a_held_message_group),
         BENCH_TEST(downtime_holds_neither_lasting_nor_new_messages),

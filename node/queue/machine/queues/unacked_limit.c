@@ -1,0 +1,42 @@
+/* Limits the consumers without a prefetch count while a replica has too many unacknowledged messages (window.h). */
+#include "node/queue/machine/queues/private.h"
+
+void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages)
+{
+    CHECK(messages);
+    chunk_writer_begin_command(w, 0, COMMAND_WINDOW, sizeof messages);
+    buf_put_le32(&w->bytes, messages);
+}
+
+uint64_t queue_machine_unacked(const struct queue_machine *m)
+{
+    return m->queueing->unacked;
+}
+
+void unacked_limit_derive(struct queue_machine *m)
+{
+    uint32_t lowest = 0;
+    LIST_FOR(&m->ports.order, link) {
+        uint32_t limit = LIST_ITEM(link, struct machine_port, base.link)->requested_limit;
+        if (limit && (!lowest || limit < lowest)) lowest = limit;
+    }
+    m->queueing->unacked_limit = lowest;
+}
+
+void unacked_limit_request(struct queue_machine *m, struct machine_port *port, uint32_t messages)
+{
+    port->requested_limit = messages;
+    unacked_limit_derive(m);
+    for (size_t i = 0; i < m->queue_count; i++)
+        if (m->order[i]->consumer_count) queue_mark_changed(m, m->order[i]);
+}
+
+/* A port's limit above the range of basic.qos is not the client's. A consumer that holds nothing gets one message, so that
+ * another consumer of its channel cannot stop it. */
+bool unacked_limit_holds(const struct consumer *c)
+{
+    const struct machine_port *p = c->port;
+    CHECK(p->queueing->unacked_limit);
+    if (c->prefetch || (c->flags & ATTACH_NO_ACK) || (p->limit && p->limit <= UINT16_MAX)) return false;
+    return c->unacked && p->held >= p->queueing->unacked_limit;
+}

@@ -1,0 +1,32 @@
+/* Bounds the unacknowledged messages in a shard's replicas, whichever nodes their consumers use.
+ *
+ * While they exceed the budget, the shard keeps a port open in each group that has many. The port limits the group's
+ * consumers without a prefetch count (node/queue/machine/window.h). A follower can thus protect itself, and the limit ends
+ * with the port if its node fails.
+ *
+ * Thread: the shard's. */
+#ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
+#define WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
+
+#include <stdint.h>
+
+struct broker;
+struct queue_machine;
+
+enum { UNACKED_ASSURED = 256 }; /* messages that each channel may always hold in each group */
+
+struct unacked_budget {
+    uint64_t messages_max;
+    uint32_t assured;
+    uint64_t check_at_ms;
+    uint64_t *ports; /* by group: the ID of the limiting port, or 0; NULL until it is needed */
+};
+
+/* Returns the shard's budget, which the delivery budget owns. */
+struct unacked_budget *unacked_budget_of(const struct broker *b);
+/* Frees its memory. The ports are freed with all others. */
+void unacked_budget_close(struct unacked_budget *budget);
+/* Call it in each turn. `machine_of` returns NULL for a group that has no replica on this shard. */
+void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group));
+
+#endif

@@ -1,0 +1,109 @@
+/* What the memory budget may hold back from consumers, and what it may not. */
+#include "node/queue/machine/window.h"
+#include "tests/unit/node/queue/machine/accounting.h"
+
+enum { QUEUE = 1, BURST = 10, LIMIT = 3, LONG_TTL_MS = 60000 };
+
+/* The window has room for one message. */
+static struct bench *with_small_window(void **state, struct queue_settings s, bool is_paused)
+{
+    struct bench *b = *state;
+    command_window_encode(begin(b, 1), (struct command_window){8, is_paused});
+    end(b, 1);
+    configure_at(b, 1, QUEUE, s);
+    attach(b, 1, QUEUE, 1, 0);
+    for (int i = 0; i < BURST; i++) publish_message(b, 0, QUEUE, (struct message){"x", "g"});
+    return b;
+}
+
+static struct queue_settings limited(uint8_t overflow)
+{
+    struct queue_settings s = plain_settings();
+    s.max_length_bytes = LIMIT;
+    s.overflow = overflow;
+    return s;
+}
+
+static void the_excess_is_delivered_instead_of_dropped(void **state)
+{
+    struct bench *b = with_small_window(state, limited(OVERFLOW_DROP_HEAD), false);
+    counts(b, QUEUE, LIMIT, BURST - LIMIT);
+    requeue(b, 1, 1);
+    counts(b, QUEUE, LIMIT, BURST - LIMIT);
+}
+
+static void deliveries_make_room_instead_of_a_refusal(void **state)
+{
+    struct bench *b = with_small_window(state, limited(OVERFLOW_REJECT_PUBLISH), false);
+    counts(b, QUEUE, LIMIT, BURST - LIMIT);
+    restart(b);
+    publish(b, QUEUE, "xxx");
+    counts(b, QUEUE, 1, BURST);
+}
+
+static void a_client_that_does_not_read_gets_nothing(void **state)
+{
+    counts(with_small_window(state, limited(OVERFLOW_DROP_HEAD), true), QUEUE, LIMIT, 0);
+}
+
+static void deliver_short_lived_message(void **state, struct queue_settings s)
+{
+    struct bench *b = with_small_window(state, s, false);
+    counts(b, QUEUE, BURST - 1, 1);
+    publish_message(b, 0, QUEUE, (struct message){"x", "g", .ttl_ms = 1});
+    counts(b, QUEUE, 0, BURST + 1);
+}
+
+static void a_short_ttl_behind_other_messages(void **state)
+{
+    deliver_short_lived_message(state, plain_settings());
+}
+
+static void a_short_ttl_with_groups_and_fair_keys(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.message_group = s.fair_key = slice_str("g");
+    deliver_short_lived_message(state, s);
+}
+
+static void a_long_ttl_waits_until_shortly_before_its_end(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.message_ttl_ms = LONG_TTL_MS;
+    struct bench *b = with_small_window(state, s, false);
+    counts(b, QUEUE, BURST - 1, 1);
+    restart(b);
+    pass(b, b->machine.ops->deadline_ms(b->machine.self) - b->now_ms + 1000);
+    counts(b, QUEUE, 0, BURST);
+}
+
+static void a_port_limits_consumers_without_prefetch_until_it_closes(void **state)
+{
+    struct bench *b = *state;
+    command_unacked_limit_encode(begin(b, 3), LIMIT);
+    end(b, 3);
+    configure_at(b, 1, QUEUE, plain_settings());
+    attach(b, 1, QUEUE, 1, 0);
+    attach(b, 2, QUEUE, 1, 5);
+    for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
+    restart(b);
+    counts(b, QUEUE, 2, LIMIT + 5);
+    ack(b, 1, 1);
+    counts(b, QUEUE, 1, LIMIT + 5);
+    close_port(b, 3);
+    assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        BENCH_TEST(the_excess_is_delivered_instead_of_dropped),
+        BENCH_TEST(deliveries_make_room_instead_of_a_refusal),
+        BENCH_TEST(a_client_that_does_not_read_gets_nothing),
+        BENCH_TEST(a_short_ttl_behind_other_messages),
+        BENCH_TEST(a_short_ttl_with_groups_and_fair_keys),
+        BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
+        BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
