@@ -1,6 +1,8 @@
 #include "node/queue/leader/content_reader.h"
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/pending_kind.h"
+#include "replication/store/read_scattered.h"
 
 struct content_read {
     struct content_reader *reader; /* NULL: it was closed while the disk was at work */
@@ -49,7 +51,9 @@ bool content_reader_request(struct content_reader *r, struct host *h, const stru
         return true;
     }
     r->running++;
-    store_fetch(h->store, record->location, read_done, read);
+    /* Delayed messages that become due together can be far apart on disk. */
+    if (record->code == PENDING_DELAYED) store_fetch_scattered(h->store, record->location, read_done, read);
+    else store_fetch(h->store, record->location, read_done, read);
     return true;
 }
 

@@ -45,7 +45,8 @@ struct walked_record {
 };
 typedef int walk_record_cb(void *arg, const struct walked_record *record, struct err *err);
 
-/* Visits them by kind, and then by name. Leaves out status checks and outcomes. */
+/* Visits them by kind, and then by name. Leaves out status checks and outcomes. If an index page of delayed messages
+ * cannot be read, it visits all other messages, and then returns ERR_CORRUPT or ERR_IO. */
 int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);
 /* The last part of that walk: the dead letters that remnants owe (queues/owed.h). Their number is UINT64_MAX. */
 int queue_machine_walk_owed(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err);

@@ -94,6 +94,27 @@ static void select_message(void *arg, const struct visited_message *message)
     if (s->list->count > 2 * s->count_max) keep_lowest(s);
 }
 
+/* The runs of an exchange seldom overlap in their serial numbers, so a call reads few of them. */
+static void select_from_runs(struct selection *s)
+{
+    enum { RUNS_PER_CALL = 64 };
+    unsigned visited = 0;
+    for (struct run_cursor at = {0}; delayed_next_run(s->machine, &at);) {
+        if (at.last_serial < s->from || at.first_serial >= s->list->next) continue;
+        if (at.owner < s->wanted->vhost_id || !slice_equal(at.vhost, s->wanted->vhost) ||
+            !slice_equal(at.exchange, s->wanted->exchange))
+            continue;
+        if (visited++ >= RUNS_PER_CALL && at.first_serial > s->from) {
+            s->list->next = at.first_serial;
+            while (s->list->count && s->list->items[s->list->count - 1].position >= s->list->next) s->list->count--;
+            continue;
+        }
+        uint32_t unreadable = delayed_run_visit(s->machine, at.run, select_message, s, &(struct err){0});
+        keep_lowest(s);
+        if (at.first_serial >= s->from && at.first_serial < s->list->next) s->list->unreadable += unreadable;
+    }
+}
+
 void queue_machine_browse_held(const struct queue_machine *m, const struct held_messages *wanted, uint64_t from,
                                size_t count_max, struct browsed_list *list)
 {
@@ -101,6 +122,7 @@ void queue_machine_browse_held(const struct queue_machine *m, const struct held_
     struct selection s = {m, wanted, from, count_max, list};
     CHECK(count_max > 0);
     list->next = UINT64_MAX;
+    if (wanted->state == MESSAGE_DELAYED) select_from_runs(&s);
     if (wanted->state < MESSAGE_STATES && wanted->state != MESSAGE_NONE) parts_visit_messages(m, select_message, &s);
     keep_lowest(&s);
     CHECK(list->count <= count_max);

@@ -1,5 +1,6 @@
 /* Upgrades of the state, and the commands that only old logs contain. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/queues/queues.h"
 
@@ -19,6 +20,7 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         if (m->version == MACHINE_VERSION_ACCOUNTING) begin_accounting(m);
         if (m->version == MACHINE_VERSION_LINKS) queues_mark_upgrade(m);
         if (m->version == MACHINE_VERSION_1_0) ledger_derive_accepted(m);
+        if (m->version == MACHINE_VERSION_1_1) delayed_upgrade(m);
     }
 }
 

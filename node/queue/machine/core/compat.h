@@ -92,6 +92,8 @@ enum machine_change {
 
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
+    /* Delayed messages are sorted into runs, and stay there while many due ones are pending. */
+    SINCE_DELAYED_RUNS = MACHINE_VERSION_1_1,
     /* A message that pending downtime would expire is not delivered. */
     SINCE_DOWNTIME_HOLDS = MACHINE_VERSION_1_1,
 };

@@ -1,5 +1,8 @@
 /* Lists the messages that are stored in a segment, and finds messages by the names that all replicas share. */
+#include <stdlib.h>
+
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/queues/queues.h"
 #include "replication/store/damage.h"
 
@@ -38,11 +41,35 @@ static void list_message(void *arg, const struct visited_message *message)
     buf_put(l->items, &item, sizeof item);
 }
 
+static int by_number(const void *a, const void *b)
+{
+    uint64_t left = ((const struct content_item *)a)->name.number,
+             right = ((const struct content_item *)b)->name.number;
+    return (left > right) - (left < right);
+}
+
+/* Lists the next run of delayed messages. A new run comes last, so it cannot take messages behind the cursor. */
+static enum machine_listing list_run(const struct queue_machine *m, struct listing *l, struct content_name *cursor)
+{
+    if (cursor->kind != CONTENT_POSTPONED) *cursor = (struct content_name){.kind = CONTENT_POSTPONED};
+    for (struct run_cursor at = {0}; delayed_next_run(m, &at);) {
+        if (at.number <= cursor->number || !delayed_run_may_use(at.run, l->segment)) continue;
+        cursor->number = at.number;
+        uint32_t unreadable = delayed_run_visit(m, at.run, list_message, l, &(struct err){0});
+        size_t count = l->items->size / sizeof(struct content_item);
+        if (count) qsort(l->items->data, count, sizeof(struct content_item), by_number);
+        return unreadable ? LISTING_SKIPS_PAGE : LISTING_CONTINUES;
+    }
+    return LISTING_ENDS;
+}
+
 /* A content can move from a queue to another part, but never back, so the queues come first. */
 enum machine_listing machine_list_contents(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
 {
     CHECK(segment);
-    enum machine_listing result = queues_list_contents(self, segment, cursor, items);
+    enum machine_listing result = LISTING_ENDS;
+    if (cursor->kind != CONTENT_POSTPONED) result = queues_list_contents(self, segment, cursor, items);
+    if (result == LISTING_ENDS) result = list_run(self, &(struct listing){segment, items}, cursor);
     if (result == LISTING_ENDS) parts_visit_messages(self, list_message, &(struct listing){segment, items});
     return result;
 }
@@ -68,6 +95,11 @@ bool content_name_equal(struct content_name a, struct content_name b)
     return a.kind == b.kind && a.owner == b.owner && a.number == b.number;
 }
 
+static bool run_may_have(struct run_cursor at, struct content_name name)
+{
+    return name.kind == CONTENT_POSTPONED && name.number >= at.first_serial && name.number <= at.last_serial;
+}
+
 static void find_message(void *arg, const struct visited_message *message)
 {
     struct content_item *item = map_u64_get(arg, content_name_hash(message->name));
@@ -86,6 +118,11 @@ void machine_find_contents(void *self, struct content_item *items, size_t count)
     }
     queues_find_contents(self, items, count);
     if (wanted.count) parts_visit_messages(self, find_message, &wanted);
+    for (struct run_cursor at = {0}; wanted.count && delayed_next_run(self, &at);) {
+        size_t i = 0;
+        while (i < count && (items[i].exists || !run_may_have(at, items[i].name))) i++;
+        if (i < count) delayed_run_visit(self, at.run, find_message, &wanted, &(struct err){0});
+    }
     map_u64_close(&wanted);
 }
 
@@ -103,5 +140,10 @@ void machine_find_origins(const struct queue_machine *m, struct content_origin *
         if (origins[i].name.kind > CONTENT_QUEUED)
             map_u64_set(&records, content_name_hash(origins[i].name), &origins[i]);
     if (records.count) parts_visit_messages(m, find_origin, &records);
+    for (struct run_cursor at = {0}; records.count && delayed_next_run(m, &at);) {
+        size_t i = 0;
+        while (i < count && !run_may_have(at, origins[i].name)) i++;
+        if (i < count) delayed_run_visit(m, at.run, find_origin, &records, &(struct err){0});
+    }
     map_u64_close(&records);
 }

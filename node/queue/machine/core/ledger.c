@@ -1,5 +1,6 @@
 /* The one entrance and the one exit of messages in the queue machine (ledger.h). */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/replay.h"
 
@@ -67,7 +68,7 @@ static void count_message(void *by_kind, const struct visited_message *message)
 
 static uint64_t stored_in_group(const struct queue_machine *m)
 {
-    uint64_t count = 0, by_kind[CONTENT_KINDS] = {0};
+    uint64_t count = delayed_count_in_runs(m), by_kind[CONTENT_KINDS] = {0};
     unsigned counted_kinds = machine_has(m, SINCE_COMPLETE_LEDGER) ? CONTENT_KINDS : CONTENT_HISTORY;
     parts_visit_messages(m, count_message, by_kind);
     for (unsigned kind = 0; kind < counted_kinds; kind++) count += by_kind[kind];

@@ -45,6 +45,7 @@ enum block_id {
     BLOCK_KAFKA_GROUPS,
     BLOCK_WINDOWS,
     BLOCK_PACING,
+    BLOCK_DELAYED_RUNS,
     BLOCK_COUNT
 };
 
@@ -69,6 +70,7 @@ enum section {
     SECTION_KAFKA_GROUPS = 46,
     SECTION_WINDOWS = 47,
     SECTION_PACING = 48,
+    SECTION_DELAYED_RUNS = 55,
 };
 
 struct state_block {
@@ -118,7 +120,8 @@ struct machine_part {
     struct state_block blocks[BLOCK_COUNT];
     /* Returns false and fills `err` if an invariant is broken. */
     bool (*check)(struct queue_machine *m, struct err *err);
-    /* Visits its messages, in any order. Queues and streams can have billions, so they are read by position instead. */
+    /* Visits its messages, in any order. Queues and streams can have billions, so they are read by position instead.
+     * Runs of delayed messages are left out too (forwarding/delayed.h). */
     void (*visit_messages)(const struct queue_machine *m, message_visitor *visit, void *arg);
     /* Removes those of the named messages that it stores, and returns their number. */
     uint64_t (*discard)(struct queue_machine *m, const struct command_discard *c, struct effects *effects);

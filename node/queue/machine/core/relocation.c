@@ -42,6 +42,7 @@ static void match_remote_message(void *arg, const struct visited_message *messag
 
 static enum relocation_result relocate_message(struct queue_relocation *r, const struct located_piece *piece)
 {
+    if (piece->run) return delayed_relocate(r, piece);
     struct reader bytes = reader_of(piece->bytes);
     struct location remote = location_decode(&bytes);
     const struct named_location *own = map_u64_get(&r->by_remote, key_of(remote));
@@ -67,6 +68,7 @@ static void destroy(struct relocation *base)
 {
     struct queue_relocation *r = (struct queue_relocation *)base;
     queue_machine_destroy(r->remote);
+    delayed_relocation_end(r);
     pile_close(&r->pieces);
     pile_close(&r->locations);
     map_u64_close(&r->by_remote);

@@ -15,6 +15,7 @@ struct located_piece {
     struct slice bytes;
     uint64_t queue; /* The piece is one priority of this queue. 0: it is the location of a message outside queues. */
     uint8_t priority;
+    const struct delayed_run *run; /* If it is set, the piece is the layout of this run instead. */
 };
 
 /* The progress within one priority of a queue. It begins as zeros. */
@@ -32,6 +33,7 @@ struct queue_relocation {
     struct pile pieces; /* struct located_piece, in the order of the manifest */
     size_t next_piece;
     struct level_relocation level;
+    struct run_relocation *run; /* NULL unless a run of delayed messages is being fetched */
     /* For messages outside queues: the own locations, by the message's name and by its remote location */
     struct pile locations;
     struct map_u64 by_name, by_remote;
@@ -46,5 +48,9 @@ void relocation_note_piece(struct queue_machine *m, struct located_piece piece);
 
 /* Relocates one more page of a queue's priority, and replaces the piece after the last. */
 enum relocation_result queues_relocate(struct queue_relocation *r, const struct located_piece *piece);
+/* The same for a run of delayed messages. */
+enum relocation_result delayed_relocate(struct queue_relocation *r, const struct located_piece *piece);
+/* Frees `r->run`, which may be NULL. */
+void delayed_relocation_end(struct queue_relocation *r);
 
 #endif

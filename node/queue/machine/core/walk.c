@@ -41,9 +41,70 @@ static struct walked_record describe(const struct queue_machine *m, const struct
     return record;
 }
 
+/* Reads the runs of delayed messages in the order of their serial numbers, one window of those at a time. */
+struct run_walk {
+    const struct queue_machine *machine;
+    uint64_t from, end, next; /* the window, and where the following one begins; UINT64_MAX if there is none */
+    struct buf records;       /* struct walked_record */
+    size_t passed;
+    struct err damage;
+};
+
+static void collect_from_run(void *arg, const struct visited_message *message)
+{
+    struct run_walk *w = arg;
+    uint64_t serial = message->name.number;
+    if (serial >= w->end && serial < w->next) w->next = serial;
+    if (serial < w->from || serial >= w->end) return;
+    struct buf targets = {0};
+    struct walked_record record = describe(w->machine, message, &targets);
+    CHECK(!record.targets.size);
+    record.targets = (struct slice){0};
+    buf_close(&targets);
+    buf_put(&w->records, &record, sizeof record);
+}
+
+static int by_number(const void *a, const void *b)
+{
+    uint64_t left = ((const struct walked_record *)a)->number, right = ((const struct walked_record *)b)->number;
+    return (left > right) - (left < right);
+}
+
+static void read_window(struct run_walk *w)
+{
+    enum { WINDOW = 1 << 17 }; /* The simulator scales it down. */
+    w->from = w->next;
+    w->end = w->from + bound_or(w->machine->bounds.due_per_entry, WINDOW);
+    w->next = UINT64_MAX;
+    w->passed = 0;
+    buf_clear(&w->records);
+    for (struct run_cursor at = {0}; delayed_next_run(w->machine, &at);) {
+        if (at.last_serial < w->from) continue;
+        if (at.first_serial < w->end) delayed_run_visit(w->machine, at.run, collect_from_run, w, &w->damage);
+        else if (at.first_serial < w->next) w->next = at.first_serial;
+    }
+    size_t count = w->records.size / sizeof(struct walked_record);
+    if (count) qsort(w->records.data, count, sizeof(struct walked_record), by_number);
+}
+
+static int walk_runs_below(struct run_walk *w, uint64_t serial, walk_record_cb *visit, void *arg, struct err *err)
+{
+    for (;; w->passed++) {
+        while (w->passed == w->records.size / sizeof(struct walked_record)) {
+            if (w->next >= serial) return 0;
+            read_window(w);
+        }
+        const struct walked_record *record = (const struct walked_record *)w->records.data + w->passed;
+        if (record->number >= serial) return 0;
+        int code = visit(arg, record, err);
+        if (code) return code;
+    }
+}
+
 int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *visit, void *arg, struct err *err)
 {
     struct buf all = {0}, targets = {0};
+    struct run_walk runs = {m};
     int code = 0;
     parts_visit_messages(m, collect, &all);
     struct visited_message *messages = (struct visited_message *)all.data;
@@ -51,9 +112,16 @@ int queue_machine_walk_records(const struct queue_machine *m, walk_record_cb *vi
     if (count) qsort(messages, count, sizeof *messages, by_name);
     for (size_t i = 0; i < count && !code; i++) {
         struct walked_record record = describe(m, &messages[i], &targets);
-        code = visit(arg, &record, err);
+        if (record.kind >= CONTENT_POSTPONED)
+            code =
+                walk_runs_below(&runs, record.kind == CONTENT_POSTPONED ? record.number : UINT64_MAX, visit, arg, err);
+        if (!code) code = visit(arg, &record, err);
     }
+    if (!code) code = walk_runs_below(&runs, UINT64_MAX, visit, arg, err);
+    if (!code) code = queue_machine_walk_owed(m, visit, arg, err);
+    if (!code && runs.damage.code) code = (int)err_set(err, runs.damage.code, "%s", runs.damage.text);
+    buf_close(&runs.records);
     buf_close(&targets);
     buf_close(&all);
-    return code ? code : queue_machine_walk_owed(m, visit, arg, err);
+    return code;
 }

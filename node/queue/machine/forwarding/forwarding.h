@@ -87,6 +87,28 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
 bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
                             const struct enqueue_store *store, struct slice routing_key);
 
+/* Most delayed messages are in sorted runs on disk, which machine_part.visit_messages leaves out. A cursor begins zeroed,
+ * and is valid until the next entry is applied. */
+struct run_cursor {
+    const struct delayed_run *run;
+    uint64_t number;                    /* It rises from run to run, and is local to this replica. */
+    uint64_t first_serial, last_serial; /* All its messages are within these. */
+    uint64_t owner, bytes;
+    struct slice vhost, exchange;
+};
+/* Moves to the next run, oldest first. Returns false at the end. */
+bool delayed_next_run(const struct queue_machine *m, struct run_cursor *at);
+/* Visits the remaining messages, which may read the whole index. Their `pending` is valid only during the call. Returns
+ * the number of messages on unreadable pages, and fills `err` if there are any. */
+uint32_t delayed_run_visit(const struct queue_machine *m, const struct delayed_run *run, message_visitor *visit,
+                           void *arg, struct err *err);
+/* Returns false if it is certain that the run has nothing in the segment. */
+bool delayed_run_may_use(const struct delayed_run *run, uint32_t segment);
+/* Returns the number of messages in all runs. */
+uint64_t delayed_count_in_runs(const struct queue_machine *m);
+/* Moves the delayed messages to their schedules when the group reaches SINCE_DELAYED_RUNS. */
+void delayed_upgrade(struct queue_machine *m);
+
 /* Keeps the queue's dead-letter settings for its pending messages. Call it before the queue loses those settings. */
 void former_route_keep(struct queue_machine *m, const struct queue *q);
 /* Keeps them until the release even if nothing is pending, because more dead letters will follow. */

@@ -51,37 +51,37 @@ void pending_list_encode(struct queue_machine *m, struct checkpoint *c, struct l
     }
 }
 
-static void encode_postponed(struct queue_machine *m, struct checkpoint *c)
+struct encoding {
+    struct queue_machine *machine;
+    struct checkpoint *checkpoint;
+};
+
+static void encode_postponed(void *arg, struct pending_message *d)
 {
-    struct buf *b = checkpoint_manifest(c);
-    struct fiber *f = checkpoint_fiber(c);
-    buf_put_le64(b, m->forwarding->last_serial);
-    buf_put_varint(b, m->forwarding->scheduled_count);
-    for (size_t i = 0; i < m->forwarding->scheduled_count; i++) {
-        struct pending_message *d = m->forwarding->scheduled[i];
-        bool again = pending_kind_has(d->kind, PENDING_MAY_RETRY);
-        fiber_worked(f, COST_ITEM);
-        CHECK(again || d->kind == PENDING_DELAYED);
-        CHECK(!d->number);
-        buf_put_le64(b, d->due_ms);
-        buf_put_le64(b, again ? d->serial | SERIAL_IS_RETRY : d->serial);
-        kept_message_encode(m, c, &d->kept);
-        if (machine_has(m, SINCE_ACCOUNTING)) encode_accounting(b, d);
-        if (!again) {
-            encode_names(b, d);
-            continue;
-        }
+    const struct encoding *e = arg;
+    struct buf *b = checkpoint_manifest(e->checkpoint);
+    bool again = pending_kind_has(d->kind, PENDING_MAY_RETRY);
+    fiber_worked(checkpoint_fiber(e->checkpoint), COST_ITEM);
+    CHECK(again || d->kind == PENDING_DELAYED);
+    CHECK(!d->number);
+    buf_put_le64(b, d->due_ms);
+    buf_put_le64(b, again ? d->serial | SERIAL_IS_RETRY : d->serial);
+    kept_message_encode(e->machine, e->checkpoint, &d->kept);
+    if (machine_has(e->machine, SINCE_ACCOUNTING)) encode_accounting(b, d);
+    if (again) {
         buf_put_le64(b, d->source);
         buf_put_u8(b, d->kind);
         buf_put_counted(b, d->targets);
-        if (!pending_kind_is_dead_letter(d->kind)) encode_names(b, d);
     }
+    if (!pending_kind_is_dead_letter(d->kind)) encode_names(b, d);
 }
 
 void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c)
 {
     pending_list_encode(m, c, &m->forwarding->unrouted);
-    encode_postponed(m, c);
+    buf_put_le64(checkpoint_manifest(c), m->forwarding->last_serial);
+    buf_put_varint(checkpoint_manifest(c), m->forwarding->scheduled_count + m->forwarding->delayed.loose);
+    postponed_each(m, encode_postponed, &(struct encoding){m, c});
 }
 
 /* --- restoring --- */
@@ -180,18 +180,19 @@ void forwarding_restore_pending(struct queue_machine *m, struct reader *r)
 
 /* --- digests --- */
 
-static uint64_t digest_postponed(const struct queue_machine *m, struct fiber *f)
+struct digest_sum {
+    uint64_t value;
+    struct fiber *fiber;
+};
+
+static void digest_postponed(void *arg, struct pending_message *d)
 {
-    uint64_t sum = m->forwarding->scheduled_count;
-    for (size_t i = 0; i < m->forwarding->scheduled_count; i++) {
-        const struct pending_message *d = m->forwarding->scheduled[i];
-        uint64_t aim = pending_kind_has(d->kind, PENDING_MAY_RETRY) ? hash_slice(d->targets) ^ hash_u64(d->source)
-                                                                    : hash_slice(d->destination);
-        CHECK(!d->lanes);
-        sum += hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->kept.content.size << 32));
-        fiber_worked(f, COST_ITEM);
-    }
-    return sum;
+    struct digest_sum *sum = arg;
+    uint64_t aim = pending_kind_has(d->kind, PENDING_MAY_RETRY) ? hash_slice(d->targets) ^ hash_u64(d->source)
+                                                                : hash_slice(d->destination);
+    CHECK(!d->lanes);
+    sum->value += 1 + hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->kept.content.size << 32));
+    fiber_worked(sum->fiber, COST_ITEM);
 }
 
 void forwarding_digest_pending(const struct queue_machine *m, struct buf *b, struct fiber *f)
@@ -207,5 +208,7 @@ void forwarding_digest_pending(const struct queue_machine *m, struct buf *b, str
         fiber_worked(f, COST_ITEM);
     }
     buf_put_le64(b, m->forwarding->last_serial);
-    buf_put_le64(b, digest_postponed(m, f));
+    struct digest_sum sum = {.fiber = f};
+    postponed_each(m, digest_postponed, &sum);
+    buf_put_le64(b, sum.value);
 }

@@ -6,6 +6,7 @@ static void open_state(struct queue_machine *m)
     CHECK(!m->forwarding);
     m->forwarding = mem_zalloc(sizeof *m->forwarding);
     list_init(&m->forwarding->unrouted);
+    delayed_open(m);
     outbox_init(&m->forwarding->outbox);
     tombstones_init(&m->forwarding->tombstones);
     producers_init(&m->forwarding->delay_producers);
@@ -50,7 +51,7 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
 
 static bool check(struct queue_machine *m, struct err *err)
 {
-    return outbox_check(&m->forwarding->outbox, err);
+    return outbox_check(&m->forwarding->outbox, err) && delayed_check(m, err);
 }
 
 static uint64_t discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
@@ -77,7 +78,7 @@ uint32_t queue_machine_forward_source(const struct queue_machine *m)
 
 static void add_metrics(const struct queue_machine *m, struct queue_machine_figures *figures)
 {
-    figures->postponed = m->forwarding->scheduled_count;
+    figures->postponed = queue_machine_postponed(m);
 }
 
 /* --- blocks --- */
@@ -161,7 +162,8 @@ const struct machine_part forwarding_part = {
     .visit_messages = forwarding_visit_messages,
     .discard = discard,
     .promote = promote,
-    .list_owners = postponed_list_owners,
+    .checkpoint_done = delayed_checkpoint_done,
+    .list_owners = delayed_list_owners,
     .forget = postponed_forget,
     .add_metrics = add_metrics,
     .blocks[BLOCK_PENDING_NUMBER] = {.restore = restore_number, .digest = digest_number},
@@ -171,4 +173,6 @@ const struct machine_part forwarding_part = {
     .blocks[BLOCK_INBOXES] = {.restore = restore_inboxes, .digest = digest_inboxes},
     .blocks[BLOCK_OUTBOX] = {.encode = encode_outbox, .restore = restore_outbox, .digest = digest_outbox},
     .blocks[BLOCK_FORWARD_TAG] = {SECTION_FORWARD_TAG, has_tag, NULL, restore_tag, digest_tag},
+    .blocks[BLOCK_DELAYED_RUNS] = {SECTION_DELAYED_RUNS, delayed_runs_exist, delayed_runs_encode, delayed_runs_restore,
+                                   delayed_runs_digest},
 };

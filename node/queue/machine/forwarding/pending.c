@@ -94,6 +94,7 @@ void pending_count(struct queue_machine *m, const struct pending_message *d)
 {
     CHECK(!d->lanes);
     if (d->source) forwarding_begins(m, d->source);
+    delayed_count_outside(m, d, true);
     held_count_pending(m, d, true);
     mqtt_count_pending(m, d, true);
 }
@@ -113,6 +114,7 @@ void pending_remove(struct queue_machine *m, struct pending_message *d, enum rem
     if (!pending_kind_has(d->kind, PENDING_IS_INTERNAL)) ledger_remove(m, queue_find(m, d->source), reason, 1);
     if (d->is_traced) trace_forwarded(m, d, reason);
     if (d->source) forwarding_ends(m, d->source);
+    delayed_count_outside(m, d, false);
     held_count_pending(m, d, false);
     mqtt_count_pending(m, d, false);
     pending_destroy(m, d);
@@ -128,8 +130,10 @@ void pending_complete(struct queue_machine *m, struct pending_message *d, struct
 
 /* --- queries --- */
 
-static void visit_message(const struct pending_message *d, struct content_name name, message_visitor *visit, void *arg)
+void pending_visit(const struct pending_message *d, message_visitor *visit, void *arg)
 {
+    struct content_name name = {d->number ? CONTENT_FORWARDED : CONTENT_POSTPONED, 0,
+                                d->number ? d->number : d->serial};
     struct visited_message message = {name, d->kept.content, .owner = d->owner,
                                       .is_internal = pending_kind_has(d->kind, PENDING_IS_INTERNAL), .pending = d};
     CHECK(!d->kept.is_released);
@@ -139,21 +143,26 @@ static void visit_message(const struct pending_message *d, struct content_name n
     visit(arg, &message);
 }
 
+struct visitor {
+    message_visitor *visit;
+    void *arg;
+};
+
+static void visit_scheduled(void *arg, struct pending_message *d)
+{
+    const struct visitor *v = arg;
+    CHECK(!d->number);
+    pending_visit(d, v->visit, v->arg);
+}
+
 void forwarding_visit_messages(const struct queue_machine *m, message_visitor *visit, void *arg)
 {
     const struct forwarding_state *state = m->forwarding;
     const struct list *lists[] = {&state->unrouted, &state->outbox.routed};
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
-        LIST_FOR(lists[i], link) {
-            const struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
-            visit_message(d, (struct content_name){CONTENT_FORWARDED, 0, d->number}, visit, arg);
-        }
+        LIST_FOR(lists[i], link) pending_visit(LIST_ITEM(link, struct pending_message, link), visit, arg);
     }
-    for (size_t i = 0; i < state->scheduled_count; i++) {
-        const struct pending_message *d = state->scheduled[i];
-        CHECK(!d->number);
-        visit_message(d, (struct content_name){CONTENT_POSTPONED, 0, d->serial}, visit, arg);
-    }
+    postponed_each(m, visit_scheduled, &(struct visitor){visit, arg});
 }
 
 static bool matches(const struct pending_message *d, uint64_t source, uint32_t kinds)
@@ -171,6 +180,7 @@ uint64_t forwarding_count(const struct queue_machine *m, uint64_t source, uint32
     LIST_FOR(&state->outbox.routed, link)
         count += matches(LIST_ITEM(link, struct pending_message, link), source, kinds);
     for (size_t i = 0; i < state->scheduled_count; i++) count += matches(state->scheduled[i], source, kinds);
+    if (!source && kinds >> PENDING_DELAYED & 1) count += state->delayed.loose + state->delayed.in_runs;
     return count;
 }
 

@@ -2,7 +2,7 @@
 #ifndef WARREN_NODE_QUEUE_FORWARDING_PRIVATE_H
 #define WARREN_NODE_QUEUE_FORWARDING_PRIVATE_H
 
-#include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/forwarding/delayed.h"
 #include "node/queue/machine/forwarding/tombstone.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/producers.h"
@@ -48,15 +48,15 @@ struct forwarding_state {
     uint64_t last_number, last_serial;
     uint64_t from_queues;               /* pending messages that have a source */
     uint16_t tag;                       /* forward_command.h; 0 unless the group was recreated */
-    struct pending_message **scheduled; /* a heap, by due time */
+    struct pending_message **scheduled; /* a heap of those that are not in `delayed` */
     size_t scheduled_count, scheduled_capacity;
     struct list unrouted; /* with rising numbers */
     struct outbox outbox;
     struct map_u64 former_routes;     /* by queue */
-    struct map_str delayed_exchanges; /* how many messages each of them has scheduled */
     struct producers delay_producers; /* the sequences of delayed messages */
     struct inbox exchange_inbox;      /* for the exchanges that store messages in this group */
     struct tombstones tombstones;
+    struct delayed_state delayed;
 };
 
 /* Returns whether a replay has made the message. */
@@ -73,6 +73,8 @@ void pending_count(struct queue_machine *m, const struct pending_message *d);
 void pending_append_unrouted(struct queue_machine *m, struct pending_message *d, struct effects *effects);
 /* Adds the message's EFFECT_DEAD_LETTER. */
 void pending_emit(const struct pending_message *d, struct effects *effects);
+/* Shows one message to a visitor. */
+void pending_visit(const struct pending_message *d, message_visitor *visit, void *arg);
 void forwarding_visit_messages(const struct queue_machine *m, message_visitor *visit, void *arg);
 
 /* --- postponed.c --- */
@@ -82,7 +84,11 @@ void postponed_insert(struct queue_machine *m, struct pending_message *d);
 uint64_t postponed_time(const struct queue_machine *m);
 void postponed_due(struct queue_machine *m, struct effects *effects);
 uint64_t postponed_discard(struct queue_machine *m, const struct content_range *range);
-void postponed_list_owners(const struct queue_machine *m, queue_owner_cb *each, void *arg);
+/* The same for one heap of `*count` messages. */
+uint64_t postponed_discard_from(struct queue_machine *m, struct pending_message **heap, size_t *count,
+                                const struct content_range *range);
+/* Calls `each` for every scheduled message that is in no run. */
+void postponed_each(const struct queue_machine *m, scheduled_cb *each, void *arg);
 void postponed_forget(struct queue_machine *m, const struct command_forget *c);
 void postponed_clear(struct queue_machine *m);
 

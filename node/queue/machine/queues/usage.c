@@ -89,6 +89,7 @@ void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, vo
         if (route)
             each(arg, route->origin.vhost, o->source, queue_machine_queue_usage(m, o->queue->id, &(uint64_t){0}));
     }
+    for (struct run_cursor at = {0}; delayed_next_run(m, &at);) each(arg, at.vhost, 0, at.bytes);
     for (size_t cursor = 0; (t = queue_machine_next_trace(m, &cursor));)
         each(arg, t->settings.trace.vhost, t->queue, t->stored.bytes);
 }

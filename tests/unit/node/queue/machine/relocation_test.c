@@ -1,7 +1,7 @@
 /* A replica that has missed entries fetches only the records that it lacks. */
 #include "base/hash.h"
 #include "replication/store/delta.h"
-#include "tests/unit/node/queue/machine/bench.h"
+#include "tests/unit/node/queue/machine/delays.h"
 
 enum { QUEUES = 4, BODY_BYTES = 100, RECORD_BYTES = BODY_BYTES + 25, INDEX_BYTES = 24 };
 
@@ -274,6 +274,45 @@ static void repeated_absences_keep_every_message(void **state)
     }
 }
 
+static void random_delay_step(struct bench *b, uint64_t dice)
+{
+    for (unsigned i = 0; i < 10; i++) delay(b, dice % 2, 1 + hash_u64(dice + i) % 300);
+    discard_delayed(b, hash_u64(dice) % b->queues->forwarding->last_serial, 1);
+    pass(b, dice % 3);
+    dead_lettered(b, 1, UINT64_MAX);
+}
+
+static void expect_own_serial(void *bench, const struct visited_message *message)
+{
+    assert_int_equal(read_serial(bench, (struct part){0}, message->content.where), message->name.number);
+}
+
+static void runs_of_delayed_messages_are_fetched_only_if_they_are_new(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct catch_up c = open_pair();
+        struct bench *b = c.follower;
+        for (unsigned i = 0; i < 2; i++) {
+            queue_machine_set_bounds((i ? b : c.leader)->queues, &(struct queue_bounds){.due_per_entry = 40});
+            machine_upgrade((i ? b : c.leader)->queues, MACHINE_VERSION_1_1);
+        }
+        for (unsigned step = 0; step < 120; step++) {
+            uint64_t dice = hash_u64(seed << 32 | step);
+            random_delay_step(c.leader, dice);
+            if (step % 30 < 15) random_delay_step(b, dice);
+            if (dice % 5 == 0) checkpoint(dice >> 63 ? c.leader : b);
+            if (step % 30 < 29) continue;
+            assert_int_equal(catch_up(&c), 0);
+            assert_int_equal(store_live_bytes(b->store), store_live_bytes(c.leader->store));
+            for (struct run_cursor at = {0}; delayed_next_run(b->queues, &at);)
+                assert_int_equal(delayed_run_visit(b->queues, at.run, expect_own_serial, b, NULL), 0);
+        }
+        assert_in_range(c.received, 1, store_disk_bytes(c.leader->store) / 4);
+        close_pair(&c);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +322,7 @@ int main(void)
         cmocka_unit_test(damage_does_not_spread),
         cmocka_unit_test(another_queue_with_the_same_id_is_not_reused),
         cmocka_unit_test(repeated_absences_keep_every_message),
+        cmocka_unit_test(runs_of_delayed_messages_are_fetched_only_if_they_are_new),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
