@@ -123,6 +123,8 @@ class Warren(Started):
 
 
 class RabbitNode:
+    extra_plugins, extra_settings = (), {}      # Replace them before the start.
+
     def __init__(self, owner, number, prefix=None):
         """`prefix`: where a RabbitMQ lies that brings its own Erlang, as conda-forge's does; else Debian's is taken."""
         self.owner, self.number = owner, number
@@ -148,11 +150,12 @@ class RabbitNode:
     def write_config(self):
         self.dir.mkdir(parents=True, exist_ok=True)
         lines = ["loopback_users = none", f"listeners.tcp.default = 127.0.0.1:{self.port}",
-                 "cluster_formation.peer_discovery_backend = classic_config", "log.file.level = warning"]
+                 "cluster_formation.peer_discovery_backend = classic_config"]
         lines += [f"cluster_formation.classic_config.nodes.{node.number} = {node.name}" for node in self.owner.nodes]
-        lines += [f"{key} = {value.replace('{node}', str(self.number))}" for key, value in self.owner.tls_settings().items()]
+        settings = {"log.file.level": "warning", **self.owner.tls_settings(), **self.extra_settings}
+        lines += [f"{key} = {value.replace('{node}', str(self.number))}" for key, value in settings.items()]
         (self.dir / "rabbitmq.conf").write_text("\n".join(lines) + "\n")
-        (self.dir / "enabled_plugins").write_text("[].\n")
+        (self.dir / "enabled_plugins").write_text(f"[{','.join(self.extra_plugins)}].\n")
 
     def start(self):
         self.write_config()

@@ -22,6 +22,7 @@ import drill_record
 import drill_rounds
 import drill_sides
 import drill_stomp
+import overload_drill
 import random_drill
 import sites_drill
 import standby_drill
@@ -66,6 +67,7 @@ Faults ("the leader" is the node that leads the drill's first queue):
   lose-majority     destroy two of three nodes, continue with warrenctl recover, and add the two nodes again
   none              inject no fault, to measure a baseline
   random            kill, suspend and partition nodes in an order that --seed determines; see below
+  overload          let clients make mistakes that exhaust the memory of a broker; see below
   command           run --fault-command, and --heal-command after --hold seconds; {host}, {node} and {name} (the node name
                     after the @) are replaced with the target's values, and {queue} with the name of the first queue
   haproxy           put one node into maintenance in HAProxy and close its sessions, for --hold seconds
@@ -149,6 +151,21 @@ advertised. Such messages must be in the old primary's export, and repeated deli
   only_in_export               confirmed, not delivered, and found in the old primary's export
   repeated_after_failover      delivered again because a failover gave up the ack
 
+With --fault overload, clients make these mistakes, each once on a new cluster whose nodes are told that they have 512 MiB:
+
+""" + overload_drill.describe_mistakes() + """
+
+A well-behaved application publishes and consumes up to 20 messages per second on every node; --rounds, --queues, --rate and --size
+do not apply. Consumers misbehave for --hold seconds (default 10). The drill needs about 6 GB of disk space; --scale 0.1 is a quick
+trial. It stops a mistake when a node has twice its memory, or the application has waited twice as long as it may.
+
+  peak_memory_mib              highest resident memory of any node; the limit is 512 unless you set it
+  longest_pause_ms             longest wait of the application for a confirm or a delivery; the limit is 5000 unless you set it
+* blocked_ms                   time that the application spent in the state connection.blocked
+* leader_changes               elections that a node won during the mistakes
+* application_errors           connections of the application that were closed or got a nack
+* unfinished_mistakes          mistakes that the broker refused or the drill stopped
+
 Exit codes: 0 all promises were kept; 1 a promise was broken; 2 the drill could not run, or could not cause or heal the fault.
 """
 
@@ -156,7 +173,8 @@ Exit codes: 0 all promises were kept; 1 a promise was broken; 2 the drill could 
 def make_parser():
     parser = argparse.ArgumentParser(prog="ha/drill", description=DESCRIPTION,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--fault", choices=(*FAULTS, "random", *OUTSIDE) + sites_drill.FAULTS + standby_drill.FAULTS, metavar="FAULT",
+    parser.add_argument("--fault", metavar="FAULT",
+                        choices=(*FAULTS, "random", overload_drill.FAULT, *OUTSIDE, *sites_drill.FAULTS, *standby_drill.FAULTS),
                         help="the fault to inject (default: kill-leader; cut-slow-kill for two sites; none for a deployed cluster)")
     parser.add_argument("--sites", type=int, choices=(1, 2), default=1, help="number of sites; 2 starts two federated clusters")
     parser.add_argument("--dedup", action="store_true", help="with --sites 2: enable x-message-deduplication, and fail on duplicates")
@@ -184,6 +202,7 @@ def make_parser():
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="set a configuration key on all temporary nodes")
     parser.add_argument("--json", metavar="FILE", help="also write the report as JSON to FILE; with -, print only the JSON")
     parser.add_argument("--keep", action="store_true", help="leave the temporary cluster running for inspection")
+    overload_drill.add_arguments(parser)
     elsewhere = parser.add_argument_group("deployed cluster")
     elsewhere.add_argument("--url", help="management API URL of any node; used to find listeners, leaders and failed nodes")
     elsewhere.add_argument("--address", action="append", metavar="HOST[:PORT]",
@@ -244,6 +263,8 @@ def kind_of(options):
     """The module that runs this drill."""
     if options.fault in standby_drill.FAULTS:
         return standby_drill
+    if options.fault == overload_drill.FAULT:
+        return overload_drill
     return sites_drill if options.sites == 2 else random_drill if options.fault == "random" else drill_rounds
 
 
@@ -256,7 +277,7 @@ def check(parser, options):
     options.elsewhere = bool(options.url or options.address)
     if options.fault_command is not None:       # An empty one, from an unset variable, is refused below.
         options.fault = options.fault or "command"
-    faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", *OUTSIDE, *standby_drill.FAULTS)
+    faults = sites_drill.FAULTS if options.sites == 2 else (*FAULTS, "random", overload_drill.FAULT, *OUTSIDE, *standby_drill.FAULTS)
     options.fault = options.fault or (("haproxy" if options.haproxy else "none") if options.elsewhere else faults[0])
     if options.fault not in faults:
         parser.error(f"the fault {options.fault} is not available for {'two sites' if options.sites == 2 else 'one site'}; "
@@ -265,6 +286,7 @@ def check(parser, options):
         standby_drill.check(options)
     elif options.standby_nodes is not None or options.wan_ms is not None:
         parser.error(f"--standby-nodes and --wan-ms require one of the faults {', '.join(standby_drill.FAULTS)}")
+    overload_drill.check(options)
     if options.dedup and options.sites != 2:
         parser.error("--dedup requires --sites 2")
     if options.rounds < 1 or options.queues < 1 or options.rate <= 0:
@@ -376,8 +398,8 @@ def main():
             drill_record.read(options.compare)      # before an hour's work
         if kind is sites_drill:
             result, facts = sites_drill.run(options, say), {"sites": 2, "nodes": options.nodes}
-        elif kind is standby_drill:
-            result, facts = standby_drill.run(options, say)
+        elif kind in (standby_drill, overload_drill):
+            result, facts = kind.run(options, say)
         else:
             with place(options, say) as (cluster, namespaces):
                 facts = facts_of(cluster)
@@ -385,7 +407,7 @@ def main():
                 complete(result, kind, facts, options)
                 if options.share:
                     share(cluster, result)
-        if kind in (sites_drill, standby_drill):
+        if kind in (sites_drill, standby_drill, overload_drill):
             complete(result, kind, facts, options)
     except (Problem, CannotBreak, Failure, OSError) as problem:
         print(f"drill: {problem}", file=sys.stderr)

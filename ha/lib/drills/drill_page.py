@@ -99,6 +99,13 @@ def role_changes(report: Report) -> str:
     return "<h2>Role changes</h2>" + table(heads, [[one.get(key, "") for key in keys] for one in report["events"]], (1, 2, 3, 4))
 
 
+def mistakes(report: Report) -> str:
+    """The rows of an overload drill."""
+    keys = ("mistake", "peak_memory_mib", "leader_changes", "blocked_ms", "longest_pause_ms", "progress", "stopped")
+    heads = ["Mistake", "Peak memory (MiB)", "Leader changes", "Blocked (ms)", "Longest pause (ms)", "Progress", "Stopped because"]
+    return "<h2>Mistakes</h2>" + table(heads, [[one[key] for key in keys] for one in report["mistakes"]], (1, 2, 3, 4))
+
+
 def compared(report: Report) -> str:
     """With an earlier drill; what got worse is marked."""
     rows = [[one["figure"], one["then"], one["now"], (f"<span class={'bad' if one['worse'] else 'good'}>{one['change']:+g}</span>"
@@ -133,6 +140,8 @@ def page(report: Report) -> str:
         parts.append(steps(report))
     if report.get("events"):
         parts.append(role_changes(report))
+    if report.get("mistakes"):
+        parts.append(mistakes(report))
     if report.get("compared"):
         parts.append(compared(report))
     whole = html.escape(json.dumps(report, indent=1))
