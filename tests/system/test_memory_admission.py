@@ -10,7 +10,7 @@ import kit
 import amqp
 from http_api import Api, name
 from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Mqtt, Stomp, Stream
-from test_protocols import PausingSocket, for_each, serving, wait_for_messages
+from test_protocols import PausingSocket, for_each, serving, set_alarm, wait_for_messages
 from test_witness import ctl
 
 MIB = 1 << 20
@@ -130,6 +130,16 @@ def test_large_messages_wait(protocol):
         failed = sum(publish.exception(kit.PATIENCE) is not None for publish in publishes)
         kit.wait_for("only a pause of 10 seconds fails a publish", lambda: kit.read_log(node).count("stopped arriving") == failed)
         wait_for_messages(node, "target", 5 - failed)
+
+
+def test_alarm_reaches_waiting_publishers():
+    """They count as blocked, and finish after the alarm"""
+    with crowded(Amqp091, 2, 7 * MIB) as (node, publishes, resume):
+        set_alarm(node, True)
+        resume.set()
+        kit.wait_for("all are blocked", lambda: {c["state"] for c in Api(node).get("/connections")} == {"blocked"})
+        set_alarm(node, False)
+        assert any([publish.exception(kit.PATIENCE) is None for publish in publishes])
 
 
 @pytest.mark.long

@@ -175,6 +175,12 @@ static bool finish(struct client_memory *m)
     return true;
 }
 
+/* Such a session stops at its next frame, which it needs to see in order to send connection.blocked. */
+static bool blocks_itself(const struct conn *conn)
+{
+    return conn->alarm && conn_protocol_of(conn)->reads_in_place && !conn->gathers;
+}
+
 bool client_memory_may_read(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
@@ -191,7 +197,8 @@ bool client_memory_may_read(struct client_memory *m)
     }
     if (m->reservation && conn->has_finished_message && !finish(m)) return true;
     conn->has_finished_message = false;
-    return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes);
+    return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes) ||
+           blocks_itself(conn);
 }
 
 static void close_if_stalled(struct client_memory *m)
