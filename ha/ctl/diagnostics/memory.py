@@ -34,7 +34,8 @@ def memory_top(call: Call) -> Report:
     lines = [f"Resident memory: {mebibytes(top['mem_used'])}",
              f"Connections, channels, consumers and definitions: {mebibytes(top['object_bytes'])} (budget: {limit})",
              f"Publishers that wait to send a large message: {top['publishers_waiting']}", "", "By purpose"]
-    lines += [f"{mebibytes(size):>14}  {purpose}" for purpose, size in sorted(top["purposes"].items(), key=lambda part: -part[1])]
+    purposes: dict[str, int] = top["purposes"]
+    lines += [f"{mebibytes(size):>14}  {purpose}" for purpose, size in sorted(purposes.items(), key=lambda part: -part[1])]
     for kind, details in DETAILS.items():
         if top[kind]:
             lines += ["", f"Largest {kind}", *(line_of(row, details) for row in top[kind])]
