@@ -14,6 +14,8 @@ enum memory_share {
     MEMORY_READS = 4,      /* With its conversions and the output, a large read takes up to four times its size. */
     MEMORY_RETAINED = 16,  /* A retained message is either in its page or in the output. */
     MEMORY_UNACKED = 8,    /* the index of one channel's unacknowledged messages */
+    MEMORY_PEER = 8,       /* large deliveries and reads on their way to one other node */
+    MEMORY_LINKS = 8,      /* messages that shovels and federation links hold */
     MEMORY_HTTP = 8,       /* listings and exports that have not been sent yet */
 };
 

@@ -384,7 +384,9 @@ static bool hear(struct log_client *c, const struct stream_frame *f)
 
 static void listen(struct log_client *c)
 {
-    struct buf *out = session_output(c->session);
+    struct buf received = {0}, *out = &received; /* A large frame comes in pieces. */
+    for (struct buf *piece; (piece = session_output(c->session))->size; buf_clear(piece))
+        buf_put_slice(out, buf_slice(piece));
     size_t used = 0, size;
     bool goes_on = true;
     struct stream_frame f;
@@ -393,8 +395,8 @@ static void listen(struct log_client *c)
         used += size;
         goes_on = hear(c, &f);
     }
+    buf_close(out);
     if (used) {
-        buf_consume(out, used);
         session_written(c->session, c->w->now_ms);
         session_drained(c->session, c->w->now_ms);
         broker_connection_drained(c->connection);

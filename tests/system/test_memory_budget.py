@@ -23,7 +23,7 @@ def test_workers_that_do_not_read(size, count):
         for queue in "jobs", "other":
             kit.declare(client, queue)
         kit.publish(client, "other", kit.numbered(2000))
-        kit.publish(client, "jobs", [bytes(size)] * count, window=1 + MIB // size)
+        kit.publish(client, "jobs", [number.to_bytes(size, "little") for number in range(count)], window=1 + MIB // size)
         with contextlib.ExitStack() as stack:
             for _ in range(24):
                 worker = kit.connect(cluster.nodes[0])

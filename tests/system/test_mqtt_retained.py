@@ -290,11 +290,12 @@ def test_slow_devices(seconds):
             kit.publish(connection, "orders", [payload])
             last = logged_in(node)
             last.publish("firmware", payload, retain=True)
-            for _ in range(11):
+            for number in range(11):
+                last.publish(f"firmware/{number}", bytes([number + 1]) + payload, retain=True)
                 device = logged_in(node)
                 clients.callback(device.abort)
                 device.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
-                device.subscribe("firmware")
+                device.subscribe(f"firmware/{number}")
                 assert device.read()
                 devices.append(device)
             connection.call(1, "basic.consume", queue="orders", arguments={"x-browse": True})

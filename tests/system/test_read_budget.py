@@ -96,10 +96,11 @@ def test_consumers_take_turns(compression: str) -> None:
 def test_unread_fetches() -> None:
     """Kafka connections that never read are bounded, and are closed when another reader needs the memory"""
     with bounded_node() as (cluster, clients):
-        produce(cluster, 1, "none")
-        request = FetchRequest[4](-1, 0, 1, 1000, 0, [("in", [(0, 0, 1000)])])
-        for client in [ask_without_reading(cluster, clients, request) for _ in range(READERS)]:
-            client.socket.recv(1)
+        kafka_kit.produce(cluster.kafka, "in", [bytes([number]) * SIZE for number in range(BATCHES_IN_BUDGET + 1)],
+                          message_max_bytes=2 * SIZE)
+        request, *others = [FetchRequest[4](-1, 0, 1, 1000, 0, [("in", [(0, offset, 1000)])]) for offset in range(BATCHES_IN_BUDGET + 1)]
+        for other in others:
+            ask_without_reading(cluster, clients, other).socket.recv(1)
         reader = clients.enter_context(Connection(cluster.kafka))
         kit.wait_for("the record", lambda: len(reader.ask(request).topics[0][1][0][-1]) > SIZE, timeout=120)
         assert "other clients need the memory of a large read" in kit.read_log(cluster.nodes[0])

@@ -51,22 +51,29 @@ void amqp10_frame_put(struct buf *out, uint16_t channel, const struct amqp10_per
     buf_set_be32(out, start, (uint32_t)(out->size - start));
 }
 
-size_t amqp10_frame_put_transfer(struct buf *out, uint16_t channel, const struct amqp10_transfer *transfer,
-                                 struct slice payload, uint32_t frame_max)
+size_t amqp10_frame_put_transfer_head(struct buf *out, uint16_t channel, const struct amqp10_transfer *transfer,
+                                      size_t size, uint32_t frame_max)
 {
     size_t start = out->size;
     struct amqp10_performative performative;
     performative.code = AMQP10_TRANSFER;
     performative.transfer = *transfer;
     amqp10_frame_put(out, channel, &performative);
-    if (out->size - start + payload.size > frame_max) {
+    if (out->size - start + size > frame_max) {
         out->size = start;
         performative.transfer.more = true;
         amqp10_frame_put(out, channel, &performative);
         CHECK(out->size - start < frame_max);
-        payload.size = frame_max - (out->size - start);
+        size = frame_max - (out->size - start);
     }
+    buf_set_be32(out, start, (uint32_t)(out->size - start + size));
+    return size;
+}
+
+size_t amqp10_frame_put_transfer(struct buf *out, uint16_t channel, const struct amqp10_transfer *transfer,
+                                 struct slice payload, uint32_t frame_max)
+{
+    payload.size = amqp10_frame_put_transfer_head(out, channel, transfer, payload.size, frame_max);
     buf_put_slice(out, payload);
-    buf_set_be32(out, start, (uint32_t)(out->size - start));
     return payload.size;
 }

@@ -47,5 +47,8 @@ void amqp10_frame_put(struct buf *out, uint16_t channel, const struct amqp10_per
  * transfer's own fields must take less than that. */
 size_t amqp10_frame_put_transfer(struct buf *out, uint16_t channel, const struct amqp10_transfer *transfer,
                                  struct slice payload, uint32_t frame_max);
+/* The same for a payload of `size` bytes, of which the caller sends the returned number next. */
+size_t amqp10_frame_put_transfer_head(struct buf *out, uint16_t channel, const struct amqp10_transfer *transfer,
+                                      size_t size, uint32_t frame_max);
 
 #endif

@@ -58,13 +58,18 @@ size_t mqtt_publish_size(uint8_t version, const struct mqtt_message *m)
     return 1 + buf_varint_size(length) + length;
 }
 
-void mqtt_put_publish(struct buf *out, uint8_t version, const struct mqtt_message *m, uint16_t id)
+void mqtt_put_publish_head(struct buf *out, uint8_t version, const struct mqtt_message *m, uint16_t id)
 {
     put_header(out, MQTT_PUBLISH, (unsigned)(m->dup << DUP_SHIFT | m->qos << 1 | m->retain),
                publish_length(version, m));
     mqtt_put_string(out, m->topic);
     if (m->qos) buf_put_be16(out, id);
     if (version == MQTT_5) buf_put_counted(out, m->properties.bytes);
+}
+
+void mqtt_put_publish(struct buf *out, uint8_t version, const struct mqtt_message *m, uint16_t id)
+{
+    mqtt_put_publish_head(out, version, m, id);
     buf_put_slice(out, m->payload);
 }
 

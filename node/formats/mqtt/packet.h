@@ -202,6 +202,8 @@ uint8_t mqtt_decode_filter(struct reader *r, uint8_t version, struct slice *filt
 /* Appends nothing if MQTT 3 has no return code for the reason. */
 void mqtt_put_connack(struct buf *out, uint8_t version, bool session_present, uint8_t reason, struct slice properties);
 
+/* Appends a PUBLISH up to its payload, which the caller sends next. */
+void mqtt_put_publish_head(struct buf *out, uint8_t version, const struct mqtt_message *message, uint16_t id);
 /* Uses `message->properties.bytes`. mqtt_publish_size() returns the size of the whole packet. */
 void mqtt_put_publish(struct buf *out, uint8_t version, const struct mqtt_message *message, uint16_t id);
 size_t mqtt_publish_size(uint8_t version, const struct mqtt_message *message);

@@ -78,7 +78,7 @@ bool queue_browser_next(struct queue_browser *b, struct session_delivery *d)
     const struct backend *backend = b->publisher->principal->backend;
     while (b->page && reader_left(&b->rest) && !b->rest.failed) {
         b->is_page_unused = false;
-        *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_varint(&b->rest)};
+        *d = (struct session_delivery){.consumer = b->id, .redelivered = reader_varint(&b->rest), .blob = b->page};
         d->delivery_count = reader_varint(&b->rest);
         if (!content_decode(reader_counted(&b->rest), &d->content)) continue;
         if (!b->selector) return true;

@@ -42,9 +42,14 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     if (s->version == STOMP_1_2 && sub->ack_mode != STOMP_ACK_AUTO) put_message_id(s, "ack:", sub);
     if (sub->reader && !sub->reader->browser) stomp_headers_put(out, content.properties, "x-stream-offset", d->place);
     else stomp_headers_put(out, content.properties, d->redelivered ? "x-delivery-count" : NULL, d->delivery_count);
-    stomp_put_body(out, content.body);
+    if (conn_is_large(content.body)) {
+        buf_printf(out, "content-length:%zu\n\n", content.body.size);
+        conn_emit_with_body(&s->conn, start, conn_hold_body(&s->conn, d, content.body), slice_of("\0\n", 2));
+    } else {
+        stomp_put_body(out, content.body);
+        conn_emit(&s->conn, start);
+    }
     if (unwrapped.data) buf_close(&unwrapped);
-    conn_emit(&s->conn, start);
     conn_delivered(&s->conn);
     deliveries_count(&s->deliveries, d, sub->queue, sub->counts, sub->ack_mode == STOMP_ACK_AUTO);
     stomp_acks_track(s, sub, d);

@@ -78,6 +78,7 @@ static void deliver(struct stomp_session *s, struct stomp_subscription *sub)
     while (sub->unacked_count < sub->prefetch && conn_wants_deliveries(&s->conn.session) &&
            stream_reader_next(sub->reader, buf_slice(&sub->queue_name), &m, &d.content)) {
         d.place = m.offset;
+        d.blob = sub->reader->range.bytes.blob;
         stomp_send_message(s, sub, &d);
         reads.deliver++;
     }

@@ -156,15 +156,19 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
     struct stream_subscription *u = s->subscriptions[id];
     struct buf *b = &s->conn.output;
     size_t start = b->size;
-    buf_reserve(b, DELIVER_OVERHEAD + range->entries.size);
     buf_put_be32(b, 0);
     buf_put_be16(b, STREAM_DELIVER);
     buf_put_be16(b, s->deliver_version);
     buf_put_u8(b, id);
     if (s->deliver_version >= 2) buf_put_be64(b, u->committed);
     stream_chunk_put_head(b, &range->chunk);
-    buf_put_slice(b, range->entries);
-    buf_set_be32(b, start, (uint32_t)(b->size - start - sizeof(uint32_t)));
+    buf_set_be32(b, start, (uint32_t)(b->size + range->entries.size - start - sizeof(uint32_t)));
+    /* A chunk that fits below the high water mark is bounded by it. */
+    if (conn_is_large(range->entries) && range->entries.size > conn_high_water(&s->conn))
+        conn_put_body(
+            &s->conn, 0,
+            output_hold_create(&s->conn.session.account, OUTPUT_READ, range->entries, u->reader.range.bytes.blob));
+    else buf_put_slice(b, range->entries);
     u->credit--;
     u->consumed += range->chunk.messages;
     s->stats.deliver_no_ack += range->chunk.messages;
@@ -175,7 +179,7 @@ static void send_chunk(struct stream_session *s, uint8_t id, const struct range 
 
 static bool can_deliver(const struct stream_session *s, const struct stream_subscription *u)
 {
-    return u->credit > 0 && conn_output_size(&s->conn) < s->settings->output_high_water;
+    return u->credit > 0 && conn_output_size(&s->conn) < conn_high_water(&s->conn);
 }
 
 void stream_deliver(struct stream_session *s, uint8_t id)
@@ -199,7 +203,7 @@ void stream_deliver_all(struct stream_session *s)
     uint8_t first = s->next_to_deliver;
     for (unsigned i = 0; i < STREAM_IDS && s->conn.phase == CONN_RUNNING; i++) {
         uint8_t id = (uint8_t)(first + i);
-        if (conn_output_size(&s->conn) >= s->settings->output_high_water) {
+        if (conn_output_size(&s->conn) >= conn_high_water(&s->conn)) {
             s->next_to_deliver = id;
             return;
         }

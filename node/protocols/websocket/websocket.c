@@ -121,17 +121,23 @@ bool websocket_credentials(const struct websocket *w, struct slice *user, struct
 /* The header is written here because wslay would allocate a copy of each message. */
 void websocket_wrap(const struct websocket *w, struct buf *output, size_t start)
 {
+    websocket_wrap_start(w, output, start, slice_str(""), 0);
+}
+
+void websocket_wrap_start(const struct websocket *w, struct buf *output, size_t start, struct slice body,
+                          size_t ascii_size)
+{
     if (!w->frames) {
         output->size = start;
         return;
     }
-    size_t size = output->size - start;
+    size_t present = output->size - start, size = present + body.size + ascii_size;
     size_t extended = size < LENGTH_IN_16_BITS ? 0 : size <= UINT16_MAX ? sizeof(uint16_t) : sizeof(uint64_t);
     buf_reserve(output, HEADER_MIN + extended);
     output->size += HEADER_MIN + extended;
     uint8_t *frame = output->data + start;
-    bool text = w->settings->text && utf8_is_valid(slice_of(frame, size));
-    memmove(frame + HEADER_MIN + extended, frame, size);
+    bool text = w->settings->text && utf8_is_valid(slice_of(frame, present)) && utf8_is_valid(body);
+    memmove(frame + HEADER_MIN + extended, frame, present);
     frame[0] = FINAL_FRAGMENT | (text ? WSLAY_TEXT_FRAME : WSLAY_BINARY_FRAME);
     if (!extended) {
         frame[1] = (uint8_t)size;

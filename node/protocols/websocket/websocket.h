@@ -40,6 +40,9 @@ bool websocket_credentials(const struct websocket *w, struct slice *user, struct
 
 /* Turns the bytes of `output` from `start` on into one message. Removes them if the handshake has not succeeded. */
 void websocket_wrap(const struct websocket *w, struct buf *output, size_t start);
+/* The same for a message that the caller continues with `body`, and then with `ascii_size` bytes of ASCII. */
+void websocket_wrap_start(const struct websocket *w, struct buf *output, size_t start, struct slice body,
+                          size_t ascii_size);
 
 /* Appends the close frame, if the handshake has succeeded. Nothing may be sent after it. */
 void websocket_close(struct websocket *w, struct buf *output);

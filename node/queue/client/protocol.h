@@ -4,10 +4,12 @@
 #ifndef WARREN_NODE_PROTOCOL_PROTOCOL_H
 #define WARREN_NODE_PROTOCOL_PROTOCOL_H
 
+#include "node/queue/client/output_pool.h"
 #include "node/queue/client/session.h"
 
 struct session {
     const struct session_protocol *protocol;
+    struct output_account account;
 };
 
 struct session_protocol {

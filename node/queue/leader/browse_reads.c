@@ -43,6 +43,10 @@ static void serve(struct served_read *r)
     if (!read_may_start(r, 0)) return;
     queue_machine_browse(r->host->queues, r->request->browse.queue, r->request->browse.position, &list);
     shorten(&list);
+    if (list.count && !list.unreadable && page_reply_refuse(p, size_of(&list.items[0]))) {
+        mem_free(list.items);
+        return;
+    }
     buf_put_le64(&p->bytes, list.next);
     for (size_t i = 0; i < list.count && !list.unreadable; i++) add_message(p, &list.items[i]);
     if (list.unreadable) read_drop(r);

@@ -20,6 +20,7 @@ enum {
 struct bulk {
     struct map_u64 ports; /* that may have something on it */
     struct mail *outbox;  /* their effects of this carry; NULL: none */
+    uint64_t refused_ms;  /* since when other groups have used up the connection's share; 0: they have not */
 };
 
 /* The requests that this replica serves (reads.h). */
@@ -28,6 +29,8 @@ struct reads {
     struct map_u64 by_key[READ_KINDS]; /* A node of version 1.0 numbers each kind of reader separately. */
     struct list waiting;
     struct list local, remote, queued_remote; /* Those that read the disk, and other nodes' that wait for their turn. */
+    struct part large;                        /* large_cache.c; holds a reference */
+    uint64_t large_key, large_used_ms;
     /* range_reads.c */
     struct list fetches;   /* struct fetch */
     size_t fetch_count;

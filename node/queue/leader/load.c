@@ -6,11 +6,14 @@
 #include "node/queue/leader/leader_internal.h"
 
 #include "base/check.h"
+#include "node/queue/leader/large_cache.h"
 #include "replication/store/read_scattered.h"
 #include "replication/store/sharing.h"
 
 enum {
-    LOAD_AHEAD_MAX = 4 << 20,   /* waiting for a link, or being read for it; more deliveries only follow as it drains */
+    LOAD_AHEAD_MAX = 4 << 20,  /* waiting for a link, or being read for it; more deliveries only follow as it drains */
+    LOAD_LOCAL_MAX = 16 << 20, /* of large deliveries that are being read for this node */
+    LOAD_STARVED_MS = 500,
     LOAD_TURN_BYTES = 256 << 10 /* of one port, before the next one's are looked at */
 };
 
@@ -44,15 +47,33 @@ static uint32_t size_of(const struct effect *e)
     return e->content.size ? e->content.size : e->location.size;
 }
 
+/* The large deliveries of all groups divide one share. Its second half is for groups that the others keep waiting. */
+static bool has_share(struct host *h, uint8_t node)
+{
+    const struct broker *b = h->broker;
+    uint64_t bytes = 0, half = b->peer_bytes_max / 2;
+    if (!half) return true;
+    for (uint32_t group = 0; group < b->params.group_count; group++)
+        if (b->hosts[group] && b->hosts[group]->bulks) bytes += bulk_queued(b->hosts[group], node);
+    if (!h->bulks) h->bulks = mem_zalloc(BROKER_NODES_MAX * sizeof *h->bulks);
+    uint64_t *refused_ms = &h->bulks[node].refused_ms;
+    bool fits = bytes < half || (bytes < 2 * half && *refused_ms && b->now_ms >= *refused_ms + LOAD_STARVED_MS);
+    if (fits) *refused_ms = 0;
+    else if (!*refused_ms) *refused_ms = b->now_ms;
+    return fits;
+}
+
 /* Large deliveries count only for those that would wait behind them. */
 static bool has_room(struct host *h, uint8_t node, const struct effect *e)
 {
     const struct broker *b = h->broker;
-    if (!node || node == b->params.node) return true;
+    if (!node) return true;
+    if (node == b->params.node)
+        return b->reading[node].large < LOAD_LOCAL_MAX || e->content.size || !bulk_is_large(b, e->location.size);
     uint64_t ahead = b->io->queued(b->io->self, node, h->id) + b->reading[node].small;
     if (bulk_is_large(b, size_of(e)) || bulk_has_port(h, node, e->port))
         ahead += bulk_queued(h, node) + b->reading[node].large;
-    return ahead < LOAD_AHEAD_MAX;
+    return ahead < LOAD_AHEAD_MAX && (!bulk_is_large(b, size_of(e)) || has_share(h, node));
 }
 
 /* The sum in which a read counts. */
@@ -84,6 +105,17 @@ static void drain(struct backlog *backlog)
     mem_free(backlog);
 }
 
+/* The store's cache counts its blocks, and not their bytes. */
+static bool exceeds_blocks(struct location where)
+{
+    return where.size > 2 * STORE_READ_SIZE;
+}
+
+static uint64_t key_of(struct location where)
+{
+    return (uint64_t)where.segment << 32 | where.offset;
+}
+
 static void loaded(void *arg, struct part content, const struct err *err)
 {
     struct deferred *d = arg;
@@ -99,6 +131,8 @@ static void loaded(void *arg, struct part content, const struct err *err)
     *reading(h->broker, d) -= d->effect.location.size;
     if (content.blob) {
         d->effect.content = (struct part){blob_ref(content.blob), content.offset, content.size};
+        if (exceeds_blocks(d->effect.location) && store_is_shared(h->store, d->effect.location.segment))
+            large_cache_put(h, key_of(d->effect.location), content);
     } else {
         h->has_unreadable_deliveries = true;
         host_note_unreadable(h, d->effect.queue, err);
@@ -114,6 +148,7 @@ static bool is_elsewhere(const struct effect *e)
 
 static bool is_scattered(const struct host *h, const struct effect *e)
 {
+    if (exceeds_blocks(e->location)) return true;
     const struct queue_settings *settings = queue_machine_settings(h->queues, e->queue);
     return (settings && settings->fair_key.size) || store_is_shared(h->store, e->location.segment);
 }
@@ -122,6 +157,7 @@ static bool find_cached(struct host *h, struct effect *e)
 {
     struct part cached = store_cached(h->store, e->location);
     if (!cached.blob && is_scattered(h, e)) cached = store_cached_scattered(h->store, e->location);
+    if (!cached.blob && exceeds_blocks(e->location)) cached = large_cache_get(h, key_of(e->location));
     if (cached.blob) e->content = cached;
     return cached.blob != NULL;
 }
@@ -276,4 +312,5 @@ void load_abandon(struct host *h)
     struct backlog *backlog;
     while ((backlog = map_u64_next(&h->backlogs, &at, NULL))) abandon(h, backlog);
     map_u64_close(&h->backlogs);
+    large_cache_clear(h); /* After a snapshot, a location can mean another message. */
 }

@@ -1,5 +1,30 @@
 #include "node/queue/leader/page_reply.h"
 
+#include "node/queue/leader/large_cache.h"
+#include "router/members.h"
+
+bool page_reply_refuse(struct page_reply *p, uint32_t bytes)
+{
+    uint32_t bytes_max = p->base.request->browse.bytes_max;
+    if (!bytes_max || bytes <= bytes_max) return false;
+    /* Version 1.0 may leave another number in that field. */
+    if (topology_level(p->base.host->broker->params.topology) < LEVEL_OF_VERSION_1_1) return false;
+    struct mail *m = mail_create(MAIL_PAGE);
+    m->page.needed_bytes = bytes;
+    read_reply(&p->base, m);
+    return true;
+}
+
+bool page_reply_send_cached(struct page_reply *p)
+{
+    struct part page = large_cache_get(p->base.host, p->key);
+    if (!page.blob) return false;
+    struct mail *m = mail_create(MAIL_PAGE);
+    m->part = (struct part){blob_ref(page.blob), page.offset, page.size};
+    read_reply(&p->base, m);
+    return true;
+}
+
 void page_reply_read_last(struct page_reply *p, struct location where)
 {
     CHECK(p->bytes.size >= where.size);
@@ -30,6 +55,7 @@ static void finish(struct page_reply *p)
     if (insert_contents(p) && p->base.host) {
         struct mail *m = mail_create(MAIL_PAGE);
         mail_take_part(m, &p->bytes);
+        if (p->key) large_cache_put(p->base.host, p->key, m->part);
         read_reply(&p->base, m);
     } else {
         read_drop(&p->base);

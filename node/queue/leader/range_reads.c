@@ -82,6 +82,18 @@ static void take_reads(struct fetch *f, struct list *reads)
     }
 }
 
+/* The shard's groups keep only one large range between them. */
+static void forget_large_pieces(struct broker *b, const struct fetch *kept)
+{
+    for (uint32_t group = 0; group < b->params.group_count; group++) {
+        if (!b->hosts[group]) continue;
+        LIST_FOR_SAFE(&b->hosts[group]->reads.fetches, link) {
+            struct fetch *f = LIST_ITEM(link, struct fetch, link);
+            if (f != kept && f->ready && f->piece.size > SMALL_PIECE_BYTES) fetch_free(f);
+        }
+    }
+}
+
 static void on_fetched(void *arg, struct part piece, const struct err *err)
 {
     struct fetch *f = arg;
@@ -101,6 +113,7 @@ static void on_fetched(void *arg, struct part piece, const struct err *err)
         return;
     }
     f->since_ms = h->broker->now_ms;
+    if (piece.size > SMALL_PIECE_BYTES) forget_large_pieces(h->broker, f);
     struct list reads; /* serving one may begin another fetch, and forget this one */
     take_reads(f, &reads);
     while (!list_empty(&reads)) {

@@ -1,5 +1,6 @@
 #include "node/queue/leader/reads.h"
 
+#include "node/queue/leader/large_cache.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
 #include "replication/store/damage.h"
@@ -136,14 +137,19 @@ void host_read(struct host *h, struct mail *m)
 
 /* --- Room on the way to other nodes --- */
 
+static uint64_t within_budget(const struct broker *b, uint64_t bytes)
+{
+    return b->peer_bytes_max && b->peer_bytes_max < bytes ? b->peer_bytes_max : bytes;
+}
+
 /* Each reader's replies are ordered by themselves, so only the connection's total includes them. */
 bool read_has_room(const struct served_read *r, bool is_large)
 {
     const struct broker_io *io = r->host->broker->io;
     uint8_t node = port_id_node(r->request->port);
     if (!is_remote(r)) return true;
-    if (io->queued_total && io->queued_total(io->self, node) >= (is_large ? LINK_TOTAL_MAX : LINK_TOTAL_FOR_SMALL_MAX))
-        return false;
+    uint64_t bytes_max = is_large ? within_budget(r->host->broker, LINK_TOTAL_MAX) : LINK_TOTAL_FOR_SMALL_MAX;
+    if (io->queued_total && io->queued_total(io->self, node) >= bytes_max) return false;
     return io->queued(io->self, node, r->host->id) < LINK_GROUP_BYTES_MAX;
 }
 
@@ -175,8 +181,8 @@ bool read_may_start(struct served_read *r, uint64_t bytes)
     if (!is_remote(r)) list = &all->local;
     else if (!may_start_remote(r->host)) list = &all->queued_remote;
     else if (!read_has_room(r, true) ||
-             (bytes > SMALL_READ_BYTES &&
-              reading_bytes_for(r->host->broker, port_id_node(r->request->port)) >= READING_BYTES_MAX))
+             (bytes > SMALL_READ_BYTES && reading_bytes_for(r->host->broker, port_id_node(r->request->port)) >=
+                                              within_budget(r->host->broker, READING_BYTES_MAX)))
         list = &all->waiting;
     r->reading_bytes = bytes;
     list_append(list, &r->link);
@@ -236,6 +242,7 @@ void reads_tick(struct host *h)
 {
     retry(h);
     range_reads_tick(h);
+    large_cache_tick(h);
 }
 
 void reads_close(struct host *h)
@@ -247,4 +254,5 @@ void reads_close(struct host *h)
         map_u64_close(map);
     }
     range_reads_close(h);
+    large_cache_clear(h);
 }

@@ -133,6 +133,8 @@ struct blob *chunk_writer_finish(struct chunk_writer *w, uint64_t received)
     CHECK(w->bytes.size >= CHUNK_HEADER_SIZE && w->bytes.size <= UINT32_MAX);
     finish_header(w, (uint32_t)w->bytes.size, received);
     struct blob *blob = blob_copy(w->bytes.data, w->bytes.size);
+    enum { KEPT_BYTES_MAX = 2 << 20 }; /* A large message for many groups passes through the writer of each. */
+    if (w->bytes.size > KEPT_BYTES_MAX) buf_close(&w->bytes);
     buf_clear(&w->bytes);
     w->count = 0;
     return blob;

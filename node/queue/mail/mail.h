@@ -50,8 +50,8 @@ enum mail_type {
     MAIL_QUORUM_REQUEST = 48, /* quorum */
     MAIL_QUORUM_REPLY,        /* quorum; four sets of nodes */
     /* from the other readers to a replica, and back */
-    MAIL_RETAINED_READ = 56, /* the request (node/formats/mqtt/retained_page.h) */
-    MAIL_PAGE,               /* retained messages, or a browser's (node/queue/content/browse_page.h) */
+    MAIL_RETAINED_READ = 56, /* browse; the request (node/formats/mqtt/retained_page.h) */
+    MAIL_PAGE,               /* page; retained messages, or a browser's (node/queue/content/browse_page.h) */
     MAIL_BROWSE,             /* browse */
     MAIL_STREAM_QUERY,       /* query; see stream_mail.h */
     MAIL_STREAM_RESULTS,
@@ -90,7 +90,8 @@ struct mail {
         struct { uint64_t offset /* or READER_GONE */, not_before_ms; } place;
         struct { uint64_t way, entrance; uint32_t connection; uint8_t to_node; } standby;
         struct { uint64_t check, term, index; /* The entry that must be committed is 0 at first. */ } quorum;
-        struct { uint64_t queue, position; } browse;
+        struct { uint64_t queue, position; uint32_t bytes_max; /* of a message; 0: any */ } browse;
+        struct { uint32_t needed_bytes; /* in place of a page that exceeds that */ } page;
         struct { uint64_t min_term; /* of a leader that may reply */ } query;
         struct { uint16_t to_shard; } disk;
         struct { int fd; unsigned listener; } socket; /* These two stay within a node (node/runtime/shard). */

@@ -114,6 +114,7 @@ struct broker {
     uint64_t peer_stalled_until_ms;           /* node/queue/leader: another node's disk counts as stalled until then */
     struct membership *membership;            /* node/cluster/control; NULL: no controller runs */
     struct reading reading[BROKER_NODES_MAX]; /* node/queue/leader */
+    uint64_t peer_bytes_max;                  /* of large deliveries, and of large reads, for one node; 0: no budget */
     bool seeding;                             /* node/cluster/control: what a new cluster starts with is on its way */
     uint64_t
         topology_done[BROKER_SHARDS_MAX]; /* node/cluster/broker: index this shard has applied; shard 0: all of them */

@@ -1,4 +1,6 @@
 /* The broker's side of connections and channels: implements node/queue/client/backend.h. */
+#include "node/queue/client/protocol.h"
+#include "node/queue/machine/get_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
@@ -474,9 +476,12 @@ static void backend_get(void *self, struct backend_channel *c, uint32_t group, u
     (void)self;
     struct port *p = channel_port(c, group);
     p->attended = true;
-    uint8_t looks_in = c->connection->hidden ? GET_PAUSED : 0; /* over HTTP */
-    command_get_encode(port_write(p), queue, (no_ack ? GET_NO_ACK : 0) | looks_in);
+    uint8_t flags = no_ack ? GET_NO_ACK : 0;
+    if (c->connection->hidden) flags |= GET_PAUSED; /* over HTTP */
+    else if (delivery_get_must_reserve(p->broker)) flags |= GET_IF_SMALL;
+    command_get_encode(port_write(p), queue, flags);
     question_ask(c, p, QUESTION_GET);
+    c->question->get_flags = flags;
     c->question->queue_id = queue;
     c->question->group = group;
 }
@@ -733,6 +738,7 @@ void broker_connection_attach(struct broker_connection *c, struct session *sessi
                               void *arg)
 {
     c->session = session;
+    if (session) session->account.pool = read_budget_pool(c->broker);
     c->touched = touched;
     c->touched_arg = arg;
     list_remove(&c->watcher_link);

@@ -2,16 +2,20 @@
 
 #include "base/memory_budget.h"
 #include "base/u64.h"
+#include "node/queue/client/output_pool.h"
+#include "node/queue/machine/get_limit.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 
 enum {
     BUDGET_BYTES_MIN =
-        8 << 20,   /* A low watermark is also a way to stop publishers, while consumers drain the queues. */
-    FREE_PART = 8, /* A window takes at most one part in so many of the free budget. */
+        8 << 20,       /* A low watermark is also a way to stop publishers, while consumers drain the queues. */
+    FREE_PART = 8,     /* A window takes at most one part in so many of the free budget. */
+    WORKING_PART = 32, /* The same, of a second budget for clients that read. */
     GROWTH_FACTOR = 4,
     ASSURED_BYTES_MIN =
         256, /* The assured window is the budget divided by the number of windows, within these bounds. */
@@ -27,11 +31,15 @@ enum {
 
 struct delivery_window {
     struct port *port;
+    struct question *get; /* Set if this is no window, but the reservation of a basic.get. */
+    struct delivery_budget *budget;
     struct command_window current;
     uint32_t assured;            /* the part of it that is not charged */
     uint32_t previous_bytes;     /* the largest window that the group may still use ... */
     uint64_t command_number;     /* ... until it has applied this command; 0 once it has */
     uint32_t needed;             /* while it waits for the memory of a large message */
+    unsigned extra_budgets;      /* that this message may use */
+    uint64_t pooled, pooled_from; /* unread bytes in the pool, while the port's `received_bytes` is the second */
     bool is_for_one_message;     /* It has got that memory. */
     uint64_t charged;            /* to the budget */
     uint64_t used_from, used_ms; /* the port's `received_bytes` when it last used up or changed its window */
@@ -42,7 +50,9 @@ struct delivery_window {
 };
 
 struct delivery_budget {
+    const uint64_t *pooled_bytes;
     uint64_t bytes, bytes_max, unacked_max, windows;
+    uint64_t moved_ms;            /* when a message last got room without an extra budget */
     struct list charged, waiting; /* The oldest come first. */
     struct list unread;           /* the windows with `unread_ms` */
     struct unacked_budget unacked;
@@ -56,6 +66,7 @@ static uint64_t most(uint64_t a, uint64_t b)
 void delivery_budget_open(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget = mem_zalloc(sizeof *budget);
+    budget->pooled_bytes = &read_budget_pool(b)->bytes[OUTPUT_QUEUE];
     list_init(&budget->charged);
     list_init(&budget->waiting);
     list_init(&budget->unread);
@@ -94,7 +105,7 @@ void delivery_budget_set_bytes(struct broker *b, uint64_t bytes)
 
 static struct delivery_budget *budget_of(const struct delivery_window *w)
 {
-    return w->port->broker->ports->delivery_budget;
+    return w->budget;
 }
 
 static uint64_t unread_bytes(const struct delivery_window *w)
@@ -102,9 +113,31 @@ static uint64_t unread_bytes(const struct delivery_window *w)
     return w->port->in_hand_bytes - w->port->received_bytes;
 }
 
+static uint64_t pooled_bytes(const struct delivery_window *w)
+{
+    return w->pooled_from == w->port->received_bytes ? w->pooled : 0;
+}
+
+static uint64_t used_bytes(const struct delivery_budget *budget)
+{
+    return budget->bytes + *budget->pooled_bytes;
+}
+
+static bool is_working(const struct delivery_window *w)
+{
+    return w->port->channel && read_budget_is_working(w->port->channel->connection);
+}
+
+static uint64_t working_share(const struct delivery_budget *budget)
+{
+    uint64_t allowed = (LARGE_BUDGETS + 1) * budget->bytes_max; /* to the others, for large messages */
+    uint64_t used = budget->bytes + most(*budget->pooled_bytes, allowed) - allowed;
+    return u64_min((2 * budget->bytes_max - u64_min(used, 2 * budget->bytes_max)) / WORKING_PART, PORT_WINDOW_BYTES);
+}
+
 static uint64_t free_share(const struct delivery_budget *budget)
 {
-    return u64_min((budget->bytes_max - u64_min(budget->bytes, budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
+    return u64_min((budget->bytes_max - u64_min(used_bytes(budget), budget->bytes_max)) / FREE_PART, PORT_WINDOW_BYTES);
 }
 
 static uint32_t assured_bytes(const struct delivery_budget *budget)
@@ -124,7 +157,7 @@ static void charge(struct delivery_window *w, uint64_t bytes)
 
 static void recharge(struct delivery_window *w)
 {
-    uint64_t bytes = most(most(w->current.bytes, w->previous_bytes), unread_bytes(w));
+    uint64_t bytes = most(most(w->current.bytes, w->previous_bytes), unread_bytes(w) - pooled_bytes(w));
     charge(w, bytes > w->assured ? bytes : 0);
 }
 
@@ -149,9 +182,13 @@ static bool has_windows(const struct broker *b)
     return topology_level(b->params.topology) >= LEVEL_OF_VERSION_1_1;
 }
 
-static bool needs_little(const struct delivery_window *w)
+static void repeat_get(struct delivery_window *w)
 {
-    return w->needed <= budget_of(w)->bytes_max / MODEST_PART;
+    struct question *q = w->get;
+    w->charged = w->needed;
+    w->budget->bytes += w->charged;
+    command_get_encode(port_write(w->port), q->queue_id, q->get_flags & ~GET_IF_SMALL);
+    question_on(q, w->port);
 }
 
 /* The last message may exceed the budget, so that one of any size gets through. */
@@ -159,9 +196,11 @@ static void serve_waiting(struct delivery_budget *budget)
 {
     while (!list_empty(&budget->waiting)) {
         struct delivery_window *w = LIST_ITEM(budget->waiting.next, struct delivery_window, waiting_link);
-        if (budget->bytes >= (LARGE_BUDGETS + needs_little(w)) * budget->bytes_max) return;
+        if (used_bytes(budget) >= (LARGE_BUDGETS + w->extra_budgets) * budget->bytes_max) return;
         list_remove(&w->waiting_link);
-        set_window(w, w->needed, false);
+        if (!w->extra_budgets) budget->moved_ms = w->port->broker->now_ms;
+        if (w->get) repeat_get(w);
+        else set_window(w, w->needed, false);
         w->is_for_one_message = true;
     }
 }
@@ -172,7 +211,7 @@ void delivery_window_open(struct port *p)
 {
     if (p->window) return;
     struct delivery_window *w = p->window = mem_zalloc(sizeof *w);
-    *w = (struct delivery_window){.port = p, .used_ms = p->broker->now_ms};
+    *w = (struct delivery_window){.port = p, .budget = p->broker->ports->delivery_budget, .used_ms = p->broker->now_ms};
     list_init(&w->charged_link);
     list_init(&w->waiting_link);
     list_init(&w->unread_link);
@@ -195,16 +234,35 @@ void delivery_window_close(struct port *p)
     p->window = NULL;
 }
 
+static bool is_modest(const struct delivery_window *w)
+{
+    return w->needed <= budget_of(w)->bytes_max / MODEST_PART;
+}
+
+static void wait_in_line(struct delivery_window *w, uint32_t bytes)
+{
+    struct list *waiting = &budget_of(w)->waiting, *behind = waiting;
+    w->needed = bytes;
+    if (!list_empty(&w->waiting_link)) return;
+    w->extra_budgets = is_modest(w);
+    /* While the line moves, new clients are not passed. */
+    w->extra_budgets += w->port->broker->now_ms >= w->budget->moved_ms + IDLE_MS && is_working(w);
+    while (behind->previous != waiting &&
+           LIST_ITEM(behind->previous, struct delivery_window, waiting_link)->extra_budgets < w->extra_budgets)
+        behind = behind->previous;
+    list_insert_before(behind, &w->waiting_link);
+}
+
 void delivery_window_request(struct port *p, uint32_t bytes)
 {
-    struct delivery_window *w = p->window;
-    w->needed = bytes;
-    struct list *waiting = &budget_of(w)->waiting, *behind = waiting;
-    while (needs_little(w) && behind->previous != waiting &&
-           !needs_little(LIST_ITEM(behind->previous, struct delivery_window, waiting_link)))
-        behind = behind->previous;
-    if (list_empty(&w->waiting_link)) list_insert_before(behind, &w->waiting_link);
-    serve_waiting(budget_of(w));
+    wait_in_line(p->window, bytes);
+    serve_waiting(budget_of(p->window));
+}
+
+void delivery_window_note_pooled(struct port *p, uint64_t bytes)
+{
+    p->window->pooled = pooled_bytes(p->window) + bytes;
+    p->window->pooled_from = p->received_bytes;
 }
 
 /* A consumer without a prefetch count may never acknowledge. This is repeated, because basic.qos can lift the limit. */
@@ -221,7 +279,9 @@ static void grow_if_used(struct delivery_window *w)
     if (w->port->received_bytes - w->used_from < w->current.bytes) return;
     w->used_from = w->port->received_bytes;
     w->used_ms = w->port->broker->now_ms;
-    uint64_t bytes = u64_min((uint64_t)GROWTH_FACTOR * w->current.bytes, free_share(budget_of(w)));
+    uint64_t share = free_share(budget_of(w)), spare = working_share(budget_of(w));
+    if (spare > most(share, (uint64_t)2 * w->current.bytes) && is_working(w)) share = spare;
+    uint64_t bytes = u64_min((uint64_t)GROWTH_FACTOR * w->current.bytes, share);
     if (bytes > w->current.bytes) set_window(w, bytes, false);
 }
 
@@ -275,16 +335,66 @@ static void pause_stuck(struct delivery_budget *budget)
     }
 }
 
+/* Clients that read pass those that may be stuck, once the line has stopped. */
+static void promote_working(struct broker *b, struct delivery_budget *budget)
+{
+    if (b->now_ms < budget->moved_ms + IDLE_MS) return;
+    LIST_FOR_SAFE(&budget->waiting, link) {
+        struct delivery_window *w = LIST_ITEM(link, struct delivery_window, waiting_link);
+        if (w->extra_budgets > is_modest(w) || !is_working(w)) continue;
+        list_remove(link);
+        wait_in_line(w, w->needed);
+    }
+}
+
+void delivery_budget_flush(struct broker *b)
+{
+    serve_waiting(b->ports->delivery_budget);
+}
+
 void delivery_budget_tick(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget;
+    promote_working(b, budget);
     serve_waiting(budget);
     pause_stuck(budget);
-    if (budget->bytes < budget->bytes_max / 2 || !has_windows(b)) return;
+    if (used_bytes(budget) < budget->bytes_max / 2 || !has_windows(b)) return;
     LIST_FOR(&budget->charged, link) {
         struct delivery_window *w = LIST_ITEM(link, struct delivery_window, charged_link);
         bool is_idle = b->now_ms - w->used_ms >= IDLE_MS || (w->is_for_one_message && !list_empty(&budget->waiting));
         bool is_reducible = w->current.bytes > most(w->assured, assured_bytes(budget));
         if (is_idle && is_reducible && !w->command_number && port_is_synced(w->port)) set_window(w, 0, false);
     }
+}
+
+/* --- basic.get --- */
+
+bool delivery_get_must_reserve(const struct broker *b)
+{
+    return free_share(b->ports->delivery_budget) < PORT_WINDOW_BYTES && has_windows(b);
+}
+
+void delivery_get_reserve(struct question *q, uint32_t bytes)
+{
+    if (q->reservation) return; /* A new leader has repeated the reply. */
+    struct delivery_window *w = q->reservation = mem_alloc(sizeof *w);
+    *w = (struct delivery_window){.port = q->port, .get = q, .budget = q->broker->ports->delivery_budget};
+    list_init(&w->waiting_link);
+    wait_in_line(w, bytes);
+    serve_waiting(w->budget);
+}
+
+bool delivery_get_waits(const struct question *q)
+{
+    return q->reservation && !q->reservation->charged;
+}
+
+void delivery_get_release(struct question *q)
+{
+    struct delivery_window *w = q->reservation;
+    if (!w) return;
+    w->budget->bytes -= w->charged;
+    list_remove(&w->waiting_link);
+    mem_free(w);
+    q->reservation = NULL;
 }

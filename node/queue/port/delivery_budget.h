@@ -4,6 +4,9 @@
  * messages for a client that does not read stay on disk. A window grows while its client reads all of it, and shrinks
  * while it is idle and memory is short. Every port keeps a small window for small messages.
  *
+ * A large body counts once, in the shard's pool (node/queue/client/output_pool.h), from when it has arrived. A part of
+ * the budget is only for clients that have shown that they read.
+ *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_DELIVERY_BUDGET_H
 #define WARREN_NODE_QUEUE_PORT_DELIVERY_BUDGET_H
@@ -13,6 +16,7 @@
 
 struct broker;
 struct port;
+struct question;
 
 void delivery_budget_open(struct broker *b);
 void delivery_budget_close(struct broker *b);
@@ -20,6 +24,8 @@ void delivery_budget_close(struct broker *b);
 void delivery_budget_set_watermark(struct broker *b, uint64_t watermark);
 /* For simulations, whose messages are small: sets the budget itself. */
 void delivery_budget_set_bytes(struct broker *b, uint64_t bytes);
+/* Gives the room of bodies that clients have read to waiting messages. */
+void delivery_budget_flush(struct broker *b);
 /* Shrinks idle windows while memory is short. */
 void delivery_budget_tick(struct broker *b);
 
@@ -27,10 +33,21 @@ void delivery_budget_tick(struct broker *b);
 void delivery_window_open(struct port *p);
 /* Releases it, if the port has one. */
 void delivery_window_close(struct port *p);
-/* The next two need a port with a window. Call this one when it has taken a delivery, its client has read some, or its
+/* The next three need a port with a window. Call this one when it has taken a delivery, its client has read some, or its
  * commands have been applied. */
 void delivery_window_update(struct port *p);
 /* The next message needs a window of this size. */
 void delivery_window_request(struct port *p, uint32_t bytes);
+/* So many bytes of the delivery in hand go to the pool. */
+void delivery_window_note_pooled(struct port *p, uint64_t bytes);
+
+/* Returns true if basic.get needs a reservation for a large message. */
+bool delivery_get_must_reserve(const struct broker *b);
+/* Repeats the request when a message of this size has room. */
+void delivery_get_reserve(struct question *q, uint32_t bytes);
+/* Returns true until then. */
+bool delivery_get_waits(const struct question *q);
+/* Releases the request's reservation, if it has one. */
+void delivery_get_release(struct question *q);
 
 #endif

@@ -1,6 +1,8 @@
 /* The readers of one page of retained MQTT messages, or of a queue that is being browsed. The page counts for the read
  * budget until the session asks for the next one or ends the read. */
+#include "node/queue/client/output_pool.h"
 #include "node/queue/port/port_internal.h"
+#include "router/members.h"
 
 enum { RETRY_MS = 1000, RETAINED_ID = 0 };
 
@@ -16,13 +18,17 @@ static struct mail *request(struct client_reader *base)
     struct mail *m = mail_create(r->request ? MAIL_RETAINED_READ : MAIL_BROWSE);
     if (r->request) m->part = (struct part){blob_ref(r->request), 0, r->request->size};
     else m->browse.queue = r->queue, m->browse.position = r->position;
+    if (topology_level(base->channel->connection->broker->params.topology) >= LEVEL_OF_VERSION_1_1)
+        m->browse.bytes_max = read_claim_limit(&base->claim, base->channel->connection);
     return m;
 }
 
 /* A page without bytes tells the session that it is waiting for memory, and not for a replica. */
 static void reply(struct client_reader *r, const struct mail *m)
 {
-    struct part page = reader_admit(r, m->part.size) ? m->part : (struct part){0};
+    r->claim.has_large_bodies = m->part.size > OUTPUT_COPIED_MAX;
+    if (m->page.needed_bytes) read_claim_reserve(&r->claim, r->channel->connection, m->page.needed_bytes);
+    struct part page = !m->page.needed_bytes && reader_admit(r, m->part.size) ? m->part : (struct part){0};
     session_piece(r->channel->connection->session, r->channel->number, (uint32_t)r->id, page, 0);
 }
 

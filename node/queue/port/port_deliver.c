@@ -1,4 +1,5 @@
 /* Deliveries at the port they are for: taken in their order, without a loss, and told as received in time. */
+#include "node/queue/client/output_pool.h"
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/port/delivery_budget.h"
@@ -40,7 +41,7 @@ void port_settled(struct port *p, const struct effect *e)
 static void deliver_annotated(struct port *p, struct session_delivery *delivery, struct slice annotations)
 {
     struct buf merged = {0};
-    if (content_annotate(&delivery->content, annotations, &merged)) delivery->blob = NULL;
+    content_annotate(&delivery->content, annotations, &merged);
     session_deliver(p->channel->connection->session, p->channel->number, delivery);
     buf_close(&merged);
 }
@@ -73,6 +74,8 @@ void port_deliver(struct port *p, const struct effect *e)
                     (unsigned long long)e->queue);
         return;
     }
+    if (delivery.content.body.size > OUTPUT_COPIED_MAX && p->window)
+        delivery_window_note_pooled(p, delivery.content.body.size);
     if (e->text.size) deliver_annotated(p, &delivery, e->text);
     else session_deliver(session, p->channel->number, &delivery);
     took(p);

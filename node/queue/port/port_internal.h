@@ -269,6 +269,8 @@ struct question {
     bool of_broker;                                                /* ports.refreshing is about this one */
     void (*done)(void *arg, const struct broker_changed *changed); /* broker_change() */
     void *done_arg;
+    uint8_t get_flags;
+    struct delivery_window *reservation; /* of a GET for a large message */
     uint32_t reader;             /* SEEK */
     uint64_t owner;              /* owners.c: who has the queue; 0: not asked yet */
     uint64_t owner_asked;        /* what the answer will name */

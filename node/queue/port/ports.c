@@ -81,6 +81,7 @@ void ports_flush(struct broker *b)
     if (b->ports->has_outdated) ports_close_outdated(b);
     owners_turn(b);
     patience_turn(b);
+    delivery_budget_flush(b);
     while (!list_empty(dirty)) {
         struct port *p = LIST_ITEM(dirty->next, struct port, dirty_link);
         if (patience_takes(p)) continue;

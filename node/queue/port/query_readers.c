@@ -1,5 +1,6 @@
 /* The readers that ask about many streams at once (node/queue/client/stream_query.h). A channel has one for each group,
  * so each query replaces the one before at the replica. */
+#include "node/queue/client/output_pool.h"
 #include "node/queue/mail/stream_mail.h"
 #include "node/queue/port/port_internal.h"
 
@@ -30,6 +31,7 @@ static void reply(struct client_reader *base, const struct mail *m)
         results[i] = stream_mail_result(m, i);
         if (results[i].range.size > largest) largest = results[i].range.size;
     }
+    base->claim.has_large_bodies = largest > OUTPUT_COPIED_MAX;
     if (m->effects.count && reader_admit(base, largest)) {
         buf_close(&r->items);
         r->query.done(r->query.arg, base->group, results, m->effects.count);
@@ -70,6 +72,7 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
         buf_set(&r->followed, buf_slice(&r->items));
         r->followed_ms = ((struct broker_connection *)self)->broker->now_ms;
     }
+    r->base.takes_turns = query->kind == STREAM_QUERY_READ;
     reader_ask(&r->base, query->kind == STREAM_QUERY_WATCH ? WATCH_RETRY_MS : RETRY_MS);
     if (query->kind == STREAM_QUERY_CURRENT_ENDS) reader_await_commit(&r->base);
 }

@@ -1,5 +1,6 @@
 /* Questions: what a channel asked and waits for. A change of a queue has two halves, one at the meta group and one at
  * the queue's group; the answer is given when both are done. */
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
@@ -53,6 +54,7 @@ static void leave_channel(struct question *q)
 void question_free(struct question *q)
 {
     events_replied(q, NULL);
+    delivery_get_release(q);
     leave_channel(q);
     list_remove(&q->port_link);
     list_remove(&q->broker_link);
@@ -476,6 +478,10 @@ void question_replied(struct question *q, const struct effect *e)
         }
         if (e->code == REPLY_NOT_FOUND && declare_it_here(q, b)) return;
         break;
+    case QUESTION_GET:
+        if (e->code != REPLY_EMPTY || !e->result.counts.messages || !q->channel) break;
+        delivery_get_reserve(q, (uint32_t)e->result.counts.messages);
+        return;
     case QUESTION_SEEK:
         if (q->channel)
             reader_found(q->channel, q->reader, e->code == REPLY_OK, e->result.position.offset,
@@ -561,7 +567,8 @@ void questions_tick(struct broker *b)
             delete_without_its_group(q);
             continue;
         }
-        if (q->kind == QUESTION_HOUSEKEEPING || is_on_its_way(q)) { /* must be done some time, or will be */
+        if (q->kind == QUESTION_HOUSEKEEPING || delivery_get_waits(q) ||
+            is_on_its_way(q)) { /* must be done some time, or will be */
             ask_later(q);
             continue;
         }

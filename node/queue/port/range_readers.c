@@ -2,6 +2,7 @@
  *
  * The group's leader says by mail where a consumer begins. If that fails, the request becomes a SEEK command, which is
  * answered whatever happens, and costs an entry in the log. */
+#include "node/queue/client/output_pool.h"
 #include "node/queue/content/range_limit.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/port_internal.h"
@@ -61,13 +62,28 @@ static void read_on(struct range_reader *r)
     if (r->base.followed_queue && r->wanted) reader_ask(&r->base, READ_RETRY_MS);
 }
 
+/* The stream protocol, which asks for the newest batch, sends a whole batch as one body. */
+static bool has_large_bodies(const struct range_reader *r, struct part range)
+{
+    struct run_piece piece;
+    if (range.size <= OUTPUT_COPIED_MAX || !run_piece_open(range, &piece)) return false;
+    for (uint32_t i = 0; i < piece.lines; i++) {
+        struct run_line line = run_piece_line(&piece, i);
+        if (line.size > (uint64_t)line.messages * OUTPUT_COPIED_MAX) return true;
+    }
+    return r->what.wants_newest;
+}
+
 static void take_range(struct range_reader *r, const struct mail *m)
 {
     const struct backend_channel *c = r->base.channel;
     uint64_t next = m->piece.next;
     struct blob *shorter = range_limit(m->part, &next);
     struct part range = shorter ? (struct part){shorter, 0, shorter->size} : m->part;
-    if (reader_admit(&r->base, range_memory(range))) {
+    uint64_t bytes = range_memory(range);
+    r->base.claim.has_large_bodies = has_large_bodies(r, range);
+    if (reader_admit(&r->base, bytes)) {
+        if (bytes) read_claim_keep(&r->base.claim, c->connection, range.blob, bytes - range.size);
         r->offset = next;
         r->not_before_ms = 0;
         r->wanted--;

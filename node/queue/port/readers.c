@@ -14,6 +14,7 @@ struct readers {
     struct list all;
     struct list committing, queued, queued_pages, posted; /* by request_link */
     unsigned counted_pages;
+    uint64_t channels; /* that have readers */
     uint32_t counter;
 };
 
@@ -43,7 +44,7 @@ static void move_to(struct list *list, struct client_reader *r)
 static void enqueue(void *arg)
 {
     struct client_reader *r = arg;
-    move_to(r->kind->reads_pages ? &registry_of(r)->queued_pages : &registry_of(r)->queued, r);
+    move_to(r->takes_turns ? &registry_of(r)->queued_pages : &registry_of(r)->queued, r);
 }
 
 void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uint64_t id, uint32_t group)
@@ -52,7 +53,7 @@ void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uin
     struct readers *all = b->ports->readers;
     struct client_reader *r = mem_zalloc(kind->size), *former = map_u64_get(&c->readers, id);
     if (former) reader_close(former);
-    *r = (struct client_reader){.kind = kind, .channel = c, .id = id, .group = group};
+    *r = (struct client_reader){.kind = kind, .channel = c, .id = id, .group = group, .takes_turns = kind->reads_pages};
     r->claim = (struct read_claim){
         .ask_again = enqueue, .drop = kind->drop, .arg = r, .is_part_of_request = kind->is_part_of_request};
     do r->key = port_id(b->params.node, b->epoch, ++all->counter * BROKER_SHARDS_MAX + b->params.shard);
@@ -60,6 +61,7 @@ void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uin
     list_init(&r->request_link);
     list_append(&all->all, &r->link);
     map_u64_set(&all->by_key, r->key, r);
+    if (!c->readers.count) read_budget_set_readers(b, ++all->channels);
     map_u64_set(&c->readers, id, r);
     return r;
 }
@@ -77,6 +79,7 @@ static void destroy(struct client_reader *r)
 void reader_close(struct client_reader *r)
 {
     map_u64_remove(&r->channel->readers, r->id);
+    registry_of(r)->channels -= !r->channel->readers.count;
     if (!r->channel->readers.count) map_u64_close(&r->channel->readers);
     destroy(r);
 }
@@ -97,6 +100,7 @@ void backend_read_end(void *self, struct backend_channel *c, uint32_t id)
 void readers_close_channel(struct backend_channel *c)
 {
     struct client_reader *r;
+    if (c->readers.count) c->connection->broker->ports->readers->channels--;
     for (size_t at = 0; (r = map_u64_next(&c->readers, &at, NULL));) destroy(r);
     map_u64_close(&c->readers);
 }
@@ -168,7 +172,7 @@ static void post(struct broker *b, struct client_reader *r)
     r->posted_ms = b->now_ms;
     r->was_posted = true;
     move_to(&b->ports->readers->posted, r);
-    r->is_counted = r->kind->reads_pages;
+    r->is_counted = r->takes_turns;
     b->ports->readers->counted_pages += r->is_counted;
     if (m->type == MAIL_SEEK) broker_post_to_group(b, m);
     else broker_post_read(b, m);
@@ -282,6 +286,7 @@ void readers_leader_changed(struct broker *b, uint32_t group)
 
 void readers_tick(struct broker *b)
 {
+    read_budget_set_readers(b, b->ports->readers->channels);
     LIST_FOR(&b->ports->readers->all, link) { /* The queue may have been deleted before the reader had its position. */
         const struct client_reader *r = LIST_ITEM(link, struct client_reader, link);
         b->ports->readers_look |= !r->was_posted && has_lost_its_queue(b, r);

@@ -24,7 +24,7 @@ struct reader_kind {
     bool (*drop)(void *r); /* See struct read_claim. */
     void (*list)(struct client_reader *r, reader_visit visit, void *arg);
     void (*close)(struct client_reader *r);
-    bool reads_pages;        /* Only a few such requests are under way at once, and their retries back off. */
+    bool reads_pages;        /* Its requests take turns, and their retries back off. */
     bool is_part_of_request; /* See struct read_claim. */
 };
 
@@ -39,6 +39,7 @@ struct client_reader {
     uint64_t posted_ms;
     uint32_t retry_ms;
     bool was_posted; /* The current request has been sent before. */
+    bool takes_turns; /* Only a few such requests are under way at once. */
     bool is_counted, is_cancelled;
     struct read_claim claim;
     struct list link, request_link; /* The second is in no list without a request, and while it waits for the budget. */

@@ -6,6 +6,7 @@
 #include "node/runtime/engine/engine_internal.h"
 
 enum { UNSAVED_BYTES_MIN = 8 << 20 }; /* Smaller checkpoints would cost more than they free. */
+enum { PEER_BYTES_MIN = 32 << 20, PEER_BYTES_MAX = 256 << 20 }; /* The second is far below LINK_QUEUE_MAX. */
 
 void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
 {
@@ -13,6 +14,8 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
     e->memory_watermark = bytes;
     e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
+    uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
+    e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;
     read_budget_set_watermark(e->broker, bytes);
     delivery_budget_set_watermark(e->broker, bytes);
 }

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/log_format.h"
 #include "base/mem.h"
+#include "base/memory_budget.h"
 #include "base/moments.h"
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/shard/audit.h"
@@ -287,6 +288,9 @@ static void on_look(void *self)
 {
     struct runner *r = self;
     uint64_t now_ms = loop_now_ms(r->worker_host.loop), nodes = look_around(r);
+    uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
+    r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
+    r->worker_host.budget = &r->budget;
     stop_others(r, nodes);
     start_missing(r, &r->fixed, nodes, now_ms);
     start_missing(r, &r->dynamic, nodes, now_ms);

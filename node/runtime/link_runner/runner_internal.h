@@ -28,6 +28,7 @@ struct runner {
     struct node *node;
     const struct node_settings *settings;
     struct worker_host worker_host;
+    struct relay_budget budget;
     struct cluster_identity cluster; /* as of registry_version */
     struct loop_thread *thread;
     struct loop_timer *timer;

@@ -127,6 +127,7 @@ void worker_turn(struct worker *w)
     w->in_turn = true;
     while (w->again) {
         w->again = false;
+        if (w->host->budget) relay_charge(&w->bridge->relay, w->host->budget);
         if (w->shovel) shovel_turn(w->shovel, now_ms);
         else if (w->cleanup) shovel_cleanup_turn(w->cleanup, now_ms);
         else if (w->exchange_link) exchange_link_turn(w->exchange_link, now_ms);

@@ -19,6 +19,7 @@ enum { WORKER_DRAIN_MS = 1000 /* for outstanding confirms; less than RUNNER_SETT
 
 struct worker_host {
     struct uv_loop_s *loop;
+    struct relay_budget *budget; /* NULL: none */
     const char *cluster_name;
     const char *cluster_id; /* router/cluster_identity.h */
     uint64_t backup_ms, clock_id; /* as in struct shovel_identity */

@@ -51,7 +51,8 @@ enum {
     CONNECTIONS_LOOK_MS = 300,        /* how late a deadline of a session may be noticed; with the broker's tick */
     CONNECTIONS_TICK_MS = 5,          /* the same for a Kafka session */
     CONNECTIONS_IDLE_LOOK_MS = 3000,  /* between two looks while none is due and nothing happens */
-    REASON_MAX = 1024                 /* bytes of a log line's */
+    CONNECTION_TURN_BYTES = 256 << 10,
+    REASON_MAX = 1024 /* bytes of a log line's */
 };
 
 /* Whatever happens to a connection may bring its deadline nearer. */
@@ -446,7 +447,13 @@ static void write_one(struct connection *c)
     struct buf *out = session_output(c->session);
     bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
     if (out->size) {
-        net_socket_write(c->socket, out);
+        /* The pieces of a large body are small while many clients read one. */
+        size_t written = 0;
+        do {
+            written += out->size;
+            net_socket_write(c->socket, out);
+        } while (written < CONNECTION_TURN_BYTES && !out->size && net_socket_flushed(c->socket) &&
+                 session_output(c->session)->size);
         session_written(c->session, shard_now_ms(s));
         bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */
         if (more && !pause_bulk(c)) touch(c);
@@ -458,7 +465,8 @@ static void write_one(struct connection *c)
     }
     if (wants && (was_over || broker_connection_behind(c->broker))) broker_connection_drained(c->broker);
     s->waits[WAIT_READER] += !wants && !c->over_high_water;
-    c->over_high_water = !wants;
+    /* session_drained() may have filled the output again, and the socket may empty it before the next call. */
+    c->over_high_water = !wants || (was_over && !session_wants_deliveries(c->session));
     if (session_state(c->session) != SESSION_CLOSED) return;
     bool owes = owes_messages(c), sent = !out->size && net_socket_flushed(c->socket);
     /* After the close, a heart-beat would reset the connection, and the kernel would drop what it still holds. */

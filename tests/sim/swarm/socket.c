@@ -29,6 +29,7 @@ void client_socket_close(struct client_socket *socket)
     session_destroy(socket->session);
     broker_connection_close(socket->broker);
     buf_close(&socket->input);
+    buf_close(&socket->output);
     socket->node = 0;
 }
 
@@ -62,13 +63,16 @@ const struct buf *client_socket_exchange(struct client_socket *socket)
     write_input(socket, w->now_ms);
     if (session_deadline_ms(session) <= w->now_ms) session_tick(session, w->now_ms);
     session_turn_end(session, w->now_ms);
-    return w->now_ms < socket->reads_from_ms ? NULL : session_output(session);
+    if (w->now_ms < socket->reads_from_ms) return NULL;
+    for (struct buf *piece; (piece = session_output(session))->size; buf_clear(piece))
+        buf_put_slice(&socket->output, buf_slice(piece));
+    return &socket->output;
 }
 
 bool client_socket_consume(struct client_socket *socket, size_t size)
 {
     if (size) {
-        buf_consume(session_output(socket->session), size);
+        buf_consume(&socket->output, size);
         session_written(socket->session, swarm_now_ms(socket->s));
         session_drained(socket->session, swarm_now_ms(socket->s));
         broker_connection_drained(socket->broker);

@@ -13,6 +13,7 @@ struct client_socket {
     struct broker_connection *broker;
     struct session *session; /* The owner creates and attaches it; the socket destroys it. */
     struct buf input;        /* that the session has not taken yet */
+    struct buf output;       /* that the client has not parsed yet; a large frame comes in pieces */
     uint64_t writes_from_ms, reads_from_ms;
     bool blocked;
 };

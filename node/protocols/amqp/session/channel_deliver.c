@@ -83,7 +83,7 @@ static struct slice identity_of(const struct amqp_session *s, struct consumer *c
 /* True: the body follows. */
 static bool put_body(struct amqp_delivery *out, const struct session_delivery *d)
 {
-    bool large = session_output_is_large(d);
+    bool large = conn_is_large(d->content.body);
     if (large) out->body_follows = d->content.body.size;
     else out->body = d->content.body;
     return large;
@@ -127,7 +127,7 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
     };
     bool large = put_body(&out, d);
     amqp_deliver_put(&s->conn.output, ch->number, s->frame_max, &out);
-    if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
+    if (large) conn_put_body(&s->conn, ch->number, conn_hold_body(&s->conn, d, d->content.body));
     buf_close(&space);
     deliveries_count(&ch->deliveries, d, c->queue, c->counts, c->no_ack);
     record(ch, d, tag, c->no_ack, c->counts);
@@ -155,7 +155,7 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
     };
     bool large = put_body(&out, d);
     amqp_get_ok_put(&s->conn.output, ch->number, s->frame_max, &out);
-    if (large) conn_put_body(&s->conn, ch->number, d->blob, d->content.body);
+    if (large) conn_put_body(&s->conn, ch->number, conn_hold_body(&s->conn, d, d->content.body));
     buf_close(&space);
     uint16_t number = counts_number(&ch->counts, q->queue);
     deliveries_count(&ch->deliveries, d, q->queue, number, q->no_ack);

@@ -9,6 +9,7 @@
 struct held_delivery {
     struct list link;
     struct session_delivery delivery; /* its content points into `bytes` */
+    struct output_hold large_body;
     uint8_t bytes[];
 };
 
@@ -25,19 +26,23 @@ bool channel_must_hold(const struct channel *ch)
 void channel_hold(struct channel *ch, const struct session_delivery *d)
 {
     const struct content *c = &d->content;
-    size_t size = c->exchange.size + c->routing_key.size + c->properties.size + c->body.size;
+    struct slice copied = conn_is_large(c->body) ? slice_str("") : c->body;
+    size_t size = c->exchange.size + c->routing_key.size + c->properties.size + copied.size;
     struct held_delivery *h = mem_alloc(sizeof *h + size);
     uint8_t *at = h->bytes;
     h->delivery = *d;
-    h->delivery.blob = NULL;
+    h->large_body = conn_is_large(c->body) ? conn_hold_body(&ch->session->conn, d, c->body) : (struct output_hold){0};
+    h->delivery.blob = output_hold_blob(&h->large_body);
     h->delivery.content = (struct content){slice_copy_to(&at, c->exchange), slice_copy_to(&at, c->routing_key),
-                                           slice_copy_to(&at, c->properties), slice_copy_to(&at, c->body)};
+                                           slice_copy_to(&at, c->properties), slice_copy_to(&at, copied)};
+    if (h->large_body.body) h->delivery.content.body = h->large_body.bytes;
     list_append(&ch->held, &h->link);
 }
 
 static void drop(struct held_delivery *h)
 {
     list_remove(&h->link);
+    output_hold_release(&h->large_body);
     mem_free(h);
 }
 

@@ -299,7 +299,8 @@ static struct slice with_offset(struct log_consumer *l, struct slice properties,
 
 static void deliver(struct channel *ch, struct consumer *c, uint64_t offset, const struct content *content)
 {
-    struct session_delivery d = {.consumer = c->id, .place = offset, .content = *content};
+    struct session_delivery d = {
+        .consumer = c->id, .place = offset, .content = *content, .blob = c->log->reader.range.bytes.blob};
     if (c->identify) d.place ^= fork_point_id_at(ch->session->link_fork, offset);
     d.dseq = (offset & UINT32_MAX) << 32 | c->id;
     d.content.properties = with_offset(c->log, content->properties, offset);

@@ -41,11 +41,11 @@ static void destroy(struct conn *conn)
     buf_close(&s->connection_name);
 }
 
-static size_t put_body(const struct conn *conn, struct buf *out, uint16_t channel, struct slice body)
+static size_t put_body(const struct conn *conn, struct buf *out, uint16_t channel, struct slice body, size_t size_max)
 {
     uint32_t frame_max = amqp_of(&conn->session)->frame_max;
-    size_t frame = frame_max ? frame_max - AMQP_FRAME_OVERHEAD : SESSION_PIECE;
-    size_t size = frame < SESSION_PIECE ? SESSION_PIECE / frame * frame : frame; /* whole frames */
+    size_t frame = frame_max && frame_max <= size_max ? frame_max : size_max;
+    size_t size = size_max / frame * (frame - AMQP_FRAME_OVERHEAD); /* whole frames */
     if (size < body.size) body.size = size;
     amqp_body_put(out, channel, body, frame_max);
     return body.size;

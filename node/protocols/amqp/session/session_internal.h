@@ -24,7 +24,6 @@ enum {
     SESSION_CLOSE_TIMEOUT_MS = 30000, /* for the client's close-ok */
     SESSION_IDLE_MS = 5000,           /* for which a connection keeps empty buffers */
     SESSION_TEXT_SIZE = 1024,         /* of a reply text before it is cut to a short string */
-    SESSION_PIECE = 256 << 10,        /* bytes of a large body that the socket gets at a time */
     SESSION_LARGE_MIN = 1 << 20,      /* bytes of a body that is not copied from where it is gathered */
 };
 
@@ -74,12 +73,6 @@ extern const struct conn_protocol amqp_protocol; /* protocol.c */
 static inline struct amqp_session *amqp_of(const struct session *session)
 {
     return (struct amqp_session *)session;
-}
-
-/* Returns true if the body is to follow by conn_put_body(), piece by piece, instead of being copied at once. */
-static inline bool session_output_is_large(const struct session_delivery *d)
-{
-    return d->blob && d->content.body.size > 2 * SESSION_PIECE;
 }
 
 /* These implement struct conn_protocol. */

@@ -7,6 +7,7 @@ struct transmission {
     struct list order; /* In the session's `waiting`. */
     struct amqp10_link *link;
     struct slice rest;     /* Of a waiting message, the bytes follow this struct. */
+    struct output_hold tail; /* The end of a large message, which follows `rest`. */
     size_t response_bytes; /* What it adds to the connection's. */
     uint64_t dseq;
     uint32_t group, delivery_id;
@@ -16,6 +17,11 @@ struct transmission {
 bool amqp10_session_can_send(const struct amqp10_session *s)
 {
     return list_empty(&s->waiting) && s->remote_window && amqp10_wants_deliveries(&s->connection->conn.session);
+}
+
+static size_t unsent_bytes(const struct transmission *t)
+{
+    return t->rest.size + t->tail.bytes.size;
 }
 
 static void send_frame(struct transmission *t)
@@ -34,20 +40,25 @@ static void send_frame(struct transmission *t)
                                        .message_format = amqp10_some(0),
                                        .settled = settled};
     size_t start = c->conn.output.size;
-    size_t sent = amqp10_frame_put_transfer(&c->conn.output, s->number, &transfer, t->rest, c->client_frame_max);
-    conn_emit(&c->conn, start);
-    t->rest = slice_of(t->rest.data + sent, t->rest.size - sent);
+    size_t sent =
+        amqp10_frame_put_transfer_head(&c->conn.output, s->number, &transfer, unsent_bytes(t), c->client_frame_max);
+    size_t copied = sent < t->rest.size ? sent : t->rest.size;
+    buf_put(&c->conn.output, t->rest.data, copied);
+    t->rest = slice_of(t->rest.data + copied, t->rest.size - copied);
+    if (copied == sent) conn_emit(&c->conn, start);
+    else conn_emit_with_body(&c->conn, start, output_hold_split(&t->tail, sent - copied), slice_str(""));
+    if (t->tail.body && !unsent_bytes(t)) output_hold_release(&t->tail);
     s->next_outgoing_id++;
     s->remote_window--;
-    if (settled && !t->rest.size) amqp10_settle(s, t->group, t->dseq, SETTLE_ACK);
+    if (settled && !unsent_bytes(t)) amqp10_settle(s, t->group, t->dseq, SETTLE_ACK);
 }
 
 /* Returns true if the whole message has left. */
 static bool transmit(struct transmission *t)
 {
     const struct amqp10_session *s = t->link->session;
-    while (t->rest.size && s->remote_window && amqp10_wants_deliveries(&s->connection->conn.session)) send_frame(t);
-    return !t->rest.size;
+    while (unsent_bytes(t) && s->remote_window && amqp10_wants_deliveries(&s->connection->conn.session)) send_frame(t);
+    return !unsent_bytes(t);
 }
 
 bool amqp10_link_send(struct amqp10_link *link, struct slice payload, const struct session_delivery *d)
@@ -63,6 +74,12 @@ bool amqp10_link_send(struct amqp10_link *link, struct slice payload, const stru
     link->credit--;
     link->delivery_count++;
     if (d) deliveries_count(&s->deliveries, d, link->queue, link->counts, link->settle_mode == AMQP10_SEND_SETTLED);
+    /* The header and the annotations of a queue's message can differ between its consumers. */
+    size_t common = !d ? 0 : d->group && d->content.body.size < payload.size ? d->content.body.size : payload.size;
+    if (common > OUTPUT_COPIED_MAX) {
+        t.rest.size -= common;
+        t.tail = conn_hold_body(&s->connection->conn, d, slice_of(payload.data + t.rest.size, common));
+    }
     if (list_empty(&s->waiting) && transmit(&t)) return true;
     struct transmission *kept = mem_alloc(sizeof *kept + t.rest.size);
     *kept = t;
@@ -84,7 +101,9 @@ void amqp10_deliver(struct session *session, uint16_t channel, const struct sess
     if (link && link->credit && amqp10_link_is_open(link)) {
         buf_clear(message);
         amqp10_delivery_put(message, d);
-        if (amqp10_link_send(link, buf_slice(message), d)) return;
+        bool is_sent = amqp10_link_send(link, buf_slice(message), d);
+        if (conn_is_large(d->content.body)) buf_close(message);
+        if (is_sent) return;
     }
     amqp10_settle(s, d->group, d->dseq, SETTLE_UNSEEN);
 }
@@ -94,6 +113,7 @@ static void discard(struct transmission *t)
     t->link->waiting--;
     t->link->session->connection->response_bytes -= t->response_bytes;
     list_remove(&t->order);
+    output_hold_release(&t->tail);
     mem_free(t);
 }
 

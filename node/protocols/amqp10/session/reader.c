@@ -203,11 +203,10 @@ void amqp10_piece(struct session *session, uint16_t channel, uint32_t id, struct
     if (r) stream_reader_receive(&r->stream, piece);
 }
 
-/* A transfer that waits for the session's window is a copy, which has to keep counting towards the read budget. */
 struct stream_reader *amqp10_idle_reader(struct session *session, uint16_t channel, uint32_t id)
 {
     struct amqp10_reader *r = find_reader(session, channel, id);
-    return r && !r->next_part && list_empty(&r->link->session->waiting) ? &r->stream : NULL;
+    return r && !r->next_part ? &r->stream : NULL;
 }
 
 /* Expressions can cost far more than the bytes that they look at, so each connection has a budget for them in a turn. */
@@ -258,7 +257,7 @@ static void deliver(struct amqp10_reader *r)
         if (!amqp10_link_send(link, buf_slice(&c->message), &d)) break;
         *(link->settle_mode == AMQP10_SEND_SETTLED ? &reads.deliver_no_ack : &reads.deliver) += 1;
     }
-    if (c->message.capacity > MEM_MAPPED_FROM) buf_close(&c->message);
+    if (c->message.capacity > OUTPUT_COPIED_MAX) buf_close(&c->message);
     if (reads.deliver || reads.deliver_no_ack) c->backend->count_reads(c->backend->self, link->queue, &reads);
 }
 
@@ -272,6 +271,7 @@ static void browse(struct amqp10_reader *r)
         amqp10_delivery_put(message, &d);
         if (!amqp10_link_send(link, buf_slice(message), &d)) break;
     }
+    if (message->capacity > OUTPUT_COPIED_MAX) buf_close(message);
     queue_browser_pause(r->stream.browser);
 }
 

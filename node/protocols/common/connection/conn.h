@@ -75,8 +75,8 @@ struct conn_protocol {
 
     /* Takes whole frames of a client that is gone without carrying them out. Returns true at the client's goodbye. */
     bool (*skim)(struct conn *c, struct fifo *input);
-    /* Frames the next piece of a body from conn_put_body(), and returns how many of its bytes that took. */
-    size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body);
+    /* Frames at most `size_max` bytes of a body from conn_put_body(), and returns how many. NULL: it needs no frames. */
+    size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body, size_t size_max);
     /* Returns the bytes that were taken from the input for partial messages and, while blocked, for transactions. */
     size_t (*unfinished_bytes)(const struct conn *c);
     void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
@@ -210,14 +210,31 @@ static inline bool conn_output_is_full(const struct conn *c)
     return size >= CONN_LOGIN_OUTPUT_MAX && (c->phase == CONN_LOGIN || size >= CONN_OUTPUT_MAX + c->output_allowance);
 }
 
+/* Returns the size of the output at which deliveries pause. */
+static inline size_t conn_high_water(const struct conn *c)
+{
+    size_t configured = c->principal->settings->output_high_water, own = c->session.account.high_water;
+    return own && own < configured ? own : configured;
+}
+
+/* Returns true if a body belongs in the shard's pool, instead of being copied to the output. */
+static inline bool conn_is_large(struct slice body)
+{
+    return body.size > OUTPUT_COPIED_MAX;
+}
+
+/* Returns a hold on the large body of a delivery from a queue, a stream or a browser. */
+struct output_hold conn_hold_body(struct conn *c, const struct session_delivery *d, struct slice body);
 /* Returns true while the output is below its high water mark. It also serves struct session_protocol. */
 bool conn_wants_deliveries(const struct session *session);
 /* Completes the frame that was appended to `output` from `start` on. */
 void conn_emit(struct conn *c, size_t start);
 /* Follows conn_emit() for a frame that holds a whole delivery of any size. */
 void conn_delivered(struct conn *c);
-/* Sends a body after the present output, without copying it at once. Takes a reference to `blob`, which holds it. */
-void conn_put_body(struct conn *c, uint16_t channel, struct blob *blob, struct slice body);
+/* Sends a body after the present output, without copying it at once. Takes over the hold. */
+void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body);
+/* Like conn_emit(), for a frame that continues with `body` and `trailer`, which is ASCII. Takes over the hold. */
+void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer);
 /* Discards the output and frees its memory. */
 void conn_output_close(struct conn *c);
 

@@ -1,15 +1,16 @@
 /* The bytes on their way to the client. A socket moves the unwritten bytes after each write, so it gets a large message
  * in pieces, each when it has written the one before. */
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/protocols/common/connection/conn.h"
 
-enum { PIECE_BYTES = 1 << 20 };
+enum { UNDIVIDED_BYTES_MAX = 2 << 20 };
 
 struct large_output {
     struct list link;
     struct fifo frames;
-    struct blob *blob; /* Holds `body`, which follows the frames. NULL: there is none. */
-    struct slice body;
+    struct output_hold hold; /* It may be empty. */
+    struct slice body;       /* The unsent part of it, which follows the frames. */
     uint16_t channel;
 };
 
@@ -17,24 +18,35 @@ static void destroy_large(struct large_output *large)
 {
     list_remove(&large->link);
     buf_close(&large->frames.bytes);
-    blob_unref(large->blob);
+    output_hold_release(&large->hold);
     mem_free(large);
 }
 
 static void next_piece(struct conn *c)
 {
-    struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
-    struct slice frames = fifo_rest(&large->frames);
-    size_t size = frames.size < PIECE_BYTES ? frames.size : PIECE_BYTES;
-    if (size) {
-        buf_put(&c->front, frames.data, size);
-        large->frames.taken += size;
-    } else {
-        size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, large->body);
-        large->body = slice_of(large->body.data + size, large->body.size - size);
+    size_t piece = output_hold_piece_bytes(&LIST_ITEM(c->large.next, struct large_output, link)->hold);
+    if (c->front.capacity > 2 * piece) buf_close(&c->front);
+    while (c->large_bytes && c->front.size < piece / 2) {
+        struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
+        struct slice frames = fifo_rest(&large->frames);
+        size_t size = u64_min(frames.size ? frames.size : large->body.size, piece - c->front.size);
+        if (size < frames.size && large->frames.bytes.size <= UNDIVIDED_BYTES_MAX) { /* They need no copy. */
+            if (c->front.size) return;
+            buf_close(&c->front);
+            c->front = large->frames.bytes;
+            large->frames.bytes = (struct buf){0};
+            size = frames.size;
+        } else if (frames.size) {
+            buf_put(&c->front, frames.data, size);
+            large->frames.taken += size;
+        } else {
+            if (!conn_protocol_of(c)->put_body) buf_put(&c->front, large->body.data, size);
+            else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, large->body, piece);
+            large->body = slice_of(large->body.data + size, large->body.size - size);
+        }
+        c->large_bytes -= size;
+        if (!fifo_rest(&large->frames).size && !large->body.size) destroy_large(large);
     }
-    c->large_bytes -= size;
-    if (!fifo_rest(&large->frames).size && !large->body.size) destroy_large(large);
 }
 
 /* Otherwise every connection would keep the memory of its largest delivery until it is trimmed. */
@@ -66,6 +78,8 @@ void session_written(struct session *s, uint64_t now_ms)
     struct conn *c = conn_of(s);
     const struct conn_protocol *protocol = conn_protocol_of(c);
     c->now_ms = c->sent_ms = now_ms;
+    /* The mark rises only here, where the caller notices that deliveries can continue. */
+    if (s->account.high_water) s->account.high_water = s->account.pool->reader_high_water;
     /* The frames of a handshake are long, and many clients say little after it. */
     if (c->phase == CONN_LOGIN && !conn_output_size(c)) conn_output_close(c);
     else if (!c->trim_at_ms) c->trim_at_ms = now_ms + protocol->trim_ms;
@@ -84,7 +98,7 @@ void session_drained(struct session *s, uint64_t now_ms)
 bool conn_wants_deliveries(const struct session *session)
 {
     const struct conn *c = conn_of(session);
-    return conn_output_size(c) < c->principal->settings->output_high_water;
+    return conn_output_size(c) < conn_high_water(c);
 }
 
 void conn_emit(struct conn *c, size_t start)
@@ -99,19 +113,35 @@ void conn_delivered(struct conn *c)
 {
     size_t size = conn_output_size(c);
     c->output_allowance = size < CONN_DELIVERED_MAX ? size : CONN_DELIVERED_MAX;
-    if (c->output.size > (size_t)2 * PIECE_BYTES) conn_put_body(c, 0, NULL, (struct slice){0});
+    if (c->output.size > UNDIVIDED_BYTES_MAX) conn_put_body(c, 0, (struct output_hold){0});
 }
 
-void conn_put_body(struct conn *c, uint16_t channel, struct blob *blob, struct slice body)
+struct output_hold conn_hold_body(struct conn *c, const struct session_delivery *d, struct slice body)
 {
-    struct large_output *large = mem_zalloc(sizeof *large);
-    large->frames.bytes = c->output;
-    large->blob = blob ? blob_ref(blob) : NULL;
-    large->body = body;
-    large->channel = channel;
-    c->large_bytes += c->output.size + body.size;
-    c->output = (struct buf){0};
+    return output_hold_create(&c->session.account, d->group ? OUTPUT_QUEUE : OUTPUT_READ, body, d->blob);
+}
+
+void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body)
+{
+    struct large_output *large = mem_alloc(sizeof *large);
+    *large = (struct large_output){.hold = body, .body = body.bytes, .channel = channel};
+    c->large_bytes += c->output.size + body.bytes.size;
+    if (c->output.size < c->output.capacity / 4) {
+        buf_set(&large->frames.bytes, buf_slice(&c->output));
+        buf_close(&c->output);
+    } else {
+        large->frames.bytes = c->output;
+        c->output = (struct buf){0};
+    }
     list_append(&c->large, &large->link);
+}
+
+void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer)
+{
+    if (c->websocket) websocket_wrap_start(c->websocket, &c->output, start, body.bytes, trailer.size);
+    conn_put_body(c, 0, body);
+    buf_put_slice(&c->output, trailer);
+    c->sent_frames++;
 }
 
 void conn_output_close(struct conn *c)

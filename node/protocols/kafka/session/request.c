@@ -37,10 +37,23 @@ static void count_response(struct kafka_session *s)
     s->conn.output_allowance = 0; /* Nothing is sent unasked, so the next request can always wait for the client. */
 }
 
+/* Responses with the same records differ only at their start, in the correlation ID and the partition's offsets. */
+static void share_records(struct conn *c, size_t start)
+{
+    enum { HEAD_BYTES = 512 };
+    size_t size = c->output.size - start;
+    if (size <= OUTPUT_COPIED_MAX || size <= 2 * conn_high_water(c)) return;
+    c->output.size = start + HEAD_BYTES;
+    struct slice records = slice_of(c->output.data + c->output.size, size - HEAD_BYTES);
+    conn_put_body(c, 0, output_hold_create(&c->session.account, OUTPUT_READ, records, NULL));
+}
+
 enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body)
 {
     struct kafka_request_header header = {.key = r->key, .version = r->version, .correlation_id = r->correlation_id};
+    size_t start = s->conn.output.size;
     kafka_response_encode(output_of(s, r), &header, body);
+    if (r->key == KAFKA_API_FETCH) share_records(&s->conn, start);
     count_response(s);
     return KAFKA_DONE;
 }

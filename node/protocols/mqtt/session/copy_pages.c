@@ -74,8 +74,11 @@ static bool send_copy(struct mqtt_session *s, struct copy_job *job, const struct
     const struct mqtt_consumer *consumer = mqtt_consumer_of(s, (struct slice){0});
     uint64_t now_ms = s->conn.now_ms + s->copies->clock_offset_ms;
     uint64_t place = MQTT_PLACE_OF_COPY | (hash_slice(job->sub.filter) + item->serial) % MQTT_PLACE_OF_COPY;
-    struct session_delivery d = {
-        .consumer = consumer->id, .dseq = place, .place = place, .expires = item->expires_ms > 0};
+    struct session_delivery d = {.consumer = consumer->id,
+                                 .dseq = place,
+                                 .place = place,
+                                 .expires = item->expires_ms > 0,
+                                 .blob = s->copies->page.blob};
     struct mqtt_flight *f = s->sending.reserved.count ? map_u64_get(&s->sending.reserved, place) : NULL;
     struct mqtt_message m;
     if (item->expires_ms > now_ms) d.ready_left = item->expires_ms - now_ms;

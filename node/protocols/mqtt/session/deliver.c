@@ -10,6 +10,7 @@ struct waiting_delivery {
     struct list link;
     struct session_delivery delivery; /* Its content borrows from `bytes`. */
     struct buf bytes;
+    struct output_hold large_body;
     uint64_t since_ms; /* 0: it has arrived in this turn, whose time is not known yet. */
 };
 
@@ -24,40 +25,46 @@ struct sent {
 struct gated_packet {
     struct list link;
     struct buf bytes;
+    struct output_hold large_body;
     struct sent sent;
     bool awaits_commit;
 };
 
 /* --- Sending --- */
 
-static void emit(struct mqtt_session *s, size_t start, struct sent sent)
+static void emit(struct mqtt_session *s, size_t start, const struct output_hold *large_body, struct sent sent)
 {
-    mqtt_emit(s, start);
+    if (large_body->body) conn_emit_with_body(&s->conn, start, *large_body, slice_str(""));
+    else mqtt_emit(s, start);
     conn_delivered(&s->conn);
     if (sent.is_own) s->sending.last_sent = sent.dseq;
     if (sent.is_final) deliveries_settle(&s->deliveries, sent.group, sent.dseq, SETTLE_ACK);
 }
 
 static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, const struct mqtt_flight *f,
-                         struct sent sent)
+                         struct blob *blob, struct sent sent)
 {
+    struct output_hold body = {0};
+    if (conn_is_large(m->payload))
+        body =
+            output_hold_create(&s->conn.session.account, sent.group ? OUTPUT_QUEUE : OUTPUT_RETAINED, m->payload, blob);
     bool awaits_commit = f && f->state == MQTT_RECORDING_ID;
     size_t start = s->conn.output.size;
     if (!awaits_commit && list_empty(&s->sending.gated)) {
-        mqtt_put_publish(&s->conn.output, s->version, m, f ? f->id : 0);
-        emit(s, start, sent);
+        (body.body ? mqtt_put_publish_head : mqtt_put_publish)(&s->conn.output, s->version, m, f ? f->id : 0);
+        emit(s, start, &body, sent);
         return;
     }
     struct gated_packet *g = mem_alloc(sizeof *g);
-    *g = (struct gated_packet){.sent = sent, .awaits_commit = awaits_commit};
-    mqtt_put_publish(&g->bytes, s->version, m, f ? f->id : 0);
+    *g = (struct gated_packet){.large_body = body, .sent = sent, .awaits_commit = awaits_commit};
+    (body.body ? mqtt_put_publish_head : mqtt_put_publish)(&g->bytes, s->version, m, f ? f->id : 0);
     list_append(&s->sending.gated, &g->link);
-    s->sending.gated_bytes += g->bytes.size;
+    s->sending.gated_bytes += g->bytes.size + body.bytes.size;
 }
 
 static void free_gated(struct mqtt_session *s, struct gated_packet *g)
 {
-    s->sending.gated_bytes -= g->bytes.size;
+    s->sending.gated_bytes -= g->bytes.size + g->large_body.bytes.size;
     list_remove(&g->link);
     buf_close(&g->bytes);
     mem_free(g);
@@ -72,7 +79,7 @@ void mqtt_open_gate(struct mqtt_session *s)
         if (g->awaits_commit && !is_first) return;
         is_first = false;
         buf_put_slice(&s->conn.output, buf_slice(&g->bytes));
-        emit(s, start, g->sent);
+        emit(s, start, &g->large_body, g->sent);
         free_gated(s, g);
     }
 }
@@ -100,7 +107,7 @@ struct mqtt_flight *mqtt_send_publish(struct mqtt_session *s, const struct mqtt_
 {
     struct mqtt_flight *f = m.qos ? mqtt_flight_begin(s, c, d, m.qos, reserved) : NULL;
     if (s->sending.alias_max) use_alias(s, &m);
-    send_or_gate(s, &m, f, (struct sent){d->dseq, d->group, d->group && !c->share.size, !m.qos});
+    send_or_gate(s, &m, f, d->blob, (struct sent){d->dseq, d->group, d->group && !c->share.size, !m.qos});
     deliveries_count(&s->deliveries, d, c->queue, c->counts, !m.qos);
     return f;
 }
@@ -150,7 +157,7 @@ static enum dispatched dispatch(struct mqtt_session *s, const struct session_del
 bool mqtt_may_send(const struct mqtt_session *s)
 {
     if (s->conn.phase != CONN_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
-    return conn_output_size(&s->conn) + s->sending.gated_bytes < s->principal.settings->output_high_water;
+    return conn_output_size(&s->conn) + s->sending.gated_bytes < conn_high_water(&s->conn);
 }
 
 void mqtt_deliver(struct session *session, uint16_t channel, const struct session_delivery *d)
@@ -162,11 +169,16 @@ void mqtt_deliver(struct session *session, uint16_t channel, const struct sessio
     if (list_empty(&s->sending.waiting) && mqtt_may_send(s) && dispatch(s, d, false) == DISPATCHED) return;
     struct waiting_delivery *w = mem_alloc(sizeof *w);
     *w = (struct waiting_delivery){.delivery = *d};
-    w->delivery.blob = NULL;
-    content_encode(&w->bytes, &d->content);
+    if (conn_is_large(d->content.body)) {
+        w->large_body = conn_hold_body(&s->conn, d, d->content.body);
+        w->delivery.content.body.size = 0;
+    }
+    w->delivery.blob = output_hold_blob(&w->large_body);
+    content_encode(&w->bytes, &w->delivery.content);
     CHECK(content_decode(buf_slice(&w->bytes), &w->delivery.content));
+    if (w->large_body.body) w->delivery.content.body = w->large_body.bytes;
     list_append(&s->sending.waiting, &w->link);
-    s->sending.waiting_bytes += w->bytes.size;
+    s->sending.waiting_bytes += w->bytes.size + w->large_body.bytes.size;
 }
 
 bool mqtt_is_holding(const struct session *session, uint16_t channel)
@@ -176,9 +188,10 @@ bool mqtt_is_holding(const struct session *session, uint16_t channel)
 
 static void free_waiting(struct mqtt_session *s, struct waiting_delivery *w)
 {
-    s->sending.waiting_bytes -= w->bytes.size;
+    s->sending.waiting_bytes -= w->bytes.size + w->large_body.bytes.size;
     list_remove(&w->link);
     buf_close(&w->bytes);
+    output_hold_release(&w->large_body);
     mem_free(w);
 }
 
@@ -220,5 +233,10 @@ void mqtt_send_waiting(struct mqtt_session *s)
 void mqtt_deliveries_close(struct mqtt_session *s)
 {
     LIST_FOR_SAFE(&s->sending.waiting, link) free_waiting(s, LIST_ITEM(link, struct waiting_delivery, link));
-    LIST_FOR_SAFE(&s->sending.gated, link) free_gated(s, LIST_ITEM(link, struct gated_packet, link));
+    LIST_FOR_SAFE(&s->sending.gated, link) {
+        struct gated_packet *g = LIST_ITEM(link, struct gated_packet, link);
+        struct output_hold body = g->large_body;
+        free_gated(s, g);
+        output_hold_release(&body);
+    }
 }

@@ -1,4 +1,5 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
+#include "node/queue/machine/get_limit.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
@@ -48,6 +49,11 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
         return;
     }
     CHECK(next.slot->state == SLOT_READY);
+    if ((flags & GET_IF_SMALL) && next.slot->content.size > GET_SMALL_BYTES && !q->groups && !q->fair) {
+        machine_upgrade(m, MACHINE_VERSION_1_1);
+        reply(port, command, REPLY_EMPTY, REPLY_RESULT(.counts = {next.slot->content.size}), effects);
+        return;
+    }
     /* An operator who looks at a status check does not answer it. */
     if (!(flags & GET_PAUSED)) delivery_report_send(q, dedup_place(next.level, next.number), effects);
     uint64_t dseq = start_delivery(m, q, port, NULL, next.level, next.number, next.slot);

@@ -10,8 +10,23 @@ void relay_init(struct relay *r, enum relay_ack_mode mode, uint64_t now_ms)
     relay_forget_dest(r);
 }
 
+void relay_charge(struct relay *r, struct relay_budget *budget)
+{
+    budget->relays += !r->budget;
+    r->budget = budget;
+    uint64_t others = budget->bytes - r->charged, half = budget->bytes_max / 2;
+    r->charged = r->held_bytes + r->undeliverable.bytes;
+    budget->bytes = others + r->charged;
+    r->share = half / budget->relays + (others < half ? (half - others) / 2 : 0);
+}
+
 void relay_close(struct relay *r)
 {
+    if (r->budget) {
+        r->budget->bytes -= r->charged;
+        r->budget->relays--;
+        r->budget = NULL;
+    }
     relay_forget_source(r, false);
     mem_free(r->entries);
     mem_free(r->flight);
@@ -125,6 +140,8 @@ uint64_t relay_pending(const struct relay *r)
 
 bool relay_is_full(const struct relay *r)
 {
+    bool may_look_ahead = !r->ordered && r->backoff_ms && r->held < RELAY_LOOKAHEAD_MAX;
+    if (r->share && r->held_bytes >= r->share && !may_look_ahead) return true;
     return r->held_bytes + (r->next - r->first) * sizeof *r->entries >= RELAY_BYTES_MAX ||
            r->undeliverable.count >= UNDELIVERABLE_MAX;
 }

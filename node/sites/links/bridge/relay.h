@@ -39,6 +39,12 @@ enum relay_ack_mode {
 
 struct relay_entry;
 
+/* The memory that the relays of a node divide. Half of it is divided equally, so blocked links cannot take it all. */
+struct relay_budget {
+    uint64_t bytes_max; /* 0: There is no budget. */
+    uint64_t relays, bytes;
+};
+
 struct relay {
     uint8_t mode; /* enum relay_ack_mode */
     /* After a refusal, the destination refuses all messages until it gets confirm.select again
@@ -51,6 +57,8 @@ struct relay {
     size_t capacity;
     uint64_t first, next, send_at;
     uint64_t held, held_bytes; /* messages that the destination has not confirmed */
+    struct relay_budget *budget; /* NULL: none */
+    uint64_t charged, share;     /* bytes, as of the last relay_charge() */
 
     /* A ring of the publishes `flight_first` .. `flight_next` - 1 of the destination's channel. Each item is the
      * message's place in `entries`, or 0 once the publish is answered. */
@@ -84,6 +92,8 @@ struct relay {
 
 void relay_init(struct relay *r, enum relay_ack_mode mode, uint64_t now_ms);
 void relay_close(struct relay *r);
+/* Charges the held messages to `budget`, which must outlive the relay, and sets how many bytes make it full. */
+void relay_charge(struct relay *r, struct relay_budget *budget);
 
 /* --- The source --- */
 

@@ -494,6 +494,8 @@ static void the_body_of_a_large_message_goes_piece_by_piece(void **state)
     assert_false(session_wants_deliveries(h.session));
     hears(&h, "1 basic.deliver consumer_tag=\"c\" delivery_tag=1 redelivered=false exchange=\"\" routing_key=\"\"");
     hears(&h, "1 header size=3000000");
+    buf_consume(session_output(h.session), h.output_read);
+    h.output_read = 0;
     size_t at = 0;
     while (at < LARGE) {
         struct amqp_frame f;

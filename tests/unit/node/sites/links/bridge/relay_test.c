@@ -168,12 +168,35 @@ static void the_rings_grow_in_the_middle(void **state)
     pair_close(&p);
 }
 
+static void blocked_links_divide_one_budget(void **state)
+{
+    enum { LINKS = 10 };
+    struct relay relays[LINKS];
+    struct relay_budget budget = {.bytes_max = 1 << 20};
+    struct amqp_method m = method_publish("", "q", false);
+    (void)state;
+    for (struct relay *r = relays; r < relays + LINKS; r++) {
+        relay_init(r, RELAY_ON_CONFIRM, 1000);
+        relay_charge(r, &budget);
+    }
+    for (struct relay *r = relays; r < relays + LINKS; r++) {
+        for (relay_charge(r, &budget); !relay_is_full(r); relay_charge(r, &budget))
+            relay_hold(r, (struct delivery){.tag = r->next},
+                       held_message_create(&m.basic_publish, slice_of("\0\0", 2), slice_str("x")));
+        assert_true(r->held_bytes >= budget.bytes_max / 2 / LINKS);
+    }
+    assert_true(budget.bytes <= budget.bytes_max);
+    for (struct relay *r = relays; r < relays + LINKS; r++) relay_close(r);
+    assert_int_equal(budget.bytes + budget.relays, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(messages_are_acknowledged_in_order), cmocka_unit_test(dropped_messages_wait_for_earlier_ones),
         cmocka_unit_test(on_publish_does_not_wait),           cmocka_unit_test(silence_of_the_destination_is_a_stall),
         cmocka_unit_test(bytes_that_move_are_progress),       cmocka_unit_test(the_rings_grow_in_the_middle),
+        cmocka_unit_test(blocked_links_divide_one_budget),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,57 @@
+/* The large bodies that a shard's clients have not read yet. Equal bodies are stored and counted once, whichever queue,
+ * replica or conversion they come from. The budgets in node/queue/port decide whether there is room for another one.
+ *
+ * Thread: the shard's. Nothing here can fail. */
+#ifndef WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
+#define WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
+
+#include "base/blob.h"
+#include "base/map.h"
+
+enum { OUTPUT_COPIED_MAX = 64 << 10 }; /* Every protocol keeps a body with more bytes in the pool. */
+
+/* The budget that a body counts towards. */
+enum output_source { OUTPUT_READ, OUTPUT_RETAINED, OUTPUT_QUEUE, OUTPUT_SOURCES };
+
+struct output_pool {
+    struct map_u64 by_hash;
+    uint64_t bytes[OUTPUT_SOURCES];
+    size_t references;
+    size_t senders;           /* connections that are in the middle of a body */
+    size_t reader_high_water; /* bytes of output for each connection that reads stored messages */
+};
+
+/* A session's use of the pool. A zeroed one works without a pool, and shares nothing. */
+struct output_account {
+    struct output_pool *pool;
+    uint64_t bytes[OUTPUT_SOURCES];    /* of its holds */
+    uint64_t read_bytes;               /* of all holds that it has ever had, except those from queues */
+    uint64_t acked_bytes, progress_ms; /* as of the last progress that the read budget has seen */
+    size_t high_water;                 /* Lowers the configured mark, unless it is 0. */
+};
+
+/* One session's reference to some bytes of a body. A zeroed one holds nothing. */
+struct output_hold {
+    struct pooled_body *body;
+    struct output_account *account;
+    struct slice bytes;
+    bool is_sending;
+};
+
+struct output_pool *output_pool_create(void);
+/* The pool is freed when its last body has been released too. */
+void output_pool_destroy(struct output_pool *pool);
+
+/* Returns a hold on bytes that equal `bytes`. If they lie in `blob`, which may be NULL, they may not need a copy. */
+struct output_hold output_hold_create(struct output_account *account, enum output_source source, struct slice bytes,
+                                      struct blob *blob);
+/* Moves the first `size` bytes of a hold to a new one. */
+struct output_hold output_hold_split(struct output_hold *hold, size_t size);
+/* Releases and zeroes a hold. It may be repeated. */
+void output_hold_release(struct output_hold *hold);
+/* Returns the blob with the bytes, or NULL for a zeroed hold. */
+struct blob *output_hold_blob(const struct output_hold *hold);
+/* Returns how many bytes to copy for the socket at a time. The more connections are sending, the fewer they are. */
+size_t output_hold_piece_bytes(struct output_hold *hold);
+
+#endif

@@ -1,0 +1,129 @@
+"""Stuck subscribers share the bytes of a message, and do not delay a subscriber that reads."""
+
+import contextlib
+import random
+
+import pytest
+from kafka.protocol.fetch import FetchRequest
+
+import kafka_kit
+import kit
+import mqtt_kit
+import stomp_kit
+import stream_client
+from test_kafka_sharing import amqp10_connection, read_stream, read_with_pika, serving
+from test_large_messages import peak_memory
+from test_read_budget import ask_without_reading, stomp_bodies
+
+MIB = 1 << 20
+STUCK = 24  # Their copies would exceed every budget of this node.
+BODY = random.Random(1).randbytes(6 * MIB)
+SETTINGS = {"shards": 1, "cluster.groups": 1, "tcp_listen_options.sndbuf": 64 << 10}
+
+
+@contextlib.contextmanager
+def small_node(growth_max_mib=120):
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    with serving({**SETTINGS, "vm_memory_high_watermark.absolute": 256 * MIB}) as node, kit.connected(node) as client:
+        with contextlib.ExitStack() as stack:
+            before = peak_memory(node)
+            yield node, client, stack
+            assert peak_memory(node) - before < growth_max_mib
+            assert "other clients need the memory" not in kit.read_log(node)
+
+
+def stuck_amqp(node, stack, queue, method="basic.consume", **fields):
+    client = kit.connect(node)
+    stack.callback(client.abort)
+    client.call(1, "basic.qos", prefetch_count=10000)
+    client.send(1, method, queue=queue, **fields)
+    client.flush()
+
+
+def stuck_get(node, stack, queue):
+    stuck_amqp(node, stack, queue, "basic.get")
+
+
+def stuck_stomp(node, stack, queue):
+    client = stomp_kit.logged_in(node)
+    stack.callback(client.socket.close)
+    client.send("SUBSCRIBE", {"id": 1, "destination": f"/amq/queue/{queue}", "ack": "client"})
+
+
+def ready(client, queue):
+    return kit.declare(client, queue, passive=True).fields["message_count"]
+
+
+@pytest.mark.parametrize("subscribe", [stuck_amqp, stuck_get, stuck_stomp])
+def test_queues(subscribe):
+    """Every stuck subscriber is sent the message, and so is one that comes after them"""
+    with small_node() as (node, client, stack):
+        queues = [f"q{number}" for number in range(STUCK + 1)]
+        for queue in queues:
+            kit.declare(client, queue)
+            client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        kit.publish(client, "", [BODY], exchange="amq.fanout")
+        for queue in queues[1:]:
+            subscribe(node, stack, queue)
+        kit.wait_for("all deliveries", lambda: not any(ready(client, queue) for queue in queues[1:]))
+        with amqp10_connection(node) as connection:
+            assert bytes(connection.create_receiver("/queues/q0").receive().body) == BODY
+
+
+@pytest.mark.parametrize("retain", [False, True])
+def test_mqtt(retain):
+    """The same for a live and a retained message, at each QoS, and over a WebSocket"""
+    with small_node() as (node, _, stack):
+        publisher, *devices = [mqtt_kit.logged_in(node, web=number == STUCK) for number in range(STUCK + 1)]
+        for device in publisher, *devices:
+            stack.callback(device.abort)
+        if retain:
+            publisher.publish("firmware", BODY, qos=2, retain=True)
+        for number, device in enumerate(devices):
+            device.subscribe("firmware", number % 3)
+        if not retain:
+            publisher.publish("firmware", BODY, qos=2)
+        for device in devices[:-4:-1]:
+            assert device.receive().payload == BODY
+
+
+def test_streams():
+    """The same for the readers of a stream"""
+    with small_node(200) as (node, client, stack):
+        kit.publish(client, "in", [BODY])
+        for _ in range(STUCK // 3):
+            stuck_amqp(node, stack, "in", arguments={"x-stream-offset": 0})
+            stack.enter_context(contextlib.closing(stream_client.Client(node.host, node.stream_port))).subscribe(1, "in", 0, credit=1)
+            ask_without_reading(node, stack, FetchRequest[4](-1, 0, 1, 1000, 0, [("in", [(0, 0, 1000)])])).socket.recv(1)
+        assert read_stream(node, 1, 0) == [(0, BODY)]
+        assert next(stomp_bodies(node)) == BODY
+        assert kafka_kit.read(node.kafka, "in", 1)[0].value() == BODY
+
+
+def test_small_messages_of_a_stream():
+    """The more stuck readers there are, the less each holds, and another reader gets everything"""
+    with small_node() as (node, client, stack):
+        kit.publish(client, "in", [bytes(10000)] * 300)
+        for _ in range(150):
+            stuck_amqp(node, stack, "in", arguments={"x-stream-offset": 0})
+        assert all(body for _, body in read_with_pika(node, 300))
+
+
+@pytest.mark.parametrize("subscribe", [stuck_amqp, stuck_get])
+def test_different_messages(subscribe):
+    """Stuck workers use up their share, and leave the rest to a consumer that has been reading"""
+    with small_node(250) as (node, client, stack):
+        for queue in "jobs", "other":
+            kit.declare(client, queue)
+        kit.publish(client, "other", [BODY])
+        assert kit.bodies_of(kit.consume(client, "other", 1)) == [BODY]
+        kit.publish(client, "jobs", [bytes([number]) + BODY for number in range(20)], window=1)
+        for _ in range(20):
+            subscribe(node, stack, "jobs")
+        kit.wait_for("a used budget", lambda: ready(client, "jobs") <= 5)
+        kit.publish(client, "other", [BODY])
+        assert kit.bodies_of(kit.consume(client, "other", 1)) == [BODY]
+        assert ready(client, "jobs")
+        stack.close()
+        kit.wait_for("the messages are requeued", lambda: ready(client, "jobs") == 20)
