@@ -6,6 +6,7 @@
 
 #include "base/pile.h"
 #include "replication/store/store_internal.h"
+#include "replication/store/table_records.h"
 
 enum {
     WRITE_SIZE = 1 << 20,      /* bytes of one write */
@@ -29,6 +30,7 @@ _Static_assert(sizeof(struct item) == 32, "no bytes between what it has");
 struct output {
     struct pile items;    /* struct item */
     struct segment *open; /* NULL: the next record begins a new one */
+    bool stays_cached;
 };
 
 struct checkpoint {
@@ -47,6 +49,7 @@ struct checkpoint {
     struct fiber *fiber;
     struct manifest head;
     bool cold;
+    uint64_t merged_bytes;
     store_checkpoint_cb done;
     void *arg;
     /* the writer's own */
@@ -163,7 +166,28 @@ struct fiber *checkpoint_fiber(const struct checkpoint *c)
 void checkpoint_new_segment(struct checkpoint *c)
 {
     c->separate.open = NULL;
+    c->separate.stays_cached = false;
     c->unshared = &c->separate;
+}
+
+void checkpoint_new_cached_segment(struct checkpoint *c)
+{
+    checkpoint_new_segment(c);
+    c->separate.stays_cached = true;
+}
+
+/* Small merges save the most reads for their cost, so large ones must leave them a part. */
+bool checkpoint_reserve_merge(struct checkpoint *c, uint64_t bytes, bool is_overdue)
+{
+    enum { SMALL_MERGE_BYTES = 64 << 10, ALL_MERGES_MAX = 24 << 20, LARGE_MERGES_MAX = 16 << 20 };
+    struct store_disk *disk = c->store->params.disk;
+    uint64_t used = disk ? disk->merging_bytes : c->merged_bytes, spare = spare_bytes(c->store);
+    bool has_memory = used < (bytes > SMALL_MERGE_BYTES ? LARGE_MERGES_MAX : ALL_MERGES_MAX);
+    bool has_space = !spare || used + bytes <= spare;
+    if (c->store->cramped || !has_space || (!has_memory && !is_overdue)) return false;
+    c->merged_bytes += bytes;
+    if (disk) disk->merging_bytes += bytes;
+    return true;
 }
 
 void checkpoint_use_common_segment(struct checkpoint *c)
@@ -180,6 +204,7 @@ static struct segment *segment_for(struct checkpoint *c, struct output *out, uin
     c->segments = mem_grow(c->segments, &c->segment_capacity, c->segment_count + 1, sizeof(struct segment *));
     struct segment *s = segment_add(c->store, c->store->lineage, c->store->next_segment++, 0, 0);
     s->writing = true;
+    s->stays_cached = out->stays_cached;
     s->size = SEGMENT_HEADER_SIZE;
     c->store->disk += SEGMENT_HEADER_SIZE;
     c->segments[c->segment_count++] = out->open = s;
@@ -322,7 +347,7 @@ static int begin_segment(struct checkpoint *c, const struct segment *s)
     char path[STORE_PATH_MAX];
     int code = finish_segment(c);
     segment_path(c->store, s, path);
-    int how = FS_CREATE | FS_TRUNCATE | FS_BULK | (c->cold ? FS_COLD : 0);
+    int how = FS_CREATE | FS_TRUNCATE | FS_BULK | (c->cold && !s->stays_cached ? FS_COLD : 0);
     if (!code) code = c->store->params.fs->open(c->store->params.fs, path, how, &c->out, &c->err);
     c->written = 0;
     segment_put_header(&c->pending, s->id);
@@ -458,6 +483,7 @@ static void pin_named_segments(struct checkpoint *c, bool pin)
 
 static void checkpoint_free(struct checkpoint *c)
 {
+    if (c->store->params.disk) c->store->params.disk->merging_bytes -= c->merged_bytes;
     for (size_t i = 0; i < c->held.count; i++) blob_unref(*(struct blob **)pile_at(&c->held, i));
     pile_close(&c->held);
     pile_close(&c->common.items);

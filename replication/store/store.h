@@ -40,6 +40,8 @@ struct location {
 struct store_disk {
     uint64_t free_limit;     /* Below so many free bytes, the node blocks all publishers. */
     uint64_t spare_bytes;    /* While the disk is short, what a compaction may use; otherwise 0. */
+    uint64_t merging_bytes;  /* See checkpoint_reserve_merge(). */
+    uint64_t cached_bytes, cached_max; /* See store_reserve_cache(). */
     bool transfer_was_short; /* A store sets this when a transfer lacks space, and the owner clears it. */
 };
 

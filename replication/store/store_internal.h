@@ -45,6 +45,7 @@ struct segment {
     bool current;   /* the durable manifest names it, or one that may be durable */
     bool writing;   /* by the running checkpoint */
     bool evacuating;
+    bool stays_cached; /* See checkpoint_new_cached_segment(). */
     struct segment_sharing sharing;
     enum file_damage damaged;
     struct file *file; /* open for reading, or NULL */

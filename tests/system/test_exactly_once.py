@@ -164,3 +164,34 @@ def test_a_slow_consumer_without_acks_can_publish_a_key_again():
             if delivery.body:
                 connection.publish(2, "", "refresh", b"", headers=delivery.properties["headers"])
                 connection.flush()
+
+
+def test_keys_on_disk_survive_a_crash():
+    """More keys than a Raft group keeps in memory are stored outside its manifest, and are known after a crash"""
+    queues, count = [f"keys-{number}" for number in range(20)], 1500
+
+    def publish(node, numbers):
+        with kit.connected(node) as connection:
+            publisher = kit.Publisher(connection)
+            for number in numbers:
+                publisher.send("", b"m", exchange="amq.fanout", headers={"x-deduplication-header": f"order <{number}>"})
+                publisher.settle(100)
+            publisher.settle()
+            return [kit.declare(connection, queue, passive=True).fields["message_count"] for queue in queues]
+
+    with kit.cluster(1, settings={**SMALL_LOG, "cluster.groups": 1}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            for queue in queues:
+                kit.declare(connection, queue, arguments={"x-message-deduplication": True, "x-cache-size": count})
+                connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        assert publish(node, range(count)) == [count] * len(queues)
+
+        def has_paged_keys():
+            manifest = node.dir / "data/groups/1/manifest"
+            return manifest.exists() and (state := manifest.read_bytes()).count(b"order <0>") < 2 * len(queues) and b"order <" in state
+
+        kit.wait_for("the oldest key has left the manifest", has_paged_keys)
+        kit.kill(node)
+        kit.start(cluster, node)
+        assert publish(node, range(count + 1)) == [count + 1] * len(queues)

@@ -5,14 +5,37 @@
 /* Marks the end time of a key that was stored after an outage, and that ends before the downtime is added. */
 static const uint64_t ENDS_BEFORE_DOWNTIME = UINT64_C(1) << 63;
 
-struct dedup *dedup_create(void)
+/* A new key pages out more than one, so that the resident part of a large set shrinks. */
+enum { PAGED_OUT_PER_KEY = 2 };
+
+static void close_set(struct dedup *d, struct key_set *set)
+{
+    keys_note_resident(d->keys, recall_count(&set->resident), 0);
+    recall_close(&set->resident);
+    paged_keys_clear(&set->paged);
+}
+
+static struct recall_entry *add_resident(struct dedup *d, struct key_set *set, struct slice key, uint64_t value)
+{
+    keys_note_resident(d->keys, recall_count(&set->resident), recall_count(&set->resident) + 1);
+    return recall_add(&set->resident, key, value);
+}
+
+static void remove_resident(struct dedup *d, struct key_set *set, struct recall_entry *e)
+{
+    keys_note_resident(d->keys, recall_count(&set->resident), recall_count(&set->resident) - 1);
+    recall_remove(&set->resident, e);
+}
+
+struct dedup *dedup_create(struct keys_state *keys)
 {
     struct dedup *d = mem_zalloc(sizeof *d);
+    d->keys = keys;
     list_init(&d->exchanges);
     producers_init(&d->producers);
     producers_init(&d->references);
     recall_init(&d->late_keys);
-    recall_init(&d->held);
+    recall_init(&d->held.resident);
     return d;
 }
 
@@ -20,7 +43,7 @@ static void drop_exchange(struct dedup *d, struct dedup_exchange *x)
 {
     list_remove(&x->link);
     d->exchange_count--;
-    recall_close(&x->window);
+    close_set(d, &x->window);
     mem_free((void *)x->name.data);
     mem_free(x);
 }
@@ -32,7 +55,7 @@ void dedup_destroy(struct dedup *d)
     producers_close(&d->producers);
     producers_close(&d->references);
     recall_close(&d->late_keys);
-    recall_close(&d->held);
+    close_set(d, &d->held);
     map_u64_close(&d->places);
     mem_free(d);
 }
@@ -52,7 +75,7 @@ static struct dedup_exchange *add_exchange(struct dedup *d, struct slice name)
         drop_exchange(d, LIST_ITEM(d->exchanges.next, struct dedup_exchange, link));
     struct dedup_exchange *x = mem_zalloc(sizeof *x);
     x->name = slice_of(mem_strndup((const char *)name.data, name.size), name.size);
-    recall_init(&x->window);
+    recall_init(&x->window.resident);
     list_append(&d->exchanges, &x->link);
     d->exchange_count++;
     return x;
@@ -60,16 +83,39 @@ static struct dedup_exchange *add_exchange(struct dedup *d, struct slice name)
 
 /* --- looking --- */
 
-static uint64_t end_of(const struct recall_entry *e)
+static uint64_t end_of(uint64_t value)
 {
-    return e->value & ~ENDS_BEFORE_DOWNTIME;
+    return value & ~ENDS_BEFORE_DOWNTIME;
 }
 
 static bool in_window(const struct dedup *d, struct slice name, struct slice key, uint64_t now_ms, uint64_t pending_ms)
 {
     const struct dedup_exchange *x = find_exchange(d, name);
-    const struct recall_entry *e = x ? recall_find(&x->window, key) : NULL;
-    return e && end_of(e) > now_ms + (e->value & ENDS_BEFORE_DOWNTIME ? 0 : pending_ms);
+    if (!x) return false;
+    const struct recall_entry *e = recall_find(&x->window.resident, key);
+    struct paged_key paged;
+    if (!e && !paged_keys_find(x->window.paged, key, &paged)) return false;
+    uint64_t value = e ? e->value : paged.value;
+    return end_of(value) > now_ms + (value & ENDS_BEFORE_DOWNTIME ? 0 : pending_ms);
+}
+
+bool dedup_find_holder(const struct dedup *d, struct slice key, struct key_holder *holder)
+{
+    const struct recall_entry *e = recall_find(&d->held.resident, key);
+    struct paged_key paged;
+    if (e) {
+        const struct recall_entry *late = recall_find(&d->late_keys, key);
+        *holder = (struct key_holder){e->value, late ? late->value : 0};
+        return true;
+    }
+    if (!paged_keys_find(d->held.paged, key, &paged)) return false;
+    *holder = (struct key_holder){paged.number, paged.value == UINT64_MAX ? 0 : paged.value};
+    return true;
+}
+
+bool dedup_holds_keys(const struct dedup *d)
+{
+    return recall_count(&d->held.resident) || d->held.paged;
 }
 
 static bool has_own_window(const struct queue_settings *s)
@@ -83,17 +129,83 @@ bool dedup_knows(const struct dedup *d, const struct queue_settings *s, const st
     if (m->producer.data && producers_know(&d->producers, m->producer, m->sequence)) return true;
     if (!m->key.data) return false;
     if (windowed && in_window(d, m->window, m->key, now_ms, pending_ms)) return true;
-    if (s->deduplicates && recall_find(&d->held, m->key)) return true;
+    if (s->deduplicates && dedup_find_holder(d, m->key, &(struct key_holder){0})) return true;
     return has_own_window(s) && in_window(d, slice_str(""), m->key, now_ms, pending_ms);
+}
+
+/* --- paging --- */
+
+static void page_out_oldest(struct dedup *d, struct key_set *set)
+{
+    struct recall_entry *e = recall_oldest(&set->resident);
+    struct slice key = slice_of(e->key, e->size);
+    if (set == &d->held) {
+        struct recall_entry *late = recall_find(&d->late_keys, key);
+        paged_keys_add(&set->paged, d->keys, (struct paged_key){key, e->value, late ? late->value : UINT64_MAX}, 0);
+        if (late) recall_remove(&d->late_keys, late);
+        map_u64_remove(&d->places, e->value);
+    } else {
+        struct paged_key paged = {key, paged_keys_next_number(set->paged), e->value};
+        paged_keys_add(&set->paged, d->keys, paged, end_of(e->value));
+    }
+    remove_resident(d, set, e);
+}
+
+/* Hash tables do not shrink by themselves. */
+static void shrink_tables(struct dedup *d, struct key_set *set)
+{
+    enum { SLOTS_PER_KEY_MAX = 16 };
+    struct recall *resident = &set->resident;
+    if (resident->entries.capacity <= SLOTS_PER_KEY_MAX * (recall_count(resident) + 1)) return;
+    map_str_close(&resident->entries);
+    if (set == &d->held) map_u64_close(&d->places);
+    LIST_FOR(&resident->order, link) {
+        struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        map_str_set(&resident->entries, slice_of(e->key, e->size), e);
+        if (set == &d->held) map_u64_set(&d->places, e->value, e);
+    }
+}
+
+/* The newest key always stays resident. */
+static size_t page_out(struct dedup *d, struct key_set *set, size_t count_max)
+{
+    size_t count = 0;
+    for (; count < count_max && keys_should_page_out(d->keys, recall_count(&set->resident), set->paged); count++)
+        page_out_oldest(d, set);
+    if (count) shrink_tables(d, set);
+    return count;
+}
+
+size_t dedup_list_sets(struct dedup *d, struct key_set *sets[static DEDUP_SETS_MAX])
+{
+    size_t count = 0;
+    if (!d) return 0;
+    CHECK(d->exchange_count < DEDUP_SETS_MAX);
+    LIST_FOR(&d->exchanges, link) sets[count++] = &LIST_ITEM(link, struct dedup_exchange, link)->window;
+    sets[count++] = &d->held;
+    return count;
+}
+
+size_t dedup_page_out(struct dedup *d, size_t count_max)
+{
+    struct key_set *sets[DEDUP_SETS_MAX];
+    size_t set_count = dedup_list_sets(d, sets), count = 0;
+    for (size_t i = 0; i < set_count; i++) count += page_out(d, sets[i], count_max - count);
+    return count;
 }
 
 /* --- remembering --- */
 
-/* What is too old goes from the front, then what is too much. */
-static void make_room(struct recall *w, uint64_t size, uint64_t now_ms)
+/* Removes the oldest keys while they have ended or the window is full. An ended key that stays with its paged range changes
+ * no result: it is not known, and is the first to be removed for the size. */
+static void make_room(struct dedup *d, struct key_set *w, uint64_t size, uint64_t now_ms)
 {
     struct recall_entry *e;
-    while ((e = recall_oldest(w)) && (end_of(e) <= now_ms || recall_count(w) >= size)) recall_remove(w, e);
+    size_t resident = recall_count(&w->resident);
+    if (w->paged) paged_keys_trim(&w->paged, size > resident ? size - resident - 1 : 0, now_ms);
+    if (w->paged) return;
+    while ((e = recall_oldest(&w->resident)) && (end_of(e->value) <= now_ms || recall_count(&w->resident) >= size))
+        remove_resident(d, w, e);
 }
 
 static uint64_t key_end(uint64_t ttl_ms, struct dedup_time time)
@@ -111,10 +223,20 @@ static void remember_key(struct dedup *d, struct slice name, struct slice key, u
     if (!x) x = add_exchange(d, name);
     list_remove(&x->link);
     list_append(&d->exchanges, &x->link);
-    struct recall_entry *e = recall_find(&x->window, key);
-    if (e) recall_remove(&x->window, e); /* its time was over */
-    make_room(&x->window, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, time.now_ms);
-    recall_add(&x->window, key, key_end(ttl_ms, time));
+    struct key_set *w = &x->window;
+    struct recall_entry *e = recall_find(&w->resident, key);
+    struct paged_key paged;
+    if (e) remove_resident(d, w, e); /* its time was over */
+    else if (paged_keys_find(w->paged, key, &paged)) paged_keys_remove(&w->paged, paged.number);
+    make_room(d, w, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, time.now_ms);
+    add_resident(d, w, key, key_end(ttl_ms, time));
+    page_out(d, w, PAGED_OUT_PER_KEY);
+}
+
+static void add_holder(struct dedup *d, struct slice key, uint64_t place)
+{
+    map_u64_set(&d->places, place, add_resident(d, &d->held, key, place));
+    page_out(d, &d->held, PAGED_OUT_PER_KEY);
 }
 
 static uint64_t limit(int64_t setting)
@@ -131,21 +253,31 @@ void dedup_note(struct dedup *d, const struct queue_settings *s, const struct en
     if (has_own_window(s))
         remember_key(d, slice_str(""), m->key, limit(s->window_size),
                      m->key_ttl_ms ? m->key_ttl_ms : limit(s->window_ttl_ms), time);
-    if (s->deduplicates) map_u64_set(&d->places, place, recall_add(&d->held, m->key, place));
+    if (s->deduplicates) add_holder(d, m->key, place);
 }
 
 void dedup_hold(struct dedup *d, struct slice key, uint64_t place)
 {
-    if (!recall_find(&d->held, key)) map_u64_set(&d->places, place, recall_add(&d->held, key, place));
+    if (!dedup_find_holder(d, key, &(struct key_holder){0})) add_holder(d, key, place);
 }
 
 void dedup_gone(struct dedup *d, uint64_t place)
 {
     struct recall_entry *e = d->places.count ? map_u64_remove(&d->places, place) : NULL;
+    if (!e && d->held.paged) paged_keys_remove(&d->held.paged, place);
     if (!e) return;
     struct recall_entry *late = recall_find(&d->late_keys, slice_of(e->key, e->size));
     if (late) recall_remove(&d->late_keys, late);
-    recall_remove(&d->held, e);
+    remove_resident(d, &d->held, e);
+}
+
+/* The keys of one priority are paged out in order, so none is resident if a later one is paged. */
+void dedup_range_gone(struct dedup *d, uint64_t first)
+{
+    CHECK(first % PAGED_KEYS_RANGE == 0);
+    paged_keys_remove_range(&d->held.paged, first);
+    if (paged_keys_uses_range(d->held.paged, first + PAGED_KEYS_RANGE)) return;
+    for (unsigned i = 0; i < PAGED_KEYS_RANGE && d->places.count; i++) dedup_gone(d, first + i);
 }
 
 void dedup_note_late(struct dedup *d, uint64_t place, uint64_t pending_ms)
@@ -153,13 +285,6 @@ void dedup_note_late(struct dedup *d, uint64_t place, uint64_t pending_ms)
     const struct recall_entry *e = map_u64_get(&d->places, place);
     if (e && !recall_find(&d->late_keys, slice_of(e->key, e->size)))
         recall_add(&d->late_keys, slice_of(e->key, e->size), pending_ms);
-}
-
-uint64_t dedup_downtime_of(const struct dedup *d, struct slice key, uint64_t pending_ms)
-{
-    const struct recall_entry *late = recall_find(&d->late_keys, key);
-    if (!late) return pending_ms;
-    return pending_ms > late->value ? pending_ms - late->value : 0;
 }
 
 struct producers *dedup_references(struct dedup *d)
@@ -194,10 +319,10 @@ void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f)
     {
         const struct dedup_exchange *x = LIST_ITEM(link, struct dedup_exchange, link);
         buf_put_counted(b, x->name);
-        recall_encode(&x->window, b, f);
+        recall_encode(&x->window.resident, b, f);
     }
     recall_encode(&d->producers.highest, b, f);
-    recall_encode(&d->held, b, f);
+    recall_encode(&d->held.resident, b, f);
     if (flags & HAS_REFUSALS) range_table_encode(&d->producers.refusals, b, f);
     if (flags & HAS_REFERENCES) {
         recall_encode(&d->references.highest, b, f);
@@ -205,6 +330,12 @@ void dedup_encode(const struct dedup *d, struct buf *b, struct fiber *f)
     }
     if (flags & HAS_LATE_KEYS) recall_encode(&d->late_keys, b, f);
     if (flags & HAS_GAPS) range_table_encode(&d->producers.gaps, b, f);
+}
+
+static void decode_resident(struct dedup *d, struct key_set *set, struct reader *r)
+{
+    recall_decode(&set->resident, r);
+    keys_note_resident(d->keys, 0, recall_count(&set->resident));
 }
 
 static void decode_exchanges(struct dedup *d, uint64_t count, struct reader *r)
@@ -216,17 +347,17 @@ static void decode_exchanges(struct dedup *d, uint64_t count, struct reader *r)
             reader_fail(r);
             return;
         }
-        recall_decode(&add_exchange(d, name)->window, r);
+        decode_resident(d, &add_exchange(d, name)->window, r);
     }
 }
 
-struct dedup *dedup_decode(struct reader *r)
+struct dedup *dedup_decode(struct keys_state *keys, struct reader *r)
 {
-    struct dedup *d = dedup_create();
+    struct dedup *d = dedup_create(keys);
     uint64_t head = reader_varint(r);
     decode_exchanges(d, head & ~(uint64_t)(HAS_REFUSALS | HAS_REFERENCES | HAS_LATE_KEYS | HAS_GAPS), r);
     recall_decode(&d->producers.highest, r);
-    recall_decode(&d->held, r);
+    decode_resident(d, &d->held, r);
     if (head & HAS_REFUSALS) range_table_decode(&d->producers.refusals, r);
     d->has_references = head & HAS_REFERENCES;
     if (d->has_references) {
@@ -235,8 +366,7 @@ struct dedup *dedup_decode(struct reader *r)
     }
     if (head & HAS_LATE_KEYS) recall_decode(&d->late_keys, r);
     if (head & HAS_GAPS) producers_decode_gaps(&d->producers, r);
-    LIST_FOR(&d->held.order, link)
-    {
+    LIST_FOR(&d->held.resident.order, link) {
         struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
         if (map_u64_set(&d->places, e->value, e)) reader_fail(r); /* two keys of one message */
     }

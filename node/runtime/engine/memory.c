@@ -13,6 +13,7 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     if (bytes == e->memory_watermark) return;
     uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
     e->memory_watermark = bytes;
+    e->disk.cached_max = unsaved / 2; /* for the filters of deduplication keys */
     e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
     uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
     e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "node/queue/machine/contents.h"
+#include "node/queue/machine/paged_keys.h"
 #include "replication/group/group_internal.h"
 #include "replication/store/store_internal.h"
 #include "tests/sim/swarm/swarm.h"
@@ -102,6 +103,7 @@ static struct cost queue_cost(const struct stored_before *before, const struct g
 static void judge(struct sim_node *n, const struct stored_before *before, const struct group *g)
 {
     struct cost queues = queue_cost(before, g), streams = stream_cost(before, g->params.store);
+    queues.missed += queue_machine_key_bytes(node_queues(n, g->params.id)); /* Deduplication keys are always fetched. */
     uint64_t fetched = queues.files + streams.files - before->kept_bytes;
     uint64_t allowed = streams.missed + (queues.reusable <= queues.files / 8 ? queues.files : 2 * queues.missed);
     if (fetched > allowed)

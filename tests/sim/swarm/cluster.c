@@ -86,6 +86,8 @@ static void create_cluster(struct swarm *s)
                                             .due_per_entry = plan->bounds.table_size,
                                             .expire_pages = plan->bounds.table_size / 2,
                                             .span_pages = 2,
+                                            .resident_keys = plan->bounds.table_size ? 1 : 0,
+                                            .key_split_bytes = 100,
                                             .removal_step = plan_has_small_steps(plan) ? 2 : 0,
                                             .selector_matches = plan->bounds.table_size,
                                             .trace_block_bytes = plan->bounds.table_size * 200,

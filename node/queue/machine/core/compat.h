@@ -90,6 +90,8 @@ enum machine_change {
     /* A page that has lost messages can be paged out, so the digest omits its slots. */
     SINCE_PAGE_HOLES = MACHINE_VERSION_1_0,
 
+    /* The older keys of large deduplication sets are in segments. */
+    SINCE_PAGED_KEYS = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
     /* Delayed messages are sorted into runs, and stay there while many due ones are pending. */

@@ -3,6 +3,7 @@
 
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/queues/queues.h"
 #include "replication/store/damage.h"
 
@@ -67,6 +68,11 @@ static enum machine_listing list_run(const struct queue_machine *m, struct listi
 enum machine_listing machine_list_contents(void *self, uint32_t segment, struct content_name *cursor, struct buf *items)
 {
     CHECK(segment);
+    if (!cursor->kind) { /* Deduplication keys have no names, so they are only verified. */
+        enum machine_listing keys = keys_verify_segment(self, segment, &cursor->number);
+        if (keys != LISTING_ENDS) return keys;
+        cursor->number = 0;
+    }
     enum machine_listing result = LISTING_ENDS;
     if (cursor->kind != CONTENT_POSTPONED) result = queues_list_contents(self, segment, cursor, items);
     if (result == LISTING_ENDS) result = list_run(self, &(struct listing){segment, items}, cursor);

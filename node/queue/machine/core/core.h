@@ -52,6 +52,7 @@ struct queue_machine {
     struct mqtt_state *mqtt;
     struct kafka_state *kafka;
     struct traces *traces;
+    struct keys_state *keys;
 
     /* The rest is local to this replica, and never influences the result of a later entry. */
     uint64_t entry_index;                   /* of the entry that is being applied */
@@ -62,6 +63,7 @@ struct queue_machine {
     uint64_t saving_count, unsaved_count;   /* queued messages before that checkpoint, and all that none has stored */
     uint64_t deliveries, small_bytes, consumed_bytes; /* See struct machine_ops. */
     uint64_t awaited, delivered_weight;               /* See queue_machine_traffic(). */
+    uint64_t paged_key_bytes; /* the memory of all deduplication keys that were ever paged out */
     uint64_t lowest_new_queue;                        /* See queue_machine_take_lowest_new(). */
     uint64_t discard_request, discarded;              /* See queue_machine_discarded(). */
     struct queue_machine_figures figures;

@@ -2,6 +2,7 @@
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/kafka/kafka.h"
+#include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -134,7 +135,7 @@ static bool machine_uses_wall_clock(void *self)
 /* One ack may stand for tens of thousands of messages. */
 static uint64_t machine_replay_work(void *self)
 {
-    return ((struct queue_machine *)self)->deliveries;
+    return ((struct queue_machine *)self)->deliveries + keys_replay_work(self);
 }
 
 static uint64_t machine_small_bytes(void *self)

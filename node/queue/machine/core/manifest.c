@@ -1,5 +1,6 @@
 /* Checkpoints, restores and digests. All three take the blocks of the parts in the same order. */
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/usage.h"
 #include "replication/store/sharing.h"
 
@@ -54,7 +55,7 @@ uint64_t queue_machine_unsaved_index_bytes(const struct queue_machine *m)
     uint64_t stored = m->ledger.accepted;
     for (size_t i = 0; m->unsaved_count && i < sizeof m->ledger.removed / sizeof *m->ledger.removed; i++)
         stored -= m->ledger.removed[i];
-    return QUEUED_INDEX_BYTES * (m->unsaved_count < stored ? m->unsaved_count : stored);
+    return QUEUED_INDEX_BYTES * (m->unsaved_count < stored ? m->unsaved_count : stored) + keys_unsaved_bytes(m);
 }
 
 bool queue_machine_outruns_checkpoint(const struct queue_machine *m)
@@ -64,7 +65,7 @@ bool queue_machine_outruns_checkpoint(const struct queue_machine *m)
 
 bool queue_machine_has_unsaved(const struct queue_machine *m)
 {
-    return m->unsaved_weight;
+    return m->unsaved_weight || keys_have_unsaved(m);
 }
 
 /* --- restores --- */

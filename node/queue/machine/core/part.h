@@ -46,6 +46,7 @@ enum block_id {
     BLOCK_WINDOWS,
     BLOCK_PACING,
     BLOCK_DELAYED_RUNS,
+    BLOCK_PAGED_KEYS,
     BLOCK_COUNT
 };
 
@@ -71,6 +72,7 @@ enum section {
     SECTION_WINDOWS = 47,
     SECTION_PACING = 48,
     SECTION_DELAYED_RUNS = 55,
+    SECTION_PAGED_KEYS = 60,
 };
 
 struct state_block {
@@ -144,11 +146,12 @@ struct machine_part {
 };
 
 extern const struct machine_part core_part, traces_part, forwarding_part, held_part, mqtt_part, queues_part,
-    streams_part, kafka_part;
+    streams_part, kafka_part, keys_part;
 
 /* Timers run in this order, so it is replicated behaviour. */
-static const struct machine_part *const machine_parts[] = {&core_part, &traces_part, &forwarding_part, &held_part,
-                                                           &mqtt_part, &queues_part, &streams_part,    &kafka_part};
+static const struct machine_part *const machine_parts[] = {&core_part,    &traces_part, &forwarding_part,
+                                                           &held_part,    &mqtt_part,   &queues_part,
+                                                           &streams_part, &kafka_part,  &keys_part};
 
 /* The loop is unrolled, so that link-time optimisation turns the calls into direct ones. Do not `break` out of it. */
 // clang-format off

@@ -53,7 +53,7 @@ struct dedup *queue_dedup_of(const struct queue *q)
 
 struct dedup *queue_open_dedup(const struct queue_machine *m, struct queue *q)
 {
-    if (!q->dedup) q->dedup = dedup_create();
+    if (!q->dedup) q->dedup = dedup_create(m->keys);
     if (q->settings.is_log && machine_has(m, SINCE_EXACT_SEQUENCES)) dedup_separate_references(q->dedup);
     return q->dedup;
 }

@@ -171,18 +171,21 @@ static bool is_there(struct queue *q, unsigned level, uint64_t number)
     return p && (p->paged_out ? !page_is_hole(p, number) : level_slot(l, number, NULL) != NULL);
 }
 
+static bool has_place(void *queue, uint64_t place)
+{
+    return is_there(queue, dedup_place_level(place), place ^ dedup_place(dedup_place_level(place), 0));
+}
+
 /* Every key that is held is held by a message. */
 static bool check_dedup(struct queue *q, struct err *err)
 {
     if (!q->dedup) return true;
-    LIST_FOR(&q->dedup->held.order, link) {
-        uint64_t place = LIST_ITEM(link, struct recall_entry, link)->value;
-        if (!is_there(q, (unsigned)(place >> 56), place & ((UINT64_C(1) << 56) - 1)))
-            return err_set(err, ERR_INVALID, "queue %llu holds a deduplication key without a message",
-                           (unsigned long long)q->id),
-                   false;
-    }
-    return true;
+    bool sound = paged_keys_check(q->dedup->held.paged, has_place, q);
+    LIST_FOR(&q->dedup->held.resident.order, link)
+        sound &= has_place(q, LIST_ITEM(link, struct recall_entry, link)->value);
+    if (!sound)
+        err_set(err, ERR_INVALID, "queue %llu holds a deduplication key without a message", (unsigned long long)q->id);
+    return sound;
 }
 
 static bool check_consumers(struct machine_port *p, struct err *err)

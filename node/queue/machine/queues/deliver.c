@@ -84,7 +84,7 @@ void emit_delivery(struct queue_machine *m, struct machine_port *port, uint64_t 
     e->consumer = item->consumer;
     e->queue = item->queue;
     e->redelivered = slot->redelivered || item->number < q->levels[item->level]->redelivered_below;
-    e->code = q->dedup && recall_count(&q->dedup->held) ? DELIVER_ACK_AT_ONCE : 0;
+    e->code = q->dedup && dedup_holds_keys(q->dedup) ? DELIVER_ACK_AT_ONCE : 0;
     e->deliver.ready_left = q->ready;
     if (m->queueing->unacked_limit) e->code |= DELIVER_ACK_AT_ONCE;
     e->deliver.delivery_count = slot->delivery_count;

@@ -143,15 +143,15 @@ static void note_refusal(const struct queue_machine *m, struct queue *q, const s
  * be dropped in favour of one that nobody receives. After an outage, an unacknowledged message has lost its consumer. */
 static void release_expired_key(const struct queue_machine *m, struct queue *q, struct slice key)
 {
-    const struct recall_entry *holder = recall_find(&q->dedup->held, key);
-    if (!holder) return;
-    uint8_t level = dedup_place_level(holder->value);
+    struct key_holder holder;
+    if (!dedup_find_holder(q->dedup, key, &holder)) return;
+    uint8_t level = dedup_place_level(holder.place);
     struct level *l = level < q->level_count ? q->levels[level] : NULL;
-    uint64_t downtime_ms = dedup_downtime_of(q->dedup, key, m->clock.pending_ms);
+    uint64_t downtime_ms = beyond(m->clock.pending_ms, holder.older_downtime_ms);
     if (!l || (!downtime_ms && level_earliest(l) > m->now_ms)) return; /* This avoids reading the index. */
-    const struct slot *slot = level_slot(l, holder->value ^ dedup_place(level, 0), m->store);
+    const struct slot *slot = level_slot(l, holder.place ^ dedup_place(level, 0), m->store);
     bool is_expired = slot && slot->expires_ms && slot->expires_ms <= m->now_ms + downtime_ms;
-    if (is_expired && (downtime_ms || slot->state == SLOT_READY)) dedup_gone(q->dedup, holder->value);
+    if (is_expired && (downtime_ms || slot->state == SLOT_READY)) dedup_gone(q->dedup, holder.place);
 }
 
 static bool is_duplicate(const struct queue_machine *m, struct queue *q, const struct command_enqueue *c, bool windowed)
@@ -324,20 +324,21 @@ static bool is_closed(const struct queue *q, const struct machine_port *port)
     return q->settings.publishes_paused && port && port_id_node(port->base.id) != PORT_NODE_GROUP;
 }
 
-static const struct recall_entry *find_key_holder(const struct queue *q, const struct command_enqueue *c)
+static bool find_key_holder(const struct queue *q, const struct command_enqueue *c, struct key_holder *holder)
 {
     bool keyed = q->dedup && (c->flags & ENQUEUE_MARKED) && c->marks.key.data;
-    return keyed ? recall_find(&q->dedup->held, c->marks.key) : NULL;
+    return keyed && dedup_find_holder(q->dedup, c->marks.key, holder);
 }
 
 /* A transaction publishes before it acks, so the message that it replaces still holds the key. */
 static void release_own_key(struct queue *q, struct machine_port *port, const struct command_enqueue *c)
 {
-    const struct recall_entry *holder = find_key_holder(q, c);
+    struct key_holder holder;
+    if (!find_key_holder(q, c, &holder)) return;
     const struct unacked_item *item;
-    for (uint64_t dseq = 0; holder && (item = unacked_next(port, &dseq));) {
-        if (item->queue != q->id || dedup_place(item->level, item->number) != holder->value) continue;
-        dedup_gone(q->dedup, holder->value);
+    for (uint64_t dseq = 0; (item = unacked_next(port, &dseq));) {
+        if (item->queue != q->id || dedup_place(item->level, item->number) != holder.place) continue;
+        dedup_gone(q->dedup, holder.place);
         return;
     }
 }
@@ -467,11 +468,11 @@ static bool put_with_report(struct queue_machine *m, struct queue *q, const stru
  * no longer known, so any unacknowledged message gives up the key. */
 static void release_unacked_key(struct queue_machine *m, struct queue *q, const struct command_enqueue *c)
 {
-    const struct recall_entry *holder = find_key_holder(q, c);
-    if (!holder) return;
-    uint8_t level = dedup_place_level(holder->value);
-    const struct slot *slot = queue_slot(m, q, level, holder->value ^ dedup_place(level, 0));
-    if (slot && slot->state == SLOT_UNACKED) dedup_gone(q->dedup, holder->value);
+    struct key_holder holder;
+    if (!find_key_holder(q, c, &holder)) return;
+    uint8_t level = dedup_place_level(holder.place);
+    const struct slot *slot = queue_slot(m, q, level, holder.place ^ dedup_place(level, 0));
+    if (slot && slot->state == SLOT_UNACKED) dedup_gone(q->dedup, holder.place);
 }
 
 bool enqueue_forwarded(struct queue_machine *m, struct queue *q, uint32_t source, const struct command *command,

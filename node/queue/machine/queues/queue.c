@@ -176,7 +176,8 @@ void queue_drop_page(struct queue_machine *m, struct queue *q, uint8_t level, st
     q->ready -= p->ready;
     q->ready_bytes -= p->bytes;
     q->expiring -= p->expiring;
-    for (unsigned i = 0; q->dedup && i < PAGE_SLOTS; i++) queue_forget(q, level, p->number * PAGE_SLOTS + i);
+    _Static_assert((int)PAGED_KEYS_RANGE == (int)PAGE_SLOTS, "the keys of a page are one range");
+    if (q->dedup) dedup_range_gone(q->dedup, dedup_place(level, p->number * PAGE_SLOTS));
     level_drop_page(q->levels[level], p, m->store);
 }
 

@@ -98,9 +98,10 @@ void remnant_finish(struct queue_machine *m, struct queue *remnant)
 /* The messages that have moved take their annotations along, and release their deduplication keys. */
 static void move_attachments(struct queue *q, struct queue *remnant, uint8_t level, const struct page *p)
 {
-    if (!q->dedup && (!q->annotated || p->paged_out)) return;
+    if (q->dedup && p->paged_out) dedup_range_gone(q->dedup, dedup_place(level, p->number * PAGE_SLOTS));
+    if (p->paged_out || (!q->dedup && !q->annotated)) return;
     for (uint64_t number = p->number * PAGE_SLOTS; number < (p->number + 1) * PAGE_SLOTS; number++) {
-        if (!p->paged_out && !level_slot(p->level, number, NULL)) continue;
+        if (!level_slot(p->level, number, NULL)) continue;
         struct slice annotations = annotations_at(q, dedup_place(level, number));
         if (annotations.size) annotations_add(remnant, dedup_place(level, number), annotations);
         queue_forget(q, level, number);

@@ -307,7 +307,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
         relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), id, (uint8_t)i});
     }
     fair_restore(q, r);
-    if (reader_u8(r)) q->dedup = dedup_decode(r);
+    if (reader_u8(r)) q->dedup = dedup_decode(m->keys, r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_delayed(r, q);
     restore_queue_consumers(m, r, q);
     if (settings.message_group.data) groups_open(q);
