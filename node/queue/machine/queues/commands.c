@@ -75,14 +75,18 @@ static void purge_page(struct queue_machine *m, struct queue *q, uint8_t level, 
     }
 }
 
+void queue_discard_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                        enum removal_reason reason)
+{
+    if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, reason);
+    else if (p && p->ready) purge_page(m, q, level, p->number * PAGE_SLOTS, reason);
+}
+
 static void purge_level(struct queue_machine *m, struct queue *q, uint8_t level, enum removal_reason reason)
 {
     struct level *l = q->levels[level];
-    for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS) {
-        struct page *p = level_page(l, first);
-        if (queue_may_drop_page(q, p)) queue_drop_page(m, q, level, p, reason);
-        else if (p && p->ready) purge_page(m, q, level, first, reason);
-    }
+    for (uint64_t first = l->front / PAGE_SLOTS * PAGE_SLOTS; l->ready && first < l->next; first += PAGE_SLOTS)
+        queue_discard_page(m, q, level, level_page(l, first), reason);
     CHECK(!l->ready);
 }
 

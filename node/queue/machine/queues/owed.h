@@ -2,8 +2,9 @@
  *
  * Pacing leaves expired messages and the excess of a length limit in their queue (pacing.h). A queue that loses its
  * exchange notes what it owes, and continues to dead-letter that much along its former route. A purge or a deletion hands
- * the ready pages to a remnant: a queue that no client or listing sees, but that is stored and repaired like any other. The
- * remnant dead-letters what is owed in the name of its source, discards the rest, and deletes itself.
+ * the pages that may hold such messages to a remnant: a queue that no client or listing sees, but that is stored and
+ * repaired like any other. The remnant dead-letters what is owed in the name of its source, discards the rest, and
+ * deletes itself.
  *
  * Thread: the machine's. */
 #ifndef WARREN_NODE_QUEUE_MACHINE_QUEUES_OWED_H
@@ -62,7 +63,7 @@ void owed_restore(struct queue_machine *m, struct queue *q, struct reader *r);
 
 /* --- remnant.c --- */
 
-/* Moves the ready messages to a new remnant if the queue owes dead letters. Returns how many of them exceed its
+/* If the queue owes dead letters, moves its ready messages to a new remnant or discards them. Returns how many exceed its
  * max-length, and therefore do not count as purged or deleted. */
 uint64_t remnant_split_off(struct queue_machine *m, struct queue *q, enum removal_reason cause);
 /* Stores a message that reject-publish-dlx has refused, if too many dead letters are pending. Returns whether it has taken

@@ -354,6 +354,9 @@ void queue_discard(struct queue_machine *m, struct queue *q, uint8_t level, uint
 /* --- commands.c --- */
 /* Discards all messages that are ready or wait for a retry. */
 void queue_discard_ready(struct queue_machine *m, struct queue *q, enum removal_reason reason);
+/* Discards the ready messages of a page, if possible without reading it. `p` may be NULL, and may be freed. */
+void queue_discard_page(struct queue_machine *m, struct queue *q, uint8_t level, struct page *p,
+                        enum removal_reason reason);
 
 /* --- unacked_limit.c --- */
 /* Sets the limit that a port requests, or withdraws it with 0. Call queues_deliver_changed() afterwards. */

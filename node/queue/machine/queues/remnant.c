@@ -134,7 +134,52 @@ static void move_lanes(struct queue *q, struct queue *remnant)
         lane->unacked = lane->away = 0;
         fair_lane_update(remnant->fair, lane);
     }
-    fair_note_purge(q);
+}
+
+static uint64_t ready_bytes_of(const struct page *p)
+{
+    if (p->paged_out) return p->bytes;
+    uint64_t bytes = 0;
+    for (uint16_t i = 0; i < p->count; i++)
+        if (p->slots[i].state == SLOT_READY) bytes += p->slots[i].content.body;
+    return bytes;
+}
+
+/* Forwarding waits on a full disk, so a purge must free space without it. The pages are in the order of drop_heads(). */
+static void discard_unowed_pages(struct queue_machine *m, struct queue *q)
+{
+    struct owed left = *q->owed;
+    for (unsigned level = q->level_count; level-- > 0;) {
+        const struct level *l = q->levels[level];
+        if (!l || !l->ready) continue;
+        for (uint64_t first = l->first_page * PAGE_SLOTS; first < l->next; first += PAGE_SLOTS) {
+            struct page *p = level_page(l, first);
+            if (!p) continue;
+            if (owed_has_excess(&left)) {
+                left.excess_messages -= u64_min(left.excess_messages, p->ready);
+                left.excess_bytes -= u64_min(left.excess_bytes, ready_bytes_of(p));
+            } else if (p->earliest_ms > left.expired_ms) {
+                queue_discard_page(m, q, (uint8_t)level, p, left.cause);
+            }
+        }
+    }
+}
+
+static int64_t lower_limit(int64_t limit, uint64_t by)
+{
+    return limit < 0 ? limit : limit - (int64_t)u64_min((uint64_t)limit, by);
+}
+
+/* Discards the pages that hold nothing owed. Returns the limits that select the same excess from the others. */
+static struct queue_settings reduce_to_owed(struct queue_machine *m, struct queue *q)
+{
+    if (q->fair && owed_has_excess(q->owed)) return q->settings; /* Any page may hold a part of the excess. */
+    uint64_t messages = q->ready;
+    uint64_t bytes = q->ready_bytes;
+    discard_unowed_pages(m, q);
+    return (struct queue_settings){.max_length = lower_limit(q->settings.max_length, messages - q->ready),
+                                   .max_length_bytes =
+                                       lower_limit(q->settings.max_length_bytes, bytes - q->ready_bytes)};
 }
 
 uint64_t remnant_split_off(struct queue_machine *m, struct queue *q, enum removal_reason cause)
@@ -142,7 +187,8 @@ uint64_t remnant_split_off(struct queue_machine *m, struct queue *q, enum remova
     owed_note(m, q);
     if (!q->owed || queue_is_remnant(q)) return 0;
     q->owed->cause = (uint8_t)cause;
-    struct queue *remnant = create(m, q->owed, &q->settings);
+    struct queue_settings limits = reduce_to_owed(m, q);
+    struct queue *remnant = create(m, q->owed, &limits);
     q->owed = NULL;
     for (unsigned level = 0; level < q->level_count; level++)
         if (q->levels[level] && q->levels[level]->next) move_level(q, remnant, (uint8_t)level);
@@ -151,10 +197,11 @@ uint64_t remnant_split_off(struct queue_machine *m, struct queue *q, enum remova
     q->ready = q->ready_bytes = 0;
     CHECK(q->expiring >= remnant->expiring);
     q->expiring -= remnant->expiring;
-    if (q->fair) move_lanes(q, remnant);
+    if (limits.fair_key.size) move_lanes(q, remnant);
+    if (q->fair) fair_note_purge(q);
     queue_update_timer(m, q);
     queue_update_timer(m, remnant);
-    uint64_t within_limit = u64_min(remnant->ready, (uint64_t)q->settings.max_length);
+    uint64_t within_limit = u64_min(remnant->ready, (uint64_t)limits.max_length);
     return u64_min(remnant->owed->excess_messages, remnant->ready - within_limit);
 }
 

@@ -239,6 +239,61 @@ static void a_purge_during_a_checkpoint_moves_pages_of_all_kinds(void **state)
     has(b, QUEUE, 1, 0);
 }
 
+/* The excess ends with the first message of the fifth page. */
+static void purge_beyond_the_excess(void **state, bool by_bytes)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = with_dead_letter_exchange();
+    configure_at(b, 1, QUEUE, s);
+    fill_pages(b, 8);
+    checkpoint(b);
+    fill_pages(b, 1);
+    get(b, 1, QUEUE);
+    *(by_bytes ? &s.max_length_bytes : &s.max_length) = (5 * PAGE) - 1;
+    configure_at(b, 1, QUEUE, s);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    assert_int_equal(stat_of(b, QUEUE).ledger.removed[REMOVED_PURGED], 4 * PAGE);
+    has(b, QUEUE, 0, (5 * PAGE) - 1);
+    assert_int_equal(drain(b, 3 * PAGE), 4 * PAGE);
+}
+
+static void a_purge_frees_the_pages_within_max_length(void **state)
+{
+    purge_beyond_the_excess(state, false);
+}
+
+static void a_purge_frees_the_pages_within_max_length_bytes(void **state)
+{
+    purge_beyond_the_excess(state, true);
+}
+
+static void a_deletion_frees_the_pages_without_expired_messages(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    struct queue_settings s = with_dead_letter_exchange();
+    s.fair_key = slice_str("g");
+    configure_at(b, 1, QUEUE, s);
+    for (int round = 0; round < 2; round++) {
+        fill_pages(b, 4);
+        fill(b, QUEUE, 10, TTL_MS);
+    }
+    checkpoint(b);
+    run_for(b, TTL_MS);
+    remove_queue(b, QUEUE, 0);
+    assert_int_equal(b->queues->ledger.removed[REMOVED_QUEUE_DELETED], 7 * PAGE);
+    assert_int_equal(drain(b, STEP), 20);
+}
+
+static void a_purge_spares_what_a_former_exchange_is_owed(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    expire_every_second_message(b);
+    configure_at(b, 1, QUEUE, plain_settings());
+    fill_pages(b, 2);
+    ask_queue(b, 0, COMMAND_PURGE, QUEUE);
+    assert_int_equal(drain(b, STEP), 10);
+}
+
 static void refused_messages_wait_outside_the_pending_ones(void **state)
 {
     struct bench *b = at_version(state, MACHINE_VERSION_1_1);
@@ -338,6 +393,10 @@ int main(void)
         BENCH_TEST(a_former_exchange_gets_only_the_earlier_excess),
         BENCH_TEST(the_excess_of_a_purged_queue_comes_from_the_longest_lane),
         BENCH_TEST(a_purge_during_a_checkpoint_moves_pages_of_all_kinds),
+        BENCH_TEST(a_purge_frees_the_pages_within_max_length),
+        BENCH_TEST(a_purge_frees_the_pages_within_max_length_bytes),
+        BENCH_TEST(a_deletion_frees_the_pages_without_expired_messages),
+        BENCH_TEST(a_purge_spares_what_a_former_exchange_is_owed),
         BENCH_TEST(refused_messages_wait_outside_the_pending_ones),
         BENCH_TEST(consumers_wait_for_their_dead_letters),
         BENCH_TEST(confirmed_downtime_expires_held_messages),
