@@ -20,11 +20,14 @@ struct command_window {
 void command_window_encode(struct chunk_writer *w, struct command_window window);
 
 /* Appends the other form of COMMAND_WINDOW. Until this port closes, consumers without a prefetch count wait on every port of
- * the group that holds so many unacknowledged messages (node/queue/port/unacked_budget.h). */
+ * the group that holds so many unacknowledged messages (node/queue/port/unacked_budget.h). A queue with 16 times as many
+ * delayed retries only redelivers. */
 void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages);
 
 struct queue_machine;
 /* Returns the number of unacknowledged messages in the group. Call it on the machine's thread. */
 uint64_t queue_machine_unacked(const struct queue_machine *m);
+/* The same for the messages that wait for a delayed retry. */
+uint64_t queue_machine_retries(const struct queue_machine *m);
 
 #endif

@@ -7,7 +7,8 @@
 
 enum {
     CHECK_INTERVAL_MS = 10,
-    RELIEF_PART = 4, /* The limits end when this part of the budget is free again. */
+    RETRIES_PER_UNACKED = 2, /* No port or channel keeps a record of a delayed retry. */
+    RELIEF_PART = 4,         /* The limits end when this part of the budget is free again. */
 };
 
 void unacked_budget_close(struct unacked_budget *budget)
@@ -17,7 +18,7 @@ void unacked_budget_close(struct unacked_budget *budget)
 
 static uint64_t unacked_in(const struct queue_machine *m)
 {
-    return m ? queue_machine_unacked(m) : 0;
+    return m ? queue_machine_unacked(m) + (queue_machine_retries(m) / RETRIES_PER_UNACKED) : 0;
 }
 
 /* A group forgets the ports of an old epoch, and all ports when it is recreated. */
@@ -33,11 +34,11 @@ static uint64_t open_limiting_port(struct broker *b, uint32_t group, uint32_t me
 {
     struct port *p = port_open(b, group, PORT_OF_CHANNEL);
     command_unacked_limit_encode(port_write(p), messages);
-    broker_note(
-        b, 1,
-        "node unacked_limited group=%u action=\"unacknowledged messages exceed their share of memory, so channels "
-        "without a prefetch count hold at most %u each; find the consumers that do not acknowledge\"",
-        group, messages);
+    broker_note(b, 1,
+                "node unacked_limited group=%u action=\"unacknowledged messages and delayed retries exceed their "
+                "share of memory, so the consumers and queues that have many wait; find the consumers that do not "
+                "acknowledge\"",
+                group);
     return p->id;
 }
 

@@ -1,7 +1,7 @@
-/* Bounds the unacknowledged messages in a shard's replicas, whichever nodes their consumers use.
+/* Bounds the unacknowledged messages and delayed retries in a shard's replicas, whichever nodes their consumers use.
  *
  * While they exceed the budget, the shard keeps a port open in each group that has many. The port limits the group's
- * consumers without a prefetch count (node/queue/machine/window.h). A follower can thus protect itself, and the limit ends
+ * deliveries to those that hold many (node/queue/machine/window.h). A follower can thus protect itself, and the limit ends
  * with the port if its node fails.
  *
  * Thread: the shard's. */

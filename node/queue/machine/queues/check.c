@@ -261,7 +261,7 @@ bool queues_check_progress(struct queue_machine *m, struct err *err)
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
         if (!gate_check(q, err)) return false;
-        if (q->postponed & POSTPONED_DELIVERY) continue;
+        if ((q->postponed & POSTPONED_DELIVERY) || unacked_limit_stops_new(m, q)) continue;
         if (q->ready && next_consumer(q) && has_missed_delivery(m, q))
             return err_set(err, ERR_INVALID, "queue %llu has ready messages although a consumer has capacity for them",
                            (unsigned long long)q->id),

@@ -171,6 +171,7 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
         dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
         return true;
     }
+    if (q->delayed_count && pacing_waits_for_retries(m, q, &next)) return false;
     struct consumer *c = next.consumer;
     if (c->port->window.bytes && !window_admit(c, next.slot, effects)) return true;
     if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);

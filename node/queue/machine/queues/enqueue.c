@@ -347,7 +347,7 @@ static void release_own_key(struct queue *q, struct machine_port *port, const st
 static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
-    if (q->ready) return true;
+    if (q->ready || unacked_limit_stops_new(m, q)) return true;
     queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q) || q->selections) return true; /* It may match no selector. */
     return q->groups && !groups_may_deliver(q, group_key_in(m, q, message));

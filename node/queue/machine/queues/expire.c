@@ -172,12 +172,13 @@ static void collect_due(struct queue_machine *m)
 void timers_run(struct queue_machine *m, struct effects *effects)
 {
     size_t budget = bound_or(m->bounds.expire_pages, EXPIRE_PAGES_MAX);
+    size_t retries = machine_has(m, SINCE_PACED_REMOVALS) ? PACING_DUE_RETRIES_MAX : SIZE_MAX;
     collect_due(m);
     for (size_t i = 0; i < m->queueing->due_count; i++) {
         struct queue *q = queue_find(m, m->queueing->due[i]);
         CHECK(q);
         pacing_retry(m, q);
-        retry_due(m, q);
+        retries -= retry_due(m, q, retries);
         if (q->gate || lookahead_is_limited(q) || (queue_is_too_long(q) && machine_has(m, SINCE_SELECTORS)))
             queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);

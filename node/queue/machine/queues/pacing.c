@@ -119,6 +119,12 @@ static bool may_have_expired(const struct queue_machine *m, const struct queue *
            next->slot->expires_ms <= m->now_ms + m->clock.pending_ms;
 }
 
+static void undo_choice(struct queue *q, const struct group_choice *next)
+{
+    if (next->consumer && next->consumer->selection) selections_note_return(q, next->level, next->number);
+    else if (q->groups) groups_back(q, next->level, next->number, false);
+}
+
 bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool is_expired)
 {
     CHECK(next->slot->expires_ms);
@@ -130,8 +136,14 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
         if (!may_have_expired(m, q, next)) return false;
         postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     }
-    if (next->consumer && next->consumer->selection) selections_note_return(q, next->level, next->number);
-    else if (q->groups) groups_back(q, next->level, next->number, false);
+    undo_choice(q, next);
+    return true;
+}
+
+bool pacing_waits_for_retries(const struct queue_machine *m, struct queue *q, const struct group_choice *next)
+{
+    if (next->slot->redelivered || !unacked_limit_stops_new(m, q)) return false;
+    undo_choice(q, next);
     return true;
 }
 

@@ -19,6 +19,9 @@ enum { POSTPONED_TRIM = 1, POSTPONED_EXPIRY = 2, POSTPONED_DELIVERY = 4, POSTPON
 /* Covers the rare reasons to continue, such as a purge, a new policy or a corrected clock. */
 enum { PACING_RETRY_MS = 1000 };
 
+/* The delayed retries that one run of the timers makes ready. All replicas must use the same value. */
+enum { PACING_DUE_RETRIES_MAX = 16384 };
+
 /* Returns how many more messages the queue's length limit and expiry may dead-letter now. */
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q);
 /* Returns whether the length limit may remove one message, and counts it. Otherwise postpones the trimming. */
@@ -34,6 +37,9 @@ void pacing_retry(struct queue_machine *m, struct queue *q);
 /* Returns true if the chosen message, which has a TTL, can be neither delivered nor removed now. The choice is then
  * undone, and the delivery is postponed. */
 bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool is_expired);
+/* Returns true, and undoes the choice, if the message must wait until the queue has fewer delayed retries. Their timer
+ * or the end of the group's limit (window.h) causes the next attempt. */
+bool pacing_waits_for_retries(const struct queue_machine *m, struct queue *q, const struct group_choice *next);
 
 /* These implement a block of core/part.h. */
 bool pacing_exists(const struct queue_machine *m);

@@ -59,7 +59,7 @@ static void restored(struct queue_machine *m)
     /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        if (q->postponed & POSTPONED_DELIVERY) continue;
+        if ((q->postponed & POSTPONED_DELIVERY) || unacked_limit_stops_new(m, q)) continue;
         if (q->ready && !q->groups && !q->selections && next_consumer(q)) capacity_block(m, q, true);
     }
 }

@@ -177,6 +177,7 @@ struct queues_state {
     struct map_u64 remnants; /* by source: a list of struct owed */
     uint64_t remnants_created;
     uint64_t unacked;       /* of all ports */
+    uint64_t retries;       /* the sum of all queues' `delayed_count` */
     uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
     bool has_had_windows;   /* If not, there is no need to look for small ones. */
 };
@@ -290,14 +291,15 @@ void window_add(struct machine_port *port, uint64_t dseq, uint32_t size);
 void window_received(struct machine_port *port);
 
 /* --- retry.c --- */
-void retry_push(struct queue *q, struct delayed item);
+void retry_push(struct queue_machine *m, struct queue *q, struct delayed item);
 uint64_t retry_time(const struct queue *q); /* UINT64_MAX: nothing waits */
 /* How long a message that just came back waits; 0: it is ready at once. `failed`: the client could not cope with it or
  * went away; else it gave it back. */
 uint64_t retry_delay(const struct queue *q, uint64_t place, const struct slot *slot, bool failed);
 void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number, struct slot *slot,
                  uint64_t delay_ms);
-void retry_due(struct queue_machine *m, struct queue *q); /* marks the queue as changed */
+/* Makes up to `count_max` due messages ready, marks the queue as changed, and returns their number. */
+size_t retry_due(struct queue_machine *m, struct queue *q, size_t count_max);
 void retry_all(struct queue_machine *m, struct queue *q); /* due or not */
 /* The same for the messages of one priority from `first` up to, but not including, `end`. */
 void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end);
@@ -365,6 +367,8 @@ void unacked_limit_request(struct queue_machine *m, struct machine_port *port, u
 void unacked_limit_derive(struct queue_machine *m);
 /* Returns whether the group's limit, which must exist, makes the consumer wait. */
 bool unacked_limit_holds(const struct consumer *c);
+/* Returns whether the group has a limit, and the queue has so many delayed retries that it only redelivers. */
+bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *q);
 
 /* --- move.c --- */
 void move_message(struct queue_machine *m, struct queue *q, uint64_t place, struct slot *slot, uint64_t target,

@@ -99,6 +99,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
     mem_free(q->levels);
     groups_close(q);
     fair_close(q);
+    m->queueing->retries -= q->delayed_count;
     mem_free(q->delayed);
     mem_free(q->gate);
     dedup_destroy(q->dedup);

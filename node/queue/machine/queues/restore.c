@@ -266,12 +266,12 @@ static void restore_scanned(struct reader *r, struct queue *q)
     }
 }
 
-static void restore_delayed(struct reader *r, struct queue *q)
+static void restore_delayed(struct queue_machine *m, struct reader *r, struct queue *q)
 {
     struct delayed d = {.at_ms = reader_le64(r)};
     d.level = reader_u8(r);
     d.number = reader_varint(r);
-    if (!r->failed) retry_push(q, d);
+    if (!r->failed) retry_push(m, q, d);
 }
 
 /* Queues stand in the order of their ids. */
@@ -308,7 +308,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
     }
     fair_restore(q, r);
     if (reader_u8(r)) q->dedup = dedup_decode(m->keys, r);
-    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_delayed(r, q);
+    for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_delayed(m, r, q);
     restore_queue_consumers(m, r, q);
     if (settings.message_group.data) groups_open(q);
     if (q->groups) restore_scanned(r, q);

@@ -16,8 +16,9 @@ static bool before(const void *left, const void *right)
 
 static const struct heap_order retry_order = {sizeof(struct delayed), before, NULL};
 
-void retry_push(struct queue *q, struct delayed item)
+void retry_push(struct queue_machine *m, struct queue *q, struct delayed item)
 {
+    m->queueing->retries++;
     q->delayed = heap_push(&retry_order, q->delayed, &q->delayed_count, &q->delayed_capacity, &item);
 }
 
@@ -84,7 +85,7 @@ void retry_later(struct queue_machine *m, struct queue *q, uint8_t level, uint64
     if (slot->expires_ms && slot->expires_ms < at) at = slot->expires_ms;
     level_set_delayed(q->levels[level], number, slot);
     q->delayed_bytes += slot->content.body;
-    retry_push(q, (struct delayed){.at_ms = at, .number = number, .level = level});
+    retry_push(m, q, (struct delayed){.at_ms = at, .number = number, .level = level});
     queue_update_timer(m, q);
 }
 
@@ -96,20 +97,23 @@ static void make_ready(struct queue_machine *m, struct queue *q, const struct de
     if (q->selections) selections_note_return(q, d->level, d->number);
     if (q->fair) fair_note(q, FAIR_RETURNED, d->level, d->number, slot);
     if (q->groups) groups_back(q, d->level, d->number, true);
+    CHECK(m->queueing->retries);
+    m->queueing->retries--;
     q->delayed_bytes -= slot->content.body;
     q->ready++;
     q->ready_bytes += slot->content.body;
 }
 
-void retry_due(struct queue_machine *m, struct queue *q)
+size_t retry_due(struct queue_machine *m, struct queue *q, size_t count_max)
 {
-    if (retry_time(q) > m->now_ms) return;
-    while (retry_time(q) <= m->now_ms) {
+    size_t count = 0;
+    for (; count < count_max && retry_time(q) <= m->now_ms; count++) {
         struct delayed d = q->delayed[0];
         heap_remove(&retry_order, q->delayed, &q->delayed_count, 0);
         make_ready(m, q, &d);
     }
-    queue_mark_changed(m, q);
+    if (count) queue_mark_changed(m, q);
+    return count;
 }
 
 void retry_all(struct queue_machine *m, struct queue *q)

@@ -1,5 +1,10 @@
-/* Limits the consumers without a prefetch count while a replica has too many unacknowledged messages (window.h). */
+/* Limits deliveries while a replica has too many unacknowledged messages and delayed retries (window.h). */
 #include "node/queue/machine/queues/private.h"
+
+/* These multiply the group's limit. All replicas must use the same values. */
+enum {
+    RETRIES_FACTOR = 16, /* for the delayed retries of a queue */
+};
 
 void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages)
 {
@@ -11,6 +16,17 @@ void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages)
 uint64_t queue_machine_unacked(const struct queue_machine *m)
 {
     return m->queueing->unacked;
+}
+
+uint64_t queue_machine_retries(const struct queue_machine *m)
+{
+    return m->queueing->retries;
+}
+
+bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *q)
+{
+    uint64_t limit = m->queueing->unacked_limit;
+    return limit && q->delayed_count >= RETRIES_FACTOR * limit;
 }
 
 void unacked_limit_derive(struct queue_machine *m)

@@ -92,13 +92,30 @@ static void a_requeue_redelivers_only_one_window(void **state)
     counts(b, QUEUE, held, 0);
 }
 
+static void retries_become_ready_in_steps(void **state)
+{
+    enum { DELAY_MS = 1000 };
+    struct bench *b = with_backlog(state, USUAL_PAGES);
+    struct queue_settings s = plain_settings();
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = s.delayed_retry_max_ms = DELAY_MS;
+    configure_at(b, 1, QUEUE, s);
+    uint64_t held = hold_all(b, 1);
+    settle(b, 1, SETTLE_REQUEUE, 1, held);
+    close_port(b, 1);
+    pass(b, 2L * DELAY_MS);
+    assert_in_range(stat_of(b, QUEUE).ready, 1, held - 1);
+    assert_true(b->machine.ops->deadline_ms(b->machine.self) <= b->now_ms);
+    for (int i = 0; i < 2; i++) pass(b, 1);
+    counts(b, QUEUE, held, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        BENCH_TEST(a_purge_takes_one_entry),
-        BENCH_TEST(a_deletion_takes_one_entry),
-        BENCH_TEST(a_remnant_stays_on_disk),
-        BENCH_TEST(a_requeue_redelivers_only_one_window),
+        BENCH_TEST(a_purge_takes_one_entry),       BENCH_TEST(a_deletion_takes_one_entry),
+        BENCH_TEST(a_remnant_stays_on_disk),       BENCH_TEST(a_requeue_redelivers_only_one_window),
+        BENCH_TEST(retries_become_ready_in_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

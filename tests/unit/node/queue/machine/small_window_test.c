@@ -94,6 +94,54 @@ static void a_port_limits_consumers_without_prefetch_until_it_closes(void **stat
     assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
 }
 
+static void hold_new_messages_behind_retries(struct bench *b, struct queue_settings s)
+{
+    enum { OTHER = 2, RETRIES = 16, DELAY_MS = 1000 };
+    s.delayed_retry = DELAYED_RETRY_ALL;
+    s.delayed_retry_min_ms = s.delayed_retry_max_ms = DELAY_MS;
+    configure_at(b, 1, QUEUE, s);
+    attach(b, 1, QUEUE, 1, 1);
+    for (int i = 0; i < RETRIES + 3; i++)
+        publish_message(b, 0, QUEUE, (struct message){"x", (char[]){(char)('a' + i), 0}});
+    requeue(b, 1, 1);
+    pass(b, DELAY_MS / 2);
+    for (uint64_t dseq = 2; dseq <= RETRIES; dseq++) requeue(b, 1, dseq);
+    command_unacked_limit_encode(begin(b, 3), 1);
+    end(b, 3);
+    requeue(b, 1, RETRIES + 1);
+    restart(b);
+    get(b, 2, QUEUE);
+    counts(b, QUEUE, 2, 0);
+    assert_int_equal(queue_machine_retries(b->queues), RETRIES + 1);
+
+    configure_at(b, 1, OTHER, s);
+    attach(b, 2, OTHER, 1, 1);
+    publish(b, OTHER, "x");
+    counts(b, OTHER, 0, 1);
+
+    pass(b, (DELAY_MS / 2) + 1);
+    counts(b, QUEUE, 2, 1);
+    ack(b, 1, RETRIES + 2);
+    counts(b, QUEUE, 2, 0);
+    close_port(b, 3);
+    ack(b, 1, RETRIES + 3);
+    counts(b, QUEUE, 0, 1);
+    remove_queue(b, QUEUE, 0);
+    assert_int_equal(queue_machine_retries(b->queues), 0);
+}
+
+static void a_queue_with_many_retries_only_redelivers(void **state)
+{
+    hold_new_messages_behind_retries(*state, plain_settings());
+}
+
+static void many_retries_with_message_groups(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.message_group = slice_str("g");
+    hold_new_messages_behind_retries(*state, s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -104,6 +152,8 @@ int main(void)
         BENCH_TEST(a_short_ttl_with_groups_and_fair_keys),
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
+        BENCH_TEST(a_queue_with_many_retries_only_redelivers),
+        BENCH_TEST(many_retries_with_message_groups),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
