@@ -19,7 +19,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session
     node_protocols_kafka_session)
 
-add_executable(warren-sim main.c bug_search.c swarm/quota.c swarm/run.c swarm/scenarios.c)
+add_executable(warren-sim main.c bug_search.c swarm/greedy_client.c swarm/overload.c swarm/quota.c swarm/run.c swarm/scenarios.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)

@@ -21,6 +21,7 @@ struct inode {
     struct buf bytes, synced;
     uint8_t *dirty; /* per sector of `bytes` */
     size_t dirty_capacity;
+    size_t heap_bytes;  /* its part of all_heap_bytes */
     struct inode *copy; /* while a disk is copied */
 };
 
@@ -63,6 +64,20 @@ struct disk {
 
 /* --- inodes --- */
 
+static _Atomic size_t all_heap_bytes; /* Like the heap, it belongs to the process. */
+
+size_t disk_heap_bytes(void)
+{
+    return all_heap_bytes;
+}
+
+static void count_heap_bytes(struct inode *i)
+{
+    size_t bytes = i->bytes.capacity + i->synced.capacity + i->dirty_capacity;
+    all_heap_bytes += bytes - i->heap_bytes;
+    i->heap_bytes = bytes;
+}
+
 static struct inode *inode_ref(struct inode *i)
 {
     if (i) i->references++;
@@ -79,6 +94,7 @@ static struct inode *inode_create(bool folder)
 static void inode_unref(struct inode *i)
 {
     if (!i || --i->references) return;
+    all_heap_bytes -= i->heap_bytes;
     buf_close(&i->bytes);
     buf_close(&i->synced);
     mem_free(i->dirty);
@@ -106,6 +122,7 @@ static void resize(struct inode *i, size_t size)
         mark_dirty(i, before, size);
     }
     i->bytes.size = size;
+    count_heap_bytes(i);
 }
 
 static bool is_dirty(const struct inode *i, size_t sector)
@@ -123,6 +140,7 @@ static void sync_inode(struct inode *i)
     size_t size = i->bytes.size, before = i->synced.size;
     if (size > before) memset(buf_reserve(&i->synced, size - before), 0, size - before);
     i->synced.size = size;
+    count_heap_bytes(i);
     for (size_t s = 0; s < sectors(size); s++) {
         size_t from = s * SECTOR, to = from + SECTOR < size ? from + SECTOR : size;
         if (is_dirty(i, s)) memcpy(i->synced.data + from, i->bytes.data + from, to - from);
@@ -502,6 +520,7 @@ static struct inode *copy_inode(struct inode *i)
     i->copy = inode_create(i->folder);
     buf_put_slice(&i->copy->bytes, buf_slice(&i->bytes));
     buf_put_slice(&i->copy->synced, buf_slice(&i->synced));
+    count_heap_bytes(i->copy);
     if (i->dirty) i->copy->dirty = mem_alloc(i->dirty_capacity);
     if (i->dirty) memcpy(i->copy->dirty, i->dirty, i->dirty_capacity);
     i->copy->dirty_capacity = i->dirty_capacity;

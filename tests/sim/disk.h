@@ -15,6 +15,8 @@ struct disk;
 
 struct disk *disk_create(void);
 void disk_destroy(struct disk *d);
+/* Returns the memory that the files of all simulated disks take. */
+size_t disk_heap_bytes(void);
 struct fs *disk_fs(struct disk *d);
 struct disk *disk_after_crash(const struct disk *d, uint64_t seed); /* what is left of it, as a new disk */
 struct disk *disk_after_kill(const struct disk *d); /* the process died, the machine lives: the same disk, its cache too */

@@ -6,6 +6,7 @@
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
+#include "tests/sim/swarm/overload.h"
 #include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/retry_loop.h"
 #include "tests/sim/swarm/scenarios.h"
@@ -17,7 +18,8 @@ enum {
     STALL_MS = 150000, /* longer than any retry of the broker */
     LONG_IDLE_MS = 24000,
     DRAIN_MAX_MS = 1500000,
-    ZONES_PERCENT = 15, /* of the seeds */
+    OVERLOAD_EVERY = 10, /* seeds */
+    ZONES_PERCENT = 15,  /* of the seeds */
 };
 
 /* --- hooks --- */
@@ -31,6 +33,7 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 {
     history_note_health(&s->history, false);
     clients_node_gone(s, node);
+    overload_interrupt(s->overload);
 }
 
 void swarm_note_forced(struct swarm *s)
@@ -198,6 +201,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
+    if (!w->failed && options->seed % OVERLOAD_EVERY == 0 && !s->plan.disk_spare_bytes && !options->scenario)
+        overload_run(s, tick);
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;

@@ -41,6 +41,7 @@ struct swarm {
     struct workload *kafka;                    /* the Kafka clients; NULL without --kafka */
     struct copies *copies;
     struct wide *wide;        /* NULL unless the plan has a wide fan-out. */
+    struct overload *overload; /* during that phase */
     struct map_u64 catch_ups; /* catch_up.c */
     struct faults *faults;
     struct wipes *wipes;

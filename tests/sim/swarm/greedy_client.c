@@ -1,0 +1,172 @@
+#include "tests/sim/swarm/greedy_client.h"
+
+#include "node/formats/amqp/frame.h"
+#include "node/formats/amqp10/frame.h"
+#include "node/formats/kafka/codec.h"
+#include "node/protocols/amqp/session/session.h"
+#include "node/protocols/kafka/session/session.h"
+#include "node/protocols/mqtt/session/session.h"
+#include "node/protocols/stream/frame.h"
+#include "node/protocols/stream/session.h"
+#include "tests/sim/swarm/connection.h"
+
+#define VHOST "v0"
+#define PEER "10.0.0.9:1 -> 10.0.0.1:2"
+#define LOGIN slice_of("\0guest\0guest", 12)
+
+enum { CREDIT = 10000, REQUEST_BYTES = 1 << 20, POLL_MS = 100, TIMEOUT_MS = 10000 };
+
+static struct session *subscribe_amqp(struct greedy_client *c, const struct backend *backend)
+{
+    const struct world *w = c->socket.s->w;
+    struct buf *out = &c->socket.input;
+    amqp_protocol_header_put(out);
+    struct amqp_method m = amqp_method_of(AMQP_CONNECTION_START_OK);
+    m.connection_start_ok.mechanism = slice_str("PLAIN");
+    m.connection_start_ok.response = LOGIN;
+    amqp_method_put(out, 0, &m);
+    m = amqp_method_of(AMQP_CONNECTION_TUNE_OK);
+    m.connection_tune.channel_max = 1;
+    m.connection_tune.frame_max = w->session.frame_max;
+    amqp_method_put(out, 0, &m);
+    m = amqp_method_of(AMQP_CONNECTION_OPEN);
+    m.connection_open.virtual_host = slice_str(VHOST);
+    amqp_method_put(out, 0, &m);
+    m = amqp_method_of(AMQP_CHANNEL_OPEN);
+    amqp_method_put(out, 1, &m);
+    m = amqp_method_of(AMQP_BASIC_CONSUME);
+    m.basic_consume.queue = slice_str(c->name);
+    m.basic_consume.no_ack = c->without_acks;
+    amqp_method_put(out, 1, &m);
+    return session_create(&w->session, backend, PEER, true, w->now_ms);
+}
+
+static struct session *subscribe_stomp(struct greedy_client *c, const struct backend *backend)
+{
+    const struct world *w = c->socket.s->w;
+    struct stomp_gateway login = {0};
+    struct session *session = stomp_gateway_open(&login, &w->session, backend, PEER, VHOST, w->now_ms);
+    buf_put_slice(&c->socket.input, buf_slice(&login.to_session));
+    buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:client\n\n", c->name);
+    buf_put_u8(&c->socket.input, 0);
+    stomp_gateway_close(&login);
+    return session;
+}
+
+static struct session *subscribe_amqp10(struct greedy_client *c, const struct backend *backend)
+{
+    const struct world *w = c->socket.s->w;
+    struct amqp10_gateway login = {0};
+    struct buf address = {0}, source = {0}, *out = &c->socket.input;
+    struct session *session = amqp10_gateway_open(&login, &w->session, backend, 0, VHOST, w->now_ms);
+    buf_printf(&address, "/queues/%s", c->name);
+    amqp10_terminus_put(&source, &(struct amqp10_terminus){AMQP10_SOURCE, buf_slice(&address)});
+    struct amqp10_attach link = {
+        .name = slice_str(c->name), .handle = 1, .is_receiver = true, .source = buf_slice(&source)};
+    struct amqp10_flow flow = {
+        .incoming_window = CREDIT, .handle = amqp10_some(link.handle), .link_credit = amqp10_some(CREDIT)};
+    buf_put_slice(out, buf_slice(&login.to_session));
+    amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_ATTACH, .attach = link});
+    amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_FLOW, .flow = flow});
+    buf_close(&address);
+    buf_close(&source);
+    amqp10_gateway_close(&login);
+    return session;
+}
+
+static void put_mqtt_packet(struct buf *out, uint8_t type, struct slice head, const char *text, struct slice tail)
+{
+    buf_put_u8(out, type);
+    buf_put_u8(out, (uint8_t)(head.size + 2 + strlen(text) + tail.size));
+    buf_put_slice(out, head);
+    buf_put_be16(out, (uint16_t)strlen(text));
+    buf_put_slice(out, slice_str(text));
+    buf_put_slice(out, tail);
+}
+
+/* This is MQTT 3.1.1 with a persistent session and QoS 1. */
+static struct session *subscribe_mqtt(struct greedy_client *c, const struct backend *backend)
+{
+    enum { CONNECT = 0x10, SUBSCRIBE = 0x82 };
+    static const struct mqtt_settings settings = {.vhost = VHOST,
+                                                  .exchange = "amq.topic",
+                                                  .anonymous_user = "guest",
+                                                  .anonymous_password = "guest",
+                                                  .login_timeout_ms = TIMEOUT_MS,
+                                                  .connect_size_max = REQUEST_BYTES,
+                                                  .packet_size_max = REQUEST_BYTES,
+                                                  .session_expiry_max_s = UINT32_MAX,
+                                                  .prefetch = CREDIT,
+                                                  .session_max = CREDIT};
+    const struct world *w = c->socket.s->w;
+    put_mqtt_packet(&c->socket.input, CONNECT, slice_of("\0\4MQTT\4\0\0\0", 10), c->name, slice_str(""));
+    put_mqtt_packet(&c->socket.input, SUBSCRIBE, slice_of("\0\1", 2), GREEDY_TOPIC, slice_str("\1"));
+    return mqtt_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
+}
+
+static struct session *subscribe_stream(struct greedy_client *c, const struct backend *backend)
+{
+    static const struct stream_settings settings = {0};
+    const struct world *w = c->socket.s->w;
+    const struct stream_frame frames[] = {{.key = STREAM_PEER_PROPERTIES},
+                                          {.key = STREAM_SASL_HANDSHAKE},
+                                          {.key = STREAM_SASL_AUTHENTICATE, .text = slice_str("PLAIN"), .bytes = LOGIN},
+                                          {.key = STREAM_TUNE, .answer = true},
+                                          {.key = STREAM_OPEN, .text = slice_str(VHOST)},
+                                          {.key = STREAM_SUBSCRIBE,
+                                           .stream = slice_str(GREEDY_TOPIC),
+                                           .offset.type = STREAM_OFFSET_FIRST,
+                                           .credit = CREDIT}};
+    for (size_t i = 0; i < sizeof frames / sizeof frames[0]; i++) stream_frame_put(&c->socket.input, &frames[i]);
+    return stream_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
+}
+
+static struct session *subscribe_kafka(struct greedy_client *c, const struct backend *backend)
+{
+    static const struct kafka_settings settings = {
+        .vhost = VHOST, .anonymous_user = "guest", .anonymous_password = "guest", .request_size_max = REQUEST_BYTES};
+    const struct world *w = c->socket.s->w;
+    return kafka_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
+}
+
+/* It asks for the whole topic again and again, without waiting for the replies. */
+static void poll_kafka(struct greedy_client *c)
+{
+    enum { VERSION = 10 };
+    struct kafka_fetch_partition partition = {0, -1, 0, -1, REQUEST_BYTES};
+    struct kafka_fetch_topic topic = {slice_str(GREEDY_TOPIC), {&partition, 1}};
+    struct kafka_fetch_request fetch = {
+        .replica_id = -1, .min_bytes = 1, .max_bytes = REQUEST_BYTES, .session_epoch = -1, .topics = {&topic, 1}};
+    struct kafka_request_header header = {KAFKA_API_FETCH, VERSION, 1, slice_str(c->name)};
+    kafka_request_encode(&c->socket.input, &header, &fetch);
+}
+
+const struct greedy_protocol greedy_protocols[GREEDY_PROTOCOLS] = {
+    {"AMQP 0-9-1", GREEDY_QUEUE, subscribe_amqp}, {"STOMP", GREEDY_QUEUE, subscribe_stomp},
+    {"AMQP 1.0", GREEDY_QUEUE, subscribe_amqp10}, {"MQTT", GREEDY_SESSION, subscribe_mqtt},
+    {"stream", GREEDY_STREAM, subscribe_stream},  {"Kafka", GREEDY_STREAM, subscribe_kafka, poll_kafka}};
+
+void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard)
+{
+    struct client_socket *socket = &c->socket;
+    if (!socket->node) {
+        CHECK(strcmp(plan_vhost_name(GREEDY_VHOST), VHOST) == 0);
+        *socket = (struct client_socket){.s = s, .node = shard->node->id, .shard = shard->id};
+        socket->broker = broker_connection_open(engine_broker(shard->engine));
+        socket->session = c->protocol->subscribe(c, broker_connection_backend(socket->broker));
+        client_socket_attach(socket, socket->session);
+    }
+    if (c->protocol->poll && !socket->input.size && swarm_now_ms(s) % POLL_MS == 0) c->protocol->poll(c);
+    socket->reads_from_ms = c->is_stuck ? UINT64_MAX : 0;
+    const struct buf *output = client_socket_exchange(socket);
+    if (!output) return;
+    c->received_bytes += output->size;
+    if (!client_socket_consume(socket, output->size)) greedy_client_disconnect(c);
+    buf_close(&socket->output);
+}
+
+void greedy_client_disconnect(struct greedy_client *c)
+{
+    if (c->socket.node) client_socket_close(&c->socket);
+    c->received_bytes = 0;
+}

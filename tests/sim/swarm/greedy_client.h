@@ -1,0 +1,35 @@
+/* A consumer of any protocol that asks for all messages at once and never acknowledges. It sends its whole handshake
+ * without waiting, and only counts the bytes that it reads, so it holds no memory of its own. */
+#ifndef WARREN_TESTS_SIM_SWARM_GREEDY_CLIENT_H
+#define WARREN_TESTS_SIM_SWARM_GREEDY_CLIENT_H
+
+#include "tests/sim/swarm/socket.h"
+
+#define GREEDY_TOPIC "overload" /* the name of the stream, and the routing key in amq.topic */
+
+enum { GREEDY_VHOST = 0, GREEDY_PROTOCOLS = 6 };
+
+struct greedy_client {
+    const struct greedy_protocol *protocol;
+    char name[sizeof "greedy-4294967295"]; /* of its queue or its MQTT session */
+    struct client_socket socket;
+    bool is_stuck; /* It does not read. */
+    bool without_acks; /* It subscribes with no-ack, which is no mistake. Only for AMQP 0-9-1. */
+    uint64_t received_bytes;
+};
+
+struct greedy_protocol {
+    const char *name;
+    enum { GREEDY_QUEUE, GREEDY_STREAM, GREEDY_SESSION } source;
+    struct session *(*subscribe)(struct greedy_client *c, const struct backend *backend);
+    void (*poll)(struct greedy_client *c); /* NULL if the broker pushes the messages */
+};
+
+extern const struct greedy_protocol greedy_protocols[GREEDY_PROTOCOLS]; /* The first is AMQP 0-9-1. */
+
+/* Connects to `shard` if necessary, and exchanges bytes with the session. */
+void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard);
+/* Breaks the connection, if there is one. */
+void greedy_client_disconnect(struct greedy_client *c);
+
+#endif

@@ -1,0 +1,229 @@
+#include "tests/sim/swarm/overload.h"
+
+#include <inttypes.h>
+#include <malloc.h>
+
+#include "node/formats/message/table.h"
+#include "node/queue/port/delivery_budget.h"
+#include "node/queue/port/read_budget.h"
+#include "node/queue/port/unacked_budget.h"
+#include "replication/store/store.h"
+#include "tests/sim/swarm/connection.h"
+#include "tests/sim/swarm/greedy_client.h"
+#include "tests/sim/swarm/wire.h"
+
+enum { CROWD = 42, READING_MAX = 4, BODY_BYTES = 2000, BATCH = 16, BATCHES = 8 };
+enum { BACKLOG_BYTES = BATCHES * BATCH * BODY_BYTES, MQTT_SUBSCRIBED_BYTES = 9 /* CONNACK and SUBACK */ };
+enum { STUCK_MS = 600, SAMPLE_MS = 50, STALL_MS = 120000 };
+
+struct overload {
+    struct swarm *s;
+    void (*tick)(struct swarm *s);
+    const struct sim_shard *shard;
+    uint64_t budget_bytes; /* for deliveries, and the same for reads */
+    struct greedy_client crowd[CROWD], worker;
+    struct connection publisher;
+    unsigned commits;        /* The first one follows the declarations. */
+    bool is_committing, is_interrupted;
+    uint64_t step_ms; /* since the current step began */
+    size_t heap_before, heap_peak;
+};
+
+/* --- the heap --- */
+
+/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): A sanitizer replaces the allocator. */
+size_t __sanitizer_get_current_allocated_bytes(void) __attribute__((weak));
+
+/* The allocator knows nothing of the budgets, so it also sees memory that the broker has forgotten to charge. */
+static size_t heap_bytes(void)
+{
+    if (__sanitizer_get_current_allocated_bytes) return __sanitizer_get_current_allocated_bytes() - disk_heap_bytes();
+    struct mallinfo2 heap = mallinfo2();
+    return heap.uordblks + heap.hblkhd - disk_heap_bytes();
+}
+
+static uint64_t allowed_growth(const struct overload *o)
+{
+    enum {
+        DELIVERY_FACTOR = 5 * 3,   /* Single messages may take five budgets, and a delivery three times its size. */
+        READ_FACTOR = 4,           /* for conversions and the output; the last read may exceed the budget */
+        CONSUMER_BYTES = 64 << 10, /* its session, its assured window, and the index of its queue */
+        NODE_BYTES = 2 * BACKLOG_BYTES, /* the buffers of the WAL and of checkpoints, and the simulator's own records */
+    };
+    const struct world *w = o->s->w;
+    uint64_t deliveries = DELIVERY_FACTOR * o->budget_bytes, reads = READ_FACTOR * (o->budget_bytes + BACKLOG_BYTES);
+    uint64_t fixed = (uint64_t)CROWD * CONSUMER_BYTES + (uint64_t)w->node_count * NODE_BYTES;
+    uint64_t caches = (uint64_t)o->s->plan.groups * STORE_CACHE_BLOCKS * STORE_READ_SIZE;
+    return deliveries + reads + fixed + caches;
+}
+
+/* --- the backlog --- */
+
+static void on_method(void *owner, const struct amqp_method *m)
+{
+    struct overload *o = owner;
+    if (amqp_method_number(m) != AMQP_TX_COMMIT_OK) return;
+    o->commits++;
+    o->is_committing = false;
+}
+
+static void on_closed(void *owner)
+{
+    ((struct overload *)owner)->is_committing = false;
+}
+
+static void declare_source(struct connection *c, const struct greedy_client *client)
+{
+    if (client->protocol->source == GREEDY_SESSION) return;
+    bool is_stream = client->protocol->source == GREEDY_STREAM;
+    struct slice name = slice_str(is_stream ? GREEDY_TOPIC : client->name);
+    struct buf arguments = {0};
+    struct amqp_method declare = amqp_method_of(AMQP_QUEUE_DECLARE), bind = amqp_method_of(AMQP_QUEUE_BIND);
+    if (is_stream) amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
+    declare.queue_declare =
+        (struct amqp_queue_declare){.queue = name, .durable = true, .arguments = buf_slice(&arguments)};
+    bind.queue_bind.queue = name;
+    bind.queue_bind.exchange = slice_str("amq.topic");
+    bind.queue_bind.routing_key = slice_str(GREEDY_TOPIC);
+    connection_send(c, OWNER_CHANNEL, &declare);
+    connection_send(c, OWNER_CHANNEL, &bind);
+    buf_close(&arguments);
+}
+
+static void publish_batch(struct connection *c)
+{
+    static const uint8_t body[BODY_BYTES];
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
+    m.basic_publish.exchange = slice_str("amq.topic");
+    m.basic_publish.routing_key = slice_str(GREEDY_TOPIC);
+    for (unsigned i = 0; i < BATCH; i++) {
+        connection_send(c, OWNER_CHANNEL, &m);
+        wire_put_content(&c->input, OWNER_CHANNEL, slice_of(body, sizeof body));
+    }
+}
+
+/* --- steps: each is called every millisecond until it returns true --- */
+
+static bool open_sessions(struct overload *o)
+{
+    bool is_done = true;
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        if (c->protocol->source != GREEDY_SESSION) continue;
+        greedy_client_tick(c, o->s, o->shard);
+        is_done &= c->received_bytes >= MQTT_SUBSCRIBED_BYTES;
+    }
+    return is_done;
+}
+
+static bool store_backlog(struct overload *o)
+{
+    struct connection *c = &o->publisher;
+    if (c->ready && !o->is_committing) {
+        connection_send_empty(c, OWNER_CHANNEL, AMQP_TX_SELECT);
+        for (unsigned i = 0; !o->commits && i < CROWD; i++) declare_source(c, &o->crowd[i]);
+        if (o->commits) publish_batch(c);
+        else declare_source(c, &o->worker);
+        connection_send_empty(c, OWNER_CHANNEL, AMQP_TX_COMMIT);
+        o->is_committing = true;
+    }
+    connection_tick(c);
+    return o->commits > BATCHES;
+}
+
+/* The worker arrives when the crowd has taken all that it can get. */
+static bool serve_worker(struct overload *o)
+{
+    for (unsigned i = 0; i < CROWD; i++) greedy_client_tick(&o->crowd[i], o->s, o->shard);
+    if (o->step_ms >= STUCK_MS) greedy_client_tick(&o->worker, o->s, o->shard);
+    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : heap_bytes();
+    if (bytes > o->heap_peak) o->heap_peak = bytes;
+    return o->worker.received_bytes >= BACKLOG_BYTES;
+}
+
+/* With a small budget for unacknowledged messages, these consumers rightly get only their first ones. */
+static bool serve_crowd(struct overload *o)
+{
+    bool is_limited =
+        unacked_budget_of(engine_broker(o->shard->engine))->messages_max < (uint64_t)CROWD * BATCHES * BATCH;
+    bool is_done = true;
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        c->is_stuck = false;
+        greedy_client_tick(c, o->s, o->shard);
+        is_done &=
+            c->received_bytes >= (is_limited && c->protocol->source != GREEDY_STREAM ? BODY_BYTES : BACKLOG_BYTES);
+    }
+    return is_done;
+}
+
+static void run_step(struct overload *o, bool (*step)(struct overload *o), const char *failure)
+{
+    for (o->step_ms = 0; !o->s->w->failed && !o->is_interrupted && !step(o); o->step_ms++) {
+        if (o->step_ms == STALL_MS) world_fail(o->s->w, "%s", failure);
+        o->tick(o->s);
+    }
+}
+
+/* --- the phase --- */
+
+static void disconnect_consumers(struct overload *o)
+{
+    for (unsigned i = 0; i < CROWD; i++) greedy_client_disconnect(&o->crowd[i]);
+    greedy_client_disconnect(&o->worker);
+}
+
+void overload_interrupt(struct overload *o)
+{
+    if (!o) return;
+    o->is_interrupted = true;
+    disconnect_consumers(o);
+}
+
+static bool choose_shard(struct overload *o)
+{
+    connection_tick(&o->publisher);
+    if (!o->publisher.ready) return false;
+    o->shard = &o->s->w->nodes[o->publisher.node]->shards[o->publisher.shard];
+    delivery_budget_set_bytes(engine_broker(o->shard->engine), o->budget_bytes);
+    read_budget_set_bounds(engine_broker(o->shard->engine), 0, o->budget_bytes);
+    return true;
+}
+
+/* A crowd of one protocol shows a fault of that protocol most clearly. Returns the name of the crowd's kind. */
+static const char *create_crowd(struct overload *o)
+{
+    unsigned kind = (unsigned)(o->s->plan.seed % (GREEDY_PROTOCOLS + 1));
+    for (unsigned i = 0; i < CROWD; i++) {
+        o->crowd[i].protocol = &greedy_protocols[kind < GREEDY_PROTOCOLS ? kind : i % GREEDY_PROTOCOLS];
+        snprintf(o->crowd[i].name, sizeof o->crowd[i].name, "greedy-%u", i);
+    }
+    return kind < GREEDY_PROTOCOLS ? greedy_protocols[kind].name : "mixed";
+}
+
+void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
+{
+    static const struct connection_handlers handlers = {.method = on_method, .closed = on_closed};
+    struct overload o = {.s = s, .tick = tick, .worker = {greedy_protocols, "worker", .without_acks = true}};
+    const char *kind = create_crowd(&o);
+    o.budget_bytes = (uint64_t)DRAW(s->random, 32 << 10, 64 << 10, 128 << 10);
+    s->overload = &o;
+    s->w->session.output_high_water = 1 << 20; /* A real node has this value. */
+    world_say(s->w, "%s consumers overload a budget of %" PRIu64 " bytes", kind, o.budget_bytes);
+    connection_init(&o.publisher, s, GREEDY_VHOST, &handlers, &o);
+    run_step(&o, choose_shard, "no node accepts the publisher of the overload");
+    run_step(&o, open_sessions, "a greedy MQTT client cannot subscribe");
+    disconnect_consumers(&o);
+    run_step(&o, store_backlog, "the backlog of the overload is not confirmed");
+    connection_close(&o.publisher);
+
+    for (unsigned i = 0; i < CROWD; i++) o.crowd[i].is_stuck = true;
+    for (unsigned i = 0; i < READING_MAX; i++) o.crowd[random_below(s->random, CROWD)].is_stuck = false;
+    o.heap_before = o.heap_peak = heap_bytes();
+    run_step(&o, serve_worker, "stuck consumers keep another one from getting its messages");
+    world_say(s->w, "the heap has grown by %zu of %" PRIu64 " bytes", o.heap_peak - o.heap_before, allowed_growth(&o));
+    if (o.heap_peak - o.heap_before > allowed_growth(&o))
+        world_fail(s->w, "%s consumers take %zu bytes of memory, and their budgets allow %" PRIu64, kind,
+                   o.heap_peak - o.heap_before, allowed_growth(&o));
+    run_step(&o, serve_crowd, "a consumer that was stuck does not get its messages");
+    disconnect_consumers(&o);
+    s->overload = NULL;
+}
