@@ -116,6 +116,8 @@ def test_policies_and_parameters():
         api.put("/vhost-limits/%2F/max-queues", {"value": 50}, expect=204)
         api.put("/vhost-limits/%2F/bogus", {"value": 5}, expect=400)
         assert other.get("/vhost-limits") == [{"vhost": "/", "value": {"max-queues": 50}}], "vhost limits"
+        api.put("/users/tenant", {"password": "guest", "tags": "policymaker"})
+        assert Api(cluster.nodes[0], "tenant").get("/vhost-limits") == [], "the limits of other tenants"
         api.put("/user-limits/guest/max-connections", {"value": 7}, expect=204)
         assert other.get("/user-limits/guest") == [{"user": "guest", "value": {"max-connections": 7}}], "user limits"
         assert other.get("/users/guest")["limits"] == {"max-connections": 7}, "limits of the user"

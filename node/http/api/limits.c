@@ -38,6 +38,7 @@ static void answer_list(struct request *r, enum registry_kind kind, struct slice
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
     json_t *groups = limits_grouped(r->http, kind, owner);
+    if (kind == REGISTRY_VHOST_LIMIT) groups = caller_filter(r, groups);
     listing_answer(&listing, groups, json_array_size(groups), "", a);
 }
 
