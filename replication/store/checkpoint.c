@@ -49,6 +49,7 @@ struct checkpoint {
     struct fiber *fiber;
     struct manifest head;
     bool cold;
+    uint64_t reserved_bytes; /* of store_disk.compacting_bytes */
     uint64_t merged_bytes;
     store_checkpoint_cb done;
     void *arg;
@@ -79,11 +80,12 @@ static bool is_mostly_dead(const struct store *store, const struct segment *s)
 {
     if (s->damaged && s->live) return s->damaged == FILE_PATCHED;
     uint64_t needed = segment_needed_bytes(s), spare = spare_bytes(store);
-    if (spare && needed > spare) return false;
+    if (spare && needed > spare && needed > store->params.disk->loan_bytes) return false;
     /* A compacted file of tiny records consists largely of their headers, and must not be compacted again for those. */
     uint64_t useful = s->payload_bytes ? s->payload_bytes : s->size;
     /* Near the alarm, messages that move from queue to queue must not leave much behind. */
-    if (spare && spare < store->params.disk->free_limit / 3 && needed * 100 < useful * STORE_EVACUATE_IDLE_PERCENT)
+    if (needed <= spare && spare && spare < store->params.disk->free_limit / 3 &&
+        needed * 100 < useful * STORE_EVACUATE_IDLE_PERCENT)
         return true;
     bool is_eager = spare || s->sharing.references_max > 1;
     return needed * 100 < (uint64_t)s->size * STORE_EVACUATE_PERCENT || segment_has_idle_waste(s) ||
@@ -108,6 +110,21 @@ static uint64_t evacuation_cost(const struct segment *s)
     return copied + (s->live - copied) / REFERENCES_PER_COPY;
 }
 
+static bool reserve_evacuation(struct store *store, const struct segment *s)
+{
+    struct store_disk *disk = store->params.disk;
+    if (!disk || !disk->compacting_bytes) return true;
+    uint64_t bytes = segment_needed_bytes(s), total = *disk->compacting_bytes += bytes;
+    bool fits = !disk->spare_bytes || total <= disk->spare_bytes || s->damaged;
+    if (!fits && total > bytes) {
+        *disk->compacting_bytes -= bytes;
+        return false;
+    }
+    disk->has_taken_loan |= !fits;
+    store->running->reserved_bytes += bytes;
+    return true;
+}
+
 static void choose_evacuated(struct store *store)
 {
     size_t at = 0;
@@ -115,9 +132,8 @@ static void choose_evacuated(struct store *store)
     struct segment *s;
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->evacuating && s->damaged == FILE_PATCHED) s->damaged = FILE_DAMAGED; /* The last attempt has failed. */
-        s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live &&
-                        is_mostly_dead(store, s) && moved < STORE_EVACUATE_BYTES_MAX &&
-                        (!moved || !spare_bytes(store) || moved + segment_needed_bytes(s) <= spare_bytes(store));
+        s->evacuating = (uint32_t)(s->key >> 32) == store->lineage && s->live && is_mostly_dead(store, s) &&
+                        moved < STORE_EVACUATE_BYTES_MAX && reserve_evacuation(store, s);
         if (s->evacuating) moved += evacuation_cost(s);
     }
 }
@@ -508,6 +524,7 @@ static void on_written(struct job *job)
     c->store->figures.checkpoints += durable;
     store->cramped = c->err.code == ERR_NO_SPACE; /* the next one writes no more than it must */
     CHECK(store->running == c);
+    if (c->reserved_bytes) *store->params.disk->compacting_bytes -= c->reserved_bytes;
     store->running = NULL;
     if (c->unreadable_segment) damage_mark(store, &segment_find(store, c->unreadable_segment)->damaged, &c->err, false);
     release_sources(c);

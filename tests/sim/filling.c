@@ -43,6 +43,7 @@ void filling_start(struct sim_node *n)
 {
     if (n->disk_ceiling) n->checks_overdraft = false;
     n->disk_ceiling = UINT64_MAX;
+    n->compacting_bytes = 0;
     n->look_at_ms = 0;
     fs_reserved_init(&n->fs, disk_fs(n->disk), fs_reserve_open(disk_fs(n->disk), ""));
 }
@@ -51,6 +52,7 @@ static struct disk_room measure(struct sim_node *n)
 {
     const struct engine_params *params = &n->shards[0].engine->params;
     struct disk_room room = {.limit = n->disk_limit,
+                             .compacting_bytes = n->compacting_bytes,
                              .log_file_size = params->log_file_size,
                              .checkpoint_log_bytes = params->checkpoint_log_bytes,
                              .shard_count = n->shard_count,
@@ -78,7 +80,7 @@ struct disk_offer filling_offer(void *shard)
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
-    uint64_t bound = room->limit / (n->forwarding_overdraws ? 8 : 2);
+    uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
     if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
@@ -90,7 +92,7 @@ void filling_resume_check(struct world *w)
 {
     for (uint8_t node = 1; node <= w->node_count; node++) {
         w->nodes[node]->checks_overdraft = !w->nodes[node]->removed;
-        w->nodes[node]->forwarding_overdraws = false;
+        w->nodes[node]->has_disk_loan = false;
     }
 }
 
@@ -140,7 +142,9 @@ void filling_turn(struct sim_shard *s)
     }
     engine_save_room(s->engine, n->room.near || filling_blocks(n->w));
     engine_set_disk_free_limit(s->engine, n->disk_limit);
-    engine_set_disk_spare(s->engine, n->room.spare_bytes);
+    engine_set_disk_spare(s->engine, n->room.spare_bytes, n->room.loan_bytes, &n->compacting_bytes);
+    n->has_disk_loan |= s->engine->disk.has_taken_loan;
+    s->engine->disk.has_taken_loan = false;
     disk_credit_note_alarm(engine_broker(s->engine), filling_blocks(n->w));
     broker_bound_unanswered(engine_broker(s->engine), bound);
 }

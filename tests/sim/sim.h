@@ -197,7 +197,8 @@ struct sim_node {
     uint64_t disk_bytes; /* 0: without end */
     uint64_t disk_limit, disk_ceiling, look_at_ms, low_told_ms;
     bool checks_overdraft;        /* filling.c */
-    bool forwarding_overdraws;    /* A leader has logged so since the cluster was last healthy. */
+    bool has_disk_loan;           /* Forwarding or a compaction has taken one since the cluster was last healthy. */
+    _Atomic uint64_t compacting_bytes;
     struct fs_reserved fs;        /* while it runs */
     struct disk_room_answer room; /* at the last look */
     uint8_t life[LINK_LIFE_SIZE]; /* of this process */

@@ -149,6 +149,47 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
         assert min(seen) >= LIMIT // 8, "the least free space"
 
 
+def test_space_is_kept_for_a_large_dead_letter():
+    """Also after a restart, publishers stop early enough for it, so the messages behind it drain"""
+    with with_small_disk(1) as (cluster, node):
+        with kit.connected(node) as client:
+            kit.declare(client, "work")
+            kit.declare(client, "retry", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "work"})
+            kit.publish(client, "retry", [bytes(6 * MIB), b"small"])
+        kit.wait_for("a checkpoint", lambda: sum(path.stat().st_size for path in node.dir.glob("data/groups/*/*.seg")) > 6 * MIB)
+        kit.terminate(node)
+        kit.start(cluster, node)
+        client = kit.connect(node, heartbeat=0)
+        publisher = kit.Publisher(client)
+        while not publisher.unconfirmed:
+            publisher.send("retry", bytes(50000))
+            publisher.take(3)
+        client.abort()
+        ctl(node, "set_policy", "release", "^retry$", '{"max-length": 0}')
+        with kit.connected(node) as worker:
+            worker.call(1, "basic.qos", prefetch_count=2)
+            worker.call(1, "basic.consume", queue="work")
+            for size in 6 * MIB, 5:
+                event = worker.poll(kit.seconds(120))
+                assert len(event.body) == size
+                worker.ack(1, event.fields["delivery_tag"])
+
+
+def test_a_partial_purge_ends_the_alarm():
+    """Segments are compacted one at a time if each needs more space than the first bound leaves"""
+    with with_small_disk(1, {"cluster.groups": 1, "checkpoint.log_bytes": 6 * MIB}) as (_, node), kit.connected(node) as operator:
+        for queue in "kept", "purged":
+            kit.declare(operator, queue)
+        with kit.connected(node) as client:
+            for _ in range(50):
+                kit.publish(client, "kept", [bytes(60000)])
+                kit.publish(client, "purged", [bytes(60000)] * 4)
+        (node.dir / "data" / "other.log").write_bytes(bytes(free_bytes(node) - LIMIT * 5 // 8))
+        operator.call(1, "queue.purge", queue="purged")
+        kit.wait_for("the space is free", lambda: free_bytes(node) > LIMIT * 3 // 2, timeout=kit.seconds(120))
+        assert len(kit.consume(operator, "kept", 50)) == 50
+
+
 def test_a_message_that_cannot_fit():
     """It is not stored, other publishers continue, and it is dropped when its client leaves"""
     with with_small_disk(1) as (_, node), kit.connected(node) as other:

@@ -372,13 +372,13 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     return fits;
 }
 
-static void warn_of_space(struct host *h, struct forward_peer *peer, bool is_emergency)
+static void warn_of_space(struct host *h, struct forward_peer *peer, uint64_t bytes, bool is_emergency)
 {
     if (h->broker->now_ms < peer->warning_ms[is_emergency]) return;
     peer->warning_ms[is_emergency] = h->broker->now_ms + WARNING_MS;
-    broker_note(h->broker, 1, "disk %s group=%u node=%u action=\"free disk space on that node\"",
+    broker_note(h->broker, 1, "disk %s group=%u node=%u bytes=%llu action=\"free disk space on that node\"",
                 is_emergency ? "forwarding_overdraws" : "forwarding_slowed", h->id,
-                disk_credit_shortest_node(h->broker));
+                disk_credit_shortest_node(h->broker), (unsigned long long)bytes);
 }
 
 /* Consumers cannot reach the messages of a lane, so these could keep a disk full for ever. A drained target therefore
@@ -394,7 +394,7 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     struct disk_offer offer = disk_credit_offer(b);
     bool is_emergency = offer.overdraft < (count == 1 ? cost : all_lanes);
     if (is_emergency && b->now_ms - peer->starved_ms < EMERGENCY_MS) return false;
-    if (is_emergency || lane->drained) warn_of_space(h, peer, false);
+    if (is_emergency || lane->drained) warn_of_space(h, peer, cost, false);
     if (is_emergency && offer.lendable < (count == 1 ? cost : all_lanes * LOAN_PART)) return false;
     lane->loan_cost = is_emergency ? cost : 0;
     if (!lane->drained || (is_emergency && count > loan_limit(h, lane, lane->drained))) {
@@ -406,7 +406,7 @@ static bool launch_as_last_resort(struct host *h, struct sending_lane *lane, str
     if (!disk_credit_overdraw(b, cost)) return false;
     if (is_emergency) forward_loan_take(&lane->loan, lane->drained, count, b->now_ms);
     else peer->starved_ms = 0;
-    warn_of_space(h, peer, is_emergency);
+    warn_of_space(h, peer, cost, is_emergency);
     launch(h, lane, batch->number, batch->commands.bytes.size, targets);
     lane->disk_cost = cost;
     return true;

@@ -25,9 +25,20 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+/* A forwarded message is written twice before its source is released. A quarter of the limit is there for that anyway. */
+static uint64_t forwarding_headroom(const struct disk_room *r)
+{
+    return less(2 * r->largest_message, r->limit / 4);
+}
+
 static uint64_t beyond_limit(const struct disk_room *r)
 {
-    return less(less(r->free_bytes, r->unsaved_bytes), r->limit);
+    return less(less(r->free_bytes, r->unsaved_bytes + forwarding_headroom(r)), r->limit);
+}
+
+static uint64_t above_last_bound(const struct disk_room *r)
+{
+    return less(r->free_bytes, r->unsaved_bytes + least(r->limit / KEPT_PART, DISK_ROOM_KEPT_MAX));
 }
 
 /* Returns the free bytes that only loans may take. */
@@ -64,7 +75,8 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
-    if (a.near) a.spare_bytes = 1 + compaction_bytes(r) / r->shard_count;
+    if (a.near) a.spare_bytes = 1 + compaction_bytes(r);
+    if (a.low) a.loan_bytes = above_last_bound(r) / 4 * 3;
     a.unanswered_bytes = unanswered_for(r);
     if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
         a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
@@ -88,12 +100,15 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
     uint64_t beyond = beyond_limit(r), usage = r->stored_bytes + r->unsaved_bytes, floor = disk_room_floor(r->limit);
     *ceiling = beyond ? usage + beyond : least(*ceiling, usage);
     uint64_t added = less(usage, *ceiling), left = less(r->free_bytes, r->unsaved_bytes);
-    uint64_t lendable =
-        least(less(left, least(r->limit / KEPT_PART, DISK_ROOM_KEPT_MAX)), beyond + less(DISK_ROOM_LOANS_MAX, added));
-    return (struct disk_offer){.grantable = beyond ? beyond + overdraft(r) : grantable_below_limit(r, added, lendable),
-                               .overdraft = less(left, floor + least(floor / SLACK_PART, SLACK_MAX)),
+    uint64_t lendable = least(above_last_bound(r), beyond + less(DISK_ROOM_LOANS_MAX, added));
+    struct disk_offer offer = {.grantable = beyond ? beyond + overdraft(r) : grantable_below_limit(r, added, lendable),
+                               .overdraft =
+                                   less(left, forwarding_headroom(r) + floor + least(floor / SLACK_PART, SLACK_MAX)),
                                .spare = less(lendable, (lendable + added) / DRAINING_PART),
                                .lendable = lendable};
+    uint64_t busy = r->compacting_bytes;
+    return (struct disk_offer){less(offer.grantable, busy), less(offer.overdraft, busy), less(offer.spare, busy),
+                               less(offer.lendable, busy)};
 }
 
 /* A node that is short of space, or whose replica waits for it, keeps only a quarter. */

@@ -31,6 +31,8 @@ struct disk_room {
     uint64_t free_bytes;           /* as the file system says */
     uint64_t unsaved_bytes;        /* that the node has accepted and has yet to write */
     uint64_t stored_bytes;         /* of its checkpoints and streams; logs reuse their files */
+    uint64_t compacting_bytes;     /* that running compactions may still write */
+    uint64_t largest_message;      /* bytes; the node keeps the space to forward it */
     uint64_t limit;                /* 0: no alarm */
     uint64_t log_file_size;        /* of each shard's log */
     uint64_t checkpoint_log_bytes; /* that begin a checkpoint */
@@ -44,7 +46,8 @@ struct disk_room_answer {
     bool near;                 /* logs are kept short */
     unsigned look_ms;          /* until the next look */
     uint64_t unanswered_bytes; /* that clients may have under way through each node, for this disk's sake */
-    uint64_t spare_bytes;      /* that each shard may use for a compaction; 0: the disk is not near its limit */
+    uint64_t spare_bytes;      /* that compactions may use; 0: the disk is not near its limit */
+    uint64_t loan_bytes;       /* that a single one may use to end an alarm */
 };
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r);

@@ -129,10 +129,13 @@ void engine_save_room(struct engine *e, bool save);
 void engine_set_disk_free_limit(struct engine *e, uint64_t bytes);
 /* Derives the shard's memory budgets from the node's watermark in bytes. 0 means that there is none. */
 void engine_set_memory_watermark(struct engine *e, uint64_t bytes);
-void engine_set_disk_spare(struct engine *e, uint64_t bytes); /* as in struct disk_room_answer */
+/* Sets the fields of struct store_disk. All shards of a node pass the same counter, which must outlive them. */
+void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes,
+                           _Atomic uint64_t *compacting_bytes);
 /* The shard's share of the fields of struct disk_room with these names. */
 struct engine_disk_usage {
     uint64_t unsaved_bytes, stored_bytes;
+    uint64_t largest_message;
 };
 struct engine_disk_usage engine_disk_usage(const struct engine *e);
 /* Returns whether an existing replica has recently lacked the disk space for a snapshot transfer. Call it regularly. */

@@ -44,7 +44,8 @@ static void move_stranded_entries(struct engine *e, uint32_t id)
     if (e->now_ms < e->move_again_ms || bytes > log_group_reach(e->log, id) / MOVE_GAIN_MIN) return;
     /* After a start, no group has a leader yet. Copying all their entries could take the space that elections need. */
     if (e->saves_room && bytes > MOVE_SMALL_BYTES) {
-        if (e->disk.spare_bytes && bytes > e->disk.spare_bytes / (has_leader ? 1 : MOVE_GAIN_MIN)) return;
+        uint64_t share = e->disk.spare_bytes / e->params.shard_count;
+        if (e->disk.spare_bytes && bytes > share / (has_leader ? 1 : MOVE_GAIN_MIN)) return;
         e->move_again_ms = e->now_ms + STUCK_MS;
     }
     if (!log_move_group(e->log, id, &err)) return;
@@ -123,10 +124,12 @@ void engine_set_disk_free_limit(struct engine *e, uint64_t bytes)
     e->disk.free_limit = bytes;
 }
 
-void engine_set_disk_spare(struct engine *e, uint64_t bytes)
+void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan_bytes,
+                           _Atomic uint64_t *compacting_bytes)
 {
-    e->disk.spare_bytes = bytes;
-    log_avoid_allocation(e->log, bytes && bytes < 4 * e->params.log_file_size);
+    e->disk.spare_bytes = spare_bytes;
+    e->disk.loan_bytes = loan_bytes;
+    e->disk.compacting_bytes = compacting_bytes;
 }
 
 /* A shard writes one manifest at a time, beside the old one. */
@@ -141,7 +144,10 @@ struct engine_disk_usage engine_disk_usage(const struct engine *e)
         if (manifest.machine.size > largest_manifest) largest_manifest = manifest.machine.size;
         usage.stored_bytes += store_disk_bytes(e->groups[g].store) + manifest.machine.size;
         usage.unsaved_bytes += store_unwritten_bytes(e->groups[g].store);
-        if (e->groups[g].queues) usage.unsaved_bytes += queue_machine_unsaved_index_bytes(e->groups[g].queues);
+        if (!e->groups[g].queues) continue;
+        usage.unsaved_bytes += queue_machine_unsaved_index_bytes(e->groups[g].queues);
+        uint64_t largest = queue_machine_largest_message(e->groups[g].queues);
+        if (largest > usage.largest_message) usage.largest_message = largest;
     }
     usage.unsaved_bytes += largest_manifest;
     return usage;

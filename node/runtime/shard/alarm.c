@@ -24,6 +24,7 @@ static void publish_usage(struct shard *s)
     struct engine_disk_usage usage = engine_disk_usage(s->engine);
     atomic_store_explicit(&s->unsaved_bytes, usage.unsaved_bytes, memory_order_relaxed);
     atomic_store_explicit(&s->stored_bytes, usage.stored_bytes, memory_order_relaxed);
+    atomic_store_explicit(&s->largest_message, usage.largest_message, memory_order_relaxed);
     s->usage_ms = shard_now_ms(s);
 }
 
@@ -31,6 +32,7 @@ static void publish_usage(struct shard *s)
 static bool measure_disk(struct shard *s, struct disk_room *room)
 {
     *room = (struct disk_room){.limit = node_limit_any(s->node, NODE_LIMIT_DISK),
+                               .compacting_bytes = s->compacting_bytes,
                                .log_file_size = s->settings->log_file_size,
                                .checkpoint_log_bytes = s->settings->checkpoint_log_bytes,
                                .shard_count = s->settings->shard_count};
@@ -39,6 +41,8 @@ static bool measure_disk(struct shard *s, struct disk_room *room)
         struct shard *each = node_shard(s->node, i);
         room->unsaved_bytes += atomic_load_explicit(&each->unsaved_bytes, memory_order_relaxed);
         room->stored_bytes += atomic_load_explicit(&each->stored_bytes, memory_order_relaxed);
+        uint64_t largest = atomic_load_explicit(&each->largest_message, memory_order_relaxed);
+        if (largest > room->largest_message) room->largest_message = largest;
         room->transfer_waits |= atomic_load_explicit(&each->transfer_waits, memory_order_relaxed);
     }
     return !fs_posix()->free_bytes(fs_posix(), s->settings->data_dir, &room->free_bytes, NULL);
@@ -80,6 +84,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
     atomic_store_explicit(&s->spare_bytes, answer.spare_bytes, memory_order_relaxed);
+    atomic_store_explicit(&s->loan_bytes, answer.loan_bytes, memory_order_relaxed);
     s->alarm_at_ms = moment_after(shard_now_ms(s), answer.look_ms);
     return answer.low;
 }
@@ -195,7 +200,9 @@ static const char *action_for(const struct shard *s, uint8_t bits)
 void alarm_look(struct shard *s)
 {
     if (s->id && s->usage_ms != shard_now_ms(s)) publish_usage(s); /* Shard 0 does that when it measures. */
-    engine_set_disk_spare(s->engine, atomic_load_explicit(&node_shard(s->node, 0)->spare_bytes, memory_order_relaxed));
+    struct shard *first = node_shard(s->node, 0);
+    engine_set_disk_spare(s->engine, atomic_load_explicit(&first->spare_bytes, memory_order_relaxed),
+                          atomic_load_explicit(&first->loan_bytes, memory_order_relaxed), &first->compacting_bytes);
     atomic_store_explicit(&s->transfer_waits, engine_transfer_waits_for_space(s->engine), memory_order_relaxed);
     if (s->alarm_bits) apply_alarms(s); /* A shard can hear of an alarm before it knows that node's role. */
     /* Also where there is plenty: a node whose disk is low may need our checkpoint, without what consumers have taken. */

@@ -129,7 +129,9 @@ struct shard {
     atomic_bool transfer_waits;                /* see engine_transfer_waits_for_space() */
     atomic_ullong unsaved_bytes, stored_bytes; /* engine_disk_usage() ... */
     uint64_t usage_ms;                         /* ... at this time */
-    atomic_ullong spare_bytes;                 /* shard 0: of the last struct disk_room_answer */
+    atomic_ullong largest_message;             /* of struct engine_disk_usage */
+    _Atomic uint64_t compacting_bytes;         /* shard 0: of struct store_disk */
+    atomic_ullong spare_bytes, loan_bytes;     /* shard 0: of the last struct disk_room_answer */
     uint64_t disk_ceiling;                     /* shard 0: see disk_room_offer() */
     struct fs_reserved reserved_fs;
     uint64_t alarm_at_ms;      /* the next look at disk and memory; shard 0 */

@@ -31,7 +31,7 @@ bool plan_has_small_steps(const struct plan *plan)
 void plan_draw_postponed_removals(struct plan *plan)
 {
     struct random random = {plan->seed * UINT64_C(0x7374657073)};
-    plan->strains_steps = plan_has_small_steps(plan) && !plan->disk_spare_bytes;
+    plan->strains_steps = plan_has_small_steps(plan);
     if (!plan->strains_steps || !plan->uses[USE_DEAD_LETTERS]) return;
     plan->uses[USE_PURGE] = plan->uses[USE_QUEUE_DELETE] = plan->uses[USE_POLICIES] = plan->uses[USE_DROP_HEAD] = true;
     for (unsigned q = 0; q < plan->queue_count; q++) {

@@ -1,4 +1,5 @@
 /* Checkpoints, restores and digests. All three take the blocks of the parts in the same order. */
+#include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/usage.h"
@@ -47,6 +48,7 @@ void machine_checkpoint_done(void *self, bool durable, struct fiber *f)
     }
     CHECK(!m->pinned.count);
     m->saving_weight = 0;
+    if (durable) largest_lower(m);
     if (durable) m->unsaved_count -= m->saving_count;
 }
 
@@ -111,6 +113,7 @@ static int restore(struct queue_machine *m, struct slice manifest, struct err *e
     int code = machine_decode(m, manifest, err);
     if (code) return code;
     ledger_derive_accepted(m);
+    largest_lower(m);
     if (!parts_check(m, &broken))
         return (int)err_set(err, ERR_CORRUPT, "queue checkpoint: the manifest is inconsistent: %s", broken.text);
     FOR_PARTS(part) {

@@ -47,6 +47,7 @@ enum block_id {
     BLOCK_PACING,
     BLOCK_DELAYED_RUNS,
     BLOCK_PAGED_KEYS,
+    BLOCK_LARGEST,
     BLOCK_COUNT
 };
 
@@ -73,6 +74,7 @@ enum section {
     SECTION_PACING = 48,
     SECTION_DELAYED_RUNS = 55,
     SECTION_PAGED_KEYS = 60,
+    SECTION_LARGEST = 70,
 };
 
 struct state_block {

@@ -1,4 +1,5 @@
 /* The core's own state, as a part: the clock, the ledger, the topology index and the last fork. */
+#include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
 
@@ -165,6 +166,7 @@ const struct machine_part core_part = {
     .discard = part_discards_nothing,
     .promote = promote,
     .checkpoint_done = kept_messages_settle,
+    .blocks[BLOCK_LARGEST] = {SECTION_LARGEST, largest_exists, largest_encode, largest_restore, largest_digest},
     .blocks[BLOCK_TIME] = {.restore = restore_time, .digest = digest_time},
     .blocks[BLOCK_ACCOUNTING] = {SECTION_ACCOUNTING, machine_is_accounting, NULL, restore_accounting,
                                  digest_accounting},

@@ -1,5 +1,6 @@
 /* Scheduled messages: those of delayed exchanges, and pending messages that wait for another attempt. */
 #include "base/heap.h"
+#include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/forwarding/private.h"
 #include "node/queue/machine/transaction_command.h"
@@ -51,6 +52,7 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
     d->serial = ++m->forwarding->last_serial;
     d->kept.content = *content;
     blob_ref(content->blob);
+    largest_note(m, content->size);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     pending_set_destination(d, vhost, store->exchange);
     postponed_insert(m, d);

@@ -1,4 +1,5 @@
 /* A message comes in: into each of its queues of this group, its content held once. */
+#include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
@@ -193,6 +194,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     q->ready_bytes += content->body;
     q->counts.enqueued++;
     ledger_accept(m, q, 1);
+    largest_note(m, content->size);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     m->unsaved_count++;
     if (q->consumer_count) m->awaited += traffic_weight(content);
