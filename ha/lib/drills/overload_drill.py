@@ -14,7 +14,7 @@ import typing
 
 import amqp
 import drill_report
-from cluster_node import Problem, kill
+from cluster_node import Node, Problem, kill
 from drill_cluster import START_TIMEOUT, own_cluster, refuse_beside_a_service
 from drill_record import Report
 from overload_clients import Application
@@ -159,6 +159,15 @@ def play_all(names: list[str], start: typing.Callable[[], typing.ContextManager[
     return {**result, "broken_promises": drill_report.broken(result, PROMISES)}
 
 
+def _wait_for_leaders(node: Node) -> None:
+    """A new cluster spreads its leaders over the nodes in its first half minute, which is not the effect of a mistake."""
+    limit = time.monotonic() + 2 * START_TIMEOUT
+    while any(group["placement"] and group["leader"] != group["preferred_leader"] for group in node.get_json("/api/cluster/groups")):
+        if time.monotonic() > limit:
+            raise Problem(f"the new cluster has not spread its leaders within {2 * START_TIMEOUT:g} s")
+        time.sleep(0.2)
+
+
 @contextlib.contextmanager
 def _start_warren(options: argparse.Namespace) -> typing.Iterator[Broker]:
     with own_cluster(options, lambda _: None) as (cluster, _):
@@ -179,8 +188,7 @@ def _start_warren(options: argparse.Namespace) -> typing.Iterator[Broker]:
                 node.start()
             cluster.wait_ready(START_TIMEOUT)
 
-        if len(cluster.nodes) > 1:
-            cluster.wait_settled(START_TIMEOUT)
+        _wait_for_leaders(cluster.nodes[0])
         yield Broker([node.amqp_port for node in cluster.nodes], cluster.nodes[0].http_port,
                      lambda: [node.process.pid() or 0 for node in cluster.nodes], count_elections, restart)
         kill(cluster.nodes)     # Their data is not needed, and their memory may still be growing.
