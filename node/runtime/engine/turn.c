@@ -130,6 +130,7 @@ void engine_set_disk_spare(struct engine *e, uint64_t spare_bytes, uint64_t loan
     e->disk.spare_bytes = spare_bytes;
     e->disk.loan_bytes = loan_bytes;
     e->disk.compacting_bytes = compacting_bytes;
+    log_avoid_allocation(e->log, spare_bytes && spare_bytes / e->params.shard_count < 4 * e->params.log_file_size);
 }
 
 /* A shard writes one manifest at a time, beside the old one. */
