@@ -65,7 +65,8 @@ static uint64_t compaction_bytes(const struct disk_room *r)
 {
     uint64_t left = less(r->free_bytes, r->unsaved_bytes), bytes = least(beyond_limit(r) + overdraft(r), left);
     if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
-    return least(bytes, less(left, r->limit - overdraft(r) * 3 / 2) + overdraft(r) / 4);
+    uint64_t above_floor = less(left, disk_room_floor(r->limit));
+    return least(bytes, above_floor - least(above_floor / 2, overdraft(r) / 4));
 }
 
 struct disk_room_answer disk_room_judge(const struct disk_room *r)
