@@ -113,3 +113,12 @@ void survey_close(struct survey *survey, bool is_complete)
     pile_close(&survey->counts);
     mem_free(survey);
 }
+
+uint64_t store_largest_record_bound(const struct store *store)
+{
+    uint64_t bound = 0;
+    const struct segment *s;
+    for (size_t at = 0; (s = map_u64_next(&store->segments, &at, NULL));)
+        if (s->live > bound && s->size > bound) bound = s->live < s->size ? s->live : s->size;
+    return bound;
+}

@@ -33,4 +33,7 @@ void survey_add(struct survey *survey, struct location where);
 /* Frees the survey, and updates the estimate if it `is_complete`. The segment may have been deleted meanwhile. */
 void survey_close(struct survey *survey, bool is_complete);
 
+/* Returns an upper bound for the size of every record that still has a reference. */
+uint64_t store_largest_record_bound(const struct store *store);
+
 #endif

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import subprocess
 import threading
 import time
 
@@ -104,7 +105,7 @@ def test_dead_letters_drain_during_an_alarm(other_program):
         filler.write_bytes(bytes(free_bytes(node) - (LIMIT * 9 // 16 if other_program else LIMIT)))
         ctl(node, "set_policy", "expire", "^retry$", '{"message-ttl": 0, "max-length": 0}')
         assert [event.body for event in kit.consume(worker, "work", len(bodies), prefetch=10)] == bodies
-        filler.unlink()
+        subprocess.run(["mount", "-o", "remount,size=128m", node.dir / "data"], check=True)
         kit.wait_for("the confirm", lambda: not publisher.take(0.1) and publisher.confirmed)
         assert not publisher.nacked
 

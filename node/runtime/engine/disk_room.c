@@ -11,8 +11,9 @@ enum {
 enum {
     SLACK_PART = 8, /* of the floor, which stays free above it for acks and compactions */
     SLACK_MAX = 8 << 20,
-    KEPT_PART = 8,     /* of the limit */
-    DRAINING_PART = 4, /* of the space for loans, which is kept for those that add no data */
+    GRANTABLE_PERCENT = 64, /* of the space for loans; a little less than two thirds */
+    KEPT_PART = 8,          /* of the limit */
+    DRAINING_PART = 4,      /* of the space for loans, which is kept for those that add no data */
 };
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -89,6 +90,7 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
 static uint64_t grantable_below_limit(const struct disk_room *r, uint64_t added, uint64_t lendable)
 {
     uint64_t bytes = least(less(overdraft(r), added), less(lendable, added) / 2);
+    if (lendable >= 2 * r->largest_message) bytes = least(bytes, (lendable - 2 * r->largest_message) / 2);
     if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
     /* The usage is too high while a checkpoint runs, and so is a ceiling from that time. The free space is exact. */
     return least(bytes, less(less(r->free_bytes, r->unsaved_bytes), r->limit - overdraft(r) * 3 / 2));
@@ -107,6 +109,8 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
                                    less(left, forwarding_headroom(r) + floor + least(floor / SLACK_PART, SLACK_MAX)),
                                .spare = less(lendable, (lendable + added) / DRAINING_PART),
                                .lendable = lendable};
+    /* Half of what a large message is granted stays on the disk, and its forwarding needs the whole amount again. */
+    offer.grantable = least(offer.grantable, lendable / 100 * GRANTABLE_PERCENT);
     uint64_t busy = r->compacting_bytes;
     return (struct disk_offer){less(offer.grantable, busy), less(offer.overdraft, busy), less(offer.spare, busy),
                                less(offer.lendable, busy)};

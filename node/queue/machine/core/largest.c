@@ -2,6 +2,7 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/usage.h"
+#include "replication/store/sharing.h"
 
 enum { LARGE_BYTES = 1 << 20 };
 
@@ -13,7 +14,8 @@ uint64_t queue_machine_largest_message(const struct queue_machine *m)
 void largest_lower(struct queue_machine *m)
 {
     if (!queue_machine_largest_message(m)) return;
-    m->largest_message = (uint32_t)u64_min(m->largest_message, store_live_bytes(m->store) + m->unsaved_weight);
+    m->largest_message =
+        (uint32_t)u64_min(m->largest_message, store_largest_record_bound(m->store) + m->unsaved_weight);
 }
 
 bool largest_exists(const struct queue_machine *m)

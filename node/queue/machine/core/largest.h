@@ -12,7 +12,7 @@ static inline void largest_note(struct queue_machine *m, uint32_t bytes)
     if (bytes > m->largest_message) m->largest_message = bytes;
 }
 
-/* Lowers the bound to all that the group still stores. Call it after a durable checkpoint or a restore. */
+/* Lowers the bound to what one segment and the unsaved messages can hold. Call it after a durable checkpoint or a restore. */
 void largest_lower(struct queue_machine *m);
 
 /* These implement struct state_block. */

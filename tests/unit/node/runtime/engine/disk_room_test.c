@@ -113,7 +113,8 @@ static void below_the_limit_only_the_overdraft_is_granted(void **state)
     (void)state;
     struct disk_room r = usual(GIB, 0);
     uint64_t ceiling = UINT64_MAX;
-    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, GIB - r.limit + r.limit / 4);
+    r.limit = GIB / 2;
+    assert_int_equal(disk_room_offer(&r, &ceiling).grantable, GIB - r.limit + DISK_ROOM_OVERDRAFT_MAX);
     r.limit = 2 * GIB;
     assert_int_equal(disk_room_offer(&r, &ceiling).grantable, DISK_ROOM_OVERDRAFT_MAX);
     r.stored_bytes = DISK_ROOM_OVERDRAFT_MAX;
@@ -147,6 +148,20 @@ static void each_kind_of_message_leaves_space_for_the_next(void **state)
             assert_true(r.stored_bytes <= DISK_ROOM_LOANS_MAX);
             assert_true(r.free_bytes >= limit / 8 || r.free_bytes >= DISK_ROOM_KEPT_MAX);
         }
+    }
+}
+
+static void an_admitted_message_can_be_forwarded(void **state)
+{
+    (void)state;
+    for (uint64_t free_bytes = 110 * MIB; free_bytes < GIB; free_bytes += 10 * MIB) {
+        struct disk_room r = usual(free_bytes, 0);
+        uint64_t ceiling = UINT64_MAX;
+        r.largest_message = disk_room_offer(&r, &ceiling).grantable / 2;
+        store(&r, r.largest_message);
+        while (!disk_room_judge(&r).low) store(&r, MIB);
+        for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).grantable);
+        assert_true(disk_room_offer(&r, &ceiling).lendable >= 2 * r.largest_message);
     }
 }
 
@@ -194,6 +209,7 @@ int main(void)
         cmocka_unit_test(the_reserve_is_not_given_to_another_program),
         cmocka_unit_test(below_the_limit_only_the_overdraft_is_granted),
         cmocka_unit_test(each_kind_of_message_leaves_space_for_the_next),
+        cmocka_unit_test(an_admitted_message_can_be_forwarded),
         cmocka_unit_test(a_running_checkpoint_does_not_widen_the_overdraft),
         cmocka_unit_test(the_reserve_has_room_for_a_checkpoint_or_a_file_of_the_log),
         cmocka_unit_test(bounds_travel_as_exponents),
