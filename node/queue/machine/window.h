@@ -21,7 +21,7 @@ void command_window_encode(struct chunk_writer *w, struct command_window window)
 
 /* Appends the other form of COMMAND_WINDOW. Until this port closes, consumers without a prefetch count wait on every port of
  * the group that holds so many unacknowledged messages (node/queue/port/unacked_budget.h). A queue with 16 times as many
- * delayed retries only redelivers, and prefetch counts are capped at four times the number. */
+ * delayed retries only redelivers. */
 void command_unacked_limit_encode(struct chunk_writer *w, uint32_t messages);
 
 struct queue_machine;

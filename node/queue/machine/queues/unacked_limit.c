@@ -3,7 +3,6 @@
 
 /* These multiply the group's limit. All replicas must use the same values. */
 enum {
-    PREFETCH_FACTOR = 4, /* for a consumer with a prefetch count, which may be collecting a batch */
     RETRIES_FACTOR = 16, /* for the delayed retries of a queue */
 };
 
@@ -54,8 +53,6 @@ bool unacked_limit_holds(const struct consumer *c)
 {
     const struct machine_port *p = c->port;
     CHECK(p->queueing->unacked_limit);
-    if (c->flags & ATTACH_NO_ACK) return false;
-    if (c->prefetch || (p->limit && p->limit <= UINT16_MAX))
-        return c->unacked >= (uint64_t)PREFETCH_FACTOR * p->queueing->unacked_limit;
+    if (c->prefetch || (c->flags & ATTACH_NO_ACK) || (p->limit && p->limit <= UINT16_MAX)) return false;
     return c->unacked && p->held >= p->queueing->unacked_limit;
 }

@@ -94,7 +94,7 @@ static void a_port_limits_consumers_without_prefetch_until_it_closes(void **stat
     assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
 }
 
-static void the_limit_caps_a_high_prefetch_count(void **state)
+static void the_limit_spares_a_high_prefetch_count(void **state)
 {
     struct bench *b = *state;
     command_unacked_limit_encode(begin(b, 3), 1);
@@ -102,11 +102,7 @@ static void the_limit_caps_a_high_prefetch_count(void **state)
     configure_at(b, 1, QUEUE, plain_settings());
     attach(b, 1, QUEUE, 1, UINT16_MAX);
     for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
-    counts(b, QUEUE, BURST - 4, 4);
-    ack(b, 1, 1);
-    counts(b, QUEUE, BURST - 5, 4);
-    close_port(b, 3);
-    counts(b, QUEUE, 0, BURST - 1);
+    counts(b, QUEUE, 0, BURST);
 }
 
 static void hold_new_messages_behind_retries(struct bench *b, struct queue_settings s)
@@ -167,7 +163,7 @@ int main(void)
         BENCH_TEST(a_short_ttl_with_groups_and_fair_keys),
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
-        BENCH_TEST(the_limit_caps_a_high_prefetch_count),
+        BENCH_TEST(the_limit_spares_a_high_prefetch_count),
         BENCH_TEST(a_queue_with_many_retries_only_redelivers),
         BENCH_TEST(many_retries_with_message_groups),
     };
