@@ -42,7 +42,6 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     queue_used(m, q);
     bool paused = q->settings.deliveries_paused && !(flags & GET_PAUSED);
     bool limited = q->gate && (gate_lacks_tokens(q) || gate_has_max_unacked(q));
-    if (q->postponed & POSTPONED_CONSUMERS) limited = true;
     bool may_add_retry = !(flags & (GET_NO_ACK | GET_PAUSED));
     if (paused || limited || !next_for_get(m, q, port, &next, effects) ||
         (may_add_retry && pacing_waits_for_retries(m, q, &next))) {

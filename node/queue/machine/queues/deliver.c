@@ -38,7 +38,6 @@ bool consumer_can_take(const struct consumer *c)
 struct consumer *next_consumer(const struct queue *q)
 {
     if (q->is_gated && !gate_is_open(q)) return NULL;
-    if (q->postponed & POSTPONED_CONSUMERS) return NULL;
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (consumer_can_take(c)) return c;

@@ -433,13 +433,11 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
 }
 
 /* Expired messages that wait for their own target must not keep others out, or two full queues that dead-letter to each
- * other would wait for ever. The same holds while the consumers wait for that target. */
+ * other would wait for ever. */
 static bool put_beside_expired(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
                                const struct stored *content, struct effects *effects)
 {
-    if (!(q->postponed & (POSTPONED_EXPIRY | POSTPONED_CONSUMERS)) || q->settings.is_log ||
-        (c->flags & ENQUEUE_REPORT_DELIVERY))
-        return false;
+    if (!(q->postponed & POSTPONED_EXPIRY) || q->settings.is_log || (c->flags & ENQUEUE_REPORT_DELIVERY)) return false;
     if (would_take(m, q, c, content->body, is_windowed(c, 0)) || level_full(queue_level(q, level_of(q, c))))
         return false;
     put(m, q, c, content, is_windowed(c, 0), effects);

@@ -53,17 +53,10 @@ bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q)
            q->parts.pending >= pending_bound(m, CLIENT_STEPS);
 }
 
-void pacing_note_rejection(struct queue_machine *m, struct queue *q)
-{
-    if (pacing_is_backed_up(m, q)) postpone(m, q, POSTPONED_CONSUMERS, PACING_RETRY_MS);
-}
-
 void pacing_retry(struct queue_machine *m, struct queue *q)
 {
-    uint8_t postponed = q->postponed;
+    if (q->postponed & POSTPONED_DELIVERY) queue_mark_changed(m, q);
     q->postponed = 0;
-    if (postponed & (POSTPONED_DELIVERY | POSTPONED_CONSUMERS)) queue_mark_changed(m, q);
-    if (postponed & POSTPONED_CONSUMERS) pacing_note_rejection(m, q);
 }
 
 static bool admit(struct queue_machine *m, struct queue *q, uint8_t what, bool is_paused)
@@ -94,8 +87,7 @@ bool pacing_admit_expiry(struct queue_machine *m, struct queue *q)
 void queue_continue_removals(struct queue_machine *m, struct queue *q)
 {
     if (!q->postponed) return;
-    if ((q->postponed & (POSTPONED_DELIVERY | POSTPONED_CONSUMERS)) || pacing_allowance(m, q))
-        queue_trim_at(m, q, m->now_ms);
+    if ((q->postponed & POSTPONED_DELIVERY) || pacing_allowance(m, q)) queue_trim_at(m, q, m->now_ms);
 }
 
 /* --- deliveries --- */

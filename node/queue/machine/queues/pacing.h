@@ -2,8 +2,8 @@
  *
  * A pending dead letter takes memory on every replica, and a queued message does not. Length limits and expiry therefore
  * work in steps, and pause while many dead letters are pending. A delivery waits while the next message has expired but
- * cannot be removed yet, or would expire with downtime that is not confirmed (clock.h). A rejection cannot wait, so the
- * queue's consumers do.
+ * cannot be removed yet, or would expire with downtime that is not confirmed (clock.h). Rejections are not paced,
+ * because a stuck target must not stop the queue's consumers.
  *
  * A queue that has postponed something always has a timer, which clears `queue.postponed` and tries again.
  *
@@ -14,7 +14,7 @@
 #include "node/queue/machine/queues/private.h"
 
 /* The bits of `queue.postponed`. They are stored in manifests. */
-enum { POSTPONED_TRIM = 1, POSTPONED_EXPIRY = 2, POSTPONED_DELIVERY = 4, POSTPONED_CONSUMERS = 8, POSTPONED_ALL = 15 };
+enum { POSTPONED_TRIM = 1, POSTPONED_EXPIRY = 2, POSTPONED_DELIVERY = 4, POSTPONED_ALL = 7 };
 
 /* Covers the rare reasons to continue, such as a purge, a new policy or a corrected clock. */
 enum { PACING_RETRY_MS = 1000 };
@@ -28,11 +28,9 @@ uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q);
 bool pacing_admit_trim(struct queue_machine *m, struct queue *q);
 /* Returns whether the timer may remove one expired message. Otherwise postpones the expiry. */
 bool pacing_admit_expiry(struct queue_machine *m, struct queue *q);
-/* Returns whether so many dead letters are pending that clients must not add more. */
+/* Returns whether so many dead letters are pending that refused publishes must wait in a remnant. */
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q);
-/* Call it when a consumer has caused a dead letter. Stops the queue's deliveries while it is backed up. */
-void pacing_note_rejection(struct queue_machine *m, struct queue *q);
-/* Call it when the queue's timer is due. Clears `queue.postponed`, except for what still has to wait. */
+/* Call it when the queue's timer is due. Clears `queue.postponed`. */
 void pacing_retry(struct queue_machine *m, struct queue *q);
 /* Returns true if the chosen message, which has a TTL, can be neither delivered nor removed now. The choice is then
  * undone, and the delivery is postponed. */

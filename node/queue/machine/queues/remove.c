@@ -1,6 +1,5 @@
 /* How messages leave their queue: they are removed, or become pending as dead letters. */
 #include "node/queue/machine/queues/owed.h"
-#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 #include "node/queue/machine/traces/traces.h"
@@ -27,7 +26,6 @@ static struct pending_message *dead_letter_annotated(struct queue_machine *m, st
     d->kept.content = content;
     d->annotations = annotations;
     pending_submit(m, d, effects);
-    if (reason == DEAD_REJECTED || reason == DEAD_DELIVERY_LIMIT) pacing_note_rejection(m, q);
     return d;
 }
 

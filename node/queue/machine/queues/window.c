@@ -2,7 +2,7 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/queues/lookahead.h"
-#include "node/queue/machine/queues/pacing.h"
+#include "node/queue/machine/queues/private.h"
 
 enum {
     WINDOW_PAYLOAD_SIZE = 5,
@@ -93,7 +93,7 @@ static bool waits_for_small_window(struct queue *q)
         q->ignores_small_windows = false;
         if (could_take) return true;
     }
-    q->is_blocked_by_clients = q->blocked && !(q->postponed & POSTPONED_CONSUMERS);
+    q->is_blocked_by_clients = q->blocked;
     return false;
 }
 

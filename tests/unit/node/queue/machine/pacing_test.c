@@ -307,7 +307,7 @@ static void refused_messages_wait_outside_the_pending_ones(void **state)
     assert_int_equal(drain(b, 3 * PAGE), 8 * PAGE);
 }
 
-static void consumers_wait_for_their_dead_letters(void **state)
+static void pending_rejections_do_not_stop_deliveries(void **state)
 {
     struct bench *b = at_version(state, MACHINE_VERSION_1_1);
     struct queue_settings s = with_dead_letter_exchange();
@@ -321,11 +321,10 @@ static void consumers_wait_for_their_dead_letters(void **state)
         restart(b);
         use_small_steps(b);
         run_for(b, HOUR_MS);
-        get(b, 2, QUEUE);
-        counts(b, QUEUE, 40 - dseq, 0);
-        forward_all(b);
         counts(b, QUEUE, 39 - dseq, 1);
     }
+    get(b, 2, QUEUE);
+    has(b, QUEUE, 6, 32);
 }
 
 static void outage(struct bench *b)
@@ -398,7 +397,7 @@ int main(void)
         BENCH_TEST(a_deletion_frees_the_pages_without_expired_messages),
         BENCH_TEST(a_purge_spares_what_a_former_exchange_is_owed),
         BENCH_TEST(refused_messages_wait_outside_the_pending_ones),
-        BENCH_TEST(consumers_wait_for_their_dead_letters),
+        BENCH_TEST(pending_rejections_do_not_stop_deliveries),
         BENCH_TEST(confirmed_downtime_expires_held_messages),
         BENCH_TEST(a_corrected_clock_releases_a_held_message_group),
         BENCH_TEST(downtime_holds_neither_lasting_nor_new_messages),
