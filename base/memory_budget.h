@@ -6,8 +6,9 @@
 
 /* Each value is the purpose's share of the watermark, in sixty-fourths. */
 enum memory_share {
-    MEMORY_OBJECTS = 36,   /* connections, channels, consumers, queues, exchanges and bindings */
+    MEMORY_OBJECTS = 44,   /* connections, channels, consumers, queues, exchanges and bindings */
     MEMORY_INPUT = 12,     /* large messages that are still arriving */
+    MEMORY_UPLOADS = 12,   /* what has arrived of the large messages of slow clients */
     MEMORY_UNSAVED = 16,   /* messages that no checkpoint has written yet */
     MEMORY_PUBLISHES = 8,  /* messages that are not committed yet */
     MEMORY_DELIVERIES = 6, /* With the buffers of the output, a delivery takes up to three times its size. */

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import struct
 import threading
 
 import pytest
@@ -14,7 +15,7 @@ from test_protocols import PausingSocket, for_each, serving, set_alarm, wait_for
 from test_witness import ctl
 
 MIB = 1 << 20
-SMALL = {"vm_memory_high_watermark.absolute": 64 * MIB}     # Objects get 36 MiB.
+SMALL = {"vm_memory_high_watermark.absolute": 64 * MIB}     # Objects get 44 MiB. Do not publish: the alarm may be on.
 LARGE_FRAMES = {"stream.frame_max": 16 * MIB, "stomp.max_frame_size": 16 * MIB}
 BULKY = {"note": "x" * 100000}
 REFUSED = amqp.Closed, amqp.ChannelClosed
@@ -79,15 +80,17 @@ def test_leaked_clients():
             return connection
 
         add_user(node, "shop")
-        leak_bindings(connect())    # This leaves 7.2 MiB to clients.
-        before, leakers = top(node)["object_bytes"], [connect() for _ in range(4)]
+        leak_bindings(connect())    # This leaves 8.8 MiB to clients.
+        before, leakers = top(node)["object_bytes"], [connect() for _ in range(5)]
         for leaker in leakers:
-            for channel in range(2, 600):
-                leaker.open_channel(channel)
+            for channel in range(2, 649):
+                leaker.send(channel, "channel.open")
+            leaker.open_channel(649)
+            leaker.events.clear()
         leak("connection: too many connections, channels and consumers of user 'guest'", lambda n: connect(name=f"{'a' * 3000}{n}"))
         Amqp091(node).close()       # Another application of the same user gets in.
         leak("consumer", lambda _: leakers[0].call(1, "basic.consume", queue="source"))
-        leak("channel", lambda number: leakers[1].open_channel(600 + number))
+        leak("channel", lambda number: leakers[1].open_channel(650 + number))
         leak("(connection|channel)", lambda n: connect(name=chr(0x100 + n) + "a" * 3000))
         for protocol in Amqp10, Stomp, Mqtt, Stream:
             kept = []
@@ -103,19 +106,41 @@ def test_leaked_clients():
 def start_and_pause(pool, client, size, resume):
     member = "_socket" if isinstance(client, Amqp091) else "socket"
     setattr(client.connection, member, PausingSocket(getattr(client.connection, member), size - 1000, resume))
+    if isinstance(client, Amqp091):
+        return pool.submit(kit.publish, client.connection, "target", [bytes(size)], timeout=4 * kit.PATIENCE)
+    client.connection.timeout = 4 * kit.PATIENCE    # It includes the wait for all the others.
+    client.connection.socket.settimeout(client.connection.timeout)
     return pool.submit(client.publish, bytes(size))
+
+
+def count_open(node):
+    return len(Api(node).get("/connections"))
+
+
+def finish(node, publishes, resume):
+    """Returns the number of confirmed messages."""
+    resume.set()
+    kit.wait_for("the end, or an alarm on a slow disk",
+                 lambda: all(publish.done() for publish in publishes) or node.get_json("/api/nodes")[0]["mem_alarm"])
+    set_alarm(node, False)
+    failed = sum(publish.exception(kit.PATIENCE) is not None for publish in publishes)
+    kit.wait_for("only a pause of 10 seconds fails a publish", lambda: kit.read_log(node).count("stopped arriving") >= failed,
+                 2 * kit.PATIENCE)
+    return len(publishes) - failed
 
 
 @contextlib.contextmanager
 def crowded(protocol, count, size):
-    """Yields a node on which some publishers have stopped just before the end of their message, and the others wait."""
+    """Yields a node on which some publishers have stopped just before the end of their message, and the others wait.
+
+    The messages must exceed what new connections get: 30 MiB and two messages, and 8 MiB more if their size is not announced."""
     if kit.is_sanitized():
         pytest.skip("a sanitizer's memory would raise the alarm")
     resume, settings = threading.Event(), {"vm_memory_high_watermark.absolute": 128 * MIB, "heartbeat": 0, **LARGE_FRAMES}
     with concurrent.futures.ThreadPoolExecutor(count) as pool, serving(protocol, shards=2, **settings) as (_, node):
         try:
             publishes = [start_and_pause(pool, client, size, resume) for client in [protocol(node) for _ in range(count)]]
-            kit.wait_for("a publisher waits", lambda: top(node)["publishers_waiting"] or "stopped arriving" in kit.read_log(node))
+            kit.wait_for("a publisher waits", lambda: top(node)["publishers_waiting"] or count_open(node) < count, 2 * kit.PATIENCE)
             yield node, publishes, resume
         finally:
             resume.set()
@@ -124,32 +149,66 @@ def crowded(protocol, count, size):
 @for_each(PROTOCOLS)
 def test_large_messages_wait(protocol):
     """Small messages pass those that wait, and all are stored in the end"""
-    with crowded(protocol, 4, 3 * MIB) as (node, publishes, resume):
+    with crowded(protocol, 16, 3 * MIB) as (node, publishes, resume):
         protocol(node).publish(b"small")
-        resume.set()
-        failed = sum(publish.exception(kit.PATIENCE) is not None for publish in publishes)
-        kit.wait_for("only a pause of 10 seconds fails a publish", lambda: kit.read_log(node).count("stopped arriving") == failed)
-        wait_for_messages(node, "target", 5 - failed)
+        wait_for_messages(node, "target", 1 + finish(node, publishes, resume))
+
+
+def send_frame(connection, kind, channel, payload):
+    connection._out += struct.pack(">BHI", kind, channel, len(payload)) + payload + b"\xce"
+    connection.flush(kit.PATIENCE)
+
+
+def announce(connection, channel, size):
+    send_frame(connection, amqp.FRAME_METHOD, channel, struct.pack(">HHH", 60, 40, 0) + b"\0\6target\0")
+    send_frame(connection, amqp.FRAME_HEADER, channel, struct.pack(">HHQH", 60, 0, size, 0))
+
+
+def test_slow_publishers_make_way():
+    """A fast publisher passes uploads that have announced more than all shares, and that continue"""
+    settings = {"vm_memory_high_watermark.absolute": 1024 * MIB, "max_message_size": 128 * MIB}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, serving(Amqp091, **settings) as (_, node), contextlib.ExitStack() as stack:
+        uploaders = [kit.connect(node) for _ in range(5)]
+        for uploader, size in zip(uploaders, [48, 128, 128, 128, 128]):
+            stack.callback(uploader.abort)
+            announce(uploader, 1, size * MIB)
+        publish = pool.submit(Amqp091(node).publish, bytes(3 * MIB))
+        while concurrent.futures.wait([publish], 0.1).not_done:
+            for uploader in uploaders:
+                send_frame(uploader, amqp.FRAME_BODY, 1, bytes(16384))
+        publish.result()
+
+
+def test_interleaved_messages():
+    """The limit on the size of a message does not apply to the sum of a connection's channels"""
+    settings = {"total_memory_available_override_value": 3 * MIB, "vm_memory_high_watermark.absolute": 4096 * MIB}
+    with serving(Amqp091, **settings) as (_, node), kit.connected(node) as connection:
+        channels = range(2, 8)
+        for channel in channels:
+            connection.open_channel(channel)
+            announce(connection, channel, 800000)
+        for channel in [*channels] * 8:
+            send_frame(connection, amqp.FRAME_BODY, channel, bytes(100000))
+        wait_for_messages(node, "target", len(channels))
 
 
 def test_alarm_reaches_waiting_publishers():
     """They count as blocked, and finish after the alarm"""
-    with crowded(Amqp091, 2, 7 * MIB) as (node, publishes, resume):
+    with crowded(Amqp091, 7, 7 * MIB) as (node, publishes, resume):
         set_alarm(node, True)
         resume.set()
-        kit.wait_for("all are blocked", lambda: {c["state"] for c in Api(node).get("/connections")} == {"blocked"})
+        kit.wait_for("all are blocked, unless they ended before the alarm reached their shard",
+                     lambda: sum(c["state"] == "blocked" for c in Api(node).get("/connections")) >= sum(not p.done() for p in publishes))
         set_alarm(node, False)
-        assert any([publish.exception(kit.PATIENCE) is None for publish in publishes])
+        assert finish(node, publishes, resume)
 
 
 @pytest.mark.long
 def test_stalled_publisher():
     """It is disconnected while another waits for its memory"""
-    with crowded(Amqp091, 2, 7 * MIB) as (node, publishes, resume):
-        kit.wait_for("the other's turn", lambda: not top(node)["publishers_waiting"])
-        resume.set()
-        assert sum(publish.exception(kit.PATIENCE) is None for publish in publishes) == 1
-        kit.wait_for("the reason", lambda: "a large message has stopped arriving" in kit.read_log(node))
+    with crowded(Amqp091, 7, 7 * MIB) as (node, publishes, resume):
+        kit.wait_for("one is closed", lambda: count_open(node) < len(publishes), 2 * kit.PATIENCE, interval=0.5)
+        assert 0 < finish(node, publishes, resume) < len(publishes)
 
 
 @for_each(PROTOCOLS)

@@ -14,16 +14,19 @@ enum {
     MESSAGE_COPIES = 3,               /* in the input, in the log and in the queue */
     UNRESERVED_BYTES = NET_READ_SIZE, /* One read can bring this much anyway. */
     MEDIUM_BYTES_MAX = 2 << 20,       /* This covers the usual batches of small messages. */
+    SLOW_MS = 200,                    /* A message that takes longer to arrive makes way for those that wait. */
     STALL_S = 10,
     STALL_BYTES = 64 << 10, /* A client that sends less in that time has stopped. */
 };
 
-/* A message of unknown size moves from the first pool to the second, and never back. */
-enum { POOL_MEDIUM, POOL_LARGE, POOLS };
+/* A message of unknown size moves from the first pool to the second, and a slow one to the third. None moves back.
+ * The first two reserve whole messages, so that a crowd of fast clients does not fill them with parts. */
+enum { POOL_MEDIUM, POOL_LARGE, POOL_SLOW, POOLS };
 
 struct reservation {
     struct input_claim claims[POOLS];
     uint64_t received_bytes;
+    uint64_t slow_at_ms; /* 0 while it waits. */
     unsigned stalled_s;
     bool has_waited;
 };
@@ -91,8 +94,9 @@ void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark)
         watermark = b->configured_watermark;
     if (watermark && watermark < WATERMARK_MIN) watermark = WATERMARK_MIN;
     atomic_store(&b->totals.watermark, watermark);
-    for (unsigned i = 0; i < POOLS; i++)
-        input_pool_set_limit(&b->pools[i], memory_budget_bytes(watermark, MEMORY_INPUT, POOLS));
+    input_pool_set_limit(&b->pools[POOL_MEDIUM], memory_budget_bytes(watermark, MEMORY_INPUT, 2));
+    input_pool_set_limit(&b->pools[POOL_LARGE], memory_budget_bytes(watermark, MEMORY_INPUT, 2));
+    input_pool_set_limit(&b->pools[POOL_SLOW], memory_budget_bytes(watermark, MEMORY_UPLOADS, 1));
 }
 
 const struct object_totals *client_budgets_totals(const struct client_budgets *b)
@@ -102,7 +106,9 @@ const struct object_totals *client_budgets_totals(const struct client_budgets *b
 
 unsigned client_budgets_waiting(const struct client_budgets *b)
 {
-    return atomic_load(&b->pools[POOL_MEDIUM].waiter_count) + atomic_load(&b->pools[POOL_LARGE].waiter_count);
+    unsigned count = 0;
+    for (unsigned i = 0; i < POOLS; i++) count += atomic_load(&b->pools[i].waiter_count);
+    return count;
 }
 
 static struct shard_clients *clients_of(struct shard *s)
@@ -122,9 +128,48 @@ static struct input_pool *pool_of(const struct client_memory *m, unsigned pool)
     return &node_client_budgets(m->shard->node)->pools[pool];
 }
 
+static unsigned current_pool(const struct reservation *r)
+{
+    if (r->claims[POOL_SLOW].wanted_bytes) return POOL_SLOW;
+    return r->claims[POOL_LARGE].wanted_bytes ? POOL_LARGE : POOL_MEDIUM;
+}
+
 static bool waits(const struct reservation *r)
 {
-    return atomic_load(&r->claims[POOL_MEDIUM].waits) || atomic_load(&r->claims[POOL_LARGE].waits);
+    return atomic_load(&r->claims[current_pool(r)].waits);
+}
+
+/* A full pool of slow messages keeps further ones in the other pools, so it can hold up anybody. */
+static bool holds_up_others(const struct client_memory *m)
+{
+    unsigned pool = current_pool(m->reservation);
+    if (pool == POOL_SLOW) return client_budgets_waiting(node_client_budgets(m->shard->node)) > 0;
+    return atomic_load(&pool_of(m, pool)->waiter_count) > 0;
+}
+
+/* An alarm also closes the window of an AMQP 1.0 client. A client that does not read is its own obstacle. */
+static bool is_obstructed(const struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    return waits(m->reservation) || m->shard->alarm_reason || broker_connection_congested(m->broker) ||
+           engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
+}
+
+/* Returns what has arrived, rounded up to whole reads. */
+static uint64_t slow_claim_bytes(const struct conn *conn)
+{
+    return (conn_unfinished_bytes(conn) / UNRESERVED_BYTES + 1) * UNRESERVED_BYTES;
+}
+
+static void make_way_if_slow(struct client_memory *m)
+{
+    struct conn *conn = conn_of(m->session);
+    struct reservation *r = m->reservation;
+    if (current_pool(r) == POOL_SLOW || !r->slow_at_ms || shard_now_ms(m->shard) < r->slow_at_ms) return;
+    if (conn->phase != CONN_RUNNING || conn->has_finished_message || !holds_up_others(m) || is_obstructed(m)) return;
+    if (!input_pool_try_claim(pool_of(m, POOL_SLOW), &r->claims[POOL_SLOW], slow_claim_bytes(conn))) return;
+    conn_trim_input(conn);
+    for (unsigned i = 0; i < POOL_SLOW; i++) input_pool_release(pool_of(m, i), &r->claims[i]);
 }
 
 static void release(struct client_memory *m)
@@ -140,17 +185,26 @@ static bool reserve(struct client_memory *m, uint64_t bytes)
     if (!m->reservation) {
         m->reservation = mem_zalloc(sizeof *m->reservation);
         for (unsigned i = 0; i < POOLS; i++)
-            m->reservation->claims[i] = (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large};
+            m->reservation->claims[i] =
+                (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large || i == POOL_SLOW};
         client_memory_note_input(m, 0);
     }
     struct reservation *r = m->reservation;
-    unsigned pool = bytes > MEDIUM_BYTES_MAX ? POOL_LARGE : POOL_MEDIUM;
+    struct conn *conn = conn_of(m->session);
     if (waits(r)) return false;
+    make_way_if_slow(m);
+    unsigned pool = current_pool(r);
+    if (pool == POOL_SLOW) {
+        bytes = slow_claim_bytes(conn);
+        if (bytes > r->claims[pool].wanted_bytes) conn_trim_input(conn); /* A huge page takes more than has arrived. */
+    } else if (bytes > MEDIUM_BYTES_MAX) pool = POOL_LARGE;
     if (bytes > r->claims[pool].wanted_bytes && !input_pool_claim(pool_of(m, pool), &r->claims[pool], bytes)) {
         r->has_waited = true;
-        conn_trim_input(conn_of(m->session));
+        r->slow_at_ms = 0;
+        conn_trim_input(conn);
         return false;
     }
+    if (!r->slow_at_ms) r->slow_at_ms = shard_now_ms(m->shard) + SLOW_MS;
     if (pool == POOL_LARGE) input_pool_release(pool_of(m, POOL_MEDIUM), &r->claims[POOL_MEDIUM]);
     return true;
 }
@@ -166,7 +220,7 @@ static bool finish(struct client_memory *m)
     struct conn *conn = conn_of(m->session);
     const struct reservation *r = m->reservation;
     if (is_held_back(m) || (!conn->expected_bytes && fifo_rest(&conn->input).size > UNRESERVED_BYTES)) return false;
-    if (r->has_waited || r->claims[POOL_LARGE].wanted_bytes) {
+    if (r->has_waited || current_pool(r) != POOL_MEDIUM) {
         conn_trim_input(conn);
         ports_trim_connection(m->broker);
     }
@@ -181,13 +235,35 @@ static bool blocks_itself(const struct conn *conn)
     return conn->alarm && conn_protocol_of(conn)->reads_in_place && !conn->gathers;
 }
 
+/* Bounds what one connection can hold as the overdraft of a pool. */
+static enum rule_result check_size(const struct client_memory *m, struct refusal *refusal)
+{
+    const struct conn *conn = conn_of(m->session);
+    if (!m->interleaves) return object_check_message(conn->principal, conn->expected_bytes, refusal);
+    const struct object_totals *totals = m->account.budget->totals;
+    uint64_t max = atomic_load(&totals->watermark);
+    if (!max) return RULE_DONE;
+    if (max < totals->message_bytes_max) max = totals->message_bytes_max;
+    if (conn->expected_bytes <= max || conn_unfinished_bytes(conn) <= max) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "the unfinished messages of this connection take more than %llu bytes of memory; send fewer "
+                       "large messages at once",
+                       (unsigned long long)max);
+}
+
+/* The parts on other channels must stay reserved when one message is complete. */
+static bool holds_other_parts(const struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    return m->interleaves && conn->expected_bytes > MEDIUM_BYTES_MAX && conn_unfinished_bytes(conn) > MEDIUM_BYTES_MAX;
+}
+
 bool client_memory_may_read(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
     struct refusal refusal;
     if (!conn || (!m->reservation && conn->expected_bytes <= UNRESERVED_BYTES)) return true;
-    if (conn->phase <= CONN_RUNNING &&
-        object_check_message(conn->principal, conn->expected_bytes, &refusal) != RULE_DONE)
+    if (conn->phase <= CONN_RUNNING && check_size(m, &refusal) != RULE_DONE)
         connection_close_for_memory(m, refusal.code, refusal_reason(&refusal));
     /* A storage quota can block its vhost for days, and must not hold up the others. */
     if (conn->phase > CONN_RUNNING || (conn->blocked && conn->alarm && vhost_quota_is_reason(conn->alarm))) {
@@ -195,7 +271,7 @@ bool client_memory_may_read(struct client_memory *m)
         release(m);
         return true;
     }
-    if (m->reservation && conn->has_finished_message && !finish(m)) return true;
+    if (m->reservation && conn->has_finished_message && !holds_other_parts(m) && !finish(m)) return true;
     conn->has_finished_message = false;
     return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes) ||
            blocks_itself(conn);
@@ -205,13 +281,9 @@ static void close_if_stalled(struct client_memory *m)
 {
     const struct conn *conn = conn_of(m->session);
     struct reservation *r = m->reservation;
-    /* An alarm also closes the window of an AMQP 1.0 client. A client that does not read is its own obstacle. */
-    bool is_obstructed = waits(r) || m->shard->alarm_reason || broker_connection_congested(m->broker) ||
-                         engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
-    if (is_obstructed || r->received_bytes >= STALL_BYTES) r->received_bytes = r->stalled_s = 0;
+    if (is_obstructed(m) || r->received_bytes >= STALL_BYTES) r->received_bytes = r->stalled_s = 0;
     else r->stalled_s++;
-    unsigned pool = r->claims[POOL_LARGE].wanted_bytes ? POOL_LARGE : POOL_MEDIUM;
-    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && atomic_load(&pool_of(m, pool)->waiter_count))
+    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && holds_up_others(m))
         connection_close_for_memory(m, REFUSED_BY_SITE,
                                     "a large message has stopped arriving, and other publishers wait for its memory; "
                                     "reconnect and publish it again");
@@ -220,9 +292,9 @@ static void close_if_stalled(struct client_memory *m)
 /* --- A connection --- */
 
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
-                        struct broker_connection *broker)
+                        struct broker_connection *broker, bool interleaves)
 {
-    *m = (struct client_memory){.shard = s, .session = session, .broker = broker};
+    *m = (struct client_memory){.shard = s, .session = session, .broker = broker, .interleaves = interleaves};
     m->account = (struct object_account){.budget = shard_object_budget(s), .session = session};
     list_init(&m->active_link);
     conn_of(session)->principal->account = &m->account;
@@ -257,6 +329,7 @@ void client_memory_second(struct shard *s)
     LIST_FOR_SAFE(&clients_of(s)->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);
         object_account_measure(&m->account);
+        if (m->reservation) make_way_if_slow(m);
         if (m->reservation) close_if_stalled(m);
         else if (!conn_of(m->session)->has_work) list_remove(&m->active_link);
     }

@@ -2,7 +2,8 @@
  * large messages that they send (input_pool.h).
  *
  * A connection whose message has no reservation is not read. The reservation lasts until flow control bounds the
- * message. While others wait, a client that has stopped in the middle of its message is disconnected.
+ * message. While others wait, a slow client moves to a pool that counts only what has arrived, and a client that has
+ * stopped in the middle of its message is disconnected.
  *
  * Thread: the shard's, unless stated. */
 #ifndef WARREN_NODE_SHARD_CLIENT_MEMORY_H
@@ -22,6 +23,7 @@ struct client_memory {
     struct reservation *reservation; /* NULL: no large message is arriving. */
     struct list active_link;
     bool has_sent_large;
+    bool interleaves; /* Several messages can arrive at once, and the session checks the size of each. */
 };
 
 /* On the main thread, before the shards open and after they have closed. */
@@ -40,7 +42,7 @@ struct object_budget *shard_object_budget(struct shard *s);
 
 /* `m` must be zeroed, and stay in place until it is closed. */
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
-                        struct broker_connection *broker);
+                        struct broker_connection *broker, bool interleaves);
 void client_memory_close(struct client_memory *m);
 /* Notes that the session has taken so many bytes. */
 void client_memory_note_input(struct client_memory *m, size_t bytes);

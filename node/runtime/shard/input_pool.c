@@ -21,11 +21,16 @@ static void set_pooled(struct input_pool *pool, struct input_claim *claim, uint6
     claim->pooled_bytes = bytes;
 }
 
+static bool fits(const struct input_pool *pool, const struct input_claim *claim, uint64_t bytes)
+{
+    uint64_t limit_bytes = claim->is_proven ? pool->limit_bytes : pool->limit_bytes / 2;
+    return pool->used_bytes - claim->pooled_bytes + bytes <= limit_bytes;
+}
+
 static bool try_grant(struct input_pool *pool, struct input_claim *claim)
 {
     if (pool->overdraft == claim) return true;
-    uint64_t limit_bytes = claim->is_proven ? pool->limit_bytes : pool->limit_bytes / 2;
-    if (pool->used_bytes - claim->pooled_bytes + claim->wanted_bytes <= limit_bytes) {
+    if (fits(pool, claim, claim->wanted_bytes)) {
         set_pooled(pool, claim, claim->wanted_bytes);
         return true;
     }
@@ -70,6 +75,19 @@ bool input_pool_claim(struct input_pool *pool, struct input_claim *claim, uint64
         list_append(&pool->waiters, &claim->link);
         atomic_fetch_add(&pool->waiter_count, 1);
         atomic_store(&claim->waits, true);
+    }
+    pthread_mutex_unlock(&pool->lock);
+    return is_granted;
+}
+
+bool input_pool_try_claim(struct input_pool *pool, struct input_claim *claim, uint64_t bytes)
+{
+    CHECK(!claim->wanted_bytes);
+    pthread_mutex_lock(&pool->lock);
+    bool is_granted = list_empty(&pool->waiters) && fits(pool, claim, bytes);
+    if (is_granted) {
+        claim->wanted_bytes = bytes;
+        set_pooled(pool, claim, bytes);
     }
     pthread_mutex_unlock(&pool->lock);
     return is_granted;

@@ -42,6 +42,8 @@ void input_pool_close(struct input_pool *pool);
 void input_pool_set_limit(struct input_pool *pool, uint64_t bytes);
 /* Raises a claim that is not waiting to `bytes`. Returns false if it has to wait. */
 bool input_pool_claim(struct input_pool *pool, struct input_claim *claim, uint64_t bytes);
+/* Grants `bytes` to an empty claim if they fit and nobody waits. Otherwise, returns false and changes nothing. */
+bool input_pool_try_claim(struct input_pool *pool, struct input_claim *claim, uint64_t bytes);
 /* Gives back what the claim holds, and ends its wait. */
 void input_pool_release(struct input_pool *pool, struct input_claim *claim);
 
