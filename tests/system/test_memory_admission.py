@@ -100,6 +100,7 @@ def test_leaked_clients():
                 stack.callback(client.connection.socket.close)
         connect(user="shop").call(1, "basic.consume", queue="source")
         stack.close()
+        Api(node).delete("/connections/username/guest")     # A client whose channel was refused is still connected.
         kit.wait_for("the budget is free", lambda: top(node)["object_bytes"] <= before)
 
 
