@@ -9,7 +9,7 @@ from .commands import ROOT
 RESULTS = ROOT / "build" / "test-results"
 # The build directory of each CMake preset.
 DIRECTORIES = {"quick": "build", "asan": "build/asan", "tsan": "build/tsan", "fuzz": "build/fuzz", "release": "build/release"}
-TEST_TIMEOUT_SECONDS = 1800     # It ends a test that hangs, and is far above what a busy machine needs.
+TEST_TIMEOUT_SECONDS = 3600     # It ends a test that hangs. One in the background can get little CPU time until the system tests end.
 OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which names the skipped cases.
 PROGRAMS = ("warrend", "load-generators")
 PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
