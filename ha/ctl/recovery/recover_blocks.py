@@ -9,7 +9,8 @@ from .recover_findings import Finding, Json, Option
 def of_node(node: Json, is_standby: bool = False) -> list[Finding]:
     """`node` is an item of GET /api/nodes."""
     name, findings = escape.line(node["name"]), []
-    remedy = "Add space to that disk." if is_standby else "Free space on that disk, or let consumers shorten the queues."
+    remedy = ("Add space to that disk." if is_standby else
+              "Free space on that disk, or let consumers shorten the queues. Consuming does not shorten a stream.")
     effect = "The witness may fail." if node.get("witness") else "Publishers are blocked on all nodes."
     if node.get("disk_free_alarm"):
         findings.append(Finding("disk_alarm", f"{name} has a disk alarm. {effect}",

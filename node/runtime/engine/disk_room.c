@@ -76,7 +76,8 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     struct disk_room_answer a = {.look_ms = DISK_ROOM_LOOK_MS, .near = r->transfer_waits};
     if (!r->limit) return a;
     a.low = r->was_low ? beyond <= least(r->limit / 2, CLEAR_BYTES) : !beyond;
-    a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX);
+    /* The next large message may need the space of one that has left, which only a checkpoint releases. */
+    a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX) + forwarding_headroom(r);
     if (a.near) a.spare_bytes = 1 + compaction_bytes(r);
     if (a.low) a.loan_bytes = above_last_bound(r) / 4 * 3;
     a.unanswered_bytes = unanswered_for(r);

@@ -159,6 +159,7 @@ static void an_admitted_message_can_be_forwarded(void **state)
         uint64_t ceiling = UINT64_MAX;
         r.largest_message = disk_room_offer(&r, &ceiling).grantable / 2;
         store(&r, r.largest_message);
+        assert_true(disk_room_judge(&r).near);
         while (!disk_room_judge(&r).low) store(&r, MIB);
         for (int i = 0; i < 20; i++) store(&r, disk_room_offer(&r, &ceiling).grantable);
         assert_true(disk_room_offer(&r, &ceiling).lendable >= 2 * r.largest_message);
