@@ -7,6 +7,7 @@
 #include "node/queue/port/events.h"
 #include "node/queue/port/port.h"
 #include "node/runtime/link_runner/runner.h"
+#include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/local_client.h"
 #include "replication/sys/wait.h"
 #include "tests/sim/values/fuzzer.h"
@@ -181,4 +182,12 @@ void shard_close_local_client(struct shard *s, struct broker_connection *connect
 {
     (void)s, (void)session;
     broker_connection_close(connection);
+}
+
+struct object_budget *shard_object_budget(struct shard *s)
+{
+    static struct object_totals totals = {.shard_count = 1, .message_bytes_max = UINT64_MAX};
+    static struct object_budget unlimited = {.totals = &totals};
+    (void)s;
+    return &unlimited;
 }
