@@ -32,7 +32,8 @@ uint64_t queue_machine_awaited_by(const struct queue_machine *m, uint64_t target
 bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uint64_t after, struct effects *effects,
                              struct slice *details);
 
-/* Returns whether other lanes also hold that message, so that forwarding it frees nothing. */
+/* Returns whether other lanes also hold that message and the newest ones behind it, so that forwarding frees nothing.
+ * The messages of a retry queue can wait behind a fan-out of the same Raft group. */
 bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target, uint64_t after);
 
 /* Returns the group's source for its FORWARD commands (forward_command.h). */

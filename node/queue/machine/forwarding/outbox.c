@@ -3,6 +3,7 @@
 #include "node/queue/machine/forwarding/private.h"
 
 enum { LANE_CAPACITY_MIN = 4, COST_ITEM = 100 /* ns, for the fiber */ };
+enum { FAN_OUT_SEARCH_MAX = 1024 }; /* of the newest items of a lane */
 
 void outbox_init(struct outbox *o)
 {
@@ -313,7 +314,11 @@ bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uin
 bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target, uint64_t after)
 {
     const struct lane_item *item = item_after(m, target, after);
-    return item && item->record->lanes > 1;
+    if (!item || item->record->lanes == 1) return false;
+    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
+    for (uint64_t end = lane->end; item_at(lane, end - 1) != item && lane->end - end < FAN_OUT_SEARCH_MAX; end--)
+        if (item_at(lane, end - 1)->record->lanes == 1) return false;
+    return true;
 }
 
 bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target)
