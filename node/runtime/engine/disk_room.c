@@ -37,9 +37,19 @@ static uint64_t beyond_limit(const struct disk_room *r)
     return less(less(r->free_bytes, r->unsaved_bytes + forwarding_headroom(r)), r->limit);
 }
 
+static uint64_t last_bound(const struct disk_room *r)
+{
+    return least(r->limit / KEPT_PART, DISK_ROOM_KEPT_MAX);
+}
+
 static uint64_t above_last_bound(const struct disk_room *r)
 {
-    return less(r->free_bytes, r->unsaved_bytes + least(r->limit / KEPT_PART, DISK_ROOM_KEPT_MAX));
+    return less(r->free_bytes, r->unsaved_bytes + last_bound(r));
+}
+
+static uint64_t compaction_loan(const struct disk_room *r)
+{
+    return above_last_bound(r) / 4 * 3;
 }
 
 /* Returns the free bytes that only loans may take. */
@@ -65,7 +75,8 @@ static uint64_t unanswered_for(const struct disk_room *r)
 static uint64_t compaction_bytes(const struct disk_room *r)
 {
     uint64_t left = less(r->free_bytes, r->unsaved_bytes), bytes = least(beyond_limit(r) + overdraft(r), left);
-    if (r->free_bytes < disk_room_floor(r->limit)) return bytes;
+    if (r->free_bytes < last_bound(r)) return bytes;
+    if (r->free_bytes < disk_room_floor(r->limit)) return least(bytes, compaction_loan(r));
     uint64_t above_floor = less(left, disk_room_floor(r->limit));
     return least(bytes, above_floor - least(above_floor / 2, overdraft(r) / 4));
 }
@@ -79,7 +90,7 @@ struct disk_room_answer disk_room_judge(const struct disk_room *r)
     /* The next large message may need the space of one that has left, which only a checkpoint releases. */
     a.near |= a.low || beyond < least(r->limit, NEAR_BYTES_MAX) + forwarding_headroom(r);
     if (a.near) a.spare_bytes = 1 + compaction_bytes(r);
-    if (a.low) a.loan_bytes = above_last_bound(r) / 4 * 3;
+    if (a.low) a.loan_bytes = compaction_loan(r);
     a.unanswered_bytes = unanswered_for(r);
     if (look_ms < DISK_ROOM_LOOK_MS && !a.low)
         a.look_ms = look_ms < DISK_ROOM_LOOK_MS_MIN ? DISK_ROOM_LOOK_MS_MIN : (unsigned)look_ms;
