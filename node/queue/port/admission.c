@@ -38,11 +38,13 @@ static void admit(struct port *p, struct sent_chunk chunk)
     port_sent_add(p, chunk);
 }
 
-/* Without a leader, this node may be cut off, and its grants say nothing about what the others accept meanwhile. */
+/* Without a leader that replies, this node may be cut off, and its grants say nothing about what the others accept. */
 static bool charge(struct port *p, uint64_t cost)
 {
     struct broker *b = p->broker;
-    return (!cost || b->leaders[p->group].node || !disk_credit_is_short(b)) && disk_credit_charge(b, cost);
+    uint8_t leader = b->leaders[p->group].node;
+    if (cost && disk_credit_is_short(b) && (!leader || disk_credit_is_silent(b, leader))) return false;
+    return disk_credit_charge(b, cost);
 }
 
 bool admission_awaits_space(const struct port *p)

@@ -26,6 +26,7 @@ struct grant {
     uint64_t asked_for; /* the sum that demand() returned at that time */
     unsigned requests;  /* in a row for the same */
     bool is_awaited;
+    bool has_replied;
     bool binds; /* The node replies. One of version 1.0 never does. */
 };
 
@@ -75,6 +76,12 @@ void disk_credit_settle(struct broker *b, uint64_t bytes)
 bool disk_credit_is_short(const struct broker *b)
 {
     return b->io->disk_offer && b->ports->disk_credit->grants[b->params.node].bytes < SMALL_GRANT_BYTES;
+}
+
+bool disk_credit_is_silent(const struct broker *b, uint8_t node)
+{
+    const struct grant *grants = b->ports->disk_credit->grants;
+    return node < BROKER_NODES_MAX && grants[node].has_replied && !grants[node].binds;
 }
 
 static uint64_t less(uint64_t a, uint64_t b)
@@ -220,7 +227,7 @@ static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
     g->offer = (struct disk_offer){limit, overdraft, spare, lendable};
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
-    g->binds = true;
+    g->binds = g->has_replied = true;
     combine_grants(ports);
 }
 

@@ -21,6 +21,8 @@ bool disk_credit_charge(struct broker *b, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
 /* Returns whether this node's disk is within about a GiB of its limit. */
 bool disk_credit_is_short(const struct broker *b);
+/* Returns whether the node has stopped replying, so that charges leave it out. */
+bool disk_credit_is_silent(const struct broker *b, uint8_t node);
 /* Messages that keep a disk full until they are forwarded may exceed the grants. Returns this shard's part of the smallest
  * offers, as a guide to the size of a batch. */
 struct disk_offer disk_credit_offer(const struct broker *b);
