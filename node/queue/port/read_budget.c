@@ -227,6 +227,7 @@ uint32_t read_claim_limit(const struct read_claim *claim, const struct broker_co
 
 static void reserve(struct read_hold *hold)
 {
+    CHECK(hold->connection);
     list_remove(&hold->link);
     list_append(&hold->budget->reserved, &hold->link);
     hold->list = &hold->budget->reserved;
