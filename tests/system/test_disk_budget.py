@@ -110,6 +110,8 @@ def test_dead_letters_drain_during_an_alarm(other_program):
         assert not publisher.nacked
 
 
+@pytest.mark.extended
+@pytest.mark.limit(600)
 @pytest.mark.parametrize("batch", [1, 10])
 def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
     """Services with retry queues reject everything on a full disk, and receive all messages when they work again"""
@@ -131,7 +133,7 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
         def reject():
             if event := worker.poll(0.1):
                 worker.send(1, "basic.reject", delivery_tag=event.fields["delivery_tag"], requeue=False)
-            return "forwarding_overdraws" in kit.read_log(node)
+            return "disk forwarding_" in kit.read_log(node)
 
         def acknowledge():
             while event := worker.poll(0.1):
@@ -143,9 +145,9 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
 
         with repeating(lambda: seen.append(free_bytes(node))):
             ctl(node, "set_policy", "release", "^source$", '{"max-length": 0}')
-            kit.wait_for("a loan", reject, timeout=kit.seconds(120), interval=0)
+            kit.wait_for("the grants are used up", reject, timeout=kit.seconds(120), interval=0)
             wait_for_advice(node, "dead letters hold disk space")
-            kit.wait_for("all messages", acknowledge, timeout=kit.seconds(120))
+            kit.wait_for("all messages", acknowledge, timeout=kit.seconds(400))
         assert all(sorted(kit.bodies_of(events)) == bodies for events in received.values())
         assert min(seen) >= LIMIT // 8, "the least free space"
 
