@@ -199,10 +199,15 @@ bool checkpoint_reserve_merge(struct checkpoint *c, uint64_t bytes, bool is_over
     struct store_disk *disk = c->store->params.disk;
     uint64_t used = disk ? disk->merging_bytes : c->merged_bytes, spare = spare_bytes(c->store);
     bool has_memory = used < (bytes > SMALL_MERGE_BYTES ? LARGE_MERGES_MAX : ALL_MERGES_MAX);
-    bool has_space = !spare || used + bytes <= spare;
+    _Atomic uint64_t *reserved = disk ? disk->compacting_bytes : NULL;
+    bool has_space = !spare || (reserved ? *reserved : used) + bytes <= spare;
     if (c->store->cramped || !has_space || (!has_memory && !is_overdue)) return false;
     c->merged_bytes += bytes;
     if (disk) disk->merging_bytes += bytes;
+    if (reserved) {
+        *reserved += bytes;
+        c->reserved_bytes += bytes;
+    }
     return true;
 }
 
