@@ -42,8 +42,9 @@ static void admit(struct port *p, struct sent_chunk chunk)
 static bool charge(struct port *p, uint64_t cost)
 {
     struct broker *b = p->broker;
+    if (!cost) return true;
     uint8_t leader = b->leaders[p->group].node;
-    if (cost && disk_credit_is_short(b) && (!leader || disk_credit_is_silent(b, leader))) return false;
+    if (disk_credit_is_short(b) && (!leader || disk_credit_is_silent(b, leader))) return false;
     return disk_credit_charge(b, cost);
 }
 
