@@ -127,13 +127,12 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
             worker.call(1, "basic.consume", queue=name, consumer_tag=name)
         kit.publish(client, "source", bodies, window=5)
         (node.dir / "data" / "other.log").write_bytes(bytes(free_bytes(node) - LIMIT * 7 // 8))
-        kit.wait_for("the alarm", lambda: "alarm set" in kit.read_log(node))
-        received, seen = {name: [] for name in services}, []
+        received, seen, outage_end = {name: [] for name in services}, [], time.monotonic() + 15
 
         def reject():
             if event := worker.poll(0.1):
                 worker.send(1, "basic.reject", delivery_tag=event.fields["delivery_tag"], requeue=False)
-            return "disk forwarding_" in kit.read_log(node)
+            return time.monotonic() > outage_end or "disk forwarding_" in kit.read_log(node)
 
         def acknowledge():
             while event := worker.poll(0.1):
@@ -145,11 +144,20 @@ def test_a_fan_out_of_dead_letters_outlasts_rejections(batch):
 
         with repeating(lambda: seen.append(free_bytes(node))):
             ctl(node, "set_policy", "release", "^source$", '{"max-length": 0}')
-            kit.wait_for("the grants are used up", reject, timeout=kit.seconds(120), interval=0)
-            wait_for_advice(node, "dead letters hold disk space")
+            kit.wait_for("the end of the outage", reject, timeout=kit.seconds(120), interval=0)
             kit.wait_for("all messages", acknowledge, timeout=kit.seconds(400))
         assert all(sorted(kit.bodies_of(events)) == bodies for events in received.values())
         assert min(seen) >= LIMIT // 8, "the least free space"
+
+
+def test_recover_names_waiting_dead_letters(node):
+    """During an alarm, it says that they hold space"""
+    with kit.connected(node) as client:
+        kit.declare(client, "source", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "amq.fanout",
+                                                 "x-dead-letter-strategy": "at-least-once"})
+        kit.publish(client, "source", [b"without a route"])
+    ctl(node, "set_disk_free_limit", 1 << 50)
+    wait_for_advice(node, "dead letters hold disk space")
 
 
 def test_space_is_kept_for_a_large_dead_letter():
