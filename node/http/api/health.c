@@ -10,6 +10,7 @@
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/redundancy.h"
 #include "router/members.h"
+#include "router/registry.h"
 #include "router/site.h"
 
 enum { HEALTH_REASON_MAX = 512 };
@@ -20,6 +21,7 @@ struct health {
     uint32_t leaderless; /* a group that has been without a known leader for a while */
     bool stopping, drains;
     bool is_witness;
+    bool lacks_defaults; /* A new cluster has not created its default user and vhost yet. */
     bool has_single_node_data, finds_no_member;
     bool needs_witness; /* This server reaches the witness and exactly half of the servers. */
     bool level_open; /* the cluster does not use yet what its members can do */
@@ -56,6 +58,7 @@ static void look(struct shard *s, void *arg)
     health->stopping |= shard_stopping(s);
     if (shard_id(s) == 0) health->drains = redundancy_turns_clients_away(s);
     health->behind |= !broker_topology_is_caught_up(b);
+    health->lacks_defaults |= !registry_is_seeded(broker_topology(b));
     if (shard_id(s) == 0) health->meta_leader = broker_leader(b, 0) == settings->node;
     if (shard_id(s) == 0) health->level_open = !broker_level_is_known(b);
     if (shard_id(s) == 0) learn_refusal(s, health);
@@ -122,6 +125,7 @@ static const char *not_ready(const struct http *h, const struct health *health, 
     const char *reason = not_serving(h, health, text);
     if (!reason && health->level_open) reason = "feature level negotiation is in progress";
     if (reason || health->site_refusal) return reason; /* The import waits until the site serves. */
+    if (health->lacks_defaults) return "the default user and vhost are being created";
     return atomic_load(&h->loading) ? "the configured definitions are still being imported" : NULL;
 }
 
