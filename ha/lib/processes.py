@@ -10,6 +10,8 @@ import signal
 import subprocess
 import time
 
+SUSPEND_SECONDS = 2.0   # A thread in a disk operation stops only when that has ended.
+
 
 def start_time(pid):
     """The kernel's start time of a process that runs, else None. A zombie does not run, once the last of its threads is
@@ -39,6 +41,20 @@ def descendants(pid):
         for child in map(int, children):
             found += [child] + descendants(child)
     return found
+
+
+def await_suspension(pid: int) -> None:
+    """Waits for a SIGSTOP to take effect. The other threads continue until the one that got the signal is scheduled."""
+    limit = time.monotonic() + SUSPEND_SECONDS
+    while time.monotonic() < limit:
+        try:
+            stats = [path.read_text() for path in pathlib.Path(f"/proc/{pid}/task").glob("*/stat")]
+        except OSError:
+            continue    # A thread has exited.
+        states = {stat.rpartition(")")[2].split()[0] for stat in stats}
+        if states & set("Tt") or states <= set("ZX"):   # The first thread to stop interrupts all others.
+            return
+        time.sleep(0.001)
 
 
 class Process:
@@ -95,6 +111,8 @@ class Process:
             os.kill(pid, number)
         except ProcessLookupError:
             return False
+        if number == signal.SIGSTOP:
+            await_suspension(pid)
         return True
 
     def wait_gone(self, timeout):

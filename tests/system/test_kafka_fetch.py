@@ -101,7 +101,7 @@ def test_limits_and_long_polls() -> None:
         client, writer = Client(node), Client(node)
         for partition in (0, 1, 2, 0, 1, 2):
             writer.produce(partition, 1, 1)     # 279 bytes
-        assert client.fetch(1, 3, 4) == [(0, 4, [0, 1, 2, 3]), (0, 4, [2, 3]), (0, 4, [])]
+        assert client.fetch(1, 3, 4, least=3 * 279, wait_ms=FOREVER_MS) == [(0, 4, [0, 1, 2, 3]), (0, 4, [2, 3]), (0, 4, [])]
         kit.wait_for("the reads are counted", lambda: kit.queue_facts(node, "t-0").get("message_stats", {}).get("deliver_no_ack") == 3)
         assert client.fetch(0, 0, 0, each=400, least=MIB, wait_ms=FOREVER_MS) == [(0, 4, [0, 1])] * 3
         for limit in ({"most": 0}, {"most": 400}, {"each": 1}):
@@ -122,7 +122,8 @@ def test_limits_and_long_polls() -> None:
             writer.produce(0, 1, size=1_000_000)
         assert client.fetch(5, least=100 * MIB, wait_ms=FOREVER_MS)[0].offsets == list(range(5, 13))
         writer.produce(1, 1, compression=ZSTD)
-        assert client.fetch(15, 2)[1] == (0, 5, [2, 3, 4]), "kafka-python reads zstd with an old version of Fetch"
+        # Without a minimum, the response may end at a checkpoint between the two batches.
+        assert client.fetch(15, 2, least=300, wait_ms=FOREVER_MS)[1] == (0, 5, [2, 3, 4]), "kafka-python reads zstd with an old version of Fetch"
 
 
 def test_timestamps_and_changes() -> None:
@@ -184,7 +185,8 @@ def test_former_leader() -> None:
         asker.send(OffsetRequest[1](-1, [("t", [(0, LATEST)])]))
         former.process.send(signal.SIGCONT)
         with contextlib.suppress(ConnectionError):  # After a long pause, the node learns that it was declared failed.
-            assert reader.polled()[0] in ((NOT_LEADER, -1, []), (0, 4, [2, 3]))
+            # A response may have the true end without records, if the new leader has not supplied them in time.
+            assert reader.polled()[0] in ((NOT_LEADER, -1, []), (0, 4, [2, 3]), (0, 4, []))
             assert asker.receive()[0][1:] in ((NOT_LEADER, -1, -1), (0, -1, 4))
         for node in others:
             node.process.send(signal.SIGCONT)
