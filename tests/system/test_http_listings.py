@@ -64,3 +64,11 @@ def test_many_users():
         assert names(api.get("/users/without-permissions")) == users[:1]
         page = api.get("/users?name=u26&page=2&page_size=8")
         assert (names(page["items"]), page["total_count"]) == (users[-2:], len(users) + 1)
+
+
+def test_a_vhost_counts_the_queues_of_other_nodes():
+    """Nodes with and without a replica report the same messages"""
+    with kit.cluster(settings={"cluster.replicas": 1, "cluster.groups": 1}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        kit.declare(connection, "jobs")
+        kit.publish(connection, "jobs", kit.numbered(7))
+        kit.wait_for("the counts", lambda: [node.get_json("/api/vhosts")[0]["messages"] for node in cluster.nodes] == [7] * 3)

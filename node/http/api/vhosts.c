@@ -1,6 +1,7 @@
 /* /api/vhosts */
 #include <stdio.h>
 
+#include "base/hash.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
@@ -10,6 +11,7 @@
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
+#include "node/http/state/peers.h"
 #include "node/http/state/queue_facts.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
@@ -22,15 +24,25 @@ static struct item_name name_of(struct slice vhost)
 
 /* --- showing --- */
 
+enum { NAMED_QUEUES_MAX = 500 /* queues_here() takes this many IDs, or none for all queues. */ };
+
 struct vhost_sum {
     struct stats stats;
+    json_t *remote; /* the counts of the queues without a replica on this node; may be NULL */
     uint8_t name[];
 };
 
 struct queue_sums {
     struct map_str vhosts; /* name -> struct vhost_sum */
+    struct map_u64 absent; /* key_of() a queue without a replica on this node -> struct vhost_sum */
+    struct buf absent_ids;
     bool has_streams;
 };
+
+static uint64_t key_of(struct slice vhost, struct slice queue)
+{
+    return hash_bytes(queue.data, queue.size, hash_slice(vhost)) | 1;
+}
 
 static void add_queues(void *arg, const struct queue_list *part)
 {
@@ -45,20 +57,57 @@ static void add_queues(void *arg, const struct queue_list *part)
         }
         stats_add_to_vhost(&sum->stats, &q->stat, q->is_log);
         sums->has_streams = sums->has_streams || q->is_log;
+        if (q->here) continue;
+        map_u64_set(&sums->absent, key_of(name, queue_name(part, q)), sum);
+        if (sums->absent.count <= NAMED_QUEUES_MAX) buf_printf(&sums->absent_ids, "%llu ", (unsigned long long)q->id);
+        else buf_clear(&sums->absent_ids);
     }
+}
+
+/* Takes queues as their leaders show them. The messages of a stream are no backlog, so only its statistics count. */
+static void add_remote_queues(void *arg, json_t *batch)
+{
+    static const char *const members[] = {"message_stats",
+                                          "messages",
+                                          "messages_details",
+                                          "messages_ready",
+                                          "messages_ready_details",
+                                          "messages_unacknowledged",
+                                          "messages_unacknowledged_details"};
+    struct queue_sums *sums = arg;
+    const json_t *queue;
+    for (size_t i = 0; (queue = json_array_get(batch, i)); i++) {
+        struct vhost_sum *sum =
+            map_u64_remove(&sums->absent, key_of(json_text(queue, "vhost"), json_text(queue, "name")));
+        if (!sum) continue;
+        json_t *counts = json_object();
+        size_t count = slice_is(json_text(queue, "type"), "stream") ? 1 : sizeof members / sizeof *members;
+        for (size_t k = 0; k < count; k++) json_object_set(counts, members[k], json_object_get(queue, members[k]));
+        if (!sum->remote) sum->remote = json_object();
+        json_sum(sum->remote, counts);
+        json_decref(counts);
+    }
+    json_decref(batch);
 }
 
 static void queue_sums_open(struct queue_sums *sums, struct request *r, struct slice vhost)
 {
     *sums = (struct queue_sums){0};
     if (r->view.stats) queue_list_each(r->http, vhost, NULL, add_queues, sums);
+    if (sums->absent.count)
+        peers_each(r, "queues", buf_slice(&sums->absent_ids), (struct sink){add_remote_queues, sums});
 }
 
 static void queue_sums_close(struct queue_sums *sums)
 {
     struct vhost_sum *sum;
     struct slice name;
-    for (size_t at = 0; (sum = map_str_next(&sums->vhosts, &at, &name));) mem_free(sum);
+    for (size_t at = 0; (sum = map_str_next(&sums->vhosts, &at, &name));) {
+        json_decref(sum->remote);
+        mem_free(sum);
+    }
+    map_u64_close(&sums->absent);
+    buf_close(&sums->absent_ids);
     map_str_close(&sums->vhosts);
 }
 
@@ -79,6 +128,7 @@ static void put_counts(json_t *o, struct request *r, const struct queue_sums *qu
     sampler_details(r->http->sampler, (const char *)key.data, &r->view, RANGE_LENGTHS, o);
     sampler_details(r->http->sampler, (const char *)key.data, &r->view, RANGE_MSG_RATES, messages);
     json_put(o, "message_stats", messages);
+    if (sum && sum->remote) json_sum(o, sum->remote);
     buf_close(&key);
 }
 
