@@ -194,3 +194,24 @@ def test_links_of_namesakes():
         kit.wait_for("a revoked permission stops the running shovel", lambda: refuses_the_internal_user("read access"))
         api.delete("/users/anna")
         kit.wait_for("the shovel is refused when it connects again", lambda: refuses_the_internal_user("Login was refused"))
+
+
+def test_half_messages_of_namesakes():
+    """Users of the same name from two backends have separate transactions, and see only their own"""
+    judge = Judge()
+    usual(judge)
+    judge.rules["/user"] = lambda form: "allow management" if form["password"] == "secret word" else "deny"
+    judge.rules["/resource"] = lambda form: "allow" if form["permission"] == "write" else "deny"
+    passwords = {"internal": "local", "http": "secret word"}
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings()) as cluster:
+        node = cluster.nodes[0]
+        api = Api(node)
+        api.put("/users/anna", {"password": "local", "tags": "management"})
+        api.put("/permissions/%2F/anna", {"configure": "", "write": ".*", "read": ""})
+        api.put("/queues/%2F/q", {"durable": True})
+        for backend, password in passwords.items():
+            with kit.connected(node, user="anna", password=password) as connection:
+                kit.publish(connection, "q", [backend.encode()], headers={"x-half-message": "t"})
+        for backend, password in passwords.items():
+            listed = Api(node, "anna", password).get("/half-messages")
+            assert [(half["user"], half["user_backend"]) for half in listed] == [("anna", backend)]

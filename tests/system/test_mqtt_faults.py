@@ -142,6 +142,28 @@ def test_wills_during_an_alarm():
         assert ping(watcher) == []
 
 
+def test_will_of_an_offline_client_needs_its_permission():
+    """A delayed will is not published if its user has lost the topic or the exchange, or was deleted"""
+    users = ("topic", "exchange", "deleted", "allowed")
+    with mqtt_cluster(settings={"cluster.groups": 1}) as cluster:     # One group keeps the wills in order.
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        for user in users:
+            api.put(f"/users/{user}", {"password": "secret", "tags": ""})
+            api.put(f"/permissions/%2F/{user}", {"configure": ".*", "write": ".*", "read": ".*"})
+            will = will_for(f"wills/{user}", retain=True, will_delay=3600)
+            logged_in(node, user, user=user, password="secret", will=will, **PERSISTENT).socket.close()
+        kit.wait_for("the clients have left", lambda: not api.get("/connections"))
+        for user, topics in ("topic", "^other$"), ("allowed", "^wills.{client_id}$"):
+            api.put(f"/topic-permissions/%2F/{user}", {"exchange": "amq.topic", "write": topics, "read": ".*"})
+        api.put("/permissions/%2F/exchange", {"configure": ".*", "write": "", "read": ".*"}, expect=204)
+        api.delete("/users/deleted")
+        watcher = logged_in(node)
+        watcher.subscribe("wills/#")
+        for user in users:
+            logged_in(node, user).socket.close()     # A clean start ends the old session, so its will is due.
+        assert watcher.receive().topic == "wills/allowed"
+
+
 def test_stuck_sessions():
     """A session goes on after its queue or binding is deleted, a timeout, a purge, a message that is too large, or an alarm"""
     with mqtt_cluster() as cluster:

@@ -5,8 +5,27 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/reader.h"
+#include "node/formats/mqtt/will_owner.h"
 
 enum { DETAILS_QOS = 3, DETAILS_RETAIN = 4, DETAILS_COPY = 8, DETAILS_STAMP = 16, DETAILS_FLAGS = 31 };
+enum { DETAILS_OWNER = 128 /* in place of the flags */ };
+
+void mqtt_will_owner_put(struct buf *out, const struct mqtt_will_owner *owner)
+{
+    buf_put_u8(out, DETAILS_OWNER);
+    buf_put_counted(out, owner->user);
+    buf_put_counted(out, owner->client_id);
+}
+
+bool mqtt_will_owner_take(struct slice *details, struct mqtt_will_owner *owner)
+{
+    struct reader r = reader_of(*details);
+    if (!details->size || reader_u8(&r) != DETAILS_OWNER) return false;
+    owner->user = reader_counted(&r);
+    owner->client_id = reader_counted(&r);
+    if (!r.failed) *details = reader_bytes(&r, reader_left(&r));
+    return !r.failed;
+}
 
 void mqtt_details_put(struct buf *out, const struct mqtt_details *d)
 {
@@ -28,6 +47,7 @@ void mqtt_details_put(struct buf *out, const struct mqtt_details *d)
 
 bool mqtt_details_read(struct slice bytes, struct mqtt_details *d)
 {
+    mqtt_will_owner_take(&bytes, &(struct mqtt_will_owner){0});
     struct reader r = reader_of(bytes);
     uint8_t flags = reader_u8(&r);
     *d = (struct mqtt_details){

@@ -11,6 +11,7 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/message_import.h"
 #include "node/queue/leader/deaths.h"
+#include "node/queue/machine/half_owner.h"
 #include "replication/store/run.h"
 #include "replication/sys/clock.h"
 #include "router/json.h"
@@ -188,6 +189,15 @@ static uint64_t read_delay_ms(struct decoder *d)
     return due_ms > (json_int_t)d->now_ms ? (uint64_t)due_ms - d->now_ms : 1;
 }
 
+static uint8_t read_half_realm(struct decoder *d)
+{
+    struct slice name = read_name(d, "user_backend");
+    for (unsigned realm = 1; realm <= HALF_REALM_MAX; realm++)
+        if (slice_is(name, half_realm_name((uint8_t)realm))) return (uint8_t)realm;
+    if (name.data) fail(d, "user_backend");
+    return HALF_ANY_REALM;
+}
+
 static void read_message(struct decoder *d, struct imported_message *m)
 {
     struct slice kind = slice_json(json_object_get(d->line, "kind"));
@@ -203,6 +213,7 @@ static void read_message(struct decoder *d, struct imported_message *m)
     else read_kafka_record(d, m);
     if (slice_is(kind, "delayed")) m->delay_ms = read_delay_ms(d);
     if (slice_is(kind, "half") && !(m->half_user = read_name(d, "user")).data) fail(d, "user");
+    if (m->half_user.data) m->half_realm = read_half_realm(d);
     for (unsigned kept = CONTENT_HISTORY; kept < CONTENT_KINDS; kept++)
         if (slice_is(kind, content_kind_name(kept))) m->kept_as = kept;
 }

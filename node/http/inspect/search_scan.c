@@ -118,7 +118,7 @@ static void put_state(struct search *s, json_t *o, const struct browsed_message 
     if (message_state_has_offset(m->state)) json_set_u64(o, "offset", m->position);
     if (message_state_has_offset(m->state)) json_set_u64(o, "timestamp_ms", m->wall_ms);
     if (m->state == MESSAGE_DELAYED) json_set_u64(o, "due_at_ms", m->wall_ms);
-    if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_name(o, "user", m->name);
+    if (m->state == MESSAGE_HALF || (m->state >= MESSAGE_KEPT && m->name.size)) export_put_user(o, m->name);
 }
 
 struct slice whole_characters(struct slice cut)

@@ -1,6 +1,7 @@
 /* Half messages, and the commits and rollbacks that end their transactions (docs/internals/decisions/0017-half-messages.md).
  * The settings of status checks come from the message's headers, then the exchange's arguments, then its policy. */
 #include "node/protocols/rules/publish_internal.h"
+#include "node/queue/machine/half_owner.h"
 #include "router/members.h"
 #include "router/policy.h"
 
@@ -135,5 +136,7 @@ void publish_half_route(const struct principal *p, const struct publish_request 
     command->id = amqp_half_id(&plan->half);
     uint32_t group = topology_home_group(access_topology(p), access_vhost(p), command->id);
     publish_redirect(plan, (struct route_store){.group = group, .kind = ROUTE_STORE_HALF});
+    if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1)
+        plan->store.length = half_realm_of(access_realm(&p->identity));
     plan->message.publish.half = command;
 }

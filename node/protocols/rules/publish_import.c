@@ -7,6 +7,7 @@
 #include "node/protocols/rules/publish_internal.h"
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/mqtt_command.h"
+#include "router/members.h"
 #include "router/route_limit.h"
 
 struct import {
@@ -184,6 +185,7 @@ static enum rule_result route_to_transaction(struct import *i, struct refusal *r
         return rule_refuse(refusal, REFUSED_PRECONDITION, "the half message lacks the header x-half-message");
     publish_half_route(p, &i->request, &i->plan);
     i->plan.half_command.user = i->message->half_user;
+    if (topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1) i->plan.store.length = i->message->half_realm;
     /* If this queue was lost in the failover, nobody would be asked, and the message would be abandoned. */
     struct slice check_queue = i->plan.half_command.check_queue;
     if (!check_queue.data || access_find_queue(p, check_queue)) return RULE_DONE;

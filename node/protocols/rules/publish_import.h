@@ -19,6 +19,7 @@ struct imported_message {
     struct slice to_exchange;
     uint64_t delay_ms;      /* replaces its x-delay; 0: that header counts as usual */
     struct slice half_user; /* who owns its transaction; data NULL: it is not a half message */
+    uint8_t half_realm;     /* of that user (half_owner.h) */
     uint8_t kept_as;        /* an enum content_kind from CONTENT_HISTORY on, or 0 */
     /* The stored form of a stream's message, which a stream gets instead of `content`. `entries` may be empty. */
     struct command_append batch;

@@ -6,6 +6,7 @@
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/leader/deaths.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/will_permission.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/pending_kind.h"
@@ -236,6 +237,8 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
+    if (pending_kind_of(e->code)->origin == PENDING_FROM_MQTT && will_is_revoked(h->broker, m->death.vhost, m->stored))
+        return found_or(route, REMOVED_SUPERSEDED, reason);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
     if (!route_by_bindings(h, m, route)) return FORWARD_WAY_LATER;
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */

@@ -2,6 +2,7 @@
  * messages (node/queue/machine/mqtt/private.h). */
 #include "node/formats/message/properties.h"
 #include "node/formats/mqtt/details.h"
+#include "node/formats/mqtt/will_owner.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/machine/effect.h"
 #include "node/queue/machine/pending_kind.h"
@@ -28,6 +29,7 @@ bool death_compose_mqtt(struct death *d, struct slice names, struct slice conten
     if (r.failed || !content_decode(content, &d->content) || !mqtt_details_read(d->content.mqtt, &details))
         return false;
     if (amqp_properties_brief(d->content.properties, &brief)) return false;
+    mqtt_will_owner_take(&d->content.mqtt, &(struct mqtt_will_owner){0});
     d->persistent = details.qos > 0;
     d->ttl_ms = death_ttl(brief.expiration);
     if (reason != PENDING_MQTT_COPY && !pending_kind_has(reason, PENDING_TO_RETAINED)) return death_look_at_headers(d);

@@ -7,6 +7,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/formats/json/json_properties.h"
 #include "node/formats/kafka/batch.h"
+#include "node/queue/machine/half_owner.h"
 #include "node/queue/port/log_entry.h"
 
 enum { KEY_SIZE = 32 };
@@ -141,4 +142,11 @@ json_t *export_line_to_queue(const char *kind, const struct queue_record *queue)
 json_t *export_line_to_exchange(const char *kind, struct slice vhost, struct slice exchange)
 {
     return line_to(kind, vhost, "to_exchange", exchange);
+}
+
+void export_put_user(json_t *line, struct slice stored)
+{
+    struct half_owner owner = half_owner_read(stored);
+    export_put_name(line, "user", owner.user);
+    if (owner.realm != HALF_ANY_REALM) export_put_name(line, "user_backend", slice_str(half_realm_name(owner.realm)));
 }

@@ -22,6 +22,9 @@ json_t *export_line_to_exchange(const char *kind, struct slice vhost, struct sli
 void export_put_content(json_t *line, const struct content *content);
 /* Adds a name as text. If that is not exact, also adds its bytes under `key` with the suffix "_base64". */
 void export_put_name(json_t *line, const char *key, struct slice name);
+
+/* Sets `user` to the owner of a half message or a will, and `user_backend` if a half message has recorded one. */
+void export_put_user(json_t *line, struct slice stored);
 void export_put_base64(json_t *line, const char *key, struct slice bytes);
 /* Adds a stream's entry, and the filter bits of its batch. */
 void export_put_entry(json_t *line, const struct run_line *batch, struct slice entry);

@@ -106,7 +106,7 @@ static int export_record(void *arg, const struct walked_record *record, struct e
     json_t *line = export_line_to_exchange(is_delayed ? "delayed" : content_kind_name(record->kind), record->vhost,
                                            record->exchange.data ? record->exchange : content.exchange);
     uint64_t due_ms = record->kind == CONTENT_POSTPONED ? record->due_wall_ms : e->backup->index.taken_at_ms;
-    if (record->user.data) export_put_name(line, "user", record->user);
+    if (record->user.data) export_put_user(line, record->user);
     if (is_delayed) json_put(line, "due_at_ms", json_number(due_ms));
     return export_write_message(e, NULL, line, &content, err);
 }

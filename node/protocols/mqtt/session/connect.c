@@ -98,7 +98,7 @@ static enum mqtt_progress begin(struct mqtt_session *s, const struct mqtt_connec
     return go_to(s, LOG_IN);
 }
 
-/* The group that publishes the will knows no permissions, so they are checked now. */
+/* The group that publishes the will checks the permissions again, but cannot ask an external backend. */
 static enum mqtt_progress check_will(struct mqtt_session *s, const struct mqtt_connect *c)
 {
     struct slice key = buf_slice(&s->will_key);

@@ -92,6 +92,8 @@ enum machine_change {
 
     /* The older keys of large deduplication sets are in segments. */
     SINCE_PAGED_KEYS = MACHINE_VERSION_1_1,
+    /* A pending will names its owner. */
+    SINCE_WILL_OWNERS = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
     /* Delayed messages are sorted into runs, and stay there while many due ones are pending. */

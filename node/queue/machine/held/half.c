@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/heap.h"
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/half_owner.h"
 #include "node/queue/machine/held/private.h"
 
 /* --- keys --- */
@@ -296,6 +297,32 @@ static void tell(struct queue_machine *m, struct slice vhost, uint64_t vhost_id,
     pending_submit(m, d, effects);
 }
 
+/* Sets `key` to that of the transaction in this realm, and returns true if the vhost has such a transaction. */
+static bool try_realm(struct queue_machine *m, const struct enqueue_marks *marks, uint64_t vhost_id, uint8_t realm,
+                      struct buf *key)
+{
+    struct buf owner = {0};
+    half_owner_put(&owner, (struct half_owner){marks->half.user, realm});
+    buf_clear(key);
+    half_key_put(key, buf_slice(&owner), marks->vhost, marks->half.id);
+    buf_close(&owner);
+    const struct half *h = map_str_get(&m->held->halves.open, buf_slice(key));
+    const struct recall_entry *settled = h ? NULL : recall_find(&m->held->halves.settled, buf_slice(key));
+    return h ? h->message->owner == vhost_id : settled && settled->value >> 8 == vhost_id;
+}
+
+/* Transactions and commands from before feature level 14 have no realm, and match any. */
+static void find_key(struct queue_machine *m, const struct enqueue_marks *marks, const struct enqueue_store *store,
+                     struct buf *key)
+{
+    uint8_t own = store->value <= HALF_REALM_MAX ? (uint8_t)store->value : HALF_ANY_REALM;
+    bool imitates_owner = half_owner_read(marks->half.user).realm != HALF_ANY_REALM;
+    if (!imitates_owner && try_realm(m, marks, store->owner, HALF_ANY_REALM, key)) return;
+    for (unsigned realm = 1; own == HALF_ANY_REALM && realm <= HALF_REALM_MAX; realm++)
+        if (try_realm(m, marks, store->owner, (uint8_t)realm, key)) return;
+    try_realm(m, marks, store->owner, own, key);
+}
+
 bool half_take(struct queue_machine *m, const struct command_enqueue *c, const struct stored *content,
                const struct content *parsed, struct effects *effects)
 {
@@ -306,7 +333,7 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
     bool done;
     CHECK(enqueue_store_next(&stores, &store));
     if (store.owner) machine_upgrade(m, MACHINE_VERSION_ACCOUNTING);
-    half_key_put(&key, wish->user, c->marks.vhost, wish->id);
+    find_key(m, &c->marks, &store, &key);
     if (!claim_key(m, buf_slice(&key), store.owner)) {
         done = false;
     } else if (wish->verb == HALF_KEEP) {

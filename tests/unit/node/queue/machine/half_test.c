@@ -6,7 +6,7 @@
 
 /* What one message says; the rest is as in most of these tests. */
 struct wish {
-    uint8_t verb;
+    uint8_t verb, realm;
     const char *id, *user, *body;
     const char *check_queue, *dead_letter_exchange;
     uint32_t checks;
@@ -25,7 +25,7 @@ static void say(struct bench *b, struct wish w)
                               .routing_key = slice_str("key"),
                               .properties = slice_of("\0\0", 2),
                               .body = slice_str(w.body ? w.body : "")};
-    enqueue_store_put(&stores, &(struct enqueue_store){ENQUEUE_STORE_HALF, 0, slice_str("")});
+    enqueue_store_put(&stores, &(struct enqueue_store){ENQUEUE_STORE_HALF, w.realm, slice_str("")});
     struct enqueue_marks marks = {.vhost = slice_str("/"),
                                   .store_count = 1,
                                   .stores = buf_slice(&stores),
@@ -329,9 +329,25 @@ static void a_wait_that_overtakes_the_last_report_brings_another_check(void **st
     assert_int_equal(removed_in_group(b, REMOVED_ROLLED_BACK), 0);
 }
 
+static void a_namesake_ends_only_transactions_without_a_realm(void **state)
+{
+    struct bench *b = *state;
+    say(b, (struct wish){.verb = HALF_KEEP, .id = "t", .realm = 1});
+    say(b, (struct wish){.verb = HALF_ROLLBACK, .id = "t", .realm = 2});
+    hears(b, "0:refused 2");
+    keep(b, "old", "m");
+    say(b, (struct wish){.verb = HALF_KEEP, .id = "old", .body = "m", .realm = 2});
+    assert_int_equal(queue_machine_halves(b->queues), 2);
+    say(b, (struct wish){.verb = HALF_ROLLBACK, .id = "old", .realm = 2});
+    finish(b, HALF_ROLLBACK, "t"); /* through a node that has not seen the new feature level yet */
+    hears(b, "");
+    assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(a_namesake_ends_only_transactions_without_a_realm),
         BENCH_TEST(only_delivered_checks_count),
         BENCH_TEST(a_wait_that_overtakes_the_last_report_brings_another_check),
         BENCH_TEST(a_commit_sends_it_on_once),

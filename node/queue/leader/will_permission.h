@@ -1,0 +1,13 @@
+/* Checks the permission of an MQTT will again when it is published. Thread: the broker's shard. */
+#ifndef WARREN_NODE_QUEUE_LEADER_WILL_PERMISSION_H
+#define WARREN_NODE_QUEUE_LEADER_WILL_PERMISSION_H
+
+#include "base/slice.h"
+
+struct broker;
+
+/* Returns true if the stored content of a pending message is a will whose user has been deleted, or may no longer publish
+ * it according to the registry. External backends are not asked. */
+bool will_is_revoked(struct broker *b, struct slice vhost, struct slice stored);
+
+#endif
