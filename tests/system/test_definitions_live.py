@@ -1,5 +1,6 @@
 """An import into a cluster that has messages loses none of them between its steps."""
 
+import concurrent.futures
 import json
 
 import kit
@@ -117,6 +118,26 @@ def test_nothing_feeds_a_skipped_queue(padding):
             "queues": [{"vhost": "/", "name": "dead", "arguments": {"x-max-length": "many"}}, *[{"vhost": "/", "name": "work"}] * padding],
             "bindings": [binding("amq.fanout", "dead")]}))
         assert (api.get("/policies"), [shovel["name"] for shovel in api.get("/parameters/shovel")]) == ([], ["amq.topic"])
+
+
+@pytest.mark.parametrize("exchange, padding", (("amq.fanout", 0), ("", 0), ("amq.fanout", 600)))
+def test_a_new_dead_letter_queue_never_has_the_old_policy(exchange, padding):
+    """every dead letter that reaches it during the import stays, although the old policy would drop it"""
+    dying = {"max-length": 0, "dead-letter-exchange": exchange, "dead-letter-routing-key": "dead"}
+    document = {"policies": [policy("work", "^work$", dying), policy("dead", "^dead$", {"max-length": 10 ** 9})],
+                "queues": [{"vhost": "/", "name": name} for name in ("dead", *["work"] * padding)],
+                "bindings": [binding("amq.fanout", "dead")]}
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = cluster.nodes[0]
+        Api(node).post("/definitions", {"policies": [policy("work", "^work$", dying), policy("dead", "^dead$", {"max-length": 0})]}, 204)
+        kit.declare(connection, "work")
+        importing = pool.submit(Tools(cluster).ctl, "import_definitions", text=json.dumps(document))
+        while not importing.done():
+            kit.publish(connection, "work", [b"during"])
+        importing.result()
+        kit.publish(connection, "work", [b"after"])
+        kit.wait_for("a dead letter", lambda: kit.queue_facts(node, "dead")["messages"])
+        assert kit.queue_facts(node, "dead")["ledger"]["removed"] == 0
 
 
 def test_a_cut_off_node_does_not_confirm_policies():

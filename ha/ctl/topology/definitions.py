@@ -14,6 +14,7 @@ from .destinations import Destinations, key_of, named_by
 SECTION = "Definitions"
 FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
+JOINT_SIZE = 3000               # queues, exchanges and bindings that are sent together with the policies
 IMPORT_TIMEOUT = 300.0
 REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
 # Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues.
@@ -202,7 +203,7 @@ def send(call, document):
     limit_reached = False
     existing = call.api.get("/api/definitions")
     destinations = Destinations(document, existing)
-    for kind, entries in sections_in_order(document, existing, destinations.found):
+    for kind, entries, joint in sections_in_order(document, existing, destinations.found):
         if kind in ("policies", "parameters"):
             held = [entry for entry in entries if limit_reached or not destinations.are_complete_for(entry)]
             reasons += [f"{component_of(entry) or 'policy'} {entry.get('name')}: {HELD_BACK}"
@@ -212,7 +213,7 @@ def send(call, document):
         for at in range(0, len(entries), size):
             part = entries[at:at + size]
             try:
-                call.api.post(path, {**frame, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
+                call.api.post(path, {**frame, **joint, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
             except Failure as failure:
                 rest_done = failure.text.endswith(REST_DONE)
                 if not (isinstance(failure, Refused) and failure.status == 400 and (rest_done or skip)):
@@ -221,11 +222,12 @@ def send(call, document):
                     raise
                 said = failure.text.removesuffix(REST_DONE).strip().splitlines()
                 reasons += said
-                destinations.note_refusals(kind, part, said)
-                limit_reached |= kind in ("queues", "exchanges") and any(line.endswith(" is reached") for line in said)
-                if rest_done:
-                    missing |= left_out(kind, part, said)
-            done += len(part)
+                for section, sent in {**joint, kind: part}.items():
+                    destinations.note_refusals(section, sent, said)
+                    limit_reached |= section in ("queues", "exchanges") and any(line.endswith(" is reached") for line in said)
+                    if rest_done:
+                        missing |= left_out(section, sent, said)
+            done += len(part) + total_of(joint)
             progress.count(done, total)
     progress.end()
     if reasons:
@@ -237,8 +239,8 @@ def component_of(entry):
 
 
 def sections_in_order(document, existing, destinations):
-    """Returns (kind, entries) in the order that a node uses for a whole document, so that no step loses messages. Operator
-    policies are among the policies, and shovels come last."""
+    """Returns (kind, entries, joint) in the order that a node uses for a whole document, so that no step loses messages. Operator
+    policies are among the policies, and shovels come last. `joint` has further sections for the same request."""
     parameters = document.get("parameters") or []
     sections = {kind: document.get(kind) or [] for kind in ORDER if kind not in OBJECTS}
     sections["parameters"] = [entry for entry in parameters if component_of(entry) not in (*POLICY_COMPONENTS, "shovel")]
@@ -250,8 +252,13 @@ def sections_in_order(document, existing, destinations):
         return [(kind, [entry for entry in document.get(kind) or [] if (key_of(kind, entry) in destinations) == are_destinations])
                 for kind in OBJECTS]
 
-    return [*sections.items(), *objects(True), ("policies", postponed), *objects(False),
-            ("parameters", [entry for entry in parameters if component_of(entry) == "shovel"])]
+    def alone(*pairs):
+        return [(kind, entries, {}) for kind, entries in pairs]
+
+    joint = dict(objects(True))
+    is_joint = postponed and total_of(joint) <= JOINT_SIZE
+    return [*alone(*sections.items()), *([("policies", postponed, joint)] if is_joint else alone(*joint.items(), ("policies", postponed))),
+            *alone(*objects(False), ("parameters", [entry for entry in parameters if component_of(entry) == "shovel"]))]
 
 
 def body_of(kind, entries):

@@ -39,6 +39,8 @@ struct import {
     struct lanes *lanes;         /* NULL: it is rehearsed */
     struct policy_batch policies;
     struct destinations destinations; /* zeroed in a rehearsal, and until the registry is imported */
+    struct destinations in_use;       /* those that the existing definitions name */
+    struct held_changes *held;
     struct buf report;
     size_t done, refused;
     bool outcome_unknown; /* A change timed out, and may still take effect. */
@@ -217,13 +219,23 @@ static void import_global_parameter(struct import *i, const json_t *o)
 
 /* --- exchanges, queues, bindings --- */
 
+/* Returns true if the change can bring messages to a queue whose policy is still postponed. */
+static bool waits_for_policies(const struct import *i, const struct change *change)
+{
+    if (!i->policies.count) return false;
+    if (change->kind != CHANGE_DECLARE_QUEUE) return change->kind == CHANGE_BIND;
+    return destinations_include(&i->in_use, "queue", change->queue.name) ||
+           destinations_include(&i->in_use, "exchange", slice_str(""));
+}
+
 /* Takes over `arguments`, which the change borrows from. */
 static void submit(struct import *i, const char *what, struct slice name, struct slice vhost, struct change *change,
                    struct buf arguments)
 {
     struct refusal why;
     if (i->lanes) {
-        lanes_submit(i->lanes, what, name, vhost, change, arguments);
+        if (waits_for_policies(i, change)) held_changes_add(i->held, what, name, vhost, change, arguments);
+        else lanes_submit(i->lanes, what, name, vhost, change, arguments);
         return;
     }
     bool allowed = i->request->trusted || operation_check_declare(i->request, vhost, change, &why);
@@ -475,7 +487,8 @@ static void apply_policies_early(struct import *i)
     struct http *h = i->request->http;
     if (!i->policies.count) return;
     if (!node_confirm_topology(h->params.node)) policy_batch_refuse(&i->policies, &no_majority, told, i);
-    else if (!policy_batch_needs_bindings(&i->policies, h)) policy_batch_apply(&i->policies, i->request, told, i);
+    else if (!policy_batch_needs_bindings(&i->policies, h))
+        policy_batch_apply(&i->policies, i->request, i->held, told, i);
 }
 
 /* Postponed policies act on existing queues, whose messages can take existing bindings. Other imports avoid the export,
@@ -489,14 +502,18 @@ static json_t *existing_definitions(const struct import *i)
 
 static void import_later_stages(struct import *i, const json_t *file)
 {
+    i->held = held_changes_open(i->request, told, i);
     apply_policies_early(i);
     json_t *existing = existing_definitions(i);
     destinations_init(&i->destinations, file, existing);
+    destinations_init(&i->in_use, NULL, existing);
     json_decref(existing);
     import_stage(i, file, STAGE_DESTINATIONS);
     if (i->interrupted || !destinations_are_complete(&i->destinations))
         policy_batch_refuse(&i->policies, &held_back, told, i);
-    else policy_batch_apply(&i->policies, i->request, told, i);
+    else policy_batch_apply(&i->policies, i->request, i->held, told, i);
+    held_changes_close(i->held);
+    destinations_close(&i->in_use);
     import_stage(i, file, STAGE_OTHER_OBJECTS);
     import_stage(i, file, STAGE_SHOVELS);
     destinations_close(&i->destinations);

@@ -97,13 +97,14 @@ static void drop_unchanged(struct policy_batch *b, struct http *h, lanes_result 
     b->count = kept;
 }
 
-void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result *result, void *arg)
+void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
+                        void *arg)
 {
     drop_unchanged(b, r->http, result, arg);
     if (b->count) qsort(b->updates, b->count, sizeof *b->updates, compare_updates);
     for (size_t first = 0, size; first < b->count; first += size) {
         size = step_size(b, first);
-        items_set_together(r, b->updates + first, size);
+        held_changes_commit(held, b->updates + first, size);
     }
     for (size_t i = 0; i < b->count; i++) {
         const struct item_update *u = &b->updates[i];

@@ -5,6 +5,7 @@
 #ifndef WARREN_NODE_HTTP_DEFINITIONS_POLICY_BATCH_H
 #define WARREN_NODE_HTTP_DEFINITIONS_POLICY_BATCH_H
 
+#include "node/http/definitions/held_changes.h"
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 
@@ -24,8 +25,9 @@ void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *val
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
 
 /* Sets the policies, reports each result, and leaves the batch empty. It skips those that this node has already, so
- * call node_confirm_topology() first. */
-void policy_batch_apply(struct policy_batch *b, struct request *r, lanes_result *result, void *arg);
+ * call node_confirm_topology() first. The `held` changes of a vhost go with its first step. */
+void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
+                        void *arg);
 
 /* Sets nothing, reports `why` for each policy, and leaves the batch empty. */
 void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg);

@@ -315,6 +315,27 @@ void api_session_start(struct api_session *s, const struct api_operation *operat
     shard_call_any(s->client.shard, start, s);
 }
 
+struct session_list {
+    struct api_session *const *items;
+    size_t count;
+};
+
+static void start_all(struct shard *shard, void *arg)
+{
+    const struct session_list *list = arg;
+    for (size_t i = 0; i < list->count; i++) start(shard, list->items[i]);
+}
+
+void api_session_start_together(struct api_session *const *sessions, const struct api_operation *operation,
+                                void *const *args, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        sessions[i]->operation = operation;
+        sessions[i]->arg = args[i];
+    }
+    shard_call_any(sessions[0]->client.shard, start_all, &(struct session_list){sessions, count});
+}
+
 static bool finishes_within(struct api_session *s, uint64_t timeout_ms)
 {
     struct timespec until = wait_end(timeout_ms);

@@ -66,4 +66,9 @@ bool api_session_authenticate(struct request *r, const struct credentials *crede
 /* Answers with the status and reason that RabbitMQ gives for a refusal. */
 void answer_refusal(struct answer *a, const struct refusal *refusal);
 
+/* Starts `operation` in each session, with the argument of the same index, in one turn of their shard. The topology changes
+ * that they submit share one entry of the meta group if they fit into a chunk. `count` is not 0. */
+void api_session_start_together(struct api_session *const *sessions, const struct api_operation *operation,
+                                void *const *args, size_t count);
+
 #endif

@@ -1,0 +1,223 @@
+#include "node/http/definitions/held_changes.h"
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "node/http/state/audit.h"
+
+struct held {
+    struct list link;
+    const struct held_changes *all;
+    struct api_session *session;
+    struct slice vhost;
+    struct declare_plan plan;
+    struct buf bytes; /* The plan borrows from it. */
+
+    /* A queue or a binding */
+    const char *what;
+    struct slice name;
+    struct change change;
+    bool exists;
+
+    /* A policy */
+    struct item_update *policy;
+    json_t *before;
+};
+
+struct held_changes {
+    struct request *request;
+    lanes_result *result;
+    void *arg;
+    struct list items;
+    size_t count;
+};
+
+/* --- On the shard --- */
+
+/* Counts the held queues of the vhost: all of them, or those with `name` if its data is not NULL. */
+static int64_t count_held_queues(const struct held *c, struct slice name)
+{
+    int64_t count = 0;
+    LIST_FOR(&c->all->items, link) {
+        const struct topology_command *other = &LIST_ITEM(link, struct held, link)->plan.command;
+        count += other->type == TOPOLOGY_QUEUE_DECLARE && slice_equal(other->vhost, c->vhost) &&
+                 (!name.data || slice_equal(other->name, name));
+    }
+    return count;
+}
+
+/* The rules see only the queues that exist already. */
+static enum rule_result check_queue_limit(const struct topology *t, const struct held *c, struct refusal *refusal)
+{
+    const struct queue_record *queue;
+    int64_t limit = registry_limit(t, REGISTRY_VHOST_LIMIT, c->vhost, slice_str("max-queues"), (struct slice){0});
+    if (limit < 0 || count_held_queues(c, c->plan.command.name)) return RULE_DONE;
+    int64_t count = count_held_queues(c, (struct slice){0});
+    for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
+        count += slice_equal(queue->vhost, c->vhost) && !topology_is_reply_queue(queue->name);
+    if (count < limit) return RULE_DONE;
+    return rule_refuse(refusal, REFUSED_PRECONDITION,
+                       "cannot declare queue '%.*s': queue limit in vhost '%.*s' (%lld) is reached", SLICE_ARG(c->name),
+                       SLICE_ARG(c->vhost), (long long)limit);
+}
+
+static bool binds_held_queue(const struct topology *t, const struct held *c)
+{
+    const struct topology_command *command = &c->plan.command;
+    return command->type == TOPOLOGY_BIND && !command->to_exchange && count_held_queues(c, command->name) &&
+           topology_exchange(t, c->vhost, command->source);
+}
+
+static enum rule_result plan(struct api_client *client, void *arg, struct refusal *refusal)
+{
+    struct held *c = arg;
+    struct topology *t = access_topology(&client->principal);
+    struct topology_result examined = {0};
+    if (c->policy) return RULE_DONE; /* The session has entered the vhost, so it will not wait later. */
+    declare_plan_close(&c->plan);
+    enum rule_result result = operation_plan(&client->principal, &c->change, &c->plan, refusal);
+    if (result == RULE_DONE) topology_examine(t, &c->plan.command, &examined);
+    if (examined.reply_code) result = rule_refuse_text(refusal, examined.reply_code, slice_str(examined.text));
+    if (result == RULE_REFUSED && refusal->code == REFUSED_NOT_FOUND && binds_held_queue(t, c)) return RULE_DONE;
+    if (result != RULE_DONE) return result;
+    c->exists = !examined.created;
+    return c->change.kind == CHANGE_DECLARE_QUEUE && !c->exists ? check_queue_limit(t, c, refusal) : RULE_DONE;
+}
+
+static enum rule_result submit(struct api_client *client, void *arg, struct refusal *refusal)
+{
+    struct held *c = arg;
+    (void)refusal;
+    client->submitted = true;
+    c->plan.action = DECLARE_CHANGE;
+    declare_submit(&client->principal, client->publisher.channel, &c->plan);
+    return RULE_DONE;
+}
+
+static enum rule_result read_reply(struct api_client *client, void *arg, const struct backend_reply *reply,
+                                   struct refusal *refusal)
+{
+    const struct held *c = arg;
+    if (c->plan.command.type == TOPOLOGY_QUEUE_DECLARE && !reply->reply_code) {
+        client->stats.queues_declared++;
+        client->stats.queues_created += reply->created;
+    }
+    return declare_read_reply(&client->principal, c->name, false, reply, refusal);
+}
+
+/* --- On the request's thread --- */
+
+/* Reports the result and frees `c`, which is in no list. `why` is NULL on success. */
+static void finish(struct held_changes *h, struct held *c, const struct refusal *why)
+{
+    if (c->policy) {
+        c->policy->why = why ? *why : (struct refusal){0};
+        if (!why || why->code == REFUSED_OUTCOME_UNKNOWN)
+            audit_item_change(h->request, c->policy->name, c->before, c->policy->value, why != NULL);
+        json_decref(c->before);
+        json_decref(c->policy->value);
+        c->policy->value = NULL;
+    } else {
+        h->result(h->arg, c->what, c->name, why);
+    }
+    if (c->session) api_session_close(c->session);
+    declare_plan_close(&c->plan);
+    buf_close(&c->bytes);
+    mem_free(c);
+}
+
+static void hold(struct held_changes *h, struct held *c)
+{
+    static const struct api_operation operation = {.start = plan};
+    struct refusal why;
+    c->all = h;
+    c->session = api_session_open(h->request, c->vhost);
+    bool is_valid = api_session_run(c->session, &operation, c, &why);
+    if (!is_valid || c->exists) {
+        finish(h, c, is_valid ? NULL : &why);
+        return;
+    }
+    list_append(&h->items, &c->link);
+    h->count++;
+}
+
+/* Carries out what is held for `vhost`, or for all vhosts if its data is NULL. */
+static void commit(struct held_changes *h, struct slice vhost)
+{
+    static const struct api_operation operation = {.start = submit, .reply = read_reply};
+    struct api_session **sessions = (struct api_session **)mem_alloc((h->count + 1) * sizeof(struct api_session *));
+    void **step = (void **)mem_alloc((h->count + 1) * sizeof(void *));
+    size_t count = 0;
+    LIST_FOR_SAFE(&h->items, link) {
+        struct held *c = LIST_ITEM(link, struct held, link);
+        if (vhost.data && !slice_equal(c->vhost, vhost)) continue;
+        list_remove(link);
+        sessions[count] = c->session;
+        step[count++] = c;
+    }
+    h->count -= count;
+    if (count) api_session_start_together(sessions, &operation, step, count);
+    for (size_t i = 0; i < count; i++) {
+        struct refusal why;
+        finish(h, step[i], api_session_wait(sessions[i], &why) ? NULL : &why);
+    }
+    mem_free((void *)sessions);
+    mem_free((void *)step);
+}
+
+struct held_changes *held_changes_open(struct request *r, lanes_result *result, void *arg)
+{
+    struct held_changes *h = mem_alloc(sizeof *h);
+    *h = (struct held_changes){.request = r, .result = result, .arg = arg};
+    list_init(&h->items);
+    return h;
+}
+
+void held_changes_add(struct held_changes *h, const char *what, struct slice name, struct slice vhost,
+                      const struct change *change, struct buf arguments)
+{
+    if (h->count == HELD_CHANGES_MAX) commit(h, (struct slice){0});
+    struct held *c = mem_alloc(sizeof *c);
+    *c = (struct held){.vhost = vhost, .bytes = arguments, .what = what, .name = name, .change = *change};
+    hold(h, c);
+}
+
+static void add_policy(struct held_changes *h, struct item_update *policy)
+{
+    struct http *http = h->request->http;
+    struct topology_result checked = {0};
+    struct refusal why;
+    struct held *c = mem_alloc(sizeof *c);
+    *c = (struct held){.vhost = policy->name.vhost, .policy = policy, .before = item_get(http, policy->name)};
+    if (!item_command(http, policy->name, json_incref(policy->value), &c->bytes, &c->plan.command, &why)) {
+        finish(h, c, &why);
+    } else if (!registry_check_proposal(&c->plan.command, &checked)) {
+        rule_refuse_text(&why, checked.reply_code, slice_str(checked.text));
+        finish(h, c, &why);
+    } else {
+        hold(h, c);
+    }
+}
+
+static bool holds_any(const struct held_changes *h, struct slice vhost)
+{
+    LIST_FOR(&h->items, link) {
+        if (slice_equal(LIST_ITEM(link, struct held, link)->vhost, vhost)) return true;
+    }
+    return false;
+}
+
+void held_changes_commit(struct held_changes *h, struct item_update *policies, size_t count)
+{
+    if (!holds_any(h, policies->name.vhost)) {
+        items_set_together(h->request, policies, count);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) add_policy(h, &policies[i]);
+    commit(h, policies->name.vhost);
+}
+
+void held_changes_close(struct held_changes *h)
+{
+    commit(h, (struct slice){0});
+    mem_free(h);
+}
