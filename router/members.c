@@ -3,6 +3,7 @@
 #include "router/cluster_identity.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
+#include "router/policy.h"
 
 struct members *members_create(uint32_t group_count)
 {
@@ -239,6 +240,7 @@ static void raise_level(struct topology *t, const struct topology_command *c, bo
     uint16_t old_level = t->members->level;
     t->members->level = (uint16_t)c->group;
     custody_note_upgrade(t, old_level);
+    policy_note_upgrade(t, old_level);
     custody_note_unknown_past(t);
     if (t->members->level >= LEVEL_OF_VERSION_1) lives_follow_members(t);
     policy_changed(t); /* arguments of queues may mean more from here on */

@@ -11,6 +11,7 @@
 #include "router/queue_defaults.h"
 #include "router/setting_syntax.h"
 #include "router/topology_internal.h"
+#include "router/withheld_policy.h"
 
 enum { DEFAULT_FIRST_RETRY_MS = 1000 };
 
@@ -44,6 +45,25 @@ static unsigned targets_of(struct slice apply_to)
     if (slice_is(apply_to, "quorum_queues")) return QUORUM_QUEUES;
     if (slice_is(apply_to, "streams")) return STREAMS;
     return slice_is(apply_to, "exchanges") ? EXCHANGES : queues | EXCHANGES;
+}
+
+static bool concerns_log(const json_t *definition)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach((json_t *)definition, key, value)
+    {
+        const struct setting_row *row = setting_of_key(key);
+        if (!row || !(row->flags & IN_STREAM_POLICY)) return false;
+    }
+    return definition != NULL;
+}
+
+/* A stream takes the size limit from an operator policy whatever its other keys are. */
+static bool suits_streams(const struct policy *p)
+{
+    if (p->item->kind == REGISTRY_POLICY) return concerns_log(p->definition);
+    return json_object_get(p->definition, "max-length-bytes") != NULL;
 }
 
 /* Takes a compiled pattern from `earlier` if it can, because compiling costs far more than the rest. */
@@ -147,25 +167,68 @@ static size_t first_of_vhost(const struct policy_list *list, struct slice vhost)
     return low;
 }
 
+static bool fits(const struct policy *p, struct slice name, enum target target)
+{
+    return (p->targets & target) && p->pattern && pattern_matches(p->pattern, name);
+}
+
 static const struct policy *fitting(const struct policy_list *list, struct slice vhost, struct slice name,
                                     enum target target)
 {
     for (size_t i = first_of_vhost(list, vhost); i < list->count; i++) {
         const struct policy *p = &list->items[i];
         if (!slice_equal(p->item->vhost, vhost)) return NULL;
-        if ((p->targets & target) && p->pattern && pattern_matches(p->pattern, name)) return p;
+        if (fits(p, name, target)) return p;
     }
     return NULL;
 }
 
+/* `best` is the stream's matching policy with the highest priority, or NULL. */
+static struct policy_fallback fallback_of(const struct topology *t, const struct policy_list *list,
+                                          const struct policy *best, const struct queue_record *stream)
+{
+    if (!best || suits_streams(best) || topology_level(t) < LEVEL_OF_VERSION_1_1) return (struct policy_fallback){0};
+    for (const struct policy *p = best + 1; p < list->items + list->count; p++) {
+        if (!slice_equal(p->item->vhost, stream->vhost)) break;
+        if (!suits_streams(p) || !fits(p, stream->name, STREAMS)) continue;
+        bool is_withheld = stream->id && stream->id <= withheld_policy_last_queue(t, p->item);
+        return (struct policy_fallback){p->item, is_withheld ? NULL : p->definition};
+    }
+    return (struct policy_fallback){0};
+}
+
+/* `queue` is NULL for an exchange. */
 static void match(const struct topology *t, struct slice vhost, struct slice name, enum target target,
-                  struct policy_match *m)
+                  const struct queue_record *queue, struct policy_match *m)
 {
     const struct policies *p = policies_of(t);
     const struct policy *own = fitting(&p->lists[0], vhost, name, target);
     const struct policy *operators = fitting(&p->lists[1], vhost, name, target);
     *m = (struct policy_match){own ? own->item : NULL, operators ? operators->item : NULL, own ? own->definition : NULL,
                                operators ? operators->definition : NULL};
+    if (target != STREAMS) return;
+    m->fallback = fallback_of(t, &p->lists[0], own, queue);
+    m->operator_fallback = fallback_of(t, &p->lists[1], operators, queue);
+}
+
+/* Patterns are ignored, because replicated state must not depend on a node's library for regular expressions. */
+static void withhold_outranked(struct topology *t, const struct policy_list *list)
+{
+    const struct policy *for_queues = NULL;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct policy *p = &list->items[i];
+        if (!(p->targets & STREAMS)) continue;
+        if (!suits_streams(p)) for_queues = p;
+        else if (for_queues && slice_equal(for_queues->item->vhost, p->item->vhost)) withheld_policy_add(t, p->item);
+    }
+}
+
+void policy_note_upgrade(struct topology *t, uint16_t old_level)
+{
+    if (old_level >= LEVEL_OF_VERSION_1_1 || topology_level(t) < LEVEL_OF_VERSION_1_1 || !t->last_queue_id) return;
+    const struct policies *p = policies_of(t);
+    withhold_outranked(t, &p->lists[0]);
+    withhold_outranked(t, &p->lists[1]);
 }
 
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m)
@@ -177,12 +240,12 @@ void policy_of_queue(const struct topology *t, const struct queue_record *queue,
         if (slice_is(type.bytes, "stream")) target = STREAMS;
     }
     if (topology_is_reply_queue(queue->name)) *m = (struct policy_match){0};
-    else match(t, queue->vhost, queue->name, target, m);
+    else match(t, queue->vhost, queue->name, target, queue, m);
 }
 
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m)
 {
-    match(t, exchange->vhost, exchange->name, EXCHANGES, m);
+    match(t, exchange->vhost, exchange->name, EXCHANGES, NULL, m);
 }
 
 static bool is_lower_rate(const char *key, const json_t *left, const json_t *right)
@@ -197,6 +260,8 @@ const json_t *policy_key_value(const struct policy_match *m, const char *key)
 {
     const json_t *own = m->definition ? json_object_get(m->definition, key) : NULL;
     const json_t *operators = m->operator_definition ? json_object_get(m->operator_definition, key) : NULL;
+    if (!own) own = json_object_get(m->fallback.definition, key);
+    if (!operators) operators = json_object_get(m->operator_fallback.definition, key);
     if (!own || !operators) return own ? own : operators;
     if (is_lower_rate(key, own, operators)) return own;
     bool numbers = json_is_integer(own) && json_is_integer(operators);
@@ -223,18 +288,6 @@ static struct slice word(const struct policy_match *m, const char *key)
     return slice_json(policy_key_value(m, key));
 }
 
-static bool concerns_log(const json_t *definition)
-{
-    const char *key;
-    json_t *value;
-    json_object_foreach((json_t *)definition, key, value)
-    {
-        const struct setting_row *row = setting_of_key(key);
-        if (!row || !(row->flags & IN_STREAM_POLICY)) return false;
-    }
-    return definition != NULL;
-}
-
 /* Returns a new object with the keys of `definition` that have one of the `flags`. */
 static json_t *keys_with(const json_t *definition, unsigned flags)
 {
@@ -252,6 +305,14 @@ static json_t *in_force_for_log(struct policy_match *m)
 {
     json_t *own = keys_with(m->definition, FROM_ANY_POLICY);
     json_t *operators = keys_with(m->operator_definition, FROM_ANY_POLICY | FOR_STREAMS);
+    json_t *more = keys_with(m->operator_fallback.definition, FROM_ANY_POLICY | FOR_STREAMS);
+    json_object_update_missing(operators, more);
+    json_decref(more);
+    if (m->operator_fallback.definition) m->operator_policy = m->operator_fallback.item;
+    if (m->fallback.definition) {
+        json_object_update_missing(own, (json_t *)m->fallback.definition);
+        m->policy = m->fallback.item;
+    }
     struct policy_match kept = {.definition = concerns_log(m->definition) ? m->definition : own,
                                 .operator_definition = operators};
     json_t *all = policy_effective_definition(&kept);
@@ -308,13 +369,14 @@ static bool merges_into_streams(const struct setting_row *row)
 static void merge_into_stream(const struct topology *t, const struct policy_match *m, const struct queue_record *stream,
                               struct queue_settings *settings)
 {
-    const json_t *own = concerns_log(m->definition) ? m->definition : NULL;
+    const json_t *own = concerns_log(m->definition) ? m->definition : m->fallback.definition;
+    const json_t *operators =
+        m->operator_fallback.definition ? m->operator_fallback.definition : m->operator_definition;
     FOR_SETTINGS(row)
         if (merges_into_streams(row)) merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
     kafka_topic_apply_config(t, stream, settings);
     FOR_SETTINGS(row)
-        if (merges_into_streams(row))
-            merge_value(row, row->merge, json_object_get(m->operator_definition, row->key), settings);
+        if (merges_into_streams(row)) merge_value(row, row->merge, json_object_get(operators, row->key), settings);
 }
 
 static bool has_argument(const struct queue_record *queue, const struct setting_row *row)

@@ -18,13 +18,18 @@ struct policies;
 struct policy_match {
     const struct registry_item *policy, *operator_policy; /* NULL: none fits */
     const json_t *definition, *operator_definition;       /* NULL: none */
+    /* If the policy above is one for queues, a stream takes its limits from the next one that suits streams. */
+    struct policy_fallback {
+        const struct registry_item *item; /* NULL: none */
+        const json_t *definition;         /* NULL: none, or it is withheld (withheld_policy.h) */
+    } fallback, operator_fallback;
 };
 void policy_of_queue(const struct topology *t, const struct queue_record *queue, struct policy_match *m);
 void policy_of_exchange(const struct topology *t, const struct exchange *exchange, struct policy_match *m);
 /* A key's value of the two; NULL: neither has it. */
 const json_t *policy_key_value(const struct policy_match *m, const char *key);
 /* For listings: the keys of `m` that apply to `queue`, as one object; the caller drops the reference. Sets `policy` or
- * `operator_policy` in `m` to NULL if the queue is a stream that ignores all of that policy. */
+ * `operator_policy` in `m` to a stream's fallback, or to NULL if it has none and ignores all of that policy. */
 json_t *policy_in_force(const struct queue_record *queue, struct policy_match *m);
 /* The two definitions as one object; the caller drops the reference. Empty when nothing fits. */
 json_t *policy_effective_definition(const struct policy_match *m);
@@ -33,6 +38,11 @@ json_t *policy_effective_definition(const struct policy_match *m);
 bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out);
 /* Grows when what policies say may have changed; never 0. */
 uint64_t policy_version(const struct topology *t);
+
+/* Returns true if the command sets or clears a policy, an operator policy or the configuration of a Kafka topic. */
+bool policy_is_changed_by(const struct topology_command *c);
+/* Call it when the feature level of the topology has changed from `old_level`. */
+void policy_note_upgrade(struct topology *t, uint16_t old_level);
 
 /* Of a policy that is to be set; false: `r` (may be NULL) has 400 and RabbitMQ's words. */
 bool policy_check_definition(const json_t *definition, bool of_operator, struct topology_result *r);

@@ -1,4 +1,5 @@
 /* The commands of the registry: set, clear, seed, and what goes with a vhost or a user. */
+#include "router/kafka_config.h"
 #include "router/registry.h"
 
 #include "router/cluster_identity.h"
@@ -10,6 +11,7 @@
 #include "router/shovel_progress.h"
 #include "router/topology_internal.h"
 #include "router/vhost_quota.h"
+#include "router/withheld_policy.h"
 
 struct topology_command registry_set_command(enum registry_kind kind, struct slice vhost, struct slice name,
                                              struct slice detail, struct slice value)
@@ -56,6 +58,14 @@ static bool is_topic_config(const struct registry_item *item)
     return item->kind == REGISTRY_PARAMETER && slice_is(item->name, KAFKA_CONFIG_COMPONENT);
 }
 
+bool policy_is_changed_by(const struct topology_command *c)
+{
+    struct registry_item item;
+    struct topology_result ignored;
+    if ((c->type != TOPOLOGY_SET && c->type != TOPOLOGY_CLEAR) || !item_of(c, &item, &ignored)) return false;
+    return is_policy(item.kind) || is_topic_config(&item);
+}
+
 static bool may_change(const struct topology *t, const struct registry_item *item, struct topology_result *r)
 {
     if (!cluster_identity_protects(t, item)) return true;
@@ -84,12 +94,17 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
         refuse_not_found(r, "queue", item.detail, item.vhost); /* A later stream of this name must not inherit it. */
         return;
     }
+    if (is_topic_config(&item) && kafka_config_is_alteration(t, c)) {
+        kafka_config_alter(t, c, change, r);
+        return;
+    }
     r->created = !registry_find(t, item.kind, item.vhost, item.name, item.detail);
     if (!change) return;
     if (item.kind == REGISTRY_VHOST && r->created) vhost_create_predeclared(t, item.name);
     bool new_words =
         !r->created && !slice_equal(registry_find(t, item.kind, item.vhost, item.name, item.detail)->value, item.value);
     bool changes_policy = (r->created || new_words) && (is_policy(item.kind) || is_topic_config(&item));
+    if (is_policy(item.kind) && withheld_policy_release(t, &item)) changes_policy = true;
     if (changes_policy) custody_note_policy_change(t, item.vhost);
     registry_put(t, &item);
     if (changes_policy) policy_changed(t);
@@ -119,6 +134,10 @@ static void clear_vhost(struct topology *t, struct slice name)
 {
     static const enum registry_kind kinds[] = {REGISTRY_PERMISSION, REGISTRY_TOPIC_PERMISSION, REGISTRY_VHOST_LIMIT,
                                                REGISTRY_POLICY,     REGISTRY_OPERATOR_POLICY,  REGISTRY_PARAMETER};
+    const struct registry_item *policy;
+    for (enum registry_kind kind = REGISTRY_POLICY; kind <= REGISTRY_OPERATOR_POLICY; kind++)
+        for (uint64_t cursor = 0; (policy = registry_next(t, kind, &cursor));)
+            if (is_in_vhost(policy, name)) withheld_policy_release(t, policy);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) registry_remove_where(t, kinds[i], is_in_vhost, name);
     vhost_remove(t, vhost_find(t, name));
 }
@@ -148,6 +167,7 @@ void registry_clear(struct topology *t, const struct topology_command *c, bool c
     if (key.kind == REGISTRY_VHOST) clear_vhost(t, key.name);
     if (key.kind == REGISTRY_USER) clear_user(t, key.name);
     if (is_policy(key.kind) || is_topic_config(&key)) custody_note_policy_change(t, key.vhost);
+    if (is_policy(key.kind)) withheld_policy_release(t, &key);
     registry_remove(t, &key);
     if (is_policy(key.kind) || is_topic_config(&key) || key.kind == REGISTRY_VHOST) policy_changed(t);
 }

@@ -4,6 +4,7 @@
 #include "router/internal_state.h"
 #include "router/legacy.h"
 #include "router/members_internal.h"
+#include "router/policy.h"
 #include "router/recreation_internal.h"
 
 enum {
@@ -219,7 +220,9 @@ void topology_take_over(struct topology *t, const struct topology *local, uint64
     CHECK(t->group_count == local->group_count);
     CHECK(t->spare_count == local->spare_count);
     CHECK(index > t->index);
+    uint16_t old_level = topology_level(t);
     take_members(t, local);
+    policy_note_upgrade(t, old_level);
     /* The cluster has been up all the time, as far as non-durable queues are concerned. */
     for (unsigned node = 0; node < LIVES_MAX; node++)
         t->lives[node] = (struct life){local->lives[node].epoch, local->lives[node].epoch != 0};

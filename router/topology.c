@@ -1,4 +1,5 @@
 /* The topology's life, lookups and walks. */
+#include "router/kafka_config.h"
 #include "router/site.h"
 #include "router/topology_internal.h"
 
@@ -134,6 +135,7 @@ static void carry_out(struct topology *t, const struct topology_command *c, bool
         break;
     case TOPOLOGY_BIND:
         binding_declare(t, c, change, r);
+        if (change && r->created) kafka_config_inherit(t, c);
         break;
     case TOPOLOGY_UNBIND:
         binding_delete(t, c, change, r);

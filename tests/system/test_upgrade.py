@@ -14,6 +14,7 @@ from cluster import Cluster
 from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
+from http_api import Api
 from test_backup_tools import DATA, depth
 from test_standby import Site, pair, prepared_site, wait_caught_up
 from test_timelines import publish, restore, running_site, undone
@@ -230,3 +231,31 @@ def test_disks_from_before_the_upgrade_keep_a_newer_backup() -> None:
             site.made.binary = binary_of(last_release.COMMIT)
         site.wait_healthy()
         assert "not in this cluster's history" in site.ctl("backup", folder, code=DATA)
+
+
+def test_an_upgrade_starts_no_retention() -> None:
+    """A stream's policy that version 1.0 ignored deletes messages only after it is set again"""
+    own = {"pattern": "^events$", "apply-to": "streams", "definition": {"max-length-bytes": 20000}}
+    with places.prepared_cluster(nodes=1, binary=binary_of("d3352f2d")) as cluster, kit.explained(cluster):
+        node = cluster.nodes[0]
+
+        def append() -> None:
+            with kit.connected(node) as connection:
+                kit.declare(connection, "events", arguments={"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 10000})
+                kit.publish(connection, "events", [bytes(10000)] * 10, window=1)
+
+        kit.start(cluster, node)
+        kit.wait_for("the default user", lambda: Api(node)("GET", "/whoami").status == 200)
+        Api(node).put("/policies/%2F/all", {"pattern": ".*", "priority": 1, "definition": {"dead-letter-exchange": "dead"}})
+        Api(node).put("/policies/%2F/own", own)
+        append()
+        kit.terminate(node)
+        cluster.binary = str(kit.binary())
+        kit.start(cluster, node)
+        kit.wait_for("the warning", lambda: "queue policy_withheld" in kit.read_log(node))
+        Api(node).post("/definitions", Api(node).get("/definitions"), 204)
+        append()
+        assert kit.queue_facts(node, "events")["first_offset"] == 0
+        Api(node).put("/policies/%2F/own", own, expect=204)
+        kit.wait_for("retention", lambda: kit.queue_facts(node, "events")["first_offset"] > 0)
+        assert kit.queue_facts(node, "events")["policy"] == "own"

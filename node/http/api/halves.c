@@ -9,6 +9,7 @@
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
+#include "node/queue/machine/half_owner.h"
 
 struct walk {
     json_t *array;
@@ -21,7 +22,9 @@ static json_t *half_json(const struct half_stat *half, uint64_t now_ms, const ch
     json_t *o = json_object();
     json_put(o, "vhost", json_slice(half->vhost));
     json_put(o, "id", json_slice(half->id));
-    json_put(o, "user", json_slice(half->user));
+    struct half_owner owner = half_owner_read(half->user);
+    json_put(o, "user", json_slice(owner.user));
+    if (owner.realm != HALF_ANY_REALM) json_put(o, "user_backend", json_string(half_realm_name(owner.realm)));
     json_put(o, "exchange", json_slice(half->exchange));
     json_put(o, "routing_key", json_slice(half->routing_key));
     json_put(o, "bytes", json_number(half->bytes));
@@ -67,7 +70,7 @@ void halves_here(struct http *h, struct sink sink)
     }
 }
 
-/* A half message records only the name of its publisher, so it may be that of an internal namesake. */
+/* A half message of version 1.0 records only the name of its publisher, so it may be that of an internal namesake. */
 static bool name_is_own(const struct request *r, struct slice name)
 {
     if (access_realm(&r->caller.identity) == AUTH_BACKEND_INTERNAL) return true;
@@ -86,6 +89,7 @@ static json_t *readable(struct request *r, json_t *halves)
     struct slice given = buf_slice(&r->caller.identity.given_name);
     bool allowed = false, by_name = name_is_own(r, slice_str(r->caller.user));
     bool by_given_name = given.size && name_is_own(r, given);
+    const char *own_backend = auth_realm_name(access_realm(&r->caller.identity));
     size_t i;
     halves = listing_sort(halves, "vhost,exchange"); /* one check for each exchange */
     json_array_foreach(halves, i, half)
@@ -98,8 +102,11 @@ static json_t *readable(struct request *r, json_t *halves)
                                                  slice_json(exchange), &why);
         checked = half;
         struct slice user = slice_json(json_object_get(half, "user"));
-        if (allowed || (by_name && slice_is(user, r->caller.user)) || (by_given_name && slice_equal(user, given)))
-            json_array_append(shown, half);
+        struct slice backend = slice_json(json_object_get(half, "user_backend"));
+        bool has_name = slice_is(user, r->caller.user), has_given_name = given.size && slice_equal(user, given);
+        bool is_own = backend.size ? slice_is(backend, own_backend) && (has_name || has_given_name)
+                                   : (by_name && has_name) || (by_given_name && has_given_name);
+        if (allowed || is_own) json_array_append(shown, half);
     }
     json_decref(halves);
     return shown;

@@ -134,8 +134,12 @@ enum rule_result super_stream_create(struct principal *p, const struct super_str
                                      struct declare_plan *plan, struct refusal *refusal)
 {
     CHECK(step < super_stream_create_steps(request));
-    if (step % 2) return plan_partition(p, request, step / 2, plan, refusal);
-    if (step) return super_stream_plan_binding(p, binding_of(request, step / 2 - 1), step / 2 - 1, plan, refusal);
+    if (step) {
+        /* For Kafka's clients, the highest partition sets the count, and partition 0 makes the topic visible. */
+        size_t i = request->count - (step + 1) / 2;
+        if (step % 2) return plan_partition(p, request, i, plan, refusal);
+        return super_stream_plan_binding(p, binding_of(request, i), i, plan, refusal);
+    }
     *plan = (struct declare_plan){0};
     enum rule_result result = check_create(p, request, refusal);
     return result == RULE_DONE ? super_stream_plan_exchange(p, request->name, (struct slice){0}, plan, refusal)

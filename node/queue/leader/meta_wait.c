@@ -58,11 +58,36 @@ static void name_makers(const struct host *h, struct mail *m, uint64_t index)
     }
 }
 
+/* Returns a connected node that leads a queue group and has not proposed the policies up to `index`, or 0. A node that is
+ * cut off suspends its limits, and so does a new leader until its topology is current. */
+static uint8_t lagging_leader(const struct host *h, uint64_t index)
+{
+    const struct broker *b = h->broker;
+    if (topology_policy_index(b->params.topology) < index) index = topology_policy_index(b->params.topology);
+    for (uint32_t group = 1; group < b->params.group_count; group++) {
+        uint8_t node = b->leaders[group].node;
+        if (!node || h->applied_by[node] >= index || !topology_group_queues(b->params.topology, group)) continue;
+        if (node == b->params.node || b->io->connected(b->io->self, node)) return node;
+    }
+    return 0;
+}
+
+/* Holding the reply to a policy change any longer would hold up all later ones. Its requester asks again instead. */
+static void name_lagging_leader(const struct host *h, struct mail *m, uint64_t index)
+{
+    for (size_t i = 0; i < m->effects.count; i++) {
+        struct effect *e = &m->effects.items[i];
+        if (e->type == EFFECT_REPLY && e->code == REPLY_OK && !change_group(e->result))
+            e->consumer = lagging_leader(h, index);
+    }
+}
+
 static void release(struct host *h, struct held *held)
 {
     struct broker *b = h->broker;
     struct mail *m = held->mail;
     name_makers(h, m, held->index);
+    name_lagging_leader(h, m, held->index);
     list_remove(&held->link);
     uint8_t node = held->node;
     mem_free(held);
@@ -81,6 +106,7 @@ bool meta_wait_hold(struct host *h, struct mail *m, uint8_t node)
     uint64_t index = topology_index(h->broker->params.topology);
     if (list_empty(&h->held) && everywhere(h, index, node)) {
         name_makers(h, m, index);
+        name_lagging_leader(h, m, index);
         return false;
     }
     struct held *held = mem_zalloc(sizeof *held);

@@ -54,9 +54,25 @@ static bool same(const struct queue_settings *a, const struct queue_settings *b)
     return equal;
 }
 
+static void report_withheld_policies(struct host *h, const struct queue_record *stream)
+{
+    struct policy_match m;
+    policy_of_queue(h->broker->params.topology, stream, &m);
+    const struct policy_fallback both[] = {m.fallback, m.operator_fallback};
+    for (size_t i = 0; i < sizeof both / sizeof *both; i++)
+        if (both[i].item && !both[i].definition)
+            broker_note(h->broker, 1,
+                        "queue policy_withheld vhost=\"%.*s\" queue=\"%.*s\" policy=\"%.*s\" action=\"set the policy "
+                        "again to apply it to this stream; its limits then delete messages\"",
+                        (int)stream->vhost.size, (const char *)stream->vhost.data, (int)stream->name.size,
+                        (const char *)stream->name.data, (int)both[i].item->name.size,
+                        (const char *)both[i].item->name.data);
+}
+
 static void look_at(struct host *h, const struct queue_record *record)
 {
     if (record->group != h->id) return;
+    if (record->is_log && h->settings_again_ms) report_withheld_policies(h, record);
     const struct queue_settings *current = queue_machine_settings(h->queues, record->id); /* NULL: it is being made */
     struct command_configure configure;
     if (!queue_record_configure(h->broker->params.topology, record, &configure)) return;

@@ -232,6 +232,7 @@ enum question_kind {
     QUESTION_DELETE,    /* first half of a queue delete */
     QUESTION_CHANGE,    /* at the meta group */
     QUESTION_REFRESH,
+    QUESTION_POLICY,       /* second half of a policy change, while the leader of a queue group lags */
     QUESTION_HISTORY,      /* second half of a binding to an exchange that keeps its last messages */
     QUESTION_HOUSEKEEPING, /* a change nobody waits for */
     QUESTION_SEEK,         /* where a reader of a log begins */
@@ -250,7 +251,7 @@ struct question {
     uint64_t number;
     uint32_t era; /* of the topology when it was asked */
     uint64_t deadline_ms;
-    struct list port_link;   /* port.questions, or ports.behind */
+    struct list port_link;   /* port.questions, ports.behind or ports.policy_waits */
     uint64_t topology_index; /* REFRESH: answered when this shard's copy has come so far */
     struct list broker_link; /* ports.questions, by deadline */
     struct list ahead_link;  /* backend_channel.ahead; empty: it is the channel's one question */
@@ -377,6 +378,7 @@ struct ports {
     uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;
     struct list questions;
+    struct list policy_waits; /* struct question, which asks again at the next tick whether a leader lags */
     struct list behind; /* struct question, which waits for the topology */
     struct list connections;
     struct list deletion_watchers;      /* those with session_watches_deletions() */

@@ -27,6 +27,7 @@ void ports_open(struct broker *b)
     list_init(&ports->closing);
     list_init(&ports->questions);
     list_init(&ports->behind);
+    list_init(&ports->policy_waits);
     list_init(&ports->connections);
     list_init(&ports->deletion_watchers);
     list_init(&ports->owners_asked);

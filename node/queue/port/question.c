@@ -119,8 +119,8 @@ void question_change_again(struct question *q)
 
 void question_ask_again(struct question *q)
 {
-    struct broker *b = q->port->broker;
-    if (q->kind == QUESTION_REFRESH) {
+    struct broker *b = q->broker;
+    if (q->kind == QUESTION_REFRESH || q->kind == QUESTION_POLICY) {
         struct port *p = broker_meta_port(b); /* another one, under a new epoch */
         command_empty_encode(port_write(p), COMMAND_NOTHING);
         question_on(q, p);
@@ -315,6 +315,21 @@ static bool bind_history(struct question *q, struct broker *b)
     return true;
 }
 
+static bool changes_policy(const struct question *q)
+{
+    struct topology_command command;
+    return topology_command_decode(buf_slice(&q->command), &command) && policy_is_changed_by(&command);
+}
+
+/* The reply names a node whose queues may still have their old limits (node/queue/leader/meta_wait.c). */
+static void wait_for_lagging_leader(struct question *q)
+{
+    q->kind = QUESTION_POLICY;
+    q->port = NULL;
+    list_remove(&q->port_link);
+    list_append(&q->broker->ports->policy_waits, &q->port_link);
+}
+
 static void change_replied(struct question *q, struct broker *b, const struct effect *e)
 {
     bool locked = e->code == REPLY_REFUSED && e->result.refusal.code == 405 &&
@@ -327,6 +342,9 @@ static void change_replied(struct question *q, struct broker *b, const struct ef
         touch_and_answer(q, &reply);
     } else if (e->code == REPLY_OK && q->change_type == TOPOLOGY_QUEUE_DECLARE && q->channel && !is_made(b, e)) {
         configure_queue(q, b, e);
+    } else if (e->code == REPLY_OK && e->consumer && changes_policy(q)) {
+        q->created = change_has_created(e->result);
+        wait_for_lagging_leader(q);
     } else if (e->code == REPLY_OK && q->deletes_anyway && q->channel) {
         delete_in_group(q, 0);
     } else if (e->code == REPLY_OK && change_has_created(e->result) && (q->channel || q->done) && bind_history(q, b)) {
@@ -469,6 +487,10 @@ void question_replied(struct question *q, const struct effect *e)
             return;
         }
         break;
+    case QUESTION_POLICY:
+        if (!e->consumer) break;
+        wait_for_lagging_leader(q);
+        return;
     case QUESTION_CONFIGURE:
     case QUESTION_STAT:
         if (e->code == REPLY_NOT_FOUND && q->command.size) { /* it goes, or has gone: only the topology knows */
@@ -549,6 +571,7 @@ static void delete_without_its_group(struct question *q)
 /* Its group has much to do, and does it. */
 static bool is_on_its_way(const struct question *q)
 {
+    if (q->kind == QUESTION_POLICY) return false;
     if (kafka_group_request_awaits_members(q) || (q->port && admission_awaits_space(q->port))) return true;
     return q->port && q->port->applied < q->number &&
            reach_moves(q->broker, q->port->group, q->broker->params.question_timeout_ms);
@@ -558,6 +581,9 @@ void questions_tick(struct broker *b)
 {
     static const char text[] =
         "INTERNAL_ERROR - timed out waiting for the cluster; check that a majority of the nodes is running";
+    static const char policy_text[] = "INTERNAL_ERROR - the change is stored, but some queues may still have their old "
+                                      "limits because a node lags; check the nodes, and repeat the request";
+    LIST_FOR_SAFE(&b->ports->policy_waits, link) question_ask_again(LIST_ITEM(link, struct question, port_link));
     while (!list_empty(&b->ports->questions)) {
         struct question *q = LIST_ITEM(b->ports->questions.next, struct question, broker_link);
         if (q->deadline_ms > b->now_ms) return;
@@ -572,6 +598,9 @@ void questions_tick(struct broker *b)
             ask_later(q);
             continue;
         }
-        touch_and_answer(q, &(struct backend_reply){.reply_code = 541, .code = REPLY_INVALID, .text = slice_str(text)});
+        touch_and_answer(q,
+                         &(struct backend_reply){.reply_code = 541,
+                                                 .code = REPLY_INVALID,
+                                                 .text = slice_str(q->kind == QUESTION_POLICY ? policy_text : text)});
     }
 }

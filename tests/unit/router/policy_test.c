@@ -1,3 +1,4 @@
+#include "router/members.h"
 #include "router/policy.h"
 
 #include <stdlib.h>
@@ -348,9 +349,56 @@ static void every_key_of_rabbitmq_is_taken(void **state)
     json_decref(definition);
 }
 
+static void raise_level(struct topology *t, uint16_t level)
+{
+    struct topology_command tell = member_tell_command(1, S("w@1"), S(""), S(""), S(""));
+    tell.group = level;
+    accepted(t, tell);
+    accepted(t, members_level_command(level));
+}
+
+/* Declares the stream if it is missing. */
+static int64_t stream_limit(struct topology *t, const char *name)
+{
+    struct queue_settings settings;
+    struct topology_command declare = queue_of(name);
+    declare.durable = true;
+    declare.arguments = BYTES("\14x-queue-typeS\0\0\0\6stream");
+    accepted(t, declare);
+    assert_true(policy_queue_arguments(t, topology_queue(t, S("/"), S(name)), &settings));
+    return settings.max_length_bytes;
+}
+
+static void a_stream_passes_over_a_policy_for_queues_but_not_by_an_upgrade(void **state)
+{
+    (void)state;
+    for (enum registry_kind kind = REGISTRY_POLICY; kind <= REGISTRY_OPERATOR_POLICY; kind++) {
+        struct topology *t = topology_create(1);
+        struct buf manifest = {0};
+        struct err err;
+        raise_level(t, LEVEL_OF_VERSION_1);
+        set(t, kind, "queues", "all", 2, "", "{\"message-ttl\":1}");
+        set(t, kind, "own", "streams", 1, "", "{\"max-length-bytes\":1000}");
+        assert_int_equal(stream_limit(t, "old"), QUEUE_NO_LIMIT);
+        raise_level(t, LEVEL_OF_VERSION_1_1);
+        topology_encode(t, &manifest);
+        assert_int_equal(topology_restore(t, buf_slice(&manifest), &err), 0);
+        set(t, kind, "lower", "streams", 0, "", "{\"max-length-bytes\":5}");
+        assert_int_equal(stream_limit(t, "old"), QUEUE_NO_LIMIT);
+        assert_int_equal(stream_limit(t, "new"), 1000);
+        uint64_t version = policy_version(t);
+        set(t, kind, "own", "streams", 1, "", "{\"max-length-bytes\":1000}");
+        assert_true(policy_version(t) > version);
+        assert_int_equal(stream_limit(t, "old"), 1000);
+        buf_close(&manifest);
+        topology_destroy(t);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_stream_passes_over_a_policy_for_queues_but_not_by_an_upgrade),
         cmocka_unit_test(the_highest_priority_counts),
         cmocka_unit_test(policies_may_mean_one_type_of_queues),
         cmocka_unit_test(an_operator_makes_limits_smaller),

@@ -2,6 +2,7 @@
 #include "node/protocols/kafka/session/admin.h"
 
 #include "node/protocols/kafka/session/core.h"
+#include "router/kafka_config.h"
 
 static int16_t error_of(const struct kafka_session *s, const struct refusal *refusal)
 {
@@ -114,7 +115,8 @@ static void on_reply(struct kafka_session *s, uint16_t lane, const struct backen
     CHECK(job->changes);
     job->changes--;
     if (job->error) return;
-    if (declare_read_reply(&s->principal, job->topic, job->deletes, reply, &job->refusal) != RULE_DONE)
+    if (job->retry && reply->reply_code == KAFKA_CONFIG_CONFLICT) kafka_job_next(job, job->retry);
+    else if (declare_read_reply(&s->principal, job->topic, job->deletes, reply, &job->refusal) != RULE_DONE)
         job->error = error_of(s, &job->refusal);
     else if (job->creates) job->has_created = reply->created;
 }

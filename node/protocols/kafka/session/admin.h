@@ -32,6 +32,8 @@ struct kafka_job {
     struct slice config; /* A JSON object in the request's arena, or empty. */
     uint32_t partitions;
     uint64_t exchange_id;
+    uint64_t digest;    /* Of the topic that an alteration is based on. */
+    kafka_stage *retry; /* Where the job starts again if the topic has changed since; may be NULL. */
     bool only_validates;
     bool creates;     /* The topic's exchange is missing, and is to be declared. */
     bool has_created; /* This job's declaration has created it. */

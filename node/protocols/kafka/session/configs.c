@@ -3,6 +3,7 @@
 
 #include "node/protocols/kafka/session/admin.h"
 #include "router/json.h"
+#include "router/kafka_config.h"
 #include "router/members.h"
 #include "router/policy.h"
 
@@ -149,10 +150,21 @@ enum kafka_progress kafka_describe_configs(struct kafka_session *s, struct kafka
 
 /* --- Altering --- */
 
-/* The first pass only checks the permissions. The second ends with partition 0, whose copy DescribeConfigs reports. */
+static enum rule_result alter_topic(struct kafka_session *s, struct kafka_job *job)
+{
+    struct declare_plan plan = {
+        .action = DECLARE_CHANGE,
+        .command = kafka_config_command(access_vhost(&s->principal), job->topic, job->config, job->digest)};
+    return kafka_job_submit(s, job, kafka_job_next(job, NULL), &plan);
+}
+
+/* The first pass checks the permissions. Only nodes of version 1.0 need the second, which alters one partition at a
+ * time. It ends with partition 0, whose copy DescribeConfigs reports. */
 static enum rule_result alter_partitions(struct kafka_session *s, struct kafka_job *job)
 {
     if (job->cursor == (job->only_validates ? 1 : 2) * job->partitions) return kafka_job_next(job, NULL);
+    if (job->cursor == job->partitions && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1)
+        return alter_topic(s, job);
     const struct queue_record *stream = kafka_job_partition(s, job, (job->cursor + 1) % job->partitions);
     if (stream) {
         enum rule_result result =
@@ -180,6 +192,8 @@ static enum rule_result alter(struct kafka_session *s, struct kafka_job *job)
         result = kafka_config_change(job, config, &resource->configs.items[i]);
     kafka_config_finish(job, config);
     job->partitions = topic.partitions;
+    job->digest = kafka_config_digest(access_topology(&s->principal), access_vhost(&s->principal), job->topic);
+    job->retry = alter;
     return result == RULE_DONE ? kafka_job_next(job, alter_partitions) : result;
 }
 

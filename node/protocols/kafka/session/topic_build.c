@@ -6,6 +6,7 @@
 #include "node/formats/message/table.h"
 #include "node/protocols/kafka/session/admin.h"
 #include "node/protocols/rules/super_stream.h"
+#include "router/members.h"
 
 static kafka_stage check_partitions, declare_topic, read_topic, declare_streams, configure_streams, bind_streams;
 
@@ -118,7 +119,10 @@ static enum rule_result read_topic(struct kafka_session *s, struct kafka_job *jo
     struct kafka_topic topic;
     if (job->creates) topology_exchange_id(t, vhost, job->topic, &job->exchange_id);
     if (check_same_topic(s, job) != RULE_DONE) return RULE_REFUSED;
-    if (!kafka_topic_find(t, vhost, job->topic, &topic) || !topic.exchange)
+    bool exists = kafka_topic_find(t, vhost, job->topic, &topic);
+    if (!exists && topic.exchange && job->request->key == KAFKA_API_METADATA)
+        return KAFKA_JOB_FAIL(job, KAFKA_LEADER_NOT_AVAILABLE, "the super stream has no partitions yet");
+    if (!exists || !topic.exchange)
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_TOPIC, "an exchange that is not a topic has this name");
     if (job->only_validates || (job->creates && !topic.is_being_created)) return kafka_job_next(job, NULL);
     if (job->creates) job->partitions = topic.partitions;
@@ -176,7 +180,8 @@ static enum rule_result declare_stream(struct kafka_session *s, struct kafka_job
     return result;
 }
 
-/* A stream may be left from an interrupted attempt that had another configuration. */
+/* A stream may be left from an interrupted attempt that had another configuration. An additional partition inherits
+ * the configuration when it is bound. */
 static enum rule_result configure_stream(struct kafka_session *s, struct kafka_job *job, uint32_t partition)
 {
     char space[KAFKA_STREAM_NAME_SIZE];
@@ -185,7 +190,9 @@ static enum rule_result configure_stream(struct kafka_session *s, struct kafka_j
     if (!stream && access_find_queue(&s->principal, name)) return refuse_name(job, name);
     if (!stream) return KAFKA_JOB_FAIL(job, KAFKA_UNKNOWN_TOPIC_OR_PARTITION, "a partition was deleted meanwhile");
     enum rule_result result = access_check(&s->principal, AUTH_CONFIGURE, RESOURCE_QUEUE, name, &job->refusal);
-    if (result == RULE_DONE) kafka_job_configure(s, job, stream);
+    bool inherits =
+        kafka_job_partition(s, job, 0) && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1;
+    if (result == RULE_DONE && !inherits) kafka_job_configure(s, job, stream);
     return result;
 }
 

@@ -258,16 +258,58 @@ static void a_policy_waits_for_a_node_that_was_just_cut_off(void **state)
     assert_false(reply_is_held(p));
 }
 
+static bool only_node_9_is_connected(void *self, uint8_t node)
+{
+    (void)self;
+    return node == 9;
+}
+
+static uint32_t node_named_in_a_reply(struct place *p)
+{
+    struct mail *m = mail_create(MAIL_WELCOME);
+    struct effect *reply = effects_add(&m->effects, EFFECT_REPLY, 1);
+    assert_false(meta_wait_hold(p->host, m, 0));
+    uint32_t node = reply->consumer;
+    mail_destroy(m);
+    return node;
+}
+
+static void a_reply_names_a_connected_leader_that_lacks_a_policy(void **state)
+{
+    static const struct broker_io io = {.connected = only_node_9_is_connected};
+    struct place *p = *state;
+    struct leader leaders[2] = {[1] = {.node = 9}};
+    struct topology *t = p->broker.params.topology;
+    p->broker.io = &io;
+    p->broker.leaders = leaders;
+    p->broker.params.group_count = 2;
+    t->policy_index = 5;
+    t->index = 6;
+    assert_int_equal(node_named_in_a_reply(p), 0);
+    t->group_queues[1] = 1;
+    assert_int_equal(node_named_in_a_reply(p), 9);
+    meta_wait_applied(p->host, 9, t->policy_index);
+    assert_int_equal(node_named_in_a_reply(p), 0);
+    leaders[1].node = PEER;
+    assert_int_equal(node_named_in_a_reply(p), 0);
+    p->broker.params.group_count = 1;
+    p->broker.leaders = NULL;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(chunks_of_other_ports_pass_a_large_one, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(chunks_pass_a_large_one_that_waits, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings, set_up_host, tear_down_host),
-        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings_behind_another_waiting_chunk, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(no_chunk_passes_new_settings_behind_another_waiting_chunk, set_up_host,
+                                        tear_down_host),
         cmocka_unit_test_setup_teardown(new_settings_pass_the_copies_of_a_replay, set_up_host, tear_down_host),
-        cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(backpressure_holds_only_batches_of_publishers_and_keeps_their_order,
+                                        set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
+        cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,
+                                        tear_down_host),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -154,9 +154,41 @@ static void under_a_new_epoch_the_new_port_asks(void **state)
     end(&b);
 }
 
+static void reply_with_lagging_node(struct bench *b, uint8_t node)
+{
+    struct port *meta = broker_meta_port(&b->broker);
+    port_effect(meta, &(struct effect){.type = EFFECT_REPLY, .number = meta->last_number, .consumer = node});
+}
+
+static void a_policy_change_waits_while_a_leader_lags(void **state)
+{
+    (void)state;
+    struct topology_command clear =
+        registry_clear_command(REGISTRY_POLICY, slice_str("/"), slice_str("p"), slice_str(""));
+    for (int catches_up = 0; catches_up < 2; catches_up++) {
+        struct bench b;
+        begin(&b);
+        apply(&b, LEADERS);
+        b.replies = 0;
+        question_change(&b.broker, b.channel, &clear, 0);
+        for (int round = 0; round < 3; round++) {
+            reply_with_lagging_node(&b, OTHER);
+            questions_tick(&b.broker);
+        }
+        assert_int_equal(b.replies, 0);
+        if (catches_up) reply_with_lagging_node(&b, 0);
+        b.broker.now_ms += PATIENCE_MS;
+        questions_tick(&b.broker);
+        assert_int_equal(b.replies, 1);
+        assert_int_equal(b.reply.reply_code, catches_up ? 0 : 541);
+        end(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_policy_change_waits_while_a_leader_lags),
         cmocka_unit_test(a_copy_that_is_behind_catches_up_first),
         cmocka_unit_test(a_copy_that_stays_behind_knows_nothing),
         cmocka_unit_test(who_leaves_meanwhile_is_forgotten),

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "router/kafka_config.h"
 #include "router/kafka_topic.h"
 #include "tests/unit/node/protocols/kafka/session/client.h"
 
@@ -95,9 +96,63 @@ static void an_idle_client_stays_if_it_can_log_in(void **state)
     fixture_close(&f);
 }
 
+/* Another client alters the topic just before the session's first change is applied. */
+static void change_after_rival(void *self, struct backend_channel *c, const struct topology_command *command,
+                               uint8_t flags)
+{
+    struct harness *h = self;
+    struct topology_result result;
+    struct slice vhost = slice_str("/"), topic = slice_str("t");
+    struct topology_command rival = kafka_config_command(vhost, topic, slice_str("{\"retention.ms\":\"5\"}"),
+                                                         kafka_config_digest(h->topology, vhost, topic));
+    harness_apply(h, &rival, &result);
+    assert_int_equal(result.reply_code, 0);
+    h->backend.change = fake_change;
+    fake_change(self, c, command, flags);
+}
+
+static void assert_config(const struct fixture *f, const char *config)
+{
+    assert_complete(f);
+    for (int i = 0; i < PARTITIONS; i++) {
+        const struct queue_record *stream = kafka_topic_partition(f->h.topology, slice_str("/"), slice_str("t"), i);
+        assert_true(slice_is(kafka_topic_config(f->h.topology, stream), config));
+    }
+}
+
+static void concurrent_alterations_both_take_effect(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct kafka_config_change change = {.name = slice_str("retention.bytes"), .value = slice_str("7")};
+    struct kafka_alter_configs_resource topic = {.type = 2, .name = slice_str("t"), .configs = {&change, 1}};
+    client_init(&f, LEVEL_NOW);
+    create(&f);
+    f.h.backend.change = change_after_rival;
+    kafka_request_encode(&f.h.input, &(struct kafka_request_header){.key = KAFKA_API_INCREMENTAL_ALTER_CONFIGS},
+                         &(struct kafka_alter_configs_request){.resources = {&topic, 1}});
+    fixture_turn(&f, 0);
+    assert_config(&f, "{\"retention.bytes\":\"7\",\"retention.ms\":\"5\"}");
+    fixture_close(&f);
+}
+
+static void new_partitions_get_a_concurrent_alteration(void **state)
+{
+    (void)state;
+    struct fixture f;
+    client_init(&f, LEVEL_NOW);
+    client_find_topic(&f);
+    f.h.backend.change = change_after_rival;
+    extend(&f);
+    assert_config(&f, "{\"retention.ms\":\"5\"}");
+    fixture_close(&f);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(interrupted_changes_are_completed),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(new_partitions_get_a_concurrent_alteration),
+                                       cmocka_unit_test(concurrent_alterations_both_take_effect),
+                                       cmocka_unit_test(interrupted_changes_are_completed),
                                        cmocka_unit_test(an_idle_client_stays_if_it_can_log_in)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

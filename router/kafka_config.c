@@ -1,0 +1,81 @@
+#include "router/kafka_config.h"
+
+#include "base/field_table.h"
+#include "base/hash.h"
+#include "router/kafka_topic.h"
+#include "router/members.h"
+#include "router/topology_internal.h"
+
+static uint32_t partition_count(const struct topology *t, struct slice vhost, struct slice name)
+{
+    struct kafka_topic topic;
+    return kafka_topic_find(t, vhost, name, &topic) ? topic.partitions : 0;
+}
+
+static struct slice or_empty_object(struct slice config)
+{
+    return config.size ? config : slice_str("{}");
+}
+
+/* Returns true if the stream's configuration has changed. One from a client's argument may be no valid item. */
+static bool configure(struct topology *t, const struct queue_record *stream, struct slice config)
+{
+    struct registry_item item = {REGISTRY_PARAMETER, stream->vhost, slice_str(KAFKA_CONFIG_COMPONENT), stream->name,
+                                 or_empty_object(config)};
+    if (slice_equal(or_empty_object(kafka_topic_config(t, stream)), item.value)) return false;
+    if (!registry_check_value(&item, NULL)) return false;
+    registry_put(t, &item);
+    return true;
+}
+
+uint64_t kafka_config_digest(const struct topology *t, struct slice vhost, struct slice topic)
+{
+    uint64_t digest = 0;
+    for (uint32_t i = 0, count = partition_count(t, vhost, topic); i < count; i++) {
+        const struct queue_record *stream = kafka_topic_partition(t, vhost, topic, (int32_t)i);
+        if (stream && !i) digest = hash_slice(or_empty_object(kafka_topic_config(t, stream)));
+        digest = hash_u64(digest + (stream ? stream->id : 0));
+    }
+    return digest | 1;
+}
+
+struct topology_command kafka_config_command(struct slice vhost, struct slice topic, struct slice config,
+                                             uint64_t digest)
+{
+    struct topology_command c = registry_set_command(REGISTRY_PARAMETER, vhost, slice_str(KAFKA_CONFIG_COMPONENT),
+                                                     topic, or_empty_object(config));
+    c.to_exchange = true;
+    c.connection = digest;
+    return c;
+}
+
+bool kafka_config_is_alteration(const struct topology *t, const struct topology_command *c)
+{
+    return c->to_exchange && topology_level(t) >= LEVEL_OF_VERSION_1_1;
+}
+
+void kafka_config_alter(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r)
+{
+    if (c->connection != kafka_config_digest(t, c->vhost, c->source)) {
+        refuse(r, KAFKA_CONFIG_CONFLICT, "topic '%.*s' was changed meanwhile", SLICE_FORMAT(c->source));
+        return;
+    }
+    bool has_changed = false;
+    for (uint32_t i = 0, count = partition_count(t, c->vhost, c->source); change && i < count; i++) {
+        const struct queue_record *stream = kafka_topic_partition(t, c->vhost, c->source, (int32_t)i);
+        if (stream && configure(t, stream, c->arguments)) has_changed = true;
+    }
+    if (has_changed) policy_changed(t);
+}
+
+void kafka_config_inherit(struct topology *t, const struct topology_command *bind)
+{
+    struct table_value topic, order;
+    if (bind->to_exchange || topology_level(t) < LEVEL_OF_VERSION_1_1) return;
+    if (!table_find(bind->arguments, slice_str(PARTITION_ORDER_ARGUMENT), &order)) return;
+    const struct queue_record *stream = topology_queue(t, bind->vhost, bind->name);
+    if (!stream || !stream->is_log || !table_find(stream->arguments, slice_str(KAFKA_TOPIC_ARGUMENT), &topic)) return;
+    if (topic.type != 'S' || !slice_equal(topic.bytes, bind->source)) return;
+    const struct queue_record *first = kafka_topic_partition(t, bind->vhost, bind->source, 0);
+    if (first && configure(t, stream, kafka_topic_config(t, first))) policy_changed(t);
+}
