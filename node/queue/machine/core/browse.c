@@ -31,6 +31,7 @@ struct selection {
     uint64_t from;
     size_t count_max;
     struct browsed_list *list; /* Its `next` is the lowest position that has been left out. */
+    bool wants_run;
 };
 
 static int by_position(const void *a, const void *b)
@@ -94,16 +95,25 @@ static void select_message(void *arg, const struct visited_message *message)
     if (s->list->count > 2 * s->count_max) keep_lowest(s);
 }
 
+static void judge_run(void *arg, const struct visited_message *sample)
+{
+    struct selection *s = arg;
+    s->wants_run = is_wanted(s, *sample);
+}
+
 /* The runs of an exchange seldom overlap in their serial numbers, so a call reads few of them. */
 static void select_from_runs(struct selection *s)
 {
     enum { RUNS_PER_CALL = 64 };
     unsigned visited = 0;
     for (struct run_cursor at = {0}; delayed_next_run(s->machine, &at);) {
+        if (at.kind == CONTENT_POSTPONED && s->wanted->state != MESSAGE_DELAYED) {
+            at.first_serial |= AWAITS_ROUTE;
+            at.last_serial |= AWAITS_ROUTE;
+        }
         if (at.last_serial < s->from || at.first_serial >= s->list->next) continue;
-        if (at.owner < s->wanted->vhost_id || !slice_equal(at.vhost, s->wanted->vhost) ||
-            !slice_equal(at.exchange, s->wanted->exchange))
-            continue;
+        delayed_run_visit_sample(at.run, judge_run, s);
+        if (!s->wants_run) continue;
         if (visited++ >= RUNS_PER_CALL && at.first_serial > s->from) {
             s->list->next = at.first_serial;
             while (s->list->count && s->list->items[s->list->count - 1].position >= s->list->next) s->list->count--;
@@ -122,8 +132,9 @@ void queue_machine_browse_held(const struct queue_machine *m, const struct held_
     struct selection s = {m, wanted, from, count_max, list};
     CHECK(count_max > 0);
     list->next = UINT64_MAX;
-    if (wanted->state == MESSAGE_DELAYED) select_from_runs(&s);
-    if (wanted->state < MESSAGE_STATES && wanted->state != MESSAGE_NONE) parts_visit_messages(m, select_message, &s);
+    if (wanted->state >= MESSAGE_STATES || wanted->state == MESSAGE_NONE) return;
+    select_from_runs(&s);
+    parts_visit_messages(m, select_message, &s);
     keep_lowest(&s);
     CHECK(list->count <= count_max);
 }
@@ -134,6 +145,7 @@ struct source_survey {
     uint64_t vhost_id;
     message_source_cb *each;
     void *arg;
+    uint64_t messages; /* for which the visited one stands */
 };
 
 static void report_source(void *arg, const struct visited_message *visited)
@@ -143,11 +155,16 @@ static void report_source(void *arg, const struct visited_message *visited)
     uint8_t state = state_in_exchange(s->machine, &message);
     CHECK(state < MESSAGE_STATES);
     if (state >= MESSAGE_UNROUTED && is_in_vhost(&message, s->vhost, s->vhost_id))
-        s->each(s->arg, state, message.exchange);
+        for (uint64_t i = 0; i < s->messages; i++) s->each(s->arg, state, message.exchange);
 }
 
 void queue_machine_browse_sources(const struct queue_machine *m, struct slice vhost, uint64_t vhost_id,
                                   message_source_cb *each, void *arg)
 {
-    parts_visit_messages(m, report_source, &(struct source_survey){m, vhost, vhost_id, each, arg});
+    struct source_survey s = {m, vhost, vhost_id, each, arg, 1};
+    parts_visit_messages(m, report_source, &s);
+    for (struct run_cursor at = {0}; delayed_next_run(m, &at);) {
+        s.messages = at.messages;
+        delayed_run_visit_sample(at.run, report_source, &s);
+    }
 }

@@ -31,7 +31,7 @@ static void apply_dead_lettered(struct queue_machine *m, const struct command *c
     CHECK(command->type == COMMAND_DEAD_LETTERED);
     if (!command_dead_lettered_decode(command->payload, &c)) return;
     for (struct pending_message *d; (d = forwarding_find_unrouted(m, c.first)) && d->number <= c.last;) {
-        list_remove(&d->link);
+        forwarding_take_unrouted(m, d);
         pending_complete(m, d, effects);
     }
 }
@@ -43,7 +43,7 @@ static void apply_dead_letter_again(struct queue_machine *m, const struct comman
     if (!command_dead_letter_again_decode(command->payload, &c)) return;
     struct pending_message *d = forwarding_find_unrouted(m, c.number);
     if (!d || d->number != c.number || !pending_kind_has(d->kind, PENDING_MAY_RETRY)) return;
-    list_remove(&d->link);
+    forwarding_take_unrouted(m, d);
     pending_set_targets(d, c.targets);
     pending_retry_later(m, d, c.after_ms);
 }

@@ -96,7 +96,7 @@ enum machine_change {
     SINCE_WILL_OWNERS = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
-    /* Delayed messages are sorted into runs, and stay there while many due ones are pending. */
+    /* Delayed messages, and pending ones whose targets are stuck, are sorted into runs. */
     SINCE_DELAYED_RUNS = MACHINE_VERSION_1_1,
     /* A message that pending downtime would expire is not delivered. */
     SINCE_DOWNTIME_HOLDS = MACHINE_VERSION_1_1,

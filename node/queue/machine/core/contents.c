@@ -103,7 +103,7 @@ bool content_name_equal(struct content_name a, struct content_name b)
 
 static bool run_may_have(struct run_cursor at, struct content_name name)
 {
-    return name.kind == CONTENT_POSTPONED && name.number >= at.first_serial && name.number <= at.last_serial;
+    return name.kind == at.kind && name.number >= at.first_serial && name.number <= at.last_serial;
 }
 
 static void find_message(void *arg, const struct visited_message *message)

@@ -46,6 +46,7 @@ enum block_id {
     BLOCK_WINDOWS,
     BLOCK_PACING,
     BLOCK_DELAYED_RUNS,
+    BLOCK_SPILL_FLOORS,
     BLOCK_PAGED_KEYS,
     BLOCK_LARGEST,
     BLOCK_COUNT
@@ -73,6 +74,7 @@ enum section {
     SECTION_WINDOWS = 47,
     SECTION_PACING = 48,
     SECTION_DELAYED_RUNS = 55,
+    SECTION_SPILL_FLOORS = 56,
     SECTION_PAGED_KEYS = 60,
     SECTION_LARGEST = 70,
 };
@@ -125,7 +127,7 @@ struct machine_part {
     /* Returns false and fills `err` if an invariant is broken. */
     bool (*check)(struct queue_machine *m, struct err *err);
     /* Visits its messages, in any order. Queues and streams can have billions, so they are read by position instead.
-     * Runs of delayed messages are left out too (forwarding/delayed.h). */
+     * Runs of delayed or spilled messages are left out too (forwarding/delayed.h). */
     void (*visit_messages)(const struct queue_machine *m, message_visitor *visit, void *arg);
     /* Removes those of the named messages that it stores, and returns their number. */
     uint64_t (*discard)(struct queue_machine *m, const struct command_discard *c, struct effects *effects);

@@ -22,7 +22,9 @@ void queue_machine_browse_targets(const struct queue_machine *m,
     LIST_FOR(&m->forwarding->outbox.lane_order, link) {
         const struct lane *lane = LIST_ITEM(link, struct lane, link);
         uint64_t count = 0;
-        for (uint64_t at = lane->head; at < lane->end; at++) count += lacks_source(m, lane_record(lane, at));
+        for (uint64_t at = lane->head; at < lane->end; at++) count += lacks_source(m, lane_item_at(lane, at)->record);
+        for (size_t i = 0; i < lane->run_count; i++)
+            if (lacks_source(m, lane->runs[i]->spilled->sample)) count += lane->runs[i]->live;
         if (count && !(lane->target & FORWARD_TO_EXCHANGES)) each(arg, lane->target, count);
     }
     LIST_FOR(&m->forwarding->unrouted, link) {

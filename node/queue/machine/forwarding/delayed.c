@@ -39,7 +39,7 @@ static uint64_t released_max(const struct queue_machine *m)
     return (uint64_t)loose_max(m) * (DELAYED_RELEASED_MAX / DELAYED_LOOSE_MAX);
 }
 
-static uint32_t page_size(const struct queue_machine *m)
+uint32_t delayed_page_size(const struct queue_machine *m)
 {
     uint32_t scaled = loose_max(m) / 4 + 1;
     return scaled < DELAYED_PAGE_MAX ? scaled : DELAYED_PAGE_MAX;
@@ -144,7 +144,7 @@ static void update(struct queue_machine *m, struct schedule *s)
 {
     struct delayed_state *state = &m->forwarding->delayed;
     state->sealable -= s->is_sealable;
-    s->is_sealable = s->loose_count >= page_size(m);
+    s->is_sealable = s->loose_count >= delayed_page_size(m);
     state->sealable += s->is_sealable;
     if (s->heap) heap_remove(&schedule_order, s->heap->items, &s->heap->count, s->heap_index);
     s->heap = NULL;
@@ -152,7 +152,7 @@ static void update(struct queue_machine *m, struct schedule *s)
         if (!s->released && !s->among_retries) destroy_schedule(state, s);
         return;
     }
-    enum delayed_load load = s->released < page_size(m) ? DELAYED_LIGHT : DELAYED_HEAVY;
+    enum delayed_load load = s->released < delayed_page_size(m) ? DELAYED_LIGHT : DELAYED_HEAVY;
     s->heap = &state->by_load[s->released < released_max(m) ? load : DELAYED_PAUSED];
     s->next = run_is_next(s) ? s->runs[0]->next : key_of(s->loose[0]);
     s->heap->items = heap_push(&schedule_order, s->heap->items, &s->heap->count, &s->heap->capacity, &s);
@@ -243,7 +243,7 @@ void delayed_seal(struct queue_machine *m)
     for (uint32_t sealed = 0; sealed < loose_max(m) && delayed_must_seal(m);) {
         struct schedule *s = find_most_loose(state);
         uint32_t count = s->loose_count < DELAYED_RUN_MAX ? (uint32_t)s->loose_count : DELAYED_RUN_MAX;
-        struct delayed_run *run = delayed_run_create(count, page_size(m));
+        struct delayed_run *run = delayed_run_create(count, delayed_page_size(m));
         while (run->live < count) {
             struct pending_message *d = pop_loose(state, s);
             delayed_run_append(m, run, d);
@@ -300,7 +300,7 @@ struct pending_message *delayed_release(struct queue_machine *m, uint64_t *run)
 
 static bool is_released(const struct pending_message *d)
 {
-    return d->kind == PENDING_DELAYED && d->number;
+    return d->kind == PENDING_DELAYED && d->number && !d->lanes;
 }
 
 void delayed_count_outside(struct queue_machine *m, const struct pending_message *d, bool is_added)
@@ -403,16 +403,15 @@ bool delayed_next_run(const struct queue_machine *m, struct run_cursor *at)
                               .number = run->number,
                               .first_serial = run->first_serial,
                               .last_serial = run->last_serial,
-                              .owner = run->owner,
-                              .bytes = run->bytes,
-                              .vhost = run->vhost,
-                              .exchange = run->exchange};
+                              .kind = run_is_routed(run) ? CONTENT_FORWARDED : CONTENT_POSTPONED,
+                              .messages = run->live,
+                              .bytes = run->bytes};
     return true;
 }
 
 uint64_t delayed_count_in_runs(const struct queue_machine *m)
 {
-    return m->forwarding->delayed.in_runs;
+    return m->forwarding->delayed.in_runs + m->forwarding->spill.routed + m->forwarding->spill.retries;
 }
 
 void delayed_each_loose(const struct queue_machine *m, scheduled_cb *each, void *arg)
@@ -455,7 +454,7 @@ bool delayed_check(const struct queue_machine *m, struct err *err)
     LIST_FOR(&state->schedules, link) loose += LIST_ITEM(link, struct schedule, link)->loose_count;
     LIST_FOR(&state->runs, link) in_runs += LIST_ITEM(link, struct delayed_run, link)->live;
     if (m->forwarding->last_serial || state->released) forwarding_visit_messages(m, count_released, &released);
-    if (loose == state->loose && in_runs == state->in_runs && released == state->released) return true;
+    if (loose == state->loose && in_runs == delayed_count_in_runs(m) && released == state->released) return true;
     err_set(err, ERR_INVALID, "the delayed messages do not match their counts");
     return false;
 }

@@ -13,7 +13,7 @@
 /* These numbers of messages are replicated behaviour. The simulator scales them with queue_bounds.due_per_entry. */
 enum {
     DELAYED_LOOSE_MAX = 16384,    /* in a group, before its largest schedule begins a run */
-    DELAYED_RELEASED_MAX = 32768, /* of a schedule, that are due and have not reached their targets */
+    DELAYED_RELEASED_MAX = 32768, /* of a schedule, that are due but not routed yet */
 };
 
 /* How many released messages a schedule has. */
@@ -31,7 +31,7 @@ struct schedule_heap {
 
 struct delayed_state {
     struct map_str exchanges;
-    struct list schedules, runs;                 /* oldest first */
+    struct list schedules, runs;                 /* oldest first; the runs include the spilled ones */
     struct schedule_heap by_load[DELAYED_LOADS]; /* the schedules that hold messages, by their next one */
     uint64_t loose, in_runs, released;           /* messages */
     uint64_t sealable;                           /* schedules that have at least a page of loose messages */
@@ -48,9 +48,11 @@ void delayed_open(struct queue_machine *m);
 void delayed_close(struct queue_machine *m);
 /* Takes over a message that has its due time and its serial number. */
 void delayed_insert(struct queue_machine *m, struct pending_message *d);
+/* Returns the number of positions on a page of a new run. */
+uint32_t delayed_page_size(const struct queue_machine *m);
 /* Takes over a restored run, and copies its names. */
 void delayed_insert_run(struct queue_machine *m, struct delayed_run *run);
-/* Counts a delayed message that its schedule does not hold: a released one, or any before SINCE_DELAYED_RUNS, when they
+/* Counts a delayed message that its schedule does not hold: an unrouted one, or any before SINCE_DELAYED_RUNS, when they
  * share the heap of the retries. Ignores all other messages. */
 void delayed_count_outside(struct queue_machine *m, const struct pending_message *d, bool is_added);
 

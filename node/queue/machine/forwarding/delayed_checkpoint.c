@@ -5,6 +5,7 @@
 
 enum { COST_RUN = 500, COST_PAGE = 50, COST_MESSAGE = 200 }; /* ns, for the fiber */
 enum { COMPACTED_MAX = 1 << 17 }; /* messages that one checkpoint reads back; the next one continues */
+enum { PAGE_SIZE_IS_SPILLED = 0x8000 };
 
 /* What the running checkpoint has written of a run. */
 struct saved_run {
@@ -40,7 +41,8 @@ static void encode_replicated(const struct delayed_run *run, struct buf *b)
     buf_put_varint(b, run->next.serial);
     buf_put_le32(b, run->count);
     buf_put_le32(b, run->head);
-    buf_put_le16(b, (uint16_t)run->page_size);
+    buf_put_le16(b, (uint16_t)(run->page_size | (run->spilled ? PAGE_SIZE_IS_SPILLED : 0)));
+    if (run->spilled) buf_put_counted(b, buf_slice(&run->spilled->encoded));
     buf_put_counted(b, slice_of(run->holes, run->holes ? (run->count + 7) / 8 : 0));
 }
 
@@ -90,7 +92,7 @@ static void place_contents(struct queue_machine *m, struct checkpoint *c, struct
         const struct resident_message *message = &run->resident[at - run->resident_from];
         struct delayed_entry *e = &saved->entries[at - saved->from];
         *e = (struct delayed_entry){message->key, .flags = message->flags};
-        e->is_new = stored_place(m, c, &message->content, false, &e->where);
+        e->is_new = stored_place(m, c, &message->content, run->spilled != NULL, &e->where);
         delayed_layout_add(&saved->layout, e->where.segment, e->where.size);
         fiber_worked(checkpoint_fiber(c), COST_MESSAGE);
     }
@@ -175,7 +177,7 @@ void delayed_checkpoint_done(struct queue_machine *m, bool durable, struct fiber
 
 /* --- restoring --- */
 
-static bool restore_replicated(struct reader *r, struct delayed_run *run)
+static bool restore_replicated(const struct queue_machine *m, struct reader *r, struct delayed_run *run)
 {
     run->vhost = manifest_read_name(r);
     run->exchange = manifest_read_name(r);
@@ -189,6 +191,9 @@ static bool restore_replicated(struct reader *r, struct delayed_run *run)
     run->count = reader_le32(r);
     run->head = reader_le32(r);
     run->page_size = reader_le16(r);
+    if ((run->page_size & PAGE_SIZE_IS_SPILLED) && !spill_class_decode(m, run, reader_counted(r))) return false;
+    run->page_size &= ~(uint32_t)PAGE_SIZE_IS_SPILLED;
+    if (run->last_serial > (run_is_routed(run) ? m->forwarding->last_number : m->forwarding->last_serial)) return false;
     struct slice holes = reader_counted(r);
     if (r->failed || run->count > DELAYED_RUN_MAX || !run->page_size || run->page_size > DELAYED_PAGE_MAX) return false;
     if (holes.size && holes.size != (run->count + 7) / 8) return false;
@@ -204,7 +209,7 @@ void delayed_runs_restore(struct queue_machine *m, struct reader *r)
     if (!count || !machine_has(m, SINCE_DELAYED_RUNS)) reader_fail(r);
     for (; count && !r->failed; count--) {
         struct delayed_run *run = mem_zalloc(sizeof *run);
-        if (!restore_replicated(r, run) || run->last_serial > m->forwarding->last_serial) {
+        if (!restore_replicated(m, r, run)) {
             reader_fail(r);
             delayed_run_destroy(m, run);
             return;
@@ -212,6 +217,8 @@ void delayed_runs_restore(struct queue_machine *m, struct reader *r)
         const uint8_t *start = r->at;
         delayed_layout_restore(m, r, run);
         relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), .run = run});
-        delayed_insert_run(m, run);
+        if (run->spilled && run->spilled->sample->source) forwarding_begins(m, run->spilled->sample->source, run->live);
+        if (run->spilled) spill_add_run(m, run);
+        else delayed_insert_run(m, run);
     }
 }

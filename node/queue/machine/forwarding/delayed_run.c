@@ -33,11 +33,14 @@ static uint64_t mix(uint64_t sum, uint64_t value)
 void delayed_run_append(struct queue_machine *m, struct delayed_run *run, const struct pending_message *d)
 {
     struct due_key key = {d->due_ms, d->serial};
+    if (run_is_routed(run)) key = (struct due_key){d->trace_position, d->number};
     uint8_t flags =
         (d->taken ? ENTRY_TAKEN : 0) | (d->was_queued ? ENTRY_WAS_QUEUED : 0) | (d->with_acks ? ENTRY_WITH_ACKS : 0);
-    CHECK(d->kind == PENDING_DELAYED);
-    if (run->live) CHECK(!due_key_before(key, resident_at(run, run->live - 1)->key));
-    else run->next = key;
+    CHECK(d->kind == (run->spilled ? run->spilled->sample->kind : PENDING_DELAYED));
+    if (!run->live) run->next = key;
+    else if (run_is_routed(run)) CHECK(key.serial > run->last_serial);
+    else CHECK(!due_key_before(key, resident_at(run, run->live - 1)->key));
+    if (run->spilled) run->fingerprint = mix(run->fingerprint, flags); /* A message can be spilled again with others. */
     *resident_at(run, run->live++) = (struct resident_message){key, stored_copy(m, &d->kept.content), flags};
     run->bytes += d->kept.content.size;
     run->fingerprint = mix(mix(mix(run->fingerprint, key.due_ms), key.serial), d->kept.content.size);
@@ -45,7 +48,7 @@ void delayed_run_append(struct queue_machine *m, struct delayed_run *run, const 
     if (key.serial > run->last_serial) run->last_serial = key.serial;
 }
 
-static void drop_cache(struct delayed_run *run)
+void delayed_run_drop_cache(struct delayed_run *run)
 {
     mem_free(run->cache);
     run->cache = NULL;
@@ -56,9 +59,10 @@ void delayed_run_destroy(struct queue_machine *m, struct delayed_run *run)
     for (uint32_t at = run->head; run->resident && at < run->count; at++)
         stored_drop(&resident_at(run, at)->content, m->store);
     delayed_layout_release(&run->layout, m->store);
-    drop_cache(run);
+    delayed_run_drop_cache(run);
     mem_free(run->resident);
     mem_free(run->holes);
+    spill_class_destroy(m, run->spilled);
     if (run->is_pinned) *run = (struct delayed_run){.is_pinned = true};
     else mem_free(run);
 }
@@ -72,8 +76,13 @@ static void describe(const struct delayed_run *run, const struct resident_messag
 {
     d->kept.content = message->content;
     d->owner = run->owner;
-    d->due_ms = message->key.due_ms;
-    d->serial = message->key.serial;
+    if (run_is_routed(run)) {
+        d->trace_position = message->key.due_ms;
+        d->number = message->key.serial;
+    } else {
+        d->due_ms = message->key.due_ms;
+        d->serial = message->key.serial;
+    }
     d->taken = message->flags & ENTRY_TAKEN;
     d->was_queued = message->flags & ENTRY_WAS_QUEUED;
     d->with_acks = message->flags & ENTRY_WITH_ACKS;
@@ -138,17 +147,23 @@ static void find_head(struct queue_machine *m, struct delayed_run *run)
     if (run->resident) return;
     struct delayed_layout *l = &run->layout;
     delayed_layout_trim(l, run->head / run->page_size, m->store);
-    if (run->next.due_ms > m->now_ms + CACHE_MS) drop_cache(run);
+    if (!run_is_routed(run) && run->next.due_ms > m->now_ms + CACHE_MS) delayed_run_drop_cache(run);
     else if (l->page_count > 1 && run->head % run->page_size == run->page_size / 2)
         store_read_hint(m->store, l->pages[1].segment, l->pages[1].offset, l->pages[1].size);
 }
 
+static struct pending_message *take_pending(struct queue_machine *m, struct delayed_run *run, uint32_t position)
+{
+    struct pending_message *d = run->spilled ? spill_class_instantiate(run->spilled) : pending_create(PENDING_DELAYED);
+    struct resident_message message = take(m->store, run, position);
+    describe(run, &message, d);
+    if (!run->spilled) pending_set_destination(d, run->vhost, run->exchange);
+    return d;
+}
+
 struct pending_message *delayed_run_pop(struct queue_machine *m, struct delayed_run *run)
 {
-    struct pending_message *d = pending_create(PENDING_DELAYED);
-    struct resident_message message = take(m->store, run, run->head);
-    describe(run, &message, d);
-    pending_set_destination(d, run->vhost, run->exchange);
+    struct pending_message *d = take_pending(m, run, run->head);
     run->head++;
     find_head(m, run);
     return d;
@@ -160,8 +175,10 @@ uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, c
     if (range->first > run->last_serial || range->first + range->count <= run->first_serial) return 0;
     for (uint32_t at = run->head; at < run->count; at++) {
         if (!delayed_run_has(run, at) || !content_range_has(range, key_at(m->store, run, at).serial)) continue;
-        struct resident_message message = take(m->store, run, at);
-        stored_drop(&message.content, m->store);
+        struct pending_message *d = take_pending(m, run, at);
+        d->number = 0; /* Its delayed exchange does not count it. */
+        if (run->spilled) pending_remove(m, d, REMOVED_DAMAGED);
+        else pending_destroy(m, d);
         if (!run->holes) run->holes = mem_zalloc((run->count + 7) / 8);
         run->holes[at / 8] |= (uint8_t)(1U << at % 8);
     }
@@ -171,11 +188,24 @@ uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, c
 
 /* --- reading --- */
 
+static struct pending_message sample_of(const struct delayed_run *run)
+{
+    if (run->spilled) return *run->spilled->sample;
+    return (struct pending_message){
+        .kind = PENDING_DELAYED, .owner = run->owner, .vhost = run->vhost, .destination = run->exchange};
+}
+
+void delayed_run_visit_sample(const struct delayed_run *run, message_visitor *visit, void *arg)
+{
+    struct pending_message d = sample_of(run);
+    pending_visit(&d, visit, arg);
+}
+
 uint32_t delayed_run_visit(const struct queue_machine *m, const struct delayed_run *run, message_visitor *visit,
                            void *arg, struct err *err)
 {
     struct delayed_entry entries[DELAYED_PAGE_MAX];
-    struct pending_message d = {.kind = PENDING_DELAYED, .vhost = run->vhost, .destination = run->exchange};
+    struct pending_message d = sample_of(run);
     uint32_t visited = 0;
     for (uint32_t page = run->head / run->page_size; page < delayed_run_end_page(run); page++) {
         if (!run->resident && !delayed_page_read(run, page, m->store, entries, err)) continue;
@@ -216,7 +246,7 @@ bool delayed_run_page_in(struct queue_machine *m, struct delayed_run *run)
     for (uint32_t i = 0; i < count; i++)
         if (delayed_run_has(run, from + i)) store_retain(m->store, messages[i].content.where);
     delayed_layout_release(&run->layout, m->store);
-    drop_cache(run);
+    delayed_run_drop_cache(run);
     run->resident = messages;
     run->resident_from = from;
     return true;

@@ -1,5 +1,5 @@
 /* A run is a batch of one exchange's delayed messages, sorted by due time
- * (docs/internals/decisions/0008-delayed-messages.md).
+ * (docs/internals/decisions/0008-delayed-messages.md), or of spilled messages (spill.h).
  *
  * Its messages and their positions are replicated state, and nothing is ever added. Where they are is local to the replica:
  * a run is resident until a checkpoint has written its index, and from then on keeps at most one page of that in memory.
@@ -57,8 +57,9 @@ struct delayed_run {
     uint8_t *holes;                     /* a bit for each position that was discarded; NULL if none was */
     uint64_t bytes;                     /* of the remaining contents */
     struct due_key next;                /* of `head` */
-    struct slice vhost, exchange;       /* borrowed from its schedule */
+    struct slice vhost, exchange;       /* borrowed from its schedule or class */
     uint64_t owner;
+    struct spill_class *spilled; /* owned; NULL if the run belongs to a schedule */
 
     /* The rest is local to this replica. Either `resident` or `layout` holds the references to the store. */
     uint64_t number; /* It rises along `link`. */
@@ -104,9 +105,12 @@ void delayed_run_destroy(struct queue_machine *m, struct delayed_run *run);
 
 /* Removes the first message, and hands it to the caller. */
 struct pending_message *delayed_run_pop(struct queue_machine *m, struct delayed_run *run);
-/* Removes the messages whose serial numbers are in `range`, and returns their number. */
+/* Removes the messages whose serial numbers are in `range`, and returns their number. Only spilled
+ * ones are counted in the ledger. */
 uint32_t delayed_run_discard(struct queue_machine *m, struct delayed_run *run, const struct content_range *range);
 
+/* Frees the page that the run keeps in memory. */
+void delayed_run_drop_cache(struct delayed_run *run);
 /* Makes a run resident, and drops its index. Returns false and changes nothing if the index is unreadable. */
 bool delayed_run_page_in(struct queue_machine *m, struct delayed_run *run);
 

@@ -59,14 +59,14 @@ uint64_t former_route_pending(const struct queue_machine *m, uint64_t queue)
     return route->pending;
 }
 
-void forwarding_begins(struct queue_machine *m, uint64_t queue)
+void forwarding_begins(struct queue_machine *m, uint64_t queue, uint64_t messages)
 {
     struct queue *q = queue_find(m, queue);
     struct former_route *route = map_u64_get(&m->forwarding->former_routes, queue);
     CHECK(queue);
-    m->forwarding->from_queues++;
-    if (q) queue_parts_of(q)->pending++;
-    if (route) route->pending++;
+    m->forwarding->from_queues += messages;
+    if (q) queue_parts_of(q)->pending += messages;
+    if (route) route->pending += messages;
 }
 
 void forwarding_ends(struct queue_machine *m, uint64_t queue)

@@ -43,7 +43,9 @@ struct pending_message {
     uint32_t lanes;          /* that still hold it */
     uint32_t exchange_lanes; /* those of them that lead to exchanges */
     bool taken;              /* At least one target has accepted it. */
+    uint32_t class_index;    /* only while spill.c sorts the messages */
     struct list link;        /* while it is unrouted or routed */
+    const struct spill_class *spilled; /* NULL unless it only describes a message of a spilled run */
 };
 
 /* Returns a message without content. The caller owns it until it is submitted. */
@@ -73,6 +75,10 @@ enum { FORWARD_LONG_LANE = 16384 /* messages; replicated behaviour */ };
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
 /* Returns the number of pending messages that have left a queue of this group. */
 uint64_t forwarding_from_queues(const struct queue_machine *m);
+/* Returns the number of unrouted messages. They are the only ones that cannot be spilled to disk. */
+uint64_t forwarding_unrouted_count(const struct queue_machine *m);
+/* Takes a message out of the unrouted ones. */
+void forwarding_take_unrouted(struct queue_machine *m, struct pending_message *d);
 /* Returns the last number that was given to a message. */
 uint64_t forwarding_last_number(const struct queue_machine *m);
 /* Returns the oldest unrouted message whose number is at least `number`, or NULL. */
@@ -87,14 +93,14 @@ void forwarding_delay(struct queue_machine *m, struct slice vhost, const struct 
 bool postponed_is_duplicate(struct queue_machine *m, const struct enqueue_marks *marks,
                             const struct enqueue_store *store, struct slice routing_key);
 
-/* Most delayed messages are in sorted runs on disk, which machine_part.visit_messages leaves out. A cursor begins zeroed,
- * and is valid until the next entry is applied. */
+/* Most delayed messages, and most that wait for stuck targets, are in sorted runs on disk, which
+ * machine_part.visit_messages leaves out. A cursor begins zeroed, and is valid until the next entry is applied. */
 struct run_cursor {
     const struct delayed_run *run;
     uint64_t number;                    /* It rises from run to run, and is local to this replica. */
-    uint64_t first_serial, last_serial; /* All its messages are within these. */
-    uint64_t owner, bytes;
-    struct slice vhost, exchange;
+    uint64_t first_serial, last_serial; /* The numbers in the names of all its messages are within these. */
+    uint8_t kind;                       /* of those names */
+    uint64_t messages, bytes;
 };
 /* Moves to the next run, oldest first. Returns false at the end. */
 bool delayed_next_run(const struct queue_machine *m, struct run_cursor *at);
@@ -102,6 +108,8 @@ bool delayed_next_run(const struct queue_machine *m, struct run_cursor *at);
  * the number of messages on unreadable pages, and fills `err` if there are any. */
 uint32_t delayed_run_visit(const struct queue_machine *m, const struct delayed_run *run, message_visitor *visit,
                            void *arg, struct err *err);
+/* Visits one message without a content, which stands for all messages of the run. It reads nothing. */
+void delayed_run_visit_sample(const struct delayed_run *run, message_visitor *visit, void *arg);
 /* Returns false if it is certain that the run has nothing in the segment. */
 bool delayed_run_may_use(const struct delayed_run *run, uint32_t segment);
 /* Returns the number of messages in all runs. */

@@ -125,6 +125,8 @@ static void restore_record(struct queue_machine *m, struct reader *r, struct lis
 {
     struct pending_message *d = pending_create(DEAD_REJECTED);
     uint64_t before = list_empty(records) ? 0 : LIST_ITEM(records->previous, struct pending_message, link)->number;
+    if (records == &m->forwarding->unrouted) m->forwarding->unrouted_count++;
+    else before = 0; /* Spilled messages return in any order. */
     list_append(records, &d->link);
     d->number = reader_le64(r);
     if (d->number <= before || d->number > m->forwarding->last_number) reader_fail(r);

@@ -12,9 +12,37 @@ void outbox_init(struct outbox *o)
     list_init(&o->lane_order);
 }
 
+void outbox_link(struct queue_machine *m, struct pending_message *d)
+{
+    list_append(&m->forwarding->outbox.routed, &d->link);
+    m->forwarding->outbox.routed_count++;
+}
+
+void outbox_unlink(struct queue_machine *m, struct pending_message *d)
+{
+    CHECK(m->forwarding->outbox.routed_count);
+    list_remove(&d->link);
+    m->forwarding->outbox.routed_count--;
+    spill_lower_floors(m);
+}
+
+/* A routed message does not count against the pace of its delayed exchange. */
+static void begin_routed(struct queue_machine *m, struct pending_message *d)
+{
+    delayed_count_outside(m, d, false);
+    outbox_link(m, d);
+}
+
+static void end_routed(struct queue_machine *m, struct pending_message *d)
+{
+    CHECK(!d->lanes);
+    outbox_unlink(m, d);
+    delayed_count_outside(m, d, true);
+}
+
 /* --- lanes --- */
 
-static struct lane_item *item_at(const struct lane *lane, uint64_t position)
+struct lane_item *lane_item_at(const struct lane *lane, uint64_t position)
 {
     CHECK(position >= lane->head);
     CHECK(position < lane->end);
@@ -23,7 +51,7 @@ static struct lane_item *item_at(const struct lane *lane, uint64_t position)
 
 static uint64_t last_number(const struct lane *lane)
 {
-    return lane ? item_at(lane, lane->end - 1)->record->number : 0;
+    return lane ? lane_item_at(lane, lane->end - 1)->record->number : 0;
 }
 
 static void lane_append(struct outbox *o, const struct forward_destination *to, struct pending_message *d)
@@ -34,19 +62,39 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
         lane = mem_zalloc(sizeof *lane);
         lane->target = to->target;
         lane->group = to->group;
+        lane->first_spilled = UINT64_MAX;
         map_u64_set(&o->lanes, to->target, lane);
         list_append(&o->lane_order, &lane->link);
     }
+    lane_push(lane, d, to->details);
+}
+
+void lane_push(struct lane *lane, struct pending_message *d, struct slice details)
+{
     if (lane->end - lane->head == lane->capacity)
         lane->items =
             circular_grow(lane->items, sizeof *lane->items, &lane->capacity, LANE_CAPACITY_MIN, lane->head, lane->end);
-    struct slice details = to->details;
     details.data = details.size ? (const uint8_t *)mem_strndup((const char *)details.data, details.size) : NULL;
     lane->end++;
-    *item_at(lane, lane->end - 1) = (struct lane_item){d, details};
+    *lane_item_at(lane, lane->end - 1) = (struct lane_item){d, details};
     lane->copies += pending_is_replayed(d);
     d->lanes++;
     d->exchange_lanes += lane->target >= FORWARD_TO_EXCHANGES;
+}
+
+void lane_merge(struct lane *lane)
+{
+    if (!lane->unmerged) return;
+    struct lane_item *added = mem_alloc(lane->unmerged * sizeof *added);
+    uint64_t end = lane->end - lane->unmerged;
+    for (uint64_t i = 0; i < lane->unmerged; i++) added[i] = *lane_item_at(lane, end + i);
+    while (lane->unmerged) {
+        struct lane_item *to = lane_item_at(lane, end + lane->unmerged - 1);
+        uint64_t number = added[lane->unmerged - 1].record->number;
+        if (end > lane->head && lane_item_at(lane, end - 1)->record->number > number) *to = *lane_item_at(lane, --end);
+        else *to = added[--lane->unmerged];
+    }
+    mem_free(added);
 }
 
 static void release_item(struct lane *lane, const struct lane_item *item)
@@ -61,7 +109,7 @@ static void release_item(struct lane *lane, const struct lane_item *item)
 
 static struct pending_message *lane_pop(struct lane *lane)
 {
-    struct lane_item *item = item_at(lane, lane->head);
+    struct lane_item *item = lane_item_at(lane, lane->head);
     release_item(lane, item);
     lane->head++;
     return item->record;
@@ -73,6 +121,7 @@ static void lane_destroy(struct outbox *o, struct lane *lane)
     map_u64_remove(&o->lanes, lane->target);
     list_remove(&lane->link);
     mem_free(lane->items);
+    mem_free(lane->runs);
     mem_free(lane);
 }
 
@@ -94,7 +143,7 @@ void outbox_clear(struct queue_machine *m)
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target)
 {
     const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
-    return lane && lane->end - lane->head >= FORWARD_LONG_LANE;
+    return lane && lane->end - lane->head + lane->spilled >= FORWARD_LONG_LANE;
 }
 
 /* --- commands --- */
@@ -104,6 +153,25 @@ static void announce(const struct lane *lane, struct effects *effects)
     struct effect *e = effects_add(effects, EFFECT_LANE, 0);
     e->queue = lane->target;
     e->lane.group = lane->group;
+}
+
+static bool has_head(const struct lane *lane)
+{
+    return lane->head < lane->end && lane_item_at(lane, lane->head)->record->number < lane->first_spilled;
+}
+
+/* Call it when a lane has lost items. Loads its next messages if they are spilled. Frees the lane and returns false if
+ * it has none. */
+static bool advance(struct queue_machine *m, struct lane *lane, struct effects *effects)
+{
+    if (has_head(lane)) return true;
+    while (lane->spilled && !has_head(lane)) spill_load(m, lane, effects);
+    if (!has_head(lane)) {
+        lane_destroy(&m->forwarding->outbox, lane);
+        return false;
+    }
+    if (effects) announce(lane, effects);
+    return true;
 }
 
 static void send_to(struct queue_machine *m, struct pending_message *d, struct slice destinations,
@@ -118,24 +186,38 @@ static void send_to(struct queue_machine *m, struct pending_message *d, struct s
         if (effects) announce(map_u64_get(&m->forwarding->outbox.lanes, to.target), effects);
     }
     CHECK(d->lanes || skips);
-    if (d->lanes) list_append(&m->forwarding->outbox.routed, &d->link);
+    if (d->lanes) begin_routed(m, d);
     else pending_remove(m, d, REMOVED_LENGTH_LIMIT);
 }
 
-/* A target that has taken a later message never asks for an earlier one, so a lane may lose any of its items. */
-static void lane_discard(struct outbox *o, struct lane *lane, const struct content_range *range)
+void lane_remove_if(struct lane *lane, bool (*matches)(const void *arg, const struct pending_message *d),
+                    const void *arg)
 {
     uint64_t end = lane->head;
     for (uint64_t position = lane->head; position < lane->end; position++) {
-        struct lane_item item = *item_at(lane, position);
-        if (!content_range_has(range, item.record->number)) {
-            *item_at(lane, end++) = item;
+        struct lane_item item = *lane_item_at(lane, position);
+        if (!matches(arg, item.record)) {
+            *lane_item_at(lane, end++) = item;
             continue;
         }
         release_item(lane, &item);
     }
     lane->end = end;
-    if (lane->head == lane->end) lane_destroy(o, lane);
+}
+
+static bool is_in_range(const void *range, const struct pending_message *d)
+{
+    return content_range_has(range, d->number);
+}
+
+/* A target that has taken a later message never asks for an earlier one, so a lane may lose any of its items. */
+static void remove_from_lanes(struct queue_machine *m, const struct content_range *range, struct effects *effects)
+{
+    LIST_FOR_SAFE(&m->forwarding->outbox.lane_order, link) {
+        struct lane *lane = LIST_ITEM(link, struct lane, link);
+        lane_remove_if(lane, is_in_range, range);
+        advance(m, lane, effects);
+    }
 }
 
 static bool may_wait(const struct queue_machine *m, const struct pending_message *d)
@@ -146,7 +228,7 @@ static bool may_wait(const struct queue_machine *m, const struct pending_message
 
 /* The message leaves all its lanes, and gets a new number when it is tried again. If it can, it remembers the targets
  * that lack it, so that the others do not receive it twice. */
-static void set_aside(struct queue_machine *m, const struct command_route *c)
+static void set_aside(struct queue_machine *m, const struct command_route *c, struct effects *effects)
 {
     struct outbox *o = &m->forwarding->outbox;
     struct content_range range = {CONTENT_FORWARDED, 0, c->number, 1};
@@ -157,9 +239,8 @@ static void set_aside(struct queue_machine *m, const struct command_route *c)
         if (pending_kind_has(d->kind, PENDING_MAY_RETRY) && !d->exchange_lanes)
             pending_set_targets(d, pending_list_targets(m, d, &targets));
         buf_close(&targets);
-        LIST_FOR_SAFE(&o->lane_order, link) lane_discard(o, LIST_ITEM(link, struct lane, link), &range);
-        CHECK(!d->lanes);
-        list_remove(&d->link);
+        remove_from_lanes(m, &range, effects);
+        end_routed(m, d);
         pending_retry_later(m, d, c->value);
         return;
     }
@@ -171,13 +252,13 @@ void outbox_route(struct queue_machine *m, const struct command *command, struct
 {
     struct command_route c;
     if (!command_route_decode(command->payload, &c)) return;
-    if (c.verdict == VERDICT_SET_ASIDE) set_aside(m, &c);
+    if (c.verdict == VERDICT_SET_ASIDE) set_aside(m, &c, effects);
     if (c.verdict == VERDICT_SET_ASIDE || list_empty(&m->forwarding->unrouted)) return;
     struct pending_message *d = LIST_ITEM(m->forwarding->unrouted.next, struct pending_message, link);
     if (d->number != c.number || (c.verdict == VERDICT_RETRY && !may_wait(m, d))) return;
     CHECK(!d->lanes);
     if (c.topology_index > m->topology_index) m->topology_index = c.topology_index;
-    list_remove(&d->link);
+    forwarding_take_unrouted(m, d);
     if (c.verdict == VERDICT_SEND) send_to(m, d, c.destinations, effects);
     else if (c.verdict == VERDICT_RETRY) pending_retry_later(m, d, c.value);
     else pending_remove(m, d, (enum removal_reason)c.value);
@@ -193,8 +274,7 @@ static bool ends_with_its_targets(const struct queue_machine *m, const struct pe
 /* The message has left its last lane. If all its targets were deleted before they took it, it is routed again. */
 static void finish(struct queue_machine *m, struct pending_message *d, struct effects *effects)
 {
-    CHECK(!d->lanes);
-    list_remove(&d->link);
+    end_routed(m, d);
     if (d->taken) pending_complete(m, d, effects);
     else if (ends_with_its_targets(m, d)) pending_remove(m, d, REMOVED_QUEUE_DELETED);
     else pending_append_unrouted(m, d, effects);
@@ -206,14 +286,14 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
     struct lane *lane =
         command_forwarded_decode(command->payload, &c) ? map_u64_get(&m->forwarding->outbox.lanes, c.target) : NULL;
     if (!lane) return;
-    while (lane->head < lane->end) {
-        bool taken = item_at(lane, lane->head)->record->number <= c.number;
+    do {
+        bool taken = lane_item_at(lane, lane->head)->record->number <= c.number;
         if (!taken && !c.deleted) return;
         struct pending_message *d = lane_pop(lane);
         d->taken |= taken;
         if (!d->lanes) finish(m, d, effects);
-    }
-    lane_destroy(&m->forwarding->outbox, lane);
+        if (!has_head(lane)) c.deleted = false; /* The leader repeats the command for each load of spilled messages. */
+    } while (advance(m, lane, effects));
 }
 
 static uint64_t discard_records(struct queue_machine *m, struct list *records, const struct content_range *range)
@@ -222,7 +302,8 @@ static uint64_t discard_records(struct queue_machine *m, struct list *records, c
     LIST_FOR_SAFE(records, link) {
         struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
         if (!content_range_has(range, d->number)) continue;
-        list_remove(&d->link);
+        if (records == &m->forwarding->unrouted) forwarding_take_unrouted(m, d);
+        else end_routed(m, d);
         pending_remove(m, d, REMOVED_DAMAGED);
         removed++;
     }
@@ -232,8 +313,9 @@ static uint64_t discard_records(struct queue_machine *m, struct list *records, c
 uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects)
 {
     struct outbox *o = &m->forwarding->outbox;
-    LIST_FOR_SAFE(&o->lane_order, link) lane_discard(o, LIST_ITEM(link, struct lane, link), range);
-    uint64_t removed = discard_records(m, &o->routed, range);
+    uint64_t removed = spill_discard(m, range);
+    remove_from_lanes(m, range, effects);
+    removed += discard_records(m, &o->routed, range);
     removed += discard_records(m, &m->forwarding->unrouted, range);
     if (effects && !list_empty(&m->forwarding->unrouted)) effects_add(effects, EFFECT_UNROUTED, 0);
     return removed;
@@ -241,27 +323,29 @@ uint64_t outbox_discard(struct queue_machine *m, const struct content_range *ran
 
 /* --- what the leader reads --- */
 
-const struct pending_message *lane_record(const struct lane *lane, uint64_t position)
-{
-    return item_at(lane, position)->record;
-}
-
 void queue_machine_lanes(const struct queue_machine *m, struct effects *effects)
 {
     LIST_FOR(&m->forwarding->outbox.lane_order, link) announce(LIST_ITEM(link, struct lane, link), effects);
 }
 
-static const struct lane_item *item_after(const struct queue_machine *m, uint64_t target, uint64_t after)
+static const struct lane_item *search(const struct lane *lane, uint64_t after)
 {
-    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
     if (!lane || last_number(lane) <= after) return NULL;
     uint64_t low = lane->head, high = lane->end - 1;
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (item_at(lane, middle)->record->number <= after) low = middle + 1;
+        if (lane_item_at(lane, middle)->record->number <= after) low = middle + 1;
         else high = middle;
     }
-    return item_at(lane, low);
+    return lane_item_at(lane, low);
+}
+
+/* A batch has no gaps, so the leader sees nothing beyond the first spilled message. */
+static const struct lane_item *item_after(const struct queue_machine *m, uint64_t target, uint64_t after)
+{
+    const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
+    const struct lane_item *item = search(lane, after);
+    return item && item->record->number < lane->first_spilled ? item : NULL;
 }
 
 uint64_t queue_machine_lane_after(const struct queue_machine *m, uint64_t target, uint64_t after)
@@ -284,7 +368,7 @@ bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, u
 uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough)
 {
     const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
-    uint64_t count = !lane ? 0 : copies ? lane->copies : lane->end - lane->head, looked = 0;
+    uint64_t count = !lane ? 0 : copies ? lane->copies : lane->end - lane->head + lane->spilled, looked = 0;
     LIST_FOR(&m->forwarding->unrouted, link) {
         if (++looked >= enough) return enough; /* Routing has to catch up first. */
         count += !copies || pending_is_replayed(LIST_ITEM(link, struct pending_message, link));
@@ -316,19 +400,29 @@ bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target,
     const struct lane_item *item = item_after(m, target, after);
     if (!item || item->record->lanes == 1) return false;
     const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);
-    for (uint64_t end = lane->end; item_at(lane, end - 1) != item && lane->end - end < FAN_OUT_SEARCH_MAX; end--)
-        if (item_at(lane, end - 1)->record->lanes == 1) return false;
+    for (uint64_t end = lane->end; lane_item_at(lane, end - 1) != item && lane->end - end < FAN_OUT_SEARCH_MAX; end--)
+        if (lane_item_at(lane, end - 1)->record->lanes == 1) return false;
+    for (size_t i = 0; i < lane->run_count; i++)
+        if (lane->runs[i]->spilled->sample->lanes == 1) return false;
     return true;
 }
 
 bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target)
 {
     CHECK(d->number || !d->lanes);
-    return d->lanes && queue_machine_lane_after(m, target, d->number - 1) == d->number;
+    if (!d->lanes) return false;
+    if (d->spilled) {
+        for (struct reader r = reader_of(buf_slice(&d->spilled->target_ids)); reader_left(&r);)
+            if (reader_le64(&r) == target) return true;
+        return false;
+    }
+    const struct lane_item *item = search(map_u64_get(&m->forwarding->outbox.lanes, target), d->number - 1);
+    return item && item->record == d;
 }
 
 struct slice pending_list_targets(const struct queue_machine *m, const struct pending_message *d, struct buf *targets)
 {
+    if (d->spilled) return d->lanes ? buf_slice(&d->spilled->target_ids) : d->targets;
     buf_clear(targets);
     if (d->lanes) {
         LIST_FOR(&m->forwarding->outbox.lane_order, link) {
@@ -355,8 +449,8 @@ static void encode_lanes(const struct outbox *o, struct buf *b, struct fiber *f)
         buf_put_le32(b, lane->group);
         buf_put_varint(b, lane->end - lane->head);
         for (uint64_t position = lane->head; position < lane->end; position++) {
-            buf_put_le64(b, item_at(lane, position)->record->number);
-            buf_put_counted(b, item_at(lane, position)->details);
+            buf_put_le64(b, lane_item_at(lane, position)->record->number);
+            buf_put_counted(b, lane_item_at(lane, position)->details);
             fiber_worked(f, COST_ITEM);
         }
     }
@@ -387,7 +481,9 @@ void outbox_restore(struct queue_machine *m, struct reader *r)
     pending_list_restore(m, r, &m->forwarding->outbox.routed);
     LIST_FOR(&m->forwarding->outbox.routed, link) {
         struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
-        map_u64_set(&records, d->number, d);
+        if (map_u64_set(&records, d->number, d)) reader_fail(r);
+        m->forwarding->outbox.routed_count++;
+        delayed_count_outside(m, d, false);
     }
     for (uint64_t count = reader_varint(r); count && !r->failed; count--)
         restore_lane(&m->forwarding->outbox, r, &records);
@@ -409,18 +505,20 @@ void outbox_digest(const struct outbox *o, struct buf *b, struct fiber *f)
 
 bool outbox_check(const struct outbox *o, struct err *err)
 {
-    uint64_t items = 0, references = 0;
+    uint64_t items = 0, references = 0, records = 0;
     bool in_a_lane = true;
     LIST_FOR(&o->lane_order, link) {
         const struct lane *lane = LIST_ITEM(link, struct lane, link);
         items += lane->end - lane->head;
+        in_a_lane &= has_head(lane);
     }
     LIST_FOR(&o->routed, link) {
         const struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
         references += d->lanes;
+        records++;
         in_a_lane &= d->lanes > 0;
     }
-    if (in_a_lane && items == references) return true;
+    if (in_a_lane && items == references && records == o->routed_count) return true;
     err_set(err, ERR_INVALID, "the routed messages do not match the lanes that hold them");
     return false;
 }

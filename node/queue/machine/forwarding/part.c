@@ -175,4 +175,6 @@ const struct machine_part forwarding_part = {
     .blocks[BLOCK_FORWARD_TAG] = {SECTION_FORWARD_TAG, has_tag, NULL, restore_tag, digest_tag},
     .blocks[BLOCK_DELAYED_RUNS] = {SECTION_DELAYED_RUNS, delayed_runs_exist, delayed_runs_encode, delayed_runs_restore,
                                    delayed_runs_digest},
+    .blocks[BLOCK_SPILL_FLOORS] = {SECTION_SPILL_FLOORS, spill_floors_exist, NULL, spill_floors_restore,
+                                   spill_floors_digest},
 };

@@ -87,13 +87,26 @@ void pending_append_unrouted(struct queue_machine *m, struct pending_message *d,
     if (m->forwarding->last_number < floor) m->forwarding->last_number = floor;
     d->number = ++m->forwarding->last_number;
     list_append(&m->forwarding->unrouted, &d->link);
+    m->forwarding->unrouted_count++;
     if (effects) pending_emit(d, effects);
+}
+
+void forwarding_take_unrouted(struct queue_machine *m, struct pending_message *d)
+{
+    CHECK(m->forwarding->unrouted_count);
+    m->forwarding->unrouted_count--;
+    list_remove(&d->link);
+}
+
+uint64_t forwarding_unrouted_count(const struct queue_machine *m)
+{
+    return m->forwarding->unrouted_count;
 }
 
 void pending_count(struct queue_machine *m, const struct pending_message *d)
 {
     CHECK(!d->lanes);
-    if (d->source) forwarding_begins(m, d->source);
+    if (d->source) forwarding_begins(m, d->source, 1);
     delayed_count_outside(m, d, true);
     held_count_pending(m, d, true);
     mqtt_count_pending(m, d, true);
@@ -181,6 +194,11 @@ uint64_t forwarding_count(const struct queue_machine *m, uint64_t source, uint32
         count += matches(LIST_ITEM(link, struct pending_message, link), source, kinds);
     for (size_t i = 0; i < state->scheduled_count; i++) count += matches(state->scheduled[i], source, kinds);
     if (!source && kinds >> PENDING_DELAYED & 1) count += state->delayed.loose + state->delayed.in_runs;
+    if (!state->spill.routed && !state->spill.retries) return count;
+    LIST_FOR(&state->delayed.runs, link) {
+        const struct delayed_run *run = LIST_ITEM(link, struct delayed_run, link);
+        if (run->spilled && matches(run->spilled->sample, source, kinds)) count += run->live;
+    }
     return count;
 }
 

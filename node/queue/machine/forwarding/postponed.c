@@ -110,6 +110,8 @@ uint64_t postponed_discard_from(struct queue_machine *m, struct pending_message 
 uint64_t postponed_discard(struct queue_machine *m, const struct content_range *range)
 {
     uint64_t retries = postponed_discard_from(m, m->forwarding->scheduled, &m->forwarding->scheduled_count, range);
+    spill_lower_floors(m);
+    retries += spill_discard(m, range);
     return retries + delayed_discard(m, range);
 }
 
@@ -123,20 +125,30 @@ void pending_retry_later(struct queue_machine *m, struct pending_message *d, uin
     postponed_insert(m, d);
 }
 
-static struct due_key next_retry(const struct forwarding_state *state)
+static struct due_key next_loose_retry(const struct forwarding_state *state)
 {
     if (!state->scheduled_count) return (struct due_key){UINT64_MAX, UINT64_MAX};
     return (struct due_key){state->scheduled[0]->due_ms, state->scheduled[0]->serial};
 }
 
+/* The retries in memory pause with the spilled ones, to keep their order. */
+static struct due_key next_retry(const struct queue_machine *m)
+{
+    struct due_key loose = next_loose_retry(m->forwarding), spilled = spill_next_retry(m);
+    if (m->forwarding->spill.retries && m->forwarding->unrouted_count >= spill_scaled(m, SPILL_UNROUTED_MAX))
+        return (struct due_key){UINT64_MAX, UINT64_MAX};
+    return due_key_before(spilled, loose) ? spilled : loose;
+}
+
 static uint64_t next_due_ms(const struct queue_machine *m)
 {
-    uint64_t retry_ms = next_retry(m->forwarding).due_ms, delayed_ms = delayed_next(m).due_ms;
+    uint64_t retry_ms = next_retry(m).due_ms, delayed_ms = delayed_next(m).due_ms;
     return retry_ms < delayed_ms ? retry_ms : delayed_ms;
 }
 
 uint64_t postponed_time(const struct queue_machine *m)
 {
+    if (spill_is_due(m)) return m->now_ms;
     if (!queue_machine_postponed(m)) return UINT64_MAX;
     return delayed_must_seal(m) ? m->now_ms : next_due_ms(m);
 }
@@ -150,8 +162,10 @@ void postponed_due(struct queue_machine *m, struct effects *effects)
     while (work < work_max && (due_ms = next_due_ms(m)) <= m->now_ms && due_ms != UINT64_MAX) {
         struct pending_message *d;
         uint64_t previous_run = run;
-        if (due_key_before(delayed_next(m), next_retry(state))) {
+        if (due_key_before(delayed_next(m), next_retry(m))) {
             d = delayed_release(m, &run);
+        } else if (due_key_before(spill_next_retry(m), next_loose_retry(state))) {
+            d = spill_release_retry(m, &run);
         } else {
             d = state->scheduled[0];
             heap_remove(&scheduled_order, state->scheduled, &state->scheduled_count, 0);
@@ -162,6 +176,8 @@ void postponed_due(struct queue_machine *m, struct effects *effects)
         work += run && run != previous_run ? RUN_CHANGE_COST : 1;
     }
     delayed_seal(m);
+    spill_lower_floors(m);
+    spill_if_due(m);
 }
 
 void postponed_clear(struct queue_machine *m)
@@ -169,11 +185,13 @@ void postponed_clear(struct queue_machine *m)
     while (m->forwarding->scheduled_count)
         pending_destroy(m, m->forwarding->scheduled[--m->forwarding->scheduled_count]);
     delayed_close(m);
+    spill_close(m);
     producers_close(&m->forwarding->delay_producers);
     mem_free(m->forwarding->scheduled);
 }
 
 uint64_t queue_machine_postponed(const struct queue_machine *m)
 {
-    return m->forwarding->scheduled_count + m->forwarding->delayed.loose + m->forwarding->delayed.in_runs;
+    return m->forwarding->scheduled_count + m->forwarding->delayed.loose + m->forwarding->delayed.in_runs +
+           m->forwarding->spill.retries;
 }

@@ -3,6 +3,7 @@
 #define WARREN_NODE_QUEUE_FORWARDING_PRIVATE_H
 
 #include "node/queue/machine/forwarding/delayed.h"
+#include "node/queue/machine/forwarding/spill.h"
 #include "node/queue/machine/forwarding/tombstone.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/producers.h"
@@ -19,7 +20,7 @@ struct lane_item {
     struct slice details; /* owned: forward_destination.details */
 };
 
-/* A lane exists only while it has items. Their numbers rise. */
+/* A lane exists only while it has items. Their numbers rise, and the first is below those of its spilled messages. */
 struct lane {
     uint64_t target;
     uint32_t group;
@@ -28,10 +29,15 @@ struct lane {
     uint64_t head, end;
     uint64_t copies;  /* items that a replay has made */
     struct list link; /* outbox.lane_order */
+    struct delayed_run **runs; /* those with its spilled messages, in any order */
+    size_t run_count, run_capacity;
+    uint64_t spilled, first_spilled; /* their count, and their lowest number or UINT64_MAX */
+    uint64_t unmerged;               /* See lane_merge(). */
 };
 
 struct outbox {
-    struct list routed;     /* struct pending_message, with rising numbers */
+    struct list routed; /* struct pending_message, unless it is spilled */
+    uint64_t routed_count;
     struct map_u64 lanes;   /* by target */
     struct list lane_order; /* as they were created, which is the same on every replica */
 };
@@ -51,12 +57,14 @@ struct forwarding_state {
     struct pending_message **scheduled; /* a heap of those that are not in `delayed` */
     size_t scheduled_count, scheduled_capacity;
     struct list unrouted; /* with rising numbers */
+    uint64_t unrouted_count;
     struct outbox outbox;
     struct map_u64 former_routes;     /* by queue */
     struct producers delay_producers; /* the sequences of delayed messages */
     struct inbox exchange_inbox;      /* for the exchanges that store messages in this group */
     struct tombstones tombstones;
     struct delayed_state delayed;
+    struct spill_state spill;
 };
 
 /* Returns whether a replay has made the message. */
@@ -100,8 +108,18 @@ void outbox_clear(struct queue_machine *m);
 void outbox_route(struct queue_machine *m, const struct command *command, struct effects *effects);
 void outbox_forwarded(struct queue_machine *m, const struct command *command, struct effects *effects);
 void inbox_receive(struct queue_machine *m, const struct command *command, struct part chunk, struct effects *effects);
-/* Returns the message at a position from the lane's `head` up to its `end`. */
-const struct pending_message *lane_record(const struct lane *lane, uint64_t position);
+/* These add a message to outbox.routed, and remove it. */
+void outbox_link(struct queue_machine *m, struct pending_message *d);
+void outbox_unlink(struct queue_machine *m, struct pending_message *d);
+/* Returns the item at a position from the lane's `head` up to its `end`. */
+struct lane_item *lane_item_at(const struct lane *lane, uint64_t position);
+/* Appends an item, whatever its number. Copies `details`. */
+void lane_push(struct lane *lane, struct pending_message *d, struct slice details);
+/* Sorts the last `unmerged` items, whose numbers rise, into the others. */
+void lane_merge(struct lane *lane);
+/* Removes the items whose messages match. The caller deals with a lane that has lost its first item. */
+void lane_remove_if(struct lane *lane, bool (*matches)(const void *arg, const struct pending_message *d),
+                    const void *arg);
 /* Returns whether the message is routed to `target`, which has not accepted it yet. */
 bool pending_is_in_lane(const struct queue_machine *m, const struct pending_message *d, uint64_t target);
 uint64_t outbox_discard(struct queue_machine *m, const struct content_range *range, struct effects *effects);
@@ -112,8 +130,8 @@ bool outbox_check(const struct outbox *o, struct err *err);
 
 /* --- former_route.c --- */
 
-/* These count one pending message of a queue, which may have been deleted. */
-void forwarding_begins(struct queue_machine *m, uint64_t queue);
+/* These count pending messages of a queue, which may have been deleted. */
+void forwarding_begins(struct queue_machine *m, uint64_t queue, uint64_t messages);
 void forwarding_ends(struct queue_machine *m, uint64_t queue);
 void former_routes_encode(const struct queue_machine *m, struct buf *b);
 void former_routes_restore(struct queue_machine *m, struct reader *r);
@@ -122,7 +140,7 @@ void former_routes_clear(struct queue_machine *m);
 
 /* --- manifest.c --- */
 
-/* Write and read a list of messages with rising numbers. */
+/* Write and read the unrouted or the routed messages. */
 void pending_list_encode(struct queue_machine *m, struct checkpoint *c, struct list *records);
 void pending_list_restore(struct queue_machine *m, struct reader *r, struct list *records);
 void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c);

@@ -8,7 +8,7 @@ enum {
     REMOVAL_STEP = 16384, /* removals in one entry, and the pending messages at which a queue pauses */
     CROWDED_STEPS = 2,    /* If the whole group has so many steps pending, ... */
     CROWDED_SHARE = 64,   /* ... a queue pauses at this fraction of a step. */
-    /* Consumers wait for the removal of expired messages, so deliveries have a higher bound. */
+    /* Consumers wait for the removal of expired messages, so deliveries wait only for routing, never for a target. */
     CLIENT_STEPS = 4,
     DELIVERY_PENDING_MAX = CLIENT_STEPS * REMOVAL_STEP,
     COST_QUEUE = 50, /* ns, for the fiber */
@@ -122,7 +122,8 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
     CHECK(next->slot->expires_ms);
     CHECK(next->slot->state == SLOT_READY);
     if (is_expired) {
-        bool is_paused = queue_dead_letters(q) && q->parts.pending >= DELIVERY_PENDING_MAX;
+        bool is_paused = queue_dead_letters(q) && q->parts.pending >= DELIVERY_PENDING_MAX &&
+                         forwarding_unrouted_count(m) >= DELIVERY_PENDING_MAX;
         if (admit(m, q, POSTPONED_DELIVERY, is_paused)) return false;
     } else {
         if (!may_have_expired(m, q, next)) return false;

@@ -1,6 +1,6 @@
 /* Removals and deliveries that a queue postpones.
  *
- * A pending dead letter takes memory on every replica, and a queued message does not. Length limits and expiry therefore
+ * A pending dead letter costs more memory and work than a queued message. Length limits and expiry therefore
  * work in steps, and pause while many dead letters are pending. A delivery waits while the next message has expired but
  * cannot be removed yet, or would expire with downtime that is not confirmed (clock.h). Rejections are not paced,
  * because a stuck target must not stop the queue's consumers.

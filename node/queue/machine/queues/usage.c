@@ -63,6 +63,7 @@ struct survey {
     const struct queue_machine *machine;
     usage_cb *each;
     void *arg;
+    uint64_t run_bytes; /* if the message stands for a run */
 };
 
 static void report_message(void *arg, const struct visited_message *message)
@@ -75,7 +76,7 @@ static void report_message(void *arg, const struct visited_message *message)
         const struct queue_settings *settings = queue_machine_dead_letter_settings(s->machine, source, &former);
         if (settings) vhost = settings->origin.vhost;
     }
-    s->each(s->arg, vhost, source, message->content.size + message->bytes.size);
+    s->each(s->arg, vhost, source, message->content.size + message->bytes.size + s->run_bytes);
 }
 
 void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, void *arg)
@@ -89,7 +90,8 @@ void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, vo
         if (route)
             each(arg, route->origin.vhost, o->source, queue_machine_queue_usage(m, o->queue->id, &(uint64_t){0}));
     }
-    for (struct run_cursor at = {0}; delayed_next_run(m, &at);) each(arg, at.vhost, 0, at.bytes);
+    for (struct run_cursor at = {0}; delayed_next_run(m, &at);)
+        delayed_run_visit_sample(at.run, report_message, &(struct survey){m, each, arg, at.bytes});
     for (size_t cursor = 0; (t = queue_machine_next_trace(m, &cursor));)
         each(arg, t->settings.trace.vhost, t->queue, t->stored.bytes);
 }
