@@ -6,18 +6,19 @@
 
 /* Each value is the purpose's share of the watermark, in sixty-fourths. */
 enum memory_share {
-    MEMORY_OBJECTS = 44,   /* connections, channels, consumers, queues, exchanges and bindings */
-    MEMORY_INPUT = 12,     /* large messages that are still arriving */
-    MEMORY_UPLOADS = 12,   /* what has arrived of the large messages of slow clients */
-    MEMORY_UNSAVED = 16,   /* messages that no checkpoint has written yet */
-    MEMORY_PUBLISHES = 8,  /* messages that are not committed yet */
-    MEMORY_DELIVERIES = 6, /* With the buffers of the output, a delivery takes up to three times its size. */
-    MEMORY_READS = 4,      /* With its conversions and the output, a large read takes up to four times its size. */
-    MEMORY_RETAINED = 16,  /* A retained message is either in its page or in the output. */
-    MEMORY_UNACKED = 8,    /* the index of one channel's unacknowledged messages */
-    MEMORY_PEER = 8,       /* large deliveries and reads on their way to one other node */
-    MEMORY_LINKS = 8,      /* messages that shovels and federation links hold */
-    MEMORY_HTTP = 8,       /* listings and exports that have not been sent yet */
+    MEMORY_OBJECTS = 44,      /* connections, channels, consumers, queues, exchanges and bindings */
+    MEMORY_INPUT = 12,        /* large messages that are still arriving */
+    MEMORY_UPLOADS = 12,      /* what has arrived of the large messages of slow clients */
+    MEMORY_UNSAVED = 16,      /* messages that no checkpoint has written yet */
+    MEMORY_PUBLISHES = 8,     /* messages that are not committed yet */
+    MEMORY_DELIVERIES = 6,    /* With the buffers of the output, a delivery takes up to three times its size. */
+    MEMORY_READS = 4,         /* With its conversions and the output, a large read takes up to four times its size. */
+    MEMORY_RETAINED = 16,     /* A retained message is either in its page or in the output. */
+    MEMORY_UNACKED = 8,       /* the index of one channel's unacknowledged messages */
+    MEMORY_PEER = 8,          /* large deliveries and reads on their way to one other node */
+    MEMORY_LINKS = 8,         /* messages that shovels and federation links hold */
+    MEMORY_TRANSACTIONS = 16, /* Open transactions may exceed this until memory is short. */
+    MEMORY_HTTP = 8,          /* listings and exports that have not been sent yet */
 };
 
 /* Returns the bytes that each of so many shards may use for a purpose. A watermark of 0 means that there is no bound. */

@@ -104,6 +104,26 @@ def test_leaked_clients():
         kit.wait_for("the budget is free", lambda: top(node)["object_bytes"] <= before)
 
 
+def test_transactions_that_fill_the_memory():
+    """The growing transaction is refused before the alarm, and gives its memory back; a small one commits"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer's memory would raise the alarm")
+    with serving(Amqp091, heartbeat=0, shards=1, **SMALL) as (_, node), kit.connected(node, heartbeat=0) as client:
+        def publish(channel, count):
+            for _ in range(count):
+                announce(client, channel, 100000)
+                send_frame(client, amqp.FRAME_BODY, channel, bytes(100000))
+            client.call(channel, "tx.commit")
+
+        for channel in 2, 3:
+            client.open_channel(channel)
+            client.call(channel, "tx.select")
+        with pytest.raises(REFUSED, match="no memory for a larger transaction"):
+            publish(2, 200)
+        publish(3, 5)
+        wait_for_messages(node, "target", 5)
+
+
 def start_and_pause(pool, client, size, resume):
     member = "_socket" if isinstance(client, Amqp091) else "socket"
     setattr(client.connection, member, PausingSocket(getattr(client.connection, member), size - 1000, resume))

@@ -1,6 +1,7 @@
 #include "node/protocols/common/transaction.h"
 
 #include "base/mem.h"
+#include "node/protocols/rules/object_budget.h"
 
 void transaction_init(struct transaction *t, struct publisher *publisher, size_t *total_bytes)
 {
@@ -13,6 +14,7 @@ void transaction_close(struct transaction *t)
 {
     while (t->message_count) transaction_drop_message(t);
     *t->total_bytes -= t->bytes;
+    if (t->account) object_account_release_transaction(t->account, t->bytes);
     buf_close(&t->settlements);
     map_u64_close(&t->consumers);
     mem_free(t->failure);
@@ -23,6 +25,12 @@ bool transaction_reserve(struct transaction *t, size_t size)
 {
     if (*t->total_bytes + size > TRANSACTION_BYTES_MAX) {
         transaction_fail(t, "the open transactions are too large");
+        return false;
+    }
+    if (!t->bytes) t->account = t->publisher->principal->account;
+    if (t->account && !object_account_reserve_transaction(t->account, size)) {
+        t->lacks_memory = true;
+        transaction_fail(t, TRANSACTION_NO_MEMORY);
         return false;
     }
     *t->total_bytes += size;

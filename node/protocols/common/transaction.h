@@ -34,6 +34,7 @@ struct transaction_message {
 
 struct transaction {
     struct publisher *publisher;
+    struct object_account *account; /* that is charged with `bytes`, or NULL */
     size_t *total_bytes, bytes;
     struct list messages;
     struct buf settlements;
@@ -42,14 +43,19 @@ struct transaction {
     char *failure;            /* Why it cannot commit, or NULL. */
     uint64_t first_tag;       /* Of its publishes; 0 before the commit. */
     bool removes, has_settled, has_synced, is_refused;
+    bool lacks_memory; /* transaction_reserve() has failed for the sake of the node. */
 };
+
+#define TRANSACTION_NO_MEMORY \
+    "no memory for a larger transaction: open transactions fill the node's memory; commit more often"
 
 /* Borrows both pointers. The bytes that the transaction holds count towards `*total_bytes`. */
 void transaction_init(struct transaction *t, struct publisher *publisher, size_t *total_bytes);
 /* Drops all that is held. The struct is then ready for another transaction. */
 void transaction_close(struct transaction *t);
 
-/* Counts bytes that the protocol holds elsewhere. Beyond TRANSACTION_BYTES_MAX, fails the transaction and returns false. */
+/* Counts bytes that the protocol holds elsewhere. Beyond TRANSACTION_BYTES_MAX or the node's budget,
+ * fails the transaction and returns false. */
 bool transaction_reserve(struct transaction *t, size_t size);
 /* Adds a message, and returns `size` bytes for the caller to fill. Returns NULL if transaction_reserve() fails. */
 void *transaction_add_message(struct transaction *t, size_t size);

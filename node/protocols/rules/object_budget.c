@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/memory_budget.h"
+#include "base/u64.h"
 #include "node/access/auth/auth.h"
 #include "router/creator.h"
 
@@ -12,6 +13,10 @@ enum {
     GUARANTEE_DIVISOR = 5,     /* Clients and definitions each get this part, however much the others take. */
     SUSPECT_BYTES = 256 << 10, /* A connection or an application that holds less is not taken for a leak. */
     MEASURE_BYTES_MIN = 32 << 10,
+    GROWTH_STEP_BYTES = 1 << 20,
+    HEADROOM_DIVISOR = 8,              /* Memory is short within this part of the watermark, ... */
+    HEADROOM_BYTES_MIN = 48 << 20,     /* ... or this much. That is more than an alarm needs in order to end. */
+    TRANSACTION_STEP_BYTES = 64 << 10, /* A connection is judged whenever its transactions have grown by this much. */
     CAUSE_SIZE = 128,
     SHOWN_NAME_MAX = 48,
 };
@@ -52,10 +57,24 @@ const char *object_kind_name(enum object_kind kind)
     return kinds[kind].name;
 }
 
-uint64_t object_budget_bytes(const struct object_totals *totals)
+static uint64_t share_bytes(const struct object_totals *totals)
 {
     uint64_t watermark = atomic_load(&totals->watermark);
     return watermark ? memory_budget_bytes(watermark, MEMORY_OBJECTS, 1) : 0;
+}
+
+uint64_t object_budget_bytes(const struct object_totals *totals)
+{
+    uint64_t share = share_bytes(totals);
+    return share + u64_min(share, atomic_load(&totals->growth_bytes));
+}
+
+bool object_memory_is_short(const struct object_totals *totals)
+{
+    uint64_t watermark = atomic_load(&totals->watermark);
+    uint64_t headroom = watermark / HEADROOM_DIVISOR;
+    if (headroom < HEADROOM_BYTES_MIN) headroom = HEADROOM_BYTES_MIN;
+    return watermark && totals->resident_bytes() + headroom >= watermark;
 }
 
 uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint)
@@ -77,11 +96,22 @@ static enum rank rank_of(const struct principal *p, const struct demand *d, uint
     return access_tags(p) & AUTH_TAG_ADMINISTRATOR ? RANK_ADMINISTRATOR : RANK_ORDINARY;
 }
 
+/* The growth outlasts a burst of messages, so that the reserves remain for the consumers that come to drain it. */
+static uint64_t adapt_budget(struct object_totals *totals, uint64_t used)
+{
+    uint64_t share = share_bytes(totals);
+    if (used < share) atomic_store(&totals->growth_bytes, 0);
+    else if (used >= object_budget_bytes(totals) && !object_memory_is_short(totals))
+        atomic_store(&totals->growth_bytes, used - share + GROWTH_STEP_BYTES);
+    return object_budget_bytes(totals);
+}
+
 static bool fits(const struct principal *p, const struct demand *d)
 {
-    const struct object_totals *totals = p->account->budget->totals;
-    uint64_t budget = object_budget_bytes(totals), clients = atomic_load(&totals->client_bytes);
+    struct object_totals *totals = p->account->budget->totals;
+    uint64_t clients = atomic_load(&totals->client_bytes);
     uint64_t definitions = object_definition_bytes(totals, footprint_total(access_topology(p)));
+    uint64_t budget = adapt_budget(totals, clients + definitions);
     if (!budget || clients + definitions < budget) return true;
     uint64_t same = is_definition(d->kind) ? definitions : clients, others = clients + definitions - same;
     uint64_t others_max = budget - budget / GUARANTEE_DIVISOR;
@@ -177,7 +207,7 @@ void object_account_close(struct object_account *a)
     holder_refund(a->budget, a->user, a->connection_bytes);
     holder_refund(a->budget, a->application, a->connection_bytes);
     atomic_fetch_sub(&a->budget->totals->client_bytes, a->connection_bytes);
-    *a = (struct object_account){.budget = a->budget, .session = a->session};
+    *a = (struct object_account){.budget = a->budget, .session = a->session, .transaction_bytes = a->transaction_bytes};
 }
 
 /* Connections go to the shards in turn, so one shard's sums stand for the others. */
@@ -214,6 +244,30 @@ enum rule_result object_admit(const struct principal *p, enum object_kind kind, 
     a->unmeasured_bytes += kinds[kind].bytes;
     set_channel_bytes(a, a->channel_bytes + kinds[kind].bytes);
     return RULE_DONE;
+}
+
+/* --- Transactions --- */
+
+/* A transaction of one message is never refused, however large that is. */
+bool object_account_reserve_transaction(struct object_account *a, uint64_t bytes)
+{
+    struct object_totals *totals = a->budget->totals;
+    uint64_t steps = a->transaction_bytes / TRANSACTION_STEP_BYTES;
+    if (steps && (a->transaction_bytes + bytes) / TRANSACTION_STEP_BYTES > steps &&
+        atomic_load(&totals->transaction_bytes) >
+            memory_budget_bytes(atomic_load(&totals->watermark), MEMORY_TRANSACTIONS, 1) &&
+        object_memory_is_short(totals))
+        return false;
+    a->transaction_bytes += bytes;
+    atomic_fetch_add(&totals->transaction_bytes, bytes);
+    return true;
+}
+
+void object_account_release_transaction(struct object_account *a, uint64_t bytes)
+{
+    CHECK(a->transaction_bytes >= bytes);
+    a->transaction_bytes -= bytes;
+    atomic_fetch_sub(&a->budget->totals->transaction_bytes, bytes);
 }
 
 /* --- Queues, exchanges and bindings --- */

@@ -4,6 +4,8 @@
  * a leak is refused. Three reserves follow: for its user's other clients, for other users, and for administrators.
  * What exists is never taken away.
  *
+ * The estimates are cautious, so the budget grows with the demand until the resident memory nears the watermark.
+ *
  * Thread: the shard's. Only struct object_totals is shared. */
 #ifndef WARREN_NODE_RULES_OBJECT_BUDGET_H
 #define WARREN_NODE_RULES_OBJECT_BUDGET_H
@@ -37,13 +39,15 @@ enum {
     OBJECT_REPLICA_BYTES = 2100,
 };
 
-/* One for the node. Its owner sets the first four members. */
+/* One for the node. Its owner sets the first five members. */
 struct object_totals {
     unsigned shard_count;
+    uint64_t (*resident_bytes)(void);
     uint64_t message_bytes_max; /* A larger message could never fit. */
     atomic_ullong watermark;    /* 0: nothing is refused. */
     atomic_uint queue_bytes;    /* This node's average part of the replicas of one queue. */
-    atomic_ullong client_bytes;
+    atomic_ullong client_bytes, transaction_bytes;
+    atomic_ullong growth_bytes; /* of the budget beyond its share */
     atomic_ullong refusals[OBJECT_KINDS];
 };
 
@@ -63,6 +67,7 @@ struct object_account {
     uint64_t connection_bytes, channel_bytes;
     uint64_t unmeasured_bytes; /* The part of `channel_bytes` that was admitted since the last measurement. */
     uint64_t declared_bytes;
+    uint64_t transaction_bytes;
 };
 
 /* Admits and counts a connection, channel, consumer or publisher, or refuses it. Never waits. */
@@ -75,9 +80,17 @@ enum rule_result object_admit_binding(struct principal *p, const struct binding 
 /* Refuses a message that could never fit in the node's memory. Never waits. */
 enum rule_result object_check_message(const struct principal *p, uint64_t bytes, struct refusal *refusal);
 
+/* Counts bytes that a client's open transactions hold. Returns false instead if the client holds many, all transactions
+ * exceed their share, and memory is short. They cannot wait, because their commits would be stuck behind them. */
+bool object_account_reserve_transaction(struct object_account *a, uint64_t bytes);
+/* Gives such bytes back. It may follow object_account_close(). */
+void object_account_release_transaction(struct object_account *a, uint64_t bytes);
+/* Returns whether the node's resident memory is near its watermark. That takes a few system calls. Any thread. */
+bool object_memory_is_short(const struct object_totals *totals);
+
 /* Gives back what the client has closed. Call it regularly while the client is active. */
 void object_account_measure(struct object_account *a);
-/* Gives back everything. */
+/* Gives back everything but its transactions. */
 void object_account_close(struct object_account *a);
 
 /* Returns the budget without its reserves, or 0 if there is no limit. */

@@ -27,8 +27,9 @@ static struct named_transaction *find(struct stomp_session *s, const struct stom
     return t;
 }
 
-static enum stomp_progress fail_too_large(struct stomp_session *s)
+static enum stomp_progress fail_too_large(struct stomp_session *s, const struct transaction *t)
 {
+    if (t->lacks_memory) return stomp_fail(s, "Transaction too large", TRANSACTION_NO_MEMORY);
     return stomp_fail(s, "Transaction too large", "The open transactions hold more than %d bytes",
                       TRANSACTION_BYTES_MAX);
 }
@@ -54,7 +55,7 @@ enum stomp_progress stomp_on_begin(struct stomp_session *s, const struct stomp_f
     transaction_init(&t->held, &s->publisher, &s->transactions.bytes);
     buf_set(&t->name, name);
     map_str_set(&s->transactions.open, buf_slice(&t->name), t);
-    return transaction_reserve(&t->held, name.size) ? STOMP_DONE : fail_too_large(s);
+    return transaction_reserve(&t->held, name.size) ? STOMP_DONE : fail_too_large(s, &t->held);
 }
 
 enum stomp_progress stomp_transaction_hold(struct stomp_session *s, const struct stomp_frame *f)
@@ -65,9 +66,9 @@ enum stomp_progress stomp_transaction_hold(struct stomp_session *s, const struct
     if (!t) return STOMP_DONE;
     if (!is_send) /* A consumer timeout closes the connection, so the transaction need not know the consumer. */
         return transaction_add_settlement(&t->held, f->bytes, !stomp_requeues(s, f), 0) ? STOMP_DONE
-                                                                                        : fail_too_large(s);
+                                                                                        : fail_too_large(s, &t->held);
     void *copy = transaction_add_message(&t->held, f->bytes.size);
-    if (!copy) return fail_too_large(s);
+    if (!copy) return fail_too_large(s, &t->held);
     memcpy(copy, f->bytes.data, f->bytes.size);
     stomp_take_receipt(s); /* It is sent when the message is stored. */
     return STOMP_DONE;

@@ -4,10 +4,14 @@
  * deliveries to those that hold many (node/queue/machine/window.h). A follower can thus protect itself, and the limit ends
  * with the port if its node fails.
  *
+ * Prefetch counts, gets and half messages are limited only when the node is really short of memory, because applications
+ * may depend on them (node/queue/machine/strict_limit.h).
+ *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 #define WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct broker;
@@ -19,7 +23,10 @@ struct unacked_budget {
     uint64_t messages_max;
     uint32_t assured;
     uint64_t check_at_ms;
-    uint64_t *ports; /* by group: the ID of the limiting port, or 0; NULL until it is needed */
+    bool (*is_memory_short)(void *arg); /* may be NULL */
+    void *arg;
+    uint64_t short_until_ms;
+    struct limiting_port *ports; /* by group; NULL until it is needed */
 };
 
 /* Returns the shard's budget, which the delivery budget owns. */

@@ -4,6 +4,7 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/stream/listing.h"
 #include "node/queue/port/port_trim.h"
+#include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/uncommitted.h"
 #include "node/runtime/shard/input_pool.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -69,6 +70,7 @@ struct client_budgets *client_budgets_create(const struct node_settings *setting
 {
     struct client_budgets *b = mem_zalloc(sizeof *b + settings->shard_count * sizeof b->shards[0]);
     b->totals.shard_count = settings->shard_count;
+    b->totals.resident_bytes = process_resident_bytes;
     b->totals.message_bytes_max = settings->memory_total ? settings->memory_total / MESSAGE_COPIES : UINT64_MAX;
     atomic_init(&b->totals.queue_bytes, OBJECT_REPLICA_BYTES);
     b->configured_watermark = settings->memory_limit;
@@ -323,8 +325,16 @@ static void follow_cluster_size(struct shard *s)
     atomic_store(&node_client_budgets(s->node)->totals.queue_bytes, bytes);
 }
 
+static bool is_memory_short(void *totals)
+{
+    return object_memory_is_short(totals);
+}
+
 void client_memory_second(struct shard *s)
 {
+    struct unacked_budget *unacked = unacked_budget_of(shard_broker(s));
+    unacked->is_memory_short = is_memory_short;
+    unacked->arg = &node_client_budgets(s->node)->totals;
     if (s->id == 0) follow_cluster_size(s);
     LIST_FOR_SAFE(&clients_of(s)->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);

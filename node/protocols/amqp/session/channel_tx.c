@@ -18,8 +18,11 @@ void channel_tx_select(struct channel *ch)
 bool channel_tx_fits(struct channel *ch)
 {
     if (!ch->tx.is_too_large) return true;
-    channel_fail(ch, AMQP_PRECONDITION_FAILED,
-                 "transaction too large: at most %d bytes can be published before tx.commit", TRANSACTION_BYTES_MAX);
+    if (ch->tx.open.lacks_memory) channel_fail(ch, AMQP_PRECONDITION_FAILED, TRANSACTION_NO_MEMORY);
+    else
+        channel_fail(ch, AMQP_PRECONDITION_FAILED,
+                     "transaction too large: at most %d bytes can be published before tx.commit",
+                     TRANSACTION_BYTES_MAX);
     return false;
 }
 

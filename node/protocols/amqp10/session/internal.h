@@ -319,6 +319,8 @@ bool amqp10_transaction_may_drop(const struct amqp10_address *to);
 /* Holds a message until the commit. Returns false if the transactions would exceed their bound. */
 bool amqp10_transaction_hold_message(struct amqp10_transaction *t, const struct amqp10_address *to,
                                      struct slice payload);
+/* Returns whether that has failed because of the node's memory. */
+bool amqp10_transaction_lacks_memory(const struct amqp10_transaction *t);
 /* Holds the encoded `outcome` of a delivery until the commit. */
 void amqp10_transaction_hold_outcome(struct amqp10_transaction *t, struct amqp10_unsettled *u, struct slice outcome,
                                      bool removes);

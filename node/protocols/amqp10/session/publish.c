@@ -150,6 +150,8 @@ static void hold(struct amqp10_link *link, const struct amqp10_address *to, bool
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_RELEASED});
     } else if (amqp10_transaction_hold_message(t, to, payload)) {
         amqp10_arrival_settle(link, &(struct amqp10_state){.code = AMQP10_ACCEPTED});
+    } else if (amqp10_transaction_lacks_memory(t)) {
+        amqp10_arrival_reject(link, FAULT(CONDITION_LIMIT_EXCEEDED, TRANSACTION_NO_MEMORY));
     } else {
         amqp10_arrival_reject(link,
                               FAULT(CONDITION_LIMIT_EXCEEDED, "the open transactions would hold more than %d bytes",

@@ -242,3 +242,8 @@ enum amqp10_progress amqp10_on_control(struct amqp10_link *link, struct slice pa
     }
     return amqp10_arrival_reject(link, FAULT(CONDITION_DECODE_ERROR, "expected declare or discharge"));
 }
+
+bool amqp10_transaction_lacks_memory(const struct amqp10_transaction *t)
+{
+    return t->held.lacks_memory;
+}

@@ -5,6 +5,7 @@
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/half_owner.h"
 #include "node/queue/machine/held/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 /* --- keys --- */
 
@@ -239,6 +240,7 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     const struct half *known = map_str_get(&all->open, key);
     if (known) return known->likeness == likeness;
     if (recall_find(&all->settled, key) || all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
+    if (all->count >= HALVES_ASSURED && queue_machine_limits_halves(m)) return false;
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
     h->serial = ++all->serial;
@@ -345,6 +347,11 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
     }
     buf_close(&key);
     return done;
+}
+
+uint64_t queue_machine_open_halves(const struct queue_machine *m)
+{
+    return m->held->halves.count;
 }
 
 /* --- time --- */

@@ -43,6 +43,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     bool paused = q->settings.deliveries_paused && !(flags & GET_PAUSED);
     bool limited = q->gate && (gate_lacks_tokens(q) || gate_has_max_unacked(q));
     bool may_add_retry = !(flags & (GET_NO_ACK | GET_PAUSED));
+    limited |= may_add_retry && unacked_limit_stops_get(port);
     if (paused || limited || !next_for_get(m, q, port, &next, effects) ||
         (may_add_retry && pacing_waits_for_retries(m, q, &next))) {
         q->counts.get_empty++;

@@ -179,6 +179,7 @@ struct queues_state {
     uint64_t unacked;       /* of all ports */
     uint64_t retries;       /* the sum of all queues' `delayed_count` */
     uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
+    uint32_t limit_flags;   /* of all those requests (strict_limit.h) */
     bool has_had_windows;   /* If not, there is no need to look for small ones. */
 };
 
@@ -367,6 +368,8 @@ void unacked_limit_request(struct queue_machine *m, struct machine_port *port, u
 void unacked_limit_derive(struct queue_machine *m);
 /* Returns whether the group's limit, which must exist, makes the consumer wait. */
 bool unacked_limit_holds(const struct consumer *c);
+/* Returns whether the port holds so many messages that it may not get another one. */
+bool unacked_limit_stops_get(const struct machine_port *p);
 /* Returns whether the group has a limit, and the queue has so many delayed retries that it only redelivers. */
 bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *q);
 

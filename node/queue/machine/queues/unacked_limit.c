@@ -1,5 +1,6 @@
 /* Limits deliveries while a replica has too many unacknowledged messages and delayed retries (window.h). */
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 /* These multiply the group's limit. All replicas must use the same values. */
 enum {
@@ -29,11 +30,24 @@ bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *
     return limit && q->delayed_count >= RETRIES_FACTOR * limit;
 }
 
+bool unacked_limit_stops_get(const struct machine_port *p)
+{
+    return (p->queueing->limit_flags & LIMIT_ALL_CLIENTS) && p->unacked - p->held >= p->queueing->unacked_limit;
+}
+
+bool queue_machine_limits_halves(const struct queue_machine *m)
+{
+    return m->queueing->limit_flags & LIMIT_HALVES;
+}
+
 void unacked_limit_derive(struct queue_machine *m)
 {
     uint32_t lowest = 0;
+    m->queueing->limit_flags = 0;
     LIST_FOR(&m->ports.order, link) {
         uint32_t limit = LIST_ITEM(link, struct machine_port, base.link)->requested_limit;
+        m->queueing->limit_flags |= limit & ~(uint32_t)LIMIT_MESSAGES;
+        limit &= LIMIT_MESSAGES;
         if (limit && (!lowest || limit < lowest)) lowest = limit;
     }
     m->queueing->unacked_limit = lowest;
@@ -53,6 +67,7 @@ bool unacked_limit_holds(const struct consumer *c)
 {
     const struct machine_port *p = c->port;
     CHECK(p->queueing->unacked_limit);
-    if (c->prefetch || (c->flags & ATTACH_NO_ACK) || (p->limit && p->limit <= UINT16_MAX)) return false;
+    bool has_prefetch = c->prefetch || (p->limit && p->limit <= UINT16_MAX);
+    if ((c->flags & ATTACH_NO_ACK) || (has_prefetch && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS))) return false;
     return c->unacked && p->held >= p->queueing->unacked_limit;
 }

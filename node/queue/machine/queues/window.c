@@ -119,7 +119,7 @@ bool windows_exist(const struct queue_machine *m)
 {
     LIST_FOR(&m->ports.order, link)
         if (LIST_ITEM(link, struct machine_port, base.link)->window.bytes) return true;
-    return m->queueing->unacked_limit;
+    return m->queueing->unacked_limit || m->queueing->limit_flags;
 }
 
 void windows_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)

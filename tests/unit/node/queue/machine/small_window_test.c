@@ -1,4 +1,5 @@
 /* What the memory budget may hold back from consumers, and what it may not. */
+#include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/window.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
@@ -105,6 +106,26 @@ static void the_limit_spares_a_high_prefetch_count(void **state)
     counts(b, QUEUE, 0, BURST);
 }
 
+static void a_strict_limit_covers_prefetch_counts_and_gets(void **state)
+{
+    struct bench *b = *state;
+    command_unacked_limit_encode(begin(b, 3), 2 | LIMIT_ALL_CLIENTS);
+    end(b, 3);
+    configure_at(b, 1, QUEUE, plain_settings());
+    attach(b, 1, QUEUE, 1, UINT16_MAX);
+    for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
+    restart(b);
+    for (int i = 0; i < 3; i++) get(b, 2, QUEUE);
+    counts(b, QUEUE, BURST - 4, 4);
+    command_unacked_limit_encode(begin(b, 3), LIMIT_HALVES);
+    end(b, 3);
+    counts(b, QUEUE, 0, BURST);
+    restart(b);
+    assert_true(queue_machine_limits_halves(b->queues));
+    close_port(b, 3);
+    assert_false(queue_machine_limits_halves(b->queues));
+}
+
 static void hold_new_messages_behind_retries(struct bench *b, struct queue_settings s)
 {
     enum { OTHER = 2, RETRIES = 16, DELAY_MS = 1000 };
@@ -164,6 +185,7 @@ int main(void)
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
         BENCH_TEST(the_limit_spares_a_high_prefetch_count),
+        BENCH_TEST(a_strict_limit_covers_prefetch_counts_and_gets),
         BENCH_TEST(a_queue_with_many_retries_only_redelivers),
         BENCH_TEST(many_retries_with_message_groups),
     };
