@@ -14,10 +14,13 @@ enum { ASSIGNED_PARTITIONS_MAX = 100000 /* that are shown of one group */ };
 /* Each item of the copy belongs to the last item of a kind before it. */
 enum copied { COPIED_RAFT_GROUP, COPIED_GROUP, COPIED_MEMBER, COPIED_OFFSET };
 
+enum { ANSWER_BYTES = 128 << 10 }; /* Beyond so many copied bytes, the other Raft groups wait for the next round. */
+
 struct survey {
     const json_t *vhosts;
     struct slice name;
     bool has_details;
+    const json_t *done;              /* See leaders_each(). NULL: all Raft groups are wanted at once. */
     const struct topology *topology; /* only during a call on a shard */
     struct buf copy, stream_ids;
     struct log_uses streams;
@@ -66,6 +69,7 @@ static void copy_groups(struct shard *s, void *arg)
     for (uint32_t group = shard_id(s); group < settings->placement.group_count; group += settings->shard_count) {
         const struct host *h = group ? host_of_led_group(shard_broker(s), group) : NULL;
         if (!h) continue;
+        if (v->done && (v->copy.size >= ANSWER_BYTES || !json_is_false(json_array_get(v->done, group)))) continue;
         buf_put_u8(&v->copy, COPIED_RAFT_GROUP);
         buf_put_varint(&v->copy, group);
         queue_machine_visit_kafka_groups(host_queues(h), copy_group, v);
@@ -189,7 +193,8 @@ static void describe_offset(struct survey *v, struct reader *r)
 json_t *kafka_survey_here(struct http *h, const json_t *task)
 {
     struct survey v = {json_object_get(task, "vhosts"), slice_json(json_object_get(task, "name")),
-                       json_is_true(json_object_get(task, "details")), .owners = json_object()};
+                       json_is_true(json_object_get(task, "details")), json_object_get(task, "done"),
+                       .owners = json_object()};
     json_t *replies = json_array(), *items = NULL;
     each_shard(h, copy_groups, &v);
     for (struct reader r = reader_of(buf_slice(&v.stream_ids)); reader_left(&r);)

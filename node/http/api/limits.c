@@ -8,28 +8,44 @@
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 
+/* Makes one object for each owner: {"vhost": ..., "value": {"max-queues": 5}}. The limits arrive sorted by owner. */
+struct grouping {
+    const char *key;
+    struct slice owner;
+    json_t *last; /* It may continue in the next batch. */
+    struct sink next;
+};
 
-
-/* One object per owner: {"vhost": ..., "value": {"max-queues": 5}}. The owner and the limit are members of the item as
- * it is shown. */
-json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner)
+static void add_limits(void *arg, json_t *items)
 {
-    const char *key = kind == REGISTRY_VHOST_LIMIT ? "vhost" : "user";
-    json_t *items = items_shown(h, kind, (struct slice){0}), *groups = json_array(), *last = NULL;
-    for (size_t i = 0; i < json_array_size(items); i++) { /* in order of their owners */
+    struct grouping *g = arg;
+    json_t *complete = json_array();
+    for (size_t i = 0; i < json_array_size(items); i++) {
         const json_t *item = json_array_get(items, i);
-        json_t *name = json_object_get(item, key);
-        if (owner.data && !slice_equal(slice_json(name), owner)) continue;
-        if (!last || !json_equal(json_object_get(last, key), name)) {
-            last = json_object();
-            json_object_set(last, key, name);
-            json_put(last, "value", json_object());
-            json_array_append_new(groups, last);
+        json_t *name = json_object_get(item, g->key);
+        if (g->owner.data && !slice_equal(slice_json(name), g->owner)) continue;
+        if (!g->last || !json_equal(json_object_get(g->last, g->key), name)) {
+            if (g->last) json_array_append_new(complete, g->last);
+            g->last = json_pack("{s:O, s:{}}", g->key, name, "value");
         }
-        json_object_set(json_object_get(last, "value"), json_string_value(json_object_get(item, "limit")),
+        json_object_set(json_object_get(g->last, "value"), json_string_value(json_object_get(item, "limit")),
                         json_object_get(item, "value"));
     }
     json_decref(items);
+    g->next.add(g->next.self, complete);
+}
+
+static void each_owner(struct http *h, enum registry_kind kind, struct slice owner, struct sink sink)
+{
+    struct grouping g = {kind == REGISTRY_VHOST_LIMIT ? "vhost" : "user", owner, .next = sink};
+    items_each(h, (struct item_name){.kind = kind}, (struct sink){add_limits, &g});
+    if (g.last) sink.add(sink.self, json_pack("[o]", g.last));
+}
+
+json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner)
+{
+    json_t *groups = json_array();
+    each_owner(h, kind, owner, sink_of_array(groups));
     return groups;
 }
 
@@ -37,9 +53,10 @@ static void answer_list(struct request *r, enum registry_kind kind, struct slice
 {
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
-    json_t *groups = limits_grouped(r->http, kind, owner);
-    if (kind == REGISTRY_VHOST_LIMIT) groups = caller_filter(r, groups);
-    listing_answer(&listing, groups, json_array_size(groups), "", a);
+    listing_begin(&listing, "");
+    each_owner(r->http, kind, owner,
+               listing_prepared_sink(&listing, kind == REGISTRY_VHOST_LIMIT ? caller_filter : NULL));
+    listing_finish(&listing, listing.count, listing.count, a);
 }
 
 static struct item_name limit_of(const struct request *r, enum registry_kind kind)

@@ -67,9 +67,8 @@ static void complete(struct request *r, json_t *link)
     erlang_fields_put_process(channel, &r->view);
 }
 
-static json_t *links_seen(struct request *r, bool federation)
+static json_t *keep_seen(struct request *r, json_t *all, bool federation)
 {
-    json_t *all = peers_list(r->http->peers, links_here(r->http), "links");
     for (size_t i = json_array_size(all); i-- > 0;) {
         json_t *link = json_array_get(all, i);
         const json_t *vhost = json_object_get(link, "vhost");
@@ -80,12 +79,37 @@ static json_t *links_seen(struct request *r, bool federation)
     return all;
 }
 
+static json_t *links_seen(struct request *r, bool federation)
+{
+    return keep_seen(r, peers_list(r->http->peers, links_here(r->http), "links"), federation);
+}
+
+static json_t *keep_shovels(struct request *r, json_t *links)
+{
+    return keep_seen(r, listing_keep(links, NULL, "vhost", r->captures[0]), false);
+}
+
+static json_t *keep_federation(struct request *r, json_t *links)
+{
+    return keep_seen(r, listing_keep(links, NULL, "vhost", r->captures[0]), true);
+}
+
+static void answer_list(struct request *r, json_t *(*keep)(struct request *r, json_t *links), struct answer *a)
+{
+    struct listing l;
+    if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
+    listing_begin(&l, "vhost,name");
+    struct sink sink = listing_prepared_sink(&l, keep);
+    sink.add(sink.self, links_here(r->http));
+    peers_each(r, "links", (struct slice){0}, sink);
+    listing_finish(&l, l.count, l.count, a);
+}
+
 /* --- shovels --- */
 
 void api_shovels_list(struct request *r, struct answer *a)
 {
-    if (!r->captures[0].data || vhost_answer(r, r->captures[0], a))
-        listing_answer_all(r, listing_keep(links_seen(r, false), NULL, "vhost", r->captures[0]), "vhost,name", a);
+    answer_list(r, keep_shovels, a);
 }
 
 static struct item_name shovel_of(const struct request *r)
@@ -153,18 +177,20 @@ void api_shovel_restart(struct request *r, struct answer *a)
 
 void api_federation_links_list(struct request *r, struct answer *a)
 {
-    if (!r->captures[0].data || vhost_answer(r, r->captures[0], a))
-        listing_answer_all(r, listing_keep(links_seen(r, true), NULL, "vhost", r->captures[0]), "vhost,name", a);
+    answer_list(r, keep_federation, a);
+}
+
+static json_t *keep_down(struct request *r, json_t *links)
+{
+    for (size_t i = json_array_size(links); i-- > 0;)
+        if (slice_is(slice_json(json_object_get(json_array_get(links, i), "status")), "running"))
+            json_array_remove(links, i);
+    return keep_federation(r, links);
 }
 
 void api_federation_links_down(struct request *r, struct answer *a)
 {
-    if (r->captures[0].data && !vhost_answer(r, r->captures[0], a)) return;
-    json_t *links = listing_keep(links_seen(r, true), NULL, "vhost", r->captures[0]);
-    for (size_t i = json_array_size(links); i-- > 0;)
-        if (slice_is(slice_json(json_object_get(json_array_get(links, i), "status")), "running"))
-            json_array_remove(links, i);
-    listing_answer_all(r, links, "vhost,name", a);
+    answer_list(r, keep_down, a);
 }
 
 /* {vhost} {id} {node} */

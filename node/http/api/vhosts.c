@@ -175,24 +175,37 @@ static json_t *show(struct request *r, json_t *o, const struct queue_sums *queue
     return o;
 }
 
-void api_vhosts_list(struct request *r, struct answer *a)
-{
+struct vhost_listing {
+    struct request *request;
     struct listing listing;
     struct queue_sums queues;
-    if (!listing_open(&listing, r, a)) return;
-    json_t *all = items_shown(r->http, REGISTRY_VHOST, (struct slice){0}), *shown = json_array();
-    queue_sums_open(&queues, r, (struct slice){0});
-    json_t *reads = find_stream_reads(r, &queues);
-    for (size_t i = 0; i < json_array_size(all); i++) {
-        json_t *one = json_array_get(all, i);
+    json_t *stream_reads;
+};
+
+static void add_vhosts(void *arg, json_t *batch)
+{
+    struct vhost_listing *v = arg;
+    v->listing.total += json_array_size(batch);
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        json_t *one = json_array_get(batch, i);
         struct slice name = slice_json(json_object_get(one, "name"));
-        if (caller_sees(r, name) && listing_wants(&listing, name))
-            json_array_append(shown, show(r, one, &queues, reads));
+        if (caller_sees(v->request, name) && listing_wants(&v->listing, name))
+            listing_add(&v->listing, show(v->request, json_incref(one), &v->queues, v->stream_reads));
     }
-    json_decref(reads);
-    listing_answer(&listing, shown, json_array_size(all), "name", a);
-    queue_sums_close(&queues);
-    json_decref(all);
+    json_decref(batch);
+}
+
+void api_vhosts_list(struct request *r, struct answer *a)
+{
+    struct vhost_listing v = {r};
+    if (!listing_open(&v.listing, r, a)) return;
+    queue_sums_open(&v.queues, r, (struct slice){0});
+    v.stream_reads = find_stream_reads(r, &v.queues);
+    listing_begin(&v.listing, "name");
+    items_each(r->http, name_of((struct slice){0}), (struct sink){add_vhosts, &v});
+    listing_finish(&v.listing, v.listing.count, v.listing.total, a);
+    json_decref(v.stream_reads);
+    queue_sums_close(&v.queues);
 }
 
 void api_vhost_get(struct request *r, struct answer *a)

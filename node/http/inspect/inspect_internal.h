@@ -90,9 +90,11 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
 
 /* Returns NULL if the source has no leader. */
 json_t *leader_run(struct http *h, const json_t *task);
-/* Adds the caller's `vhosts` to the task, which it moves, and returns one reply from each Raft group that can hold sessions
- * or consumer groups. Returns NULL if one is missing, and has then answered the request. */
-json_t *leaders_run(struct request *r, json_t *task, struct answer *a);
+/* Adds the caller's `vhosts` to the task, which it moves, and passes one reply from each Raft group that can hold sessions
+ * or consumer groups to `take`, which borrows it. A node may leave groups out when its answer is large. The task is then
+ * repeated, with an array `done` that is true at the number of each group that has replied. Returns false if a reply is
+ * missing, and has then answered the request. */
+bool leaders_each(struct request *r, json_t *task, void (*take)(void *arg, json_t *reply), void *arg, struct answer *a);
 void answer_no_leader(struct answer *a);
 /* Returns false if the disk has not answered some time after `until_ms`, which is by the node's uptime. */
 bool await_batch(struct http *h, const struct batch *batch, uint64_t until_ms);

@@ -12,18 +12,47 @@
 
 /* --- listing --- */
 
-/* Returns the groups that the path selects, or NULL if it has answered the request. */
-static json_t *find_groups(struct request *r, bool has_details, struct answer *a)
+/* Finding the lag can take a request to the other nodes, so small replies are collected first. */
+struct group_batch {
+    struct http *http;
+    json_t *groups;
+    struct sink next;
+};
+
+static void pass_on(struct group_batch *b)
 {
-    if (r->captures[0].data && !vhost_answer(r, r->captures[0], a)) return NULL;
+    kafka_survey_complete(b->http, b->groups);
+    b->next.add(b->next.self, b->groups);
+    b->groups = json_array();
+}
+
+static void add_reply(void *arg, json_t *reply)
+{
+    struct group_batch *b = arg;
+    json_array_extend(b->groups, json_object_get(reply, "items"));
+    if (json_array_size(b->groups) >= HTTP_SLICE) pass_on(b);
+}
+
+/* Passes the groups that the path selects to the sink. Returns false if it has answered the request. */
+static bool each_group(struct request *r, bool has_details, struct sink sink, struct answer *a)
+{
+    if (r->captures[0].data && !vhost_answer(r, r->captures[0], a)) return false;
+    struct group_batch batch = {r->http, json_array(), sink};
     json_t *task = json_pack("{s:s, s:b}", "work", "kafka groups", "details", has_details);
     if (r->captures[1].data) json_put(task, "name", json_slice(r->captures[1]));
-    json_t *replies = leaders_run(r, task, a), *groups = replies ? json_array() : NULL;
-    for (size_t i = 0; i < json_array_size(replies); i++)
-        json_array_extend(groups, json_object_get(json_array_get(replies, i), "items"));
-    if (groups) kafka_survey_complete(r->http, groups);
-    json_decref(replies);
-    return groups;
+    bool is_complete = leaders_each(r, task, add_reply, &batch, a);
+    if (is_complete) pass_on(&batch);
+    json_decref(batch.groups);
+    return is_complete;
+}
+
+/* Returns those groups, or NULL if it has answered the request. */
+static json_t *find_groups(struct request *r, bool has_details, struct answer *a)
+{
+    json_t *groups = json_array();
+    if (each_group(r, has_details, sink_of_array(groups), a)) return groups;
+    json_decref(groups);
+    return NULL;
 }
 
 static bool may_see_details(struct request *r, const json_t *group)
@@ -33,13 +62,23 @@ static bool may_see_details(struct request *r, const json_t *group)
                                                             text_at(group, "name"), &refusal);
 }
 
+static void add_permitted(void *arg, json_t *groups)
+{
+    struct listing *l = arg;
+    for (size_t i = json_array_size(groups); i > 0; i--)
+        if (!may_see_details(l->request, json_array_get(groups, i - 1))) json_array_remove(groups, i - 1);
+    listing_named_sink(l).add(l, groups);
+}
+
 void api_kafka_groups_list(struct request *r, struct answer *a)
 {
+    struct listing l;
     bool has_details = request_flag(r, "details");
-    json_t *groups = find_groups(r, has_details, a);
-    for (size_t i = json_array_size(groups); has_details && i > 0; i--)
-        if (!may_see_details(r, json_array_get(groups, i - 1))) json_array_remove(groups, i - 1);
-    if (groups) listing_answer_named(r, groups, "vhost,name", a);
+    if (!listing_open(&l, r, a)) return;
+    listing_begin(&l, "vhost,name");
+    struct sink sink = has_details ? (struct sink){add_permitted, &l} : listing_named_sink(&l);
+    if (each_group(r, has_details, sink, a)) listing_finish(&l, l.count, l.total, a);
+    else listing_close(&l);
 }
 
 void api_kafka_group_get(struct request *r, struct answer *a)

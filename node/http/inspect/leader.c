@@ -58,26 +58,38 @@ static void count_home_groups(struct shard *s, void *count)
     *(uint64_t *)count = topology_home_group_count(broker_topology(shard_broker(s)));
 }
 
-json_t *leaders_run(struct request *r, json_t *task, struct answer *a)
+/* Returns the number of new replies. During an election, a group can reply twice. */
+static size_t ask_leaders(struct request *r, json_t *task, void (*take)(void *arg, json_t *reply), void *arg)
 {
     struct buf question = {0};
-    uint64_t groups = 0;
-    shard_call_any(node_shard(r->http->params.node, 0), count_home_groups, &groups);
-    json_put(task, "vhosts", visible_vhosts(r));
+    size_t count = 0;
     question_encode(&question, "inspect", task);
     json_t *all = peers_list(r->http->peers, run_here(r->http, task), (const char *)question.data);
-    json_t *replies = json_array();
-    all = listing_sort(all, "group"); /* During an election, a group can reply twice. */
-    for (size_t i = 0; i < json_array_size(all) && json_array_size(replies) < groups; i++)
-        if (json_get_u64(json_array_get(all, i), "group") == json_array_size(replies) + 1)
-            json_array_append(replies, json_array_get(all, i));
+    json_t *done = json_object_get(task, "done");
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        uint64_t group = json_get_u64(json_array_get(all, i), "group");
+        if (!json_is_false(json_array_get(done, group))) continue;
+        json_array_set_new(done, group, json_true());
+        take(arg, json_array_get(all, i));
+        count++;
+    }
     buf_close(&question);
-    json_decref(task);
     json_decref(all);
-    if (json_array_size(replies) == groups) return replies;
-    json_decref(replies);
-    answer_no_leader(a);
-    return NULL;
+    return count;
+}
+
+bool leaders_each(struct request *r, json_t *task, void (*take)(void *arg, json_t *reply), void *arg, struct answer *a)
+{
+    uint64_t missing = 0;
+    json_t *done = json_array();
+    shard_call_any(node_shard(r->http->params.node, 0), count_home_groups, &missing);
+    for (uint64_t group = 0; group <= missing; group++) json_array_append_new(done, json_boolean(!group));
+    json_put(task, "done", done);
+    json_put(task, "vhosts", visible_vhosts(r));
+    for (size_t count = 1; missing && count; missing -= count) count = ask_leaders(r, task, take, arg);
+    json_decref(task);
+    if (missing) answer_no_leader(a);
+    return !missing;
 }
 
 void answer_no_leader(struct answer *a)

@@ -2,7 +2,8 @@
  * the requested page can need.
  *
  * The task has the visible `vhosts` as keys, the only visible `owner` if there is one, the `name` to search for,
- * `is_regex`, and how many sessions are `needed`. */
+ * `is_regex`, and how many sessions are `needed`. If it has `done` (see leaders_each()), each session is sent as JSON
+ * text, which takes far less memory than a tree of values. Version 1.0 knows neither. */
 #include "node/queue/machine/mqtt_sessions.h"
 
 #include <stdlib.h>
@@ -15,7 +16,10 @@
 #include "node/http/state/caller.h"
 #include "node/queue/leader/leader.h"
 
-enum { SECOND_MS = 1000 };
+enum {
+    SECOND_MS = 1000,
+    ANSWER_SESSIONS = 4096 /* Beyond these, a node leaves its other groups for the next round. */
+};
 
 struct survey {
     const json_t *vhosts;
@@ -143,8 +147,20 @@ static void select_names(struct survey *v, const struct listing *search)
     qsort(v->names, v->count, sizeof *v->names, by_name);
 }
 
-static void survey_group(struct http *h, const json_t *task, const struct listing *search, uint32_t group,
-                         json_t *replies)
+static void convert_to_text(json_t *items, size_t from)
+{
+    struct buf text = {0};
+    for (size_t i = from; i < json_array_size(items); i++) {
+        buf_clear(&text);
+        json_append_text(&text, json_array_get(items, i));
+        json_array_set_new(items, i, json_slice(buf_slice(&text)));
+    }
+    buf_close(&text);
+}
+
+/* Returns the number of sessions that it has described. */
+static size_t survey_group(struct http *h, const json_t *task, const struct listing *search, uint32_t group,
+                           json_t *replies)
 {
     struct survey v = {json_object_get(task, "vhosts"), text_at(task, "owner"), group,
                        .needed = json_get_u64(task, "needed"), .items = json_array()};
@@ -152,22 +168,29 @@ static void survey_group(struct http *h, const json_t *task, const struct listin
     struct shard *shard = shard_of_source(h, reply);
     shard_call_any(shard, copy_names, &v);
     select_names(&v, search);
-    while (needs_more(&v)) shard_call_any(shard, describe_some, &v);
+    for (size_t from = 0; needs_more(&v); from = json_array_size(v.items)) {
+        shard_call_any(shard, describe_some, &v);
+        if (json_object_get(task, "done")) convert_to_text(v.items, from);
+    }
     json_set_u64(reply, "total", v.total);
     json_set_u64(reply, "count", v.count - v.described + json_array_size(v.items));
     if (v.leads) json_array_append(replies, reply);
     json_decref(reply);
     mem_free(v.names);
     buf_close(&v.copied);
+    return v.leads ? v.described : 0;
 }
 
 json_t *mqtt_sessions_here(struct http *h, const json_t *task)
 {
     json_t *replies = json_array();
+    const json_t *done = json_object_get(task, "done");
+    size_t sessions = 0;
     struct listing search;
     if (listing_of_name(&search, (const char *)text_at(task, "name").data, json_get_u64(task, "is_regex")))
         for (uint32_t group = 1; group < node_settings(h->params.node)->placement.group_count; group++)
-            survey_group(h, task, &search, group, replies);
+            if (!done || (sessions < ANSWER_SESSIONS && json_is_false(json_array_get(done, group))))
+                sessions += survey_group(h, task, &search, group, replies);
     listing_close(&search);
     return replies;
 }
@@ -190,20 +213,31 @@ static json_t *task_of(struct request *r, const struct listing *l)
     return task;
 }
 
+struct session_listing {
+    struct listing listing;
+    uint64_t count, total;
+};
+
+static void add_sessions(void *arg, json_t *reply)
+{
+    struct session_listing *s = arg;
+    const json_t *items = json_object_get(reply, "items");
+    s->count += json_get_u64(reply, "count");
+    s->total += json_get_u64(reply, "total");
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        if (json_is_string(item))
+            item = json_loadb(json_string_value(item), json_string_length(item), JSON_ALLOW_NUL, NULL);
+        else json_incref(item);
+        if (item) listing_add(&s->listing, item);
+    }
+}
+
 void api_mqtt_sessions_list(struct request *r, struct answer *a)
 {
-    struct listing l;
-    uint64_t count = 0, total = 0;
-    if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
-    json_t *replies = leaders_run(r, task_of(r, &l), a), *items = json_array();
-    for (size_t i = 0; i < json_array_size(replies); i++) {
-        const json_t *reply = json_array_get(replies, i);
-        count += json_get_u64(reply, "count");
-        total += json_get_u64(reply, "total");
-        json_array_extend(items, json_object_get(reply, "items"));
-    }
-    if (replies) listing_answer_first(&l, json_incref(items), count, total, "vhost,client_id", a);
-    listing_close(&l);
-    json_decref(items);
-    json_decref(replies);
+    struct session_listing s = {0};
+    if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&s.listing, r, a)) return;
+    listing_begin(&s.listing, "vhost,client_id");
+    if (leaders_each(r, task_of(r, &s.listing), add_sessions, &s, a)) listing_finish(&s.listing, s.count, s.total, a);
+    else listing_close(&s.listing);
 }

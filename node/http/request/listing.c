@@ -351,25 +351,19 @@ void listing_finish(struct listing *l, size_t count, size_t total, struct answer
     listing_close(l);
 }
 
-void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a)
-{
-    listing_answer_first(l, items, json_array_size(items), total, order, a);
-}
-
 size_t listing_needs(const struct listing *l)
 {
     bool needs_all = !l->paged || l->reverse || (l->sort && *l->sort) || l->page > INT32_MAX;
     return needs_all ? SIZE_MAX : (size_t)l->page * (size_t)l->page_size;
 }
 
-void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t total, const char *order,
-                          struct answer *a)
+void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a)
 {
     /* The items are in memory already, so waiting for the budget would only keep them there longer. */
     listing_begin(l, order);
     for (size_t i = 0; i < json_array_size(items); i++) add_row(l, json_array_get(items, i));
     json_decref(items);
-    listing_finish(l, count, total, a);
+    listing_finish(l, l->count, total, a);
 }
 
 json_t *listing_keep(json_t *items, const char *object, const char *member, struct slice text)
@@ -412,20 +406,10 @@ struct sink listing_named_sink(struct listing *l)
     return (struct sink){add_wanted, l};
 }
 
-static void answer_all(struct request *r, json_t *items, const char *order, bool by_name, struct answer *a)
+void listing_answer_all(struct request *r, json_t *items, const char *order, struct answer *a)
 {
     struct listing listing;
     size_t total = json_array_size(items);
     if (!listing_open(&listing, r, a)) json_decref(items);
-    else listing_answer(&listing, by_name ? keep_wanted(&listing, items) : items, total, order, a);
-}
-
-void listing_answer_all(struct request *r, json_t *items, const char *order, struct answer *a)
-{
-    answer_all(r, items, order, false, a);
-}
-
-void listing_answer_named(struct request *r, json_t *items, const char *order, struct answer *a)
-{
-    answer_all(r, items, order, true, a);
+    else listing_answer(&listing, items, total, order, a);
 }

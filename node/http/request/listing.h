@@ -33,9 +33,6 @@ bool listing_wants(const struct listing *l, struct slice name);
 void listing_answer(struct listing *l, json_t *items, size_t total, const char *order, struct answer *a);
 /* Returns how many items, from the first one in the default order, are enough for the answer. SIZE_MAX: all. */
 size_t listing_needs(const struct listing *l);
-/* Like listing_answer() for a list of `count` items, of which `items` has at least those that are needed. */
-void listing_answer_first(struct listing *l, json_t *items, size_t count, size_t total, const char *order,
-                          struct answer *a);
 /* For lists that are sorted before they are JSON: which of `count` items the page shows. False: answered 400. */
 bool listing_cut(const struct listing *l, size_t count, size_t *from, size_t *shown, struct answer *a);
 
@@ -57,9 +54,8 @@ void listing_finish(struct listing *l, size_t count, size_t total, struct answer
 bool listing_uses(const struct listing *l, const char *words);
 
 void listing_close(struct listing *l);
-/* The whole answer, with whatever the caller asked of the list; moves `items`. `named` heeds ?name= too. */
+/* The whole answer, with whatever the caller asked of the list; moves `items`. */
 void listing_answer_all(struct request *r, json_t *items, const char *order, struct answer *a);
-void listing_answer_named(struct request *r, json_t *items, const char *order, struct answer *a);
 /* Drops what has not this text at `object`.`member` (object NULL: at the top); text.data NULL: nothing. Gives
  * `items`. */
 json_t *listing_keep(json_t *items, const char *object, const char *member, struct slice text);
