@@ -17,6 +17,8 @@ enum {
     /* One tenant must not lock the others out, so streams with few producers can use a reserve of further pairs. */
     PARTITION_FEW_PRODUCERS = 256,
     PARTITION_PRODUCERS_WITH_RESERVE = 2 * PARTITION_PRODUCERS_MAX,
+    /* Beyond those, a vhost may add pairs while it has less than half as many as are still free of this number. */
+    PARTITION_PRODUCERS_OF_ALL_TENANTS = 3 * PARTITION_PRODUCERS_MAX,
     /* A producer may be forgotten to make space when it has been idle for this long. Clients give up a batch sooner. */
     PARTITION_PRODUCER_PROTECTED_MS = 15 * 60 * 1000,
     PARTITION_PRODUCER_EXPIRY_MS = 7 * 24 * 3600 * 1000,
@@ -37,6 +39,7 @@ struct command_partition {
     uint64_t value;        /* APPEND: the highest timestamp of the records. TRIM: the offset, or PARTITION_END. */
     struct slice batch;    /* APPEND: one validated Kafka record batch */
     uint64_t content_hash; /* APPEND: A retry has the same one. */
+    uint64_t tenant;       /* The vhost's ID plus 1, or 0 before level 14. The port sets it. */
 };
 
 enum partition_outcome {

@@ -4,6 +4,7 @@
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
+#include "router/members.h"
 
 void backend_recall(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t memory,
                     struct slice name)
@@ -58,6 +59,9 @@ void backend_partition(void *self, struct backend_channel *c, uint32_t group, co
     struct port *p = channel_port(c, group);
     struct command_partition sent = *command;
     sent.acknowledged = p->applied;
+    const struct topology *t = p->broker->params.topology;
+    if (topology_level(t) >= LEVEL_OF_VERSION_1_1)
+        sent.tenant = topology_vhost_id(t, buf_slice(&c->connection->vhost)) + 1;
     command_partition_encode(port_write(p), &sent);
     if (command->batch.size) {
         p->admission.cost += QUEUED_INDEX_BYTES;

@@ -2,7 +2,7 @@
 #include "base/hash.h"
 #include "node/queue/machine/streams/private.h"
 
-enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100 };
+enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100, COUNT_HAS_TENANT = 0x80 };
 
 struct recent_batch {
     uint64_t offset, content_hash;
@@ -12,7 +12,7 @@ struct recent_batch {
 struct producer {
     struct list link; /* in streams_state.producers */
     struct queue *queue;
-    uint64_t id;
+    uint64_t id, tenant;
     uint64_t used_ms; /* elapsed time */
     uint16_t epoch;
     uint8_t count;
@@ -32,7 +32,7 @@ static struct producer *find(const struct queue *q, uint64_t id)
 
 static struct producer *create(struct queue_machine *m, struct queue *q, uint64_t id)
 {
-    CHECK(m->streams->producer_count < PARTITION_PRODUCERS_WITH_RESERVE);
+    CHECK(m->streams->producer_count < PARTITION_PRODUCERS_OF_ALL_TENANTS);
     struct producer *p = mem_alloc(sizeof *p);
     *p = (struct producer){.queue = q, .id = id};
     map_u64_set(&stream_of(q)->producers, key_of(id), p);
@@ -41,8 +41,27 @@ static struct producer *create(struct queue_machine *m, struct queue *q, uint64_
     return p;
 }
 
+static void assign_tenant(struct queue_machine *m, struct producer *p, uint64_t tenant)
+{
+    if (p->tenant || !tenant) return;
+    size_t *count = map_u64_get(&m->streams->tenants, tenant);
+    if (!count) map_u64_set(&m->streams->tenants, tenant, count = mem_zalloc(sizeof *count));
+    ++*count;
+    p->tenant = tenant;
+}
+
+/* Each tenant leaves twice as much as it has, so one that has filled the table gets nothing here. */
+static bool is_within_share(const struct queue_machine *m, uint64_t tenant)
+{
+    if (!tenant) return false;
+    const size_t *count = map_u64_get(&m->streams->tenants, tenant);
+    return m->streams->producer_count + (count ? 2 * *count : 0) < PARTITION_PRODUCERS_OF_ALL_TENANTS;
+}
+
 static void destroy(struct queue_machine *m, struct producer *p)
 {
+    size_t *count = p->tenant ? map_u64_get(&m->streams->tenants, p->tenant) : NULL;
+    if (count && !--*count) mem_free(map_u64_remove(&m->streams->tenants, p->tenant));
     CHECK(m->streams->producer_count);
     m->streams->producer_count--;
     list_remove(&p->link);
@@ -102,7 +121,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
 }
 
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         bool resumes, uint64_t *offset)
+                                         uint64_t tenant, bool resumes, uint64_t *offset)
 {
     *offset = stream_of(q)->segments.next;
     bool is_paused = queue_current_settings(q)->publishes_paused;
@@ -111,11 +130,12 @@ enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *
     struct producer *p = find(q, (uint64_t)h->producer);
     if (!p) {
         if (is_paused) return PARTITION_PAUSED;
-        if (!make_space(m, q)) return PARTITION_TOO_MANY_PRODUCERS;
+        if (!make_space(m, q) && !is_within_share(m, tenant)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
         if (h->sequence && !resumes) return PARTITION_UNKNOWN_PRODUCER;
         p = create(m, q, (uint64_t)h->producer);
     }
+    assign_tenant(m, p, tenant);
     p->used_ms = m->now_ms;
     list_remove(&p->link);
     list_append(&m->streams->producers, &p->link);
@@ -139,7 +159,8 @@ void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fib
         buf_put_le64(b, p->id);
         buf_put_varint(b, p->used_ms);
         buf_put_le16(b, p->epoch);
-        buf_put_u8(b, p->count);
+        buf_put_u8(b, p->tenant ? p->count | COUNT_HAS_TENANT : p->count);
+        if (p->tenant) buf_put_varint(b, p->tenant);
         for (const struct recent_batch *batch = p->recent; batch < p->recent + p->count; batch++) {
             buf_put_varint(b, batch->offset);
             buf_put_le32(b, batch->sequence);
@@ -162,6 +183,8 @@ static void restore_producer(struct queue_machine *m, struct reader *r)
     p->used_ms = reader_varint(r);
     p->epoch = reader_le16(r);
     uint8_t count = reader_u8(r);
+    if (count & COUNT_HAS_TENANT) assign_tenant(m, p, reader_varint(r));
+    count &= (uint8_t)~COUNT_HAS_TENANT;
     if (count > PARTITION_RECENT_BATCHES) reader_fail(r);
     for (; p->count < count && !r->failed; p->count++) {
         p->recent[p->count].offset = reader_varint(r);
@@ -174,7 +197,7 @@ static void restore_producer(struct queue_machine *m, struct reader *r)
 void idempotence_restore(struct queue_machine *m, struct reader *r)
 {
     uint64_t count = reader_varint(r);
-    if (count > PARTITION_PRODUCERS_WITH_RESERVE) reader_fail(r);
+    if (count > PARTITION_PRODUCERS_OF_ALL_TENANTS) reader_fail(r);
     for (; count && !r->failed; count--) restore_producer(m, r);
 }
 

@@ -15,6 +15,7 @@ static void close_state(struct queue_machine *m)
     CHECK(!m->streams->count);
     CHECK(!m->streams->producer_count);
     CHECK(!m->streams->results.count);
+    map_u64_close(&m->streams->tenants);
     map_u64_close(&m->streams->results);
     mem_free(m->streams);
     m->streams = NULL;

@@ -29,7 +29,8 @@ static enum partition_outcome append(struct queue_machine *m, struct queue *q, c
 {
     struct batch_header header = {.content_hash = c->content_hash};
     if (!batch_header_read(c->batch, &header)) return PARTITION_INVALID;
-    enum partition_outcome outcome = idempotence_admit(m, q, &header, c->op == PARTITION_RESUME, offset);
+    if (c->tenant) machine_upgrade(m, MACHINE_VERSION_1_1);
+    enum partition_outcome outcome = idempotence_admit(m, q, &header, c->tenant, c->op == PARTITION_RESUME, offset);
     if (outcome != PARTITION_DONE) return outcome;
     if (*offset < stream_of(q)->segments.next) {
         ledger_discard_arrival(m, q, REMOVED_DUPLICATE, header.records);

@@ -27,6 +27,7 @@ struct streams_state {
     uint64_t restart_ms;   /* the wall time after the last outage, which only identifies it; 0 if there was none */
     struct list producers; /* of all streams, the longest idle one first */
     size_t producer_count;
+    struct map_u64 tenants; /* the size_t number of producers, by command_partition.tenant */
     struct map_u64 results; /* by port: those of partition_command.h that it may still need */
 };
 
@@ -106,7 +107,7 @@ bool partition_results_are_valid(const struct queue_machine *m);
 /* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
  * stream's end, the caller must append the batch; otherwise it is a duplicate. */
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         bool resumes, uint64_t *offset);
+                                         uint64_t tenant, bool resumes, uint64_t *offset);
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream);
 void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void idempotence_restore(struct queue_machine *m, struct reader *r);

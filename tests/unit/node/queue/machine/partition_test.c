@@ -13,7 +13,7 @@ struct batch {
     int64_t producer;
     uint16_t epoch;
     uint32_t sequence, records, bytes;
-    uint64_t ms, stream;
+    uint64_t ms, stream, tenant;
     bool is_pipelined; /* The port lacks the earlier results. */
 };
 
@@ -76,6 +76,7 @@ static int64_t produce(struct bench *b, struct batch batch)
                                                          .queue = batch.stream,
                                                          .acknowledged = batch.is_pipelined ? 0 : b->sent[1],
                                                          .value = batch.ms,
+                                                         .tenant = batch.tenant,
                                                          .batch = buf_slice(&out)});
     buf_close(&out);
     return result;
@@ -218,6 +219,19 @@ static void a_full_table_forgets_only_idle_producers(void **state)
     bench_check(b);
 }
 
+static void a_tenant_that_fills_the_table_leaves_space_for_others(void **state)
+{
+    enum { MAX = PARTITION_PRODUCERS_MAX };
+    struct bench *b = *state;
+    b->unchecked = true;
+    for (int i = 0; i < MAX; i++) assert_int_equal(produce(b, (struct batch){i, .records = 1, .tenant = 1}), i);
+    restart(b);
+    assert_int_equal(produce(b, (struct batch){MAX, .records = 1, .tenant = 1}), REFUSED(PARTITION_TOO_MANY_PRODUCERS));
+    for (int i = MAX; i < MAX + 1000; i++)
+        assert_int_equal(produce(b, (struct batch){i, .records = 1, .tenant = 2}), i);
+    flush(b);
+}
+
 static void the_start_offset_can_lie_inside_a_batch(void **state)
 {
     struct bench *b = *state;
@@ -273,10 +287,16 @@ static void a_search_by_time_agrees_with_a_scan(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(retries_get_their_original_offset),        TEST(gaps_and_old_epochs_are_refused),
-        TEST(a_paused_stream_confirms_only_duplicates), TEST(sequences_wrap),
-        TEST(a_new_leader_repeats_the_missed_results),  TEST(producers_survive_a_promotion),
-        TEST(a_full_table_forgets_only_idle_producers), TEST(the_start_offset_can_lie_inside_a_batch),
+        TEST(retries_get_their_original_offset),
+        TEST(gaps_and_old_epochs_are_refused),
+        TEST(a_paused_stream_confirms_only_duplicates),
+        TEST(sequences_wrap),
+        TEST(a_new_leader_repeats_the_missed_results),
+        TEST(producers_survive_a_promotion),
+        TEST(a_full_table_forgets_only_idle_producers),
+        TEST(the_start_offset_can_lie_inside_a_batch),
+        TEST(a_tenant_that_fills_the_table_leaves_space_for_others),
+        TEST(the_start_offset_can_lie_inside_a_batch),
         TEST(a_search_by_time_agrees_with_a_scan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
