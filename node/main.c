@@ -13,6 +13,7 @@
 #include "node/http/http.h"
 #include "node/runtime/link_runner/runner.h"
 #include "node/runtime/recovery/examine.h"
+#include "node/runtime/recovery/salvage.h"
 #include "node/runtime/shard/identity_provider.h"
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/start/announce.h"
@@ -22,6 +23,7 @@
 #include "node/runtime/start/discovery.h"
 #include "node/runtime/start/force.h"
 #include "node/runtime/start/join.h"
+#include "node/runtime/start/join_files.h"
 #include "node/runtime/start/logging.h"
 #include "node/runtime/start/options.h"
 #include "node/runtime/start/owner.h"
@@ -31,6 +33,7 @@
 #include "node/runtime/start/security.h"
 #include "node/runtime/start/service.h"
 #include "node/runtime/start/settings.h"
+#include "node/runtime/start/small_files.h"
 #include "replication/group/group.h"
 #include "replication/sys/fs.h"
 #include "router/members.h"
@@ -368,9 +371,10 @@ static int begin(struct options *o, struct data_lock *lock, struct restart *rest
     return code ? EXIT_SOFTWARE : 0;
 }
 
-/* --examine. Returns the exit code. */
-static int examine(const struct config *c, struct data_lock *lock)
+/* --examine and --salvage. Returns the exit code. */
+static int examine(const struct options *o, struct data_lock *lock)
 {
+    const struct config *c = &o->config;
     struct node_settings settings;
     struct err err;
     if (owner_become(c->data_dir, &err) || data_lock_take(lock, c->data_dir, &err)) {
@@ -379,9 +383,14 @@ static int examine(const struct config *c, struct data_lock *lock)
     }
     settings_fill(&settings, c);
     group_library_init();
-    examine_data(&settings);
+    int code = 0;
+    bool applies = !o->examine && !strcmp(o->salvage, "apply");
+    if (applies) small_files_correct(&settings);
+    if (o->examine) examine_data(&settings);
+    else code = salvage_data(&settings, applies ? damaged_next_number(c->data_dir) : 0, &err);
+    if (code) tell(err.text);
     settings_free(&settings);
-    return 0;
+    return code ? EXIT_SOFTWARE : 0;
 }
 
 int main(int argc, char **argv)
@@ -395,7 +404,7 @@ int main(int argc, char **argv)
     struct http_definitions *definitions = NULL;
     struct data_lock lock = {-1}; /* held until the process exits or restarts */
     int code = options_read(argc, argv, o);
-    if (code < 0 && o->examine) code = examine(&o->config, &lock);
+    if (code < 0 && (o->examine || o->salvage)) code = examine(o, &lock);
     if (code >= 0) {
         mem_free(o);
         return code;

@@ -33,8 +33,8 @@ enum record_kind {
     RECORD_MOVE_END,
 };
 
-/* On disk: le32 checksum | le32 payload size | u8 kind | u8 entry type | le16 0 | le32 group | le64 lsn | le64 index |
- * le64 term | payload */
+/* On disk: le32 checksum | le32 payload size | u8 kind | u8 entry type | le16 locator | le32 group | le64 lsn |
+ * le64 index | le64 term | payload */
 struct record {
     uint8_t kind;
     uint8_t type;
@@ -172,6 +172,9 @@ void record_put_header(uint8_t *at, const struct record *r, uint64_t index); /* 
 void record_seal(uint8_t *at, uint32_t payload);
 /* False: no whole, undamaged record starts here. */
 bool record_read(struct slice bytes, struct record *r, struct slice *payload);
+/* Makes a damaged record intact by flipping one bit, and returns the changed byte. Returns NULL if there is no such bit.
+ * `available` is at least the size of a header. */
+uint8_t *record_correct(uint8_t *at, size_t available);
 
 /* trail.c: of the functions that cut, each is called when the record that says so was placed */
 struct trail_entry *trail_at(const struct trail *t, uint64_t index); /* NULL: not there */

@@ -5,6 +5,7 @@
 #include <sys/uio.h>
 
 #include "base/pile.h"
+#include "replication/store/sole.h"
 #include "replication/store/store_internal.h"
 #include "replication/store/table_records.h"
 
@@ -49,6 +50,7 @@ struct checkpoint {
     struct fiber *fiber;
     struct manifest head;
     bool cold;
+    bool writes_copy, deletes_copy; /* of the manifest */
     uint64_t reserved_bytes; /* of store_disk.compacting_bytes */
     uint64_t merged_bytes;
     store_checkpoint_cb done;
@@ -460,7 +462,9 @@ static void run_checkpoint(struct job *job)
     struct reader unsynced = reader_of(buf_slice(&c->unsynced));
     while (!code && reader_left(&unsynced)) code = run_sync(c->store, reader_le64(&unsynced), &c->run_lost, &c->err);
     if (!code && (c->segment_count || c->unsynced.size)) code = fs->sync_dir(fs, c->store->directory, &c->err);
-    if (!code) manifest_write(c->store, buf_slice(&c->manifest), &c->in_doubt, &c->err);
+    if (!code) code = manifest_write(c->store, buf_slice(&c->manifest), &c->in_doubt, &c->err);
+    if (!code && (c->writes_copy || c->deletes_copy))
+        manifest_copy_write(fs, c->store->directory, c->writes_copy ? buf_slice(&c->manifest) : (struct slice){0});
 }
 
 /* --- the end, on the loop --- */
@@ -587,6 +591,10 @@ void store_checkpoint_run(struct store *store, struct checkpoint *c, store_check
     c->arg = arg;
     map_u64_close(&c->by_address);
     map_u64_close(&c->by_source);
+    bool is_short_of_space = store->cramped || (store->params.disk && store->params.disk->spare_bytes);
+    c->writes_copy = store_is_only_replica(store) && !is_short_of_space;
+    c->deletes_copy =
+        !c->writes_copy && store->damage.is_only_replica; /* Only the store of a Raft group can have one. */
     fill_head(c);
     pin_named_segments(c, true);
     c->job = (struct job){.run = run_checkpoint, .done = on_written};

@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "replication/store/sole.h"
 #include "replication/store/store_internal.h"
 
 enum { STAGED_PATH_MAX = STORE_PATH_MAX + 256 };
@@ -84,7 +85,8 @@ static int remove_old_files(const struct folder *f, struct err *err)
 {
     int code = f->has_manifest ? remove_durably(f, manifest, err) : 0;
     for (const char *name = NULL; !code && (name = next_name(f, name));)
-        if (!strncmp(name, "seg-", 4) || !strncmp(name, "run-", 4)) code = remove_file(f, name, err);
+        if (!strncmp(name, "seg-", 4) || !strncmp(name, "run-", 4) || !strcmp(name, MANIFEST_COPY_NAME))
+            code = remove_file(f, name, err);
     return code;
 }
 

@@ -128,6 +128,7 @@ def test_only_replica_is_given_up():
         stream_group = kit.queue_facts(node, "stream")["group"]
         manifest = node.dir / f"data/groups/{kit.queue_facts(node, 'lost')['group']}/manifest"
         kit.terminate(node)
+        manifest.with_suffix(".copy").unlink(missing_ok=True)
         flip_bit(manifest, 30)
         kit.start(cluster, node)
         for name in ("lost", "traffic"):

@@ -42,12 +42,20 @@ def fill(cluster, kind, bodies, in_segments=True):
             kit.wait_for(f"{node.name} has all messages", lambda: kit.has_all(node, kind))
         if kind == "stream" or not in_segments:  # A stream's files are written without a checkpoint.
             return
-        wanted = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes]
+        checkpoint(cluster, connection)
 
-        def has_checkpoints():
-            pass_through(connection, 20)
+
+def checkpoint(cluster, connection):
+    """Returns when every node has completed a checkpoint of the queue `traffic` that began after the call."""
+    wanted, seen = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes], set()
+
+    def has_checkpoints():
+        if len(cluster.nodes) > 1:
             return all(kit.metric(node, "warren_checkpoints_total") >= count for node, count in zip(cluster.nodes, wanted))
-        kit.wait_for("checkpoints", has_checkpoints)
+        # The metric of a single node also counts the checkpoints of its definitions.
+        seen.add(frozenset(path.read_bytes()[:16] for path in cluster.nodes[0].dir.glob("data/groups/[1-9]*/manifest")))
+        return len(seen) > 3
+    kit.wait_for("checkpoints", lambda: has_checkpoints() or pass_through(connection, 20) or has_checkpoints())
 
 
 def pass_through(connection, count):

@@ -8,6 +8,7 @@ from test_disk import SMALL, flip_bit, occupy, small_disk
 from test_recover import findings
 
 COUNT = 400
+MANIFESTS = "manifest", "manifest.copy"
 BODIES = [b"%d " % at + bytes(2000) for at in range(COUNT)]
 
 
@@ -48,15 +49,15 @@ DAMAGE = {
     "neither the epoch nor its copy": delete_epochs,
     "two bits of reached": lambda data: flip_two_bits(data / "reached-1.b", 21),
     "two bits of replicas": lambda data: flip_two_bits(data / "shard-1.b" / "replicas", 28),
-    "a bit of the manifest": lambda data: flip_bit(data / "groups" / "1" / "manifest", 30),
-    "the header of the newest log file": lambda data: flip_bit(newest_log(data), 50),
+    "two bits of both manifests": lambda data: [flip_two_bits(data / "groups/1" / name, 30) for name in MANIFESTS],
+    "the header of the newest log file": lambda data: flip_two_bits(newest_log(data), 50),
     "the other side": lambda data: edit(data / "shards", "side b", "side a"),
     "fewer shards": lambda data: edit(data / "shards", "shards 2", "shards 1"),
     "more shards": lambda data: edit(data / "shards", "shards 2", "shards 3"),
     "an older identity": lambda data: edit(data / "identity", "shards = any", "shards = 1"),
     "a replica that is not listed": lambda data: edit(data / "shard-1.b" / "replicas", "1 founder 0 0\n", ""),
     "a replica that is listed as dropped": lambda data: edit(data / "shard-1.b" / "replicas", "1 founder", "1 dropped"),
-    "no manifest": lambda data: (data / "groups" / "1" / "manifest").unlink(),
+    "no manifest": lambda data: [(data / "groups/1" / name).unlink() for name in MANIFESTS],
     "no list of replicas": lambda data: (data / "shard-1.b" / "replicas").unlink(),
     "no newest log file": lambda data: newest_log(data).unlink(),
     "neither log nor position": delete_log_and_position,

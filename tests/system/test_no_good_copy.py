@@ -10,7 +10,8 @@ import witness_kit
 from http_api import Api
 from stream_client import Client
 from test_ctl import Tools
-from test_damaged_files import FILES, SMALL, STREAM, check_nobody_stopped, containing, damage, damaged_files, messages, pass_through
+from test_damaged_files import (FILES, SMALL, STREAM, check_nobody_stopped, checkpoint, containing, damage, damaged_files, messages,
+                                pass_through)
 from test_disk import flip_bit
 from test_http_tags import make_user
 from test_repair import LONG_QUEUE, damage_page_indexes
@@ -29,12 +30,6 @@ def started(nodes, more=None):
             kit.declare(connection, "traffic")
             yield cluster, connection
         check_nobody_stopped(cluster)
-
-
-def checkpoint(cluster, connection):
-    wanted = [kit.metric(node, "warren_checkpoints_total") + 2 for node in cluster.nodes]
-    kit.wait_for("checkpoints", lambda: pass_through(connection, 20) or all(
-        kit.metric(node, "warren_checkpoints_total") >= count for node, count in zip(cluster.nodes, wanted)))
 
 
 def damage_everywhere(cluster, connection, *texts, files="queue"):

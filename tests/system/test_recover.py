@@ -312,6 +312,7 @@ def test_stopped_node():
         assert ".seg" in found["problem"] and found["queues"] == [{"vhost": "/", "name": "orders"}]
         assert "add --url" in on(c, "recover", "reset", "--force", code=69)
         assert "Add --force" in on(c, "recover", "reset", "--url", url_of(a), code=69)
+        assert "only a single node" in on(c, "recover", "salvage", "--force", code=70)
         assert contents_of(data) == before, "the examination has changed files"
         on(c, "recover", "reset", "--url", url_of(a), "--force")
         assert len(contents_of(c.dir / "data.aside-1")) == len(before)

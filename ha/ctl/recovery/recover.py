@@ -11,7 +11,7 @@ from ..cli.progress import Progress
 from ..client import target
 from ..client.api import Api, path_of
 from ..commands import OWN, command
-from . import damage, recover_blocks, recover_findings, recover_offline
+from . import damage, recover_blocks, recover_findings, recover_offline, salvage
 from .recover_findings import Finding, Json, Option, absent_members, groups_in, numbers_of, word_for
 
 PATH = "/api/cluster/recovery"
@@ -75,6 +75,7 @@ def examine_stopped(call: Call) -> Report:
     if data["empty"]:
         raise Failure(f"no node is running here, and {data['data_dir']} has no data. Start the node, so that it joins its cluster, or "
                       "select another one with --config or --url")
+    data["salvage"] = salvage.plan_if_needed(recover_offline.node_arguments(call))
     return conclude(recover_offline.of_stopped_node(data, plan_of_others(call)),
                     f"{data['name']} is stopped, and its data in {data['data_dir']} is intact. Start it. If it then has no majority, run "
                     "warrenctl recover again, which compares it with the other survivors.",
@@ -93,6 +94,17 @@ def reset(call: Call) -> Report:
     recover_offline.reset(call)
     return done(f"The data of {data['name']} is now in the newest directory named aside-N, beside or in {data['data_dir']}. Start the "
                 "node, and delete that directory when warrenctl await_settled has succeeded.")
+
+
+def salvage_stopped(call: Call) -> Report:
+    arguments = recover_offline.node_arguments(call)
+    plan = salvage.plan(arguments)
+    if not salvage.is_needed(plan):
+        return done("The node needs no salvage, so nothing was changed. Start it, and run warrenctl recover again.", **plan, exports=[])
+    if dry_run := confirm(call, salvage.option(plan)):
+        return dry_run
+    text, report = salvage.run(arguments)
+    return done(text, **report)
 
 
 # A running cluster
@@ -228,7 +240,7 @@ def discard(call: Call) -> Report:
     return typing.cast(Report, damage.discard_damaged_messages(call))
 
 
-ACTIONS = {"continue-without": continue_without, "recreate": recreate, "discard": discard, "reset": reset}
+ACTIONS = {"continue-without": continue_without, "recreate": recreate, "discard": discard, "reset": reset, "salvage": salvage_stopped}
 
 
 def check(call: Call) -> None:
@@ -237,19 +249,20 @@ def check(call: Call) -> None:
         raise BadUsage(f"unknown action '{action}'; use one of {', '.join(ACTIONS)}")
     if action in ("recreate", "discard") and len(call.words) == 1:
         raise BadUsage("not enough arguments.")
-    if action == "reset" and len(call.words) > 1:
+    if action in ("reset", "salvage") and len(call.words) > 1:
         raise BadUsage("too many arguments.")
-    if action not in (None, "reset") and call.option("offline"):
+    if action not in (None, "reset", "salvage") and call.option("offline"):
         raise BadUsage(f"{action} needs a running node. Start all surviving nodes, even if they have no majority, and omit --offline")
 
 
-@command("recover", "[continue-without <node>... | recreate <group>... | discard <id>... | reset] [--offline] [--force]",
+@command("recover", "[continue-without <node>... | recreate <group>... | discard <id>... | reset | salvage] [--offline] [--force]",
          "Explains what is wrong with a cluster or a stopped node and what each option loses, and carries out an option",
          "Cluster", OWN, words=(0, None), switches={"force": bool}, check=check, default_timeout=TIMEOUT, explains=True,
          details=[("continue-without", "remove the lost nodes, and continue each Raft group from its newest surviving replica"),
                   ("recreate", "create lost Raft groups again, empty"),
                   ("discard", "remove messages of which no replica has a good copy"),
                   ("reset", "move a stopped node's data aside, if the node in --url confirms that the cluster has everything"),
+                  ("salvage", "make a stopped single node's damaged data usable, with all that is intact"),
                   ("--offline", "examine the data of the stopped node on this machine. This is the default if it does not answer"),
                   ("--force", "confirm the action. Without it, the command only says what it would do")],
          examples=[("recover", "list the problems and the options; exit with code 65 if there are any"),

@@ -8,6 +8,7 @@ from ..cli.call import Call
 from ..cli.outcome import CONFIGURATION, Failure
 from ..client import target
 from ..server import layout, server
+from . import salvage
 from .recover_findings import FORCE, Finding, Json, Option, groups_in, numbers_of, queues_of, recover_command
 
 
@@ -72,17 +73,20 @@ def damage_finding(data: Json, plan: Json | None) -> Finding:
         groups = {replica["group"] for replica in data["replicas"]}
     options = [Option("Start the node. It repairs what it can, from its peers if it has any, and keeps the data that it replaces. Then "
                       "run warrenctl recover again.", "nothing")]
-    if len(data["members"]) != 1:
+    if data.get("salvage"):
+        options = [salvage.option(data["salvage"])]
+    elif len(data["members"]) != 1:
         options.append(reset_option(data, plan))
     options.append(Option("If no other node has the data and this one does not start, restore a backup; see docs/operate/backup.md.",
                           "what was published after the backup"))
     problems = "".join(f"\n  {problem['problem']}" for problem in data["problems"])
+    problems = problems or "".join(f"\n  {name}" for name in data["salvage"]["replaced"])
     return Finding("damaged_data", f"Files of this node are damaged or missing:{problems}", options, queues_in(data, groups))
 
 
 def of_stopped_node(data: Json, plan: Json | None) -> list[Finding]:
     """Returns the problems of the node that `data` describes. `plan` describes the rest of its cluster, if that was asked."""
-    findings = [damage_finding(data, plan)] if data["problems"] else []
+    findings = [damage_finding(data, plan)] if data["problems"] or data.get("salvage") else []
     everything = queues_in(data, {replica["group"] for replica in data["replicas"]})
     if data["removed"]:
         findings.append(Finding("removed", "This node was removed from its cluster. If it has messages that the cluster has lost, "

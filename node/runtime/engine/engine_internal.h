@@ -149,6 +149,7 @@ struct engine {
     uint32_t epoch_wanted; /* 0: none */
 
     uint64_t second_at_ms, log_shrink_at_ms, log_retry_at_ms, lead_check_at_ms;
+    uint64_t saved_topology_index, save_topology_at_ms; /* of a single node */
     uint64_t work_left; /* struct group_params */
     bool saves_room;
     uint64_t memory_watermark, unsaved_max; /* memory.c; 0: no bound */

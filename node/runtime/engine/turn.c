@@ -10,6 +10,7 @@
 #include "node/runtime/engine/engine_internal.h"
 #include "replication/log/move.h"
 #include "replication/log/room.h"
+#include "replication/store/damage.h"
 #include "router/members.h"
 
 enum {
@@ -92,6 +93,21 @@ bool engine_node_drains(const struct engine *e, uint8_t node)
     return state == MEMBER_DRAINING || state == MEMBER_LEAVING || state == MEMBER_GONE;
 }
 
+/* A checkpoint has two copies of the definitions, and the log has one. Without peers, a damaged declaration would cost a
+ * queue its name (docs/internals/decisions/0052-salvage.md). */
+static void save_topology(struct engine *e)
+{
+    enum { BYTES_PER_MS = 20 }; /* This bounds the cost of large definitions that change all the time. */
+    const struct engine_group *meta = &e->groups[0];
+    struct store_manifest manifest;
+    if (!meta->group || e->stopping || e->saves_room || e->now_ms < e->save_topology_at_ms) return;
+    if (e->saved_topology_index == topology_index(e->topology) || !store_is_only_replica(meta->store)) return;
+    store_manifest(meta->store, &manifest);
+    if (group_checkpoint(meta->group)) return;
+    e->saved_topology_index = topology_index(e->topology);
+    e->save_topology_at_ms = e->now_ms + manifest.machine.size / BYTES_PER_MS;
+}
+
 static void each_second(struct engine *e)
 {
     if (e->now_ms < e->second_at_ms) return;
@@ -107,6 +123,7 @@ static void each_second(struct engine *e)
     e->tokens.save_is_due = true;
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
+    save_topology(e);
     scrub_second(e);
     clock_skew_measure(e->clock_skew);
     if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);

@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/reader.h"
+#include "node/runtime/recovery/correct.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
@@ -269,6 +270,7 @@ static int move_old_data(const struct node_settings *s, struct joining *joining,
 enum join_outcome join_after_failure(const struct join_params *params, struct err *err)
 {
     struct err problem = *err;
+    if (is_damage(&problem) && correct_logs(params->settings, false)) return JOIN_RESTART;
     return is_damage(&problem) ? replace_data(params, &problem, err) : JOIN_FAILED;
 }
 
@@ -287,6 +289,8 @@ enum join_outcome join_before_open(const struct join_params *params, struct err 
     const struct node_settings *s = params->settings;
     struct joining joining;
     small_files_correct(s);
+    correct_manifests(s);
+    correct_logs(s, true);
     int code = joining_read(s->data_dir, &joining, err);
     if (code == ERR_NOT_FOUND) {
         joining_init(&joining);

@@ -29,6 +29,9 @@ static const char help[] =
     "Recovery (stop the node first, and read docs/operate/recovery.md):\n"
     "  --examine           check the node's files without changing them, print the result as JSON,\n"
     "                      and exit. warrenctl recover explains that result.\n"
+    "  --salvage plan|apply\n"
+    "                      save all that is intact in a single node's damaged data, print the result\n"
+    "                      as JSON, and exit. Use it through warrenctl recover salvage.\n"
     "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
     "                      as a new, empty node. It then joins its cluster as a new member.\n"
     "  --reset-only        move the data as --reset does, and exit\n"
@@ -139,6 +142,7 @@ int options_read(int argc, char **argv, struct options *o)
                                           {"check-config", no_argument, NULL, 'k'},
                                           {"print-keys", no_argument, NULL, 'p'},
                                           {"examine", no_argument, NULL, 'x'},
+                                          {"salvage", required_argument, NULL, 'S'},
                                           {"reset", no_argument, NULL, 'r'},
                                           {"reset-only", no_argument, NULL, 'o'},
                                           {"force-lost-majority", required_argument, NULL, 'f'},
@@ -193,6 +197,11 @@ int options_read(int argc, char **argv, struct options *o)
             break;
         case 'x':
             o->examine = true;
+            break;
+        case 'S':
+            if (strcmp(optarg, "plan") != 0 && strcmp(optarg, "apply") != 0)
+                return usage("--salvage takes plan or apply");
+            o->salvage = optarg;
             break;
         case 'r':
             o->reset = true;

@@ -11,6 +11,7 @@ enum { EXIT_LEFT = 80 };
 struct options {
     bool check_only, examine, reset, reset_only;
     const char *force, *force_groups;
+    const char *salvage; /* "plan", "apply" or NULL */
     struct config config;
 };
 

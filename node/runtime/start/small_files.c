@@ -48,7 +48,7 @@ static void correct_file(const struct node_settings *s, const char *name, const 
     if (fs_read_file(fs_posix(), path, &data, &size, NULL)) return;
     struct slice content = slice_of(data, size);
     if (!kind->is_intact(content) && flipped_bit_correct(data, size, is_corrected, (void *)kind) &&
-        !fs_write_file(fs_posix(), path, content, NULL))
+        !fs_write_file(fs_posix(), path, content, NULL) && s->logger)
         logger_printf(s->logger, LOG_WARN, -1,
                       "node file_corrected file=\"%s\" action=\"one bit had flipped; check the disk\"", path);
     mem_free(data);

@@ -1,0 +1,156 @@
+/* Chooses the commands that are applied behind a gap in a log.
+ *
+ * An acknowledgement names a delivery by its number, which means another message once a publish is missing. The same
+ * holds for most other commands that remove something. A queue group therefore keeps only the commands that add messages. */
+#include "base/mem.h"
+#include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/log_command.h"
+#include "node/queue/machine/partition_command.h"
+#include "node/queue/machine/port_id.h"
+#include "node/queue/machine/topology_sync.h"
+#include "node/queue/port/port.h"
+#include "node/runtime/recovery/salvage_internal.h"
+#include "router/members.h"
+#include "router/queue_arguments.h"
+
+static void finish_chunk(struct chunk_writer *w, struct buf *chunks)
+{
+    if (!chunk_writer_empty(w)) {
+        struct blob *blob = chunk_writer_finish(w, 0);
+        buf_put(chunks, blob->data, blob->size);
+        blob_unref(blob);
+    }
+    chunk_writer_close(w);
+}
+
+static void copy_command(struct chunk_writer *w, const struct command *c)
+{
+    chunk_writer_begin_command(w, 0, c->type, c->payload.size);
+    buf_put_slice(&w->bytes, c->payload);
+}
+
+static void filter_queue_command(struct chunk_writer *w, const struct command *c)
+{
+    struct command_partition p;
+    if (c->type == COMMAND_ENQUEUE && c->payload.size) {
+        copy_command(w, c);
+        /* One of its queues may have been deleted since, which must not keep the message from the others. */
+        w->bytes.data[w->bytes.size - c->payload.size] &= (uint8_t)~ENQUEUE_WHOLE;
+    } else if (c->type == COMMAND_APPEND || c->type == COMMAND_FORWARD) {
+        copy_command(w, c);
+    } else if (c->type == COMMAND_PARTITION && command_partition_decode(c->payload, &p) && p.op != PARTITION_TRIM) {
+        /* The producer's sequence may have a gap. */
+        command_append_encode(w,
+                              &(struct command_append){
+                                  .queue = p.queue, .flags = APPEND_KAFKA, .record_ms = p.value, .entries = p.batch});
+    }
+}
+
+/* The numbers of a port's commands may have a gap too, so each chunk comes from a port that exists only for it. */
+void salvage_filter_chunk(struct slice chunk, bool is_meta, struct buf *chunks)
+{
+    struct chunk decoded;
+    struct chunk_cursor cursor;
+    struct chunk_writer w = {0};
+    if (!chunk_decode(chunk, &decoded)) return;
+    bool needs_port = !is_meta && port_id_node(decoded.port) != PORT_NODE_SYSTEM;
+    chunk_writer_begin(&w, needs_port ? decoded.port | UINT32_MAX : 0, 0, 0);
+    chunk_cursor_init(&cursor, &decoded);
+    for (struct command c; chunk_cursor_next(&cursor, &c);) {
+        if (is_meta) copy_command(&w, &c);
+        else filter_queue_command(&w, &c);
+    }
+    if (needs_port && !chunk_writer_empty(&w)) command_close_encode(&w, false);
+    finish_chunk(&w, chunks);
+}
+
+/* --- queues without a name --- */
+
+/* Returns NULL if the queue's declaration has survived. */
+static struct command_configure *unnamed_queue(struct salvage *s, uint32_t group, uint64_t queue, bool is_stream)
+{
+    if (queue <= s->last_named_queue || queue & FORWARD_TO_EXCHANGES) return NULL;
+    struct command_configure *c = map_u64_get(&s->groups[group].unnamed, queue);
+    if (c) return c;
+    c = mem_zalloc(sizeof *c);
+    c->queue = queue;
+    queue_arguments_decode((struct slice){0}, &c->settings, NULL);
+    c->settings.is_log = is_stream;
+    map_u64_set(&s->groups[group].unnamed, queue, c);
+    return c;
+}
+
+static void find_in_command(struct salvage *s, uint32_t group, const struct command *c)
+{
+    struct command_configure configure;
+    struct command_enqueue enqueue;
+    struct command_forward forward;
+    struct command_append append;
+    struct command_partition partition;
+    struct slice ids = {0};
+    if (c->type == COMMAND_CONFIGURE && command_configure_decode(c->payload, &configure)) {
+        struct command_configure *known = unnamed_queue(s, group, configure.queue, false);
+        if (known) *known = configure;
+    }
+    if (c->type == COMMAND_APPEND && command_append_decode(c->payload, &append))
+        unnamed_queue(s, group, append.queue, true);
+    if (c->type == COMMAND_PARTITION && command_partition_decode(c->payload, &partition))
+        unnamed_queue(s, group, partition.queue, true);
+    if (c->type == COMMAND_ENQUEUE && command_enqueue_decode(c->payload, &enqueue)) ids = enqueue.queue_ids;
+    if (c->type == COMMAND_FORWARD && command_forward_decode(c->payload, &forward)) ids = forward.targets;
+    for (struct reader r = reader_of(ids); reader_left(&r);) unnamed_queue(s, group, reader_le64(&r), false);
+}
+
+void salvage_find_unnamed(struct salvage *s, uint32_t group)
+{
+    for (size_t i = 0; i < s->remains[group].count; i++) {
+        const struct entry *e = s->remains[group].entries[i];
+        struct entry_cursor chunks;
+        struct chunk_cursor commands;
+        struct chunk chunk;
+        if (e->type != ENTRY_COMMAND || entry_cursor_init(&chunks, e)) continue;
+        for (struct part bytes; entry_cursor_next(&chunks, &bytes) && chunk_decode(part_slice(bytes), &chunk);) {
+            chunk_cursor_init(&commands, &chunk);
+            for (struct command c; chunk_cursor_next(&commands, &c);) find_in_command(s, group, &c);
+        }
+    }
+}
+
+/* --- the settings behind the gap --- */
+
+/* Messages that had been consumed stay now, and must not take the place or the key of those that had not. The group's
+ * leader restores the real settings. */
+static void configure_open(struct chunk_writer *w, struct command_configure c, uint64_t topology_index)
+{
+    c.topology_index = topology_index;
+    c.settings.publishes_paused = false;
+    if (!c.settings.is_log) {
+        c.settings.max_length = c.settings.max_length_bytes = c.settings.expires_ms = -1;
+        c.settings.deduplicates = false;
+        c.settings.deliveries_paused = true;
+    }
+    command_configure_encode(w, &c);
+}
+
+void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct buf *chunks)
+{
+    struct chunk_writer w = {0};
+    struct command_configure configure;
+    const struct command_configure *unnamed;
+    const struct queue_record *queue;
+    struct command_sync sync = {.topology_index = topology_index(s->topology),
+                                .suspend = true,
+                                .rewind = true,
+                                .links = true,
+                                .repair = true,
+                                .version_1 = topology_level(s->topology) >= LEVEL_OF_VERSION_1,
+                                .version_1_1 = topology_level(s->topology) >= LEVEL_OF_VERSION_1_1};
+    chunk_writer_begin(&w, 0, 0, 0);
+    command_sync_encode(&w, &sync);
+    for (uint64_t cursor = 0; (queue = topology_next_queue(s->topology, &cursor));)
+        if (queue->group == group && queue_record_configure(s->topology, queue, &configure))
+            configure_open(&w, configure, sync.topology_index);
+    for (size_t at = 0; (unnamed = map_u64_next(&s->groups[group].unnamed, &at, NULL));)
+        configure_open(&w, *unnamed, sync.topology_index);
+    finish_chunk(&w, chunks);
+}

@@ -1,0 +1,140 @@
+"""A single node survives damage to its files: by itself if that loses nothing, and otherwise with warrenctl recover salvage."""
+
+import contextlib
+import json
+
+import pytest
+
+import kit
+from test_damaged_files import FILES, SMALL, STREAM, checkpoint, containing, damage, messages, read_all
+from test_disk import flip_bit
+from test_recover import contents_of, findings, on
+
+LOGS = "shard-*/log/*.wal"
+BODIES = messages(20, size=2000)
+SECTOR = 512
+
+
+@contextlib.contextmanager
+def single_node(**settings):
+    with kit.cluster(nodes=1, settings={**SMALL, "shards": 1, **settings}) as cluster:
+        yield cluster, cluster.nodes[0], cluster.nodes[0].dir / "data"
+
+
+def fill(node, queue, bodies=BODIES, **fields):
+    """Each message gets an entry of its own."""
+    with kit.connected(node) as connection:
+        kit.declare(connection, queue, **fields)
+        kit.publish(connection, queue, bodies, window=0)
+
+
+def zero(node, text, size=SECTOR):
+    path, = containing(node, LOGS, text)
+    with open(path, "r+b") as file:
+        file.seek(path.read_bytes().index(text))
+        file.write(bytes(size))
+
+
+def check_holds(node, queue, bodies):
+    with kit.connected(node) as connection:
+        assert kit.bodies_of(kit.consume(connection, queue, len(bodies))) == bodies
+        assert kit.get(connection, queue) is None
+
+
+def salvage(node):
+    return json.loads(on(node, "recover", "salvage", "--force", "--formatter", "json"))
+
+
+def await_saved(node, name):
+    kit.wait_for("a checkpoint of the definitions", lambda: containing(node, "groups/0/manifest.copy", name))
+
+
+def test_damage_that_costs_nothing():
+    """Flipped bits in an older log file and in the last write, and a missing and a damaged manifest, need no operator"""
+    with single_node() as (cluster, node, data):
+        fill(node, "traffic")
+        fill(node, "orders", BODIES[:10])
+        with kit.connected(node) as connection:
+            checkpoint(cluster, connection)
+        await_saved(node, b"orders")
+        fill(node, "orders", [b"in an older file"])
+        kit.terminate(node)
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            kit.publish(connection, "orders", [b"in the last write"])
+            kit.kill(node)
+        for text in b"in an older file", b"in the last write":
+            damage(node, LOGS, text)
+        (data / "groups/1/manifest").unlink()
+        flip_bit(data / "groups/0/manifest", 30)
+        kit.start(cluster, node)
+        check_holds(node, "orders", [*BODIES[:10], b"in an older file", b"in the last write"])
+
+
+@pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.long)])
+def test_hole_in_the_log(shards):
+    """Only the damaged messages are lost. Later acks remove no other message, and a length limit keeps none out"""
+    events, large = messages(5, size=2000, prefix=b"event"), b"large" + bytes(1_200_000)
+    limit = {"x-max-length": 10, "x-overflow": "reject-publish"}
+    with single_node(**{"checkpoint.log_bytes": "64MiB", "shards": shards}) as (cluster, node, data):
+        fill(node, "orders", BODIES[:10], arguments=limit)
+        check_holds(node, "orders", BODIES[:10])
+        fill(node, "orders", BODIES[10:], arguments=limit)
+        fill(node, "later", [large])
+        fill(node, "stream", events, arguments=STREAM)
+        kit.terminate(node)
+        zero(node, b"message 00003")
+        zero(node, b"event 00001")
+        before = contents_of(data)
+        assert "recover salvage" in findings(node)["damaged_data"]["options"][0]["command"]
+        assert contents_of(data) == before
+        report = salvage(node)
+        assert {"vhost": "/", "name": "orders"} in [queue for one in report["groups"] if one["lost_entries"] for queue in one["queues"]]
+        assert containing(node, f"damaged-1/{LOGS}", b"message 00004"), "the original"
+        kit.start(cluster, node)
+        check_holds(node, "orders", BODIES[:3] + BODIES[4:])
+        check_holds(node, "later", [large])
+        assert read_all(node, "stream", 4) == events[:1] + events[2:]
+        with pytest.raises(AssertionError, match="10 messages were nacked"):
+            fill(node, "orders", arguments=limit)
+
+
+@pytest.mark.long
+def test_lost_declaration():
+    """No queue gets the messages of another, and those of queues without a name are exported"""
+    with single_node() as (cluster, node, data):
+        for queue in "first", "second-queue", "third":
+            fill(node, queue, [queue.upper().encode()])
+        kit.terminate(node)
+        for path in list(data.glob("groups/0/manifest*")):  # as if the node had stopped before their checkpoint
+            path.unlink()
+        zero(node, b"second-queue", 8)
+        export, = salvage(node)["exports"]
+        kit.start(cluster, node)
+        on(node, "import_messages", export)
+        for queue, bodies in ("first", [b"FIRST"]), ("third", []), ("unknown-2", [b"SECOND-QUEUE"]), ("unknown-3", [b"THIRD"]):
+            check_holds(node, queue, bodies)
+
+
+@pytest.mark.long
+def test_missing_and_truncated_files():
+    """The node loses its log, all metadata files and the end of a segment, and keeps the rest of its checkpoints"""
+    with single_node() as (cluster, node, data):
+        fill(node, "traffic", [])
+        fill(node, "orders")
+        with kit.connected(node) as connection:
+            checkpoint(cluster, connection)
+        await_saved(node, b"orders")
+        kit.terminate(node)
+        for path in [*data.glob(LOGS), *data.glob("epoch*"), data / "reached-0", data / "shard-0/replicas"]:
+            path.unlink()
+        for name in "identity", "shards", "members", "tokens":
+            (data / name).write_bytes(bytes(SECTOR))
+        for path in containing(node, FILES["queue"], b"message 00019"):
+            path.write_bytes(path.read_bytes().partition(b"message 00019")[0])
+        assert salvage(node)["padded"]
+        assert not salvage(node)["replaced"], "a second salvage"
+        kit.start(cluster, node)
+        assert read_all(node, "orders", 19) == BODIES[:19]
+        fill(node, "new")
+        check_holds(node, "new", BODIES)
