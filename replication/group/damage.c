@@ -6,6 +6,7 @@
 #include "replication/store/damage.h"
 
 #include "replication/group/group_internal.h"
+#include "replication/group/lost.h"
 #include "replication/store/patch.h"
 
 enum {
@@ -58,6 +59,12 @@ bool damage_is_here(const struct group *g)
 {
     return store_damaged_files(g->params.store) > 0 || g->damage.is_broken || rebuild_is_wanted(g) ||
            g->compare.is_outvoted;
+}
+
+bool group_avoids_readers(const struct group *g)
+{
+    return store_damaged_files(g->params.store) || store_streams_lack_space(g->params.store) ||
+           log_waits_for_room(g->params.log) || group_lacks_space(g);
 }
 
 bool group_awaits_rebuild(const struct group *g)

@@ -28,4 +28,7 @@ void group_discard_batches(struct group *g, uint64_t request, uint64_t queue, ui
 /* Returns how many messages that request has removed, once its pass has ended. */
 uint64_t group_discarded_batches(const struct group *g, uint64_t request);
 
+/* Returns whether readers are better served by the leader, because this replica is damaged or its disk is full. */
+bool group_avoids_readers(const struct group *g);
+
 #endif

@@ -301,17 +301,25 @@ static void ask_next_peer(struct group *g, struct repair *p)
         buf_put_varint(&b, batch_of(p)[i].name.owner);
         buf_put_varint(&b, batch_of(p)[i].name.number);
     }
+    for (const struct content_item *item = batch_of(p); item < batch_of(p) + p->batch_count; item++) {
+        buf_put_le32(&b, item->where.segment);
+        buf_put_le32(&b, item->where.offset);
+        buf_put_le32(&b, item->where.size);
+        buf_put_le64(&b, lacks_copy(item) ? item->checksum : 0);
+        buf_put_u8(&b, (item->label & STORE_LABEL_NAME_SHIFTS) != 0);
+    }
     transfer_send(g, p->awaited, &b, NULL);
     p->asked |= UINT64_C(1) << (p->awaited & 63);
     p->timeout_ms = g->now_ms + ANSWER_TIMEOUT_MS + g->damage.retry_ms + bytes / ANSWER_BYTES_PER_MS;
 }
 
 /* A lagging peer's report of damage has to count, because the damage may keep it from ever catching up. That it lacks
- * the name proves nothing: it may have the message in its log, or under an earlier name. */
+ * the name proves nothing until it has searched: it may have the message in its log, or under an earlier name. */
 static bool counts_from_lagging_peer(struct group *g, uint8_t peer, const struct content_item *item, uint8_t state,
                                      struct slice bytes)
 {
     if (state == COPY_INTACT) return store_item_proves(item, bytes);
+    if (state == COPY_NOWHERE) return !group_transfer_predates_damage(g, peer);
     return state != COPY_ABSENT && !(item->label & STORE_LABEL_NAME_SHIFTS) && !group_transfer_predates_damage(g, peer);
 }
 
@@ -339,6 +347,7 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
         if (r->failed) return;
         p->damaged_on[i] &= ~(UINT64_C(1) << (from & 63)); /* Only its latest answer counts. */
         if (is_behind && !counts_from_lagging_peer(g, from, item, states[i], bytes)) continue;
+        if (is_behind && states[i] == COPY_NOWHERE) states[i] = COPY_DAMAGED;
         p->is_discarded[i] |= states[i] == COPY_DISCARDED;
         p->is_unreadable[i] |= states[i] == COPY_UNREADABLE;
         if (states[i] == COPY_DAMAGED || states[i] == COPY_DISCARDED || states[i] == COPY_UNREADABLE)

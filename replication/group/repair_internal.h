@@ -17,6 +17,7 @@ enum copy_state {
     COPY_INTACT,
     COPY_DISCARDED,  /* a gap; from feature level 13 */
     COPY_UNREADABLE, /* a stream batch with an I/O error; older versions take it for absent */
+    COPY_NOWHERE,    /* A replica that needs a snapshot does not have it under any name. */
 };
 
 /* repair.c */
@@ -24,6 +25,14 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
 
 /* repair_serve.c */
 void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r);
+
+/* repair_search.c */
+/* Returns whether the replica needs a snapshot, and has its messages in segments. The other two functions require that. */
+bool repair_is_left_behind(const struct group *g);
+/* Returns whether the search for a peer's record has ended. `found` then has segment 0 unless there is a copy. */
+bool repair_search_result(struct group *g, struct location remote, uint64_t checksum, struct location *found);
+/* Begins to search for the records that have had no result. */
+void repair_search_start(struct group *g);
 
 /* rebuild.c */
 void rebuild_serve(struct group *g, uint8_t from, struct reader *r);

@@ -11,10 +11,12 @@ struct service {
     bool awaits_copy; /* A snapshot had partly arrived then, and may have intact copies. */
     size_t count;
     struct content_item items[REPAIR_ITEMS_MAX];
+    bool is_searched[REPAIR_ITEMS_MAX]; /* The replica has looked for it under all names. */
 };
 
 static enum copy_state state_of(const struct service *s, const struct content_item *item)
 {
+    if (!item->exists && s->is_searched[item - s->items] && !s->awaits_copy) return COPY_NOWHERE;
     if (!item->exists || (s->awaits_copy && !item->is_intact)) return COPY_ABSENT;
     if (store_item_is_gap(item)) return COPY_DISCARDED;
     if (item->name.kind == CONTENT_STREAM_BATCH && item->label == STORE_LABEL_READ_ERROR) return COPY_UNREADABLE;
@@ -71,6 +73,29 @@ static void on_read(void *arg, const struct err *err)
     answer(s, err ? 0 : count_that_fits(s));
 }
 
+/* A request of version 1.0 has no checksums. */
+static void search_unknown_items(struct service *s, struct reader *r)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        struct content_item *item = &s->items[i];
+        struct location remote;
+        remote.segment = reader_le32(r);
+        remote.offset = reader_le32(r);
+        remote.size = reader_le32(r);
+        uint64_t checksum = reader_le64(r);
+        bool name_shifts = reader_u8(r);
+        if (r->failed) break;
+        s->is_searched[i] = item->name.kind == CONTENT_STREAM_BATCH; /* It has only one name. */
+        if (s->is_searched[i] || (item->exists && !name_shifts)) continue;
+        blob_unref(item->bytes.blob);
+        *item = (struct content_item){.name = item->name};
+        bool has_result = repair_search_result(s->group, remote, checksum, &item->where);
+        item->exists = has_result && item->where.segment;
+        s->is_searched[i] = has_result && !item->exists;
+    }
+    repair_search_start(s->group);
+}
+
 void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
 {
     const struct machine *m = &g->params.machine;
@@ -91,7 +116,9 @@ void repair_serve(struct group *g, uint8_t from, uint64_t id, struct reader *r)
         return;
     }
     g->damage.serving |= bit;
-    s->awaits_copy = group_awaits_copy(g);
+    /* A transfer that has met damage repeats for ever. */
+    s->awaits_copy = group_awaits_copy(g) && !(repair_is_left_behind(g) && g->installs->has_rejected_file);
     m->ops->find_contents(m->self, s->items, count);
+    if (repair_is_left_behind(g)) search_unknown_items(s, r);
     store_read_items(g->params.store, s->items, count, true, on_read, s);
 }

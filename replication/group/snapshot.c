@@ -15,6 +15,7 @@
  * Repairs use the same envelope. A version that does not know these types logs and ignores them.
  *
  *     FETCH  varint count, then u8 kind, varint owner, varint number for each item
+ *            [location, le64 checksum, u8 1 if its name shifts] for each item, which version 1.0 ignores
  *     COPIES varint applied index, varint count, then u8 state, varint size for each item; then all their bytes
  *     MAY_I_REBUILD, REBUILD_PERMIT                    follower -> leader, and back; transfer 0
  *     REBUILD varint least index                       stand-in -> any replica: it asks for an OFFER; transfer 0 */
@@ -170,5 +171,6 @@ void snapshot_close(struct group *g)
     for (unsigned i = 0; i < GROUP_MEMBERS_MAX; i++)
         if (g->installs->out[i].source) outgoing_close(&g->installs->out[i]);
     if (g->installs->receiving) incoming_close(g);
+    mem_free(g->installs->search);
     mem_free(g->installs);
 }

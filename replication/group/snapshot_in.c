@@ -139,6 +139,7 @@ static void want_a_newer_one(struct group *g, const struct err *err, uint32_t re
         installs(g)->pause_ms = pause_ms;
     }
     installs(g)->again_ms = g->now_ms + pause_ms;
+    installs(g)->has_rejected_file |= rejected_file != 0;
     struct buf done = transfer_head(TRANSFER_DONE, in->id);
     if (rejected_file) buf_put_varint(&done, rejected_file);
     transfer_send(g, in->node, &done, NULL);
@@ -304,6 +305,7 @@ static void finish_install(struct group *g)
     store_install(g->params.store);
     g->damage.installs++;
     installs(g)->pause_ms = 0;
+    installs(g)->has_rejected_file = false;
     store_manifest(g->params.store, &m);
     if (g->params.machine.ops->restore(g->params.machine.self, m.machine, &err)) {
         note(g, 0, "transfer_restore_failed error=\"%s\"", err.text);
@@ -337,6 +339,9 @@ void incoming_turn(struct group *g)
         if (in->stage == PLANNING) delta_repeat_requests(in->delta);
     }
     if (in->stage == SAVING_OWN_LOG && !transfer_plan_awaits_own_log(g)) {
+        installs(g)->has_saved_own_log = true;
+        installs(g)->saved_applied = g->applied;
+        installs(g)->saved_last_index = core_last_index(g->core);
         if (transfer_plan_open(g)) in->stage = PLANNING;
         else open_sink(g, buf_slice(&in->manifest));
     }

@@ -81,6 +81,12 @@ struct installs {
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */
     uint64_t pause_ms; /* after the last one that lacked space; 0: none has since the last install */
+
+    bool has_rejected_file; /* since the last install */
+    /* A transfer has made the replica apply and store what it could of its own log, up to these indexes. */
+    bool has_saved_own_log;
+    uint64_t saved_applied, saved_last_index;
+    struct repair_search *search; /* repair_search.c; may be NULL */
 };
 
 /* snapshot.c */

@@ -1,6 +1,7 @@
 /* Marks the damaged files of a store. */
 #include "replication/store/damage.h"
 
+#include "base/hash.h"
 #include "replication/store/store_internal.h"
 #include "replication/sys/flipped_bit.h"
 
@@ -30,6 +31,22 @@ void damage_clear(struct store *store, enum file_damage *mark)
 uint32_t store_damaged_files(const struct store *store)
 {
     return store->damage.files;
+}
+
+bool store_streams_lack_space(const struct store *store)
+{
+    return store->runs.now_ms < store->runs.again_ms;
+}
+
+/* Each snapshot adds one, so the upper half stays free. */
+uint32_t store_random_lineage(uint64_t random)
+{
+    return (uint32_t)hash_u64(random) >> 1;
+}
+
+void store_choose_lineage(struct store *store)
+{
+    if (!store->segments.count) store->lineage = store_random_lineage(store->params.random);
 }
 
 uint64_t store_damaged_dead_bytes(const struct store *store)

@@ -53,6 +53,15 @@ bool store_location_is_unknown(struct location where);
 /* Returns the number of files that are marked as damaged. */
 uint32_t store_damaged_files(const struct store *store);
 
+/* Returns whether the last write to a stream segment has found the disk full. */
+bool store_streams_lack_space(const struct store *store);
+
+/* Returns a lineage for a replica that begins its segments. It is part of their names, so that a file of another replica
+ * cannot be put back in the place of a damaged one: its checksums would be right. */
+uint32_t store_random_lineage(uint64_t random);
+/* Gives a store that has just been opened such a lineage, unless it has segments. */
+void store_choose_lineage(struct store *store);
+
 /* Returns the bytes in damaged segments that no message needs and that a checkpoint cannot free. */
 uint64_t store_damaged_dead_bytes(const struct store *store);
 

@@ -150,6 +150,26 @@ def test_full_disk_waits():
                 assert kit.bodies_of(events) == wanted(count), "the messages are not those that were sent"
 
 
+@pytest.mark.long
+@pytest.mark.limit(180)
+def test_stream_consumer_on_a_full_disk():
+    """A node that cannot store a stream's messages gets them from the leader for its consumers"""
+    bodies = [b"%d" % at + bytes(200000) for at in range(150)]
+    with kit.cluster(settings={**SMALL, "shards": 1, "disk_free_limit.absolute": 0}) as cluster:
+        node = cluster.nodes[2]
+        kit.terminate(node)
+        with small_disk(node, "24m"):
+            kit.start(cluster, node)
+            with kit.connected(cluster.nodes[0]) as connection, kit.connected(node) as reader:
+                kit.declare(connection, "events", arguments={"x-queue-type": "stream"})
+                kit.lead(cluster, "events", cluster.nodes[0])
+                reader.call(1, "basic.qos", prefetch_count=len(bodies))
+                reader.call(1, "basic.consume", queue="events", arguments={"x-stream-offset": "first"})
+                for one in bodies:
+                    kit.publish(connection, "events", [one])
+                    assert (event := reader.poll(60)) and event.body == one, f"message {one[:3]}"
+
+
 def is_low(node):
     return kit.metric(node, "rabbitmq_alarms_free_disk_space_watermark") > 0
 

@@ -650,21 +650,56 @@ def test_half_message_outlasts_blocked_status_checks():
 
 
 @pytest.mark.long
-def test_recover_names_a_server_that_cannot_catch_up():
-    """Damage on the only complete server blocks the other one, so recover offers more than waiting"""
+@pytest.mark.limit(240)
+def test_server_that_is_far_behind():
+    """It supplies a message that it knows by an older name, and does not prevent the discard of one that it never had"""
     with witness_kit.cluster(settings=SMALL) as cluster:
         complete, lagging, _ = cluster.nodes
         with kit.connected(complete) as connection:
             for queue in "traffic", "q":
                 kit.declare(connection, queue)
+            kit.declare(connection, "source", arguments={
+                "x-queue-type": "quorum", "x-overflow": "reject-publish", "x-dead-letter-strategy": "at-least-once",
+                "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing"})
+            kit.publish(connection, "source", [b"renamed message"])
+            kit.wait_for("both have it", lambda: pass_through(connection, 20) or containing(lagging, FILES["queue"], b"renamed message"))
             kit.terminate(lagging)
             kit.wait_for("degraded mode", lambda: witness_kit.logs_degraded(complete))
+            tag = kit.get(connection, "source", no_ack=False).fields["delivery_tag"]
+            connection.send(1, "basic.reject", delivery_tag=tag, requeue=False)
             kit.publish(connection, "q", BODIES)
             for _ in range(60):     # The log must no longer have what the other server lacks.
                 pass_through(connection, 20)
         kit.terminate(complete)
-        damage(complete, FILES["queue"], LOST)
+        for text in LOST, b"renamed message":
+            damage(complete, FILES["queue"], text)
         kit.start(cluster, complete)
         lagging.start()
-        kit.wait_for("the damage is found", lambda: damaged_files(complete))
-        kit.wait_for("the advice", lambda: "If warren@node2 keeps logging" in Tools(cluster).run("warrenctl", "recover", code=65))
+        kit.wait_for("the repair", lambda: containing(complete, FILES["queue"], b"renamed message"), 90)
+
+        def has_caught_up():
+            for item in Api(complete).get(PATH)["messages"]:
+                check_item(item, queue="q", position=1)
+                Api(complete)("DELETE", f"{PATH}/{item['id']}")
+            return kit.has_all(lagging, "q")
+        kit.wait_for("the other server catches up", has_caught_up, 120, 0.5)
+        check_queue_has(cluster, "q", INTACT)
+
+
+@pytest.mark.long
+def test_shovel_waits_at_a_damaged_batch():
+    """A shovel skips nothing that may still be repaired"""
+    with started(1) as (cluster, connection):
+        node = cluster.nodes[0]
+        kit.declare(connection, "events", arguments=STREAM)
+        kit.declare(connection, "copy")
+        kit.publish(connection, "events", BODIES, window=0)
+        damage(node, FILES["stream"], LOST)
+        assert read_stream(node, len(INTACT)) == INTACT, "a consumer skips the batch"
+        Api(node).put("/parameters/shovel/%2F/s", {"value": {
+            "src-uri": "amqp://", "src-queue": "events", "src-predeclared": True, "src-consumer-args": {"x-stream-offset": "first"},
+            "dest-uri": "amqp://", "dest-queue": "copy"}})
+        kit.wait_for("the first message", lambda: kit.queue_facts(node, "copy")["messages"])
+        time.sleep(1)  # for a shovel that would skip
+        damage(node, FILES["stream"], b"}essage 00001")  # This flips the bit back.
+        check_queue_has(cluster, "copy", BODIES)

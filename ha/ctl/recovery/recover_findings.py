@@ -200,20 +200,6 @@ def short_disks(plan: Json) -> list[Finding]:
     return findings
 
 
-def lagging_options(plan: Json, groups: list[Json]) -> list[Option]:
-    """If only damaged replicas are up to date, a lagging one may never catch up, while the repair waits for it."""
-    nodes = set()
-    for group in groups:
-        least = min(one["index"] for one in group["replicas"] if one["damaged"])
-        intact = [one for one in group["replicas"] if not one["damaged"] and not one["witness"]]
-        if all(one["index"] < least for one in intact):
-            nodes |= {name_of(plan, one["node"]) for one in intact}
-    return [Option(f"If {name} keeps logging transfer_write_failed because the sending node's copy is damaged, waiting does not help. "
-                   "Stop that node, keep its data, and remove it. Then run warrenctl recover until the damage is resolved, and only "
-                   "then reset and start the node.", f"the use of the older data on {name}, which may have the last good copy",
-                   recover_command("continue-without", name)) for name in sorted(nodes)]
-
-
 def damaged_data(plan: Json, found: Json) -> list[Finding]:
     """`found` is the reply of GET /api/cluster/damaged-messages."""
     findings, items = [], found["messages"]
@@ -233,8 +219,8 @@ def damaged_data(plan: Json, found: Json) -> list[Finding]:
     known = {item["group"] for item in (*items, *(one for one in found["replicas"] if one["state"] == "no_good_copy"))}
     if groups := [group for group in plan["groups"] if group["group"] not in known and any(one["damaged"] for one in group["replicas"])]:
         findings.append(Finding("repair_running", f"Files of {numbers_of(groups)} are damaged, and Warren is looking for good copies.",
-                                [*start_option(plan), Option("Wait for the repair, and run this command again.", "nothing"),
-                                 *lagging_options(plan, groups)], queues_of(groups)))
+                                [*start_option(plan), Option("Wait for the repair, and run this command again.", "nothing")],
+                                queues_of(groups)))
     return findings
 
 

@@ -173,7 +173,7 @@ static bool can_wait(uint8_t kind)
 }
 
 /* A forwarded message gets a new name when it is set aside. A voter that needs a checkpoint would never learn it, because
- * the damage stops the transfer, and could then no longer agree to a discard. */
+ * the damage stops the transfer, and with version 1.0 could then no longer agree to a discard. */
 static bool has_voter_behind_checkpoint(const struct group_status *status)
 {
     for (uint32_t i = 0; i < status->member_count; i++) {
@@ -190,7 +190,9 @@ bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool 
     struct group_status status;
     if (*noted != record->number) group_verify_damage(h->group);
     *noted = record->number;
-    if (!can_wait(record->code) || !may_set_aside(h, &status) || has_voter_behind_checkpoint(&status)) return false;
+    if (!can_wait(record->code) || !may_set_aside(h, &status)) return false;
+    if (topology_level(h->broker->params.topology) < LEVEL_OF_VERSION_1_1 && has_voter_behind_checkpoint(&status))
+        return false;
     if (!is_lost(h, &(struct content_range){CONTENT_FORWARDED, 0, record->number, 1})) return false;
     struct command_route command = {.topology_index = topology_index(h->broker->params.topology),
                                     .number = record->number,

@@ -3,7 +3,7 @@
 #include "node/queue/leader/large_cache.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/replay.h"
-#include "replication/store/damage.h"
+#include "replication/group/lost.h"
 #include "replication/store/run.h"
 
 enum {
@@ -104,7 +104,7 @@ void read_serve(struct served_read *r)
     list_remove(&r->link);
     if (r->host->broker->now_ms > r->until_ms) read_drop(r);
     else if (kind->can_serve && !kind->can_serve(r)) read_failed(r);
-    else if (!store_damaged_files(r->host->store) || !pass_to_leader(r)) kind->serve(r);
+    else if (!group_avoids_readers(r->host->group) || !pass_to_leader(r)) kind->serve(r);
 }
 
 void read_serve_all(struct list *reads)

@@ -9,6 +9,7 @@
 #include "node/queue/machine/queue_machine.h"
 #include "node/sites/standby/recovery.h"
 #include "replication/group/generation.h"
+#include "replication/store/damage.h"
 #include "replication/store/staged.h"
 #include "router/members.h"
 #include "router/recreation.h"
@@ -200,7 +201,9 @@ static int open_store(struct engine *e, uint32_t id, struct err *err)
                                  .disk = &e->disk,
                                  .failed = on_store_failed,
                                  .arg = e};
-    return store_open(&e->groups[id].store, &store, err);
+    int code = store_open(&e->groups[id].store, &store, err);
+    if (!code) store_choose_lineage(e->groups[id].store);
+    return code;
 }
 
 /* Where a full disk keeps a replica on the list, its manifest goes before the files that it names. Whatever a crash leaves

@@ -1,6 +1,7 @@
 /* Turns a base copy into a replica's checkpoint. Every replica does this at the same entry of its own log, and gives the
  * checkpoint that entry's index and term, so the log continues from it. */
 #include "node/sites/standby/standby_internal.h"
+#include "replication/store/damage.h"
 
 struct standby_adoption {
     struct standby_group *group;
@@ -42,6 +43,8 @@ struct standby_adoption *standby_adoption_begin(struct standby *s, uint32_t grou
     g->machine.stage.fingerprint = g->adoption.id.cut;
     site_machine_encode(&g->machine, &state, NULL);
     buf_put_slice(&state, manifest.machine);
+    uint64_t wall_ms = s->broker->io->clock_ms(s->broker->io->self);
+    manifest.lineage = store_random_lineage(wall_ms << 20 ^ (uint64_t)group << 8 ^ s->broker->params.node);
     manifest.index = g->adoption.index;
     manifest.term = g->adoption.term;
     manifest.configuration = group_configuration(g->group, &manifest.configuration_index);

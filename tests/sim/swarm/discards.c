@@ -3,16 +3,9 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/machine/walk.h"
 #include "replication/store/store_internal.h"
-#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/wire.h"
 
 enum { GAP_MS = 300, STEP_MS = 20, OPERATOR_DELAY_MS = 2000 /* Often the message is set aside first. */ };
-enum { LAG_CHECK_MS = 10000, SET_ASIDE_MS = 10 * 60 * 1000 /* docs/reference/damage.md */ };
-
-struct flipped_bit {
-    char path[STORE_PATH_MAX];
-    uint64_t offset;
-};
 
 struct discards {
     struct swarm *s;
@@ -22,8 +15,6 @@ struct discards {
     struct discard_request requests[SIM_NODES_MAX + 1]; /* of each node; the ID is 0 until the message is listed */
     uint64_t last_request;
     struct content_name name; /* that the message had when it was damaged */
-    struct flipped_bit flipped[SIM_NODES_MAX + 1];
-    uint64_t lag_check_ms, checked_index;
 };
 
 struct discards *discards_create(struct swarm *s)
@@ -132,11 +123,10 @@ static const struct message *read_message(struct discards *d, uint8_t node, stru
 
 static void damage_copy(struct discards *d, uint8_t node, struct location where)
 {
-    struct flipped_bit *bit = &d->flipped[node];
+    char path[STORE_PATH_MAX];
     struct store *store = engine_store(engine_of(d, node), d->group);
-    segment_path(store, segment_find(store, where.segment), bit->path);
-    bit->offset = where.offset + random_below(d->s->random, where.size);
-    disk_flip(d->s->w->nodes[node]->disk, bit->path, bit->offset);
+    segment_path(store, segment_find(store, where.segment), path);
+    disk_flip(d->s->w->nodes[node]->disk, path, where.offset + random_below(d->s->random, where.size));
     if (read_message(d, node, where)) world_fail(d->s->w, "node %u reads a damaged message", node);
 }
 
@@ -163,7 +153,6 @@ static void damage_any(struct discards *d)
     history_message(&s->history, message->id)->is_damaged = true;
     s->is_discarding = true;
     d->name = choice.name;
-    d->lag_check_ms = d->checked_index = 0;
     d->next_ms = swarm_soon_ms(s, OPERATOR_DELAY_MS);
 }
 
@@ -178,38 +167,6 @@ static void take_from_list(struct discards *d, uint8_t node)
     for (unsigned each = 0; each <= SIM_NODES_MAX; each++)
         d->requests[each] =
             (struct discard_request){.group = d->group, .id = d->last_request, .range = items[0].removed};
-}
-
-static bool has_replica_before(const struct discards *d, uint64_t index)
-{
-    struct group_status status;
-    for (uint8_t node = 1; node <= d->s->w->node_count; node++) {
-        if (!engine_of(d, node)) continue;
-        group_status(node_group(d->s->w->nodes[node], d->group), &status);
-        if (status.applied_index < index) return true;
-    }
-    return false;
-}
-
-/* Warren refuses the discard while a stuck replica knows the message only by an earlier name (see the known issues).
- * In that case alone, the operator puts a copy of the leader's file back, from which the others must recover. */
-static void restore_if_refused(struct discards *d)
-{
-    struct group_status status;
-    struct content_item item = {.name = d->name};
-    uint8_t leader = world_leader_of(d->s->w, d->group, &status);
-    if (swarm_now_ms(d->s) < d->lag_check_ms || !leader || !engine_of(d, leader)) return;
-    machine_find_contents(node_queues(d->s->w->nodes[leader], d->group), &item, 1);
-    blob_unref(item.bytes.blob);
-    bool is_refused = !item.exists && has_replica_before(d, d->checked_index);
-    d->checked_index = status.applied_index;
-    d->lag_check_ms = swarm_now_ms(d->s) + LAG_CHECK_MS;
-    const struct flipped_bit *bit = &d->flipped[leader];
-    if (!exception_if("file-put-back", is_refused) || !disk_flip(d->s->w->nodes[leader]->disk, bit->path, bit->offset))
-        return;
-    world_say(d->s->w, "the operator puts the damaged file of node %u back", leader);
-    d->lag_check_ms = NEVER;
-    d->s->retry_by_ms = swarm_now_ms(d->s) + SET_ASIDE_MS;
 }
 
 /* A failed sync that was armed earlier can restart a node, which then forgets the damage until it reads the message. */
@@ -229,7 +186,6 @@ static bool may_have_forgotten_damage(struct discards *d)
 static void take_step(struct discards *d)
 {
     bool is_damaged = false;
-    restore_if_refused(d);
     for (uint8_t node = 1; node <= d->s->w->node_count; node++) {
         if (!engine_of(d, node)) continue;
         is_damaged |= store_damaged_files(engine_store(engine_of(d, node), d->group)) > 0;

@@ -34,7 +34,6 @@ struct swarm {
     struct mover_client *movers[PLAN_VHOSTS_MAX];
     struct inspector *inspector;
     struct discards *discards;
-    uint64_t retry_by_ms; /* when a dead letter that was set aside and then restored has been tried again */
     bool is_discarding;   /* A message is damaged, so a replica that fell behind could not be sent a checkpoint. */
     struct temporary *exclusive, *non_durable; /* NULL unless the plan has such queues. */
     struct fleet *fleet;                       /* the MQTT clients; NULL without --mqtt */

@@ -92,6 +92,7 @@ static bool is_lost_after(struct bench *b, uint8_t first, uint8_t later)
 static void damage_on_a_lagging_peer_counts(void **state)
 {
     assert_true(is_lost_after(*state, COPY_DAMAGED, COPY_DAMAGED));
+    assert_true(is_lost_after(*state, COPY_ABSENT, COPY_NOWHERE));
 }
 
 static void a_lagging_peer_that_may_have_a_copy_prevents_the_loss(void **state)
