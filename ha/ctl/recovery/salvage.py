@@ -58,8 +58,8 @@ def option(report: Json) -> Option:
                   _losses(report), recover_command("salvage", "--offline"))
 
 
-def _export_unnamed(report: Json, group: int) -> Path:
-    """Exports the queues whose declarations are lost, without the rest of their Raft group."""
+def _export_unnamed(report: Json, group: int) -> Path | None:
+    """Exports the queues whose declarations are lost, without the rest of their Raft group. Returns None if they are empty."""
     path = Path(report["originals"], f"unnamed-{group}.jsonl")
     with (open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file,
           start_warrend(["--export-replica", f"{report['data_dir']}/groups/{group}", "--skip-damaged"]) as warrend):
@@ -76,13 +76,15 @@ def _export_unnamed(report: Json, group: int) -> Path:
                                   b"with warrend --export-replica before you start the node. That has just failed: %s"
                                   % (report["unnamed_in"], complaint))
         file.write(json.dumps({"type": "end", "messages": messages}).encode() + b"\n")
-    return path
+    if not messages:
+        path.unlink()
+    return path if messages else None
 
 
 def run(node_arguments: list[str]) -> tuple[str, Json]:
     """Salvages the node, and returns the result for people and for programs."""
     report = dict(json.loads(run_warrend([*node_arguments, "--salvage", "apply"])))
-    report["exports"] = [str(_export_unnamed(report, group)) for group in report["unnamed_in"]]
+    report["exports"] = [str(path) for group in report["unnamed_in"] if (path := _export_unnamed(report, group))]
     lines = [f"The data in {report['data_dir']} is usable again. Start the node.", f"Lost: {_losses(report)}"]
     if os.path.isdir(report["originals"]):
         lines.append(f"The damaged files are in {report['originals']}.")

@@ -167,7 +167,8 @@ static int mend(struct salvage *s)
 static void report_group(struct salvage *s, uint32_t id)
 {
     const struct salvaged_group *g = &s->groups[id];
-    if (g->unnamed.count) json_array_append_new(json_object_get(s->report, "unnamed_in"), json_integer(id));
+    if (g->unnamed.count || (id && g->manifest.index && s->has_lost_definitions))
+        json_array_append_new(json_object_get(s->report, "unnamed_in"), json_integer(id));
     if (!replica_is_here(&g->replica) || !(s->damaged_logs >> (id % s->settings->shard_count) & 1)) return;
     json_t *queues = json_array();
     const struct queue_record *queue;

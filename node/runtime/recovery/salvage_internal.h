@@ -32,6 +32,7 @@ struct salvage {
     uint64_t damaged_logs, damaged_lists; /* a bit for each shard */
     struct topology *topology;
     uint64_t last_named_queue; /* Higher IDs in the old logs belong to lost declarations. */
+    bool has_lost_definitions; /* Even a queue that no log mentions may have lost its name. */
     uint64_t recovery_id;
     json_t *report;
     struct err *err;

@@ -138,6 +138,7 @@ static int continue_meta_group(struct rewrite *w)
     struct salvage *s = w->salvage;
     int code = salvage_load_topology(s, w->log);
     if (code) return code;
+    s->has_lost_definitions = w->next < w->remains->count || !s->groups[0].manifest.index;
     s->last_named_queue = topology_last_queue_id(s->topology);
     for (uint32_t id = 1; id < s->group_count; id++) salvage_find_unnamed(s, id);
     if (!skip_queue_ids(w)) return 0;
