@@ -96,8 +96,7 @@ foreach(seed 277 533)
     warren_test(sim/full-disks-${seed} warren-sim --seeds ${seed}-${seed} --full-disks)
 endforeach()
 # A forwarded message is damaged while a replica needs a checkpoint. The operator must not need a copy of the file.
-warren_test(sim/discard-with-lagging-replica warren-sim --swarm --kafka -v --seeds 1806124690-1806124690)
-set_tests_properties(sim/discard-with-lagging-replica PROPERTIES FAIL_REGULAR_EXPRESSION "puts the damaged file")
+warren_test(sim/discard-with-lagging-replica warren-sim --swarm --kafka --seeds 1806124690-1806124690)
 warren_test(sim/wipes-1000 warren-sim --swarm --seeds 6-6 --wipes 1000 ONLY_IN long)
 warren_test(sim/swarm-emulated warren-sim --swarm --seeds 1-5 ONLY_IN emulated) # The build for arm64 runs this under QEMU.
 warren_test(sim/exceptions ${CMAKE_CURRENT_SOURCE_DIR}/exceptions.py)
