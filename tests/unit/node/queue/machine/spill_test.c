@@ -164,7 +164,7 @@ static int expect_walked(void *arg, const struct walked_record *record, struct e
     (void)err;
     r->bench->machine.ops->find_contents(r->bench->queues, &item, 1);
     for (struct reader ids = reader_of(record->targets); reader_left(&ids);)
-        lanes |= 1U << (reader_le64(&ids) - FIRST_TARGET);
+        lanes |= 1U << ((reader_le64(&ids) - FIRST_TARGET) % TARGETS);
     assert_int_equal(r->lanes[read_serial(r->bench, item.bytes, item.where)], lanes);
     blob_unref(item.bytes.blob);
     assert_true(!lanes || record->number > r->last_walked);

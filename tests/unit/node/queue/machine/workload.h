@@ -95,6 +95,7 @@ static inline void put_any_message(const struct workload *w, struct chunk_writer
     if (!die(w, 4, 4)) marks.key = any_name(w, 5);
     if (!die(w, 6, 4)) marks.producer = any_name(w, 7);
     uint64_t value = store == ENQUEUE_STORE_DELAY ? die(w, 8, 3000) : 2;
+    if (store == ENQUEUE_STORE_HALF) value = 0; /* as in version 1.0; any other value names a backend */
     enqueue_store_put(&stores, &(struct enqueue_store){store, value, any_name(w, 9), any_owner(w)});
     marks.stores = buf_slice(&stores);
     if (store == ENQUEUE_STORE_HALF) {
