@@ -2,6 +2,7 @@
  * each publisher every confirmed message is there once and in order, unless retention has dropped it. */
 #include <stdio.h>
 
+#include "node/queue/machine/offset_gaps.h"
 #include "tests/sim/sim.h"
 
 #define PAST_MS ((uint64_t)SIM_CLOCK_BASE_MS / 2)
@@ -18,13 +19,14 @@ struct seen {
 struct log_book {
     struct world *w;
     unsigned log;
-    struct seen *seen; /* by offset */
+    struct seen *seen; /* by position_of() */
     size_t seen_capacity;
-    uint64_t end; /* behind the last offset that was read */
+    uint64_t end; /* behind the last position that was read */
     bool *confirmed[SIM_LOG_PUBLISHERS + 1];
     size_t confirmed_capacity[SIM_LOG_PUBLISHERS + 1];
     uint64_t last_confirmed[SIM_LOG_PUBLISHERS + 1];
     uint64_t first, next; /* as far as any replica has got */
+    struct offset_gaps gaps;
 };
 
 struct log_book *log_book_create(struct world *w, unsigned log)
@@ -39,6 +41,7 @@ void log_book_destroy(struct log_book *b)
 {
     for (unsigned p = 0; p <= SIM_LOG_PUBLISHERS; p++) mem_free(b->confirmed[p]);
     mem_free(b->seen);
+    mem_free(b->gaps.items);
     mem_free(b);
 }
 
@@ -63,16 +66,23 @@ uint64_t log_book_last_confirmed(const struct log_book *b, uint8_t publisher)
     return b->last_confirmed[publisher];
 }
 
+/* Returns the number of messages before the offset. */
+static uint64_t position_of(const struct log_book *b, uint64_t offset)
+{
+    return offset_gaps_count_messages(&b->gaps, 0, offset);
+}
+
 void log_book_read(struct log_book *b, uint64_t offset, uint8_t publisher, uint64_t id, uint8_t part)
 {
-    b->seen = reach(b->seen, &b->seen_capacity, offset + 1, sizeof *b->seen);
-    struct seen *s = &b->seen[offset];
+    uint64_t position = position_of(b, offset);
+    b->seen = reach(b->seen, &b->seen_capacity, position + 1, sizeof *b->seen);
+    struct seen *s = &b->seen[position];
     if (!s->publisher) *s = (struct seen){id, publisher, part};
     if (s->publisher != publisher || s->id != id || s->part != part)
         world_fail(b->w, "log %u has message %llu/%u of publisher %u at %llu for one reader, %llu/%u of %u for another",
                    b->log, (unsigned long long)s->id, s->part, s->publisher, (unsigned long long)offset,
                    (unsigned long long)id, part, publisher);
-    if (offset >= b->end) b->end = offset + 1;
+    if (position >= b->end) b->end = position + 1;
 }
 
 bool log_book_has_stamps(const struct log_book *b)
@@ -89,8 +99,8 @@ uint64_t log_book_stamp_ms(unsigned log, uint64_t id)
 /* A batch keeps its timestamp, unless that is in the future or before that of the previous batch. */
 void log_book_read_stamp(struct log_book *b, uint64_t offset, uint64_t stamp_ms)
 {
-    struct seen *s = &b->seen[offset];
-    uint64_t previous_ms = offset ? s[-1].stamp_ms : PAST_MS; /* 0: nobody has read it */
+    struct seen *s = &b->seen[position_of(b, offset)];
+    uint64_t previous_ms = s > b->seen ? s[-1].stamp_ms : PAST_MS; /* 0: nobody has read it */
     bool is_right = stamp_ms < FUTURE_MS && (!s->stamp_ms || s->stamp_ms == stamp_ms);
     if (log_book_has_stamps(b) && b->log) {
         uint64_t own_ms = log_book_stamp_ms(b->log, s->id);
@@ -117,12 +127,17 @@ void log_book_look(struct log_book *b)
         if (!queues || !queue_machine_log(queues, q->id, &first, &next)) continue;
         if (first > b->first) b->first = first;
         if (next > b->next) b->next = next;
+        const struct offset_gaps *gaps = queue_machine_offset_gaps(queues, q->id);
+        for (; b->gaps.count < gaps->count; b->gaps.count++) {
+            b->gaps.items = mem_grow(b->gaps.items, &b->gaps.capacity, gaps->count, sizeof *gaps->items);
+            b->gaps.items[b->gaps.count] = gaps->items[b->gaps.count];
+        }
     }
 }
 
-bool log_book_may_skip(const struct log_book *b, uint64_t to)
+bool log_book_may_skip(const struct log_book *b, uint64_t from, uint64_t to)
 {
-    return to <= b->first;
+    return to <= b->first || position_of(b, from) == position_of(b, to);
 }
 
 bool log_book_is_read(const struct log_book *b, uint64_t next)
@@ -144,8 +159,9 @@ void log_book_judge(const struct log_book *b)
     struct seen last[SIM_LOG_PUBLISHERS + 1] = {0};
     bool sure[SIM_LOG_PUBLISHERS + 1]; /* nothing was dropped since */
     memset(sure, true, sizeof sure);
-    for (uint64_t offset = 0; offset < b->next && !b->w->failed; offset++) {
-        const struct seen *s = offset < b->end ? &b->seen[offset] : NULL;
+    for (uint64_t offset = 0, position = 0; offset < b->next && !b->w->failed; offset++, position++) {
+        offset = offset_gaps_skip(&b->gaps, offset);
+        const struct seen *s = position < b->end ? &b->seen[position] : NULL;
         if (!s || !s->publisher) {
             memset(sure, false, sizeof sure);
             if (offset >= b->first)

@@ -268,7 +268,7 @@ static void delivered(struct log_client *c, const struct stream_frame *f)
     }
     log_book_look(c->book);
     if (c->placed && chunk.offset != c->offset &&
-        (chunk.offset < c->offset || !log_book_may_skip(c->book, chunk.offset)))
+        (chunk.offset < c->offset || !log_book_may_skip(c->book, c->offset, chunk.offset)))
         world_fail(c->w, "%s of log %u wants %llu and gets %llu", c->name, c->log, (unsigned long long)c->offset,
                    (unsigned long long)chunk.offset);
     c->offset = chunk.offset;

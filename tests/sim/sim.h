@@ -351,7 +351,7 @@ bool log_book_has_stamps(const struct log_book *b);
 uint64_t log_book_stamp_ms(unsigned log, uint64_t id); /* of a batch that begins with this publishing ID */
 void log_book_read_stamp(struct log_book *b, uint64_t offset, uint64_t stamp_ms); /* after log_book_read() */
 void log_book_look(struct log_book *b);                                           /* at the replicas: what is there */
-bool log_book_may_skip(const struct log_book *b, uint64_t to);
+bool log_book_may_skip(const struct log_book *b, uint64_t from, uint64_t to);
 bool log_book_is_read(const struct log_book *b, uint64_t next);
 void log_book_judge(const struct log_book *b); /* at rest */
 

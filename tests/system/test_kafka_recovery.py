@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 import backup_kit
@@ -29,6 +29,7 @@ from test_recreation import force, group_of
 from test_standby import Site, pair, prepared_site, wait_caught_up
 
 PARTIAL = 3
+GAP_MIN = 1 << 32
 API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
 RETENTION = {"retention.ms": "123456789"}
 # Only Kafka's own format has binary keys, null values and repeated headers.
@@ -56,7 +57,7 @@ def check_topic(address: str, config: dict[str, str] = RETENTION) -> None:
     assert {key: reply.result()[key].value for key in config} == config
 
 
-def check_contents(address: str, deleted: int = 0) -> None:
+def check_contents(address: str, deleted: int = 0, has_gap: bool = False) -> None:
     """Checks what fill() has stored. The offsets have moved down by `deleted`."""
     check_topic(address)
     assert fields(read(address, "orders", len(RECORDS) - deleted)) == RECORDS[deleted:]
@@ -64,7 +65,27 @@ def check_contents(address: str, deleted: int = 0) -> None:
     with consumer(address, "billing") as member:
         member.subscribe(["orders"])
         assert fields(take(member, 3)) == RECORDS[7:]
-    assert produce(address, "orders", [b"next"]) == [len(RECORDS) - deleted]
+    offset, = produce(address, "orders", [b"next"])
+    assert offset > GAP_MIN if has_gap else offset == len(RECORDS) - deleted
+
+
+def check_gap(cluster: Any) -> None:
+    """Partition 0 has one record after its gap. Partition 1 has none yet. Readers at offset 15 have read lost records."""
+    node, api = cluster.nodes[0], Api(cluster.nodes[0])
+    stream = api.get("/queues/%2F/orders-0")
+    (gap, first_new), = stream["offset_gaps"]
+    assert (gap, stream["messages"], api.get("/kafka/groups/%2F/billing")["lag"]) == (10, 11, 4)
+    with consumer(cluster.kafka, auto_offset_reset="error") as client:
+        client.assign([TopicPartition("orders", partition, 15) for partition in OFFSETS])
+        assert take(client, 1)[0].offset() == first_new
+        produce(cluster.kafka, "orders", [b"first"], 1)
+        assert take(client, 1)[0].value() == b"first"
+    for offset, count in (9, 2), (15, 1):
+        request = {"count": 5, "encoding": "auto", "ackmode": "ack_requeue_true", "offset": offset}
+        assert len(api.post("/queues/%2F/orders-0/get", request).json) == count
+    path = cluster.dir / "orders.jsonl"
+    ctl(node, "export_messages", path, "--queue", "orders-0")
+    assert [line["offset"] for line in map(json.loads, path.read_text().splitlines()) if "offset" in line] == [*range(10), first_new]
 
 
 def test_backup() -> None:
@@ -76,7 +97,8 @@ def test_backup() -> None:
             take(member, 1)
             backup_kit.back_up(old.nodes[0], old.dir / "backup")
         backup_kit.restore_and_resume(new.nodes[0], old.dir / "backup")
-        check_contents(new.kafka)
+        check_contents(new.kafka, has_gap=True)
+        check_gap(new)
 
 
 def delete_records(address: str, before: int) -> None:
@@ -140,7 +162,7 @@ def test_point_in_time() -> None:
         object_stores.wait_archived(node)
         store.ctl(new.nodes[0], "restore", object_stores.URL, "--at", moment)
         backup_kit.resume(new.nodes[0])
-        check_contents(new.kafka)
+        check_contents(new.kafka, has_gap=True)
 
 
 def test_definitions_and_messages() -> None:
@@ -229,13 +251,14 @@ def test_failback() -> None:
         a.wait_healthy("member")
         ctl(a.first, "standby", "export", a.made.dir / "missed.jsonl", "--primary", f"http://127.0.0.1:{b.first.http_port}")
         ctl(b.first, "standby", "import", a.made.dir / "missed.jsonl")
-        assert committed(b.made.kafka, "billing", "orders", 2) == {0: 11, 1: 0}
-        assert read(b.made.kafka, "orders", 1, offset=11)[0].value() == b"unread"
+        unread = read(b.made.kafka, "orders", 2, offset=len(RECORDS))[1]
+        assert unread.value() == b"unread"
+        assert committed(b.made.kafka, "billing", "orders", 2) == {0: unread.offset(), 1: 0}
 
 
 @pytest.mark.long
 def test_forced_recovery() -> None:
-    """A group that has read records which a forced recovery loses does not skip those that get their offsets"""
+    """A consumer or group that has read records which a forced recovery loses does not skip new ones"""
     with kafka_cluster(3) as cluster:
         survivor, *others = cluster.nodes
         create_topic(survivor.kafka, "orders")
@@ -253,7 +276,8 @@ def test_forced_recovery() -> None:
         kit.terminate(*others)
         assert force(survivor, "--groups", str(raft_group)).returncode == 0
         kit.start(cluster, *cluster.nodes)
-        assert produce(survivor.kafka, "orders", kit.numbered(6))[0] == 2
+        assert produce(survivor.kafka, "orders", kit.numbered(6))[0] > GAP_MIN
+        assert [one.value() for one in read(survivor.kafka, "orders", 6, offset=5)] == kit.numbered(6)
         assert [committed(survivor.kafka, group, "orders")[0] for group in [*GROUPS, "slow"]] == [2, 2, 2, 2, 1]
         for group in GROUPS:
             commit(survivor.kafka, group, "orders", {0: 7})

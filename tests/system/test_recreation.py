@@ -257,3 +257,4 @@ def test_a_shovel_reads_a_recreated_stream_from_its_start():
         with kit.connected(node) as connection:
             kit.publish(connection, "events", [b"the same body"] * 4)
         kit.wait_for("the new messages", lambda: depth(dest.first, "out") == 7)
+        kit.wait_for("new offsets", lambda: Api(node).get("/queues/%2F/events").get("first_offset", 0) > 1 << 32)

@@ -59,7 +59,10 @@ def reader_lines(call: typing.Any, queue: Json) -> typing.Iterator[str]:
     for reader in behind[:NAMED_MAX]:
         channel = reader["channel_details"]
         client = client_text(channel.get("connection_name"), channel.get("number") or None, channel.get("user"), channel.get("node"))
-        stored_ms = stored_at_ms(call, queue, max(0, queue.get("next_offset", 0) - reader["offset_lag"]))
+        offset = queue.get("next_offset", 0) - reader["offset_lag"]
+        for first, end in reversed(queue.get("offset_gaps", [])):
+            offset -= end - first if offset < end else 0
+        stored_ms = stored_at_ms(call, queue, max(0, offset))
         age = f" Its oldest unread message has waited for {duration(max(0, int(time.time() * 1000) - stored_ms))}." if stored_ms else ""
         yield f"Consumer '{reader['consumer_tag']}' on {client} is {plural(reader['offset_lag'], 'message')} behind.{age}"
     if len(behind) > NAMED_MAX:

@@ -129,8 +129,10 @@ class Clients:
         if not queue or queue["type"] != "stream":
             return {}
         read = list(itertools.accumulate(self.counts[stream]))
-        has_only_imports = queue.get("next_offset") == shared + read[-1]
-        return {offset: min(offset, shared - 1) + (count if has_only_imports else 0) for offset, count in zip(self.bounds[stream], read)}
+        first_new = dict(queue.get("offset_gaps", [])).get(shared, shared)
+        has_only_imports = queue.get("next_offset") == first_new + read[-1]
+        return {offset: min(offset, shared - 1) + (first_new - shared + count if has_only_imports and count else 0)
+                for offset, count in zip(self.bounds[stream], read)}
 
     def _store_offsets(self, stream: Destination, offsets: dict[str, int]) -> None:
         current = self.api.get(path_of("stream", *stream, "tracking"))["offsets"]

@@ -90,7 +90,7 @@ static json_t *lost_json(const struct topology *t, uint32_t group, const struct 
     if (damaged->kind == CONTENT_QUEUED) json_put(o, "priority", json_number(damaged->first >> CONTENT_PRIORITY_SHIFT));
     json_put(o, "position", json_number(content_position(damaged->kind, damaged->first)));
     json_put(o, "messages", json_number(damaged->count));
-    json_put(o, "discards", json_number(lost->removed.count));
+    json_put(o, "discards", json_number(lost->removed.count - lost->unused_offsets));
     if (lost->is_prefix) json_put(o, "discards_below_offset", json_number(lost->removed.first + lost->removed.count));
     return o;
 }

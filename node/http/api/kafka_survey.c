@@ -88,9 +88,9 @@ static void add_lag(json_t *sums, const char *key, json_t *lag)
 }
 
 /* `end` is UINT64_MAX if it is unknown. `row` may be NULL. */
-static void put_lag(json_t *group, json_t *row, struct slice topic, uint64_t offset, uint64_t end)
+static void put_lag(json_t *group, json_t *row, struct slice topic, uint64_t offset, uint64_t end, const json_t *gaps)
 {
-    json_t *lag = end == UINT64_MAX ? json_null() : json_number(end > offset ? end - offset : 0);
+    json_t *lag = end == UINT64_MAX ? json_null() : json_number(log_lag(gaps, offset, end));
     json_t *key = json_key(topic);
     if (row) json_put(row, "end_offset", end == UINT64_MAX ? json_null() : json_number(end));
     if (row) json_put(row, "lag", json_incref(lag));
@@ -173,7 +173,8 @@ static void describe_offset(struct survey *v, struct reader *r)
     struct kafka_group_offset offset;
     CHECK(kafka_group_offset_next(r, &offset));
     struct slice stream = reader_counted(r);
-    uint64_t end = log_use_of(&v->streams, offset.stream)->end;
+    const struct log_use *use = log_use_of(&v->streams, offset.stream);
+    uint64_t end = use->end;
     json_t *row = NULL;
     if (v->has_details || end == UINT64_MAX) {
         row = partition_json(offset.topic, offset.partition);
@@ -187,7 +188,7 @@ static void describe_offset(struct survey *v, struct reader *r)
         json_put(row, "member_id", owner ? json_incref(owner) : json_null());
     }
     if (end == UINT64_MAX) json_put(row, LOG_ID, json_number(offset.stream));
-    else put_lag(v->group, row, offset.topic, (uint64_t)offset.offset, end);
+    else put_lag(v->group, row, offset.topic, (uint64_t)offset.offset, end, use->gaps);
 }
 
 json_t *kafka_survey_here(struct http *h, const json_t *task)
@@ -234,10 +235,10 @@ static void complete_group(json_t *group, const json_t *ends)
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         if (!json_object_get(row, LOG_ID)) continue;
-        const json_t *end = log_end_take(ends, row);
+        const json_t *gaps, *end = log_end_take(ends, row, &gaps);
         put_lag(group, row, slice_json(json_object_get(row, "topic")),
                 (uint64_t)json_integer_value(json_object_get(row, "offset")),
-                end ? (uint64_t)json_integer_value(end) : UINT64_MAX);
+                end ? (uint64_t)json_integer_value(end) : UINT64_MAX, gaps);
     }
     if (!json_object_get(group, "members")) json_object_del(group, "offsets");
 }

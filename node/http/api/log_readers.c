@@ -55,7 +55,7 @@ static void put_readers(json_t *queue, const json_t *nodes)
     }
     json_put(queue, "readers", readers);
     json_put(queue, "consumers", json_number(count));
-    json_put(queue, "max_offset_lag", json_number(end - lowest));
+    json_put(queue, "max_offset_lag", json_number(log_lag(json_object_get(queue, "offset_gaps"), lowest, end)));
 }
 
 void log_readers_put(struct request *r, struct log_readers *readers, json_t *queue)
@@ -93,7 +93,8 @@ json_t *log_ends_here(struct http *h, struct slice ids)
     for (size_t i = 0; i < uses.count; i++) {
         if (uses.items[i].end == UINT64_MAX) continue;
         snprintf(id, sizeof id, "%llu", (unsigned long long)uses.items[i].queue);
-        json_put(ends, id, json_number(uses.items[i].end));
+        json_t *next = json_number(uses.items[i].end);
+        json_put(ends, id, uses.items[i].gaps ? json_pack("[o, O]", next, uses.items[i].gaps) : next);
     }
     log_uses_close(&uses);
     return ends;
@@ -125,11 +126,13 @@ json_t *log_ends_find(struct http *h, const json_t *readers)
     return ends;
 }
 
-const json_t *log_end_take(const json_t *ends, json_t *reader)
+const json_t *log_end_take(const json_t *ends, json_t *reader, const json_t **gaps)
 {
     char id[24];
     snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(reader, LOG_ID));
-    return json_object_get(ends, id);
+    const json_t *entry = json_object_get(ends, id);
+    *gaps = json_array_get(entry, 1);
+    return *gaps ? json_array_get(entry, 0) : entry;
 }
 
 void log_lags_put(struct request *r, json_t *readers)
@@ -140,9 +143,10 @@ void log_lags_put(struct request *r, json_t *readers)
         if (!json_object_get(o, LOG_ID)) continue;
         if (!ends) ends = log_ends_find(r->http, readers);
         uint64_t next = take_number(o, LOG_PLACE);
-        uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, o));
+        const json_t *gaps;
+        uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, o, &gaps));
         json_put(o, "offset", json_number(next ? next - 1 : 0)); /* the last one that it got */
-        json_put(o, "offset_lag", json_number(end > next ? end - next : 0));
+        json_put(o, "offset_lag", json_number(log_lag(gaps, next, end)));
     }
     json_decref(ends);
 }

@@ -111,7 +111,7 @@ json_t *queue_replay_here(struct http *h, const json_t *question)
     if (!r->counts) json_put(answer, "target_behind", json_boolean(r->waiting));
     json_put(answer, "next", over ? json_null() : json_number(r->next.offset));
     json_put(answer, "until", json_number(r->end.offset));
-    json_put(answer, "left", json_number(over ? 0 : r->end.offset - r->next.offset));
+    json_put(answer, "left", json_number(r->left));
     return answer;
 }
 

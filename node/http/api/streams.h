@@ -11,8 +11,9 @@ void log_lags_put(struct request *r, json_t *readers);
 /* Returns a new object with the next offsets of the streams that the rows name by LOG_ID. It asks other nodes only for
  * streams without a replica here. */
 json_t *log_ends_find(struct http *h, const json_t *readers);
-/* Removes the row's LOG_ID, and returns that stream's entry in `ends`, which is borrowed, or NULL. */
-const json_t *log_end_take(const json_t *ends, json_t *reader);
+/* Removes the row's LOG_ID, and returns that stream's next offset from `ends`, or NULL. Sets `gaps` for log_lag(). Both
+ * are borrowed. */
+const json_t *log_end_take(const json_t *ends, json_t *reader, const json_t **gaps);
 
 /* streams.c: clients of the stream protocol that are on this node; new. As /api/stream/consumers and /publishers have them,
  * the first with LOG_ID and LOG_PLACE. */

@@ -8,6 +8,7 @@
 #include "node/http/request/listing.h"
 #include "node/http/state/peers.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/trace.h"
 #include "node/sites/backup/export_line.h"
 #include "router/members.h"
@@ -48,7 +49,8 @@ static void add_replay_copies(const struct survey *v, const struct queue_record 
 {
     uint64_t first, next;
     if (!queue_machine_log(v->machine, q->id, &first, &next)) return;
-    json_t *source = add(v, MESSAGE_REPLAY, q->id, q->name, next - first);
+    uint64_t count = offset_gaps_count_messages(queue_machine_offset_gaps(v->machine, q->id), first, next);
+    json_t *source = add(v, MESSAGE_REPLAY, q->id, q->name, count);
     json_set_u64(source, "end", next);
     json_set_u64(source, "exclusive", q->exclusive);
 }

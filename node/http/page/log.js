@@ -9,6 +9,10 @@ const age = milliseconds => (milliseconds ? duration(Date.now() - milliseconds) 
 
 export const behind = lag => (lag ? h("span", {className: "warn"}, count(lag)) : h("span", {className: "good"}, "0"));
 
+/** Counts the messages from the offset `next` on. */
+const unread = (q, next) =>
+    (q.offset_gaps ?? []).reduce((lag, [first, end]) => lag - Math.max(0, end - Math.max(first, next)), Math.max(0, q.next_offset - next));
+
 export function logCards(q) {
     return [
         card("messages", count(q.messages)),
@@ -52,7 +56,7 @@ export async function logReaders(q, mayReset) {
             table(stored, [
                 {title: "Name", name: true, cell: s => s.name},
                 {title: "Offset", number: true, cell: s => count(s.offset)},
-                {title: "Offset lag", number: true, cell: s => behind(Math.max(0, q.next_offset - 1 - s.offset))},
+                {title: "Offset lag", number: true, cell: s => behind(unread(q, s.offset + 1))},
             ]),
             mayReset && resetForm(q, stored.map(one => one.name)),
         ],

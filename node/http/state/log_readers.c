@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "node/http/state/shards.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/port/readers.h"
 
 struct walk {
@@ -24,9 +25,31 @@ struct log_use *log_use_of(struct log_uses *u, uint64_t queue)
     return &u->items[low];
 }
 
+json_t *log_gaps_json(const struct queue_machine *m, uint64_t queue)
+{
+    const struct offset_gaps *gaps = queue_machine_offset_gaps(m, queue);
+    json_t *list = gaps->count ? json_array() : NULL;
+    for (size_t i = 0; i < gaps->count; i++)
+        json_array_append_new(list,
+                              json_pack("[I, I]", (json_int_t)gaps->items[i].first, (json_int_t)gaps->items[i].end));
+    return list;
+}
+
+uint64_t log_lag(const json_t *gaps, uint64_t next, uint64_t end)
+{
+    uint64_t lag = end > next ? end - next : 0;
+    for (size_t i = 0; i < json_array_size(gaps); i++) {
+        const json_t *pair = json_array_get(gaps, i);
+        struct offset_gap gap = {(uint64_t)json_integer_value(json_array_get(pair, 0)),
+                                 (uint64_t)json_integer_value(json_array_get(pair, 1))};
+        lag -= offset_gap_overlap(gap, next, end);
+    }
+    return lag;
+}
+
 uint64_t log_use_lag(const struct log_use *u)
 {
-    return u->end != UINT64_MAX && u->end > u->next ? u->end - u->next : 0;
+    return u->end != UINT64_MAX ? log_lag(u->gaps, u->next, u->end) : 0;
 }
 
 static void add(void *u, uint64_t queue, uint64_t next)
@@ -58,7 +81,10 @@ static void find_slice(struct shard *s, void *arg)
         struct queue_log_ends ends;
         bool mine = q && q->group % shard_settings(s)->shard_count == shard_id(s);
         const struct queue_machine *m = mine ? broker_queues(b, q->group) : NULL;
-        if (m && queue_machine_log_ends(m, q->id, &ends)) use->end = ends.next;
+        if (!m || !queue_machine_log_ends(m, q->id, &ends)) continue;
+        use->end = ends.next;
+        json_decref(use->gaps);
+        use->gaps = log_gaps_json(m, q->id);
     }
 }
 
@@ -71,6 +97,7 @@ void log_uses_find_ends(struct log_uses *u, struct http *h)
 
 void log_uses_close(struct log_uses *u)
 {
+    for (size_t i = 0; i < u->count; i++) json_decref(u->items[i].gaps);
     mem_free(u->items);
     *u = (struct log_uses){0};
 }

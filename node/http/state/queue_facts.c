@@ -7,6 +7,7 @@
 #include "node/formats/message/properties.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/fair_keys.h"
+#include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/usage.h"
 #include "router/creator.h"
@@ -66,6 +67,7 @@ static void learn_messages(struct queue_facts *q, const struct queue_machine *m)
     q->waiting_reason = queue_machine_waiting_reason(m, q->id);
     q->has_ledger = machine_is_accounting(m);
     if (q->is_log) queue_machine_log_ends(m, q->id, &q->ends);
+    if (q->is_log) q->offset_gaps = log_gaps_json(m, q->id);
     q->head_timestamp = queue_head_timestamp(m, q->id);
     q->fair_keys = fair_keys_json(m, q->id);
     unsigned count = queue_machine_priorities(m, q->id, ready);
@@ -204,6 +206,7 @@ void queue_list_close(struct queue_list *l)
         json_decref(l->items[i].exclusive_tag);
         json_decref(l->items[i].single_active_tag);
         json_decref(l->items[i].fair_keys);
+        json_decref(l->items[i].offset_gaps);
         json_decref(l->items[i].definition);
     }
     mem_free(l->items);

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "node/queue/leader/death.h"
 #include "node/queue/leader/leader.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/trace.h"
 #include "node/queue/port/port.h"
 
@@ -165,6 +166,8 @@ struct batch *batch_start_messages(struct broker *b, const struct batch_request 
     uint32_t bytes = request->is_single ? 1 : is_held ? HELD_BATCH_BYTES : BATCH_BYTES;
     if (message_state_has_offset(source->state)) {
         batch->piece_state = source->state;
+        batch->progress.next = batch->end =
+            offset_gaps_skip(queue_machine_offset_gaps(m, source->queue), request->from);
         struct run *run = queue_machine_run(m, source->queue, request->from);
         uint64_t first, next;
         if (run && queue_machine_log(m, source->queue, &first, &next)) read_piece(batch, run, first, bytes);

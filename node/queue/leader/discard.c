@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/trace.h"
 #include "replication/group/lost.h"
@@ -34,8 +35,12 @@ static bool describe(const struct host *h, const struct group_lost_item *item, s
     *lost = (struct lost_messages){.damaged = range, .removed = range, .queue = item->queue};
     if (!is_stream) return true;
     lost->is_prefix = !can_become_gap(h, item);
-    return queue_machine_stream_prefix(h->queues, item->queue, item->position,
-                                       lost->is_prefix ? &lost->removed : &range);
+    if (!queue_machine_stream_prefix(h->queues, item->queue, item->position, &range)) return false;
+    if (!lost->is_prefix) return true;
+    const struct offset_gaps *gaps = queue_machine_offset_gaps(h->queues, item->queue);
+    lost->removed = range;
+    lost->unused_offsets = range.count - offset_gaps_count_messages(gaps, range.first, range.first + range.count);
+    return true;
 }
 
 size_t broker_lost_messages(struct broker *b, uint32_t group, struct lost_messages items[static GROUP_LOST_LISTED_MAX])

@@ -13,6 +13,7 @@ struct broker;
 struct lost_messages {
     struct content_range damaged;
     struct content_range removed; /* what a discard removes: the same, unless `is_prefix` */
+    uint64_t unused_offsets;      /* of `removed`, which the stream has left out after forks */
     bool is_prefix;               /* The stream cannot have a gap there, and loses all that comes before it too. */
     uint64_t queue;               /* 0: none */
     struct slice vhost, exchange; /* of messages without a queue, if known; borrowed until the next apply */

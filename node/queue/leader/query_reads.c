@@ -1,6 +1,7 @@
 /* Serves queries about many streams: their ends, long polls, reads and searches by time. */
 #include "node/queue/leader/reads.h"
 #include "node/queue/machine/kafka_groups.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/promotion.h"
 #include "node/queue/mail/stream_mail.h"
@@ -49,9 +50,18 @@ static struct stream_result look_up(const struct host *h, const struct stream_qu
 {
     struct stream_result result = {.id = item->id, .reached = item->offset};
     if (!queue_machine_log(h->queues, item->stream, &result.first, &result.next)) result.status = STREAM_MISSING;
+    else result.first = queue_machine_start_offset(h->queues, item->stream);
     result.fork_id = queue_machine_fork_id(h->queues);
     if (result.fork_id) result.fork_offset = queue_machine_fork_offset(h->queues, item->stream);
     return result;
+}
+
+/* Such a reader has read messages that a fork has lost, and the stream has had no message since. */
+static bool is_in_coming_gap(const struct host *h, const struct stream_query_item *item,
+                             const struct stream_result *ends)
+{
+    return ends->status == STREAM_FOUND && item->offset > ends->next &&
+           item->offset < queue_machine_append_offset(h->queues, item->stream);
 }
 
 static void add_ends(struct query *q)
@@ -59,6 +69,7 @@ static void add_ends(struct query *q)
     for (size_t i = 0; i < q->base.request->effects.count; i++) {
         struct stream_query_item item = stream_mail_item(q->base.request, i);
         struct stream_result result = look_up(q->base.host, &item);
+        if (is_in_coming_gap(q->base.host, &item, &result)) result.reached = result.next;
         if (q->head.kind != STREAM_QUERY_WATCH || result.status != STREAM_FOUND || result.next > item.offset)
             stream_mail_add_result(q->reply, &result);
     }
@@ -84,6 +95,7 @@ static void read_item(struct query *q, struct stream_query_item item, unsigned r
         .offset = item.offset, .bytes = item.bytes < room ? item.bytes : (uint32_t)room, .skips_lost = true};
     struct run *run = NULL;
     if (result.status == STREAM_FOUND && item.offset >= result.first && item.offset < result.next) {
+        want.offset = offset_gaps_skip(queue_machine_offset_gaps(m, item.stream), item.offset);
         want.ms = item.ms;
         run = q->head.kind == STREAM_QUERY_READ ? queue_machine_run(m, item.stream, item.offset)
                                                 : queue_machine_run_at_time(m, item.stream, &want);
@@ -176,6 +188,7 @@ static bool has_all_items(const struct query *q)
     for (size_t i = 0; i < q->base.request->effects.count; i++) {
         struct stream_query_item item = stream_mail_item(q->base.request, i);
         struct run *run = queue_machine_run(q->base.host->queues, item.stream, item.offset);
+        item.offset = offset_gaps_skip(queue_machine_offset_gaps(q->base.host->queues, item.stream), item.offset);
         if (!run || run_is_retired(run) || run_written(run) <= item.offset) return false;
     }
     return true;

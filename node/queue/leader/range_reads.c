@@ -2,6 +2,7 @@
  * one read however many wait for it. */
 #include "node/queue/leader/reads.h"
 #include "node/queue/machine/log_command.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/replay.h"
 #include "replication/store/run.h"
 
@@ -201,6 +202,7 @@ static void serve(struct served_read *base)
         return;
     }
     if (r->offset < first) r->offset = first;
+    r->offset = offset_gaps_skip(queue_machine_offset_gaps(h->queues, r->queue), r->offset);
     struct run *run = queue_machine_run(h->queues, r->queue, r->offset);
     struct fetch *f = find_fetch(h, r);
     if (f && f->ready) r->is_large = f->piece.size > SMALL_PIECE_BYTES;

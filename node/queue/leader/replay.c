@@ -7,6 +7,7 @@
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/leader/move.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/outbox.h"
 #include "replication/store/run.h"
 
@@ -52,6 +53,7 @@ static bool fetch(struct host *h, struct replayer *r, uint64_t offset, uint64_t 
 {
     if (r->piece && r->piece->failed) broker_replay_end(r); /* The replay tries again, and never skips messages. */
     if (r->piece) return r->piece->ready;
+    offset = offset_gaps_skip(queue_machine_offset_gaps(h->queues, r->queue), offset);
     struct run *run = queue_machine_run(h->queues, r->queue, offset);
     if (!run || run_written(run) <= offset) return false;
     r->piece = mem_zalloc(sizeof *r->piece);
@@ -176,6 +178,11 @@ static void propose(struct host *h, struct replayer *r, uint64_t next, struct sl
     r->proposed = next;
 }
 
+static uint64_t messages_before(const struct host *h, const struct replayer *r, uint64_t end)
+{
+    return offset_gaps_count_messages(queue_machine_offset_gaps(h->queues, r->queue), r->next.offset, end);
+}
+
 /* What was proposed is carried out, or was before: by a request of the same name whose answer was lost. How many that one has
  * copied is known only if it were all. */
 static bool is_settled(struct host *h, struct replayer *r)
@@ -183,7 +190,7 @@ static bool is_settled(struct host *h, struct replayer *r)
     uint64_t done = after_mark(h, r, MARK_LAST), end = done < r->end.offset ? done : r->end.offset;
     if (done <= r->next.offset) return !r->proposed;
     if (r->proposed == done) r->copied += r->copies;
-    else if (!r->wants && end > r->next.offset) r->copied += end - r->next.offset;
+    else if (!r->wants) r->copied += messages_before(h, r, end);
     r->next.offset = done;
     r->proposed = 0;
     return true;
@@ -215,12 +222,10 @@ static bool target_is_deleted(const struct host *h, const struct replayer *r)
     return r->target <= topology_last_queue_id(t) && !topology_queue_by_id(t, r->target);
 }
 
-enum replayer_state broker_replay(struct broker *b, struct replayer *r)
+static enum replayer_state take_step(struct host *h, struct replayer *r)
 {
-    struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
     uint64_t first, next;
-    if (!h || !h->leads || !h->queues || !queue_machine_log(h->queues, r->queue, &first, &next))
-        return REPLAYER_STRANGE;
+    if (!queue_machine_log(h->queues, r->queue, &first, &next)) return REPLAYER_STRANGE;
     /* After a restart the caller may have found an earlier queue of the target's name, whose copies would be discarded. */
     if (!r->counts && !settings_are_confirmed(h)) return REPLAYER_WAITS;
     if (!r->counts && target_is_deleted(h, r)) return REPLAYER_STRANGE;
@@ -230,14 +235,23 @@ enum replayer_state broker_replay(struct broker *b, struct replayer *r)
     if (begin < r->end.offset && begin + 1 < after_mark(h, r, MARK_FIRST)) return REPLAYER_REUSED;
     if (!is_settled(h, r)) return REPLAYER_WAITS;
     if (r->next.offset < first) r->next.offset = first;             /* the rest is too old by now */
-    if (r->counts && !r->wants && r->next.offset < r->end.offset) { /* offsets have no gaps */
-        r->copied = r->end.offset - r->next.offset;
+    if (r->counts && !r->wants && r->next.offset < r->end.offset) {
+        r->copied = messages_before(h, r, r->end.offset);
         r->next = r->end;
     }
     r->waiting = r->counts ? 0 : copies_pending(h, r);
     if (r->next.offset >= r->end.offset) return r->waiting ? REPLAYER_WAITS : REPLAYER_DONE;
     if (r->stops) return REPLAYER_DONE;
-    if (!r->counts && !broker_announce_forwarding(b, r->group, &r->announce_ms)) return REPLAYER_WAITS;
+    if (!r->counts && !broker_announce_forwarding(h->broker, r->group, &r->announce_ms)) return REPLAYER_WAITS;
     if (r->waiting >= REPLAY_PENDING_MAX) return REPLAYER_WAITS;
     return fetch(h, r, r->next.offset, 0, REPLAY_PIECE_BYTES) ? go_on(h, r) : REPLAYER_WAITS;
+}
+
+enum replayer_state broker_replay(struct broker *b, struct replayer *r)
+{
+    struct host *h = r->group < b->params.group_count ? b->hosts[r->group] : NULL;
+    if (!h || !h->leads || !h->queues) return REPLAYER_STRANGE;
+    enum replayer_state state = take_step(h, r);
+    r->left = messages_before(h, r, r->end.offset);
+    return state;
 }

@@ -31,6 +31,7 @@ struct replayer {
     void *arg;
     uint64_t filter;               /* identifies what `wants` selects */
     struct replay_place next, end; /* goes on from here, and ends before that one */
+    uint64_t left;                 /* the messages between those two */
     bool stops;                    /* no more after those that are proposed */
     uint64_t looked, copied;       /* so far */
     uint64_t compressed;           /* of `looked`, what only clients of the stream protocol can read: it is left out */

@@ -8,6 +8,7 @@
 #include "router/lives.h"
 #include "router/members.h"
 #include "router/policy.h"
+#include "router/recreation.h"
 
 enum {
     SETTINGS_SLICE = 1024,   /* queues of the topology that a group looks at in one go */
@@ -178,7 +179,9 @@ void settings_turn(struct host *h)
 /* Returns true if the settings of the topology at `index` are proposed. */
 static bool has_reached(const struct host *h, uint64_t index)
 {
-    if (index <= queue_machine_topology_index(h->queues)) return true;
+    /* A recreated group must learn the feature level first, or its streams would use their offsets again. */
+    uint64_t acted_on = queue_machine_topology_index(h->queues);
+    if (index <= acted_on && (acted_on || !recreation_of(h->broker->params.topology, h->id).id)) return true;
     return index <= topology_index(h->broker->params.topology) && settings_are_current(h) && !h->settings_unsent;
 }
 

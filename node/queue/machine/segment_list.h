@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/reader.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "replication/store/run.h"
 
 /* A segment holds at most this share of what is retained, by size and by age. All replicas must agree on it. */
@@ -27,20 +28,23 @@ struct segment_list {
     uint64_t newest; /* the offset of the first message of the last batch */
     uint64_t bytes;
     uint64_t start; /* Messages before this offset are deleted, even if their segment is still there. */
+    struct offset_gaps gaps; /* A trace has none. */
 };
 
 struct queue_machine;
 
 /* Returns the offset of the oldest message, or `next` if there is none. */
 uint64_t segment_list_first(const struct segment_list *l);
-/* Returns the segment that has the offset, or the oldest one if the offset is deleted. NULL if it is not written yet. */
+/* Returns the number of messages. */
+uint64_t segment_list_length(const struct segment_list *l);
+/* Returns the segment that has the offset, or the next one if it is deleted or in a gap. NULL if it is not written yet. */
 const struct log_run *segment_list_find(const struct segment_list *l, uint64_t offset);
 /* Deletes the oldest segment. The list must not be empty. */
 void segment_list_drop_oldest(struct segment_list *l);
 /* Write and read the segments in a manifest, with their wall times if `stamped`. Damaged bytes fail `r`. */
 void segment_list_encode(const struct segment_list *l, bool stamped, struct buf *b);
 void segment_list_restore(struct queue_machine *m, struct reader *r, bool stamped, struct segment_list *l);
-/* Returns whether the segments are contiguous and in order. */
+/* Returns whether the segments are in order, and contiguous apart from the gaps. */
 bool segment_list_is_valid(const struct segment_list *l);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "node/queue/content/log_line.h"
 #include "node/queue/machine/log_command.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/sites/backup/export_internal.h"
 
 enum { PIECE_BYTES = 1 << 20 };
@@ -79,6 +80,7 @@ static int export_next_piece(struct stream_export *s, struct err *err)
 {
     struct fetched fetched = {0};
     struct run_piece piece;
+    s->next = offset_gaps_skip(queue_machine_offset_gaps(s->exporter->replica.machine, s->stream->id), s->next);
     struct run *run = queue_machine_run(s->exporter->replica.machine, s->stream->id, s->next);
     int code = 0;
     err_set(&fetched.err, ERR_CORRUPT, "a stream lacks the message at offset %" PRIu64, s->next);

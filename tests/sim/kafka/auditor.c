@@ -34,6 +34,11 @@ static void on_created(struct kafka_client *c, const struct kafka_create_topics_
 static int64_t draw_offset(struct kafka_client *c, unsigned partition)
 {
     int64_t end = log_model_end(&c->k->log, partition);
+    const struct partition_model *p = &c->k->log.partitions[partition];
+    if (c->k->log.fork_ms && p->count && random_percent(c->s->random, 50)) { /* Most offsets are in a gap now. */
+        int64_t seen = p->slots[random_below(c->s->random, p->count)].offset;
+        return seen < end ? seen : end;
+    }
     return random_percent(c->s->random, 40) ? end : (int64_t)random_below(c->s->random, (uint64_t)end + 1);
 }
 

@@ -32,10 +32,17 @@ struct watermark {
 
 struct partition_model {
     struct offset_slot {
-        struct sent_record *record; /* NULL until a client has seen it */
-        uint64_t seen_ms;
-    } * slots;
+        int64_t offset;
+        struct sent_record *record;
+        uint64_t seen_ms; /* NEVER if a fork may have lost the record */
+    } * slots;            /* that clients have seen, sorted by offset */
     size_t count, capacity;
+    struct skipped_range {
+        int64_t first, end;
+        uint64_t seen_ms;
+    } * skipped; /* by fetches, oldest first */
+    size_t skipped_count, skipped_capacity;
+    size_t records_at_fork; /* Later records must be beyond a gap. 0 if the partition may be newer than the fork. */
     struct watermark start, end;
     struct watermark deletable; /* Clients have asked to delete the records below it. */
 };
@@ -45,6 +52,7 @@ struct log_model {
     struct partition_model partitions[SIM_PARTITIONS_MAX];
     struct sent_record **records; /* by ID */
     size_t record_count, record_capacity;
+    uint64_t fork_ms; /* of the last one, or 0 */
     int64_t *producer_ids;
     size_t producer_count, producer_capacity;
 };
@@ -57,6 +65,8 @@ int64_t log_model_end(const struct log_model *m, unsigned partition);
 void log_model_note_producer_id(struct log_model *m, int64_t id);
 /* The broker has acknowledged or returned the record at this offset. */
 void log_model_note_record(struct log_model *m, struct sent_record *record, int64_t offset);
+/* A fetch at `first` has returned a batch that begins at `end`. */
+void log_model_note_skip(struct log_model *m, unsigned partition, int64_t first, int64_t end);
 void log_model_note_refusal(struct log_model *m, struct sent_record *record);
 void log_model_note_deletion(struct log_model *m, unsigned partition, int64_t offset);
 /* For a value that may be outdated, `sent_ms` is 0. */

@@ -33,6 +33,7 @@ void log_model_close(struct log_model *m)
 {
     for (struct partition_model *p = m->partitions; p < m->partitions + SIM_PARTITIONS_MAX; p++) {
         mem_free(p->slots);
+        mem_free(p->skipped);
         mem_free(p->start.steps);
         mem_free(p->end.steps);
         mem_free(p->deletable.steps);
@@ -65,35 +66,85 @@ void log_model_note_producer_id(struct log_model *m, int64_t id)
     m->producer_ids[m->producer_count++] = id;
 }
 
-/* Compares a record with its producer's nearest one in the direction of `step`. */
-static bool is_in_order(const struct partition_model *p, const struct sent_record *record, int64_t offset, int step)
+/* Returns the index of the first slot at or after the offset. */
+static size_t find_slot(const struct partition_model *p, int64_t offset)
 {
-    for (offset += step; offset >= 0 && offset < (int64_t)p->count; offset += step) {
-        const struct sent_record *other = p->slots[offset].record;
+    size_t low = 0, high = p->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (p->slots[middle].offset < offset) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+/* Returns NULL if a fork may have lost the slot's record. */
+static const struct sent_record *record_in(const struct partition_model *p, size_t at)
+{
+    return p->slots[at].seen_ms == NEVER ? NULL : p->slots[at].record;
+}
+
+static bool is_slot_of(const struct partition_model *p, size_t at, int64_t offset)
+{
+    return at < p->count && p->slots[at].offset == offset;
+}
+
+/* Compares a slot's record with its producer's nearest one in the direction of `step`. */
+static bool is_in_order(const struct partition_model *p, size_t at, int step)
+{
+    const struct sent_record *record = p->slots[at].record;
+    for (at += (size_t)step; at < p->count; at += (size_t)step) {
+        const struct sent_record *other = record_in(p, at);
         if (other && other->producer_id == record->producer_id) return (other->id > record->id) == (step > 0);
     }
     return true;
 }
 
+static bool was_skipped(const struct partition_model *p, int64_t offset)
+{
+    for (size_t i = 0; i < p->skipped_count; i++)
+        if (p->skipped[i].first <= offset && offset < p->skipped[i].end) return true;
+    return false;
+}
+
 static const char *place_record(struct log_model *m, struct sent_record *record, int64_t offset)
 {
     struct partition_model *p = &m->partitions[record->partition];
-    if (offset < 0 || offset > OFFSET_MAX) return "cannot exist";
-    p->slots = mem_grow(p->slots, &p->capacity, (size_t)offset + 1, sizeof *p->slots);
-    while (p->count <= (size_t)offset) p->slots[p->count++] = (struct offset_slot){0};
-    if (p->slots[offset].record) return p->slots[offset].record == record ? NULL : "has two values";
-    p->slots[offset] = (struct offset_slot){record, swarm_now_ms(m->s)};
+    size_t at = find_slot(p, offset);
+    if (offset < 0 || (offset > OFFSET_MAX && !m->fork_ms)) return "cannot exist";
+    if (p->records_at_fork && record->id >= p->records_at_fork && offset <= OFFSET_MAX)
+        return "follows a fork without a gap";
+    if (was_skipped(p, offset)) return "was skipped by a fetch";
+    if (is_slot_of(p, at, offset)) {
+        if (p->slots[at].record != record) return "has two values";
+        if (record_in(p, at)) return NULL;
+    } else {
+        p->slots = mem_grow(p->slots, &p->capacity, p->count + 1, sizeof *p->slots);
+        memmove(p->slots + at + 1, p->slots + at, (p->count++ - at) * sizeof *p->slots);
+    }
+    p->slots[at] = (struct offset_slot){offset, record, swarm_now_ms(m->s)};
     raise_to(m, &p->end, offset + 1);
     if (++record->copies > record->attempts) return "has a record that was refused, or not sent so often";
     if (record->producer_id == NONE) return NULL;
     if (record->copies > 1) return "repeats an idempotent record";
-    return is_in_order(p, record, offset, -1) && is_in_order(p, record, offset, 1) ? NULL : "is out of order";
+    return is_in_order(p, at, -1) && is_in_order(p, at, 1) ? NULL : "is out of order";
 }
 
 void log_model_note_record(struct log_model *m, struct sent_record *record, int64_t offset)
 {
     const char *problem = place_record(m, record, offset);
     if (problem) report(m, record->partition, offset, problem);
+}
+
+void log_model_note_skip(struct log_model *m, unsigned partition, int64_t first, int64_t end)
+{
+    struct partition_model *p = &m->partitions[partition];
+    if (end <= OFFSET_MAX) report(m, partition, first, "was skipped by a fetch");
+    for (size_t at = find_slot(p, first); at < p->count && p->slots[at].offset < end; at++)
+        if (record_in(p, at)) report(m, partition, p->slots[at].offset, "was skipped by a fetch");
+    if (was_skipped(p, first) && was_skipped(p, end - 1)) return;
+    p->skipped = mem_grow(p->skipped, &p->skipped_capacity, p->skipped_count + 1, sizeof *p->skipped);
+    p->skipped[p->skipped_count++] = (struct skipped_range){first, end, swarm_now_ms(m->s)};
 }
 
 void log_model_note_refusal(struct log_model *m, struct sent_record *record)
@@ -124,7 +175,9 @@ void log_model_note_end(struct log_model *m, unsigned partition, int64_t offset,
 void log_model_note_out_of_range(struct log_model *m, unsigned partition, int64_t offset, uint64_t sent_ms)
 {
     const struct partition_model *p = &m->partitions[partition];
-    if (offset >= known_before(&p->deletable, NEVER) && offset <= known_before(&p->end, sent_ms))
+    /* A consumer that has read lost records must not be made to reset its position. */
+    bool may_be_lost = p->records_at_fork && sent_ms > m->fork_ms && offset <= OFFSET_MAX;
+    if (offset >= known_before(&p->deletable, NEVER) && (offset <= known_before(&p->end, sent_ms) || may_be_lost))
         report(m, partition, offset, "is wrongly reported as out of range");
 }
 
@@ -132,11 +185,12 @@ void log_model_note_search(struct log_model *m, unsigned partition, int64_t time
 {
     const struct partition_model *p = &m->partitions[partition];
     int64_t end = offset == NONE ? known_before(&p->end, sent_ms) : offset;
-    for (int64_t at = known_before(&p->deletable, NEVER); at < end && at < (int64_t)p->count; at++)
-        if (p->slots[at].record && p->slots[at].record->timestamp >= timestamp)
-            report(m, partition, at, "was missed by a search by time");
+    for (size_t at = find_slot(p, known_before(&p->deletable, NEVER)); at < p->count && p->slots[at].offset < end; at++)
+        if (record_in(p, at) && p->slots[at].record->timestamp >= timestamp)
+            report(m, partition, p->slots[at].offset, "was missed by a search by time");
     if (offset == NONE) return;
-    const struct sent_record *found = (size_t)offset < p->count ? p->slots[offset].record : NULL;
+    size_t at = find_slot(p, offset);
+    const struct sent_record *found = is_slot_of(p, at, offset) ? record_in(p, at) : NULL;
     if (offset < known_before(&p->start, sent_ms) || (found && found->timestamp < timestamp))
         report(m, partition, offset, "was wrongly found by a search by time");
     log_model_note_end(m, partition, offset + 1, 0);
@@ -144,14 +198,19 @@ void log_model_note_search(struct log_model *m, unsigned partition, int64_t time
 
 void log_model_note_fork(struct log_model *m, struct cut_time cut)
 {
+    m->fork_ms = swarm_now_ms(m->s);
     for (struct partition_model *p = m->partitions; p < m->partitions + SIM_PARTITIONS_MAX; p++) {
         forget_from(&p->start, cut.from_ms);
         forget_from(&p->end, cut.from_ms);
         forget_from(&p->deletable, cut.until_ms + 1);
         for (size_t at = 0; at < p->count; at++) {
-            if (!p->slots[at].record || p->slots[at].seen_ms < cut.from_ms) continue;
+            if (!record_in(p, at) || p->slots[at].seen_ms < cut.from_ms) continue;
             p->slots[at].record->copies--;
-            p->slots[at].record = NULL;
+            p->slots[at].seen_ms = NEVER;
         }
+        while (p->skipped_count && p->skipped[p->skipped_count - 1].seen_ms >= cut.from_ms) p->skipped_count--;
+        /* A topic that the fork has lost is created again, and then begins at 0. */
+        p->records_at_fork = p->end.count ? m->record_count : 0;
+        if (!p->end.count) p->count = p->skipped_count = 0;
     }
 }

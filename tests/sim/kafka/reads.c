@@ -65,8 +65,8 @@ static int64_t check_batches(struct kafka_client *c, unsigned partition, struct 
         bool is_valid = !kafka_batch_validate(batch.bytes, FETCH_BYTES, &scratch, &(struct kafka_batch){0}, &reason) &&
                         kafka_records_open(&records, &batch, &scratch);
         if (!kafka_client_expect(c, is_valid, "a damaged batch")) break;
-        kafka_client_expect(c, batch.base_offset <= position && position < batch.base_offset + batch.count,
-                            "a batch that lacks the next offset");
+        kafka_client_expect(c, position < batch.base_offset + batch.count, "a batch before the next offset");
+        if (batch.base_offset > position) log_model_note_skip(&c->k->log, partition, position, batch.base_offset);
         for (struct kafka_record record; kafka_records_next(&records, &record);) check_record(c, partition, &record);
     }
     kafka_client_expect(c, !r.failed, "an incomplete batch");

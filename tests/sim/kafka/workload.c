@@ -71,6 +71,13 @@ void workload_note_fork(struct workload *k, struct cut_time cut)
         if (k->clients[i]->role->note_fork) k->clients[i]->role->note_fork(k->clients[i]);
 }
 
+void workload_note_forced(struct workload *k)
+{
+    if (!k) return;
+    uint64_t after_ms = swarm_now_ms(k->log.s) + 1;
+    log_model_note_fork(&k->log, (struct cut_time){after_ms, after_ms});
+}
+
 void workload_summarize(const struct workload *k, char *text, size_t text_size)
 {
     static const char *const names[WORKLOAD_COUNTERS] = {

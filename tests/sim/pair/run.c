@@ -61,6 +61,7 @@ void swarm_note_forced(struct swarm *s)
     struct run *r = ((struct sim_site *)s)->run;
     r->recoveries++;
     if (r->clients.w == s->w) fleet_note_fork(r->clients.fleet, (struct cut_time){r->now_ms, r->now_ms});
+    if (r->clients.w == s->w) workload_note_forced(r->clients.kafka);
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)

@@ -39,6 +39,7 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 void swarm_note_forced(struct swarm *s)
 {
     fleet_note_fork(s->fleet, (struct cut_time){s->w->now_ms, s->w->now_ms});
+    workload_note_forced(s->kafka);
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)

@@ -98,6 +98,8 @@ static void note_ends(struct read_partition *p, const struct stream_result *resu
     if (result->next > p->next) p->next = result->next;
     p->has_ends = true;
     p->is_current |= kind == STREAM_QUERY_CURRENT_ENDS;
+    /* A consumer that has read records which a fork has lost waits at the end. The next record will be above its position. */
+    if (kind == STREAM_QUERY_CURRENT_ENDS && p->offset > p->next && result->reached == p->next) p->offset = p->next;
 }
 
 static void on_results(void *arg, uint32_t group, const struct stream_result *results, size_t count)

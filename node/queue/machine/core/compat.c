@@ -3,6 +3,7 @@
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/streams/streams.h"
 
 static void begin_accounting(struct queue_machine *m)
 {
@@ -20,6 +21,7 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         if (m->version == MACHINE_VERSION_ACCOUNTING) begin_accounting(m);
         if (m->version == MACHINE_VERSION_LINKS) queues_mark_upgrade(m);
         if (m->version == MACHINE_VERSION_1_0) ledger_derive_accepted(m);
+        if (m->version == MACHINE_VERSION_1_1) streams_upgrade(m);
         if (m->version == MACHINE_VERSION_1_1) delayed_upgrade(m);
     }
 }

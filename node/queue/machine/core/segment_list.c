@@ -9,9 +9,15 @@ uint64_t segment_list_first(const struct segment_list *l)
     return l->runs[0].first > l->start ? l->runs[0].first : l->start;
 }
 
+uint64_t segment_list_length(const struct segment_list *l)
+{
+    return offset_gaps_count_messages(&l->gaps, segment_list_first(l), l->next);
+}
+
 const struct log_run *segment_list_find(const struct segment_list *l, uint64_t offset)
 {
     CHECK(l->count <= l->capacity);
+    offset = offset_gaps_skip(&l->gaps, offset);
     size_t low = 0, high = l->count; /* the last that begins at or before it */
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -77,7 +83,9 @@ bool segment_list_is_valid(const struct segment_list *l)
         const struct log_run *r = &l->runs[i];
         uint64_t end = i + 1 < l->count ? r[1].first : l->next;
         bool ordered = i + 1 == l->count || (r->number < r[1].number && r->last_ms <= r[1].first_ms);
-        if (run_next(r->run) != end || r->first >= end || r->first_ms > r->last_ms || !ordered) return false;
+        if (offset_gaps_skip(&l->gaps, run_next(r->run)) != end || r->first >= run_next(r->run)) return false;
+        if (offset_gaps_count_messages(&l->gaps, r->first, end) != run_next(r->run) - r->first) return false;
+        if (r->first_ms > r->last_ms || !ordered) return false;
         if (r->first_stamp_ms > r->last_stamp_ms) return false;
         bytes += run_size(r->run);
     }

@@ -1,5 +1,6 @@
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/streams/streams.h"
 
 enum {
     SYNC_RESUME = 1,
@@ -70,6 +71,7 @@ void sync_apply(struct queue_machine *m, const struct command *command, struct e
     if (flags & SYNC_REWIND) rewind_to(m, c.topology_index);
     if (c.topology_index < m->topology_index) return;
     m->topology_index = c.topology_index;
+    if (c.resume) streams_note_current_topology(m);
     if (c.resume) queues_resume(m, effects);
 }
 

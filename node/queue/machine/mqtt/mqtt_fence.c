@@ -3,6 +3,9 @@
 
 enum { GENERATIONS_PER_MS_BITS = 7, EXPIRED_PER_RAISE = 8, COST_FENCE = 50 /* ns, for the fiber */ };
 #define WALL_MS_MAX (UINT64_C(1) << 46)
+/* The bits above the time are a tag for the last fork of the group that has given out the generation, or 0. */
+enum { TAG_SHIFT = 53, TAG_MAX = 1023 };
+#define TAG_MASK ((uint64_t)TAG_MAX << TAG_SHIFT)
 
 struct fence {
     struct mqtt_stamp stamp;
@@ -38,9 +41,26 @@ void mqtt_fences_close(struct mqtt_fences *fences)
     map_u64_close(&fences->by_client);
 }
 
-/* The copy of the session's group may lack a generation that this group has seen, and the new clocks may be behind. */
-void mqtt_fences_fork(struct mqtt_fences *fences)
+/* The tag is random, because the group may have lost earlier forks too. */
+static void renew_tag(struct queue_machine *m)
 {
+    if (!m->fork.id || !machine_has(m, SINCE_GENERATION_TAGS)) return;
+    uint64_t *last = &m->mqtt->fences.last_generation, tag = 1 + (m->fork.id % TAG_MAX);
+    if (tag == *last >> TAG_SHIFT) tag = 1 + (tag % TAG_MAX);
+    *last = tag << TAG_SHIFT | (*last & ~TAG_MASK);
+}
+
+bool mqtt_generation_precedes(uint64_t generation, uint64_t other)
+{
+    uint64_t tag = generation & TAG_MASK;
+    return generation < other && (!tag || tag == (other & TAG_MASK));
+}
+
+/* The copy of the session's group may lack a generation that this group has seen, and the new clocks may be behind. */
+void mqtt_fences_fork(struct queue_machine *m)
+{
+    struct mqtt_fences *fences = &m->mqtt->fences;
+    if (fences->last_generation) renew_tag(m);
     LIST_FOR(&fences->order, link) LIST_ITEM(link, struct fence, link)->stamp.generation = 0;
 }
 
@@ -80,8 +100,10 @@ bool mqtt_fence_pass(struct queue_machine *m, struct mqtt_stamp stamp)
 {
     if (!stamp.generation) return true;
     const struct fence *fence = find(m, stamp.client);
-    if (fence && stamp.generation <= fence->stamp.generation && !is_expired(m, fence))
-        return stamp.generation == fence->stamp.generation;
+    if (fence && !is_expired(m, fence)) {
+        if (stamp.generation == fence->stamp.generation) return true;
+        if (mqtt_generation_precedes(stamp.generation, fence->stamp.generation)) return false;
+    }
     machine_upgrade(m, MACHINE_VERSION_1_0);
     if (!m->mqtt->serial) m->mqtt->serial++;
     raise_to(m, stamp);
@@ -94,14 +116,16 @@ bool mqtt_note_arrival(struct queue_machine *m, struct slice encoded_details)
     return !mqtt_details_read(encoded_details, &details) || mqtt_fence_pass(m, details.stamp);
 }
 
-/* Generations follow the wall clock. A group that is recovered from an outdated replica would otherwise give out ones
- * that the other groups refuse. */
+/* Generations follow the wall clock. A group that returns to an older state without a new tag would otherwise give out
+ * ones that the other groups refuse. */
 uint64_t mqtt_generation_next(struct queue_machine *m)
 {
     if (!machine_has(m, SINCE_MQTT_ORDER)) return m->mqtt->serial;
     uint64_t *last = &m->mqtt->fences.last_generation, wall_ms = machine_clock_wall_ms(&m->clock, m->now_ms);
     uint64_t floor = wall_ms < WALL_MS_MAX ? wall_ms << GENERATIONS_PER_MS_BITS : 0;
     if (floor < m->mqtt->serial) floor = m->mqtt->serial;
+    if (!(*last & TAG_MASK)) renew_tag(m);
+    floor |= *last & TAG_MASK;
     if (*last < floor) *last = floor;
     return ++*last;
 }

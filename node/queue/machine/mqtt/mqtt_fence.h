@@ -21,15 +21,18 @@ struct mqtt_fences {
 /* Frees the fences. */
 void mqtt_fences_close(struct mqtt_fences *fences);
 
-/* Lowers all fences after a restore or a failover, which no connection outlasts. */
-void mqtt_fences_fork(struct mqtt_fences *fences);
+/* Lowers all fences after a fork, and gives the group's generations a new tag. */
+void mqtt_fences_fork(struct queue_machine *m);
+
+/* Returns whether `generation` is known to be older than `other`. Those of different forks have no order. */
+bool mqtt_generation_precedes(uint64_t generation, uint64_t other);
 
 /* Raises the client's fence to the stamp. Returns false if it is already higher. An empty stamp always passes. */
 bool mqtt_fence_pass(struct queue_machine *m, struct mqtt_stamp stamp);
 
 /* --- For the group of the client's session. `client` is mqtt_client_key(). --- */
 
-/* Returns a generation above all earlier ones of the group. */
+/* Returns a generation above all that the group has given out since its last fork. */
 uint64_t mqtt_generation_next(struct queue_machine *m);
 /* Fences all connections that the client has had, and marks it as undrained: the group of the retained messages may have
  * messages of it, or may still get some. Returns the stamp for a will. */

@@ -35,7 +35,8 @@ static void set_member(struct queue *q, struct mqtt_member member, size_t count_
     struct mqtt_share *share = queue_parts_of(q)->mqtt_share;
     size_t count = share ? share->count : 0, at = find_member(share, member.client);
     CHECK(at <= count);
-    if (at == count ? !member.expiry_s : member.generation < share->members[at].generation) return;
+    if (at == count ? !member.expiry_s : mqtt_generation_precedes(member.generation, share->members[at].generation))
+        return;
     if (!share || (at == count && count < count_max)) {
         mqtt_share_append(q, member);
         return;

@@ -82,7 +82,7 @@ static void promote(struct queue_machine *m, const struct promotion *p)
 {
     if (!p->is_fork) return;
     mqtt_records_fork(m);
-    mqtt_fences_fork(&m->mqtt->fences);
+    mqtt_fences_fork(m);
     if (machine_has(m, SINCE_RETAINED_MARK)) m->fork.marks.retained = m->mqtt->serial;
 }
 

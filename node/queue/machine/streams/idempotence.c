@@ -123,7 +123,7 @@ static enum partition_outcome admit(struct producer *p, const struct batch_heade
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
                                          uint64_t tenant, bool resumes, uint64_t *offset)
 {
-    *offset = stream_of(q)->segments.next;
+    *offset = stream_append_offset(m, stream_of(q));
     bool is_paused = queue_current_settings(q)->publishes_paused;
     if (h->producer < 0) return is_paused ? PARTITION_PAUSED : PARTITION_DONE;
     if (h->epoch > INT16_MAX || h->sequence > INT32_MAX) return PARTITION_INVALID;

@@ -15,22 +15,20 @@ const struct segment_list *queue_stream_segments(const struct queue *q)
 
 uint64_t queue_stream_messages(const struct queue *q)
 {
-    return queue_current_settings(q)->is_log && stream_of(q)
-               ? stream_of(q)->segments.next - segment_list_first(&stream_of(q)->segments)
-               : 0;
+    return queue_current_settings(q)->is_log && stream_of(q) ? segment_list_length(&stream_of(q)->segments) : 0;
 }
 
 uint64_t queue_stream_counted_copies(const struct queue_machine *m, const struct queue *q)
 {
     if (!stream_of(q) || queue_current_settings(q)->is_log || !machine_has(m, SINCE_COMPLETE_LEDGER)) return 0;
-    return stream_of(q)->segments.next - segment_list_first(&stream_of(q)->segments);
+    return segment_list_length(&stream_of(q)->segments);
 }
 
 void queue_stream_add_stat(const struct queue *q, struct queue_stat *s)
 {
     CHECK(s->id == queue_id_of(q));
     if (!stream_of(q)) return;
-    s->log_messages = stream_of(q)->segments.next - segment_list_first(&stream_of(q)->segments);
+    s->log_messages = segment_list_length(&stream_of(q)->segments);
     s->log_bytes = stream_of(q)->segments.bytes;
     s->log_runs = stream_of(q)->segments.count;
     s->held_bytes += sizeof *stream_of(q) + stream_of(q)->segments.capacity * sizeof *stream_of(q)->segments.runs;

@@ -10,6 +10,7 @@ struct queue_stream *queue_stream_create(struct queue_machine *m)
 {
     m->streams->count++;
     struct queue_stream *l = mem_zalloc(sizeof *l);
+    l->must_jump = m->streams->is_forking;
     recall_init(&l->offsets);
     list_init(&l->teams);
     return l;
@@ -25,6 +26,7 @@ void queue_stream_destroy(struct queue_machine *m, struct queue_stream *l)
     teams_drop(&l->teams);
     idempotence_forget_stream(m, l);
     mem_free(l->segments.runs);
+    mem_free(l->segments.gaps.items);
     mem_free(l);
 }
 
@@ -80,7 +82,8 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
     struct queue_stream *l = stream_of(q);
     struct log_run *r = l->segments.count ? &l->segments.runs[l->segments.count - 1] : NULL;
     uint64_t at_ms = later(timer_start_ms(m, UINT64_MAX), r ? r->last_ms : 0);
-    if (!r || is_full(m, q, r, size, at_ms)) {
+    if (!r || l->must_jump || is_full(m, q, r, size, at_ms)) {
+        if (l->must_jump) stream_jump(m, l);
         l->segments.runs =
             mem_grow(l->segments.runs, &l->segments.capacity, l->segments.count + 1, sizeof *l->segments.runs);
         r = &l->segments.runs[l->segments.count++];
@@ -138,13 +141,13 @@ void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
 {
     struct segment_list *segments = &stream_of(q)->segments;
     CHECK(offset <= segments->next);
-    if (offset <= segment_list_first(segments)) return;
+    if (offset <= queue_machine_start_offset(m, queue_id_of(q))) return;
     while (segments->count && run_next(segments->runs[0].run) <= offset) drop_oldest(m, q, REMOVED_PURGED);
-    uint64_t rest = offset - segment_list_first(segments);
+    uint64_t rest = offset_gaps_count_messages(&segments->gaps, segment_list_first(segments), offset);
     segments->start = offset;
     ledger_remove(m, q, REMOVED_PURGED, rest);
     queue_update_timer(m, q);
-    CHECK(segment_list_first(segments) == offset);
+    CHECK(segment_list_first(segments) == offset_gaps_skip(&segments->gaps, offset));
 }
 
 uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, struct effects *effects)
@@ -155,8 +158,9 @@ uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, s
     (void)effects;
     if (c->range.owner & TRACE_OWNER || !discard_finds_prefix(m, &c->range, &prefix)) return 0;
     while (segment_list_first(&stream_of(q)->segments) < end) drop_oldest(m, q, REMOVED_DAMAGED);
-    CHECK(segment_list_first(&stream_of(q)->segments) == end);
-    return prefix.count;
+    const struct offset_gaps *gaps = &stream_of(q)->segments.gaps;
+    CHECK(segment_list_first(&stream_of(q)->segments) == offset_gaps_skip(gaps, end));
+    return offset_gaps_count_messages(gaps, prefix.first, end);
 }
 
 void streams_correct_ages(struct queue_machine *m)
@@ -381,6 +385,7 @@ static uint64_t place_at(const struct queue_stream *l, uint64_t *ms)
 static uint64_t within(const struct queue_stream *l, uint64_t offset)
 {
     uint64_t first = segment_list_first(&l->segments);
+    offset = offset_gaps_skip(&l->segments.gaps, offset);
     return offset < first ? first : offset < l->segments.next ? offset : l->segments.next;
 }
 

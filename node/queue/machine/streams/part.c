@@ -75,7 +75,7 @@ static bool check(struct queue_machine *m, struct err *err)
 
 static void encode_streams(struct queue_machine *m, struct checkpoint *c)
 {
-    CHECK(m->run_number || m->streams->count);
+    CHECK(logs_exist(m));
     logs_encode(m, checkpoint_manifest(c), checkpoint_fiber(c));
 }
 
@@ -91,6 +91,12 @@ static void digested_with_queues(const struct queue_machine *m, struct buf *b, s
     (void)m, (void)b, (void)f;
 }
 
+static void digest_streams(const struct queue_machine *m, struct buf *b, struct fiber *f)
+{
+    (void)f;
+    if (m->streams->is_forking) buf_put_u8(b, true);
+}
+
 const struct machine_part streams_part = {
     .open = open_state,
     .close = close_state,
@@ -101,8 +107,8 @@ const struct machine_part streams_part = {
     .check = check,
     .visit_messages = part_has_no_messages,
     .discard = log_discard,
-    .promote = part_ignores_promotion,
-    .blocks[BLOCK_STREAMS] = {SECTION_LOGS, logs_exist, encode_streams, logs_restore, digested_with_queues},
+    .promote = streams_promote,
+    .blocks[BLOCK_STREAMS] = {SECTION_LOGS, logs_exist, encode_streams, logs_restore, digest_streams},
     .blocks[BLOCK_CONSUMER_GROUPS] = {SECTION_TEAMS, teams_exist, encode_groups, teams_restore, digested_with_queues},
     .blocks[BLOCK_RESTART_POINTS] = {SECTION_RESTART_POINTS, restart_points_exist, NULL, restart_points_restore,
                                      restart_points_digest},

@@ -61,7 +61,7 @@ void partition_apply(struct queue_machine *m, struct machine_port *port, const s
         CHECK(stream_of(q));
         if (c.op != PARTITION_TRIM) result.outcome = (uint8_t)append(m, q, &c, chunk, &result.offset);
         else result.outcome = (uint8_t)trim(m, q, c.value);
-        result.first = segment_list_first(&stream_of(q)->segments);
+        result.first = queue_machine_start_offset(m, c.queue);
     }
     partition_results_add(m, port_base_of(port), c.acknowledged, result, effects);
 }

@@ -16,6 +16,7 @@ enum {
 
 struct queue_stream {
     struct segment_list segments;
+    bool must_jump;           /* It has had no message since a fork (offset_gaps.h). */
     struct recall offsets;    /* that consumers have stored, by name; the least recently stored one first */
     struct list teams;        /* single-active-consumer groups (team.h) */
     uint64_t restart_offset;  /* the next offset after the last outage */
@@ -24,6 +25,7 @@ struct queue_stream {
 
 struct streams_state {
     size_t count;          /* of the queues that have a stream */
+    bool is_forking;       /* A stream that is created now may have existed before the last fork. */
     uint64_t restart_ms;   /* the wall time after the last outage, which only identifies it; 0 if there was none */
     struct list producers; /* of all streams, the longest idle one first */
     size_t producer_count;
@@ -74,6 +76,18 @@ void teams_restore(struct queue_machine *m, struct reader *r);
 void teams_digest(const struct list *teams, struct buf *b);
 bool teams_check(const struct list *teams, struct err *err);
 
+/* --- offset_gaps.c --- */
+
+void streams_promote(struct queue_machine *m, const struct promotion *p);
+/* Returns the offset that a message would get now. */
+uint64_t stream_append_offset(const struct queue_machine *m, const struct queue_stream *stream);
+/* Moves the stream's end to that offset. The caller must append a message at once, to a new segment. */
+void stream_jump(const struct queue_machine *m, struct queue_stream *stream);
+/* Returns whether the stream has gaps or must jump. NULL is allowed. */
+bool stream_is_forked(const struct queue_stream *stream);
+void stream_encode_gaps(const struct queue_stream *stream, struct buf *b);
+void stream_restore_gaps(struct queue_stream *stream, struct reader *r);
+
 /* --- Kafka --- */
 
 /* What the machine needs from the header of a record batch. */
@@ -104,8 +118,8 @@ void partition_results_encode(const struct queue_machine *m, struct buf *b, stru
 void partition_results_restore(struct queue_machine *m, struct reader *r);
 bool partition_results_are_valid(const struct queue_machine *m);
 
-/* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. If that is the
- * stream's end, the caller must append the batch; otherwise it is a duplicate. */
+/* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. Unless that is
+ * before the stream's end, the caller must append the batch; otherwise it is a duplicate. */
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
                                          uint64_t tenant, bool resumes, uint64_t *offset);
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream);

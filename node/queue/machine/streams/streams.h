@@ -39,6 +39,10 @@ uint64_t queue_stream_deadline_ms(const struct queue *q);
 void streams_correct_ages(struct queue_machine *m);
 /* Call it before the commands of the first entry after an outage, with that entry's wall time. */
 void streams_note_restart(struct queue_machine *m, uint64_t wall_ms);
+/* Call it when the group reaches the state version of 1.1. */
+void streams_upgrade(struct queue_machine *m);
+/* Call it when the group has all queues of the current topology. A stream that is created later has no lost messages. */
+void streams_note_current_topology(struct queue_machine *m);
 /* Appends what replicas must agree on. NULL is allowed. */
 void queue_stream_digest(const struct queue_stream *l, struct buf *b, struct fiber *f);
 

@@ -59,6 +59,33 @@ static void a_fork_lowers_the_fences(void **state)
     assert_false(passes(b, 1, 4));
 }
 
+/* Returns a generation of a session's group that was forced, or never was if `fork_id` is 0. */
+static uint64_t generation_at(uint64_t after_ms, uint64_t fork_id)
+{
+    void *group = bench_create();
+    struct bench *b = group;
+    command_sync_encode(begin_system(b), &(struct command_sync){.version_1_1 = true});
+    end_system(b);
+    pass(b, after_ms);
+    mqtt_generation_next(b->queues);
+    if (fork_id) queue_machine_promote(b->queues, &(struct promotion){true, fork_id, .is_recovery = true});
+    uint64_t generation = mqtt_generation_next(b->queues);
+    bench_tear_down(&group);
+    return generation;
+}
+
+static void a_forced_group_whose_clock_is_behind_passes_the_fences(void **state)
+{
+    struct bench *b = *state;
+    assert_true(passes(b, 1, generation_at(9000, 0)));
+    assert_false(passes(b, 1, generation_at(5000, 0)));
+    assert_true(passes(b, 1, generation_at(5000, 7)));
+    assert_true(passes(b, 1, generation_at(2000, 3)));
+    restart(b);
+    assert_false(passes(b, 1, generation_at(1000, 3)));
+    assert_false(passes(b, 1, generation_at(9000, 0)));
+}
+
 static void a_confirmed_message_remembers_its_queues(void **state)
 {
     struct bench *b = *state;
@@ -165,6 +192,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_fence_refuses_only_older_connections_of_its_client),
         BENCH_TEST(a_fork_lowers_the_fences),
+        BENCH_TEST(a_forced_group_whose_clock_is_behind_passes_the_fences),
         BENCH_TEST(a_confirmed_message_remembers_its_queues),
         BENCH_TEST(old_fences_make_room_for_new_ones),
         BENCH_TEST(a_will_takes_the_path_of_the_last_messages),

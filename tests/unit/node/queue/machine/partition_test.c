@@ -1,5 +1,6 @@
 /* Kafka batches in the machine: offsets, idempotent producers, the start offset and searches by time. */
 #include "node/queue/machine/log_command.h"
+#include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/promotion.h"
 #include "node/queue/machine/replay.h"
@@ -282,6 +283,109 @@ static void a_search_by_time_agrees_with_a_scan(void **state)
     }
 }
 
+/* --- Offsets after a fork --- */
+
+static void reach_version_1_1(struct bench *b)
+{
+    command_sync_encode(begin_system(b),
+                        &(struct command_sync){.topology_index = 1, .resume = true, .version_1_1 = true});
+    end_system(b);
+}
+
+static void force(struct bench *b)
+{
+    queue_machine_promote(b->queues,
+                          &(struct promotion){.is_fork = true, .is_recovery = true, .fork_id = b->index + 1});
+}
+
+static uint64_t append(struct bench *b, uint32_t records)
+{
+    int64_t offset = send_as(b, PLAIN, 0, 0, records);
+    assert_true(offset >= 0);
+    return (uint64_t)offset;
+}
+
+static uint64_t length(const struct bench *b)
+{
+    struct queue_stat stat;
+    queue_machine_stat(b->queues, STREAM, &stat);
+    return stat.ready;
+}
+
+static uint64_t seek(const struct bench *b, uint8_t from, uint64_t value)
+{
+    uint64_t offset, ms;
+    assert_true(queue_machine_seek(b->queues, STREAM, from, value, &offset, &ms));
+    return offset;
+}
+
+static void offsets_jump_at_the_first_message_after_a_fork(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1_1(b);
+    send_as(b, 7, 0, 0, 4);
+    force(b);
+    assert_int_equal(send_as(b, 7, 0, 0, 4), 0);
+    restart(b);
+    assert_int_equal(seek(b, LOG_NEXT, 0), 4);
+    uint64_t first_new = (uint64_t)send_as(b, 7, 0, 4, 2);
+    assert_in_range(first_new, UINT32_MAX, UINT64_C(1) << 53);
+    restart(b);
+    assert_int_equal(send_as(b, 7, 0, 4, 2), first_new);
+    assert_int_equal(append(b, 1), first_new + 2);
+    assert_int_equal(length(b), 7);
+    assert_int_equal(seek(b, LOG_OFFSET, 3), 3);
+    assert_int_equal(seek(b, LOG_OFFSET, 4), first_new);
+    assert_ptr_equal(queue_machine_run(b->queues, STREAM, 50), queue_machine_run(b->queues, STREAM, first_new));
+}
+
+static void deletions_do_not_count_gaps(void **state)
+{
+    struct bench *b = *state;
+    reach_version_1_1(b);
+    append(b, 2);
+    for (int forks = 0; forks < 20; forks++) {
+        uint64_t old_end = seek(b, LOG_NEXT, 0);
+        force(b);
+        uint64_t first_new = append(b, 3);
+        assert_int_equal(length(b), 5);
+        assert_int_equal(trim(b, old_end), old_end); /* A reader in the gap has still missed nothing. */
+        assert_int_equal(trim(b, old_end + 9), old_end + 9);
+        assert_int_equal(length(b), 3);
+        assert_int_equal(trim(b, first_new + 1), first_new + 1);
+    }
+    restart(b);
+    assert_in_range(queue_machine_offset_gaps(b->queues, STREAM)->count, 1, 17);
+}
+
+static void a_fork_before_the_upgrade_counts_until_the_next_message(void **state)
+{
+    struct bench *b = *state;
+    append(b, 2);
+    force(b);
+    assert_int_equal(append(b, 1), 2);
+    force(b);
+    reach_version_1_1(b);
+    assert_true(append(b, 1) > UINT32_MAX);
+}
+
+static void only_streams_that_may_have_existed_jump(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings settings = plain_settings();
+    settings.is_log = true;
+    settings.log_age_ms = settings.log_run_bytes = QUEUE_NO_LIMIT;
+    reach_version_1_1(b);
+    force(b);
+    restart(b);
+    configure_at(b, 1, STREAM + 1, settings);
+    reach_version_1_1(b);
+    configure_at(b, 1, STREAM + 2, settings);
+    assert_true(produce(b, (struct batch){PLAIN, .records = 1, .stream = STREAM + 1}) > UINT32_MAX);
+    assert_int_equal(queue_machine_start_offset(b->queues, STREAM + 1), 0);
+    assert_int_equal(produce(b, (struct batch){PLAIN, .records = 1, .stream = STREAM + 2}), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, bench_tear_down)
 
 int main(void)
@@ -296,8 +400,11 @@ int main(void)
         TEST(a_full_table_forgets_only_idle_producers),
         TEST(the_start_offset_can_lie_inside_a_batch),
         TEST(a_tenant_that_fills_the_table_leaves_space_for_others),
-        TEST(the_start_offset_can_lie_inside_a_batch),
         TEST(a_search_by_time_agrees_with_a_scan),
+        TEST(offsets_jump_at_the_first_message_after_a_fork),
+        TEST(deletions_do_not_count_gaps),
+        TEST(a_fork_before_the_upgrade_counts_until_the_next_message),
+        TEST(only_streams_that_may_have_existed_jump),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
