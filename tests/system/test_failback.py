@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import subprocess
 from typing import Any
+
+import pytest
 
 import kit
 import mqtt_kit
@@ -111,6 +114,28 @@ def check_export_of_a_restored_site(copy_knows_standby: bool) -> None:
                 copy.rename(data)
         kit.kill(a.first)
         assert export_after_failover(a, b) == [b"only here"], "the exported messages"
+
+
+@pytest.mark.long
+def test_export_of_another_history() -> None:
+    """The marks do not apply if the fork has another cut, as after a resumed snapshot, or a group has forked unnoticed."""
+    with two_sites() as (a, b):
+        a.api.put("/queues/%2F/q", {"durable": True})
+        pair(a, b)
+        kit.wait_for("a history stamp", lambda: a.status()["history_stamp"])
+        publish_one(a, b"on both")
+        wait_caught_up(a, b)
+        kit.terminate(b.first, a.first)
+        export_after_failover(a, b)
+        fork = kit.wait_for("the marks", lambda: (reply := b.api("GET", "/standby/fork")).status == 200 and reply.json)
+        assert [a.api.get(f"/standby?cut={fork['cut_fingerprint'] ^ bit}")["has_cut"] for bit in (0, 1)] == [True, False]
+        a.api("GET", "/standby?cut=x", expect=400)
+        folder, marks = a.made.dir / "backup", a.made.dir / "marks.json"
+        a.ctl("backup", folder)
+        for change, bodies in ({}, []), ({"history": "1"}, [b"on both"]):
+            marks.write_text(json.dumps({"groups": [{**group, **change} for group in fork["groups"]]}))
+            lines = subprocess.check_output([kit.binary(), f"--export-backup={folder}", f"--after-fork={marks}"]).splitlines()
+            assert [body_of(line) for line in messages_of(list(map(json.loads, lines)))] == bodies
 
 
 def test_export_of_a_restored_site() -> None:

@@ -44,6 +44,14 @@ def fetch_fork(call: Call, timeline: int) -> Fork:
         raise Failure(f"the primary at {api.url} has refused: {refused.text}{hint}") from None
 
 
+def continues_fork(call: Call, status: Line, fork: Fork) -> bool:
+    """Returns whether this site has passed through the state that the primary took over. Otherwise it may have reused message numbers."""
+    if not status.get("history_stamp") or status["history_stamp"] != fork.get("history_stamp"):
+        return False
+    cut = fork.get("cut_fingerprint")
+    return cut is None or call.api.get(f"/api/standby?cut={cut}").get("has_cut") is not False
+
+
 def write_export(call: Call, fork: Fork, timeline: int, scratch: pathlib.Path) -> tuple[Line, Line]:
     """Writes scratch/export, and returns its first and last lines. Only the records that it needs must be intact."""
     folder, marks = scratch / "backup", scratch / "fork.json"
@@ -76,7 +84,7 @@ def explain_full_export(call: Call, fork: Fork) -> str:
     elif "cluster_id" not in fork:
         cause = "--primary was not given"
     elif fork.get("history_stamp"):
-        cause = "A server of this site may have restarted with older data since the state from which the primary continued"
+        cause = "A server of this site may have returned to older data since the state from which the primary continued"
     else:
         cause = "At the last cut, the pair had only just been set up or changed roles"
     return f"{cause}, so these are ALL messages of the exported queues. The primary may have many of them."
@@ -124,8 +132,7 @@ def run(call: Call) -> Report:
             raise Failure(f"nothing was exported, because {STALE_REASON}")
         raise Failure(f"this site's role is {status['role']}; run the command on the former primary, once it is fenced")
     fork = fetch_fork(call, status["timeline"]) if call.option("primary") else {}
-    # A site that was restored from its disks or forced gives out the same numbers again. Only equal stamps rule that out.
-    exports_everything = call.option("all") or not status.get("history_stamp") or status["history_stamp"] != fork.get("history_stamp")
+    exports_everything = call.option("all") or not continues_fork(call, status, fork)
     if exports_everything:
         fork["groups"] = []
     try:

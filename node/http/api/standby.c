@@ -5,6 +5,8 @@
 #include <openssl/sha.h>
 #include <time.h>
 
+#include <stdlib.h>
+
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
@@ -12,6 +14,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/state/site.h"
 #include "node/sites/site_link/probe.h"
+#include "node/sites/standby/recent_cuts.h"
 #include "router/site_history.h"
 
 enum {
@@ -91,9 +94,31 @@ static json_t *status_json(struct http *h)
     return o;
 }
 
+struct cut_search {
+    uint32_t fingerprint;
+    json_t *status;
+};
+
+static void put_has_cut(struct shard *s, void *arg)
+{
+    const struct cut_search *search = arg;
+    const struct recent_cuts *cuts = standby_recent_cuts(shard_standby(s));
+    json_put(search->status, "has_cut",
+             cuts->count ? json_boolean(recent_cuts_contain(cuts, search->fingerprint)) : json_null());
+}
+
 void api_standby_get(struct request *r, struct answer *a)
 {
-    answer_json(a, status_json(r->http));
+    const char *cut = request_query(r, "cut");
+    char *end = NULL;
+    uint64_t fingerprint = cut ? strtoull(cut, &end, 10) : 0;
+    if (cut && (end == cut || *end || fingerprint > UINT32_MAX)) {
+        answer_error(a, 400, "bad_request", "cut must be a cut_fingerprint from GET /api/standby/fork");
+        return;
+    }
+    struct cut_search search = {(uint32_t)fingerprint, status_json(r->http)};
+    if (cut) shard_call_any(node_shard(r->http->params.node, 0), put_has_cut, &search);
+    answer_json(a, search.status);
 }
 
 /* --- the nodes' listeners --- */

@@ -9,6 +9,7 @@
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/promotion.h"
+#include "node/sites/standby/recent_cuts.h"
 #include "router/cluster_identity.h"
 #include "router/site_history.h"
 
@@ -42,7 +43,8 @@ static json_t *group_marks(const struct queue_machine *m, uint32_t group)
 {
     struct fork_marks marks;
     queue_machine_fork_marks(m, &marks);
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:[]}", "group", json_number(group), "forwarded",
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:[]}", "group", json_number(group), "history",
+                     json_sprintf("%" PRIx64, queue_machine_previous_fork_id(m)), "forwarded",
                      json_number(marks.forwarded), "postponed", json_number(marks.postponed), "half",
                      json_number(marks.half), "retained", json_number(marks.retained), "queues");
 }
@@ -134,6 +136,13 @@ static json_t *find_group(json_t *answers, uint32_t group)
     return NULL;
 }
 
+/* The state at a switchover is not that of an ordinary cut. */
+static json_t *fingerprint_json(const struct site *site)
+{
+    if (!site->released_cut || site->released_cut == SITE_FINAL_CUT) return json_null();
+    return json_number(cut_fingerprint(site->released_cut, site->released_wall_ms));
+}
+
 void api_standby_fork_get(struct request *r, struct answer *a)
 {
     struct facts f = {0};
@@ -152,10 +161,10 @@ void api_standby_fork_get(struct request *r, struct answer *a)
                  "no leader of Raft group %" PRIu32 " has replied; start its nodes, and try again", missing);
         answer_error(a, 503, "service_unavailable", reason);
     } else {
-        answer_json(a, json_pack("{s:s, s:o, s:o, s:o, s:O?, s:O}", "cluster_id", f.identity.id, "timeline",
+        answer_json(a, json_pack("{s:s, s:o, s:o, s:o, s:O?, s:o, s:O}", "cluster_id", f.identity.id, "timeline",
                                  json_number(f.site.timeline), "forked_timeline", json_number(f.site.forked_timeline),
                                  "fork_time_ms", json_number(f.site.released_wall_ms), "history_stamp", f.stamp,
-                                 "groups", groups));
+                                 "cut_fingerprint", fingerprint_json(&f.site), "groups", groups));
     }
     json_decref(f.stamp);
     json_decref(groups);

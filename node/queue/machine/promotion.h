@@ -43,6 +43,8 @@ struct fork_marks {
     uint64_t retained;  /* the last serial number of a retained MQTT message */
 };
 void queue_machine_fork_marks(const struct queue_machine *m, struct fork_marks *marks);
+/* Returns the ID of the fork before the last one, or 0. The marks apply only to a group whose last fork is that one. */
+uint64_t queue_machine_previous_fork_id(const struct queue_machine *m);
 /* Returns the next sequence number that a priority of the queue had at the last fork, or 0. */
 uint64_t queue_machine_fork_sequence(const struct queue_machine *m, uint64_t queue, uint8_t priority);
 /* Returns the next offset that the stream had at the last fork, or 0. */

@@ -1,6 +1,8 @@
 /* Chooses what to export, and exports the messages of ordinary queues. */
 #include <errno.h>
+#include <stdlib.h>
 
+#include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/promotion.h"
 #include "node/queue/machine/walk.h"
 #include "node/sites/backup/export_internal.h"
@@ -176,6 +178,13 @@ static bool has_gone_back(const struct exporter *e, const struct map_u64 *by_id)
     return false;
 }
 
+/* A group that was forced after the other site's last cut may have given out the numbers below the marks again. */
+static bool has_other_history(const struct exporter *e, const json_t *marks)
+{
+    const char *history = json_string_value(json_object_get(marks, "history"));
+    return history && strtoull(history, NULL, 16) != queue_machine_fork_id(e->replica.machine);
+}
+
 static void skip_queues_of_group(struct exporter *e, int code)
 {
     const struct queue_record *queue;
@@ -194,7 +203,7 @@ static int export_group(struct exporter *e, uint32_t group, const json_t *marks,
     if (code) skip_queues_of_group(e, code);
     else export_sessions(e);
     if (!code) export_kafka_groups(e);
-    if (!code && has_gone_back(e, &by_id)) marks = NULL;
+    if (!code && (has_other_history(e, marks) || has_gone_back(e, &by_id))) marks = NULL;
     for (uint64_t cursor = 0; !code && queue_machine_next(e->replica.machine, &cursor, &stat);) {
         const struct queue_record *queue = topology_queue_by_id(e->backup->topology, stat.id);
         if (queue) code = export_queue(e, queue, marks ? marks_of_queue(&by_id, queue) : NULL, err);

@@ -8,12 +8,13 @@
 
 /* No inner state begins with this byte. The store takes it for a state of feature level 5 or higher, which is right. */
 enum { STATE_WRAPPED = 0x80 };
-enum { FLAG_FROZEN = 1, FLAG_UNTOUCHED = 2, FLAG_HAS_HISTORY = 4, FLAGS_KNOWN = 7 };
+enum { FLAG_FROZEN = 1, FLAG_UNTOUCHED = 2, FLAG_HAS_HISTORY = 4, FLAG_HAS_RECENT_CUTS = 8, FLAGS_KNOWN = 15 };
 
 static void reset(struct site_machine *m)
 {
     stage_close(&m->stage);
     topology_copy_close(&m->copy);
+    recent_cuts_close(&m->recent_cuts);
     m->gate = (struct host_gate){.is_untouched = true};
     m->base_step = m->adopted_step = m->start_index = m->end_index = m->command_index = 0;
     m->timeline = 0;
@@ -82,6 +83,13 @@ void machine_mark_history(struct site_machine *m, const struct entry *e)
     else cut_history_add(site_machine_cuts(m), marker.timeline, marker.cut);
 }
 
+static void remember_cut(struct site_machine *m, const struct entry *e, const struct marker *marker)
+{
+    if (topology_site(m->topology)->role != SITE_PRIMARY || topology_level(m->topology) < LEVEL_OF_VERSION_1_1) return;
+    struct recent_cut cut = {e->index, cut_fingerprint(marker->cut, marker->wall_ms)};
+    recent_cuts_add(&m->recent_cuts, cut, marker->starts_standby ? e->index : marker->keep_index);
+}
+
 /* A frozen group must stay equal to the other site's, so it forks only when it is promoted. */
 static void apply_marker(struct site_machine *m, const struct entry *e)
 {
@@ -89,6 +97,7 @@ static void apply_marker(struct site_machine *m, const struct entry *e)
     uint64_t id;
     if (marker_of_entry(e, &marker)) {
         if (!site_machine_follows(m)) machine_mark_history(m, e);
+        if (m->meta) remember_cut(m, e, &marker);
         m->events.marked(m->events.self, e, &marker);
     } else if (recovery_of_entry(e, &id) && (!id || records_recovery(m, e))) {
         if (!m->gate.frozen) machine_mark_history(m, e);
@@ -135,7 +144,7 @@ static const char *unknown(void *self)
 
 static bool has_history(const struct site_machine *m)
 {
-    return m->last_cut.cut || m->recovery_id;
+    return m->last_cut.cut || m->recovery_id || m->recent_cuts.count;
 }
 
 static void encode_steps(const struct site_machine *m, struct buf *out)
@@ -144,13 +153,14 @@ static void encode_steps(const struct site_machine *m, struct buf *out)
     buf_put_varint(out, m->base_step);
     buf_put_varint(out, m->gate.promoted_step);
     buf_put_u8(out, (m->gate.frozen ? FLAG_FROZEN : 0) | (m->gate.is_untouched ? FLAG_UNTOUCHED : 0) |
-                        (has_history(m) ? FLAG_HAS_HISTORY : 0));
+                        (has_history(m) ? FLAG_HAS_HISTORY : 0) | (m->recent_cuts.count ? FLAG_HAS_RECENT_CUTS : 0));
     buf_put_le32(out, m->timeline);
     buf_put_varint(out, m->start_index);
     buf_put_varint(out, m->end_index);
     if (!has_history(m)) return;
     base_id_encode(m->last_cut, out);
     buf_put_le64(out, m->recovery_id);
+    if (m->recent_cuts.count) recent_cuts_encode(&m->recent_cuts, out);
 }
 
 void site_machine_encode(struct site_machine *m, struct buf *out, struct fiber *f)
@@ -199,6 +209,7 @@ static int decode(struct site_machine *m, struct reader *r, struct err *err)
         m->last_cut = base_id_decode(r);
         m->recovery_id = reader_le64(r);
     }
+    if (flags & FLAG_HAS_RECENT_CUTS) recent_cuts_decode(&m->recent_cuts, r);
     if (flags & ~FLAGS_KNOWN) reader_fail(r);
     stage_decode(&m->stage, r);
     int code = m->meta && !r->failed ? topology_copy_decode(m, r, err) : 0;

@@ -8,6 +8,7 @@
 
 #include "node/queue/leader/leader.h"
 #include "node/queue/meta/cut_history.h"
+#include "node/sites/standby/recent_cuts.h"
 #include "node/sites/standby/stage.h"
 #include "replication/store/base_folder.h"
 #include "router/site.h"
@@ -50,6 +51,7 @@ struct site_machine {
     uint64_t end_index;      /* of the entry that froze it after that; 0 if none did */
     struct base_id last_cut; /* the last recorded one that a queue group has passed */
     uint64_t recovery_id;    /* of a forced recovery that the site has not recorded yet; or 0 */
+    struct recent_cuts recent_cuts;
     struct stage stage;
     struct topology_copy copy;
     char unknown[48]; /* as for machine_ops.unknown */

@@ -112,3 +112,9 @@ const char *standby_problem_text(uint8_t problem)
     };
     return problem < STANDBY_PROBLEMS ? texts[problem] : "the problem is unknown to this version";
 }
+
+const struct recent_cuts *standby_recent_cuts(const struct standby *s)
+{
+    CHECK(s->groups[0]);
+    return &s->groups[0]->machine.recent_cuts;
+}

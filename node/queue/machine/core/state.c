@@ -91,6 +91,11 @@ void queue_machine_fork_marks(const struct queue_machine *m, struct fork_marks *
     *marks = m->fork.marks;
 }
 
+uint64_t queue_machine_previous_fork_id(const struct queue_machine *m)
+{
+    return m->fork.previous_id;
+}
+
 /* --- blocks --- */
 
 static void digest_time(const struct queue_machine *m, struct buf *b, struct fiber *f)
