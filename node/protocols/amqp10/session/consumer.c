@@ -5,6 +5,7 @@
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/queue/machine/credit.h"
+#include "node/queue/machine/fork_point.h"
 
 struct slice amqp10_consumer_tag(const struct amqp10_link *link)
 {
@@ -71,6 +72,15 @@ static void take_flow(struct amqp10_link *link, const struct amqp10_flow *flow)
     link->queue_credit.answered = false;
 }
 
+static void note_end_of_stream(struct amqp10_reader *reader, const struct backend_reply *reply)
+{
+    struct reader r = reader_of(reply->text); /* It yields zeros if the stream has no gap. */
+    reader_bytes(&r, sizeof(struct fork_point) + sizeof(struct restart_point));
+    reader->last_gap.first = reader_le64(&r);
+    reader->last_gap.end = reader_le64(&r);
+    reader->end = reply->result.position.offset;
+}
+
 /* A reader does not notice the end of its stream by itself, because it waits there for the next message. */
 static enum amqp10_progress find_end_of_stream(struct amqp10_link *link)
 {
@@ -81,7 +91,7 @@ static enum amqp10_progress find_end_of_stream(struct amqp10_link *link)
         c->backend->stream_end(c->backend->self, link->session->channel, link->group, link->queue, false);
         return amqp10_go_to(c, 1);
     }
-    if (amqp10_read_reply(c, false, &refusal) == RULE_DONE) link->reader->end = c->request.reply.result.position.offset;
+    if (amqp10_read_reply(c, false, &refusal) == RULE_DONE) note_end_of_stream(link->reader, &c->request.reply);
     else if (!amqp10_fail_if_fatal(c, &refusal)) amqp10_link_lose_queue(link);
     return AMQP10_DONE;
 }

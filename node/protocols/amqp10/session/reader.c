@@ -280,6 +280,7 @@ static void serve(struct amqp10_reader *r)
     struct amqp10_link *link = r->link;
     if (amqp10_link_is_open(link)) (r->stream.browser ? browse : deliver)(r);
     uint64_t left = (r->end > r->stream.offset ? r->end - r->stream.offset : 0) + (r->next_part != 0);
+    left -= offset_gap_overlap(r->last_gap, r->stream.offset, r->end);
     link->available = left < UINT32_MAX ? (uint32_t)left : UINT32_MAX;
     bool is_at_end = r->stream.browser ? queue_browser_has_ended(r->stream.browser) : !left;
     link->queue_credit.answered = !link->drain || !link->credit || is_at_end;

@@ -15,6 +15,7 @@
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/stream_reader.h"
 #include "node/protocols/rules/publish.h"
+#include "node/queue/machine/offset_gaps.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
@@ -88,6 +89,7 @@ struct amqp10_reader {
     struct content traced;      /* Its content, if the connection is traced. */
     size_t next_part; /* Of `expressions`, if the budget ran out in the middle of that message; otherwise 0. */
     uint64_t end;     /* The offset after the stream, as far as that is known. */
+    struct offset_gap last_gap;
 };
 
 struct amqp10_link {

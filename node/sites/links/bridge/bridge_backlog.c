@@ -97,7 +97,7 @@ static void on_count(struct bridge *l, uint64_t length)
     if (caught_up) {
         bridge_looked(l, 0);
     } else if (exact) {
-        uint64_t unread = s->end > s->next ? s->end - s->next : 0;
+        uint64_t unread = s->end > s->next ? s->end - s->next - offset_gap_overlap(s->last_gap, s->next, s->end) : 0;
         bridge_looked(l, unread < length ? unread : length);
     } else if (s->kind == STREAM_CERTAIN && s->has_next) {
         l->looked = false;

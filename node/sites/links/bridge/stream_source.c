@@ -91,6 +91,8 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     s->kind = STREAM_CERTAIN;
     s->id = id;
     s->end = end;
+    if (!read_hexadecimal(&r, &s->last_gap.first) || !read_hexadecimal(&r, &s->last_gap.end))
+        s->last_gap = (struct offset_gap){0};
     s->has_end = !s->replays; /* The backlog is derived from it and a length that only a stream reports. */
     /* The arguments could mean a later message at the next connection. In an empty stream, all starts are the same. */
     if (s->has_next) return;

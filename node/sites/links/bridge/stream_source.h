@@ -8,6 +8,7 @@
 #define WARREN_NODE_LINKS_BRIDGE_STREAM_SOURCE_H
 
 #include "base/buf.h"
+#include "node/queue/machine/offset_gaps.h"
 
 enum stream_kind {
     STREAM_NO, /* an ordinary queue */
@@ -28,6 +29,7 @@ struct stream_source {
     bool deleted;          /* An AMQP 1.0 source has said so, and a stream of the same name begins at 0. */
     bool has_next, has_end;
     uint64_t start;
+    struct offset_gap last_gap; /* before `end` */
     int64_t age_ms;   /* The arguments ask for messages up to this age; otherwise 0. */
     int64_t began_ms; /* The age counts back from this time, at which the shovel was first started. */
     uint64_t next;    /* the offset after the last delivery that the link has taken */
