@@ -276,12 +276,16 @@ def test_forced_recovery() -> None:
         kit.terminate(*others)
         assert force(survivor, "--groups", str(raft_group)).returncode == 0
         kit.start(cluster, *cluster.nodes)
-        assert produce(survivor.kafka, "orders", kit.numbered(6))[0] > GAP_MIN
+        offsets = produce(survivor.kafka, "orders", kit.numbered(6))
+        assert offsets[0] > GAP_MIN
         assert [one.value() for one in read(survivor.kafka, "orders", 6, offset=5)] == kit.numbered(6)
-        assert [committed(survivor.kafka, group, "orders")[0] for group in [*GROUPS, "slow"]] == [2, 2, 2, 2, 1]
+        assert committed(survivor.kafka, "slow", "orders") == {0: 1}
         for group in GROUPS:
-            commit(survivor.kafka, group, "orders", {0: 7})
-            assert committed(survivor.kafka, group, "orders") == {0: 7}
+            # A coordinator that does not know the partition's leader yet returns the offset in the gap unchanged.
+            position = committed(survivor.kafka, group, "orders")[0]
+            assert read(survivor.kafka, "orders", 1, offset=position)[0].offset() == offsets[0]
+            commit(survivor.kafka, group, "orders", {0: offsets[-1]})
+            assert committed(survivor.kafka, group, "orders") == {0: offsets[-1]}
 
 
 def test_restore_with_altered_retention() -> None:

@@ -8,6 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The least number of offsets in a gap. All replicas must agree on it. */
+#define OFFSET_GAP_MIN (UINT64_C(1) << 32)
+
 struct queue_machine;
 
 struct offset_gap {

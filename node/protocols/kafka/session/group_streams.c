@@ -3,6 +3,7 @@
 #include "base/map.h"
 #include "node/protocols/kafka/session/group.h"
 #include "node/queue/client/stream_query.h"
+#include "node/queue/machine/offset_gaps.h"
 
 enum { CHECK_LANE = 1 };
 enum { CHECK_TIMEOUT_MS = 1000 }; /* One partition without a leader must not stop the consumers of the others. */
@@ -16,6 +17,8 @@ static void apply_fork(const struct kafka_group_work *w, struct kafka_group_offs
     }
     bool has_forked = stream->fork_id && (value->history & KAFKA_HISTORY_KNOWN) &&
                       value->history >> KAFKA_HISTORY_SHIFT != stream->fork_id;
+    /* A commit inherits the old history if the stream has no leader, but an offset beyond the gap was not reused. */
+    if (value->offset >= (int64_t)(stream->fork_offset + OFFSET_GAP_MIN)) return;
     if (has_forked && value->offset > (int64_t)stream->fork_offset) value->offset = (int64_t)stream->fork_offset;
 }
 

@@ -3,7 +3,6 @@
 #include "node/queue/machine/streams/private.h"
 
 /* These are replicated behaviour. Offsets stay below 2^53, so that they are exact in JSON and JavaScript. */
-#define JUMP_MIN (UINT64_C(1) << 32)
 #define CLOCK_OFFSET_MAX (UINT64_C(1) << 52)
 enum {
     OFFSETS_PER_MS = 1000,
@@ -70,7 +69,7 @@ uint64_t stream_append_offset(const struct queue_machine *m, const struct queue_
 {
     if (!stream->must_jump) return stream->segments.next;
     uint64_t by_clock = machine_clock_wall_ms(&m->clock, m->now_ms) * OFFSETS_PER_MS;
-    uint64_t by_distance = stream->segments.next + JUMP_MIN + (by_clock % JUMP_MIN);
+    uint64_t by_distance = stream->segments.next + OFFSET_GAP_MIN + (by_clock % OFFSET_GAP_MIN);
     return by_clock > by_distance && by_clock < CLOCK_OFFSET_MAX ? by_clock : by_distance;
 }
 
