@@ -318,7 +318,7 @@ const struct route_entry route_table[] = {
      AUDITED(POST, "restore.started", "cluster_id", "cut", "taken_at_ms")},
     {"/api/restore/exchange", TAG_ADMINISTRATOR, .binary_body = true, POST = api_restore_exchange},
     {"/api/restore/resume", TAG_ADMINISTRATOR, POST = api_restore_resume,
-     AUDITED(POST, "restore.resumed", "count_downtime")},
+     AUDITED(POST, "restore.resumed", "count_downtime", "links")},
     {"/api/restore/cancel", TAG_ADMINISTRATOR, POST = api_restore_cancel, AUDITED(POST, "restore.cancelled", NULL)},
 
     /* --- The standby cluster --- */

@@ -24,7 +24,7 @@ static void check_edits(const struct fuzz *f, struct slice bytes)
     struct buf edited = {0};
     if (!amqp10_message_read(bytes, &message)) return;
     struct slice body = message.body;
-    shovel_edits_apply(&edited, bytes, &message, &f->edits, (struct shovel_stamps){1, true});
+    shovel_edits_apply(&edited, bytes, &message, &f->edits, (struct shovel_stamps){1, true, true, 1});
     CHECK(amqp10_message_read(buf_slice(&edited), &message));
     CHECK(slice_equal(message.body, body));
     buf_close(&edited);

@@ -71,15 +71,20 @@ def test_deleted_while_the_source_is_down() -> None:
 
 
 def test_permissions_for_server_named_queues_only() -> None:
-    """A shovel whose user may not declare the durable queue works as in RabbitMQ, and warns"""
+    """A shovel whose user may only declare server-named queues misses nothing while it is paused, and deletes its queue"""
     with kit.cluster(nodes=1) as made:
         node = made.nodes[0]
         api = Api(node)
         api.put("/users/narrow", {"password": "narrow", "tags": ""})
         api.put("/permissions/%2F/narrow", {"configure": "^amq[.]gen", "write": "^amq[.]gen", "read": ".*"})
-        api.put(PATH, shovel(f"amqp://narrow:narrow@{node.host}:{node.amqp_port}"))
-        assert "'^shovel: '" in wait_state(api, "feed", "running")["warning"], "no warning"
-        kit.wait_for("its consumer", lambda: api.get("/consumers"))
+        source = f"amqp://narrow:narrow@{node.host}:{node.amqp_port}"
+        api.put(PATH, shovel(source))
+        assert wait_state(api, "feed", "running")["src_exchange_queue"].startswith("amq.gen")
+        api.put(PATH, shovel(source, paused=True), expect=204)
+        kit.wait_for("the pause", lambda: state(api, "feed") is None)
         publish(node, "a", b"through")
+        api.put(PATH, shovel(source), expect=204)
         with kit.connected(node) as connection:
             assert kit.bodies_of(kit.consume(connection, "out", 1)) == [b"through"], "messages"
+        api.delete(PATH)
+        kit.wait_for("the queue to be deleted", lambda: [one["name"] for one in api.get("/queues")] == ["out"])

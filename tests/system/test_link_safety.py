@@ -15,6 +15,7 @@ from test_link_delivery import add_vhost, federate, link, ready, set_shovel, sho
 from test_migrate import publish_compressed
 
 LOCAL = "amqp://"
+AMQP10 = {"src_protocol": "amqp10", "src_queue": None, "src_address": "/queues/in", "dest_protocol": "amqp10", "dest_queue": None}
 
 
 def test_changed_stream_shovel(node: Node) -> None:
@@ -38,13 +39,17 @@ def test_compressed_batch() -> None:
     with kit.cluster(nodes=1, settings={"stream.listeners.tcp.1": f"127.0.0.1:{port}"}) as made, kit.connected(made.nodes[0]) as connection:
         node, api = made.nodes[0], Api(made.nodes[0])
         kit.declare(connection, "in", arguments=STREAM)
+        kit.declare(connection, "copy")
+        set_shovel(api, "amqp10", dest_uri=LOCAL, dest_address="/queues/copy", **AMQP10)
+        kit.wait_for("the offset", lambda: shovel(api, "amqp10").get("src_offset") == 0)
         kit.publish(connection, "in", [b"before"])
         with contextlib.closing(stream_client.Client("127.0.0.1", port)) as client:
             publish_compressed(client, "in")
         kit.publish(connection, "in", [b"after"])
         set_shovel(api, "s", dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first"})
-        kit.wait_for("the error", lambda: "compressed messages at offset 1" in shovel(api, "s").get("reason", ""))
-        assert ready(connection, "out") == 1
+        for name, queue in ("s", "out"), ("amqp10", "copy"):
+            kit.wait_for("the error", lambda name=name: "compressed messages at offset 1" in shovel(api, name).get("reason", ""))
+            assert ready(connection, queue) == 1
         set_shovel(api, "s", dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first", "x-skip-compressed": True})
         Ctl(node.http_port).wait_for(["before", "after"], "--queue", "out")
 
@@ -85,15 +90,18 @@ def test_auto_delete_upstream_in_use(node: Node) -> None:
         assert kit.bodies_of(kit.consume(here, "fed", len(bodies) - 1)) == bodies[1:]
 
 
-def test_dead_letter_returns_to_the_source(node: Node) -> None:
-    """a dead letter crosses a shovel with dest-add-deduplication again, however often it is sent back"""
+@pytest.mark.parametrize("adds_keys", [True, False])
+@pytest.mark.parametrize("protocol", ["amqp091", "amqp10"])
+def test_dead_letter_returns_to_the_source(node: Node, protocol: str, adds_keys: bool) -> None:
+    """a dead letter crosses a shovel to a deduplicating queue again, however often it is sent back"""
     with kit.connected(node) as connection:
         kit.declare(connection, "in")
         kit.declare(connection, "dead")
         kit.declare(connection, "out", arguments={"x-message-deduplication": True, "x-cache-size": 10,
                                                   "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
-        set_shovel(Api(node), "s", dest_uri=LOCAL, dest_add_deduplication=True)
-        kit.publish(connection, "in", [b"again"])
+        set_shovel(Api(node), "s", dest_uri=f"amqp://guest:guest@{node.host}:{node.amqp_port}", dest_add_deduplication=adds_keys,
+                   **({**AMQP10, "dest_address": "/queues/out"} if protocol == "amqp10" else {}))
+        kit.publish(connection, "in", [b"again"], message_id="1", headers={} if adds_keys else {"x-deduplication-header": "1"})
         for _ in range(3):
             delivery, = kit.consume(connection, "out", 1, ack=False)
             connection.send(1, "basic.reject", delivery_tag=delivery.fields["delivery_tag"], requeue=False)
@@ -101,7 +109,8 @@ def test_dead_letter_returns_to_the_source(node: Node) -> None:
             Ctl(node.http_port)("move_messages", "dead", "in")
 
 
-def test_cc_loop(node: Node) -> None:
+@pytest.mark.parametrize("protocol", ["amqp091", "amqp10"])
+def test_cc_loop(node: Node, protocol: str) -> None:
     """a message that a CC key leads back through a binding stops circling, and stays at the source"""
     api = Api(node)
     with kit.connected(node) as connection:
@@ -109,6 +118,9 @@ def test_cc_loop(node: Node) -> None:
             kit.declare(connection, queue)
             connection.call(1, "queue.bind", queue=queue, exchange="amq.direct", routing_key=queue)
         kit.publish(connection, "in", [b"circles"], headers={"CC": ["in"]})
-        set_shovel(api, "s", dest_uri=LOCAL, dest_queue=None, dest_exchange="amq.direct", dest_exchange_key="out")
-        kit.wait_for("the end of the loop", lambda: "CC header" in shovel(api, "s").get("undeliverable_reason", ""), 60)
+        if protocol == "amqp10":
+            set_shovel(api, "s", dest_uri=LOCAL, dest_address="/exchanges/amq.direct/out", **AMQP10)
+        else:
+            set_shovel(api, "s", dest_uri=LOCAL, dest_queue=None, dest_exchange="amq.direct", dest_exchange_key="out")
+        kit.wait_for("the end of the loop", lambda: "leading it back" in shovel(api, "s").get("undeliverable_reason", ""), 60)
         wait_ready(connection, "out", 100)

@@ -199,8 +199,12 @@ def restore_archive(call: Call, location: str) -> Report:
 
 def resume(call: Call) -> Report:
     counts = bool(call.option("count-downtime"))
-    state = request(call, "POST", "/api/restore/resume", {"count_downtime": counts})
-    return Report("The cluster serves clients.", {"result": "ok", "role": state["role"]})
+    state = request(call, "POST", "/api/restore/resume", {"count_downtime": counts, "links": bool(call.option("links"))})
+    text, held = "The cluster serves clients.", bool(state.get("links_held"))
+    if held:
+        text += ("\nShovels and federation links to other brokers are off, because they would take the original cluster's messages."
+                 f"\nIf the original is gone, run '{RESUME} --links'.")
+    return Report(text, {"result": "ok", "role": state["role"], "links_held": held})
 
 
 def cancel(call: Call) -> Report:
@@ -217,8 +221,9 @@ def check_arguments(call: Call) -> None:
         raise BadUsage("--at and --before require the location of an archive and its --key-file.")
     if call.option("period") is not None and not times:
         raise BadUsage("--period requires --at or --before.")
-    if call.option("count-downtime") and call.words[0] != "resume":
-        raise BadUsage("--count-downtime belongs to 'restore resume'.")
+    for name in "count-downtime", "links":
+        if call.option(name) and call.words[0] != "resume":
+            raise BadUsage(f"--{name} belongs to 'restore resume'.")
     if call.option("queue") is None and any(call.option(name) is not None for name in ("to", "append", "vhost")):
         raise BadUsage("--to, --append and -p require --queue.")
     if call.option("queue") is not None and call.words[0] in ("resume", "cancel"):
@@ -234,9 +239,9 @@ def banner(call: Call) -> str:
 
 @command("restore",
          "<folder|s3-url> [--key-file <file>] [--at <time> | --before <time>] [--skip-damaged] "
-         "[--queue <queue> [-p <vhost>] [--to <queue>] [--append]] | resume [--count-downtime] | cancel",
+         "[--queue <queue> [-p <vhost>] [--to <queue>] [--append]] | resume [--links] [--count-downtime] | cancel",
          "Fills a new cluster from a backup or an archive, or restores one queue into a running cluster", "Operations", OWN, words=(1, 1),
-         switches={"count-downtime": bool, "queue": str, "to": str, "append": bool, "skip-damaged": bool,
+         switches={"count-downtime": bool, "links": bool, "queue": str, "to": str, "append": bool, "skip-damaged": bool,
                    "at": str, "before": str, "period": str, **backup_store.SWITCHES},
          banner=banner, check=check_arguments,
          details=[("<folder>", "a backup that 'warrenctl backup' has written. Repeat the command to continue after an interruption"),
@@ -248,7 +253,8 @@ def banner(call: Call) -> str:
                   ("--queue <queue>", "publish only this queue's messages into a running cluster. A missing queue is declared"),
                   ("--to <queue>", "publish them into a queue of another name"),
                   ("--append", "accept a queue that already has messages"),
-                  ("resume", "let the restored cluster serve clients, start its links, and expire messages"),
+                  ("resume", "let the restored cluster serve clients, start its local links, and expire messages"),
+                  ("--links", "also start the links to other brokers. Use it only if the original cluster is gone"),
                   ("--count-downtime", "count the time since the backup towards TTLs, delays and retention"),
                   ("cancel", "give up an unfinished restore"),
                   ("--timeout <timeout>", "stop after so many seconds. By default there is no limit")],

@@ -12,6 +12,7 @@
 #include "node/http/api/handlers.h"
 #include "node/http/state/restore_inbox.h"
 #include "node/http/state/site.h"
+#include "node/sites/links/bridge/restored_links.h"
 
 enum {
     EXCHANGE_WANTED_MAX = 256, /* ranges in one reply */
@@ -23,6 +24,7 @@ enum {
 struct progress {
     uint8_t role;
     bool is_gateway;
+    bool holds_links, has_remote_links;
     uint64_t cut; /* of the backup that is being restored, or has been */
     struct standby_status status;
 };
@@ -30,7 +32,10 @@ struct progress {
 static void read_progress(struct shard *s, void *arg)
 {
     struct progress *p = arg;
-    const struct site *site = topology_site(broker_topology(shard_broker(s)));
+    const struct topology *t = broker_topology(shard_broker(s));
+    const struct site *site = topology_site(t);
+    p->holds_links = internal_state_find(t, RESTORED_LINKS_ITEM) != NULL;
+    p->has_remote_links = site->role == SITE_RESTORED && restored_links_has_remote(t);
     p->role = site->role;
     p->is_gateway = site->gateway == shard_settings(s)->node;
     p->cut = site->offer.cut ? site->offer.cut : site->base_cut;
@@ -56,6 +61,7 @@ static json_t *progress_json(struct http *h)
     json_put(o, "role", json_string(site_role_name(p.role)));
     json_put(o, "cut", cut_json(p.cut));
     json_put(o, "is_gateway", json_boolean(p.is_gateway));
+    json_put(o, "links_held", json_boolean(p.holds_links));
     json_put(o, "copied_bytes", json_number(p.status.copied_bytes));
     json_put(o, "copy_bytes", json_number(p.status.copy_bytes));
     json_put(o, "body_max", json_number((uint64_t)h->params.management->body_max));
@@ -112,10 +118,33 @@ void api_restore_start(struct request *r, struct answer *a)
                  "Restore into a new cluster, or save them with warrenctl export_messages and purge their queues");
 }
 
+static bool hold_links(struct http *h, bool holds, struct answer *a)
+{
+    struct node_change_result result;
+    struct topology_command c = internal_state_command(RESTORED_LINKS_ITEM, holds ? "true" : NULL);
+    int reply_code = node_change(h->params.node, &c, &result);
+    if (!reply_code || (!holds && reply_code == 404)) return true;
+    answer_error(a, 503, "service_unavailable", result.text);
+    return false;
+}
+
 void api_restore_resume(struct request *r, struct answer *a)
 {
     struct standby_request request = {.action = STANDBY_RESUME};
-    if (body_bool(r, "count_downtime", false, &request.counts_downtime, a)) carry_out(r, &request, a);
+    bool starts_links;
+    if (!body_bool(r, "count_downtime", false, &request.counts_downtime, a)) return;
+    if (!body_bool(r, "links", false, &starts_links, a)) return;
+    struct progress p = progress_of(r->http);
+    if (p.role == SITE_RESTORING) { /* Its links are not known yet. */
+        answer_error(a, 409, "conflict", "the restore is not complete; wait for it, or repeat 'warrenctl restore'");
+        return;
+    }
+    bool has_links = p.has_remote_links || *r->http->params.config->shovels[0].name;
+    bool holds = !starts_links && (p.holds_links || (p.role == SITE_RESTORED && has_links));
+    if (holds != p.holds_links && !hold_links(r->http, holds, a)) return;
+    /* The cluster serves already, and may have been paired since. */
+    if (starts_links && p.holds_links && p.role != SITE_RESTORED) answer_json(a, progress_json(r->http));
+    else carry_out(r, &request, a);
 }
 
 /* STANDBY_DISABLE also ends a pair of sites, which this route must never do. */

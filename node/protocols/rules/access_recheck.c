@@ -1,4 +1,5 @@
-/* Checks the open connections of LDAP users again, because the directory does not announce its changes.
+/* Checks the open connections of LDAP users again, because the directory does not announce its changes. The same holds for
+ * the links of an HTTP auth backend's users, which never log in again.
  *
  * A check reads only the shard's cache, so the connection never waits. What the cache lacks is requested in the
  * background, and the check is repeated shortly. Replies that expire meanwhile still count, or a check that needs
@@ -36,17 +37,32 @@ static bool is_topic_exchange(const struct principal *p, struct slice name)
     return x && slice_is(x->type, "topic");
 }
 
+static const struct access_backend *authorizer(const struct principal *p)
+{
+    return access_backend_of(p->identity.authz);
+}
+
+static bool uses_directory(const struct principal *p)
+{
+    return p->identity.authn == AUTH_BACKEND_LDAP || access_is_rechecked(p);
+}
+
+static bool is_link_of_http_user(const struct principal *p)
+{
+    return p->kind == PRINCIPAL_DELEGATE && p->identity.authz == AUTH_BACKEND_HTTP;
+}
+
 /* With authz = internal, as for any internal user, a revoked permission does not end what is running. */
 static bool continues(const struct access_recheck *r)
 {
-    return !r->refused && access_is_rechecked(r->principal);
+    return !r->refused && (access_is_rechecked(r->principal) || is_link_of_http_user(r->principal));
 }
 
 void access_recheck_read(struct access_recheck *r, enum resource_kind kind, struct slice name)
 {
     struct principal *p = r->principal;
     if (!continues(r) || (kind == RESOURCE_QUEUE && topology_is_reply_queue(name))) return;
-    if (is_revoked(r, access_backend_ldap.may_use(p, AUTH_READ, kind, name)))
+    if (is_revoked(r, authorizer(p)->may_use(p, AUTH_READ, kind, name)))
         rule_refuse(r->refusal, REFUSED_ACCESS, "user '%.*s' has lost read access to %s '%.*s' in vhost '%.*s'",
                     SLICE_ARG(p->identity.user), access_resource_name(kind), SLICE_ARG(name), SLICE_ARG(p->vhost));
 }
@@ -56,7 +72,7 @@ void access_recheck_binding(struct access_recheck *r, struct slice exchange, str
     struct principal *p = r->principal;
     access_recheck_read(r, RESOURCE_EXCHANGE, exchange);
     if (!continues(r) || !is_topic_exchange(p, exchange)) return;
-    if (is_revoked(r, access_backend_ldap.may_use_topic(p, AUTH_READ, exchange, routing_key)))
+    if (is_revoked(r, authorizer(p)->may_use_topic(p, AUTH_READ, exchange, routing_key)))
         rule_refuse(r->refusal, REFUSED_ACCESS,
                     "user '%.*s' has lost read access to topic '%.*s' in exchange '%.*s' in vhost '%.*s'",
                     SLICE_ARG(p->identity.user), SLICE_ARG(routing_key), SLICE_ARG(exchange), SLICE_ARG(p->vhost));
@@ -66,21 +82,21 @@ enum auth_word access_recheck_publish(struct access_recheck *r, struct slice exc
 {
     struct principal *p = r->principal;
     if (!continues(r)) return AUTH_YES;
-    enum auth_word reply = take_reply(r, access_backend_ldap.may_use(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange));
+    enum auth_word reply = take_reply(r, authorizer(p)->may_use(p, AUTH_WRITE, RESOURCE_EXCHANGE, exchange));
     if (reply != AUTH_YES || !is_topic_exchange(p, exchange)) return reply;
-    return take_reply(r, access_backend_ldap.may_use_topic(p, AUTH_WRITE, exchange, routing_key));
+    return take_reply(r, authorizer(p)->may_use_topic(p, AUTH_WRITE, exchange, routing_key));
 }
 
 static void check(struct access_recheck *r)
 {
     struct principal *p = r->principal;
     const char *reason;
-    if (is_revoked(r, access_ldap_knows_user(p, &reason)))
+    if (uses_directory(p) && is_revoked(r, access_ldap_knows_user(p, &reason)))
         rule_refuse(r->refusal, REFUSED_ACCESS, "user '%.*s' %s", SLICE_ARG(p->identity.user), reason);
     p->is_withdrawn = r->refused;
     /* The other queries may bind with the user's password, so they wait until it is known to be valid still. */
     if (r->incomplete || !continues(r)) return;
-    if (is_revoked(r, access_backend_ldap.may_use_vhost(p, access_vhost(p))))
+    if (is_revoked(r, authorizer(p)->may_use_vhost(p, access_vhost(p))))
         rule_refuse(r->refusal, REFUSED_ACCESS, "user '%.*s' has lost access to vhost '%.*s'",
                     SLICE_ARG(p->identity.user), SLICE_ARG(p->vhost));
     p->is_withdrawn = r->refused;
@@ -89,7 +105,7 @@ static void check(struct access_recheck *r)
 
 void access_recheck_start(struct principal *p)
 {
-    if (p->identity.authn == AUTH_BACKEND_LDAP || access_is_rechecked(p)) p->recheck_at_ms = ACCESS_RECHECK_UNSCHEDULED;
+    if (uses_directory(p) || is_link_of_http_user(p)) p->recheck_at_ms = ACCESS_RECHECK_UNSCHEDULED;
 }
 
 enum rule_result access_recheck_if_due(struct principal *p, uint64_t now_ms, struct refusal *refusal)

@@ -3,6 +3,7 @@
 #include "node/queue/machine/get_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/link_receipts.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
@@ -189,6 +190,7 @@ static bool backend_channel_close(void *self, struct backend_channel *c)
         count_for_user(c->connection, BACKEND_CHANNELS_OF_USER, -1);
         count_here(c->connection, BACKEND_CHANNELS_OF_NODE, -1);
     }
+    if (c->connection->receipts) link_receipts_close_channel(c->connection->receipts, c->number);
     mem_free(c->ports);
     mem_free(c);
     return parting_seal(parting);
@@ -271,6 +273,14 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     port_written(p);
 }
 
+static unsigned publish_routed(struct publishing *publishing, const struct route *route, const struct publish *m)
+{
+    const struct backend_channel *c = publishing->channel;
+    if (!c->link_ordered || !publishing->tag) return publish_shares(route, m, true, publish_share, publishing);
+    return link_receipts_publish(c->connection->receipts, c->number, publishing->tag, route, m, publish_share,
+                                 publishing);
+}
+
 static bool is_exempt_from_keys(unsigned exemptions, struct slice properties)
 {
     struct amqp_properties_brief brief;
@@ -286,7 +296,7 @@ static unsigned publish_exempt(struct publishing *publishing, const struct route
     m.marks = &marks;
     if (publishing->channel->link_id || connection->exemptions & EXEMPT_FROM_SEQUENCES) marks.producer.size = 0;
     if (is_exempt_from_keys(connection->exemptions, m.content.properties)) m.flags |= ENQUEUE_JUDGED;
-    return publish_shares(route, &m, true, publish_share, publishing);
+    return publish_routed(publishing, route, &m);
 }
 
 static unsigned publish_unpacked(struct publishing *publishing, const struct route *route, const struct publish *packed,
@@ -297,7 +307,7 @@ static unsigned publish_unpacked(struct publishing *publishing, const struct rou
     m.content.routing_key = origin->routing_key;
     m.content.properties = origin->properties;
     m.space = NULL; /* It was reserved for the packed form. */
-    return publish_shares(route, &m, true, publish_share, publishing);
+    return publish_routed(publishing, route, &m);
 }
 
 /* A consumer that requeues a message causes a firehose copy each time, although its vhost's publishers are blocked. */
@@ -316,7 +326,7 @@ static unsigned backend_publish(void *self, struct backend_channel *c, const str
     if (c->connection->exemptions & EXEMPT_FROM_READDRESSING && message_origin_unpack(m->content.properties, &origin))
         return publish_unpacked(&publishing, route, m, &origin);
     if (m->marks && !m->half && (c->link_id || c->connection->exemptions)) return publish_exempt(&publishing, route, m);
-    if (!m->half) return publish_shares(route, m, true, publish_share, &publishing);
+    if (!m->half) return publish_routed(&publishing, route, m);
     CHECK(route->store_count == 1);
     struct route_store store = route->stores[0];
     store.owner = topology_vhost_id(broker_of(self)->params.topology, m->vhost);
@@ -435,6 +445,8 @@ static void backend_link(void *self, struct backend_channel *c, uint64_t id, boo
 {
     c->link_id = id;
     c->link_ordered = ordered;
+    if (ordered && !c->connection->receipts)
+        c->connection->receipts = link_receipts_create(id ^ broker_of(self)->now_ms);
     for (uint32_t group = 1; group < broker_of(self)->params.group_count; group++) {
         struct port *p = channel_port_or_null(c, group);
         if (p) command_link_encode(port_write(p), id, ordered);
@@ -753,6 +765,7 @@ void broker_connection_close(struct broker_connection *c)
     partings_forget(c);
     leave(c);
     read_budget_forget(c);
+    link_receipts_destroy(c->receipts);
     list_remove(&c->link);
     list_remove(&c->watcher_link);
     mem_free(c);

@@ -6,6 +6,7 @@
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/link_receipts.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/port_trim.h"
 #include "router/members.h"
@@ -429,6 +430,8 @@ static void confirm_up_to(struct port *p, uint64_t number)
         p->tag_count--;
         bool ok = !p->refused_count || !port_was_refused(p, tag.number);
         if (p->confirmed) p->confirmed(p->confirmed_arg, p->group, tag.tag, ok);
+        if (p->channel && p->channel->link_ordered)
+            link_receipts_confirm(p->channel->connection->receipts, p->channel->number, tag.tag, p->group, ok);
         if (p->channel) session_confirm(p->channel->connection->session, p->channel->number, tag.tag, ok);
     }
     forget_refused(p);

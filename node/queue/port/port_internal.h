@@ -162,6 +162,7 @@ struct broker_connection {
     struct broker *broker;
     struct backend backend;
     struct session *session;
+    struct link_receipts *receipts; /* NULL until a channel has `link_ordered` */
     void (*touched)(void *arg);
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */

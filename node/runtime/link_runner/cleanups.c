@@ -11,22 +11,26 @@ static bool record_source(struct runner *r, const struct plan_item *shovel)
     json_t *missing = sources_missing(&r->sources, shovel), *record;
     const char *name;
     bool stored = true;
-    json_object_foreach(missing, name, record)
-    {
-        char *text = json_dumps(record, JSON_COMPACT | JSON_SORT_KEYS);
-        stored = stored && look_store(r, name, text);
-        free(text);
-    }
+    json_object_foreach(missing, name, record) stored = stored && look_store(r, name, json_string_value(record));
     json_decref(missing);
     return stored;
 }
 
-void cleanups_record_sources(struct runner *r)
+/* A paused shovel needs its records too, because a failover or a restore has dropped them. */
+static bool record_sources(struct runner *r, const struct plan *plan, uint64_t nodes)
 {
-    if (!r->sources_stale) return;
-    for (size_t i = 0; i < r->worker_count; i++)
-        if (!record_source(r, worker_item(r->workers[i]))) return; /* It is tried again at the next look. */
-    r->sources_stale = false;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct plan_item *item = &plan->items[i];
+        if (!item->queue || item->is_held || plan_owner(item, nodes & item->nodes) != r->settings->node) continue;
+        if (!record_source(r, item)) return false;
+    }
+    return true;
+}
+
+void cleanups_record_sources(struct runner *r, uint64_t nodes)
+{
+    if (r->sources_stale && nodes) /* After a failure it is tried again at the next poll. */
+        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes);
 }
 
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
@@ -43,17 +47,35 @@ void cleanups_note(void *self, const struct worker *w, bool bad, const char *sta
     json_decref(value);
 }
 
-/* The old binding stays until the new one exists, so that a message that matches both is not missed. */
-static bool waits_for_new_binding(const struct runner *r, const struct plan_item *task)
+static const struct plan_item *shovel_of(const struct runner *r, const struct plan_item *task)
 {
     struct plan_item shovel = *task;
     shovel.entry = (char[]){""};
-    const struct plan *plan = task->kind == PLAN_STATIC_SHOVEL ? &r->fixed : &r->dynamic;
-    const struct plan_item *planned = plan_find(plan, &shovel);
+    return plan_find(task->kind == PLAN_STATIC_SHOVEL ? &r->fixed : &r->dynamic, &shovel);
+}
+
+static const struct worker *worker_of(const struct runner *r, const struct plan_item *shovel)
+{
+    for (size_t i = 0; shovel && i < r->worker_count; i++)
+        if (worker_is_unchanged(r->workers[i], shovel)) return r->workers[i];
+    return NULL;
+}
+
+/* Only a shovel that consumes shows whether its former address leads to the same queue. */
+static bool waits_for_consumer(const struct runner *r, const struct plan_item *task)
+{
+    if (!sources_task_follows_move(task)) return false;
+    const struct worker *w = worker_of(r, shovel_of(r, task));
+    return !w || shovel_bridge(worker_shovel(w))->subscription.state < SUBSCRIPTION_ACTIVE;
+}
+
+/* The old binding stays until the new one exists, so that a message that matches both is not missed. */
+static bool waits_for_new_binding(const struct runner *r, const struct plan_item *task)
+{
+    const struct plan_item *planned = shovel_of(r, task);
     if (!planned || !planned->queue) return false;
-    for (size_t i = 0; i < r->worker_count; i++)
-        if (worker_is_unchanged(r->workers[i], planned)) return !worker_source(r->workers[i])->ready;
-    return true;
+    const struct worker *w = worker_of(r, planned);
+    return !w || !worker_source(w)->ready;
 }
 
 static bool is_due(const struct runner *r, const struct plan_item *task, uint64_t nodes)
@@ -61,7 +83,7 @@ static bool is_due(const struct runner *r, const struct plan_item *task, uint64_
     if (plan_owner(task, nodes & task->nodes) != r->settings->node) return false;
     for (size_t i = 0; i < r->cleanup_count; i++)
         if (worker_is(r->cleanups[i], task)) return false;
-    return !waits_for_new_binding(r, task);
+    return !waits_for_new_binding(r, task) && !waits_for_consumer(r, task);
 }
 
 static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
@@ -77,7 +99,7 @@ static void stop_finished_and_outdated(struct runner *r, uint64_t nodes)
             goes_on = !look_store(r, task->entry, value);
             free(value);
         }
-        if (goes_on) r->cleanups[kept++] = w;
+        if (goes_on && !waits_for_consumer(r, task)) r->cleanups[kept++] = w;
         else worker_close(w, false);
     }
     r->cleanup_count = kept;
@@ -99,6 +121,7 @@ void cleanups_turn(struct runner *r, uint64_t nodes)
             look_store(r, task->entry, NULL);
             continue;
         }
+        if (sources_task_follows_move(task)) worker_spare_source(w, worker_of(r, shovel_of(r, task)));
         r->cleanups = mem_grow(r->cleanups, &r->cleanup_capacity, r->cleanup_count + 1, sizeof *r->cleanups);
         r->cleanups[r->cleanup_count++] = w;
     }

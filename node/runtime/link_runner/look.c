@@ -7,6 +7,8 @@
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/link_runner/static_shovels.h"
 #include "node/runtime/shard/link_hold.h"
+#include "node/sites/links/bridge/restored_links.h"
+#include "node/sites/links/federation/find.h"
 #include "replication/sys/loop.h"
 #include "router/members.h"
 #include "router/site.h"
@@ -34,13 +36,23 @@ static void see_replicas(struct runner *r, struct shard *s)
     }
 }
 
+static void mark_held_links(struct plan *p, const struct topology *t)
+{
+    bool holds = internal_state_find(t, RESTORED_LINKS_ITEM) != NULL;
+    for (size_t i = 0; i < p->count; i++)
+        p->items[i].is_held = holds && restored_links_is_remote(slice_str(p->items[i].text));
+}
+
 static void make_plans(struct runner *r, const struct topology *t)
 {
     cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
     r->worker_host.backup_ms = topology_site(t)->skips_downtime ? topology_site(t)->released_wall_ms : 0;
     r->worker_host.clock_id = (cluster_home_id(t) >> 8 << 7) | r->settings->node;
+    r->worker_host.saves_queue_names = topology_level(t) >= LEVEL_OF_VERSION_1_1;
     plan_close(&r->dynamic);
     plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
+    mark_held_links(&r->dynamic, t);
+    mark_held_links(&r->fixed, t);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
@@ -160,6 +172,25 @@ bool look_catch_up(struct runner *r)
     snprintf(m.value, sizeof m.value, "%llu", (unsigned long long)loop_now_ms(r->worker_host.loop));
     if (look_store(r, m.name, m.value)) shard_call_any(node_shard(r->node, 0), see_marker, &m);
     return m.seen && usable_nodes(r);
+}
+
+struct ranking {
+    const struct plan_item *link;
+    bool is_outranked;
+};
+
+static void see_ranking(struct shard *s, void *arg)
+{
+    struct ranking *r = arg;
+    r->is_outranked = federation_is_outranked(broker_topology(shard_broker(s)), slice_str(r->link->vhost),
+                                              slice_str(r->link->name), r->link->upstream);
+}
+
+bool look_is_outranked(struct runner *r, const struct plan_item *link)
+{
+    struct ranking ranking = {.link = link};
+    shard_call_any(node_shard(r->node, 0), see_ranking, &ranking);
+    return ranking.is_outranked;
 }
 
 /* --- bindings --- */

@@ -182,7 +182,10 @@ static void stop_others(struct runner *r, uint64_t nodes)
         }
         on_note(r, w, false, "stopped", NULL);
         r->queue_watch_stale = r->queue_watch_stale || worker_queue_link(w);
-        worker_close(w, nodes && !find_item(r, w, false) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w)));
+        bool is_gone = nodes && !find_item(r, w, false) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w));
+        bool is_outranked = is_gone && worker_exchange_link(w) && look_is_outranked(r, worker_item(w));
+        if (is_outranked) exchange_link_unbind(worker_exchange_link(w));
+        worker_close(w, is_gone && !is_outranked);
     }
     r->worker_count = kept;
 }
@@ -296,7 +299,7 @@ static void on_look(void *self)
     start_missing(r, &r->dynamic, nodes, now_ms);
     forget_candidates(r);
     look_at_owners(r);
-    if (!r->is_refused) cleanups_record_sources(r);
+    if (!r->is_refused) cleanups_record_sources(r, nodes);
     look_for_bindings(r);
     queue_watch_update(r);
     carry_out_restarts(r);
@@ -327,6 +330,8 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     }
     r->node = node;
     r->settings = node_settings(node);
+    uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
+                  slice_str(config->decoder_passphrase));
     r->replicas = mem_zalloc(r->settings->placement.group_count * sizeof *r->replicas);
     r->thread = loop_thread_open();
     r->worker_host = (struct worker_host){.loop = loop_thread_loop(r->thread),

@@ -72,6 +72,7 @@ uint64_t look_around(struct runner *r);
 bool look_store(struct runner *r, const char *name, const char *value);
 /* Returns true if the plans now include every change that was committed before the call. Plans may be rebuilt. */
 bool look_catch_up(struct runner *r);
+bool look_is_outranked(struct runner *r, const struct plan_item *link); /* See federation_is_outranked(). */
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
 
 /* queue_watch.c */
@@ -88,7 +89,8 @@ void progress_save_one(struct runner *r);
 void progress_stop(struct runner *r); /* Abandons the unanswered saves. */
 
 /* cleanups.c */
-void cleanups_record_sources(struct runner *r); /* Call right after starting links, before they connect. */
+void cleanups_record_sources(struct runner *r,
+                             uint64_t nodes); /* Call right after starting links, before they connect. */
 void cleanups_turn(struct runner *r, uint64_t nodes);
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason);
 void cleanups_stop(struct runner *r);

@@ -1,12 +1,14 @@
 #include "node/runtime/link_runner/sources.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "node/sites/links/shovel/definition.h"
+#include "node/sites/links/shovel/progress.h"
 #include "router/internal_state.h"
 #include "router/json.h"
+#include "router/members.h"
 
 #define RECORD_PREFIX INTERNAL_STATE_PREFIX "shovel-source."
 
@@ -22,10 +24,28 @@ void sources_read(struct sources *s, const struct topology *t)
     const struct registry_item *item;
     sources_close(s);
     s->records = json_object();
-    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));)
-        if (internal_state_name_begins(item->name, RECORD_PREFIX))
-            json_object_setn_new(s->records, (const char *)item->name.data, item->name.size,
-                                 json_of(item->value, NULL));
+    s->seals = s->seal.keys.count && topology_level(t) >= LEVEL_OF_VERSION_1_1;
+    for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));) {
+        if (!internal_state_name_begins(item->name, RECORD_PREFIX)) continue;
+        json_t *record = json_of(item->value, NULL);
+        if (uri_seal_decrypt(&s->seal, record))
+            json_object_setn(s->records, (const char *)item->name.data, item->name.size, record);
+        json_decref(record);
+    }
+}
+
+static bool is_sealed(const struct sources *s, const json_t *record)
+{
+    return s->seals && json_is_true(json_object_get(record, "static"));
+}
+
+static char *stored_text_of(const struct sources *s, const json_t *record)
+{
+    json_t *copy = json_deep_copy(record);
+    if (is_sealed(s, record)) uri_seal_encrypt(&s->seal, copy);
+    char *text = text_of(copy);
+    json_decref(copy);
+    return text;
 }
 
 void sources_close(struct sources *s)
@@ -36,16 +56,22 @@ void sources_close(struct sources *s)
 
 /* --- what definitions need --- */
 
+static bool read_definition(struct shovel_definition *d, const struct plan_item *shovel)
+{
+    struct err err;
+    json_t *value = json_of(slice_str(shovel->text), NULL);
+    int code = shovel_definition_read(d, shovel->name, value, &err);
+    json_decref(value);
+    return !code;
+}
+
 /* A static shovel that ends by itself stays in the configuration, so nothing would ever delete its queue. */
 static bool needs_queue(const struct plan_item *shovel)
 {
     struct shovel_definition d;
-    struct err err;
-    if (!strstr(shovel->text, "\"src-exchange\"")) return false; /* Most are decided without parsing. */
-    json_t *value = json_of(slice_str(shovel->text), NULL);
-    int code = shovel_definition_read(&d, shovel->name, value, &err);
-    json_decref(value);
-    if (code) return false;
+    /* Most are decided without parsing. */
+    if (!strstr(shovel->text, "\"src-exchange\"") && !strstr(shovel->text, "\"src-declarations\"")) return false;
+    if (!read_definition(&d, shovel)) return false;
     bool ends = d.delete_after != SHOVEL_NEVER || d.delete_after_duration_s;
     bool needed = d.src_exchange && !(ends && shovel->kind == PLAN_STATIC_SHOVEL);
     shovel_definition_close(&d);
@@ -65,39 +91,52 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
     }
 }
 
-static const char *key_of(const json_t *definition)
+static void add_if_missing(const struct sources *s, const json_t *record, json_t *missing)
 {
-    const char *key = json_string_value(json_object_get(definition, "src-exchange-key"));
-    return key ? key : "";
-}
-
-static void add_if_missing(const struct sources *s, json_t *record, json_t *missing)
-{
-    char *text = text_of(record);
+    char plain[sizeof RECORD_PREFIX + 16], sealed[sizeof plain], *text = text_of(record);
     if (!text) return;
-    struct buf name = {0};
-    buf_printf(&name, RECORD_PREFIX "%016llx", (unsigned long long)hash_slice(slice_str(text)));
-    if (!json_equal(record, json_object_getn(s->records, (const char *)name.data, name.size)))
-        json_object_setn(missing, (const char *)name.data, name.size, record);
-    buf_close(&name);
+    snprintf(plain, sizeof plain, RECORD_PREFIX "%016llx", (unsigned long long)hash_slice(slice_str(text)));
+    snprintf(sealed, sizeof sealed, RECORD_PREFIX "%016llx",
+             (unsigned long long)hash_bytes(text, strlen(text), s->seal.seed));
     free(text);
+    const char *name = is_sealed(s, record) ? sealed : plain;
+    if (!json_equal(record, json_object_get(s->records, name))) {
+        text = stored_text_of(s, record);
+        json_object_set_new(missing, name, json_string(text));
+        free(text);
+    } else if (name == sealed && json_object_get(s->records, plain)) {
+        json_object_set_new(missing, plain, json_null());
+    }
 }
 
-/* Each address has a record of its own, because the addresses of a list may lead to different brokers. */
-json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
+/* Each address has records of its own, because the addresses of a list may lead to different brokers. */
+static void add_records_of_queue(const struct sources *s, const struct plan_item *shovel, const char *queue,
+                                 const json_t *bindings, json_t *missing)
 {
-    json_t *missing = json_object();
-    if (!shovel->queue) return missing;
     json_t *definition = json_of(slice_str(shovel->text), NULL), *uris = json_object_get(definition, "src-uri");
     for (size_t i = 0; i < (json_is_array(uris) ? json_array_size(uris) : 1); i++) {
-        json_t *record =
-            json_pack("{sbsssssssOsOss}", "static", shovel->kind == PLAN_STATIC_SHOVEL, "vhost", shovel->vhost, "name",
-                      shovel->name, "queue", shovel->queue, "uri", json_is_array(uris) ? json_array_get(uris, i) : uris,
-                      "exchange", json_object_get(definition, "src-exchange"), "key", key_of(definition));
-        add_if_missing(s, record, missing);
-        json_decref(record);
+        for (size_t b = 0; b < json_array_size(bindings); b++) {
+            json_t *record =
+                json_pack("{sbsssssssO}", "static", shovel->kind == PLAN_STATIC_SHOVEL, "vhost", shovel->vhost, "name",
+                          shovel->name, "queue", queue, "uri", json_is_array(uris) ? json_array_get(uris, i) : uris);
+            json_object_update(record, json_array_get(bindings, b));
+            add_if_missing(s, record, missing);
+            json_decref(record);
+        }
     }
     json_decref(definition);
+}
+
+json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
+{
+    struct shovel_definition d;
+    struct shovel_progress progress;
+    json_t *missing = json_object();
+    if (!shovel->queue || !read_definition(&d, shovel)) return missing;
+    shovel_progress_read(&progress, shovel->progress, &d);
+    add_records_of_queue(s, shovel, shovel->queue, d.src_bindings, missing);
+    if (*progress.queue) add_records_of_queue(s, shovel, progress.queue, d.src_bindings, missing);
+    shovel_definition_close(&d);
     return missing;
 }
 
@@ -113,22 +152,61 @@ static const struct plan_item *shovel_of(const json_t *record, enum plan_kind ki
     return NULL;
 }
 
-/* The address is not compared: another address may lead to the same broker, where the binding is still needed. */
-static bool binding_is_outdated(const json_t *record, const struct plan_item *shovel)
+static const char *const binding_keys[] = {"exchange", "key", "arguments"};
+enum { BINDING_KEYS = sizeof binding_keys / sizeof binding_keys[0] };
+
+static bool has_binding(const struct shovel_definition *d, const json_t *record)
 {
-    json_t *definition = json_of(slice_str(shovel->text), NULL), *exchange = json_object_get(record, "exchange");
-    bool same = json_equal(exchange, json_object_get(definition, "src-exchange")) &&
-                slice_is(json_text(record, "key"), key_of(definition));
-    bool read_by_name = json_equal(json_object_get(record, "queue"), json_object_get(definition, "src-queue"));
-    json_decref(definition);
-    return exchange && !same && !read_by_name;
+    bool found = false;
+    json_t *binding = json_object();
+    for (size_t i = 0; i < BINDING_KEYS; i++)
+        json_object_set(binding, binding_keys[i], json_object_get(record, binding_keys[i]));
+    for (size_t i = 0; i < json_array_size(d->src_bindings); i++)
+        found = found || json_equal(binding, json_array_get(d->src_bindings, i));
+    json_decref(binding);
+    return found;
+}
+
+static bool has_address(const struct shovel_definition *d, const json_t *record)
+{
+    struct client_uri old;
+    struct err err;
+    bool found = false;
+    if (client_uri_parse(json_text(record, "uri"), &old, &err)) return false;
+    for (const struct client_uri *uri = d->src_uris.uris; uri < d->src_uris.uris + d->src_uris.count; uri++)
+        found = found || (uri->port == old.port && !strcmp(uri->host, old.host) && !strcmp(uri->vhost, old.vhost));
+    client_uri_close(&old);
+    return found;
+}
+
+enum binding_state {
+    BINDING_NEEDED, /* or already removed */
+    BINDING_OUTDATED,
+    BINDING_MOVED, /* The shovel has the same binding at other addresses, which may lead to the same broker. */
+};
+
+static enum binding_state binding_state_of(const json_t *record, const struct plan_item *shovel)
+{
+    struct shovel_definition d;
+    struct shovel_progress progress;
+    if (!json_object_get(record, "exchange") || !read_definition(&d, shovel)) return BINDING_NEEDED;
+    shovel_progress_read(&progress, shovel->progress, &d);
+    struct slice queue = json_text(record, "queue");
+    bool is_replaced =
+        shovel->queue && *progress.queue && !slice_is(queue, shovel->queue) && !slice_is(queue, progress.queue);
+    enum binding_state state = BINDING_NEEDED;
+    if (!d.src_queue || !slice_is(queue, d.src_queue)) {
+        if (is_replaced || !has_binding(&d, record)) state = BINDING_OUTDATED;
+        else if (!has_address(&d, record)) state = BINDING_MOVED;
+    }
+    shovel_definition_close(&d);
+    return state;
 }
 
 static json_t *without_binding(const json_t *record)
 {
     json_t *copy = json_deep_copy(record);
-    json_object_del(copy, "exchange");
-    json_object_del(copy, "key");
+    for (size_t i = 0; i < BINDING_KEYS; i++) json_object_del(copy, binding_keys[i]);
     return copy;
 }
 
@@ -140,8 +218,10 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
     {
         if (json_is_true(json_object_get(record, "static")) != (kind == PLAN_STATIC_SHOVEL)) continue;
         const struct plan_item *shovel = shovel_of(record, kind, shovels);
-        if (shovel && !binding_is_outdated(record, shovel)) continue;
-        json_t *task = shovel ? json_incref(record) : without_binding(record);
+        enum binding_state state = shovel ? binding_state_of(record, shovel) : BINDING_OUTDATED;
+        if (state == BINDING_NEEDED) continue;
+        json_t *task = shovel ? json_deep_copy(record) : without_binding(record);
+        if (state == BINDING_MOVED) json_object_set_new(task, "moved", json_true());
         char *text = text_of(task);
         struct plan_item *item = plan_add(tasks, kind, json_text(record, "vhost"), json_text(record, "name"),
                                           slice_str(""), slice_str(text), 0);
@@ -153,12 +233,22 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
     }
 }
 
-bool sources_task_deletes(const struct plan_item *task)
+static bool task_has(const struct plan_item *task, const char *key)
 {
     json_t *value = json_of(slice_str(task->text), NULL);
-    bool deletes = !json_object_get(value, "exchange");
+    bool found = json_object_get(value, key) != NULL;
     json_decref(value);
-    return deletes;
+    return found;
+}
+
+bool sources_task_deletes(const struct plan_item *task)
+{
+    return !task_has(task, "exchange");
+}
+
+bool sources_task_follows_move(const struct plan_item *task)
+{
+    return task_has(task, "moved");
 }
 
 /* After an unbind the queue is still there, so one record of its address must remain. */
@@ -174,7 +264,7 @@ char *sources_after_cleanup(const struct sources *s, const struct plan_item *tas
         if (same_queue && strcmp(item_name, task->entry) > 0) return NULL; /* The last in this order always remains. */
     }
     json_t *unbound = without_binding(own);
-    char *text = text_of(unbound);
+    char *text = stored_text_of(s, unbound);
     json_decref(unbound);
     return text;
 }

@@ -12,9 +12,13 @@
 #include <jansson.h>
 
 #include "node/runtime/link_runner/plan.h"
+#include "node/runtime/link_runner/uri_seal.h"
 
 struct sources {
-    json_t *records; /* by item name: {"static","vhost","name","queue","uri"}, and {"exchange","key"} while bound */
+    json_t *
+        records; /* by item name: {"static","vhost","name","queue","uri"}, and a member of `src_bindings` while bound */
+    struct uri_seal seal;
+    bool seals; /* The URIs of static shovels are stored encrypted. */
 };
 
 void sources_read(struct sources *s, const struct topology *t);
@@ -23,7 +27,8 @@ void sources_close(struct sources *s);
 /* Sets `queue` of each shovel from an exchange, unless `cluster_id` is empty. */
 void sources_name_queues(struct plan *p, const char *cluster_id);
 
-/* Returns a new object with the records that `shovel` needs and that are not stored, by item name. */
+/* Returns a new object with the records that `shovel` needs and that are not stored, by item name. Each is the text to
+ * store, or null if the item is to be cleared. */
 json_t *sources_missing(const struct sources *s, const struct plan_item *shovel);
 
 /* Adds a task to `tasks` for each record of one kind of shovel that is outdated. `shovels` has all shovels of that kind.
@@ -33,6 +38,9 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
 
 /* Says whether a task deletes the queue. If not, it removes a binding. */
 bool sources_task_deletes(const struct plan_item *task);
+
+/* Says whether a task removes a binding only because the shovel has another address now. */
+bool sources_task_follows_move(const struct plan_item *task);
 
 /* Returns the new value of the record whose task has finished, as a text to free(), or NULL if it is to be cleared. */
 char *sources_after_cleanup(const struct sources *s, const struct plan_item *task);

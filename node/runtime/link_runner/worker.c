@@ -19,13 +19,6 @@ static void on_moved(void *self)
     worker_turn(self);
 }
 
-static bool all_are_local(const struct json_uris *uris, const char *vhost)
-{
-    for (size_t i = 0; i < uris->count; i++)
-        if (!uris->uris[i].local || strcmp(uris->uris[i].vhost, vhost) != 0) return false;
-    return true;
-}
-
 /* A shovel out of a queue that stays within one vhost is a move, and deduplication has applied to its messages before.
  * Keys still count where the shovel asks for that. A federated queue's link moves messages too, and they can return to
  * a queue that remembers their key. Consumers wait for them, so none may push another out of the queue. */
@@ -35,9 +28,7 @@ static unsigned exemptions_of(const struct worker *w)
     const struct shovel_definition *d = w->shovel ? shovel_definition(w->shovel) : NULL;
     if (d && d->dest_preserve)
         return EXEMPT_FROM_DROP_HEAD | (shovel_packs_origin(w->shovel) ? EXEMPT_FROM_READDRESSING : 0);
-    if (!d || (!d->src_queue && !d->src_address) || !d->src_uris.count || d->add_deduplication) return 0;
-    const char *vhost = d->src_uris.uris[0].vhost;
-    return all_are_local(&d->src_uris, vhost) && all_are_local(&d->dest_uris, vhost) ? EXEMPT_FROM_KEYS : 0;
+    return d && shovel_is_move(d) ? EXEMPT_FROM_KEYS : 0;
 }
 
 static void on_local(void *self, int fd)
@@ -161,7 +152,8 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .exchange_queue = item->queue,
                                        .is_static = item->kind == PLAN_STATIC_SHOVEL,
                                        .has_owner = *w->owner != 0,
-                                       .saves_progress = *w->host->cluster_id != 0,
+                                       .saves_progress = *w->host->cluster_id != 0 && !item->is_held,
+                                       .saves_queue_name = w->host->saves_queue_names,
                                        .progress = item->progress,
                                        .backup_ms = w->host->backup_ms,
                                        .clock_id = w->host->clock_id};
@@ -237,6 +229,10 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
         return NULL;
     }
     w->bridge->identity = identity_of(item, host);
+    if (item->is_held)
+        bridge_finish(w->bridge,
+                      "this cluster was restored from a backup, so its links to other brokers are off; if the "
+                      "original cluster is gone, run 'warrenctl restore resume --links'");
     w->state_noted = BRIDGE_WAITING;
     w->since_wall_s = clock_wall_ms() / 1000;
     w->timer = loop_timer_open(host->loop, on_timer, w);
@@ -263,6 +259,11 @@ bool worker_is_draining(const struct worker *w)
 struct shovel *worker_shovel(const struct worker *w)
 {
     return w->shovel;
+}
+
+void worker_spare_source(struct worker *cleanup, const struct worker *shovel)
+{
+    shovel_cleanup_spare(cleanup->cleanup, bridge_source_identity(shovel->bridge));
 }
 
 void worker_close(struct worker *w, bool gone)
@@ -300,8 +301,8 @@ struct queue_link *worker_queue_link(const struct worker *w)
 
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
-    return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) &&
-           !worker_item(w)->queue == !item->queue;
+    return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) && !worker_item(w)->queue == !item->queue &&
+           worker_item(w)->is_held == item->is_held;
 }
 
 bool worker_is_done(const struct worker *w)

@@ -23,6 +23,7 @@ struct worker_host {
     const char *cluster_name;
     const char *cluster_id; /* router/cluster_identity.h */
     uint64_t backup_ms, clock_id; /* as in struct shovel_identity */
+    bool saves_queue_names;       /* likewise */
     bool predeclared;       /* the default of a shovel's src-predeclared and dest-predeclared */
     void *self;
     /* As transport_host.local. The connection has the permissions of `owner`; empty: those of the node.
@@ -49,6 +50,8 @@ const struct plan_item *worker_item(const struct worker *w);
 bool worker_is_done(const struct worker *w);          /* delete-after came true, or a cleanup has succeeded */
 bool worker_has_finished(const struct worker *w);     /* It does nothing more, with or without success. */
 struct shovel *worker_shovel(const struct worker *w); /* NULL: it is none */
+/* Tells a cleanup from which source its shovel consumes at present (shovel_cleanup_spare()). */
+void worker_spare_source(struct worker *cleanup, const struct worker *shovel);
 /* --- federation --- */
 /* Exchange links: all bindings of the exchange (exchange_link.h). */
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */

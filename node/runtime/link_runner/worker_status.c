@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "base/hash.h"
+#include "node/access/auth/scopes.h"
 #include "node/runtime/link_runner/worker_internal.h"
 #include "replication/sys/loop.h"
 #include "router/json.h"
@@ -50,7 +51,7 @@ static void shovel_status(json_t *o, const struct worker *w)
     set_text(o, "src_queue", d->src_queue);
     set_text(o, "src_exchange", d->src_exchange);
     set_text(o, "src_exchange_key", d->src_exchange_key);
-    set_text(o, "src_exchange_queue", shovel_warning(w->shovel) ? NULL : item->queue);
+    set_text(o, "src_exchange_queue", shovel_exchange_queue(w->shovel));
     set_text(o, "warning", shovel_warning(w->shovel));
     set_text(o, "dest_queue", d->dest_queue);
     set_text(o, "dest_exchange", d->dest_exchange);
@@ -146,6 +147,9 @@ json_t *worker_status(const struct worker *w)
     if (w->shovel) shovel_status(o, w);
     else federation_status(o, w);
     if (*w->owner) set_text(o, "owner", w->owner);
+    struct slice user, grant;
+    if (scopes_split_owner(slice_str(w->owner), &user, &grant) && grant.size)
+        set_text(o, "owner_note", "the link keeps the scopes of its owner's token until it is deleted or set again");
     set_time(o, w->since_wall_s);
     set_text(o, "blocked_status", l->state == BRIDGE_FLOW ? "flow" : "running");
     json_object_set_new(o, "lag_seconds", json_real((double)bridge_lag_ms(l, now_ms) / 1000));

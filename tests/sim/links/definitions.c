@@ -101,6 +101,21 @@ static json_t *address_of(const struct place *p, int key)
                                 : json_sprintf("/queues/%s", p->name);
 }
 
+static void divert_shovel(json_t *value, const struct scenario *s, const struct edge *r)
+{
+    const struct place *from = &s->places[r->from];
+    if (place_is_exchange(from)) {
+        struct buf uri = {0};
+        application_put_uri(&uri, (struct address){(uint8_t)from->site, 1}, r->heartbeat_s);
+        json_object_set_new(value, "src-uri", json_stringn((const char *)uri.data, uri.size));
+        buf_close(&uri);
+    } else if (r->from_amqp10) {
+        set_text(value, "src-address", "/queues/typo");
+    } else {
+        set_text(value, "src-queue", "typo");
+    }
+}
+
 static json_t *shovel_value(const struct scenario *s, const struct edge *r, struct link_changes changes)
 {
     const struct place *from = &s->places[r->from], *to = &s->places[r->to];
@@ -115,7 +130,8 @@ static json_t *shovel_value(const struct scenario *s, const struct edge *r, stru
     else set_text(value, place_is_exchange(to) ? "dest-exchange" : "dest-queue", to->name);
     if (r->key != NONE) set_text(value, "src-exchange-key", key_name(r->key));
     if (r->new_key != NONE && !r->to_amqp10) set_text(value, "dest-exchange-key", key_name(r->new_key));
-    if (from->kind == PLACE_STREAM)
+    if (changes.is_diverted) divert_shovel(value, s, r);
+    if (from->kind == PLACE_STREAM && !changes.starts_next)
         json_object_set_new(value, "src-consumer-args", json_pack("{s:s}", "x-stream-offset", "first"));
     set_number(value, "rate-limit", r->rate);
     set_number(value, "src-delete-after", r->delete_after);
@@ -190,6 +206,12 @@ unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct lin
     if (r->is_in_set) define(&out[count++], "federation-upstream-set", name, set_value(s, r, name));
     const char *key = r->is_in_set ? "federation-upstream-set" : "federation-upstream";
     define(&out[count++], NULL, name, policy_value(&s->places[r->to], key, name));
+    if (!changes.was_diverted) return count;
+
+    json_t *rival = policy_value(&s->places[r->to], "alternate-exchange", "none");
+    json_object_set_new(rival, "priority", json_integer(changes.is_diverted ? 1 : -1));
+    snprintf(name, sizeof name, "rival%u", edge);
+    define(&out[count++], NULL, name, rival);
     return count;
 }
 

@@ -5,7 +5,7 @@
 #include "router/registry.h"
 #include "tests/sim/links/application.h"
 
-enum { DEFINITION_NAME_SIZE = 16, DEFINITIONS_PER_LINK = 3 };
+enum { DEFINITION_NAME_SIZE = 16, DEFINITIONS_PER_LINK = 4 };
 
 /* Declares the queues, streams, exchanges and bindings of the application's site. */
 void definitions_declare(struct application *a);
@@ -13,6 +13,10 @@ void definitions_declare(struct application *a);
 /* What an operator has changed in a link. */
 struct link_changes {
     bool is_paused, is_removed;
+    /* A passing mistake: a shovel reads the wrong queue, or reaches its exchange by other addresses, or another policy
+     * outranks that of a federated exchange. */
+    bool is_diverted, was_diverted;
+    bool starts_next; /* A shovel from a stream relies on its saved offset. */
     unsigned edits; /* each changes its prefetch count */
 };
 

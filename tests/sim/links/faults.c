@@ -95,6 +95,16 @@ void link_faults_restart_all(struct run *r)
         if (r->scenario.edges[index].kind != EDGE_BINDING) restart_link(r, index);
 }
 
+/* The mistake lasts long enough for the link to start with it. */
+static void edit_link(struct run *r, struct site_operator *o, unsigned index)
+{
+    const struct edge *edge = &r->scenario.edges[index];
+    bool may_be_outranked = place_is_exchange(&r->scenario.places[edge->from]) && applies_to(r, LINK_REMOVAL, edge);
+    if ((edge->kind == EDGE_SHOVEL || may_be_outranked) && random_percent(&r->random, 60))
+        site_operator_divert(o, index, run_soon_ms(r, 2000) + 2000);
+    else site_operator_edit(o, index);
+}
+
 static void change_link(struct run *r, enum link_fault fault)
 {
     const struct scenario *s = &r->scenario;
@@ -107,7 +117,7 @@ static void change_link(struct run *r, enum link_fault fault)
     site_trace(site, "fault: %s of edge %u", scenario_fault_name(fault), index);
     if (fault == LINK_PAUSE) site_operator_pause(site->operator, index, run_soon_ms(r, 1500));
     else if (fault == LINK_REMOVAL) site_operator_remove(site->operator, index, run_soon_ms(r, 1000));
-    else if (fault == LINK_EDIT) site_operator_edit(site->operator, index);
+    else if (fault == LINK_EDIT) edit_link(r, site->operator, index);
     else if (fault == LINK_BINDING_CHANGE) site_operator_change_binding(site->operator, index);
     else if (fault == LINK_SOURCE_RECREATED) site_operator_recreate(site->operator, edge->from);
     else restart_link(r, index);

@@ -227,7 +227,7 @@ __attribute__((format(printf, 3, 4))) static bool report(struct model *m, const 
     return false;
 }
 
-/* Copies are allowed after a failure, unless the destination deduplicates. A link also repeats a message that one of
+/* Copies are allowed after a failure, unless the destination deduplicates. A weak link also repeats a message that one of
  * several queues has refused. Streams are left out, because their consumers start again from the first message. */
 static bool check_receipts(struct model *m, const struct tracked *message, struct model_tally *tally)
 {
@@ -242,7 +242,7 @@ static bool check_receipts(struct model *m, const struct tracked *message, struc
         if (p->deduplicates && way.has_keys)
             return report(m, message, "message %u reached %c/%s twice in spite of dest-add-deduplication", message->id,
                           site_letter(p->site), p->name);
-        if (!way.forks && was_calm(m, message->sent_ms, r->at_ms))
+        if (!(way.forks && way.is_weak) && was_calm(m, message->sent_ms, r->at_ms))
             return report(m, message, "message %u reached %c/%s twice, although nothing had failed", message->id,
                           site_letter(p->site), p->name);
     }

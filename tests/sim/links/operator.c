@@ -1,5 +1,6 @@
 /* The operator of a site declares its topology, sets its links and changes them. Requests are repeated until they
  * succeed. Each one is sent to a healthy cluster, and faults may strike while it is under way. */
+#include "router/shovel_progress.h"
 #include "tests/sim/links/definitions.h"
 
 enum { RETRY_MS = 200, TOKEN_LAST = 1 };
@@ -8,7 +9,7 @@ enum { ASKED_VHOST = -1, ASKED_SIZE_LIMIT = -2 };
 struct link_state {
     struct link_changes changes;
     uint64_t resume_ms;
-    bool holds_publishers;
+    bool holds_publishers, keeps_backlog;
     bool is_stale;      /* it has to be set */
     unsigned next_part; /* of its definitions */
 };
@@ -128,7 +129,7 @@ static void ask(struct site_operator *o, int edge, const struct topology_command
 static void hold_link(struct site_operator *o, unsigned edge, bool is_held)
 {
     o->links[edge].holds_publishers = is_held;
-    hold_publishers(o->run, o->run->scenario.edges[edge].from, is_held, true);
+    hold_publishers(o->run, o->run->scenario.edges[edge].from, is_held, !o->links[edge].keeps_backlog);
 }
 
 static void set_link(struct site_operator *o, unsigned edge)
@@ -137,7 +138,8 @@ static void set_link(struct site_operator *o, unsigned edge)
     struct definition parts[DEFINITIONS_PER_LINK];
     unsigned count = definitions_of_link(&o->run->scenario, edge, link->changes, parts);
     link->is_stale = link->next_part < (link->changes.is_removed ? 1 : count);
-    if (!link->is_stale && !link->changes.is_removed && link->holds_publishers) hold_link(o, edge, false);
+    if (!link->is_stale && !link->changes.is_removed && !link->changes.is_diverted && link->holds_publishers)
+        hold_link(o, edge, false);
     if (link->is_stale) {
         const struct definition *d = &parts[link->next_part];
         struct slice vhost = slice_str(VHOST), name = slice_str(d->name), value = buf_slice(&d->value);
@@ -188,7 +190,7 @@ static void change_registry(struct site_operator *o)
     for (unsigned edge = 0; edge < o->run->scenario.edge_count && o->run->phase > RUN_DECLARE && !o->asked; edge++) {
         struct link_state *link = &o->links[edge];
         if (!link->is_stale && site_operator_is_changing(o, edge) && o->run->now_ms >= link->resume_ms) {
-            link->changes.is_paused = link->changes.is_removed = false;
+            link->changes.is_paused = link->changes.is_removed = link->changes.is_diverted = false;
             mark_stale(link);
         }
         if (link->is_stale) set_link(o, edge);
@@ -197,7 +199,8 @@ static void change_registry(struct site_operator *o)
 
 bool site_operator_is_changing(const struct site_operator *o, unsigned edge)
 {
-    return o->links[edge].is_stale || o->links[edge].changes.is_paused || o->links[edge].changes.is_removed;
+    return o->links[edge].is_stale || o->links[edge].changes.is_paused || o->links[edge].changes.is_removed ||
+           o->links[edge].changes.is_diverted;
 }
 
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms)
@@ -212,10 +215,38 @@ void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until
 {
     const struct scenario *s = &o->run->scenario;
     if (site_operator_is_changing(o, edge)) return;
+    o->links[edge].keeps_backlog = o->links[edge].changes.starts_next = false;
     if (place_is_exchange(&s->places[s->edges[edge].from])) hold_link(o, edge, true);
     o->links[edge].changes.is_removed = true;
     o->links[edge].resume_ms = until_ms;
     mark_stale(&o->links[edge]);
+}
+
+/* All nodes must have it, so that a forced recovery keeps it. */
+static bool has_saved_offset(const struct site_operator *o, unsigned edge)
+{
+    static const char key[] = "\"offset\"";
+    const struct world *w = o->site->cluster.w;
+    char shovel[DEFINITION_NAME_SIZE], name[SHOVEL_PROGRESS_NAME_SIZE];
+    definitions_link_name(&o->run->scenario, edge, shovel);
+    shovel_progress_name(slice_str(VHOST), slice_str(shovel), name);
+    for (unsigned id = 1; id <= w->node_count; id++) {
+        if (!node_alive(w->nodes[id])) return false;
+        const struct registry_item *item = internal_state_find(node_topology(w->nodes[id]), name);
+        if (!item || !memmem(item->value.data, item->value.size, key, sizeof key - 1)) return false;
+    }
+    return true;
+}
+
+void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until_ms)
+{
+    struct link_state *link = &o->links[edge];
+    if (site_operator_is_changing(o, edge)) return;
+    link->keeps_backlog = link->changes.is_diverted = link->changes.was_diverted = true;
+    if (o->run->scenario.edges[edge].kind == EDGE_FEDERATION) hold_link(o, edge, true);
+    else link->changes.starts_next |= has_saved_offset(o, edge);
+    link->resume_ms = until_ms;
+    mark_stale(link);
 }
 
 void site_operator_edit(struct site_operator *o, unsigned edge)

@@ -109,6 +109,7 @@ bool site_operator_is_done(const struct site_operator *o);
 bool site_operator_is_changing(const struct site_operator *o, unsigned edge); /* or keeps it paused or removed */
 void site_operator_pause(struct site_operator *o, unsigned edge, uint64_t until_ms);
 void site_operator_remove(struct site_operator *o, unsigned edge, uint64_t until_ms);
+void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until_ms); /* See struct link_changes. */
 void site_operator_edit(struct site_operator *o, unsigned edge);
 void site_operator_change_binding(struct site_operator *o, unsigned edge);
 void site_operator_recreate(struct site_operator *o, unsigned place);

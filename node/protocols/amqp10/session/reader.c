@@ -2,6 +2,7 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/amqp10/filter.h"
 #include "node/formats/amqp10/table.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
 #include "node/protocols/common/client_selector.h"
@@ -161,6 +162,9 @@ bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct e
     amqp10_consumer_register(link);
     position.id = link->consumer;
     amqp10_expect_reply(s, amqp10_name_slice(&link->queue_name));
+    struct amqp_value link_id;
+    r->stream.stops_at_compressed =
+        amqp_table_find(buf_slice(&s->connection->client_properties), AMQP_LINK_ID, &link_id);
     stream_reader_open(&r->stream, &s->publisher, position);
     return true;
 }
@@ -275,6 +279,19 @@ static void browse(struct amqp10_reader *r)
     queue_browser_pause(r->stream.browser);
 }
 
+/* Waits for the shovel's outcomes, or it would copy its unsettled messages again at every attempt. */
+static void refuse_compressed(struct amqp10_reader *r)
+{
+    if (r->link->waiting) return;
+    UNACKED_FOR(&r->link->session->deliveries.unacked, e, 0, UINT64_MAX) {
+        if (e->owner == r->link) return;
+    }
+    amqp10_link_detach(r->link, FAULT(CONDITION_PRECONDITION_FAILED,
+                                      "the stream has compressed messages at offset %llu; to leave them out, read it "
+                                      "over AMQP 0-9-1 with " AMQP_LINK_SKIP_COMPRESSED,
+                                      (unsigned long long)r->stream.offset));
+}
+
 static void serve(struct amqp10_reader *r)
 {
     struct amqp10_link *link = r->link;
@@ -285,6 +302,7 @@ static void serve(struct amqp10_reader *r)
     bool is_at_end = r->stream.browser ? queue_browser_has_ended(r->stream.browser) : !left;
     link->queue_credit.answered = !link->drain || !link->credit || is_at_end;
     amqp10_consumer_flush_flow(link);
+    if (r->stream.has_stopped) refuse_compressed(r);
 }
 
 void amqp10_readers_deliver(struct amqp10_session *s)

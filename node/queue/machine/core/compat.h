@@ -97,6 +97,8 @@ enum machine_change {
     /* After a fork, stream offsets jump ahead, and MQTT generations get a new tag. */
     SINCE_OFFSET_GAPS = MACHINE_VERSION_1_1,
     SINCE_GENERATION_TAGS = MACHINE_VERSION_1_1,
+    /* The ID of a restart point has a hash of the previous one. */
+    SINCE_CHAINED_RESTARTS = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
     /* Delayed messages, and pending ones whose targets are stuck, are sorted into runs. */

@@ -26,7 +26,7 @@ struct queue_stream {
 struct streams_state {
     size_t count;          /* of the queues that have a stream */
     bool is_forking;       /* A stream that is created now may have existed before the last fork. */
-    uint64_t restart_ms;   /* the wall time after the last outage, which only identifies it; 0 if there was none */
+    uint64_t restart_ms;   /* identifies the last outage (restart_id.h); 0 if there was none */
     struct list producers; /* of all streams, the longest idle one first */
     size_t producer_count;
     struct map_u64 tenants; /* the size_t number of producers, by command_partition.tenant */

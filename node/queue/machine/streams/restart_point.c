@@ -1,10 +1,13 @@
 /* Tells shovels where a stream's offsets may have been reused (fork_point.h). */
+#include "node/queue/machine/restart_id.h"
 #include "node/queue/machine/streams/private.h"
 
 void streams_note_restart(struct queue_machine *m, uint64_t wall_ms)
 {
     if (!wall_ms || !machine_has(m, SINCE_TIMELINES)) return;
-    m->streams->restart_ms = wall_ms;
+    /* The stored number is the ID minus one. */
+    uint64_t chained = restart_id_after(m->streams->restart_ms + 1, wall_ms) - 1;
+    m->streams->restart_ms = machine_has(m, SINCE_CHAINED_RESTARTS) ? chained : wall_ms;
     for (size_t i = 0; m->streams->count && i < m->queue_count; i++) {
         struct queue_stream *stream = stream_of(m->order[i]);
         if (stream) stream->restart_offset = stream->segments.next;

@@ -1,7 +1,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/hash.h"
 #include "base/u64.h"
+#include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 
 /* A client's events arrive with its end, so that one callback serves both. */
@@ -222,7 +224,7 @@ static void attach_source(struct bridge *l)
     const struct bridge_end *source = &l->ends[BRIDGE_SOURCE];
     if (!source->address || l->state != BRIDGE_STARTING || l->failed || !l->ends[BRIDGE_DEST].ready) return;
     if (client_state(source->client) != CLIENT_OPEN || client_channel_is_open(source->client, BRIDGE_CHANNEL)) return;
-    if (l->stream.has_next) client_start_at_offset(source->client, l->stream.next);
+    if (l->stream.has_next) client_start_at_offset(source->client, stream_source_start(&l->stream));
     client_channel_open(source->client, BRIDGE_CHANNEL, 0);
     l->subscription.asked_ms = l->now_ms;
 }
@@ -320,5 +322,14 @@ const struct client_uri *bridge_uri(const struct bridge *l, enum bridge_side sid
 const char *bridge_state_name(const struct bridge *l)
 {
     static const char *const names[] = {"starting", "running", "flow", "terminated", "terminated"};
-    return names[l->starts ? l->state : BRIDGE_STARTING];
+    return names[l->starts || l->state == BRIDGE_FINISHED ? l->state : BRIDGE_STARTING];
+}
+
+uint64_t bridge_source_identity(const struct bridge *l)
+{
+    struct slice properties = client_server_properties(l->ends[BRIDGE_SOURCE].client), name;
+    uint64_t vhost = hash_slice(slice_str(bridge_uri(l, BRIDGE_SOURCE)->vhost));
+    bool is_named = amqp_table_find_string(properties, "cluster_id", &name) ||
+                    amqp_table_find_string(properties, "cluster_name", &name);
+    return is_named ? hash_bytes(name.data, name.size, vhost) : vhost;
 }

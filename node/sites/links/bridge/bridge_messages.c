@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "node/sites/links/bridge/bridge_internal.h"
+#include "node/sites/links/bridge/retry_key.h"
 
 static struct client *source_of(const struct bridge *l)
 {
@@ -120,8 +121,8 @@ void bridge_forget_source(struct bridge *l)
 {
     uint64_t offset;
     if (bridge_stream_offset(l, &offset)) stream_source_advance(&l->stream, offset);
-    if (l->stream.deleted) l->stream.next = 0;
-    l->stream.has_end = l->stream.deleted = false;
+    if (l->stream.deleted) l->stream.next = l->stream.newest.next_offset = 0;
+    l->stream.has_end = l->stream.deleted = l->stream.has_delivered = false;
     if (l->stream.kind == STREAM_NO && l->may_be_stream && !l->refused_offset) l->stream.kind = STREAM_UNKNOWN;
     l->look_queue = (struct slice){0}; /* The type names it again. */
     l->taking = l->looked = false;
@@ -140,9 +141,25 @@ static bool confirm_stream(struct bridge *l, struct slice identity)
     struct stream_source asked = l->stream;
     stream_source_looked(&l->stream, identity);
     l->stream.has_end = false;
-    if (!asked.has_next || l->stream.next == asked.next) return true;
+    if (!asked.has_next || stream_source_start(&l->stream) == stream_source_start(&asked)) return true;
     bridge_fail(l, "source: the stream was declared again, or rolled back by a failover or a restore");
     return false;
+}
+
+/* Returns false if the link's type must not get the delivery. */
+static bool check_delivery(struct bridge *l, const struct client_event *e)
+{
+    l->delivered = client_is_amqp10(source_of(l)) ? stream_source_fingerprint_amqp10(&l->stream, e->body)
+                                                  : stream_source_fingerprint(&l->stream, e->properties, e->body);
+    if (!bridge_may_forward(l)) return true;
+    enum stream_delivery kind = stream_source_check(&l->stream, l->delivered);
+    if (kind == STREAM_DELIVERY_REPEATED) /* Until it is acknowledged, it stands for the position of the next one. */
+        relay_dropped(&l->relay, (struct delivery){e->method->basic_deliver.delivery_tag, l->stream.next + 1});
+    if (kind == STREAM_DELIVERY_DIVERGED) {
+        l->stream.deleted = true;
+        bridge_fail(l, "source: the stream was replaced or rolled back, so the shovel copies all its messages again");
+    }
+    return kind == STREAM_DELIVERY_NEW;
 }
 
 bool bridge_source_event(struct bridge *l, const struct client_event *e)
@@ -150,8 +167,7 @@ bool bridge_source_event(struct bridge *l, const struct client_event *e)
     if (e->channel && e->channel != BRIDGE_CHANNEL) return false;
     if (e->kind == CLIENT_EVENT_DELIVERED) {
         l->deliveries++;
-        l->delivery.next_offset = client_is_amqp10(source_of(l)) ? stream_source_next_offset_amqp10(&l->stream, e->body)
-                                                                 : stream_source_next_offset(&l->stream, e->properties);
+        if (!check_delivery(l, e)) return true;
     } else if (e->kind == CLIENT_EVENT_ANSWERED && client_is_amqp10(source_of(l))) {
         l->subscription.round_trip_ms = l->now_ms - l->subscription.asked_ms + 1; /* of the attach */
         if (e->text.size && !confirm_stream(l, e->text)) return true;
@@ -174,15 +190,18 @@ bool bridge_source_event(struct bridge *l, const struct client_event *e)
 static struct delivery take_delivery(struct bridge *l, uint64_t tag)
 {
     CHECK(bridge_may_forward(l));
-    l->delivery.tag = tag;
-    if (l->delivery.next_offset) stream_source_advance(&l->stream, l->delivery.next_offset);
-    return l->delivery;
+    if (l->delivered.next_offset) stream_source_advance(&l->stream, l->delivered.next_offset);
+    if (l->delivered.next_offset >= l->stream.newest.next_offset) l->stream.newest = l->delivered;
+    return (struct delivery){tag, l->delivered.next_offset};
 }
 
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body)
 {
+    struct buf renewed = {0};
+    if (l->renews_keys && retry_key_renew(&renewed, properties)) properties = buf_slice(&renewed);
     struct held_message *m = held_message_create(&publish->basic_publish, properties, body);
+    buf_close(&renewed);
     relay_hold(&l->relay, take_delivery(l, delivery_tag), m);
     /* A message that needs no ack cannot return to the source, so it is sent while the link drains, too. */
     if (bridge_is_running(l) && (!l->draining || l->ack_mode == RELAY_NO_ACK))

@@ -140,7 +140,7 @@ uint64_t relay_pending(const struct relay *r)
 
 bool relay_is_full(const struct relay *r)
 {
-    bool may_look_ahead = !r->ordered && r->backoff_ms && r->held < RELAY_LOOKAHEAD_MAX;
+    bool may_look_ahead = !r->ordered && r->backoff_ms && r->held < RELAY_LOOKAHEAD_MAX && relay_may_borrow(r);
     if (r->share && r->held_bytes >= r->share && !may_look_ahead) return true;
     return r->held_bytes + (r->next - r->first) * sizeof *r->entries >= RELAY_BYTES_MAX ||
            r->undeliverable.count >= UNDELIVERABLE_MAX;

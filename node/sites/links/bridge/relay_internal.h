@@ -24,4 +24,10 @@ static inline struct relay_entry *relay_entry(const struct relay *r, uint64_t pl
 /* Takes the message out of an entry. The caller owns it then. */
 struct held_message *relay_release(struct relay *r, struct relay_entry *e);
 
+/* Says whether the other relays leave some of the node's budget, so that this one may exceed its share. */
+static inline bool relay_may_borrow(const struct relay *r)
+{
+    return !r->budget || !r->budget->bytes_max || r->budget->bytes - r->charged < r->budget->bytes_max;
+}
+
 #endif

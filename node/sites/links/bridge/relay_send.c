@@ -33,8 +33,9 @@ static void set_aside(struct relay *r, struct relay_entry *e, bool retried, cons
              (int)u64_min(m->routing_key.size, 64), (const char *)m->routing_key.data, reason);
     e->state = ENTRY_SET_ASIDE;
     r->backoff_ms = 0;
+    bool fits = r->undeliverable.bytes + m->size <= r->share || relay_may_borrow(r);
     if (!e->delivery.tag) held_message_destroy(m);
-    else if (retried) undeliverable_add(&r->undeliverable, e->delivery, m, text, now_ms);
+    else if (retried && fits) undeliverable_add(&r->undeliverable, e->delivery, m, text, now_ms);
     else undeliverable_ban(&r->undeliverable, e->delivery, m, text, now_ms);
 }
 

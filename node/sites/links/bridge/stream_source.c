@@ -7,6 +7,7 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/amqp10/operand.h"
 #include "node/queue/machine/fork_point.h"
+#include "node/queue/machine/restart_id.h"
 #include "node/sites/links/bridge/headers.h"
 #include "router/queue_arguments.h"
 
@@ -35,6 +36,7 @@ void stream_source_rule_out(struct stream_source *s)
     if (s->replays) return;
     s->kind = STREAM_NO;
     s->has_next = s->has_end = false;
+    s->newest = (struct stream_fingerprint){0};
 }
 
 static bool read_hexadecimal(struct reader *r, uint64_t *number)
@@ -48,6 +50,13 @@ static bool read_hexadecimal(struct reader *r, uint64_t *number)
     return !r->failed;
 }
 
+/* Forgets what the link has read from `offset` on. */
+static void rewind_to(struct stream_source *s, uint64_t offset)
+{
+    if (s->next > offset) s->next = offset;
+    if (s->newest.next_offset > offset) s->newest = (struct stream_fingerprint){0};
+}
+
 /* After a failover or a restore of the source, offsets that the shovel has read can belong to new messages. If it has
  * missed a fork, it cannot know how much the two histories share. */
 static void follow_fork(struct stream_source *s, struct reader *r)
@@ -57,19 +66,20 @@ static void follow_fork(struct stream_source *s, struct reader *r)
         !read_hexadecimal(r, &fork.position))
         fork = (struct fork_point){0};
     uint64_t shared = fork.previous_id == s->fork_id ? fork.position : 0;
-    if (fork.id != s->fork_id && s->next > shared) s->next = shared;
+    if (fork.id != s->fork_id) rewind_to(s, shared);
     s->fork_id = fork.id;
 }
 
 /* A source that has restarted from older disks does not know that, but the shovel has then read beyond the offset at which
- * the stream continued. */
-static void follow_restart(struct stream_source *s, struct reader *r)
+ * the stream continued. If it has missed a restart, the histories may have parted anywhere before that offset. */
+static void follow_restart(struct stream_source *s, struct reader *r, bool has_forked)
 {
     struct restart_point restart;
     if (!read_hexadecimal(r, &restart.id) || !read_hexadecimal(r, &restart.position))
         restart = (struct restart_point){0};
-    if (s->restart_id && restart.id && restart.id != s->restart_id && s->next > restart.position)
-        s->next = restart.position;
+    bool has_read_beyond = s->next > restart.position || s->newest.next_offset > restart.position;
+    if (s->restart_id && restart.id && restart.id != s->restart_id && has_read_beyond)
+        rewind_to(s, has_forked || restart_id_may_follow(restart.id, s->restart_id) ? restart.position : 0);
     s->restart_id = restart.id;
 }
 
@@ -84,10 +94,11 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     }
     if (s->id && s->id != id) { /* The stream was deleted and declared again, so all its messages are new. */
         s->has_next = true;
-        s->next = 0;
+        rewind_to(s, 0);
     }
+    uint64_t known_fork = s->fork_id;
     follow_fork(s, &r);
-    follow_restart(s, &r);
+    follow_restart(s, &r, s->fork_id != known_fork);
     s->kind = STREAM_CERTAIN;
     s->id = id;
     s->end = end;
@@ -100,23 +111,57 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     else if (s->starts_next || !end) stream_source_advance(s, end);
 }
 
-uint64_t stream_source_next_offset(const struct stream_source *s, struct slice properties)
+/* The hash leaves out headers, which brokers and consumer arguments change. It fits into a JSON integer. */
+static struct stream_fingerprint fingerprint_of(int64_t offset, struct slice body, struct slice id, uint64_t time)
 {
-    struct amqp_properties_brief brief;
-    int64_t offset;
-    if (s->kind == STREAM_NO || amqp_properties_brief(properties, &brief)) return 0;
-    return amqp_table_find_integer(brief.headers, OFFSET, &offset) && offset >= 0 ? (uint64_t)offset + 1 : 0;
+    uint64_t hash = id.size ? hash_bytes(id.data, id.size, time) : time;
+    if (body.size) hash = hash_bytes(body.data, body.size, hash);
+    return (struct stream_fingerprint){(uint64_t)offset + 1, hash_u64(hash) >> 1};
 }
 
-uint64_t stream_source_next_offset_amqp10(const struct stream_source *s, struct slice message)
+struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, struct slice properties,
+                                                    struct slice body)
+{
+    struct amqp_properties p = {0};
+    int64_t offset;
+    if (s->kind == STREAM_NO || amqp_properties_decode(properties, &p) ||
+        !amqp_table_find_integer(headers_of(&p), OFFSET, &offset) || offset < 0)
+        return (struct stream_fingerprint){0};
+    return fingerprint_of(offset, body, p.message_id, p.timestamp);
+}
+
+struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, struct slice message)
 {
     struct amqp10_message m;
     struct operand offset;
-    if (s->kind == STREAM_NO || !amqp10_message_read(message, &m)) return 0;
+    if (s->kind == STREAM_NO || !amqp10_message_read(message, &m)) return (struct stream_fingerprint){0};
     operand_find(m.message_annotations, slice_str(OFFSET), &offset);
-    return offset.kind == OPERAND_INTEGER && offset.integer >= 0 && offset.integer < INT64_MAX
-               ? (uint64_t)offset.integer + 1
-               : 0;
+    if (offset.kind != OPERAND_INTEGER || offset.integer < 0 || offset.integer >= INT64_MAX)
+        return (struct stream_fingerprint){0};
+    return fingerprint_of((int64_t)offset.integer, m.body, m.properties, 0);
+}
+
+/* An ordinary queue can hold two copies of a stream's message, and none of them may be dropped as a repetition. */
+static bool can_compare(const struct stream_source *s)
+{
+    return s->has_next && s->newest.next_offset && !s->named && (s->kind == STREAM_CERTAIN || s->id);
+}
+
+uint64_t stream_source_start(const struct stream_source *s)
+{
+    return can_compare(s) && !s->has_delivered && s->newest.next_offset == s->next ? s->next - 1 : s->next;
+}
+
+/* A stream that has become shorter starts a consumer at its end, and so before the requested offset. */
+enum stream_delivery stream_source_check(struct stream_source *s, struct stream_fingerprint delivered)
+{
+    bool is_first = !s->has_delivered, is_early = delivered.next_offset <= stream_source_start(s);
+    s->has_delivered = true;
+    if (!can_compare(s) || !delivered.next_offset) return STREAM_DELIVERY_NEW;
+    if (is_first && is_early) return STREAM_DELIVERY_DIVERGED;
+    if (delivered.next_offset != s->newest.next_offset) return STREAM_DELIVERY_NEW;
+    if (delivered.hash != s->newest.hash) return STREAM_DELIVERY_DIVERGED;
+    return is_first && delivered.next_offset == s->next ? STREAM_DELIVERY_REPEATED : STREAM_DELIVERY_NEW;
 }
 
 void stream_source_advance(struct stream_source *s, uint64_t next)
@@ -130,7 +175,7 @@ void stream_source_advance(struct stream_source *s, uint64_t next)
 void stream_source_put_arguments(const struct stream_source *s, struct buf *b, struct slice arguments, uint64_t now_ms)
 {
     const char *key = s->replays ? REPLAY_FROM : OFFSET;
-    struct amqp_value start = {.type = 'l', .integer = (int64_t)s->next};
+    struct amqp_value start = {.type = 'l', .integer = (int64_t)stream_source_start(s)};
     char age[sizeof "9223372036854775807s"];
     if (!s->has_next && s->age_ms && (int64_t)now_ms > s->began_ms) {
         snprintf(age, sizeof age, "%llds", (long long)(s->age_ms + (int64_t)now_ms - s->began_ms) / 1000);

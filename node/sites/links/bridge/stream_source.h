@@ -18,6 +18,18 @@ enum stream_kind {
     STREAM_CERTAIN, /* The consumer's arguments or the broker say so. */
 };
 
+/* Identifies a message of a stream. If the source later has another message there, it has gone back in time. */
+struct stream_fingerprint {
+    uint64_t next_offset; /* the message's offset plus one; 0: there is none */
+    uint64_t hash;
+};
+
+enum stream_delivery {
+    STREAM_DELIVERY_NEW,
+    STREAM_DELIVERY_REPEATED, /* It was requested only to compare it with the fingerprint. */
+    STREAM_DELIVERY_DIVERGED, /* The source has another history than the one that the link has read. */
+};
+
 struct stream_source {
     uint8_t kind;          /* enum stream_kind */
     bool replays;          /* It is an ordinary queue that is read with x-replay-from. */
@@ -26,7 +38,7 @@ struct stream_source {
     bool starts_next;      /* The arguments ask for new messages only. */
     bool starts_at_offset; /* They ask for the offset `start`. */
     bool starts_last;      /* They ask for the last batch. */
-    bool deleted;          /* An AMQP 1.0 source has said so, and a stream of the same name begins at 0. */
+    bool deleted;          /* The history that the link has read is gone, so the next connection begins at 0. */
     bool has_next, has_end;
     uint64_t start;
     struct offset_gap last_gap; /* before `end` */
@@ -37,6 +49,8 @@ struct stream_source {
     uint64_t id;      /* of the stream at a Warren broker; 0: unknown */
     uint64_t fork_id; /* of the history that `next` belongs to (node/queue/machine/fork_point.h) */
     uint64_t restart_id; /* likewise, of the restart point; 0: unknown */
+    struct stream_fingerprint newest; /* of the message with the highest offset that the link has taken */
+    bool has_delivered;               /* on the present connection */
 };
 
 /* Starts with what the shovel's consumer arguments say. */
@@ -45,9 +59,14 @@ void stream_source_init(struct stream_source *s, struct slice arguments);
 void stream_source_rule_out(struct stream_source *s);
 /* Takes the queue name in the reply to AMQP_LINK_STREAM_END (node/formats/amqp/link_extension.h). */
 void stream_source_looked(struct stream_source *s, struct slice reply);
-/* Returns a delivery's offset plus one, or 0 if it has none. */
-uint64_t stream_source_next_offset(const struct stream_source *s, struct slice properties);
-uint64_t stream_source_next_offset_amqp10(const struct stream_source *s, struct slice message);
+/* Returns a delivery's fingerprint, which is zero if it has no offset. */
+struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, struct slice properties,
+                                                    struct slice body);
+struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, struct slice message);
+/* Returns the offset to consume from, given `has_next`. On a new connection it includes the newest message taken. */
+uint64_t stream_source_start(const struct stream_source *s);
+/* Compares a delivery with what the link has read before. Call it once for each delivery. */
+enum stream_delivery stream_source_check(struct stream_source *s, struct stream_fingerprint delivered);
 /* Continues at `next` from now on. */
 void stream_source_advance(struct stream_source *s, uint64_t next);
 /* Appends `arguments` to `b`, with the offset to continue at if there is one. Otherwise an age grows with the time

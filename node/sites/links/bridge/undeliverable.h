@@ -44,7 +44,7 @@ void undeliverable_close(struct undeliverable *u);
 /* Sets a message aside and takes it over. `message` is NULL if there is nothing to retry. */
 void undeliverable_add(struct undeliverable *u, struct delivery delivery, struct held_message *message,
                        const char *reason, uint64_t now_ms);
-/* The same for a message that must not be sent again, because it makes the destination close the connection. */
+/* The same for a message that is not sent again: it makes the destination close the connection, or memory is short. */
 void undeliverable_ban(struct undeliverable *u, struct delivery delivery, struct held_message *message,
                        const char *reason, uint64_t now_ms);
 

@@ -30,6 +30,8 @@ void exchange_link_turn(struct exchange_link *l, uint64_t now_ms); /* in place o
 /* Federation ends here: what was made at the upstream is deleted, if it can be told and the upstream's parameter wants
  * it so. */
 void exchange_link_clean_up(struct exchange_link *l);
+/* The same, but the upstream queue stays with its backlog. It gets no further messages. */
+void exchange_link_unbind(struct exchange_link *l);
 
 /* The bindings from the downstream exchange, all of them: begin, each, end. What is new is bound, what is gone is
  * unbound. The link does not start before it was told once. */

@@ -202,7 +202,7 @@ static void after_bind(struct exchange_link *l)
     bridge_ready(&l->bridge, BRIDGE_SOURCE);
 }
 
-void exchange_link_clean_up(struct exchange_link *l)
+static void clean_up(struct exchange_link *l, bool deletes_queue)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
     const struct client *upstream = exchange_link_upstream(l);
@@ -212,8 +212,18 @@ void exchange_link_clean_up(struct exchange_link *l)
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
     m = amqp_method_of(AMQP_QUEUE_DELETE);
     m.queue_delete.queue = buf_slice(&l->queue);
-    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
+    if (deletes_queue) exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
     exchange_link_delete_watch(l);
+}
+
+void exchange_link_clean_up(struct exchange_link *l)
+{
+    clean_up(l, true);
+}
+
+void exchange_link_unbind(struct exchange_link *l)
+{
+    clean_up(l, false);
 }
 
 /* --- events --- */

@@ -21,4 +21,7 @@ struct federation_link {
 void federation_find(const struct topology *t, const char *cluster_name,
                      void (*found)(void *arg, const struct federation_link *link), void *arg);
 
+/* Says whether a policy would federate the exchange with `upstream` if another policy did not take priority. */
+bool federation_is_outranked(const struct topology *t, struct slice vhost, struct slice exchange, const char *upstream);
+
 #endif

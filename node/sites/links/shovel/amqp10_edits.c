@@ -1,9 +1,9 @@
 #include "node/sites/links/shovel/amqp10_edits.h"
 
+#include "node/formats/amqp10/deaths.h"
 #include "node/formats/amqp10/operand.h"
+#include "node/sites/links/bridge/retry_key.h"
 #include "router/json.h"
-
-#define DEDUPLICATION_KEY "x-deduplication-header"
 
 /* --- Reading the definition --- */
 
@@ -156,6 +156,39 @@ static void put_merged_properties(struct buf *out, struct slice items, struct sl
     amqp10_close(out, at, AMQP10_PROPERTY_COUNT);
 }
 
+/* Appends the key that follows `old`. A binary key is not valid text, so only its hash remains. */
+static void put_retry_key(struct buf *b, struct operand old)
+{
+    struct buf key = {0};
+    struct amqp_value value = {.type = 'l', .integer = old.kind == OPERAND_INTEGER ? (int64_t)old.integer : 0};
+    if (old.kind == OPERAND_BYTES)
+        value = (struct amqp_value){.type = is_ascii(old.bytes) ? 'S' : 'x', .bytes = old.bytes};
+    retry_key_put(&key, &value);
+    amqp10_put_string(b, buf_slice(&key));
+    buf_close(&key);
+}
+
+static bool is_renewed(const struct amqp10_message *message, struct shovel_stamps stamps, struct operand key)
+{
+    struct slice annotations = message->message_annotations;
+    if (!stamps.renews_key || (key.kind != OPERAND_BYTES && key.kind != OPERAND_INTEGER)) return false;
+    return has_key(annotations, slice_str(ANNOTATION_DEATHS)) ||
+           has_key(annotations, slice_str(ANNOTATION_DEATHS_JSON));
+}
+
+/* Appends the changes to the application properties. */
+static void put_property_changes(struct buf *b, const struct amqp10_message *message, const struct shovel_edits *edits,
+                                 struct shovel_stamps stamps)
+{
+    struct slice key = slice_str(DEDUPLICATION_KEY);
+    struct operand old;
+    buf_put_slice(b, buf_slice(&edits->application_properties));
+    operand_find(message->application_properties, key, &old);
+    if (!is_renewed(message, stamps, old) || has_key(buf_slice(b), key)) return;
+    amqp10_put_string(b, key);
+    put_retry_key(b, old);
+}
+
 static void put_stamps(struct buf *b, const struct amqp10_message *message, struct shovel_stamps stamps)
 {
     struct slice key = slice_str(DEDUPLICATION_KEY);
@@ -165,13 +198,23 @@ static void put_stamps(struct buf *b, const struct amqp10_message *message, stru
         amqp10_put_symbol(b, slice_str("x-opt-shovelled-timestamp"));
         amqp10_put_timestamp(b, (int64_t)stamps.wall_ms);
     }
+    if (stamps.transfers) {
+        amqp10_put_symbol(b, slice_str(CC_TRANSFERS));
+        amqp10_put_integer(b, stamps.transfers);
+    }
+    struct operand old;
+    if (operand_find(message->message_annotations, key, &old) && is_renewed(message, stamps, old)) {
+        amqp10_put_symbol(b, key);
+        put_retry_key(b, old);
+    }
     if (!stamps.deduplication_key || has_key(message->message_annotations, key) ||
         has_key(message->application_properties, key))
         return;
     struct slice encoded_id = next_encoded(&properties, &id);
     if (!encoded_id.size || id.type == AMQP10_NULL) return;
     amqp10_put_symbol(b, key);
-    buf_put_slice(b, encoded_id);
+    if (is_renewed(message, stamps, operand_of(&id))) put_retry_key(b, operand_of(&id));
+    else buf_put_slice(b, encoded_id);
 }
 
 /* Removes `section` from the front of `rest` and returns its bytes, which are empty if the message does not have it. */
@@ -208,9 +251,12 @@ void shovel_edits_apply(struct buf *out, struct slice bytes, const struct amqp10
     else buf_put_slice(out, whole);
 
     whole = take_section(&rest, AMQP10_APPLICATION_PROPERTIES);
-    changes = buf_slice(&edits->application_properties);
+    struct buf properties = {0};
+    put_property_changes(&properties, message, edits, stamps);
+    changes = buf_slice(&properties);
     if (changes.size) put_merged_map(out, AMQP10_APPLICATION_PROPERTIES, message->application_properties, changes);
     else buf_put_slice(out, whole);
+    buf_close(&properties);
 
     buf_put_slice(out, reader_bytes(&rest, reader_left(&rest)));
 }

@@ -23,9 +23,15 @@ void shovel_edits_close(struct shovel_edits *edits);
 /* Adds the annotation `key` with a text, unless the definition sets that annotation itself. */
 void shovel_edits_annotate(struct shovel_edits *edits, const char *key, const char *text);
 
+/* Counts the transfers of a message with CC keys, which can lead it back to the source endlessly. */
+#define CC_TRANSFERS "x-shovelled-count"
+enum { CC_TRANSFERS_MAX = 100 };
+
 struct shovel_stamps {
     uint64_t wall_ms;       /* for x-opt-shovelled-timestamp; 0: none */
     bool deduplication_key; /* Copy the message ID into x-deduplication-header, if the message has no such key. */
+    bool renews_key;        /* Give a dead letter its next key (retry_key.h). */
+    int64_t transfers;      /* for CC_TRANSFERS; 0: none */
 };
 
 /* Appends the edited message. `bytes` must be what amqp10_message_read() has read into `message`. */

@@ -1,6 +1,7 @@
 #include "node/sites/links/shovel/cleanup.h"
 
 #include "base/mem.h"
+#include "node/sites/links/bridge/json.h"
 #include "router/json.h"
 
 enum { RETRY_STEP_MS = 500 };
@@ -12,6 +13,7 @@ struct shovel_cleanup {
     struct client_uri uri;
     json_t *task;
     uint64_t created_ms;
+    uint64_t spared_source;
     bool succeeded;
 };
 
@@ -46,7 +48,24 @@ static void unbind(struct shovel_cleanup *c)
     m.queue_unbind.queue = json_text(c->task, "queue");
     m.queue_unbind.exchange = json_text(c->task, "exchange");
     m.queue_unbind.routing_key = json_text(c->task, "key");
+    struct buf table = {0};
+    if (json_object_get(c->task, "arguments")) table_of_json(&table, json_object_get(c->task, "arguments"));
+    m.queue_unbind.arguments = buf_slice(&table);
     request(c, &m, TOKEN_DONE);
+    buf_close(&table);
+}
+
+/* The nodes of a RabbitMQ cluster can report different names, so a consumer also counts as a sign of the same source. */
+static void unbind_unless_used(struct shovel_cleanup *c, uint32_t consumers)
+{
+    if (bridge_source_identity(&c->bridge) == c->spared_source) {
+        c->succeeded = true;
+        bridge_finish(&c->bridge, "not needed, because the new address leads to the same source");
+    } else if (consumers) {
+        bridge_fail(&c->bridge, "the queue still has a consumer");
+    } else {
+        unbind(c);
+    }
 }
 
 /* The consumers are counted first, because RabbitMQ's quorum queues refuse if-unused. */
@@ -73,7 +92,8 @@ static void on_event(struct bridge *b, enum bridge_side side, const struct clien
     if (e->kind != CLIENT_EVENT_ANSWERED) return;
     if (e->token == TOKEN_DONE) succeed(c);
     if (e->token != TOKEN_LOOKED) return;
-    if (json_text(c->task, "exchange").data) unbind(c);
+    if (json_object_get(c->task, "moved")) unbind_unless_used(c, e->method->queue_declare_ok.consumer_count);
+    else if (json_text(c->task, "exchange").data) unbind(c);
     else delete_unless_used(c, e->method->queue_declare_ok.consumer_count);
 }
 
@@ -110,6 +130,11 @@ void shovel_cleanup_destroy(struct shovel_cleanup *c)
     client_uri_close(&c->uri);
     json_decref(c->task);
     mem_free(c);
+}
+
+void shovel_cleanup_spare(struct shovel_cleanup *c, uint64_t source)
+{
+    c->spared_source = source;
 }
 
 struct bridge *shovel_cleanup_bridge(struct shovel_cleanup *c)

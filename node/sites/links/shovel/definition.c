@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "node/sites/links/shovel/declarations.h"
 #include "node/sites/links/shovel/properties.h"
+#include "node/sites/links/shovel/source_bindings.h"
 #include "router/link_owner.h"
 
 enum { PREFETCH = 1000, RECONNECT_DELAY_S = 1, PREFETCH_MAX = UINT16_MAX, ADDRESS_MAX = 2048 };
@@ -183,6 +184,7 @@ int shovel_definition_read(struct shovel_definition *d, const char *name, const 
         code = shovel_properties_check(properties, err);
         d->properties = json_deep_copy(properties);
     }
+    if (!code) shovel_find_source_bindings(d);
     if (code) shovel_definition_close(d);
     return code;
 }
@@ -207,13 +209,28 @@ void shovel_definition_close(struct shovel_definition *d)
     json_read_close(keys, d);
     shovel_edits_close(&d->edits);
     json_decref(d->properties);
+    json_decref(d->src_bindings);
     json_decref(d->src_declarations);
     json_decref(d->dest_declarations);
-    d->properties = d->src_declarations = d->dest_declarations = NULL;
+    d->properties = d->src_bindings = d->src_declarations = d->dest_declarations = NULL;
 }
 
 enum relay_ack_mode shovel_ack_mode(const struct shovel_definition *d)
 {
     static const uint8_t modes[] = {RELAY_NO_ACK, RELAY_ON_PUBLISH, RELAY_ON_CONFIRM};
     return (enum relay_ack_mode)modes[d->ack_mode];
+}
+
+static bool all_are_local(const struct json_uris *uris, const char *vhost)
+{
+    for (size_t i = 0; i < uris->count; i++)
+        if (!uris->uris[i].local || strcmp(uris->uris[i].vhost, vhost) != 0) return false;
+    return true;
+}
+
+bool shovel_is_move(const struct shovel_definition *d)
+{
+    if (d->src_exchange || d->dest_preserve || d->add_deduplication || !d->src_uris.count) return false;
+    const char *vhost = d->src_uris.uris[0].vhost;
+    return all_are_local(&d->src_uris, vhost) && all_are_local(&d->dest_uris, vhost);
 }

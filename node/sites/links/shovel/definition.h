@@ -28,6 +28,8 @@ struct shovel_definition {
     uint8_t ack_mode;                                    /* enum shovel_ack_mode's order is that of shovel_ack_modes */
     uint8_t src_protocol, dest_protocol;
     json_t *properties;                           /* publish-properties; NULL: none */
+    /* With `src_exchange`: the bindings of the shovel's queue, each with "exchange", "key" and perhaps "arguments". */
+    json_t *src_bindings;
     json_t *src_declarations, *dest_declarations; /* declarations.h; NULL: none */
 };
 
@@ -39,5 +41,7 @@ int shovel_definition_read(struct shovel_definition *d, const char *name, const 
 int shovel_definition_add(json_t *object, const char *key, const char *text, struct err *err);
 void shovel_definition_close(struct shovel_definition *d);
 enum relay_ack_mode shovel_ack_mode(const struct shovel_definition *d);
+/* Says whether the shovel moves messages out of a queue within one local vhost, and so skips deduplication. */
+bool shovel_is_move(const struct shovel_definition *d);
 
 #endif

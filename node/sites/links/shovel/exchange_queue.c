@@ -1,13 +1,18 @@
 #include "node/sites/links/shovel/exchange_queue.h"
 
+#include <stdio.h>
+
 #include "base/mem.h"
+#include "router/json.h"
 
 /* What was requested last. It is also the token of that request. */
 enum step {
     STEP_NONE,
+    STEP_LOOK_GIVEN,
     STEP_LOOK,
     STEP_DECLARE,
     STEP_BIND_NEW,
+    STEP_SAVE_NAME,
     STEP_BIND,
     STEP_BOUND,
     STEP_REBIND,
@@ -33,7 +38,13 @@ void exchange_queue_close(struct exchange_queue *q)
 
 static bool is_durable(const struct exchange_queue *q)
 {
-    return *q->durable_name && !q->refused;
+    return *q->durable_name && (!q->refused || q->may_save_name);
+}
+
+const char *exchange_queue_durable_name(const struct exchange_queue *q)
+{
+    if (!is_durable(q)) return NULL;
+    return q->refused ? q->given_name : q->durable_name;
 }
 
 static void request(struct exchange_queue *q, struct client *source, const struct amqp_method *m, enum step step)
@@ -46,8 +57,9 @@ static void request(struct exchange_queue *q, struct client *source, const struc
 static void declare(struct exchange_queue *q, struct client *source, enum step step)
 {
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
-    m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(is_durable(q) ? q->durable_name : ""),
-                                                  .passive = step == STEP_LOOK,
+    const char *name = q->refused ? "" : q->durable_name;
+    m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(step == STEP_LOOK_GIVEN ? q->given_name : name),
+                                                  .passive = step != STEP_DECLARE,
                                                   .durable = is_durable(q),
                                                   .exclusive = !is_durable(q),
                                                   .auto_delete = !is_durable(q),
@@ -55,24 +67,26 @@ static void declare(struct exchange_queue *q, struct client *source, enum step s
     request(q, source, &m, step);
 }
 
-static void bind_queue(struct exchange_queue *q, struct client *source, enum step step)
+/* Sends all bindings, or removes them for STEP_UNBIND. The last reply ends the step. */
+static void send_bindings(struct exchange_queue *q, struct client *source, enum step step)
 {
-    const struct shovel_definition *d = q->definition;
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_BIND);
-    m.queue_bind.queue = buf_slice(&q->name);
-    m.queue_bind.exchange = slice_str(d->src_exchange);
-    m.queue_bind.routing_key = slice_str(d->src_exchange_key ? d->src_exchange_key : "");
-    request(q, source, &m, step);
-}
-
-static void unbind_queue(struct exchange_queue *q, struct client *source)
-{
-    const struct shovel_definition *d = q->definition;
-    struct amqp_method m = amqp_method_of(AMQP_QUEUE_UNBIND);
-    m.queue_unbind.queue = buf_slice(&q->name);
-    m.queue_unbind.exchange = slice_str(d->src_exchange);
-    m.queue_unbind.routing_key = slice_str(d->src_exchange_key ? d->src_exchange_key : "");
-    request(q, source, &m, STEP_UNBIND);
+    const json_t *bindings = q->definition->src_bindings;
+    for (size_t i = 0; i < json_array_size(bindings); i++) {
+        const json_t *binding = json_array_get(bindings, i), *arguments = json_object_get(binding, "arguments");
+        struct slice queue = buf_slice(&q->name), exchange = json_text(binding, "exchange"),
+                     key = json_text(binding, "key");
+        struct amqp_method m = amqp_method_of(step == STEP_UNBIND ? AMQP_QUEUE_UNBIND : AMQP_QUEUE_BIND);
+        struct buf table = {0};
+        if (arguments) table_of_json(&table, arguments);
+        if (step == STEP_UNBIND)
+            m.queue_unbind = (struct amqp_queue_unbind){
+                .queue = queue, .exchange = exchange, .routing_key = key, .arguments = buf_slice(&table)};
+        else
+            m.queue_bind = (struct amqp_queue_bind){
+                .queue = queue, .exchange = exchange, .routing_key = key, .arguments = buf_slice(&table)};
+        request(q, source, &m, i + 1 == json_array_size(bindings) ? step : STEP_NONE);
+        buf_close(&table);
+    }
 }
 
 static void poll_queue(struct exchange_queue *q, struct client *source)
@@ -92,19 +106,26 @@ static void take_poll(struct exchange_queue *q, const struct amqp_queue_declare_
 /* A queue that exists is used as it is, so that a change of src-queue-args does not lock the shovel out of its backlog. */
 void exchange_queue_begin(struct exchange_queue *q, struct client *source)
 {
-    q->refused = false;
+    q->refused = *q->durable_name && *q->given_name;
     q->empty_polls = 0;
-    declare(q, source, is_durable(q) ? STEP_LOOK : STEP_DECLARE);
+    if (q->refused) declare(q, source, STEP_LOOK_GIVEN);
+    else declare(q, source, is_durable(q) ? STEP_LOOK : STEP_DECLARE);
 }
 
 /* Permissions that were given for an older version may allow server-named queues only. */
 static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct client *source, uint16_t reply_code)
 {
+    if (q->step == STEP_LOOK_GIVEN && reply_code == AMQP_NOT_FOUND) {
+        q->refused = false;
+        declare(q, source, STEP_LOOK);
+        return EXCHANGE_QUEUE_BUSY;
+    }
     if (q->step == STEP_LOOK && reply_code == AMQP_NOT_FOUND) {
         declare(q, source, STEP_DECLARE);
         return EXCHANGE_QUEUE_BUSY;
     }
-    if (reply_code != AMQP_ACCESS_REFUSED || !is_durable(q) || q->step > STEP_BIND_NEW) return EXCHANGE_QUEUE_FAILED;
+    if (reply_code != AMQP_ACCESS_REFUSED || !is_durable(q) || q->refused || q->step > STEP_BIND_NEW)
+        return EXCHANGE_QUEUE_FAILED;
     if (q->step == STEP_BIND_NEW) { /* It was never bound, so it is empty. */
         struct amqp_method m = amqp_method_of(AMQP_QUEUE_DELETE);
         m.queue_delete.queue = buf_slice(&q->name);
@@ -120,15 +141,19 @@ enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct
 {
     if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) return on_refusal(q, source, e->reply_code);
     if (e->kind != CLIENT_EVENT_ANSWERED || e->token == STEP_NONE) return EXCHANGE_QUEUE_BUSY;
-    if (e->token == STEP_LOOK || e->token == STEP_DECLARE) {
+    if (e->token <= STEP_DECLARE) {
         const struct amqp_queue_declare_ok *ok = &e->method->queue_declare_ok;
         buf_clear(&q->name);
         buf_put_slice(&q->name, ok->queue);
+        bool is_given = q->refused && is_durable(q);
+        if (is_given)
+            snprintf(q->given_name, sizeof q->given_name, "%.*s", (int)ok->queue.size, (const char *)ok->queue.data);
         if (q->is_ending) {
-            unbind_queue(q, source);
+            send_bindings(q, source, STEP_UNBIND);
             return EXCHANGE_QUEUE_READY;
         }
-        bind_queue(q, source, e->token == STEP_DECLARE && !ok->message_count ? STEP_BIND_NEW : STEP_BIND);
+        if (is_given) q->step = STEP_SAVE_NAME;
+        else send_bindings(q, source, e->token == STEP_DECLARE && !ok->message_count ? STEP_BIND_NEW : STEP_BIND);
         return EXCHANGE_QUEUE_BUSY;
     }
     if (e->token == STEP_POLL) take_poll(q, &e->method->queue_declare_ok);
@@ -137,10 +162,12 @@ enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct
     return e->token >= STEP_REBIND ? EXCHANGE_QUEUE_BUSY : EXCHANGE_QUEUE_READY;
 }
 
-void exchange_queue_turn(struct exchange_queue *q, struct client *source, uint64_t now_ms)
+void exchange_queue_turn(struct exchange_queue *q, struct client *source, const char *saved_name, uint64_t now_ms)
 {
-    if (q->step != STEP_BOUND || q->is_ending || now_ms < q->replied_ms + EXCHANGE_QUEUE_REBIND_MS) return;
-    if (source && client_channel_is_open(source, EXCHANGE_QUEUE_CHANNEL)) bind_queue(q, source, STEP_REBIND);
+    if (q->step == STEP_NONE || !source || !client_channel_is_open(source, EXCHANGE_QUEUE_CHANNEL)) return;
+    if (q->step == STEP_SAVE_NAME && !strcmp(saved_name, q->given_name)) send_bindings(q, source, STEP_BIND);
+    if (q->step == STEP_BOUND && !q->is_ending && now_ms >= q->replied_ms + EXCHANGE_QUEUE_REBIND_MS)
+        send_bindings(q, source, STEP_REBIND);
 }
 
 bool exchange_queue_end(struct exchange_queue *q, const struct bridge *b)
@@ -153,7 +180,7 @@ bool exchange_queue_end(struct exchange_queue *q, const struct bridge *b)
     q->own_consumers = b->subscription.state >= SUBSCRIPTION_ACTIVE;
     q->is_ending = true;
     if (!is_open) return !is_durable(q);
-    if (q->step == STEP_BOUND) unbind_queue(q, source);
+    if (q->step == STEP_BOUND) send_bindings(q, source, STEP_UNBIND);
     if (q->step == STEP_UNBOUND && b->now_ms >= q->replied_ms + EXCHANGE_QUEUE_POLL_MS) poll_queue(q, source);
     return q->empty_polls == EMPTY_POLLS;
 }

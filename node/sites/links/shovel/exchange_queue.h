@@ -1,8 +1,9 @@
 /* The queue through which a shovel reads an exchange.
  *
  * The queue is durable and has the same name wherever the shovel runs, so it collects messages while the shovel moves,
- * restarts, is paused or cannot connect. If the shovel has no such name yet, or the source refuses it, the queue is a
- * server-named exclusive one, as in RabbitMQ. node/sites/links/shovel/cleanup.h deletes the durable queue.
+ * restarts, is paused or cannot connect. If the source refuses that name, it chooses one, which the shovel saves with its
+ * progress. A shovel that has no name for its queue, or cannot save one, uses an exclusive queue, as in RabbitMQ.
+ * node/sites/links/shovel/cleanup.h deletes the durable queue.
  *
  * Sans I/O. Thread: the shovel's. Lifetime: exchange_queue_init() .. exchange_queue_close(). */
 #ifndef WARREN_NODE_LINKS_SHOVEL_EXCHANGE_QUEUE_H
@@ -22,7 +23,9 @@ struct exchange_queue {
     char *durable_name; /* "": there is none */
     struct buf name;    /* of the queue in use */
     uint8_t step;
-    bool refused; /* The source did not permit the durable queue. */
+    bool refused;                           /* The source did not permit `durable_name`. */
+    bool may_save_name;                     /* The shovel can save `given_name`. */
+    char given_name[AMQP_SHORTSTR_MAX + 1]; /* of a durable queue that the source has named, or "" */
     uint64_t replied_ms;
     bool is_ending;      /* The queue is unbound instead of bound, so that the shovel can empty it. */
     uint8_t empty_polls; /* in a row, since the shovel last held a message */
@@ -46,8 +49,11 @@ void exchange_queue_begin(struct exchange_queue *q, struct client *source);
 /* Takes a reply on EXCHANGE_QUEUE_CHANNEL, or the closing of that channel. */
 enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct client *source,
                                                 const struct client_event *e, uint64_t now_ms);
-/* Binds the queue again when that is due, because nothing tells a client that its binding or the exchange was deleted. */
-void exchange_queue_turn(struct exchange_queue *q, struct client *source, uint64_t now_ms);
+/* Binds a server-named queue once `saved_name` is its name, so that a crash leaves no unknown queue that grows. Binds the
+ * queue again when that is due, because nothing tells a client that its binding or the exchange was deleted. */
+void exchange_queue_turn(struct exchange_queue *q, struct client *source, const char *saved_name, uint64_t now_ms);
+/* Returns the name of the durable queue, or NULL if the shovel uses an exclusive one. */
+const char *exchange_queue_durable_name(const struct exchange_queue *q);
 /* Unbinds the queue. Call it in every turn from then on, until it returns true: the shovel's bridge `b` has then moved all
  * messages, so that deleting the queue loses nothing. */
 bool exchange_queue_end(struct exchange_queue *q, const struct bridge *b);

@@ -1,8 +1,9 @@
 #include "node/sites/links/shovel/progress.h"
 
+#include <stdio.h>
+
 #include "base/hash.h"
 #include "node/formats/message/table.h"
-#include "node/sites/links/bridge/stream_source.h"
 #include "router/json.h"
 
 static uint64_t add_text(uint64_t hash, const char *text)
@@ -62,27 +63,97 @@ static bool read_part(const json_t *o, const char *setting, json_int_t expected,
     return true;
 }
 
-static void read_position(struct shovel_progress *p, const json_t *o, json_int_t start)
+/* --- Positions: one for each stream that the shovel has read --- */
+
+static json_int_t number_of(const json_t *o, const char *key)
 {
-    read_part(o, "start", start, "stream", &p->stream_id);
-    read_part(o, "start", start, "fork", &p->fork_id);
-    read_part(o, "start", start, "restart", &p->restart_id);
-    p->has_offset = read_part(o, "start", start, "offset", &p->offset);
+    return json_integer_value(json_object_get(o, key));
 }
 
-/* After a change of the definition, a start that is relative to the present would skip what has not been copied yet. An
- * unknown host may be another broker, where the offset means nothing, so the shovel reads the whole stream there. */
-static void inherit_position(struct shovel_progress *p, const json_t *o, const struct shovel_definition *d)
+/* Returns a new array, with the latest position first. That one is a part of the stored object itself. */
+static json_t *positions_of(const json_t *stored)
+{
+    static const char *const keys[] = {"route",  "source", "host",    "start", "began",      "offset",
+                                       "stream", "fork",   "restart", "seen",  "fingerprint"};
+    json_t *positions = json_array(), *latest = json_object();
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
+        json_object_set(latest, keys[i], json_object_get(stored, keys[i]));
+    if (json_object_get(latest, "start")) json_array_append(positions, latest);
+    json_decref(latest);
+    json_array_extend(positions, json_object_get(stored, "former"));
+    return positions;
+}
+
+static bool is_in_source(const json_t *position, const struct shovel_definition *d)
+{
+    if (number_of(position, "route") == route_of(d)) return true;
+    for (size_t i = 0; i < d->src_uris.count; i++)
+        if (number_of(position, "host") == host_of(&d->src_uris.uris[i]))
+            return number_of(position, "source") == source_of(d);
+    return false;
+}
+
+/* A start that is relative to the present would skip what has not been copied yet. */
+static bool start_would_skip(const json_t *position, const struct shovel_definition *d)
 {
     struct stream_source wanted;
     stream_source_init(&wanted, buf_slice(&d->src_consumer_args));
-    json_int_t start = json_integer_value(json_object_get(o, "start"));
-    bool is_relative = wanted.starts_next || (start == start_of(d) && (wanted.starts_last || wanted.age_ms));
-    if (!is_relative || wanted.named || json_integer_value(json_object_get(o, "source")) != source_of(d)) return;
-    p->has_offset = true;
-    for (size_t i = 0; i < d->src_uris.count; i++)
-        if (json_integer_value(json_object_get(o, "host")) == host_of(&d->src_uris.uris[i])) read_position(p, o, start);
+    bool is_unchanged = number_of(position, "start") == start_of(d);
+    return !wanted.named && (wanted.starts_next || (is_unchanged && (wanted.starts_last || wanted.age_ms)));
 }
+
+static bool continues_at(const json_t *position, const struct shovel_definition *d)
+{
+    if (number_of(position, "route") == route_of(d) && number_of(position, "start") == start_of(d)) return true;
+    return is_in_source(position, d) && start_would_skip(position, d);
+}
+
+static void read_position(struct shovel_progress *p, const json_t *position)
+{
+    p->has_offset = json_object_get(position, "offset") != NULL;
+    p->offset = (uint64_t)number_of(position, "offset");
+    p->began_ms = (uint64_t)number_of(position, "began");
+    p->stream_id = (uint64_t)number_of(position, "stream");
+    p->fork_id = (uint64_t)number_of(position, "fork");
+    p->restart_id = (uint64_t)number_of(position, "restart");
+    p->fingerprint.next_offset = (uint64_t)number_of(position, "seen");
+    p->fingerprint.hash = (uint64_t)number_of(position, "fingerprint");
+}
+
+/* An unknown host may be the same broker or another one, and versions before 1.0 did not record the source at all. In
+ * such doubt the shovel reads the whole stream. */
+static void find_position(struct shovel_progress *p, const json_t *stored, const struct shovel_definition *d)
+{
+    json_t *positions = positions_of(stored);
+    for (size_t i = 0; i < json_array_size(positions); i++) {
+        const json_t *position = json_array_get(positions, i);
+        if (continues_at(position, d)) {
+            read_position(p, position);
+            break;
+        }
+        bool is_unnamed = i == 0 && json_object_get(position, "offset") && !json_object_get(position, "source");
+        if ((is_unnamed || number_of(position, "source") == source_of(d)) && start_would_skip(position, d))
+            p->has_offset = true;
+    }
+    json_decref(positions);
+}
+
+static void put_former_positions(json_t *o, const char *text, bool has_offset, const struct shovel_definition *d)
+{
+    json_t *stored = text ? json_of(slice_str(text), NULL) : NULL;
+    json_t *positions = positions_of(stored), *former = json_array();
+    for (size_t i = 0; i < json_array_size(positions) && json_array_size(former) < PROGRESS_FORMER_MAX; i++) {
+        json_t *position = json_array_get(positions, i);
+        bool is_replaced = has_offset ? is_in_source(position, d) : continues_at(position, d);
+        if (!is_replaced) json_array_append(former, position);
+    }
+    if (json_array_size(former)) json_object_set(o, "former", former);
+    json_decref(former);
+    json_decref(positions);
+    json_decref(stored);
+}
+
+/* --- The stored value --- */
 
 void shovel_progress_read(struct shovel_progress *p, const char *text, const struct shovel_definition *d)
 {
@@ -93,17 +164,17 @@ void shovel_progress_read(struct shovel_progress *p, const char *text, const str
         read_part(o, "limit", limit_of(d), "remaining", &p->remaining);
         read_part(o, "duration", d->delete_after_duration_s, "ends", &p->ends_ms);
         read_part(o, "duration", d->delete_after_duration_s, "backup", &p->backup_ms);
-        read_part(o, "start", start_of(d), "began", &p->began_ms);
         p->clock_id = (uint64_t)json_integer_value(json_object_get(o, "clock"));
         p->wall_ms = (uint64_t)json_integer_value(json_object_get(o, "saved"));
-        read_position(p, o, start_of(d));
     }
-    if (o && !p->has_offset) inherit_position(p, o, d);
+    find_position(p, o, d);
+    const char *queue = json_string_value(json_object_get(o, "queue"));
+    if (queue) snprintf(p->queue, sizeof p->queue, "%s", queue);
     json_decref(o);
 }
 
-char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_definition *d, const char *vhost,
-                           const char *name)
+char *shovel_progress_text(const struct shovel_progress *p, const char *stored, const struct shovel_definition *d,
+                           const char *vhost, const char *name)
 {
     json_t *o = json_object();
     if (*vhost) json_object_set_new(o, "vhost", json_string(vhost));
@@ -119,7 +190,11 @@ char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_
         json_set_u64(o, "ends", p->ends_ms);
         if (p->backup_ms) json_set_u64(o, "backup", p->backup_ms);
     }
-    if (p->has_offset || p->began_ms) json_set_u64(o, "start", (uint64_t)start_of(d));
+    if (p->has_offset || p->began_ms) {
+        json_set_u64(o, "start", (uint64_t)start_of(d));
+        json_set_u64(o, "source", (uint64_t)source_of(d));
+        json_set_u64(o, "host", (uint64_t)host_of(&d->src_uris.uris[0]));
+    }
     if (p->began_ms) json_set_u64(o, "began", p->began_ms);
     if (p->clock_id && (p->ends_ms || p->began_ms)) {
         json_set_u64(o, "clock", p->clock_id);
@@ -127,12 +202,16 @@ char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_
     }
     if (p->has_offset) {
         json_set_u64(o, "offset", p->offset);
-        json_set_u64(o, "source", (uint64_t)source_of(d));
-        json_set_u64(o, "host", (uint64_t)host_of(&d->src_uris.uris[0]));
         json_set_u64(o, "stream", p->stream_id);
         if (p->fork_id) json_set_u64(o, "fork", p->fork_id);
         if (p->restart_id) json_set_u64(o, "restart", p->restart_id);
     }
+    if (p->has_offset && p->fingerprint.next_offset) {
+        json_set_u64(o, "seen", p->fingerprint.next_offset);
+        json_set_u64(o, "fingerprint", p->fingerprint.hash);
+    }
+    if (*p->queue) json_object_set_new(o, "queue", json_string(p->queue));
+    put_former_positions(o, stored, p->has_offset, d);
     char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(o);
     return text;

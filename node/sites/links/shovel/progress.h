@@ -8,9 +8,12 @@
 #ifndef WARREN_NODE_LINKS_SHOVEL_PROGRESS_H
 #define WARREN_NODE_LINKS_SHOVEL_PROGRESS_H
 
+#include "node/sites/links/bridge/stream_source.h"
 #include "node/sites/links/shovel/definition.h"
 
 #define PROGRESS_UNLIMITED UINT64_MAX
+
+enum { PROGRESS_FORMER_MAX = 16 /* positions in streams that the shovel no longer reads; the oldest is forgotten */ };
 
 struct shovel_progress {
     uint64_t serial;    /* of the stored value; 0: there is none */
@@ -24,13 +27,16 @@ struct shovel_progress {
     uint64_t offset;    /* of the next message of the stream */
     uint64_t stream_id; /* 0: unknown */
     uint64_t fork_id, restart_id; /* as in struct stream_source */
+    struct stream_fingerprint fingerprint;
+    char queue[AMQP_SHORTSTR_MAX + 1]; /* the name that the source gave the shovel's queue (exchange_queue.h), or "" */
 };
 
 /* Reads a stored value, which may be NULL. Leaves out each part that was saved for other settings than those of `d`,
  * except for an offset without which the shovel would skip messages. */
 void shovel_progress_read(struct shovel_progress *p, const char *text, const struct shovel_definition *d);
-/* Returns the canonical JSON to store. The caller frees it with free(). `vhost` is "" for a static shovel. */
-char *shovel_progress_text(const struct shovel_progress *p, const struct shovel_definition *d, const char *vhost,
-                           const char *name);
+/* Returns the canonical JSON to store. The caller frees it with free(). `vhost` is "" for a static shovel. The positions
+ * in other sources are carried over from `stored`, the value that the shovel started with, which may be NULL. */
+char *shovel_progress_text(const struct shovel_progress *p, const char *stored, const struct shovel_definition *d,
+                           const char *vhost, const char *name);
 
 #endif

@@ -2,8 +2,8 @@
 
 #include <stddef.h>
 
-#include "base/hash.h"
 #include "node/sites/links/bridge/headers.h"
+#include "node/sites/links/bridge/retry_key.h"
 
 enum property_kind { TEXT, OCTET, TIMESTAMP, HEADERS };
 
@@ -117,21 +117,6 @@ static void mark(struct amqp_properties *p, const struct shovel_forward *f, stru
     p->headers = buf_slice(spare);
 }
 
-/* A dead letter may have crossed the shovel before, so the destination may remember its key. The new key follows from the
- * old one: it is the same if this transfer is repeated, and differs for each further one. */
-static void put_retry_key(struct buf *out, const struct amqp_value *key)
-{
-    static const char suffix[] = "/retry-";
-    enum { SUFFIX_SIZE = sizeof suffix - 1 + 16 };
-    amqp_array_put_value(out, key);
-    uint64_t hash = hash_slice(buf_slice(out));
-    struct slice stem = key->type == 'S' ? key->bytes : slice_str("");
-    if (stem.size >= SUFFIX_SIZE && !memcmp(stem.data + stem.size - SUFFIX_SIZE, suffix, sizeof suffix - 1))
-        stem.size -= SUFFIX_SIZE;
-    buf_set(out, stem);
-    buf_printf(out, "%s%016llx", suffix, (unsigned long long)hash);
-}
-
 /* A source that is no Warren gives messages no identity: then the publisher's message-id has to do. The key comes from
  * the `received` properties alone, because publish-properties gives every message the same values. */
 static void identify(struct amqp_properties *p, const struct amqp_properties *received, struct buf *spare)
@@ -147,7 +132,7 @@ static void identify(struct amqp_properties *p, const struct amqp_properties *re
     if (!had_key) v = (struct amqp_value){.type = 'S', .bytes = received->message_id};
     if ((had_key || has_id) && is_dead_letter && v.type != 'V') {
         struct buf retry = {0};
-        put_retry_key(&retry, &v);
+        retry_key_put(&retry, &v);
         amqp_table_put_string(spare, key, buf_slice(&retry));
         buf_close(&retry);
     } else if (had_key || has_id) {

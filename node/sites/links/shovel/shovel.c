@@ -20,9 +20,6 @@
 enum { CHANNEL_LOOK = 2, CHANNEL_DECLARE = 3 };
 enum token { TOKEN_NONE, TOKEN_DECLARATIONS, TOKEN_LOOK, TOKEN_DECLARE, TOKEN_LAST };
 
-#define CC_TRANSFERS "x-shovelled-count"
-enum { CC_TRANSFERS_MAX = 100 };
-
 #define DURATION_S_MAX (UINT64_C(1) << 40) /* as good as never, and the end fits into JSON */
 
 struct shovel {
@@ -36,6 +33,7 @@ struct shovel {
     bool saves;       /* its progress */
     bool outdated;    /* The stored progress was saved for other settings. */
     bool is_saving;
+    char *stored; /* the progress that it started with, or NULL */
     struct shovel_progress saved, saving;
     uint64_t saved_ms, retry_save_ms;
     uint64_t remaining;         /* to be forwarded; UINT64_MAX: for ever */
@@ -87,7 +85,8 @@ static void restore_progress(struct shovel *s, const struct shovel_identity *ide
     shovel_progress_read(p, identity->progress, d);
     s->saves = identity->saves_progress;
     if (identity->progress) {
-        char *text = shovel_progress_text(p, d, s->vhost, s->name);
+        s->stored = mem_strdup(identity->progress);
+        char *text = shovel_progress_text(p, s->stored, d, s->vhost, s->name);
         s->outdated = strcmp(text, identity->progress) != 0;
         free(text);
     }
@@ -107,6 +106,9 @@ static void restore_progress(struct shovel *s, const struct shovel_identity *ide
     s->bridge.stream.id = p->stream_id;
     s->bridge.stream.fork_id = p->fork_id;
     s->bridge.stream.restart_id = p->restart_id;
+    s->bridge.stream.newest = p->fingerprint;
+    s->exchange_queue.may_save_name = s->saves && identity->saves_queue_name;
+    memcpy(s->exchange_queue.given_name, p->queue, sizeof p->queue);
     if (!s->saves || d->delete_after == SHOVEL_NEVER) return;
     s->bridge.relay.ack_allowance = 0;
     s->bridge.ack_delay_ms = SHOVEL_SAVE_COUNT_MS;
@@ -156,6 +158,9 @@ struct shovel *shovel_create(struct shovel_definition *definition, const struct 
     s->bridge.rate = (uint64_t)s->definition.rate;
     s->bridge.exchange_varies =
         !s->definition.dest_exchange && !s->definition.dest_queue && !s->definition.dest_address;
+    /* shovel_translate() renews the keys that it adds, and those for an AMQP 1.0 destination. */
+    s->bridge.renews_keys = !s->definition.add_deduplication && !s->definition.dest_address && !s->packs_origin &&
+                            !shovel_is_move(&s->definition);
     s->bridge.may_be_stream = true;
     stream_source_init(&s->bridge.stream, buf_slice(&s->definition.src_consumer_args));
     s->remaining = s->remaining_settled = UINT64_MAX;
@@ -169,6 +174,7 @@ void shovel_destroy(struct shovel *s)
 {
     bridge_close(&s->bridge);
     shovel_definition_close(&s->definition);
+    mem_free(s->stored);
     mem_free(s->name);
     mem_free(s->vhost);
     mem_free(s->cluster_name);
@@ -333,9 +339,14 @@ static void on_exchange_queue_event(struct shovel *s, const struct client_event 
     if (result == EXCHANGE_QUEUE_FAILED) bridge_fail(l, "source: %.*s", (int)e->text.size, (const char *)e->text.data);
 }
 
+const char *shovel_exchange_queue(const struct shovel *s)
+{
+    return exchange_queue_durable_name(&s->exchange_queue);
+}
+
 const char *shovel_warning(const struct shovel *s)
 {
-    if (!s->exchange_queue.refused) return NULL;
+    if (!s->exchange_queue.refused || shovel_exchange_queue(s)) return NULL;
     return "the source refused the shovel's durable queue, so messages are lost while the shovel is not connected; "
            "give its user configure, write and read permission on queues that match '^shovel: '";
 }
@@ -569,7 +580,7 @@ static uint64_t count_save_ms(const struct shovel *s)
 void shovel_turn(struct shovel *s, uint64_t now_ms)
 {
     struct bridge *l = &s->bridge;
-    exchange_queue_turn(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, now_ms);
+    exchange_queue_turn(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, s->saved.queue, now_ms);
     if (s->definition.src_address) l->window_limit = s->remaining; /* It limits the credit that this turn grants. */
     bridge_turn(l, now_ms);
     uint64_t settled = l->relay.settled - s->settled_before;
@@ -610,6 +621,8 @@ static struct shovel_progress progress_of(const struct shovel *s)
     p.stream_id = p.has_offset ? s->bridge.stream.id : 0;
     p.fork_id = p.has_offset ? s->bridge.stream.fork_id : 0;
     p.restart_id = p.has_offset ? s->bridge.stream.restart_id : 0;
+    p.fingerprint = s->bridge.stream.newest;
+    memcpy(p.queue, s->exchange_queue.given_name, sizeof p.queue);
     return p;
 }
 
@@ -623,7 +636,7 @@ enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
     bool acks_wait = !relay->ack_allowance && relay_settleable(relay);
     if (s->outdated || acks_wait || p.remaining != saved->remaining || p.ends_ms != saved->ends_ms ||
         p.has_offset != saved->has_offset || p.stream_id != saved->stream_id || p.fork_id != saved->fork_id ||
-        p.restart_id != saved->restart_id || p.began_ms != saved->began_ms)
+        p.restart_id != saved->restart_id || p.began_ms != saved->began_ms || strcmp(p.queue, saved->queue) != 0)
         return SHOVEL_SAVE_NOW;
     bool is_timed = p.clock_id && (p.began_ms || saved->wall_ms < p.ends_ms);
     if (is_timed && !s->bridge.draining && now_ms >= s->saved_ms + SHOVEL_SAVE_TIME_MS) return SHOVEL_SAVE_SOON;
@@ -637,7 +650,7 @@ char *shovel_save_begin(struct shovel *s)
     CHECK(!s->is_saving);
     s->is_saving = true;
     s->saving = progress_of(s);
-    return shovel_progress_text(&s->saving, &s->definition, s->vhost, s->name);
+    return shovel_progress_text(&s->saving, s->stored, &s->definition, s->vhost, s->name);
 }
 
 /* The confirmed messages that the saved count includes. More may have been confirmed while it was being saved. */

@@ -16,6 +16,7 @@ struct shovel_identity { /* copied */
     bool is_static;
     bool has_owner;       /* Its local ends have a user's permissions. */
     bool saves_progress;  /* The host stores what shovel_save_begin() returns. */
+    bool saves_queue_name; /* All nodes keep the name of a server-named queue in the progress. */
     const char *progress; /* as it was stored last; NULL: nothing was */
     uint64_t backup_ms;   /* wall time of the backup that the cluster was restored from without its downtime; or 0 */
     uint64_t clock_id;    /* differs between all nodes of all clusters */
@@ -31,6 +32,8 @@ const struct shovel_definition *shovel_definition(const struct shovel *s);
 bool shovel_is_done(const struct shovel *s);
 /* Returns a static text if the shovel works with weaker guarantees than usual, and else NULL. */
 const char *shovel_warning(const struct shovel *s);
+/* Returns the name of the durable queue through which it reads an exchange, or NULL. */
+const char *shovel_exchange_queue(const struct shovel *s);
 /* True if it publishes messages in the form of node/formats/message/origin.h. A routing key can decide who may read a
  * message, so only a shovel with all permissions keeps it. */
 bool shovel_packs_origin(const struct shovel *s);

@@ -1,15 +1,32 @@
 #include "node/sites/links/shovel/translation.h"
 
+#include "node/formats/amqp10/operand.h"
 #include "node/sites/links/shovel/properties.h"
 
 static const char not_amqp10[] = "it is not a valid AMQP 1.0 message";
+
+/* Returns the number of this transfer, or 0 if the message has no CC keys. */
+static int64_t count_transfer(struct slice annotations)
+{
+    struct operand value;
+    if (!operand_find(annotations, slice_str("x-cc"), &value)) return 0;
+    operand_find(annotations, slice_str(CC_TRANSFERS), &value);
+    if (value.kind != OPERAND_INTEGER || value.integer < 0) return 1;
+    return (value.integer < CC_TRANSFERS_MAX ? (int64_t)value.integer : CC_TRANSFERS_MAX) + 1;
+}
 
 static const char *edit(struct shovel_translation *t, const struct shovel_definition *d, uint64_t wall_ms,
                         struct slice bytes, struct amqp10_content *message)
 {
     struct amqp10_message sections;
     if (!amqp10_message_read(bytes, &sections)) return not_amqp10;
-    struct shovel_stamps stamps = {d->add_timestamp_header ? wall_ms : 0, d->add_deduplication};
+    bool has_new_key = d->add_deduplication && !d->src_address; /* from shovel_properties_put() */
+    struct shovel_stamps stamps = {.wall_ms = d->add_timestamp_header ? wall_ms : 0,
+                                   .deduplication_key = d->add_deduplication,
+                                   .renews_key = !has_new_key && !shovel_is_move(d),
+                                   .transfers = count_transfer(sections.message_annotations)};
+    if (stamps.transfers > CC_TRANSFERS_MAX)
+        return "its x-cc annotation keeps leading it back to a shovel; consume the message at the source";
     buf_clear(&t->edited);
     shovel_edits_apply(&t->edited, bytes, &sections, &d->edits, stamps);
     *message = (struct amqp10_content){.body = buf_slice(&t->edited)};

@@ -190,13 +190,34 @@ static void blocked_links_divide_one_budget(void **state)
     assert_int_equal(budget.bytes + budget.relays, 0);
 }
 
+static void refused_links_look_ahead_only_within_the_budget(void **state)
+{
+    struct relay r;
+    struct relay_budget budget = {.bytes_max = 64};
+    struct amqp_method m = method_publish("", "q", false);
+    (void)state;
+    relay_init(&r, RELAY_ON_CONFIRM, 1000);
+    relay_hold(&r, (struct delivery){.tag = 1},
+               held_message_create(&m.basic_publish, slice_of("\0\0", 2), slice_str("x")));
+    relay_failed(&r);
+    relay_charge(&r, &budget);
+    assert_false(relay_is_full(&r));
+    budget.bytes += budget.bytes_max; /* of other links */
+    assert_true(relay_is_full(&r));
+    relay_close(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(messages_are_acknowledged_in_order), cmocka_unit_test(dropped_messages_wait_for_earlier_ones),
-        cmocka_unit_test(on_publish_does_not_wait),           cmocka_unit_test(silence_of_the_destination_is_a_stall),
-        cmocka_unit_test(bytes_that_move_are_progress),       cmocka_unit_test(the_rings_grow_in_the_middle),
+        cmocka_unit_test(messages_are_acknowledged_in_order),
+        cmocka_unit_test(dropped_messages_wait_for_earlier_ones),
+        cmocka_unit_test(on_publish_does_not_wait),
+        cmocka_unit_test(silence_of_the_destination_is_a_stall),
+        cmocka_unit_test(bytes_that_move_are_progress),
+        cmocka_unit_test(the_rings_grow_in_the_middle),
         cmocka_unit_test(blocked_links_divide_one_budget),
+        cmocka_unit_test(refused_links_look_ahead_only_within_the_budget),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

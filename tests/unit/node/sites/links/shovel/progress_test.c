@@ -6,13 +6,14 @@
 #include <cmocka.h>
 
 #include "node/formats/amqp/link_extension.h"
+#include "node/queue/machine/restart_id.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 #include "node/sites/links/shovel/progress.h"
 #include "tests/unit/node/sites/links/shovel/scene.h"
 
 #define QUEUES URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\""
 
-enum { TEXT_SIZE = 512 };
+enum { TEXT_SIZE = 4096 };
 
 static void save(struct scene *s, char stored[static TEXT_SIZE])
 {
@@ -109,7 +110,7 @@ static void the_duration_runs_from_the_first_start(void **state)
     save(&s, stored);
     shovel_progress_read(&p, stored, shovel_definition(s.shovel));
     p.ends_ms -= 59000; /* as if it had been saved so much earlier */
-    char *earlier = shovel_progress_text(&p, shovel_definition(s.shovel), "/", "s1");
+    char *earlier = shovel_progress_text(&p, NULL, shovel_definition(s.shovel), "/", "s1");
     close_scene(&s);
     resume_scene(&s, "{" QUEUES ",\"src-delete-after-duration\":60}", earlier);
     free(earlier);
@@ -242,6 +243,71 @@ static void a_changed_definition_skips_no_message_of_a_stream(void **state)
     assert_int_equal(offset_after_change(stored, "\"amqp://one\"", "another", "next"), -1);
 }
 
+/* Lets a shovel with the progress in `stored` read `queue`, and save its offset there. */
+static void read_queue(char stored[static TEXT_SIZE], const char *queue, int64_t offset)
+{
+    struct scene s;
+    char definition[TEXT_SIZE];
+    snprintf(definition, sizeof definition, "{" URIS ",\"src-queue\":\"%s\",\"dest-queue\":\"out\"}", queue);
+    resume_scene(&s, definition, stored);
+    start_scene(&s);
+    deliver_at(&s, offset);
+    save(&s, stored);
+    close_scene(&s);
+}
+
+static void the_offsets_of_former_sources_are_kept(void **state)
+{
+    (void)state;
+    char stored[TEXT_SIZE] = "";
+    read_queue(stored, "in", 40);
+    for (int i = 0; i < PROGRESS_FORMER_MAX; i++) read_queue(stored, (char[]){(char)('a' + i), 0}, i);
+    assert_int_equal(offset_after_change(stored, "\"amqp://one\"", "in", "next"), 40);
+    assert_int_equal(offset_after_change(stored, "\"amqp://one\"", "c", "next"), 2);
+    read_queue(stored, "one too many", 0);
+    assert_int_equal(offset_after_change(stored, "\"amqp://one\"", "in", "next"), -1);
+}
+
+static enum stream_delivery first_delivery(uint64_t next, uint64_t offset, uint64_t hash)
+{
+    struct stream_source s = {.kind = STREAM_CERTAIN, .has_next = true, .next = next, .newest = {41, 7}};
+    assert_int_equal(stream_source_start(&s), 40);
+    return stream_source_check(&s, (struct stream_fingerprint){offset + 1, hash});
+}
+
+static void the_newest_message_is_compared_after_a_reconnect(void **state)
+{
+    (void)state;
+    assert_int_equal(first_delivery(41, 40, 7), STREAM_DELIVERY_REPEATED);
+    assert_int_equal(first_delivery(40, 40, 7), STREAM_DELIVERY_NEW); /* It was not confirmed. */
+    assert_int_equal(first_delivery(41, 50, 8), STREAM_DELIVERY_NEW); /* Retention has deleted it. */
+    assert_int_equal(first_delivery(41, 40, 8), STREAM_DELIVERY_DIVERGED);
+    assert_int_equal(first_delivery(41, 39, 7), STREAM_DELIVERY_DIVERGED);
+}
+
+/* The shovel knows the restart 1, and the stream has continued at offset 16 after the restart `id`. */
+static uint64_t offset_after_restart(uint64_t id, uint64_t next)
+{
+    struct stream_source s = {.kind = STREAM_CERTAIN, .id = 7, .has_next = true, .next = next, .restart_id = 1};
+    struct buf reply = {0};
+    amqp_link_put_stream_reply(&reply, 7, 48, slice_str(""));
+    buf_printf(&reply, "%048x%016llx%016x", 0, (unsigned long long)id, 16);
+    stream_source_looked(&s, buf_slice(&reply));
+    buf_close(&reply);
+    return s.next;
+}
+
+static void a_rollback_behind_a_missed_restart_rewinds_to_the_start(void **state)
+{
+    (void)state;
+    uint64_t second = restart_id_after(1, 5000), third = restart_id_after(second, 6000);
+    assert_int_equal(offset_after_restart(second, 40), 16);
+    assert_int_equal(offset_after_restart(third, 40), 0);
+    assert_int_equal(offset_after_restart(third, 16), 16);
+    assert_int_equal(offset_after_restart(5001, 40), 16); /* from version 1.0 */
+    assert_true(restart_id_may_follow(restart_id_after(1, 7000), second));
+}
+
 static void look_finds(struct scene *s, const char *reply)
 {
     enum { TOKEN_STREAM_END = 2 };
@@ -344,6 +410,9 @@ int main(void)
         cmocka_unit_test(a_stream_continues_at_the_oldest_unconfirmed_message),
         cmocka_unit_test(a_stream_that_is_replaced_under_its_consumer_is_read_from_the_start),
         cmocka_unit_test(a_changed_definition_skips_no_message_of_a_stream),
+        cmocka_unit_test(the_offsets_of_former_sources_are_kept),
+        cmocka_unit_test(the_newest_message_is_compared_after_a_reconnect),
+        cmocka_unit_test(a_rollback_behind_a_missed_restart_rewinds_to_the_start),
         cmocka_unit_test(a_fork_of_the_source_rewinds_to_the_shared_history),
         cmocka_unit_test(the_start_is_fixed_before_the_first_delivery),
         cmocka_unit_test(draining_waits_for_confirms_and_sends_nothing_more),

@@ -1,0 +1,18 @@
+/* A restored cluster cannot know whether its original still runs. Its links would consume the original's messages at other
+ * brokers, and publish there a second time. They therefore stay off until an operator starts them.
+ *
+ * Pure. Thread: the topology's owner. */
+#ifndef WARREN_NODE_LINKS_BRIDGE_RESTORED_LINKS_H
+#define WARREN_NODE_LINKS_BRIDGE_RESTORED_LINKS_H
+
+#include "router/internal_state.h"
+
+/* While this item exists, no link with a remote end runs. */
+#define RESTORED_LINKS_ITEM INTERNAL_STATE_PREFIX "links-held"
+
+/* Says whether the JSON text of a shovel, an upstream, an upstream set or a federation link names another broker. */
+bool restored_links_is_remote(struct slice definition);
+/* Says whether any parameter of a link names another broker. */
+bool restored_links_has_remote(const struct topology *t);
+
+#endif

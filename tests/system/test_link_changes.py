@@ -1,0 +1,180 @@
+"""Links whose definition, policy, owner or source changes, and the links of a restored cluster."""
+
+import kit
+import places
+from http_api import Api
+from migrate_kit import STREAM
+from test_auth_http import Judge
+from test_exchange_shovels import keys_bound, publish, shovel_queues
+from test_link_delivery import add_vhost, bind_federated, federate, link, ready, set_shovel, shovel
+from test_links import wait_state
+from test_standby import two_sites
+from test_timelines import undone
+
+LOCAL = "amqp://"
+FROM_EXCHANGE = {"src_queue": None, "src_exchange": "amq.direct", "src_exchange_key": "a", "dest_uri": LOCAL}
+
+
+def uri_of(node):
+    return f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+
+
+def wait_for_bodies(node, queue, bodies, vhost="%2F"):
+    """Waits until the queue has these messages, and perhaps duplicates or others."""
+    def found():
+        reply = Api(node)("POST", f"/queues/{vhost}/{queue}/get", {"count": 100, "encoding": "auto", "ackmode": "ack_requeue_true"})
+        return {one["payload"].encode() for one in reply.json} if reply.status == 200 else set()
+
+    kit.wait_for(f"{bodies} in {queue}", lambda: found() >= set(bodies))
+
+
+def test_another_source(node):
+    """A shovel unbinds the queue at its former source, but not if only the address differs"""
+    api = Api(node)
+    add_vhost(api, "far")
+    set_shovel(api, "s", **FROM_EXCHANGE)
+    wait_state(api, "s", "running")
+    set_shovel(api, "s", src_uri=uri_of(node), **FROM_EXCHANGE)
+    kit.wait_for("the comparison", lambda: "leads to the same source" in kit.read_log(node))
+    assert keys_bound(node) == ["a"]
+    set_shovel(api, "s", src_uri="amqp:///far", **FROM_EXCHANGE)
+    kit.wait_for("the old binding to be removed", lambda: not keys_bound(node))
+    api.delete("/parameters/shovel/%2F/s")
+    kit.wait_for("both queues to be deleted", lambda: not shovel_queues(node))
+
+
+def test_server_named_queue_with_several_bindings(node):
+    """A declared server-named queue outlasts the connection, and loses a binding that is no longer declared"""
+    api = Api(node)
+
+    def define(keys, **more):
+        bindings = [{"method": "queue.bind", "exchange": "amq.direct", "routing_key": key, "arguments": {"n": 1}} for key in keys]
+        set_shovel(api, "s", dest_uri=LOCAL, src_queue="", src_declarations=[{"method": "queue.declare"}, *bindings], **more)
+
+    define("ab")
+    wait_state(api, "s", "running")
+    define("ab", paused=True)
+    kit.wait_for("the pause", lambda: not shovel(api, "s"))
+    for key in "ab":
+        publish(node, key, key.encode())
+    define("bc")
+    wait_for_bodies(node, "out", [b"a", b"b"])
+    kit.wait_for("the new bindings alone", lambda: sorted(keys_bound(node)) == ["b", "c"])
+
+
+def test_outranked_federation(node):
+    """A policy that outranks federation's leaves the backlog at the upstream, and stops its growth"""
+    api = Api(node)
+    add_vhost(api, "far")
+    api.put("/policies/far/full", {"pattern": "^bound$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+    with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
+        bind_federated(there, here)
+        federate(api, "amqp:///%2F")
+        kit.wait_for("the link", lambda: link(api).get("status") == "running")
+        kit.publish(there, "", [b"backlog"], exchange="fed")
+    api.put("/policies/far/rival", {"pattern": "^fed", "priority": 1, "definition": {"alternate-exchange": "other"}})
+    kit.wait_for("the binding to be removed", lambda: not api.get("/exchanges/%2F/fed/bindings/source"))
+    api.delete("/policies/far/full")
+    api.delete("/policies/far/rival")
+    wait_for_bodies(node, "bound", [b"backlog"], "far")
+
+
+def test_neighbours_of_a_full_queue():
+    """Retries for a full queue give the queues of other Raft groups no duplicates, and equal messages all arrive"""
+    bodies, neighbours = [b"a", b"a", b"b", b"a"] * 3, [f"neighbour{number}" for number in range(6)]
+    with kit.cluster(nodes=1, settings={"cluster.groups": 3}) as made, kit.connected(made.nodes[0]) as connection:
+        api = Api(made.nodes[0])
+        api.put("/policies/%2F/full", {"pattern": "^full$", "definition": {"max-length": 1, "overflow": "reject-publish"}})
+        for queue in "full", *neighbours:
+            kit.declare(connection, queue)
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        kit.declare(connection, "in")
+        kit.publish(connection, "in", bodies)
+        set_shovel(api, "s", dest_uri=LOCAL, dest_queue=None, dest_exchange="amq.fanout")
+        kit.wait_for("a refusal", lambda: shovel(api, "s").get("blocked_status") == "flow")
+        api.delete("/policies/%2F/full")
+        kit.wait_for("all messages", lambda: ready(connection, "full") >= len(bodies))
+        for queue in "full", *neighbours:
+            assert kit.bodies_of(kit.consume(connection, queue, len(bodies))) == bodies, queue
+            assert ready(connection, queue) == 0, queue
+
+
+def test_restored_copy():
+    """A restored cluster takes no messages from other brokers until its links are started"""
+    with two_sites() as (original, copy), kit.connected(original.first) as connection:
+        kit.declare(connection, "in")
+        set_shovel(original.api, "s", src_uri=uri_of(original.first), dest_uri=LOCAL)
+        set_shovel(original.api, "local", src_queue="out", dest_uri=LOCAL, dest_queue="end")
+        original.api.put("/parameters/federation-upstream/%2F/up", {"value": {"uri": uri_of(original.first)}})
+        wait_state(original.api, "s", "running")
+        original.ctl("backup", original.made.dir / "backup")
+        original.api.delete("/parameters/shovel/%2F/s")
+        kit.wait_for("the original shovel to stop", lambda: not shovel(original.api, "s"))
+        kit.publish(connection, "in", [b"live"])
+        copy.ctl("restore", original.made.dir / "backup")
+        copy.ctl("restore", "resume")
+        copy.api.put("/policies/%2F/fed", {"pattern": "^amq.topic$", "definition": {"federation-upstream": "up"}})
+        wait_state(copy.api, "local", "running")
+        assert "restore resume --links" in wait_state(copy.api, "s", "terminated")["reason"]
+        kit.wait_for("the held federation link", lambda: "restore resume --links" in link(copy.api).get("error", ""))
+        kit.wait_for("the message to be ready", lambda: ready(connection, "in") == 1)
+        copy.ctl("restore", "resume", "--links")
+        wait_for_bodies(copy.first, "end", [b"live"])
+
+
+def test_source_put_back_and_restarted():
+    """A shovel notices a source that was put back from a copy, although that has grown and restarted since"""
+    with two_sites() as (source, dest):
+        def append(bodies):
+            with kit.connected(source.first) as connection:
+                kit.declare(connection, "in", arguments=STREAM)
+                kit.publish(connection, "in", bodies)
+
+        append([b"kept"])
+        set_shovel(dest.api, "s", src_uri=uri_of(source.first), dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first"})
+        with undone(source, is_forced=False):
+            append([b"lost 1", b"lost 2"])
+            kit.wait_for("the offset", lambda: shovel(dest.api, "s").get("src_offset") == 3)
+            kit.terminate(dest.first)
+        source.wait_healthy()
+        append(kit.numbered(4))
+        kit.terminate(source.first)
+        for site in source, dest:
+            site.start()
+            site.wait_healthy()
+        wait_for_bodies(dest.first, "out", kit.numbered(4))
+
+
+def test_revoked_at_an_http_backend():
+    """A running shovel stops when the HTTP auth backend takes its owner's read permission away"""
+    judge = Judge()
+    judge.rules = {"/user": lambda _: "allow policymaker", "/vhost": lambda _: "allow", "/resource": lambda _: "allow"}
+    with judge.sitting(), kit.cluster(nodes=1, settings=judge.settings(**{"auth_cache.cache_ttl": 1000})) as made:
+        api = Api(made.nodes[0])
+        set_shovel(Api(made.nodes[0], "anna", "secret"), "s", dest_uri=LOCAL)
+        wait_state(api, "s", "running")
+        with kit.connected(made.nodes[0]) as connection:
+            kit.publish(connection, "in", [b"permitted"])
+            kit.consume(connection, "out", 1)
+        judge.rules["/resource"] = lambda form: "deny" if form["permission"] == "read" else "allow"
+        kit.wait_for("the refusal", lambda: "read access" in shovel(api, "s").get("reason", ""))
+
+
+def test_password_of_a_static_shovel():
+    """The data directory does not have the URI, and the queue is still deleted after the shovel is removed"""
+    settings = {"config_entry_decoder.passphrase": "open sesame"}
+    with places.prepared_cluster(nodes=1, binary=kit.binary(), settings=settings) as made, kit.explained(made):
+        node = made.nodes[0]
+        path = node.dir / "conf.d" / "shovel.conf"
+        path.parent.mkdir(parents=True)
+        keys = {"src-uri": uri_of(node), "src-exchange": "amq.direct", "dest-uri": LOCAL, "dest-queue": "out"}
+        path.write_text("".join(f"shovel.s.{key} = {value}\n" for key, value in keys.items()))
+        kit.start(made, node)
+        wait_state(Api(node), "s", "running")
+        kit.terminate(node)
+        files = [one for one in (node.dir / "data").rglob("*") if one.is_file() and one.name != "reserve"]
+        assert any(b"shovel-source" in one.read_bytes() for one in files), "the record is not readable"
+        assert not [one for one in files if b"guest:guest" in one.read_bytes()]
+        path.unlink()
+        kit.start(made, node)
+        kit.wait_for("the queue to be deleted", lambda: not shovel_queues(node))
