@@ -157,7 +157,8 @@ def test_revoked_at_an_http_backend():
             kit.publish(connection, "in", [b"permitted"])
             kit.consume(connection, "out", 1)
         judge.rules["/resource"] = lambda form: "deny" if form["permission"] == "read" else "allow"
-        kit.wait_for("the refusal", lambda: "read access" in shovel(api, "s").get("reason", ""))
+        # A reply stays in the cache for longer than auth_http.request_timeout.
+        kit.wait_for("the refusal", lambda: "read access" in shovel(api, "s").get("reason", ""), 60)
 
 
 def test_password_of_a_static_shovel():
