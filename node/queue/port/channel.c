@@ -3,6 +3,7 @@
 #include "node/queue/machine/get_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/link_receipts.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
@@ -261,6 +262,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     uint8_t flags = publish_flags(m, share);
     if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
+    if (share->marks && share->marks->key.data) key_order_before_publish(p);
     bool may_be_in_place = m->space && share->only && !share->of_log;
     if (may_be_in_place) port_send_now(p);
     charge_share(p, m, share);

@@ -1,6 +1,7 @@
 #include "node/queue/port/pace.h"
 
 #include "node/queue/machine/port_table.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/port_internal.h"
 
 void pace_open(struct broker *b)
@@ -30,7 +31,9 @@ static bool is_too_far_ahead(const struct port *p)
 static struct blob *next_chunk(const struct port *p)
 {
     if (is_too_far_ahead(p)) return NULL;
-    return p->pace.count < p->sent_count ? p->sent[(p->sent_head + p->pace.count) & (p->sent_capacity - 1)].blob : NULL;
+    if (p->pace.count >= p->sent_count) return NULL;
+    const struct sent_chunk *next = &p->sent[(p->sent_head + p->pace.count) & (p->sent_capacity - 1)];
+    return key_order_holds(p, next->last) ? NULL : next->blob;
 }
 
 static enum pace_lane lane_of(uint32_t size)

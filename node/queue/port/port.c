@@ -6,6 +6,7 @@
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/link_receipts.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/port_trim.h"
@@ -43,6 +44,8 @@ static struct port *port_open_as(struct broker *b, uint64_t id, uint32_t group, 
     list_init(&p->pace.link);
     list_init(&p->admission.held);
     list_init(&p->admission.link);
+    list_init(&p->key_waits);
+    list_init(&p->key_waiters);
     list_append(&b->ports->of_group[group], &p->group_link);
     port_hello_soon(p);
     return p;
@@ -88,6 +91,7 @@ void port_free(struct port *p)
     LIST_FOR_SAFE(&p->questions, link)
     question_free(LIST_ITEM(link, struct question, port_link));
     drop_tags(p);
+    key_order_close(p);
     port_sent_close(p);
     list_remove(&p->group_link);
     list_remove(&p->closing_link);
@@ -442,6 +446,7 @@ static void applied(struct port *p, uint64_t number)
     if (number <= p->applied) return;
     p->applied = number;
     port_sent_applied(p, number);
+    key_order_applied(p);
     confirm_up_to(p, number);
     if (p->channel) channel_touched(p->channel);
     if (p->last_number < number) p->last_number = number; /* a group's port goes on where an earlier leader stopped */

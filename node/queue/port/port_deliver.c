@@ -60,6 +60,7 @@ void port_deliver(struct port *p, const struct effect *e)
     if (p->in_hand == p->retold) skip_settled(p);
     if (!p->channel) return;
     struct session *session = p->channel->connection->session;
+    p->channel->connection->may_free_keys |= p->prompt_up_to != 0;
     struct session_delivery delivery = {.group = p->group,
                                         .consumer = e->consumer,
                                         .dseq = e->dseq,

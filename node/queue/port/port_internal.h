@@ -100,6 +100,7 @@ struct port {
     uint64_t heard_up_to, silent_since_ms; /* port_look_at_silence() */
     struct port_pace pace;
     struct port_admission admission;
+    struct list key_waits, key_waiters; /* key_order.c */
     struct delivery_window *window; /* NULL unless its channel has had a consumer */
     uint32_t window_bytes;          /* its size, up to the default */
     struct port_tag *tags; /* ring of publishes that wait for a confirm */
@@ -167,6 +168,7 @@ struct broker_connection {
     void *touched_arg;
     void (*quota_changed)(void *arg); /* See quota_watch(). */
     uint64_t (*acked_bytes)(void *arg); /* See read_budget_watch(). It may be NULL. */
+    bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
     uint64_t quota_pause_ms;  /* See quota_charge(). */
     struct list watcher_link; /* ports.deletion_watchers */

@@ -51,8 +51,9 @@ void amqp10_publish(struct amqp10_session *s, const struct outgoing *message, st
                                     .unroutable = publish_is_returned(message)};
     if (link) link->unconfirmed++;
     s->settled_published += link && link->arrival.settled;
-    if (message->publish.marks)
-        deliveries_flush(&s->deliveries); /* An earlier outcome may have freed the deduplication key. */
+    if (message->publish.marks) { /* An earlier outcome may have freed the deduplication key. */
+        LIST_FOR(&c->turns, turn) deliveries_flush(&amqp10_session_at(turn)->deliveries);
+    }
     publish_send(&s->publisher, message, c->conn.now_ms);
 }
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "node/queue/machine/port_table.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/port_internal.h"
 
 enum {
@@ -250,9 +251,37 @@ static void a_large_chunk_has_the_time_that_it_needs(void **state)
     teardown(b);
 }
 
+static void write_ack(struct bench *b, unsigned port)
+{
+    write_chunk(b, port, 1);
+    b->ports[port]->prompt_up_to = 1;
+    b->ports[port]->last_settlement = b->ports[port]->last_number;
+}
+
+static void keys_wait_for_the_acks_of_another_port(void **state)
+{
+    (void)state;
+    struct bench *b = setup(2);
+    write_ack(b, 0);
+    key_order_follow(b->ports[1], b->ports[0]);
+    write_chunk(b, 1, 1);
+    write_ack(b, 1);
+    key_order_follow(b->ports[0], b->ports[1]);
+    write_chunk(b, 0, 1);
+    assert_int_equal(b->posted_count, 1);
+    answer(b, 0, 1);
+    answer(b, 1, 1);
+    assert_int_equal(b->posted_count, 3);
+    port_free(b->ports[1]);
+    pace_turn(&b->broker);
+    assert_int_equal(b->posted_count, 4);
+    teardown(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(keys_wait_for_the_acks_of_another_port),
         cmocka_unit_test(no_more_is_on_its_way_than_the_bound),
         cmocka_unit_test(the_bound_is_shared_and_ports_take_turns),
         cmocka_unit_test(small_ones_do_not_wait_for_large_ones),
