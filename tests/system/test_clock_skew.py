@@ -153,6 +153,22 @@ def test_a_fenced_site_is_resumed_by_nodes_whose_clocks_are_ahead():
 
 
 @pytest.mark.long
+def test_a_clock_that_has_jumped_ahead_during_an_outage_is_outvoted():
+    with site_with_clocks(0, 0, 0) as site:
+        publish(site, 3, "long", {"x-message-ttl": HOUR_MS})
+        outdated = followers(site)[0]   # It misses the next message, so it cannot win the election.
+        site.first = ahead = kit.others(site.made, outdated)[0]
+        kit.kill(outdated)
+        publish(site, 1, "short", {"x-message-ttl": 30_000})
+        kit.kill(*kit.others(site.made, outdated))
+        faults.of(ahead).shift_clock(SKEW_S)
+        for node in outdated, ahead:
+            node.start()
+        kit.wait_for("a node is ready", lambda: ahead.get("/health/ready")[0] == 200)
+        check_expiry(site)
+
+
+@pytest.mark.long
 def test_a_node_whose_clock_is_ahead_leads_after_an_outage():
     with site_with_clocks(0, 0, 0) as site:
         fill(site, 30_000)

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/reader.h"
+#include "node/runtime/engine/clock_skew.h"
 #include "replication/group/generation.h"
 #include "replication/link/link.h"
 #include "replication/link/tokens.h"
@@ -144,6 +145,10 @@ void engine_frame(struct engine *e, uint8_t node, uint8_t type, struct blob *blo
     if (e->params.tokens && tokens_are_outdated(e->params.tokens)) return; /* It must neither vote nor acknowledge. */
     if (type == ENGINE_FRAME_TOKEN && e->params.tokens) {
         tokens_take_report(e->params.tokens, node, slice_of(blob->data + offset, size));
+        return;
+    }
+    if (type == CLOCK_SKEW_FRAME) {
+        clock_skew_take_report(e->clock_skew, node, slice_of(blob->data + offset, size));
         return;
     }
     if (type == ENGINE_FRAME_MAIL) {

@@ -8,9 +8,11 @@
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/promotion.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "node/runtime/engine/peer_clocks.h"
 #include "node/sites/standby/clock_readings.h"
 #include "replication/cluster/layout.h"
 #include "replication/group/clock.h"
+#include "replication/link/link.h"
 #include "replication/sys/checked_file.h"
 #include "router/site.h"
 
@@ -30,6 +32,9 @@ struct clock_skew {
     int code;        /* its result */
     bool is_saving, is_unsaved;
     struct clock_readings readings;
+    /* Shard 0 exchanges wall times with the other nodes, and the other shards copy its limit. */
+    struct peer_clocks peers;
+    uint64_t informed, report_at_ms; /* the nodes, as bits, that need no report before that time */
     uint32_t group_count;
     struct group_skew groups[]; /* The meta group has no clock, so its item is unused. */
 };
@@ -43,6 +48,7 @@ struct clock_skew *clock_skew_open(struct engine *e)
     struct checked_text found;
     s->engine = e;
     s->group_count = count;
+    e->clock_limit_ms = PEER_CLOCK_NONE;
     snprintf(s->path, sizeof s->path, "%s/clock-%u", e->params.data_dir, e->params.shard);
     if (checked_file_read(e->params.fs, s->path, &found, NULL)) return s;
     char *at = found.text;
@@ -95,6 +101,48 @@ static void save(struct clock_skew *s)
     executor_submit(s->engine->params.store_executor, &s->job);
 }
 
+/* --- the clocks of the other nodes --- */
+
+_Static_assert((int)BROKER_NODES_MAX <= (int)PEER_CLOCKS_MAX, "every node has a place");
+
+static void send_reports(struct clock_skew *s, uint64_t wall_ms)
+{
+    const struct engine *e = s->engine;
+    uint8_t report[sizeof(uint32_t) + sizeof wall_ms] = {0}; /* Group 0 selects shard 0 of the peer (lines.h). */
+    memcpy(report + sizeof(uint32_t), &wall_ms, sizeof wall_ms);
+    if (e->now_ms >= s->report_at_ms) {
+        s->report_at_ms = e->now_ms + PEER_CLOCK_REPORT_MS;
+        s->informed = 0;
+    }
+    for (uint64_t rest = e->tokens.peers & ~s->informed; rest; rest &= rest - 1) {
+        uint8_t node = (uint8_t)__builtin_ctzll(rest);
+        if (!e->io->connected(e->io->self, node)) continue;
+        s->informed |= UINT64_C(1) << node;
+        e->io->send(e->io->self, node, LINK_URGENT, CLOCK_SKEW_FRAME, slice_of(report, sizeof report), NULL, 0);
+    }
+}
+
+void clock_skew_take_report(struct clock_skew *s, uint8_t node, struct slice report)
+{
+    const struct engine_io *io = s->engine->io;
+    struct reader r = reader_of(report);
+    reader_le32(&r);
+    uint64_t wall_ms = reader_le64(&r);
+    if (!r.failed) peer_clocks_note(&s->peers, node, wall_ms, io->now_ms(io->self));
+}
+
+static void compare_with_peers(struct clock_skew *s, uint64_t wall_ms)
+{
+    struct engine *e = s->engine;
+    if (e->params.shard == 0) {
+        send_reports(s, wall_ms);
+        e->clock_limit_ms = peer_clocks_limit(&s->peers, e->now_ms);
+        return;
+    }
+    const struct engine *first = e->io->sibling(e->io->self, 0);
+    if (first) e->clock_limit_ms = first->clock_limit_ms;
+}
+
 /* --- measuring and correcting --- */
 
 static uint64_t present_skew_ms(const struct engine *e, uint32_t group, uint64_t wall_ms)
@@ -136,6 +184,7 @@ void clock_skew_measure(struct clock_skew *s)
     const struct engine *e = s->engine;
     const struct site *site = topology_site(e->topology);
     uint64_t wall_ms = e->io->clock_ms(e->io->self);
+    if (!e->stopping) compare_with_peers(s, wall_ms);
     s->is_unsaved |= standby_renew_readings(e->standby, &s->readings);
     for (uint32_t group = 1; group < s->group_count; group++) {
         struct group_skew *skew = &s->groups[group];
@@ -155,7 +204,9 @@ void clock_skew_measure(struct clock_skew *s)
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms)
 {
     uint64_t ahead_ms = s->groups[group].ahead_ms;
-    if (!ahead_ms || !s->engine->groups[group].queues || !may_count_downtime(s, group)) return wall_ms;
+    if (!s->engine->groups[group].queues || !may_count_downtime(s, group)) return wall_ms;
+    wall_ms = peer_clocks_cap(s->engine->clock_limit_ms, wall_ms, s->engine->now_ms);
+    if (!ahead_ms) return wall_ms;
     bool was_set_back = present_skew_ms(s->engine, group, wall_ms) + SKEW_TOLERANCE_MS < ahead_ms;
     return was_set_back ? wall_ms : wall_ms - ahead_ms;
 }

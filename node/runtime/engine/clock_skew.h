@@ -11,6 +11,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/slice.h"
+
+enum { CLOCK_SKEW_FRAME = 0x1c }; /* The type of a report to shard 0 of a peer: le32 0, le64 wall time in ms. */
+
 struct engine;
 struct clock_skew;
 
@@ -22,6 +26,8 @@ void clock_skew_close(struct clock_skew *s);
 
 /* Measures the skews, and stores them if they have changed. Call it once per second. */
 void clock_skew_measure(struct clock_skew *s);
+/* Takes the payload of a CLOCK_SKEW_FRAME. */
+void clock_skew_take_report(struct clock_skew *s, uint8_t node, struct slice report);
 /* Returns the wall time for the entries of an open replica, given the node's. */
 uint64_t clock_skew_correct(const struct clock_skew *s, uint32_t group, uint64_t wall_ms);
 

@@ -125,6 +125,7 @@ struct engine {
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
     struct scrub *scrub;   /* NULL: the shard does not scrub */
     struct clock_skew *clock_skew;
+    _Atomic int64_t clock_limit_ms; /* peer_clocks_limit(); the other shards read that of shard 0 */
     struct bulk_memory bulk_memory;
     struct reached reached;          /* how far the log had come before this start */
     struct replica *replicas;        /* by group id, as on the disk */
