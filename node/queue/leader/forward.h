@@ -71,7 +71,5 @@ void forward_send_stop(struct host *h);
 uint64_t forward_send_deadline_ms(const struct host *h); /* UINT64_MAX if no lane waits */
 /* The lowest number that a reachable target which is not refusing has yet to take; UINT64_MAX if there is none. */
 uint64_t forward_send_first_open(const struct host *h);
-/* Returns whether a batch was repeated and still has no reply. The next attempt can then be seconds away. */
-bool forward_send_is_repeating(const struct host *h);
 
 #endif

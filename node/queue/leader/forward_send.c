@@ -570,14 +570,6 @@ uint64_t forward_send_first_open(const struct host *h)
     return first;
 }
 
-bool forward_send_is_repeating(const struct host *h)
-{
-    const struct forward_sending *s = &h->forwarding.sending;
-    for (uint32_t group = 1; s->lanes.count && group < h->broker->params.group_count; group++)
-        if (s->peers[group].silences && !list_empty(&s->peers[group].in_flight)) return true;
-    return false;
-}
-
 void forward_send_stop(struct host *h)
 {
     struct forward_sending *s = &h->forwarding.sending;

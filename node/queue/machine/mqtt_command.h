@@ -44,6 +44,9 @@ enum mqtt_op {
      * group's time. REPLY_EMPTY: the vhost has none. REPLY_IN_USE: earlier messages may be on their way to `queue`; ask
      * again with `awaited` as the `number`. */
     MQTT_OP_BARRIER,
+    /* From feature level 14 on. It is refused while more than `number` messages of the session's client have yet to reach
+     * the group of the retained messages. */
+    MQTT_OP_STORED,
     MQTT_OPS
 };
 

@@ -1,27 +1,11 @@
 /* Each topic's retained message is a register: publishes write it, and a SUBSCRIBE reads it. */
-#include "tests/sim/exceptions.h"
 #include "tests/sim/mqtt/model.h"
-
-/* Returns the time by which an acknowledged publish has written the register, or NEVER. docs/use/mqtt.md: during a
- * fault, one with QoS 2 can be acknowledged before that. The broker's own backoff is no excuse before the first fault. */
-static uint64_t stored_by_ms(const struct transcript *t, const struct transcript_message *m)
-{
-    if (m->qos == 2 && m->acked_ms != NEVER) {
-        uint64_t settled_ms = transcript_settled_ms(t, m->acked_ms);
-        uint64_t resumed_ms = 0;
-        FOR_EVENTS(e, t->history, EVENT_FORWARD_BACKOFF, 0, m->acked_ms, settled_ms)
-            if (history_count_faults(t->history, 0, e->from_ms)) resumed_ms = e->until_ms;
-        if (exception_if("late-retained-message", resumed_ms != 0)) return later(settled_ms, resumed_ms);
-    }
-    bool is_stored = m->qos < 2 || history_was_calm(t->history, m->sent_ms, m->acked_ms);
-    return is_stored ? m->acked_ms : transcript_settled_ms(t, m->acked_ms);
-}
 
 /* Returns the time after which the publish can no longer write the register, or NEVER. */
 static uint64_t written_by_ms(const struct transcript *t, const struct transcript_message *m)
 {
     if (m->is_will) return NEVER;
-    if (m->acked_ms != NEVER && !model_may_repeat(t, m)) return stored_by_ms(t, m);
+    if (m->acked_ms != NEVER && !model_may_repeat(t, m)) return m->acked_ms;
     /* An attempt on an earlier connection may still be on its way. */
     uint64_t ended_ms = m->acked_ms != NEVER ? m->acked_ms : m->last_connection->ended_ms;
     FOR_CONNECTIONS(c, t)
@@ -49,8 +33,7 @@ static const struct transcript_message *find_newer(const struct transcript *t, c
 {
     uint64_t written_ms = written_by_ms(t, m);
     for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms < at_ms; i++)
-        if (replaces(t, t->messages[i], m, written_ms) && stored_by_ms(t, t->messages[i]) < at_ms)
-            return t->messages[i];
+        if (replaces(t, t->messages[i], m, written_ms) && t->messages[i]->acked_ms < at_ms) return t->messages[i];
     return NULL;
 }
 
@@ -93,7 +76,7 @@ static const struct transcript_message *find_proof(const struct transcript *t, c
     for (size_t i = 0; i < t->message_count && t->messages[i]->sent_ms <= read_by_ms; i++) {
         const struct transcript_message *m = t->messages[i];
         if (!m->retain || m->topic != topic) continue;
-        if (m->body_bytes && stored_by_ms(t, m) < s->sent_ms) proof = m;
+        if (m->body_bytes && m->acked_ms < s->sent_ms) proof = m;
         if ((!m->body_bytes || !m->qos) && !find_newer(t, m, s->sent_ms)) return NULL;
     }
     return proof;

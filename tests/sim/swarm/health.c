@@ -86,19 +86,6 @@ static bool has_jobs(const struct swarm *s, unsigned executor, size_t count)
     return false;
 }
 
-static bool forwarding_backs_off(const struct swarm *s)
-{
-    for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
-        struct group_status status;
-        uint8_t leader = world_leader_of(s->w, group, &status);
-        if (!leader) continue;
-        const struct sim_node *n = s->w->nodes[leader];
-        const struct host *h = engine_broker(n->shards[group % n->shard_count].engine)->hosts[group];
-        if (h && forward_send_is_repeating(h)) return true;
-    }
-    return false;
-}
-
 static void note_condition(struct swarm *s, struct event **event, enum event_kind kind, bool holds)
 {
     if (holds && !*event) *event = history_begin(&s->history, kind, 0);
@@ -112,7 +99,6 @@ static void note_backpressure(struct swarm *s)
     bool wait = health_waiting_chunks(s) > 0;
     note_condition(s, &s->backpressure, EVENT_BACKPRESSURE, wait && s->commands_waited);
     note_condition(s, &s->read_backlog, EVENT_READ_BACKLOG, has_jobs(s, SIM_READ_EXECUTOR, LONG_READ_QUEUE));
-    note_condition(s, &s->forward_backoff, EVENT_FORWARD_BACKOFF, forwarding_backs_off(s));
     s->commands_waited = wait;
 }
 

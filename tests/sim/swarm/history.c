@@ -72,7 +72,7 @@ struct delivery *history_add_delivery(struct history *h, struct message *message
 static bool concerns_queue(enum event_kind kind)
 {
     return kind != EVENT_EXCHANGE_MISSING && kind != EVENT_VHOST_DELETE && kind != EVENT_FAULT &&
-           kind != EVENT_BACKPRESSURE && kind != EVENT_READ_BACKLOG && kind != EVENT_FORWARD_BACKOFF;
+           kind != EVENT_BACKPRESSURE && kind != EVENT_READ_BACKLOG;
 }
 
 static struct event *first_event(const struct history *h, enum event_kind kind, unsigned subject)

@@ -28,9 +28,8 @@ enum event_kind {
     EVENT_SUBSCRIPTION, /* a client consumes from the queue, or polls it */
     EVENT_BLOCKED,      /* such a client has also published, and its connection, which is the object, is blocked */
     EVENT_FAULT,
-    EVENT_BACKPRESSURE,    /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
-    EVENT_READ_BACKLOG,    /* many reads wait for a disk, so deliveries can reach their consumers late */
-    EVENT_FORWARD_BACKOFF, /* a fault has swallowed a forwarded batch twice, and the next attempt can outlast it */
+    EVENT_BACKPRESSURE, /* commands wait at a leader, so they can take longer than a healthy cluster usually needs */
+    EVENT_READ_BACKLOG, /* many reads wait for a disk, so deliveries can reach their consumers late */
 };
 
 struct event {

@@ -71,7 +71,6 @@ static void print_event(const struct event *e, FILE *out)
     if (e->kind == EVENT_FAULT) fprintf(out, " fault: %s", plan_fault_name((enum fault)e->subject));
     else if (e->kind == EVENT_BACKPRESSURE) fprintf(out, " commands wait at a leader");
     else if (e->kind == EVENT_READ_BACKLOG) fprintf(out, " reads wait for a disk");
-    else if (e->kind == EVENT_FORWARD_BACKOFF) fprintf(out, " forwarding backs off");
     else if (e->kind == EVENT_VHOST_DELETE) fprintf(out, " %s: delete", plan_vhost_name(e->subject));
     else if (e->kind == EVENT_EXCHANGE_MISSING)
         fprintf(out, " %s: exchange '%s' may be missing", plan_vhost_name(e->subject),

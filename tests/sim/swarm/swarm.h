@@ -48,7 +48,6 @@ struct swarm {
     unsigned full_confirms, degraded_confirms;         /* entries, in a run with a witness */
     bool commands_waited;                              /* at any leader, at the last health check */
     struct event *backpressure;                        /* NULL unless they did at the last two */
-    struct event *forward_backoff;
     struct event *read_backlog;           /* NULL unless many reads waited at the last one */
     uint64_t caught_up_index[SIM_GROUPS]; /* what every replica must apply before the logs are read */
 };

@@ -5,6 +5,7 @@
  * send other messages the same way. */
 #include "node/formats/mqtt/convert.h"
 #include "node/protocols/mqtt/session/session_internal.h"
+#include "node/protocols/mqtt/session/storing.h"
 #include "router/policy.h"
 
 enum { SEND, ASKED_IF_IT_FITS };
@@ -132,6 +133,7 @@ static void send_planned(struct mqtt_session *s, const struct mqtt_packet *p, st
     if (m->qos == 2) mqtt_ids_add(&s->inbound.received, p->id);
     s->inbound.requested += m->qos > 0;
     mqtt_expect_answer(s, answer_to(p, is_unheard ? MQTT_NO_SUBSCRIBERS : MQTT_SUCCESS));
+    mqtt_storing_note_publish(s, m, path);
     publish_send(&s->publisher, &plan->message, s->conn.now_ms);
     buf_close(&targets);
 }
@@ -198,8 +200,9 @@ static enum mqtt_progress publish(struct mqtt_session *s, const struct mqtt_pack
 /* Returns true if the packet needs nothing more. */
 static bool is_settled_at_qos_2(struct mqtt_session *s, const struct mqtt_packet *p)
 {
-    if (mqtt_ids_have(&s->inbound.received, p->id)) /* A repeat is answered after the commit of the first. */
-        mqtt_answer_in_turn(s, answer_to(p, MQTT_SUCCESS));
+    bool is_repeat = mqtt_ids_have(&s->inbound.received, p->id); /* It is answered after the commit of the first. */
+    if (is_repeat && p->message.retain) mqtt_storing_answer_repeat(s, answer_to(p, MQTT_SUCCESS));
+    else if (is_repeat) mqtt_answer_in_turn(s, answer_to(p, MQTT_SUCCESS));
     else if (s->version == MQTT_5 && mqtt_ids_count(&s->inbound.received) >= MQTT_OUR_RECEIVE_MAXIMUM)
         mqtt_fail(s, MQTT_RECEIVE_MAXIMUM_EXCEEDED, "the client has more than %d unreleased messages",
                   MQTT_OUR_RECEIVE_MAXIMUM);

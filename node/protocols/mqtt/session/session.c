@@ -1,5 +1,6 @@
 /* The connection's lifecycle, its timers and its table of functions. */
 #include "node/protocols/mqtt/session/copies.h"
+#include "node/protocols/mqtt/session/storing.h"
 
 enum { TRIM_INTERVAL_MS = 2000 /* How long an active connection keeps empty buffers. */ };
 
@@ -11,6 +12,7 @@ static uint64_t deadline_ms(const struct conn *conn)
 {
     const struct mqtt_session *s = mqtt_of(&conn->session);
     uint64_t first = conn_earlier(UINT64_MAX, s->inbound.check_at_ms);
+    first = conn_earlier(first, mqtt_storing_due_ms(s));
     if (s->copies) first = conn_earlier(first, s->copies->due_ms);
     return conn_earlier(conn_earlier(first, s->request.retry_at_ms), s->sending.acks_due_ms);
 }
@@ -38,6 +40,7 @@ static void tick(struct conn *conn)
         s->request.retry_at_ms = 0;
         mqtt_request_wake(s);
     }
+    mqtt_storing_check(s);
     if (conn_is_due(conn, s->inbound.check_at_ms)) mqtt_check_publishes(s);
     if (s->copies && conn_is_due(conn, s->copies->due_ms)) mqtt_copies_time_out(s);
 }
@@ -57,6 +60,7 @@ static void turn_end(struct conn *conn)
 {
     struct mqtt_session *s = mqtt_of(&conn->session);
     mqtt_flush_answers(s);
+    mqtt_storing_check(s);
     mqtt_send_waiting(s);
     if (s->channel) mqtt_flush_or_defer_settlements(s);
 }
@@ -65,6 +69,7 @@ static void confirm(struct session *session, uint16_t channel, uint64_t tag, boo
 {
     struct mqtt_session *s = mqtt_of(session);
     if (channel != MQTT_CHANNEL || s->conn.phase != CONN_RUNNING) return;
+    if (mqtt_storing_confirm(s, tag, stored)) return;
     if (!mqtt_flight_confirm(s, tag, stored)) confirms_reply(&s->publisher.confirms, tag, stored);
 }
 
@@ -83,6 +88,7 @@ static void destroy(struct conn *conn)
     mqtt_request_finish(s);
     mqtt_deliveries_close(s);
     mqtt_copies_close(s);
+    mqtt_storing_close(s);
     while (s->consumer_count) mqtt_consumer_remove(s, &s->consumers[s->consumer_count - 1]);
     mqtt_aliases_close(&s->aliases_in);
     mqtt_aliases_close(&s->aliases_out);

@@ -79,6 +79,7 @@ struct mqtt_inbound {
     uint64_t requested, confirmed; /* Publishes above QoS 0. */
     struct buf received;           /* The IDs of QoS 2 messages that the client has not released. */
     struct mqtt_order order;
+    struct mqtt_storing *storing; /* storing.h; usually NULL */
 };
 
 /* The topics of the aliases from 1 on. An unused one is empty. */

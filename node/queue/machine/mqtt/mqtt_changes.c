@@ -119,6 +119,7 @@ uint8_t mqtt_record_change(struct queue_machine *m, struct machine_port *port, c
     if (c->op == MQTT_OP_SUBSCRIBE) return subscribe(s, c->data);
     if (c->op == MQTT_OP_SENDING) return note_sending(s, c->packet_id, c->number, c->flags & MQTT_AT_QOS_1);
     if (c->op == MQTT_OP_PUBREC) return note_pubrec(m, s, c, effects);
+    if (c->op == MQTT_OP_STORED) return mqtt_count_unstored(m, s) > c->number ? REPLY_IN_USE : REPLY_OK;
     if (c->op == MQTT_OP_UNSUBSCRIBE) unsubscribe(s, c->name);
     else if (c->op == MQTT_OP_PUBREL) mqtt_ids_remove(&s->received, c->packet_id);
     else if (c->op == MQTT_OP_PUBCOMP) forget_outbound(s, c->packet_id);

@@ -14,7 +14,9 @@ static uint64_t key_of_vhost(uint64_t id)
     return ~id;
 }
 
-/* `way` is one of the MQTT_BACKLOG_ flags, or 0 for departures. */
+enum { WAY_TO_RETAINED = 3 }; /* These messages also count in one of the other ways. */
+
+/* `way` is one of the MQTT_BACKLOG_ flags, WAY_TO_RETAINED, or 0 for departures. */
 static uint64_t key_of_publisher(uint64_t vhost_id, uint64_t publisher, uint8_t way)
 {
     return publisher ^ hash_u64(vhost_id << 2 | way);
@@ -41,6 +43,8 @@ void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d
     count_pending(&m->mqtt->pending, d->details.publisher, is_pending); /* Older entries ignore the vhost. */
     count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, way), is_pending);
     count_pending(&m->mqtt->pending, key_of_vhost(d->owner), is_pending);
+    if (pending_kind_has(d->kind, PENDING_TO_RETAINED))
+        count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, WAY_TO_RETAINED), is_pending);
 }
 
 static uint64_t count_of(const struct queue_machine *m, uint64_t key)
@@ -59,6 +63,12 @@ struct mqtt_backlog mqtt_backlog_of(const struct queue_machine *m, uint64_t vhos
         if (count) backlog.ways |= way;
     }
     return backlog;
+}
+
+uint64_t mqtt_count_unstored(const struct queue_machine *m, const struct mqtt_record *s)
+{
+    uint64_t publisher = mqtt_client_hash(buf_slice(&s->client_id));
+    return count_of(m, key_of_publisher(s->timer.vhost->id, publisher, WAY_TO_RETAINED));
 }
 
 /* Messages that wait for a full queue stay in memory, and no length limit counts them. */

@@ -130,6 +130,8 @@ enum mqtt_congestion { MQTT_NOT_CONGESTED, MQTT_TARGET_CONGESTED, MQTT_VHOST_CON
 
 /* Returns how many messages of a publisher the group has yet to forward. */
 struct mqtt_backlog mqtt_backlog_of(const struct queue_machine *m, uint64_t vhost_id, uint64_t publisher);
+/* Returns how many messages of the session's client are on their way to the group of the retained messages. */
+uint64_t mqtt_count_unstored(const struct queue_machine *m, const struct mqtt_record *s);
 /* Returns whether the group can take another message for the queues whose varint IDs are in `targets`. */
 enum mqtt_congestion mqtt_congestion_of(const struct queue_machine *m, uint64_t vhost_id, struct slice targets);
 /* Forwards a copy of the session's will, which must be well-formed. */

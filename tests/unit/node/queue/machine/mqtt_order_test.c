@@ -187,9 +187,30 @@ static void a_full_queue_refuses_only_its_own_messages(void **state)
     assert_true(is_taken(b, (struct test_message){"t", "m", .retain = true, .target = OTHER}));
 }
 
+static bool is_stored_except(struct bench *b, uint64_t later)
+{
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_STORED, .number = later}, NULL);
+    return !strstr(bench_line(b), "refused");
+}
+
+static void a_connection_can_check_that_its_retained_messages_are_stored(void **state)
+{
+    struct bench *b = *state;
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    ask(b, 1, (struct command_mqtt){.op = MQTT_OP_CONNECT}, NULL);
+    assert_true(is_taken(b, (struct test_message){"t", "m", .retain = true, .once = 1}));
+    assert_true(is_taken(b, (struct test_message){"t", "m", .once = 2}));
+    restart(b);
+    assert_false(is_stored_except(b, 0));
+    assert_true(is_stored_except(b, 1));
+    dead_lettered(b, 1, UINT64_MAX);
+    assert_true(is_stored_except(b, 0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(a_connection_can_check_that_its_retained_messages_are_stored),
         BENCH_TEST(a_fence_refuses_only_older_connections_of_its_client),
         BENCH_TEST(a_fork_lowers_the_fences),
         BENCH_TEST(a_forced_group_whose_clock_is_behind_passes_the_fences),
