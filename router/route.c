@@ -7,6 +7,7 @@
 #include "base/table_index.h"
 #include "router/federation.h"
 #include "router/route_limit.h"
+#include "router/route_unbound.h"
 #include "router/selector_indexed.h"
 #include "router/topology_internal.h"
 
@@ -18,6 +19,7 @@ struct walk {
     bool windowed; /* a window lies before it */
     struct table_index headers;
     int64_t *steps_left;
+    int64_t own_steps; /* for each selector, once `steps_left` is used up */
 };
 
 void route_close(struct route *r)
@@ -102,10 +104,14 @@ static bool is_selected(struct walk *w, const struct selector *selector)
 {
     struct selector_message message;
     w->route->depends_on_headers = w->route->depends_on_properties = true;
-    if (*w->steps_left < 0) return true;
     selector_message_init(&message, w->query->properties, w->query->envelope);
-    return selector_matches_indexed(selector, &message, w->query->headers.size ? &w->headers : NULL, w->steps_left) ||
-           *w->steps_left < 0;
+    struct table_index *headers = w->query->headers.size ? &w->headers : NULL;
+    if (*w->steps_left >= 0) {
+        bool matches = selector_matches_indexed(selector, &message, headers, w->steps_left);
+        if (*w->steps_left >= 0) return matches;
+    }
+    int64_t own_steps = w->own_steps;
+    return !own_steps || selector_matches_indexed(selector, &message, headers, &own_steps) || own_steps < 0;
 }
 
 static void take(struct walk *w, struct binding_record *b)
@@ -236,12 +242,8 @@ static void visit(struct walk *w, struct exchange_record *x)
     if (alternate) visit_later(w, alternate);
 }
 
-bool route_find(struct topology *t, const struct route_query *query, struct route *route)
-{
-    return route_find_within(t, query, route, &(int64_t){ROUTE_SELECTOR_STEPS_MAX});
-}
-
-bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
+static bool find(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left,
+                 int64_t own_steps)
 {
     route->count = route->store_count = 0;
     route->window = (struct route_window){0};
@@ -251,7 +253,7 @@ bool route_find_within(struct topology *t, const struct route_query *query, stru
     struct exchange_record *x = v ? map_str_get(&v->exchanges, query->exchange) : NULL;
     if (!x) return false;
     t->walk++;
-    struct walk w = {.topology = t, .route = route, .query = query, .steps_left = steps_left};
+    struct walk w = {.topology = t, .route = route, .query = query, .steps_left = steps_left, .own_steps = own_steps};
     table_index_open(&w.headers, query->headers);
     x->visited = t->walk;
     x->windowed = false;
@@ -267,4 +269,26 @@ bool route_message(struct topology *t, struct slice vhost, struct slice exchange
 {
     struct route_query query = {.vhost = vhost, .exchange = exchange, .routing_key = routing_key, .headers = headers};
     return route_find(t, &query, route);
+}
+
+bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
+{
+    return find(t, query, route, steps_left, 0);
+}
+
+bool route_find_beyond(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
+{
+    return find(t, query, route, steps_left, ROUTE_SELECTOR_OWN_STEPS);
+}
+
+bool route_find(struct topology *t, const struct route_query *query, struct route *route)
+{
+    return route_find_beyond(t, query, route, &(int64_t){ROUTE_SELECTOR_STEPS_MAX});
+}
+
+bool route_exchange_is_unbound(const struct topology *t, struct slice vhost, struct slice exchange)
+{
+    const struct vhost *v = vhost_find(t, vhost);
+    const struct exchange_record *x = v ? map_str_get(&v->exchanges, exchange) : NULL;
+    return !x || (!is_lasting(x) && list_empty(&x->from));
 }

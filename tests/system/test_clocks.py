@@ -4,6 +4,8 @@ import time
 
 import faults
 import kit
+import mqtt_kit
+from http_api import Api
 
 HOUR_S = 3600
 SETTINGS = {"cluster.groups": 1}
@@ -52,6 +54,37 @@ def test_a_wrong_clock_at_the_start_deletes_nothing():
             assert count(connection, "fifty-seconds") == 1, "messages that were published after the outage"
             assert count(connection, "ten-minutes") == 20, "messages with ten minutes to live"
             assert kit.queue_facts(cluster.leader("one-hour"), "one-hour")["messages"] == 20, "messages of the stream"
+
+
+def test_a_retained_message_that_expired_during_an_outage_is_not_sent():
+    """A client that subscribes right after the restart gets only the message that has no expiry"""
+    with faults.cluster(nodes=1, settings={**SETTINGS, **mqtt_kit.listeners()}) as cluster:
+        mqtt_kit.add_addresses(cluster)
+        client = mqtt_kit.logged_in(cluster.nodes[0])
+        client.publish("a", b"expired", retain=True, message_expiry=30)
+        client.publish("b", b"permanent", retain=True)
+        client.close()
+        restart(cluster, 35)
+        client = mqtt_kit.logged_in(cluster.nodes[0])
+        client.subscribe("+")
+        client.timeout = 90
+        assert client.receive().payload == b"permanent"
+
+
+def test_a_move_revives_no_message_that_expired_during_an_outage():
+    """A move restarts the TTL, so right after a restart it waits for the clock"""
+    with faults.cluster(nodes=1, settings=SETTINGS) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "source")
+            kit.declare(connection, "target")
+            kit.publish(connection, "source", [b"expired"], expiration="30000")
+            kit.publish(connection, "source", [b"permanent"])
+        restart(cluster, 35)
+        with kit.connected(cluster.nodes[0]) as connection:
+            def move_and_get():
+                Api(cluster.nodes[0])("POST", "/queues/%2F/source/actions", {"action": "move", "to": "target"})
+                return kit.get(connection, "target")
+            assert kit.wait_for("a moved message", move_and_get, 90).body == b"permanent"
 
 
 def first_since(node, stream, seconds):

@@ -2,6 +2,7 @@
 
 import signal
 
+import faults
 import kit
 from http_api import Api
 from test_discards import reject
@@ -308,6 +309,32 @@ def test_delayed_messages_outlive_a_transient_exchange():
         with kit.connected(cluster.nodes[0]) as connection:
             declare(connection)
             assert kit.bodies_of(kit.consume(connection, "due", 5)) == kit.numbered(5), "the delayed messages"
+
+
+def test_due_messages_wait_for_a_transient_exchange():
+    """Messages that become due after a restart wait until their non-durable exchange is declared and bound again"""
+    def declare(exchange, durable=False):
+        connection.call(1, "exchange.declare", exchange=exchange, type="x-delayed-message", durable=durable,
+                        arguments={"x-delayed-type": "fanout"})
+
+    with faults.cluster(nodes=1, settings={"cluster.groups": 1}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            for name in "missing", "unbound", "timer":
+                kit.declare(connection, name)
+                declare(name, durable=name == "timer")
+                connection.call(1, "queue.bind", queue=name, exchange=name)
+                kit.publish(connection, "", [b"due"], name, headers={"x-delay": 45_000})
+        kit.terminate(node)
+        faults.of(node).shift_clock(45)
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            declare("unbound")
+            kit.wait_for("the last message is due", lambda: ready(connection, "timer") == 1, 90)
+            for name in "missing", "unbound":
+                declare(name)
+                connection.call(1, "queue.bind", queue=name, exchange=name)
+                wait_for_messages(connection, name, 1)
 
 
 def test_a_new_transient_exchange_knows_no_producer():

@@ -84,7 +84,7 @@ def test_work_limit_of_bindings() -> None:
 
 
 def test_work_limit_of_wills_and_the_firehose() -> None:
-    """Beyond the work limit of routing, a will is not lost, and a firehose copy is left out"""
+    """Beyond the work limit of routing, a will is neither lost nor misrouted, and a firehose copy is left out"""
     def bind(exchange: str, header: str, pattern: str) -> None:
         selector = " OR ".join([f"{header} LIKE '%<%'"] * 200 + [f"{header} LIKE '{pattern}'"])
         connection.call(1, "queue.bind", queue="target", exchange=exchange, routing_key="#", arguments={"x-selector": selector})
@@ -93,9 +93,14 @@ def test_work_limit_of_wills_and_the_firehose() -> None:
         for pattern in "a", "b", "x%":
             bind("amq.topic", "text", pattern)
             bind("amq.rabbitmq.trace", "exchange_name", pattern)
+        kit.declare(connection, "other")
+        connection.call(1, "exchange.bind", source="amq.topic", destination="amq.fanout", routing_key="#")   # It is visited last.
+        connection.call(1, "queue.bind", queue="other", exchange="amq.fanout", arguments={"x-selector": "text = 'short'"})
         mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone", user_properties=[("text", "x" * 40_000)])).abort()
         assert kit.wait_for("the will", lambda: kit.get(connection, "target")).body == b"gone"
         kit.wait_for("the log event", lambda: "routing_too_costly" in kit.read_log(node))
+        mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone", b"match", user_properties=[("text", "short")])).abort()
+        assert kit.wait_for("the second will", lambda: kit.get(connection, "other")).body == b"match"
         Api(node).put("/vhosts/%2F", {"tracing": True}, expect=204)
         kit.declare(connection, "traced")
         for exchange in "x" * 250, "x":

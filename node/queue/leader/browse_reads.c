@@ -2,6 +2,7 @@
 #include "node/queue/content/browse_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/browse.h"
+#include "node/queue/machine/outage.h"
 
 static uint32_t size_of(const struct browsed_message *message)
 {
@@ -43,6 +44,11 @@ static void serve(struct served_read *r)
     if (!read_may_start(r, 0)) return;
     queue_machine_browse(r->host->queues, r->request->browse.queue, r->request->browse.position, &list);
     shorten(&list);
+    if (list.count && queue_machine_doubts_page(r->host->queues, r->request->browse.queue, list.items[0].position)) {
+        mem_free(list.items);
+        read_drop(r); /* The reader asks again. */
+        return;
+    }
     if (list.count && !list.unreadable && page_reply_refuse(p, size_of(&list.items[0]))) {
         mem_free(list.items);
         return;

@@ -117,7 +117,7 @@ bool death_route(struct topology *t, const struct death *d, struct route *route,
     struct amqp_value cc;
     if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;
     query.further[1] = d->content.bcc;
-    if (!route_find_within(t, &query, route, steps_left)) return false;
+    if (!route_find_beyond(t, &query, route, steps_left)) return false;
     if (d->due) jms_leave_out_local(t, jms_find_client_number(d->headers), route);
     return true;
 }

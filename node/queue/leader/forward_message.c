@@ -9,9 +9,11 @@
 #include "node/queue/leader/will_permission.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
+#include "node/queue/machine/outage.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/port/quota.h"
 #include "router/route_limit.h"
+#include "router/route_unbound.h"
 #include "router/vhost_quota.h"
 
 enum {
@@ -148,6 +150,17 @@ static bool waits_for_route(const struct topology *t, const struct forward_messa
     return if_missing == IF_MISSING_AWAIT_EXCHANGE && d->exchange.size && !topology_exchange(t, d->vhost, d->exchange);
 }
 
+/* A restart of the whole cluster deletes non-durable exchanges, and the messages that became due meanwhile are routed
+ * before any client can declare them again. */
+static bool awaits_declaration(const struct host *h, const struct forward_message *m)
+{
+    const struct topology *t = h->broker->params.topology;
+    uint64_t vhost_id;
+    return m->record->code == PENDING_DELAYED && queue_machine_awaits_declarations(h->queues) &&
+           topology_exchange_id(t, m->death.vhost, slice_str(""), &vhost_id) && vhost_id == m->owner &&
+           route_exchange_is_unbound(t, m->death.vhost, m->death.exchange);
+}
+
 static void leave_out_cycles(struct topology *t, const struct death *death, struct route *route)
 {
     size_t kept = 0;
@@ -190,8 +203,8 @@ static bool may_wait(const struct forward_message *m)
            pending_kind_of(kind)->if_missing == IF_MISSING_AWAIT_EXCHANGE;
 }
 
-/* Returns false if the message has to wait until the bindings are simpler. One that cannot wait passes the selectors that
- * are beyond the work limit, because it may have been confirmed. */
+/* Returns false if the message has to wait until the bindings are simpler. One that cannot wait passes the costly
+ * selectors that are beyond the work limit, because it may have been confirmed. */
 static bool route_by_bindings(struct host *h, struct forward_message *m, struct route *route)
 {
     int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
@@ -236,11 +249,13 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
     }
     if (!m->composed) return found_or(route, REMOVED_UNROUTABLE, reason);
+    if (!owner_exists(t, m) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
     if (!owner_exists(t, m)) return found_or(route, dead ? REMOVED_QUEUE_DELETED : REMOVED_EXCHANGE_DELETED, reason);
     if (pending_kind_of(e->code)->origin == PENDING_FROM_MQTT && will_is_revoked(h->broker, m->death.vhost, m->stored))
         return found_or(route, REMOVED_SUPERSEDED, reason);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
     if (!route_by_bindings(h, m, route)) return FORWARD_WAY_LATER;
+    if (route_goes_nowhere(route) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);

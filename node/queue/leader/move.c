@@ -1,6 +1,7 @@
 #include "node/queue/leader/move.h"
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/machine/outage.h"
 #include "node/queue/machine/outbox.h"
 #include "router/custody.h"
 
@@ -15,10 +16,11 @@ static void ignore(void *arg, struct part content, const struct err *err)
     (void)arg, (void)content, (void)err;
 }
 
-/* False: its content is being read. */
+/* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
 static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
 {
     *wanted = true;
+    if (queue_machine_doubts_page(h->queues, mover->queue, w->place)) return false;
     if (!mover->wants) return true;
     struct part content = w->content.blob ? w->content : store_cached(h->store, w->location);
     if (!content.blob) {

@@ -2,6 +2,7 @@
 #include "base/hash.h"
 #include "node/formats/mqtt/retained_page.h"
 #include "node/queue/leader/page_reply.h"
+#include "node/queue/machine/outage.h"
 #include "node/queue/machine/retained_scan.h"
 
 enum {
@@ -14,6 +15,7 @@ struct filling {
     struct page_reply *page;
     uint64_t serial;
     bool takes_large;
+    bool is_in_doubt;     /* A message may have expired during an outage. */
     uint32_t large_bytes; /* of the message that has been left out, except for its serial number */
 };
 
@@ -22,6 +24,8 @@ static bool add_message(void *arg, const struct retained_message *message)
     struct filling *filling = arg;
     struct page_reply *p = filling->page;
     if (message->serial > filling->serial) return true;
+    filling->is_in_doubt = queue_machine_doubts_retained(p->base.host->queues, message->serial, message->expires_ms);
+    if (filling->is_in_doubt) return false;
     uint32_t size = message->content.blob ? message->content.size : message->where.size;
     if (size > LARGE_BYTES && !filling->takes_large) {
         retained_item_put(&p->bytes, &(struct retained_item){RETAINED_MESSAGE, message->serial, message->expires_ms});
@@ -66,6 +70,10 @@ static void serve(struct served_read *r)
     CHECK(retained_request_read(part_slice(r->request->part), &request));
     struct filling filling = {p, request.serial};
     fill(&filling, &request);
+    if (filling.is_in_doubt) {
+        read_drop(r); /* The reader asks again. */
+        return;
+    }
     if (filling.large_bytes) {
         uint64_t key = p->key = hash_bytes(p->bytes.data, p->bytes.size, hash_secret() ^ hash_slice(request.vhost)) | 1;
         if (page_reply_refuse(p, filling.large_bytes) || page_reply_send_cached(p)) return;

@@ -23,6 +23,7 @@ void machine_upgrade(struct queue_machine *m, enum machine_version version)
         if (m->version == MACHINE_VERSION_1_0) ledger_derive_accepted(m);
         if (m->version == MACHINE_VERSION_1_1) streams_upgrade(m);
         if (m->version == MACHINE_VERSION_1_1) delayed_upgrade(m);
+        if (m->version == MACHINE_VERSION_1_1 && m->clock.after_outage) outage_mark(m);
     }
 }
 

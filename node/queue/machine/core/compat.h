@@ -99,6 +99,8 @@ enum machine_change {
     SINCE_GENERATION_TAGS = MACHINE_VERSION_1_1,
     /* The ID of a restart point has a hash of the previous one. */
     SINCE_CHAINED_RESTARTS = MACHINE_VERSION_1_1,
+    /* A port keeps the notices of all timeouts until it has heard them. */
+    SINCE_COMPLETE_NOTICES = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
     /* Delayed messages, and pending ones whose targets are stuck, are sorted into runs. */

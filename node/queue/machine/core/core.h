@@ -22,6 +22,12 @@ struct fork {
     uint64_t forwarding_until_ms; /* Forwarded messages count as redelivered until then. 0: there was no fork. */
 };
 
+/* The last time that all replicas were down (outage.h). */
+struct outage_marks {
+    uint64_t retained_serial;       /* the last MQTT serial number before it; 0 once its length is confirmed */
+    uint64_t declarations_until_ms; /* 0: no message was waiting to be routed. */
+};
+
 struct queue_machine {
     uint32_t group;
     struct store *store;
@@ -31,6 +37,7 @@ struct queue_machine {
     uint8_t version; /* enum machine_version */
     uint64_t now_ms; /* elapsed time */
     struct machine_clock clock;
+    struct outage_marks outage;
     uint64_t term;           /* of the last entry */
     uint64_t topology_index; /* the newest that the group has acted on */
     uint64_t legacy_number;  /* of the last pending message before MACHINE_VERSION_ACCOUNTING */

@@ -53,7 +53,7 @@ static void advance_time(struct queue_machine *m, const struct entry *entry, uin
     if (downtime_ms) kafka_groups_skip_downtime(m, downtime_ms);
     if (was_after_outage && !m->clock.after_outage) streams_correct_ages(m);
     if (was_after_outage != m->clock.after_outage || (wall.after_outage && m->clock.pending_ms > was_pending_ms))
-        queues_mark_outage(m);
+        outage_mark(m);
 }
 
 static void machine_apply(void *self, const struct entry *entry, struct effects *effects)

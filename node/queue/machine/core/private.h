@@ -32,4 +32,11 @@ void ledger_reset(struct queue_machine *m);
 /* Returns false and fills `err` unless accepted = stored + removed, for each queue and for the group. */
 bool ledger_check(struct queue_machine *m, struct err *err);
 
+/* Notes which messages are older than an outage. Call it when the clock begins or ceases to doubt the downtime. */
+void outage_mark(struct queue_machine *m);
+/* These implement a block of part.h. */
+bool outage_exists(const struct queue_machine *m);
+void outage_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
+void outage_restore(struct queue_machine *m, struct reader *r);
+
 #endif

@@ -12,6 +12,7 @@ static void open_state(struct queue_machine *m)
     m->version = MACHINE_VERSION_FIRST;
     m->now_ms = m->term = m->topology_index = m->legacy_number = m->run_number = 0;
     m->clock = (struct machine_clock){0};
+    m->outage = (struct outage_marks){0};
     m->ledger = (struct ledger_counts){0};
     m->fork = (struct fork){0};
 }
@@ -62,7 +63,7 @@ static void change_cluster(struct queue_machine *m, const struct promotion *p)
     memset(m->ports.floor, 0, sizeof m->ports.floor);
     memcpy(m->ports.floor, p->floors, sizeof p->floors);
     if (machine_has(m, SINCE_WALL_CLOCK)) machine_clock_change_site(&m->clock, m->now_ms, p->skipped_ms, p->wall_ms);
-    queues_mark_outage(m);
+    outage_mark(m);
 }
 
 static void promote(struct queue_machine *m, const struct promotion *p)
@@ -172,6 +173,7 @@ const struct machine_part core_part = {
     .promote = promote,
     .checkpoint_done = kept_messages_settle,
     .blocks[BLOCK_LARGEST] = {SECTION_LARGEST, largest_exists, largest_encode, largest_restore, largest_digest},
+    .blocks[BLOCK_OUTAGE] = {SECTION_OUTAGE, outage_exists, NULL, outage_restore, outage_encode},
     .blocks[BLOCK_TIME] = {.restore = restore_time, .digest = digest_time},
     .blocks[BLOCK_ACCOUNTING] = {SECTION_ACCOUNTING, machine_is_accounting, NULL, restore_accounting,
                                  digest_accounting},

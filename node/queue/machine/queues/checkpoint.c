@@ -2,6 +2,7 @@
  * its location on the way (core/stored.h). */
 #include "base/fiber.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/private.h"
 
 /* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
@@ -250,7 +251,7 @@ static void encode_unacked(struct buf *b, const struct machine_port *p, struct f
 
 static void encode_port(struct buf *b, const struct machine_port *p, struct fiber *f)
 {
-    CHECK(p->cancelled_count <= PORT_CANCELLED_KEPT);
+    CHECK(p->cancelled_count <= PORT_NOTICES_MAX);
     fiber_worked(f, COST_PORT);
     port_base_encode(&p->base, b);
     buf_put_le64(b, p->next_dseq);

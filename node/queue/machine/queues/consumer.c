@@ -125,15 +125,6 @@ static void now_unused(struct queue_machine *m, struct queue *q, uint64_t port, 
     e->unused.last_port = port;
 }
 
-void consumer_keep_cancelled(struct machine_port *port, struct cancelled what)
-{
-    CHECK(port->cancelled_count <= PORT_CANCELLED_KEPT);
-    if (!port->cancelled) port->cancelled = mem_alloc(PORT_CANCELLED_KEPT * sizeof *port->cancelled);
-    if (port->cancelled_count == PORT_CANCELLED_KEPT)
-        memmove(port->cancelled, port->cancelled + 1, --port->cancelled_count * sizeof *port->cancelled);
-    port->cancelled[port->cancelled_count++] = what;
-}
-
 void consumer_tell_cancelled(struct consumer *c, uint64_t timeout_ms, struct effects *effects)
 {
     consumer_keep_cancelled(c->port, (struct cancelled){c->id, timeout_ms});

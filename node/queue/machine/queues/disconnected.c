@@ -2,9 +2,10 @@
  * long are cancelled, and what they hold goes back. The node's port learns it when it is back, as of a consumer
  * timeout. Consumers without acks are left alone: their messages may have been written to the client already. */
 #include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/private.h"
 
-enum { FORMER_CONSUMERS_MAX = PORT_CANCELLED_KEPT / 4 }; /* More notices could displace those for live consumers. */
+enum { FORMER_CONSUMERS_OLD_MAX = PORT_CANCELLED_KEPT / 4 }; /* before SINCE_COMPLETE_NOTICES */
 
 static bool is_due(const struct queue *q, const struct command_node_silent *s)
 {
@@ -48,11 +49,13 @@ static void notify_without_consumer(struct queue_machine *m, struct machine_port
     struct map_u64 notified = {0};
     const struct unacked_item *item;
     uint64_t last_get = 0;
+    size_t count_max = machine_has(m, SINCE_COMPLETE_NOTICES) ? PORT_NOTICES_MAX : FORMER_CONSUMERS_OLD_MAX;
     for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));) {
         if (!gives_back(m, p, item, s)) continue;
+        notices_protect(m, p);
         if (!item->consumer) {
             last_get = dseq;
-        } else if (notified.count < FORMER_CONSUMERS_MAX && !map_u64_get(&notified, item->consumer)) {
+        } else if (notified.count < count_max && !map_u64_get(&notified, item->consumer)) {
             map_u64_set(&notified, item->consumer, p);
             notify(p, item->consumer, s->silent_ms ? s->silent_ms : 1, effects);
         }

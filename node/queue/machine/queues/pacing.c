@@ -1,5 +1,6 @@
 #include "node/queue/machine/queues/pacing.h"
 
+#include "node/queue/machine/outage.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/selection.h"
 
@@ -94,7 +95,7 @@ void queue_continue_removals(struct queue_machine *m, struct queue *q)
 
 void queues_mark_outage(struct queue_machine *m)
 {
-    if (!machine_has(m, SINCE_DOWNTIME_HOLDS)) return;
+    CHECK(machine_has(m, SINCE_DOWNTIME_HOLDS));
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
         for (unsigned level = 0; level < q->level_count; level++) {
@@ -109,6 +110,19 @@ static bool may_have_expired(const struct queue_machine *m, const struct queue *
 {
     return m->clock.pending_ms && next->number < q->levels[next->level]->outage_next &&
            next->slot->expires_ms <= m->now_ms + m->clock.pending_ms;
+}
+
+bool queue_machine_doubts_page(const struct queue_machine *m, uint64_t queue, uint64_t place)
+{
+    const struct queue *q = map_u64_get(&m->queues, queue);
+    CHECK(q);
+    if (!q->expiring) return false;
+    struct level *l = q->levels[move_place_priority(place)];
+    uint64_t earliest_ms = level_page(l, move_place_number(place))->earliest_ms;
+    if (m->clock.pending_ms && move_place_number(place) < l->outage_next)
+        return earliest_ms <= m->now_ms + m->clock.pending_ms;
+    /* An operator must be able to move messages whose dead-letter target is stuck. */
+    return earliest_ms <= m->now_ms && pacing_allowance(m, q) && !q->owed && !selections_are_behind(q);
 }
 
 static void undo_choice(struct queue *q, const struct group_choice *next)

@@ -1,4 +1,5 @@
 /* The queues part, as the core sees it. */
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
@@ -121,6 +122,7 @@ const struct machine_part queues_part = {
     .blocks[BLOCK_QUEUE_ACCOUNTS] = {.restore = restore_accounts, .digest = digest_accounts},
     .blocks[BLOCK_FORK] = {SECTION_FORK, has_fork, NULL, fork_restore, fork_encode},
     .blocks[BLOCK_WINDOWS] = {SECTION_WINDOWS, windows_exist, NULL, windows_restore, windows_encode},
+    .blocks[BLOCK_NOTICES] = {SECTION_NOTICES, notices_exist, NULL, notices_restore, notices_encode},
     .blocks[BLOCK_PACING] = {SECTION_PACING, pacing_exists, NULL, pacing_restore, pacing_encode},
     .blocks[BLOCK_CLIENTS] = {SECTION_CLIENTS, port_clients_exist, NULL, port_clients_restore, port_clients_encode},
     .blocks[BLOCK_SELECTORS] = {SECTION_SELECTORS, selections_exist, NULL, selections_restore, selections_encode},

@@ -1,6 +1,7 @@
 /* The lifecycle of a port, its HELLO, and what the other parts may do with it. */
 #include "node/queue/machine/close_command.h"
 #include "node/queue/machine/mqtt/mqtt.h"
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -163,7 +164,7 @@ void machine_port_return_deliveries(struct queue_machine *m, struct machine_port
 
 static void tell_cancelled(const struct machine_port *port, struct effects *effects)
 {
-    CHECK(port->cancelled_count <= PORT_CANCELLED_KEPT);
+    CHECK(port->cancelled_count <= PORT_NOTICES_MAX);
     for (uint32_t i = 0; i < port->cancelled_count; i++) {
         struct effect *e = effects_add(effects, EFFECT_CANCELLED, port->base.id);
         e->consumer = port->cancelled[i].consumer;

@@ -141,6 +141,7 @@ struct machine_port {
     uint32_t window_needed;       /* the size that the port has been asked for, or 0 */
     struct cancelled *cancelled; /* oldest first */
     uint32_t cancelled_count;
+    uint64_t dseq_after_timeout; /* of the first delivery after the last notice of a timeout (notices.h) */
     struct link_port link;
     struct buf client; /* port_client.h; empty if unknown */
     bool lost;         /* its consumers go because their client or node was lost; set within one command only */

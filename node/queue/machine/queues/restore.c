@@ -1,6 +1,7 @@
 /* Reads ports and queues from a manifest. Any value that does not fit the others fails the reader. */
 #include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/private.h"
 #include "replication/store/sharing.h"
 
@@ -93,7 +94,7 @@ static void restore_port(struct queue_machine *m, struct reader *r)
     m->queueing->unacked += p->unacked;
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) {
         uint32_t consumer = (uint32_t)reader_varint(r);
-        consumer_keep_cancelled(p, (struct cancelled){consumer, reader_varint(r)});
+        notices_append(p, (struct cancelled){consumer, reader_varint(r)});
     }
     if (machine_has(m, SINCE_LINKS)) link_port_decode(&p->link, r);
 }

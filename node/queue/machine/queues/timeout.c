@@ -1,6 +1,7 @@
 /* Consumer timeout: who holds a message unacked for too long loses it, and is cancelled; the other consumers of its
  * channel go on. The times are lower bounds that are looked at when they are up, so that an ack costs nothing; they are
  * part of the state. */
+#include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/private.h"
 
 /* 0: it may take as long as it likes. */
@@ -66,6 +67,7 @@ void consumer_force_cancel(struct queue_machine *m, struct consumer *c, uint64_t
     struct consumer gone = *c;
     const struct unacked_item *item;
     uint64_t dseq = 0;
+    if (timeout_ms) notices_protect(m, c->port);
     consumer_tell_cancelled(c, timeout_ms, effects);
     consumer_remove(m, c, effects);
     while ((item = unacked_next(gone.port, &dseq)))

@@ -165,9 +165,42 @@ static void the_time_survives_a_checkpoint(void **state)
     counts(b, 1, 1, 0);
 }
 
+static size_t count_notices(struct bench *b)
+{
+    size_t count = 0;
+    effects_clear(&b->effects);
+    queue_machine_hello(b->queues, bench_port(1), true, 0, &b->effects);
+    while (b->effects.items[count].type == EFFECT_CANCELLED) count++;
+    return count;
+}
+
+static void all_notices_stay_until_the_port_has_heard_them(void **state)
+{
+    enum { CONSUMERS = 200, USUALLY_KEPT = 64 };
+    struct bench *b = *state;
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    configure_timed(b, 1, 1000);
+    configure_timed(b, 2, 2000);
+    attach(b, 1, 2, CONSUMERS + 1, 1);
+    for (uint32_t consumer = 1; consumer <= CONSUMERS; consumer++) {
+        publish(b, 1, "a");
+        attach(b, 1, 1, consumer, 1);
+        if (consumer % 2) detach(b, 1, consumer);
+    }
+    silent(b, silence(1000, UINT64_MAX));
+    restart(b);
+    silent(b, silence(2000, UINT64_MAX));
+    assert_int_equal(count_notices(b), CONSUMERS + 1);
+    attach(b, 1, 1, CONSUMERS + 2, 1);
+    ack(b, 1, CONSUMERS + 1);
+    silent(b, silence(1000, UINT64_MAX));
+    assert_int_equal(count_notices(b), USUALLY_KEPT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(all_notices_stay_until_the_port_has_heard_them),
         BENCH_TEST(what_it_holds_goes_to_others_and_its_consumer_is_cancelled),
         BENCH_TEST(a_queue_without_a_time_of_its_own_has_the_nodes),
         BENCH_TEST(gets_and_what_a_gone_consumer_holds_go_back_too),

@@ -2,8 +2,12 @@
 #include "node/queue/machine/clock.h"
 #include "node/queue/machine/core/compat.h"
 #include "node/queue/machine/forwarding/forwarding.h"
+#include "node/queue/machine/move.h"
+#include "node/queue/machine/outage.h"
+#include "node/queue/machine/retained_scan.h"
 #include "node/queue/machine/walk.h"
 #include "tests/unit/node/queue/machine/accounting.h"
+#include "tests/unit/node/queue/machine/mqtt_commands.h"
 
 enum { QUEUE = 1, STEP = 4, PAGE = 1024, TTL_MS = 30000, HOUR_MS = 3600000 };
 
@@ -378,9 +382,87 @@ static void downtime_holds_neither_lasting_nor_new_messages(void **state)
     counts(b, QUEUE, 0, 3);
 }
 
+static bool doubts_front(struct bench *b, uint64_t queue)
+{
+    struct waiting_message front;
+    assert_int_equal(queue_machine_waiting(b->queues, queue, &(uint64_t){0}, &front, 1), 1);
+    return queue_machine_doubts_page(b->queues, queue, front.place);
+}
+
+static void browsers_and_moves_wait_for_the_clock(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    for (uint64_t queue = 1; queue <= 3; queue++) declare(b, queue);
+    fill(b, 1, 1, TTL_MS);
+    fill(b, 2, 1, 2L * HOUR_MS);
+    outage(b);
+    fill(b, 3, 1, 100);
+    assert_true(doubts_front(b, 1));
+    assert_false(doubts_front(b, 2));
+    assert_false(doubts_front(b, 3));
+    b->wall.ms -= HOUR_MS;
+    run_for(b, 1000);
+    assert_false(doubts_front(b, 1));
+}
+
+static void the_restart_of_an_upgrade_holds_messages_too(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_0);
+    declare(b, QUEUE);
+    fill(b, QUEUE, 1, TTL_MS);
+    outage(b);
+    machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+    attach(b, 1, QUEUE, 1, 0);
+    counts(b, QUEUE, 1, 0);
+}
+
+static void retain(struct bench *b, const char *topic, uint64_t ttl_ms)
+{
+    put_mqtt_publish(begin(b, 0), (struct test_message){topic, "x", .retain = true, .ttl_ms = ttl_ms});
+    end(b, 0);
+}
+
+static bool check_doubt(void *machine, const struct retained_message *m)
+{
+    assert_int_equal(queue_machine_doubts_retained(machine, m->serial, m->expires_ms), slice_is(m->topic, "doubted"));
+    return true;
+}
+
+static void only_older_retained_messages_wait_for_the_clock(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    retain(b, "doubted", TTL_MS);
+    retain(b, "long", 2L * HOUR_MS);
+    retain(b, "permanent", 0);
+    outage(b);
+    retain(b, "new", 100);
+    restart(b);
+    struct retained_scan scan = {slice_str("/"), TEST_VHOST_ID, .budget = 5};
+    assert_true(queue_machine_scan_retained(b->queues, &scan, check_doubt, b->queues));
+    assert_int_equal(scan.budget, 1);
+}
+
+static void declarations_are_awaited_for_a_day_after_the_downtime(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    retain(b, "unrouted", 0);
+    assert_false(queue_machine_awaits_declarations(b->queues));
+    outage(b);
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    run_for(b, OUTAGE_DECLARATION_MS - 1000);
+    restart(b);
+    assert_true(queue_machine_awaits_declarations(b->queues));
+    run_for(b, 1000);
+    assert_false(queue_machine_awaits_declarations(b->queues));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(browsers_and_moves_wait_for_the_clock),
+        BENCH_TEST(the_restart_of_an_upgrade_holds_messages_too),
+        BENCH_TEST(only_older_retained_messages_wait_for_the_clock),
+        BENCH_TEST(declarations_are_awaited_for_a_day_after_the_downtime),
         BENCH_TEST(trimming_follows_the_target),
         BENCH_TEST(entries_of_version_1_0_trim_at_once),
         BENCH_TEST(a_crowded_group_takes_smaller_steps),
