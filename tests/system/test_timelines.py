@@ -85,6 +85,29 @@ def test_the_old_primary_is_fenced_after_the_pair_is_disabled(pairs_again):
         b.wait(role="alone", serving=True, fences_old_primary=False)
 
 
+@pytest.mark.long
+def test_a_removed_standby_that_is_promoted_fences_nobody():
+    """The site pairs again with the same secret while it still waits to fence its old primary"""
+    with two_sites() as (a, b), running_site() as removed, running_site() as new:
+        pair(a, b)
+        kit.kill(a.first)
+        b.ctl("standby", "failover", "--yes")
+        b.secret = a.secret
+        pair(b, removed)
+        b.ctl("standby", "disable")
+        kit.terminate(removed.first)
+        pair(b, new)
+        kit.terminate(b.first)
+        removed.start()
+        removed.wait(role="standby")
+        kit.wait_for("the promotion", lambda: removed.ctl("standby", "failover", "--yes"))
+        b.start()
+        kit.wait_for("the two primaries have met", lambda: "pair" in str(removed.status()["problem"]))
+        a.start()
+        a.wait(role="fenced")
+        b.wait(role="primary", serving=True, fences_old_primary=False)
+
+
 def test_a_lost_primary_is_given_up():
     with two_sites() as (a, b):
         pair(a, b)

@@ -140,11 +140,14 @@ static enum verdict enable(struct judgement *j)
     if (next->role != SITE_ALONE) return refuse_role(j, "a cluster that serves clients");
     if (!has_secret(j->request) || !*j->request->peers)
         return refuse(j, "the addresses of the standby's nodes and a secret are required");
-    /* The pair continues if a site that is not fenced yet can still connect. */
+    /* With the same secret, a site that is not fenced yet can still connect. Its successor's pair stays recognisable by its
+     * upper half, but gets a new ID, so that a removed standby has no say in it. */
     if (memcmp(next->secret, j->request->secret, sizeof next->secret) != 0) {
         role_unpair(next);
         next->pair = standby_random(j->coordinator->standby) | 1;
         next->side = 1;
+    } else if (topology_level(broker_of(j)->params.topology) >= LEVEL_OF_VERSION_1_1) {
+        next->pair ^= (uint32_t)standby_random(j->coordinator->standby) << 1 | 2;
     }
     take_connection(j);
     next->role = SITE_PRIMARY;

@@ -86,7 +86,7 @@ static uint8_t find_problem(const struct coordinator *c)
     return site->has_state && c->peer.timeline < site->timeline ? STANDBY_DIVERGED : STANDBY_FINE;
 }
 
-static void describe(const struct coordinator *c, struct buf *out)
+static void describe(const struct coordinator *c, uint64_t pair, struct buf *out)
 {
     const struct standby *s = c->standby;
     const struct topology *t = s->broker->params.topology;
@@ -95,7 +95,7 @@ static void describe(const struct coordinator *c, struct buf *out)
     standby_status(s, &status);
     struct standby_peer self = {.role = site->role,
                                 .side = site->side,
-                                .pair = site->pair,
+                                .pair = pair,
                                 .id = site->home_id,
                                 .partner = site->partner,
                                 .timeline = site->timeline,
@@ -153,6 +153,27 @@ static void note_other_site(struct coordinator *c, const struct standby_peer *pe
     c->candidate_ms = now_of(c->standby);
 }
 
+/* The site that a failover has replaced knows only the ID that the pair had before it was enabled again (command.c). */
+static bool is_unfenced_of_former_pair(const struct site *site, const struct standby_peer *peer)
+{
+    return site->unfenced && peer->id == site->unfenced && peer->pair != site->pair &&
+           peer->pair >> 32 == site->pair >> 32;
+}
+
+/* It gets the status under that ID, even in response to a reply, because it may be unable to dial this site. */
+static void fence_former_primary(struct coordinator *c, const struct message *m, const struct standby_peer *peer)
+{
+    const uint64_t unsolicited = UINT64_MAX; /* as a token: it measures nothing, and gets no response */
+    note_other_site(c, peer, false);
+    if (m->token == unsolicited) return;
+    struct message request = *m;
+    request.type = MESSAGE_STATUS;
+    request.token = unsolicited;
+    struct draft reply = message_begin_reply(&request);
+    describe(c, peer->pair, &reply.bytes);
+    message_send(c->standby, m->from, &reply);
+}
+
 /* Messages of both directions can overtake each other, and a timeline never decreases within a pair's primary. */
 static void take_status(struct coordinator *c, const struct message *m)
 {
@@ -167,6 +188,10 @@ static void take_status(struct coordinator *c, const struct message *m)
     if (!r.failed && peer.pair == site->pair) note_hearsay(c, &peer, heard_timeline);
     if (!r.failed && peer.id == site->unfenced && (peer.role == SITE_FENCED || peer.role == SITE_STANDBY))
         c->fenced = peer.id;
+    if (!r.failed && is_unfenced_of_former_pair(site, &peer)) {
+        fence_former_primary(c, m, &peer);
+        return;
+    }
     bool is_outdated = coordinator_hears_peer(c) && (peer.pair != site->pair || peer.timeline < c->peer.timeline);
     if (!r.failed && peer.pair == site->pair && peer.id != site->partner) {
         note_other_site(c, &peer, m->type == MESSAGE_STATUS_REPLY);
@@ -182,7 +207,7 @@ static void take_status(struct coordinator *c, const struct message *m)
     }
     if (m->type != MESSAGE_STATUS) return;
     struct draft reply = message_begin_reply(m);
-    describe(c, &reply.bytes);
+    describe(c, site->pair, &reply.bytes);
     message_send(s, m->from, &reply);
 }
 
@@ -195,7 +220,7 @@ static void send_status(struct coordinator *c)
     c->status_at_ms = now_of(s) + STATUS_EVERY_MS;
     c->told_role = key;
     struct draft draft = message_begin(MESSAGE_STATUS, 0, now_of(s), true);
-    describe(c, &draft.bytes);
+    describe(c, site->pair, &draft.bytes);
     message_send(s, address_in_other_site(s, 0, true), &draft);
 }
 
