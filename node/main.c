@@ -30,6 +30,7 @@
 #include "node/runtime/start/pid_file.h"
 #include "node/runtime/start/ports.h"
 #include "node/runtime/start/restart.h"
+#include "node/runtime/start/resume.h"
 #include "node/runtime/start/security.h"
 #include "node/runtime/start/service.h"
 #include "node/runtime/start/settings.h"
@@ -93,6 +94,7 @@ static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger 
     struct timespec look = {.tv_sec = look_ms / 1000, .tv_nsec = (long)(look_ms % 1000) * 1000000};
     const struct timespec soon = {.tv_nsec = READY_POLL_MS * 1000000};
     bool was_ready = false;
+    uint64_t next_poll_ms = 0;
     for (;;) {
         siginfo_t signal;
         bool is_starting = !was_ready && node_uptime_ms(node) < READY_POLL_FOR_MS;
@@ -102,6 +104,7 @@ static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger 
             return false;
         }
         if (join_notice_removal(node, rejoins)) return true;
+        resume_while_running(node, &next_poll_ms);
         if (number == SIGHUP) reload(logger, security);
         else security_reload(security, false, logger);
         if (http) http_reload(http, number == SIGHUP);

@@ -178,6 +178,7 @@ static bool lacks(const struct tokens *t, const struct offer *theirs, const stru
 static uint8_t recovery_flags(const struct tokens *t, uint8_t node, const struct offer *theirs)
 {
     bool overrules = t->overruled >> node & 1 && !t->is_outdated && !knows_recovery(t, theirs);
+    overrules |= t->readmitted >> node & 1 && !t->is_outdated;
     return (t->recovery ? OFFER_WAS_FORCED : 0) | (overrules ? OFFER_OVERRULES : 0);
 }
 
@@ -239,6 +240,9 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
     if (verdict == TOKEN_ACCEPTED) {
         count_connection(t, p, &other);
         *process = other.process;
+        t->accepted |= UINT64_C(1) << node;
+        t->has_changed |= (t->unchecked & t->accepted) != 0;
+        t->unchecked &= ~t->accepted;
         if (knows_recovery(t, &other)) t->overruled &= ~(UINT64_C(1) << node);
         t->events++;
     } else if (verdict == TOKEN_PEER_DUPLICATE) {
@@ -267,6 +271,63 @@ void tokens_disconnect(struct tokens *t, uint8_t node, uint64_t process)
 bool tokens_are_outdated(const struct tokens *t)
 {
     return t->is_outdated;
+}
+
+/* --- resuming from copies of all disks --- */
+
+void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader)
+{
+    pthread_mutex_lock(&t->lock);
+    uint64_t unmet = members & ~t->accepted;
+    uint64_t unchecked = has_leader && t->accepted ? unmet : t->unchecked & unmet;
+    bool has_resumed = t->has_resumed && (unmet || t->is_chosen);
+    if (unchecked != t->unchecked || has_resumed != t->has_resumed) {
+        t->unchecked = unchecked;
+        t->has_resumed = has_resumed;
+        t->has_changed = true;
+        t->events++;
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_have_served_unchecked(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    bool has_served = t->unchecked != 0;
+    pthread_mutex_unlock(&t->lock);
+    return has_served;
+}
+
+void tokens_note_resumption(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    t->is_chosen = t->has_resumed = t->has_changed = true;
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_have_resumed(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    bool has_resumed = t->has_resumed;
+    pthread_mutex_unlock(&t->lock);
+    return has_resumed;
+}
+
+void tokens_readmit(struct tokens *t, uint8_t node)
+{
+    pthread_mutex_lock(&t->lock);
+    if (!peer_of(t, node)->connections) t->readmitted |= UINT64_C(1) << node;
+    pthread_mutex_unlock(&t->lock);
+}
+
+void tokens_check(struct tokens *t, uint8_t node, struct slice theirs)
+{
+    struct offer other;
+    if (!read_offer(theirs, &other)) return;
+    pthread_mutex_lock(&t->lock);
+    uint8_t flags = reply_flags(t, peer_of(t, node), &other) | recovery_flags(t, node, &other);
+    if (flags & OFFER_LACKS_MARK && !(flags & OFFER_OVERRULES)) t->is_outdated = true;
+    pthread_mutex_unlock(&t->lock);
 }
 
 /* --- reports --- */
@@ -331,6 +392,7 @@ static void take_seen(struct tokens *t, uint8_t node, struct token_mark *mark)
     advance(t, &p->seen, mark);
     if (p->heard.number) p->heard = (struct token_mark){0};
     p->has_reported = true;
+    t->readmitted &= ~(UINT64_C(1) << node);
 }
 
 static void take_heard(struct tokens *t, struct reader *r)

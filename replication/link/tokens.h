@@ -76,6 +76,22 @@ void tokens_report(struct tokens *t, uint8_t node, uint16_t shard, uint64_t posi
 /* Records a report from an accepted peer. Ignores it from the first malformed field on. */
 void tokens_take_report(struct tokens *t, uint8_t node, struct slice report);
 
+/* --- resuming from copies of all disks (docs/internals/decisions/0050-resuming-from-snapshots.md) --- */
+
+/* Call it regularly with the bitmap of the other `members`, and whether any Raft group has a leader. */
+void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader);
+/* Returns true if this disk may have confirmed messages together with some members, and another has not accepted it since.
+ * If it then turns out to be a copy, it has a history of its own. */
+bool tokens_have_served_unchecked(struct tokens *t);
+/* Records that the members have chosen this disk to continue. */
+void tokens_note_resumption(struct tokens *t);
+/* Returns true from then on, until all members have accepted one process of this node. */
+bool tokens_have_resumed(struct tokens *t);
+/* Accepts `node` whatever it lacks, if it comes from a forced recovery that this node has not seen yet. */
+void tokens_readmit(struct tokens *t, uint8_t node);
+/* Makes this node outdated if it lacks a mark in the offer of a trusted node with which no handshake is possible. */
+void tokens_check(struct tokens *t, uint8_t node, struct slice theirs);
+
 /* --- saving, one save at a time --- */
 
 /* Writes the state and returns true, if it has changed. */

@@ -47,6 +47,10 @@ void tokens_encode(const struct tokens *t, struct buf *bytes)
         token_mark_put(bytes, &t->peers[node].seen);
         token_mark_put(bytes, &t->peers[node].heard);
     }
+    if (t->unchecked || t->has_resumed) { /* Version 1.0 ignores these fields. */
+        buf_put_le64(bytes, t->unchecked);
+        buf_put_u8(bytes, t->has_resumed);
+    }
     buf_put_le64(bytes, hash_slice(slice_of(bytes->data + start, bytes->size - start)));
 }
 
@@ -82,6 +86,10 @@ bool tokens_load(struct tokens *t, struct slice bytes)
     for (unsigned node = 1; node < LINK_NODES_MAX; node++) {
         token_mark_read(&r, &t->peers[node].seen);
         token_mark_read(&r, &t->peers[node].heard);
+    }
+    if (!r.failed && reader_left(&r)) {
+        t->unchecked = reader_le64(&r);
+        t->has_resumed = reader_u8(&r);
     }
     return !r.failed;
 }

@@ -47,6 +47,9 @@ struct tokens {
     enum token_stage stage;
     struct token_mark current; /* what this process reports */
     bool has_changed;
+    bool is_chosen;      /* This process has set `has_resumed` for the next one. */
+    uint64_t accepted;   /* node bitmap: the peers that have accepted this process */
+    uint64_t readmitted; /* node bitmap; see tokens_readmit() */
     /* These are stored, as are the marks in `peers`. */
     struct token_mark *list; /* oldest first, with consecutive numbers */
     size_t count, capacity;
@@ -55,6 +58,8 @@ struct tokens {
     struct token_location location;
     uint64_t recovery;  /* The upper half of all token values since the last forced recovery, or 0. */
     uint64_t overruled; /* node bitmap */
+    uint64_t unchecked; /* node bitmap: the members without whose acceptance this disk has served */
+    bool has_resumed;
     struct token_peer peers[LINK_NODES_MAX];
 };
 

@@ -12,6 +12,7 @@ import pytest
 import faults
 import kit
 from test_config import Resolver
+from test_recover import follow_first_advice
 
 SMALL = {"cluster.groups": 2, "shards": 2, "wal.file_size": "1MiB"}
 NO_PEERS = dict.fromkeys(f"cluster.peers.{number}" for number in (1, 2, 3))
@@ -367,17 +368,18 @@ def test_a_snapshot_of_the_witness_rejoins():
 @pytest.mark.parametrize("remedy", ["force", "delete"])
 def test_an_operator_can_continue_with_an_older_copy(remedy):
     """Both ways of the manual work for a node that has been marked as outdated"""
-    with kit.cluster(nodes=2, settings=SMALL) as cluster:
-        other, reverted = cluster.nodes
-        publish(other)
+    with kit.cluster(settings=SMALL) as cluster:
+        other, reverted, lost = cluster.nodes
         wait_for_tokens(cluster)
+        kit.terminate(lost)     # With all members present, the cluster would continue by itself.
+        publish(other)
         copy = snapshot(reverted)
         publish(other)
         kit.kill(reverted)
         restore(reverted, copy)
         reverted.start()
         wait_until_outdated(reverted)
-        kit.kill(*cluster.nodes)
+        kit.kill(other, reverted)
         if remedy == "force":
             force(reverted)
         else:
@@ -451,9 +453,12 @@ def test_a_restored_majority_stops_for_newer_data_and_the_operator_chooses(kept)
         original.start()
         for node in restored:
             wait_until_outdated(node)
-        kit.kill(*cluster.nodes)
-        force(original if kept == "original" else restored[0])
-        if kept == "restored":
+        if kept == "original":
+            follow_first_advice(original, "has served from an older copy")
+        else:
+            kit.kill(*cluster.nodes)
+            force(restored[0])
             shutil.rmtree(original.dir / "data")
-        kit.start(cluster, *cluster.nodes)
+            kit.start(cluster, *cluster.nodes)
+        cluster.wait_ready(kit.PATIENCE)
         assert received(original) == (SENT if kept == "original" else SENT[::-1])

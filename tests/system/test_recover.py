@@ -43,6 +43,18 @@ def findings(node, *words):
     return {one["kind"]: one for one in json.loads(on(node, "recover", "--formatter", "json", *words, code=65))["findings"]}
 
 
+def first_advice(node, kind, cause=""):
+    """Returns the first option of a problem, once that is a command. A probe that times out makes it the advice to start a node."""
+    def look():
+        found = findings(node).get(kind)
+        return found and cause in found["problem"] and found["options"][0]["command"]
+    return kit.wait_for(f"a command for {kind}", look)
+
+
+def follow_first_advice(node, cause):
+    on(node, *first_advice(node, "lost_majority", cause).split()[1:])
+
+
 def request(node, user, password, path="/api/whoami"):
     connection = http.client.HTTPConnection(node.host, node.http_port, timeout=kit.PATIENCE)
     connection.request("GET", path, headers={"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()})
@@ -134,6 +146,49 @@ def test_lost_nodes_return_at_once():
             kit.wait_for(f"{node.name} is refused", lambda: "was removed from the cluster" in kit.read_log(node))
         assert kit.read_log(survivor).count("link up") == connections, "the survivor has accepted a removed node"
         check_holds(survivor, "orders", [b"early", b"late"])
+
+
+def lose_disks(cluster):
+    """Stops all nodes, and leaves the messages of the queue `orders` only on the first."""
+    survivor, *wiped = cluster.nodes
+    fill(survivor, "orders", kit.numbered(20))
+    kit.wait_for("the survivor has the messages", lambda: kit.has_all(survivor, "orders"))
+    wait_for_saved_cluster_id(cluster)
+    kit.kill(*cluster.nodes)
+    for node in wiped:
+        shutil.rmtree(node.dir / "data")
+    return survivor, wiped
+
+
+@pytest.mark.long
+def test_advice_for_nodes_that_run_without_data():
+    """The first option is the command that works, and the waiting nodes point to the survivor"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        survivor, wiped = lose_disks(cluster)
+        start_without_majority(survivor, *wiped)
+        assert "on a node that is not waiting" in ctl("recover", "--url", url_of(wiped[0]), code=69)
+        follow_first_advice(survivor, "is running, but has no data")
+        cluster.wait_ready(kit.PATIENCE)
+        check_holds(wiped[0], "orders", kit.numbered(20))
+
+
+@pytest.mark.long
+def test_advice_for_a_node_that_a_second_cluster_shuts_out():
+    """The printed command moves its messages to the cluster that the empty founders have formed"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        survivor, wiped = lose_disks(cluster)
+        cluster.settings["cluster.founders_timeout_ms"] = 1
+        kit.start(cluster, *wiped)
+        start_without_majority(survivor)
+        command = first_advice(survivor, "second_cluster")
+        kit.terminate(survivor)
+        command += f" && warrend --config {survivor.dir / 'warren.conf'} --reset-only"
+        for word, value in (("warrend ", f"{kit.binary()} "), ("warrenctl", places.ROOT / "ha" / "warrenctl"),
+                            ("DATA_DIR", survivor.dir / "data"), ("URL", url_of(wiped[0]))):
+            command = command.replace(word, str(value))
+        subprocess.run(["sh", "-c", command], cwd=cluster.dir, check=True)
+        kit.start(cluster, survivor)
+        check_holds(survivor, "orders", kit.numbered(20))
 
 
 def test_login_after_a_normal_start():

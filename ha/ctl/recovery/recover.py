@@ -27,7 +27,7 @@ def settled_plan(api: Api) -> Json:
     while True:
         plan = dict(api.get(PATH))
         if not groups_in(plan, "electing") or time.monotonic() > end:
-            return plan
+            return dict(api.get(f"{PATH}?probe=true")) if absent_members(plan) else plan
         time.sleep(POLL_INTERVAL)
 
 
@@ -117,9 +117,11 @@ def examine(call: Call) -> Report:
             raise
         plan = None
     except Refused as refused:
-        if refused.status != 503 or "majority" in refused.text:
+        is_waiting = "(this node" in refused.text   # Such a node says in brackets what is wrong with its data.
+        if refused.status != 503 or ("majority" in refused.text and not is_waiting):
             raise
-        raise Failure(f"{refused.text}\nTo examine this node's data, stop it and run warrenctl recover --offline.") from None
+        raise Failure(f"{refused.text}\nRun warrenctl recover on a node that is not waiting to join. If there is none, stop this "
+                      "node and run warrenctl recover --offline.") from None
     if plan is None:
         return examine_stopped(call)
     has_majority = any(group["group"] == 0 for group in groups_in(plan, "working"))
@@ -136,6 +138,8 @@ def lost_members(call: Call, plan: Json) -> list[Json]:
         is_named = str(member["id"]) in words or word_for(member, plan) in words
         if is_named and member["state"] != "unreachable":
             raise Failure(f"{word_for(member, plan)} is running, so it is not lost. Nothing was changed.")
+        if not is_named and (why := recover_findings.WHY_WAITING.get(member.get("found"))):
+            raise Failure(f"{word_for(member, plan)} is running, but {why}, so name it as well. Nothing was changed.")
         if not is_named and member["state"] == "unreachable":
             raise Failure(f"{word_for(member, plan)} is unreachable, and may have newer data. Start it, so that its data is compared. If "
                           "it is lost too, name it as well. Nothing was changed.")

@@ -13,6 +13,8 @@ Json = dict[str, typing.Any]
 QUEUES_SHOWN = 20
 GROUP_CONTENTS = "delayed and half messages, MQTT sessions and retained messages"
 ALLOW_DEGRADED = "restart the remaining server with cluster.allow_degraded = true"
+WHY_WAITING = {"empty": "has no data", "unusable": "cannot use its data", "older_copy": "has an older copy of its disk",
+               "used_copy": "has served from an older copy of its disk"}
 FORCE = 'warrend --config FILE --force-lost-majority "confirmed messages may be lost"'
 
 
@@ -93,9 +95,31 @@ def describe_retired(retired: dict[str, list[str]]) -> str:
                       "import_messages FILE`. Delete DATA_DIR/retired when you no longer need it."])
 
 
+def names_found(plan: Json, *kinds: str | None) -> str:
+    """Returns the unreachable members at whose addresses one of `kinds` was found. None stands for no reply."""
+    return ", ".join(word_for(member, plan) for member in absent_members(plan) if member.get("found") in kinds)
+
+
+def describe_waiting(plan: Json) -> str:
+    """Returns a sentence, after a space, for each node that is running but waits to join."""
+    return "".join(f" {word_for(member, plan)} is running, but {WHY_WAITING[member['found']]}."
+                   for member in absent_members(plan) if member.get("found") in WHY_WAITING)
+
+
 def start_option(plan: Json) -> list[Option]:
-    names = ", ".join(word_for(member, plan) for member in absent_members(plan))
-    return [Option(f"Start or reconnect {names}. The cluster then recovers by itself.", "nothing")] if names else []
+    """Returns the ways to get unreachable members back with their data. There is none for a node that has lost it."""
+    options = []
+    found = [member.get("found") for member in absent_members(plan)]
+    then = "Then run this command again." if any(found) else "The cluster then recovers by itself."
+    if names := names_found(plan, None):
+        options.append(Option(f"Start or reconnect {names}. {then}", "nothing"))
+    if names := names_found(plan, "unconnected"):
+        options.append(Option(f"A node is running at the address of {names}, but has no peer connection. Correct what the log events "
+                              f"`link refused` and `link refused_by` report. {then}", "nothing"))
+    if len(found) > 1 and set(found) == {"older_copy"} and groups_in(plan, "no_majority", "lost"):
+        options.append(Option("Wait for a minute. All members are present, so each Raft group continues from its newest replica, unless "
+                              "that is damaged.", "what none of the disks has"))
+    return options
 
 
 def continue_option(plan: Json) -> Option:
@@ -104,10 +128,15 @@ def continue_option(plan: Json) -> Option:
     survivors = sorted({group["survivor"] for group in forced})
     action = f"If {', '.join(lost)} will never return, remove {'them' if len(lost) > 1 else 'it'} from the cluster." if lost else \
         "Continue without the nodes that have been removed."
+    if lost and all(member.get("found") in WHY_WAITING for member in absent_members(plan)):
+        action = f"Continue without the data of {', '.join(lost)}. Each of these nodes then rejoins by itself, and keeps its old files."
     for node in survivors:
         own = [group for group in forced if group["survivor"] == node]
         action += f" {name_of(plan, node)} has the newest data of {numbers_of(own)}, and restarts to continue with it."
     losses = ["messages, acknowledgements and definitions that had reached only the lost nodes"] if forced else []
+    if names := names_found(plan, "used_copy"):
+        losses.append(f"what {names} confirmed after starting from the copies; to keep that instead, see "
+                      "docs/reference/nodes.md#copies-of-a-disk")
     if behind := [group for group in forced if group["survivor_is_behind"]]:
         losses.append(f"it is known that the survivor lacks the latest changes of {numbers_of(behind)}")
     if damaged := [group for group in plan["groups"] if any(one["damaged"] or one["differs"] for one in group["replicas"])]:
@@ -124,6 +153,24 @@ def lost_definitions(plan: Json) -> Finding:
                    "members.", [*start_option(plan), restore], queues_of(plan["groups"]))
 
 
+def second_cluster(plan: Json) -> Finding:
+    """Empty nodes have founded a cluster of their own, which shuts this node out."""
+    names = names_found(plan, "other_cluster")
+    groups = " ".join(str(group["group"]) for group in plan["groups"]
+                      if group["group"] and any(one["node"] == plan["node"] and one["index"] for one in group["replicas"]))
+    merge = Option("Move this node's messages to the other cluster. Stop this node, and run the command with its data directory and the "
+                   "other cluster's URL and login. Then run `warrend --reset-only`, and start the node, which joins that cluster.",
+                   "what had reached only the lost disks, and this cluster's users, exchanges, bindings and policies",
+                   f"for group in {groups}; do warrend --export-replica DATA_DIR/groups/$group > $group.jsonl && "
+                   "warrenctl import_messages $group.jsonl --url URL; done")
+    keep = continue_option(plan)
+    keep.action = f"Keep this cluster instead. Stop {names}, and run the command. Then run `warrend --reset-only` there, and start them."
+    keep.loses += "; the other cluster's messages, unless you export them first"
+    return Finding("second_cluster", f"This cluster has no majority, and another one runs at the addresses of {names}. Nodes that have "
+                   "lost their disks can found one, unless cluster.founders_timeout_ms is 0.",
+                   [*start_option(plan), merge, keep], queues_of(plan["groups"]))
+
+
 def lost_majority(plan: Json) -> list[Finding]:
     groups = groups_in(plan, "no_majority")
     if not groups:
@@ -132,7 +179,7 @@ def lost_majority(plan: Json) -> list[Finding]:
     problem = f"The majority of {numbers_of(groups)} is lost."
     if is_total:
         problem += " Group 0 stores the definitions and the members, so the cluster accepts no new clients."
-    return [Finding("lost_majority", problem, [*start_option(plan), continue_option(plan)],
+    return [Finding("lost_majority", problem + describe_waiting(plan), [*start_option(plan), continue_option(plan)],
                     queues_of(plan["groups"] if is_total else groups))]
 
 
@@ -145,7 +192,7 @@ def lost_groups(plan: Json) -> list[Finding]:
                       f"all messages of these queues, and the {GROUP_CONTENTS} that were stored with them",
                       recover_command("recreate", *(group["group"] for group in groups)))
     removal = [continue_option(plan)] if absent_members(plan) and not groups_in(plan, "no_majority") else []
-    return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.",
+    return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.{describe_waiting(plan)}",
                     [*start_option(plan), *removal, recreate], queues_of(groups))]
 
 
@@ -166,7 +213,15 @@ def missing_nodes(plan: Json) -> list[Finding]:
                 for member in plan["members"] if member["state"] == "silent"]
     if absent_members(plan) and not groups_in(plan, "no_majority", "lost", "electing"):
         names = ", ".join(word_for(member, plan) for member in absent_members(plan))
-        findings.append(Finding("node_down", f"The cluster works, but cannot reach {names}.", [*start_option(plan), continue_option(plan)]))
+        options = start_option(plan)
+        if waiting := names_found(plan, *WHY_WAITING):
+            options.append(Option(f"Wait for {waiting} to rejoin. If that does not happen, /health/ready there says why.", "nothing"))
+        if foreign := names_found(plan, "other_cluster"):
+            options.append(Option(f"Another cluster runs at the address of {foreign}. Stop that node, run `warrend --reset-only` there, "
+                                  "and start it with cluster.join set to a member's address.",
+                                  "the other cluster's messages, unless you export them first; its files are kept"))
+        findings.append(Finding("node_down", f"The cluster works, but cannot reach {names}.{describe_waiting(plan)}",
+                                [*options, continue_option(plan)]))
     return findings
 
 
@@ -228,5 +283,7 @@ def of_cluster(plan: Json, damaged: Json) -> list[Finding]:
     """Returns all problems, the most urgent first. `plan` is the reply of GET /api/cluster/recovery."""
     if any(group["group"] == 0 for group in groups_in(plan, "lost")):
         return [lost_definitions(plan)]
+    if names_found(plan, "other_cluster") and any(group["group"] == 0 for group in groups_in(plan, "no_majority")):
+        return [second_cluster(plan)]
     return [*lost_majority(plan), *lost_groups(plan), *undecided_groups(plan), *damaged_data(plan, damaged), *diverged_replicas(plan),
             *short_disks(plan), *missing_nodes(plan)]

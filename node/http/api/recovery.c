@@ -8,6 +8,7 @@
 #include "node/http/api/families.h"
 #include "node/http/state/peers.h"
 #include "node/runtime/recovery/plan.h"
+#include "node/runtime/recovery/probe.h"
 #include "node/runtime/recovery/survey.h"
 #include "node/runtime/shard/member_files.h"
 #include "router/members.h"
@@ -56,7 +57,9 @@ static json_t *make_plan(struct http *h)
 
 void api_recovery_get(struct request *r, struct answer *a)
 {
-    answer_json(a, make_plan(r->http));
+    json_t *plan = make_plan(r->http);
+    if (request_flag(r, "probe")) probe_unreachable_members(r->http->params.node, json_object_get(plan, "members"));
+    answer_json(a, plan);
 }
 
 /* --- forcing --- */

@@ -6,6 +6,7 @@
 #include "node/cluster/control/leader_inquiry.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/member_files.h"
+#include "node/runtime/shard/member_poll.h"
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/link/inquiry.h"
@@ -142,6 +143,8 @@ static void on_asked(void *self, struct slice request, const char *address, stru
 {
     struct shard *s = self;
     if (leader_inquiry_answer(shard_broker(s), s->roster.cluster, request, reply)) return;
+    if (statement_board_answer(node_statement_board(s->node), s->settings->tokens, s->roster.cluster, request, reply))
+        return;
     admission_answer(shard_broker(s), &s->roster, request, address, reply);
     turn_soon(s);
 }
@@ -212,6 +215,7 @@ void membership_second(struct shard *s)
     }
     if (!s->links || s->links_closed) return;
     update_roster(s);
+    if (s->id == 0) copied_data_note_service(s);
     link_set_seeking(s->links, !broker_leader(shard_broker(s), 0) || lacks_an_address(s));
     link_set_open(s->links, !knows_members(s));
     link_demand_level(s->links, topology_level(engine_topology(s->engine)));

@@ -13,6 +13,7 @@
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/link_hold.h"
 #include "node/runtime/shard/member_files.h"
+#include "node/runtime/shard/member_poll.h"
 #include "node/runtime/shard/redundancy.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/link/tokens.h"
@@ -51,6 +52,7 @@ struct node {
     struct foreground foreground;
     struct fs_reserve *disk_reserve;
     struct client_budgets *client_budgets;
+    struct statement_board *board;
     uint64_t started_ms, up_since_ms; /* wall clock; and one that nobody sets */
 };
 
@@ -93,6 +95,7 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
     atomic_init(&n->limits[NODE_LIMIT_DISK], n->settings.disk_free_limit);
     atomic_init(&n->limits[NODE_LIMIT_DISK_WATCHED], 1);
     n->client_budgets = client_budgets_create(&n->settings);
+    n->board = statement_board_create(STATEMENT_RUNNING);
     n->shards = mem_zalloc(n->settings.shard_count * sizeof(struct shard *));
     *out = n;
     struct group_floor *floors = mem_zalloc(n->settings.placement.group_count * sizeof *floors);
@@ -273,6 +276,7 @@ void node_close(struct node *n)
 {
     for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_close(n->shards[i]);
     mem_free(n->shards);
+    statement_board_destroy(n->board);
     client_budgets_destroy(n->client_budgets);
     fs_reserve_close(n->disk_reserve);
     tokens_destroy(n->settings.tokens);
@@ -283,6 +287,11 @@ void node_close(struct node *n)
 struct client_budgets *node_client_budgets(struct node *n)
 {
     return n->client_budgets;
+}
+
+struct statement_board *node_statement_board(struct node *n)
+{
+    return n->board;
 }
 
 struct shard *node_shard(struct node *n, uint16_t id)

@@ -15,6 +15,7 @@
 #include "node/runtime/start/join_files.h"
 #include "node/runtime/start/join_rounds.h"
 #include "node/runtime/start/live_leaders.h"
+#include "node/runtime/start/resume.h"
 #include "node/runtime/start/small_files.h"
 #include "replication/group/forced_term.h"
 #include "replication/sys/fs.h"
@@ -161,11 +162,12 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
     const struct node_settings *s = p->settings;
     enum applicant_decision decision = APPLICANT_NEW_DATA_ID;
     int code = 0;
+    struct waiting_node *waiting = waiting_node_create(s, STATEMENT_EMPTY);
     take_ownership(s, joining);
     while (!code && decision == APPLICANT_NEW_DATA_ID) {
         struct applicant *a = create_applicant(p, joining, false);
         code = joining_write(s->data_dir, joining, err); /* Others may record the data ID as soon as they see it. */
-        if (!code) code = join_rounds_run(p, a, "this node has no data", &decision, err);
+        if (!code) code = join_rounds_run(p, a, waiting, "this node has no data", &decision, err);
         if (!code && decision == APPLICANT_NEW_DATA_ID) {
             choose_data_id(joining);
         } else if (!code) {
@@ -173,6 +175,7 @@ static int obtain_identity(const struct join_params *p, struct joining *joining,
         }
         applicant_destroy(a);
     }
+    waiting_node_destroy(waiting);
     return code;
 }
 
@@ -231,6 +234,7 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
     /* A copy may have been meant for other servers, so it asks only configured nodes, and those that dial it. */
     bool is_copy = copied_data_check(s, NULL) != 0;
     bool has_peers = can_have_peers(s) && (is_copy || add_former_peers(s, a));
+    struct waiting_node *waiting = waiting_node_create(s, is_copy ? STATEMENT_OUTDATED : STATEMENT_UNUSABLE);
     if (has_peers) code = check_can_rejoin(s, problem, err);
     if (has_peers && !code) {
         logger_printf(
@@ -239,9 +243,11 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
             "data until then\"",
             problem->text);
         const char *cause = is_copy ? "this node's data is an older copy or a clone" : "this node cannot use its data";
-        code = join_rounds_run(p, a, cause, &decision, err);
+        code = join_rounds_run(p, a, waiting, cause, &decision, err);
     }
-    if (!code && decision == APPLICANT_JOIN) {
+    if (!code && waiting->is_chosen) {
+        code = waiting_node_resume(waiting, err);
+    } else if (!code && decision == APPLICANT_JOIN) {
         const struct admission_reply *grant = applicant_grant(a);
         memcpy(joining.address, grant->roster.of[grant->sender].address, sizeof joining.address);
         take_ownership(s, &joining);
@@ -251,6 +257,7 @@ static enum join_outcome replace_data(const struct join_params *p, const struct 
         *err = *problem;
         code = (int)problem->code;
     }
+    waiting_node_destroy(waiting);
     applicant_destroy(a);
     return outcome_of(code, JOIN_RESTART);
 }

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/runtime/start/ports.h"
+#include "node/runtime/start/resume.h"
 #include "node/runtime/start/service.h"
 #include "node/runtime/start/waiting_http.h"
 #include "replication/link/inquiry.h"
@@ -35,6 +36,7 @@ struct call {
 struct rounds {
     const struct join_params *params;
     struct applicant *applicant;
+    struct waiting_node *waiting;
     const char *cause;
     uv_loop_t loop;
     struct inquiries *inquiries;
@@ -79,7 +81,9 @@ static void on_peer(void *self, int fd, uint16_t shard, struct slice hello)
 
 static void on_asked(void *self, struct slice request, const char *address, struct buf *reply)
 {
-    applicant_answer(((struct rounds *)self)->applicant, request, address, reply);
+    struct rounds *r = self;
+    if (!statement_board_answer(r->waiting->board, NULL, 0, request, reply))
+        applicant_answer(r->applicant, request, address, reply);
 }
 
 static void on_dialled(void *self, const char *address)
@@ -138,6 +142,14 @@ static void update_address(struct rounds *r)
     snprintf(r->address, sizeof r->address, "%s", uses_list ? listed : s->cluster_address);
 }
 
+static void begin_poll(struct rounds *r, unsigned contact_count)
+{
+    struct member_poll *poll = &r->waiting->poll;
+    if (!poll->needs_choices || poll->count) return;
+    for (unsigned i = 0; i < contact_count; i++) member_poll_add(poll, applicant_contact(r->applicant, i));
+    member_poll_start(poll, r->inquiries);
+}
+
 static void begin_round(struct rounds *r)
 {
     struct buf request = {0};
@@ -148,6 +160,7 @@ static void begin_round(struct rounds *r)
         inquiry_send(r->inquiries, applicant_contact(r->applicant, i), buf_slice(&request), on_result, &r->calls[i]);
     }
     buf_close(&request);
+    begin_poll(r, r->open_calls);
     if (!r->open_calls) end_round(r);
 }
 
@@ -172,6 +185,8 @@ static void on_tick(void *self)
         service_waiting(join_now_ms() >= r->began_ms + QUIET_MS + APPLICANT_LISTEN_MS);
         security_reload(r->params->security, false, r->params->settings->logger);
     }
+    const struct member_poll *poll = &r->waiting->poll;
+    if (!r->is_over && poll->count && !poll->open_calls) r->is_over = waiting_node_decide(r->waiting);
     if (!r->is_over && !r->open_calls && join_now_ms() >= r->next_round_ms) begin_round(r);
 }
 
@@ -190,11 +205,12 @@ static int open_listeners(struct rounds *r, struct err *err)
     return code;
 }
 
-int join_rounds_run(const struct join_params *params, struct applicant *applicant, const char *cause,
-                    enum applicant_decision *decision, struct err *err)
+int join_rounds_run(const struct join_params *params, struct applicant *applicant, struct waiting_node *waiting,
+                    const char *cause, enum applicant_decision *decision, struct err *err)
 {
     struct rounds *r = mem_alloc(sizeof *r);
-    *r = (struct rounds){.params = params, .applicant = applicant, .cause = cause, .began_ms = join_now_ms()};
+    *r = (struct rounds){
+        .params = params, .applicant = applicant, .waiting = waiting, .cause = cause, .began_ms = join_now_ms()};
     CHECK(uv_loop_init(&r->loop) == 0);
     struct inquiries_params inquiries = join_inquiry_params(params->settings, &r->loop);
     inquiries.address = r->address;

@@ -8,10 +8,14 @@
 #include "node/runtime/start/join.h"
 #include "replication/link/inquiry.h"
 
-/* Listens for peers and health checks, and waits until the applicant has made a decision other than to wait. `cause`
- * says why the node has no ID. Returns 0, ERR_CLOSED after SIGTERM or SIGINT, or the error of a listener. */
-int join_rounds_run(const struct join_params *params, struct applicant *applicant, const char *cause,
-                    enum applicant_decision *decision, struct err *err);
+struct waiting_node;
+
+/* Listens for peers and health checks, and waits until the applicant has made a decision other than to wait, or
+ * `waiting` is chosen to resume. `cause` says why the node has no ID.
+ *
+ * Returns 0, ERR_CLOSED after SIGTERM or SIGINT, or the error of a listener. */
+int join_rounds_run(const struct join_params *params, struct applicant *applicant, struct waiting_node *waiting,
+                    const char *cause, enum applicant_decision *decision, struct err *err);
 
 /* Sends one request, and waits for the reply. Fails as inquiry_send() does. */
 int join_ask(const struct node_settings *s, const char *address, const struct admission_request *request,

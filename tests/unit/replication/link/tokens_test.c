@@ -299,6 +299,34 @@ static void all_damage_to_the_file_is_noticed(void **state)
     assert_true(tokens_are_intact(buf_slice(file)));
 }
 
+static void service_without_a_member_is_remembered_until_that_accepts_the_disk(void **state)
+{
+    struct bench *b = *state;
+    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);
+    assert_false(tokens_have_served_unchecked(b->a.t));
+    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, true);
+    save(&b->a);
+    restart(b, &b->a);
+    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);
+    assert_true(tokens_have_served_unchecked(b->a.t));
+    meet(&b->a, &b->c);
+    assert_false(tokens_have_served_unchecked(b->a.t));
+}
+
+static void only_a_forced_copy_is_readmitted(void **state)
+{
+    struct bench *b = *state;
+    start_copy(b, &b->copy, &b->a);
+    b->a.wal_end++;
+    report(&b->a, &b->b);
+    hang_up(&b->a, &b->b);
+    tokens_readmit(b->b.t, b->a.node);
+    assert_int_equal(dial(&b->b, &b->copy), TOKEN_PEER_OUTDATED);
+    tokens_overrule_peers(b->copy.t);
+    meet(&b->copy, &b->b);
+    assert_int_equal(b->b.t->readmitted, 0);
+}
+
 #define BENCH_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -317,6 +345,8 @@ int main(void)
         BENCH_TEST(a_copy_of_a_forced_node_yields_to_a_later_member),
         BENCH_TEST(forced_survivors_accept_each_other_and_convince_the_rest),
         BENCH_TEST(a_mark_from_before_the_recovery_does_not_come_back),
+        BENCH_TEST(service_without_a_member_is_remembered_until_that_accepts_the_disk),
+        BENCH_TEST(only_a_forced_copy_is_readmitted),
         BENCH_TEST(all_damage_to_the_file_is_noticed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

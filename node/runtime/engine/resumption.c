@@ -1,0 +1,177 @@
+/* The statements and the decision of resumption.h. */
+#include "node/runtime/engine/resumption.h"
+
+#include "base/check.h"
+
+enum { IS_WITNESS = 1, HAS_SERVED = 2, HAS_RESUMED = 4 };
+enum { IS_DAMAGED = 1, IS_LED = 2 };
+
+void statement_encode(const struct statement *s, struct buf *bytes)
+{
+    CHECK(s->group_count <= SITE_GROUPS_MAX);
+    buf_put_u8(bytes, s->state);
+    buf_put_u8(bytes, s->node);
+    buf_put_u8(bytes, (s->is_witness ? IS_WITNESS : 0) | (s->has_served ? HAS_SERVED : 0) |
+                          (s->has_resumed ? HAS_RESUMED : 0));
+    buf_put_le64(bytes, s->cluster);
+    buf_put_le64(bytes, s->process);
+    buf_put_le64(bytes, s->data);
+    buf_put_le64(bytes, s->connected);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) buf_put_varint(bytes, s->members[node]);
+    buf_put_le32(bytes, s->group_count);
+    for (const struct statement_group *g = s->groups; g < s->groups + s->group_count; g++) {
+        buf_put_u8(bytes, (g->is_damaged ? IS_DAMAGED : 0) | (g->is_led ? IS_LED : 0));
+        buf_put_varint(bytes, g->position.term);
+        buf_put_varint(bytes, g->position.index);
+        buf_put_varint(bytes, g->position.voters);
+        buf_put_varint(bytes, g->choice);
+    }
+}
+
+void statement_decode(struct statement *s, struct reader *r)
+{
+    memset(s, 0, sizeof *s);
+    s->state = reader_u8(r);
+    s->node = reader_u8(r);
+    uint8_t flags = reader_u8(r);
+    s->is_witness = flags & IS_WITNESS;
+    s->has_served = flags & HAS_SERVED;
+    s->has_resumed = flags & HAS_RESUMED;
+    s->cluster = reader_le64(r);
+    s->process = reader_le64(r);
+    s->data = reader_le64(r);
+    s->connected = reader_le64(r);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) s->members[node] = reader_varint(r);
+    s->group_count = reader_le32(r);
+    bool is_known_state = s->state >= STATEMENT_RUNNING && s->state <= STATEMENT_UNUSABLE;
+    if (!is_known_state || !s->process || s->node >= MEMBERS_MAX || s->group_count > SITE_GROUPS_MAX) reader_fail(r);
+    for (uint32_t group = 0; !r->failed && group < s->group_count; group++) {
+        struct statement_group *g = &s->groups[group];
+        flags = reader_u8(r);
+        g->is_damaged = flags & IS_DAMAGED;
+        g->is_led = flags & IS_LED;
+        g->position.term = reader_varint(r);
+        g->position.index = reader_varint(r);
+        g->position.voters = reader_varint(r);
+        g->choice = reader_varint(r);
+    }
+}
+
+/* --- the decision --- */
+
+/* The statements of all members. The other fields are node bitmaps. */
+struct assembly {
+    struct statement *const *of;
+    uint64_t members, outdated, resumed, witnesses;
+};
+
+static uint64_t bit_of(unsigned node)
+{
+    return UINT64_C(1) << node;
+}
+
+/* Compares two logs as a Raft election does. Among equal ones, a running node has the least to do. */
+static bool is_preferred(const struct statement *a, const struct statement *b, uint32_t group)
+{
+    const struct statement_group *x = &a->groups[group];
+    const struct statement_group *y = &b->groups[group];
+    if (x->position.term != y->position.term) return x->position.term > y->position.term;
+    if (x->position.index != y->position.index) return x->position.index > y->position.index;
+    if (x->is_damaged != y->is_damaged) return y->is_damaged;
+    return a->state == STATEMENT_RUNNING && b->state != STATEMENT_RUNNING;
+}
+
+/* Returns NULL if none of `nodes` has an entry of the group. */
+static const struct statement *find_newest(const struct assembly *a, uint64_t nodes, uint32_t group)
+{
+    const struct statement *newest = NULL;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct statement *s = nodes & bit_of(node) ? a->of[node] : NULL;
+        if (s && s->groups[group].position.index && (!newest || is_preferred(s, newest, group))) newest = s;
+    }
+    return newest;
+}
+
+/* Returns false if a member is missing, or if only an operator may decide. */
+static bool assemble(struct assembly *a, const struct statement *own)
+{
+    const struct statement *newest = find_newest(a, UINT64_MAX, 0);
+    if (!newest) return false;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        const struct statement *s = a->of[node];
+        uint64_t data = newest->members[node];
+        if (!data) continue;
+        if (!s || s->group_count != own->group_count || (data != s->data && data != STATEMENT_ANY_DATA)) return false;
+        if (s->state == STATEMENT_OUTDATED && s->has_served) return false; /* Two histories may have confirms. */
+        a->members |= bit_of(node);
+        if (s->state != STATEMENT_RUNNING) a->outdated |= bit_of(node);
+        if (s->has_resumed) a->resumed |= bit_of(node);
+        if (s->is_witness) a->witnesses |= bit_of(node);
+    }
+    /* Until two running nodes have met, either of them may still turn out to be outdated. */
+    uint64_t running = a->members & ~a->outdated;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (running & bit_of(node) && running & ~bit_of(node) & ~a->of[node]->connected) return false;
+    return a->members & bit_of(own->node);
+}
+
+/* Returns the process that should continue the group, or 0 if none has to or none may. */
+static uint64_t choose(const struct assembly *a, uint32_t group)
+{
+    const struct statement *newest = find_newest(a, a->members & ~a->witnesses, group);
+    if (!newest || newest->groups[group].is_damaged) return 0;
+    uint64_t voters = newest->groups[group].position.voters;
+    uint64_t excluded = a->outdated;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        if (!(a->members & bit_of(node))) continue;
+        const struct statement_group *g = &a->of[node]->groups[group];
+        if (g->is_led) return 0;
+        if (a->resumed & bit_of(node) && !g->position.index) excluded |= bit_of(node); /* It has retired its replica. */
+    }
+    bool has_majority = 2 * __builtin_popcountll(voters & ~excluded) > __builtin_popcountll(voters);
+    if (has_majority || !voters || voters & ~a->members) return 0;
+    /* One copy among current disks may be a mistake that the operator can still correct. */
+    bool is_single_copy = a->outdated == bit_of(newest->node) && !a->resumed;
+    return is_single_copy ? 0 : newest->process;
+}
+
+static bool is_unanimous(const struct assembly *a, uint32_t group, uint64_t process)
+{
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (a->members & bit_of(node) && a->of[node]->groups[group].choice != process) return false;
+    return true;
+}
+
+/* An outdated node has forgotten votes and acknowledgements, so it takes part in the other groups as an emptied replica. */
+static struct group_floor floor_of(const struct assembly *a, const struct statement *own, uint32_t group)
+{
+    uint64_t servers = a->members & ~a->witnesses;
+    const struct statement *s = own->groups[group].choice ? NULL : find_newest(a, servers & ~a->outdated, group);
+    if (!s) s = find_newest(a, servers, group);
+    if (!s) return (struct group_floor){0};
+    return (struct group_floor){.term = s->groups[group].position.term, .index = s->groups[group].position.index};
+}
+
+bool resumption_decide(struct statement *const all[static MEMBERS_MAX], uint8_t self, struct resumption_step *steps)
+{
+    struct statement *own = all[self];
+    struct assembly a = {.of = all};
+    CHECK(own->node == self);
+    CHECK(own->process);
+    bool is_complete = assemble(&a, own);
+    bool is_chosen = false;
+    bool is_agreed = true;
+    for (uint32_t group = 0; group < own->group_count; group++) {
+        uint64_t choice = is_complete ? choose(&a, group) : 0;
+        /* The node's own published choice counts too. Otherwise two nodes could each act on the other's former choice. */
+        if (choice) is_agreed &= is_unanimous(&a, group, choice);
+        is_chosen |= choice == own->process;
+        own->groups[group].choice = choice;
+    }
+    if (!is_chosen || !is_agreed) return false;
+    for (uint32_t group = 0; group < own->group_count; group++) {
+        steps[group] = (struct resumption_step){.forces = own->groups[group].choice == own->process};
+        if (own->state == STATEMENT_OUTDATED && !steps[group].forces) steps[group].floor = floor_of(&a, own, group);
+    }
+    return true;
+}

@@ -1,0 +1,152 @@
+/* Which member continues a Raft group when too many disks are copies. */
+#include "node/runtime/engine/resumption.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+
+enum { NODES = 3, GROUPS = 2, ALL_NODES = 0xe };
+
+struct bench {
+    struct statement of[NODES + 1];
+    struct statement *all[MEMBERS_MAX];
+    struct resumption_step steps[NODES + 1][GROUPS];
+};
+
+/* Node 3 has the last copy, and has outdated the others. */
+static int set_up(void **state)
+{
+    struct bench *b = *state = mem_zalloc(sizeof *b);
+    for (unsigned node = 1; node <= NODES; node++) {
+        struct statement *s = b->all[node] = &b->of[node];
+        *s = (struct statement){.state = node == NODES ? STATEMENT_RUNNING : STATEMENT_OUTDATED,
+                                .node = (uint8_t)node,
+                                .process = 100 + node,
+                                .data = 10 + node,
+                                .members = {0, 11, 12, 13},
+                                .group_count = GROUPS};
+        for (unsigned group = 0; group < GROUPS; group++)
+            s->groups[group].position = (struct group_position){2, 50 + node, ALL_NODES};
+    }
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    mem_free(*state);
+    return 0;
+}
+
+/* Lets each node decide once, and returns the bitmap of the chosen ones. */
+static unsigned run_round(struct bench *b)
+{
+    unsigned chosen = 0;
+    for (unsigned node = 1; node <= NODES; node++)
+        if (b->all[node] && resumption_decide(b->all, node, b->steps[node])) chosen |= 1U << node;
+    return chosen;
+}
+
+static unsigned settle(struct bench *b)
+{
+    run_round(b);
+    return run_round(b);
+}
+
+static void the_newest_copy_continues_once_all_have_published_that(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(run_round(b), 0);
+    assert_int_equal(run_round(b), 1 << 3);
+    assert_true(b->steps[3][0].forces && b->steps[3][1].forces);
+    b->of[1].groups[1].choice = 999; /* It reaches another process with the same data. */
+    assert_false(resumption_decide(b->all, 3, b->steps[3]));
+}
+
+static void an_outdated_node_continues_its_newer_log_and_retires_the_rest(void **state)
+{
+    struct bench *b = *state;
+    b->of[1].groups[1].position.term++;
+    assert_int_equal(settle(b), 1 << 1 | 1 << 3);
+    assert_true(b->steps[1][1].forces);
+    assert_false(b->steps[1][0].forces || b->steps[3][1].forces);
+    assert_int_equal(b->steps[1][0].floor.index, 53);
+    assert_int_equal(b->steps[3][1].floor.term, 0);
+}
+
+static void a_witness_continues_nothing(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].is_witness = true;
+    assert_int_equal(settle(b), 1 << 2);
+}
+
+static void every_member_must_be_present_with_its_own_data(void **state)
+{
+    struct bench *b = *state;
+    b->of[1].data++;
+    assert_int_equal(settle(b), 0);
+    b->all[1] = NULL;
+    assert_int_equal(settle(b), 0);
+}
+
+static void a_copy_that_has_served_needs_an_operator(void **state)
+{
+    struct bench *b = *state;
+    b->of[1].has_served = true;
+    assert_int_equal(settle(b), 0);
+}
+
+static void a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].groups[0].is_led = b->of[3].groups[1].is_damaged = true;
+    assert_int_equal(settle(b), 0);
+}
+
+static void a_single_copy_does_not_continue_even_an_only_replica(void **state)
+{
+    struct bench *b = *state;
+    b->of[2].state = STATEMENT_RUNNING;
+    b->of[2].connected = b->of[3].connected = 1 << 2 | 1 << 3;
+    b->of[1].groups[1].position = (struct group_position){2, 60, 1 << 1};
+    assert_int_equal(settle(b), 0);
+    b->of[2].has_resumed = true;
+    assert_int_equal(settle(b), 1 << 1);
+    b->of[2].connected = 0;
+    assert_int_equal(settle(b), 0);
+}
+
+static void only_a_whole_statement_is_decoded(void **state)
+{
+    struct bench *b = *state;
+    struct buf bytes = {0};
+    settle(b);
+    statement_encode(&b->of[1], &bytes);
+    for (size_t size = 0; size <= bytes.size; size++) {
+        struct reader r = reader_of(slice_of(bytes.data, size));
+        statement_decode(&b->of[1], &r);
+        assert_int_equal(r.failed, size < bytes.size);
+    }
+    assert_true(resumption_decide(b->all, 3, b->steps[3]));
+    buf_close(&bytes);
+}
+
+#define BENCH_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        BENCH_TEST(the_newest_copy_continues_once_all_have_published_that),
+        BENCH_TEST(an_outdated_node_continues_its_newer_log_and_retires_the_rest),
+        BENCH_TEST(a_witness_continues_nothing),
+        BENCH_TEST(every_member_must_be_present_with_its_own_data),
+        BENCH_TEST(a_copy_that_has_served_needs_an_operator),
+        BENCH_TEST(a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone),
+        BENCH_TEST(a_single_copy_does_not_continue_even_an_only_replica),
+        BENCH_TEST(only_a_whole_statement_is_decoded),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
