@@ -37,8 +37,28 @@ bool membership_may_have_lost(const struct swarm *s, const struct topology *t, u
 
 /* --- forced_recovery.c --- */
 /* Destroys the disks of all nodes but `survivor`, and forces that one to continue. Returns false, and does nothing, unless it
- * has every committed entry, so that the model can demand every confirmed message. */
+ * has every committed entry, so that the model can demand every confirmed message. In some plans, one lost node
+ * returns with its data. */
 bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor);
+/* Returns whether `survivor` has stored all that the group has committed. */
+bool forced_recovery_has_all_commits(const struct world *w, const struct sim_node *survivor, uint32_t group);
+/* Forces the `groups` of a stopped node, such as "0,3", or all for NULL. */
+void forced_recovery_force(struct world *w, struct sim_node *survivor, const char *groups);
+
+/* --- snapshots.c. The state starts as all zeros. --- */
+struct snapshots {
+    uint64_t next_ms;
+    struct snapshot {
+        struct disk *disk; /* NULL: there is none */
+        struct layout layout;
+        uint8_t data_id[MEMBER_DATA_ID_SIZE];
+    } of[SIM_NODES_MAX + 1];
+};
+/* Takes a snapshot of a node's disk from time to time. */
+void snapshots_tick(struct swarm *s, struct snapshots *snapshots);
+/* Puts snapshots of all nodes back, and resumes the cluster. Returns false, and does nothing, unless the cluster is healthy. */
+bool snapshots_restore(struct swarm *s, struct snapshots *snapshots);
+void snapshots_close(struct snapshots *snapshots);
 
 /* --- recreation.c. The state starts as all zeros. --- */
 struct group_recreation {

@@ -39,6 +39,7 @@ struct faults {
     uint8_t damaged_node;     /* on which bits have flipped last; 0: none yet */
     uint64_t wipe_ms;         /* A disk is wiped as soon after this as one can be spared. */
     bool removes_replicas;    /* an order may have removed a replica */
+    struct snapshots snapshots;
     uint64_t force_ms;        /* A recovery is forced as soon after this as a survivor has everything. */
     struct config_files files;
     struct membership_changes changes;
@@ -65,6 +66,7 @@ struct faults *faults_create(struct swarm *s)
 
 void faults_destroy(struct faults *f)
 {
+    snapshots_close(&f->snapshots);
     mem_free(f);
 }
 
@@ -350,6 +352,11 @@ void faults_join(struct faults *f, struct sim_node *n)
     wipes_inject(f->s->wipes, n);
 }
 
+static bool lose_majority(struct faults *f)
+{
+    return f->s->plan.snapshots ? snapshots_restore(f->s, &f->snapshots) : forced_recovery_inject(f->s, any_node(f));
+}
+
 static void administer(struct faults *f)
 {
     const bool *drawn = f->s->plan.faults;
@@ -359,8 +366,8 @@ static void administer(struct faults *f)
     if (drawn[FAULT_SETTINGS]) config_files_tick(f->s, &f->files);
     group_recreation_tick(f->s, &f->recreation);
     if (!drawn[FAULT_FORCED_RECOVERY] || f->s->phase != PHASE_LOAD || f->recreation.group) return;
-    if (!f->force_ms || (f->w->now_ms >= f->force_ms && forced_recovery_inject(f->s, any_node(f))))
-        f->force_ms = swarm_soon_ms(f->s, 3000);
+    if (f->s->plan.snapshots) snapshots_tick(f->s, &f->snapshots);
+    if (!f->force_ms || (f->w->now_ms >= f->force_ms && lose_majority(f))) f->force_ms = swarm_soon_ms(f->s, 3000);
 }
 
 const char *faults_admin_unfinished(const struct faults *f)

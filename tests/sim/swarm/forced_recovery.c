@@ -5,7 +5,7 @@
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/hooks.h"
 
-static bool has_all_commits(const struct world *w, const struct sim_node *survivor, uint32_t group)
+bool forced_recovery_has_all_commits(const struct world *w, const struct sim_node *survivor, uint32_t group)
 {
     struct group_status leader;
     struct group_status own;
@@ -27,7 +27,7 @@ static void on_failed(void *executor, const struct err *err)
     CHECK(!err);
 }
 
-static void force(struct world *w, struct sim_node *survivor)
+void forced_recovery_force(struct world *w, struct sim_node *survivor, const char *groups)
 {
     struct executor *executor = jobs_create();
     struct force_params params = {.fs = disk_fs(survivor->disk),
@@ -36,6 +36,7 @@ static void force(struct world *w, struct sim_node *survivor)
                                   .layout = survivor->layout,
                                   .node = survivor->member,
                                   .group_count = w->placement.group_count,
+                                  .groups = groups,
                                   .log_file_size = w->swarm->plan.bounds.wal_file_bytes,
                                   .log_cache_size = w->swarm->plan.bounds.wal_file_bytes,
                                   .is_from_level_5 = queue_manifest_is_from_level_5,
@@ -60,12 +61,25 @@ bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor)
     if (!leader || survivor->witness || !faults_are_over(s->faults) || !broker_settled(node_broker(leader)))
         return false;
     for (uint32_t group = 0; group < w->placement.group_count; group++)
-        if (topology_group_is_there(node_topology(leader), group) && !has_all_commits(w, survivor, group)) return false;
+        if (topology_group_is_there(node_topology(leader), group) &&
+            !forced_recovery_has_all_commits(w, survivor, group))
+            return false;
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
-    for (uint8_t id = 1; id <= w->node_count; id++)
-        if (id != survivor->id && !w->nodes[id]->removed) wipes_inject(s->wipes, w->nodes[id]);
+    /* A majority that returned could confirm messages in its old history (docs/operate/recovery.md). */
+    const struct sim_node *returning = s->plan.lost_node_returns ? swarm_any_node(s) : NULL;
+    for (uint8_t id = 1; id <= w->node_count; id++) {
+        struct sim_node *n = w->nodes[id];
+        if (n == survivor || n->removed) continue;
+        if (n != returning) {
+            wipes_inject(s->wipes, n);
+            continue;
+        }
+        world_say(w, "node %u is lost, and will return with its data", id);
+        node_die(n, DEATH_OF_MACHINE);
+        n->start_at_ms = swarm_soon_ms(s, 2000);
+    }
     node_die(survivor, DEATH_OF_ANY);
-    force(w, survivor);
+    forced_recovery_force(w, survivor, NULL);
     swarm_note_forced(s);
     survivor->start_at_ms = swarm_soon_ms(s, 300);
     return true;

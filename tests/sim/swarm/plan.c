@@ -465,6 +465,8 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->zones) fprintf(out, "  zones: witness=%u forbids-degraded=%d\n", plan->witness, plan->forbids_degraded);
     fprintf(out, "  inspection: tracing=%d browsing=%d\n", plan->tracing, plan->inspects);
     if (plan->discards) fprintf(out, "  damaged messages are discarded\n");
+    if (plan->snapshots) fprintf(out, "  staggered snapshots are put back\n");
+    if (plan->lost_node_returns) fprintf(out, "  a lost node returns\n");
     if (plan->copies) fprintf(out, "  disks are copied\n");
     if (plan->has_binding_selectors) fprintf(out, "  bindings have selectors\n");
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);

@@ -155,6 +155,7 @@ struct plan {
     unsigned witness; /* the node that is the witness, or 0 */
     bool forbids_degraded;
     bool copies;                      /* Disks are cloned, and most wipes put an old copy in the place of the disk. */
+    bool snapshots, lost_node_returns; /* variants of FAULT_FORCED_RECOVERY */
     unsigned shards;                  /* 0: each node chooses at every start */
     unsigned replace_failed_after_ms; /* as cluster.replace_failed_after_ms */
     unsigned node_id_max;             /* If it is not 0, node IDs are reused soon. */

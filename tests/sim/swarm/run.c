@@ -159,6 +159,8 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario) plan_draw_fair_keys(plan);
     if (!options->wipes && !options->scenario) plan_draw_selectors(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
+    plan->snapshots = plan->faults[FAULT_FORCED_RECOVERY] && !plan->copies && options->seed % 5 != 0;
+    plan->lost_node_returns = plan->faults[FAULT_FORCED_RECOVERY] && !plan->snapshots;
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);

@@ -1,0 +1,137 @@
+/* Takes snapshots of the disks one after another, puts all of them back, and resumes the cluster with the shipped decision
+ * (node/runtime/engine/resumption.h). The tokens' verdicts and the transport of the statements are not simulated. */
+#include "node/runtime/engine/resumption.h"
+#include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/hooks.h"
+
+enum { SNAPSHOT_GAP_MS = 600, START_GAP_MS = 1500, ROUNDS = 2 };
+
+static void drop(struct snapshot *snapshot)
+{
+    if (snapshot->disk) disk_destroy(snapshot->disk);
+    snapshot->disk = NULL;
+}
+
+void snapshots_close(struct snapshots *snapshots)
+{
+    for (unsigned id = 1; id <= SIM_NODES_MAX; id++) drop(&snapshots->of[id]);
+}
+
+void snapshots_tick(struct swarm *s, struct snapshots *snapshots)
+{
+    if (swarm_now_ms(s) < snapshots->next_ms) return;
+    const struct sim_node *n = swarm_any_node(s);
+    struct snapshot *snapshot = &snapshots->of[n->id];
+    snapshots->next_ms = swarm_soon_ms(s, SNAPSHOT_GAP_MS);
+    if (!n->running) return;
+    drop(snapshot);
+    *snapshot = (struct snapshot){.disk = disk_after_crash(n->disk, random_u64(s->random)), .layout = n->layout};
+    memcpy(snapshot->data_id, n->data_id, sizeof n->data_id);
+}
+
+/* The model demands every confirmed message, so the last snapshots are taken now, on nodes that together have all commits.
+ * Returns these nodes as a bitmap, or 0. */
+static unsigned choose_last(struct swarm *s, const struct topology *t)
+{
+    const struct world *w = s->w;
+    unsigned first = swarm_any_node(s)->id;
+    unsigned last = 0;
+    for (uint32_t group = 0; group < w->placement.group_count; group++) {
+        bool is_kept = !topology_group_is_there(t, group);
+        for (unsigned i = 0; !is_kept && i < w->node_count; i++) {
+            const struct sim_node *n = w->nodes[1 + ((first + i) % w->node_count)];
+            is_kept = !n->witness && forced_recovery_has_all_commits(w, n, group);
+            last |= (unsigned)is_kept << n->id;
+        }
+        if (!is_kept) return 0;
+    }
+    return last;
+}
+
+static void put_back(struct sim_node *n, struct snapshot *snapshot)
+{
+    if (!snapshot->disk || memcmp(snapshot->data_id, n->data_id, sizeof n->data_id) != 0) return;
+    world_say(n->w, "node %u gets an older snapshot of its disk", n->id);
+    disk_destroy(n->disk);
+    n->disk = snapshot->disk;
+    n->layout = snapshot->layout;
+    snapshot->disk = NULL;
+    disk_set_size(n->disk, n->disk_bytes);
+    disk_refuse_growth_of(n->disk, NULL);
+}
+
+static struct layout_change data_of(const struct sim_node *n)
+{
+    disk_fail_next_sync_of(n->disk, NULL);
+    return (struct layout_change){disk_fs(n->disk), "", n->w->placement.group_count,
+                                  n->w->swarm->plan.bounds.wal_file_bytes};
+}
+
+static struct statement *create_statement(const struct sim_node *n, bool is_outdated)
+{
+    struct statement *statement = mem_zalloc(sizeof *statement);
+    struct layout_change data = data_of(n);
+    struct err err;
+    statement->state = is_outdated ? STATEMENT_OUTDATED : STATEMENT_RUNNING;
+    statement->node = n->member;
+    statement->process = n->id;
+    statement->is_witness = n->witness;
+    for (uint8_t id = 1; id <= n->w->node_count; id++) statement->members[n->w->nodes[id]->member] = STATEMENT_ANY_DATA;
+    if (resumption_read_replicas(&data, &n->layout, statement, &err))
+        world_fail(n->w, "the snapshot of node %u cannot be read: %s", n->id, err.text);
+    return statement;
+}
+
+static void resume(struct sim_node *n, const struct resumption_step *steps)
+{
+    struct layout_change data = data_of(n);
+    struct buf groups = {0};
+    struct err err;
+    for (uint32_t group = 0; group < data.group_count; group++)
+        if (steps[group].forces) buf_printf(&groups, "%u,", group);
+    buf_put_u8(&groups, 0);
+    world_say(n->w, "node %u resumes the groups %s", n->id, (const char *)groups.data);
+    if (resumption_retire_replicas(&data, &n->layout, steps, &err))
+        world_fail(n->w, "node %u cannot retire its replicas: %s", n->id, err.text);
+    forced_recovery_force(n->w, n, (const char *)groups.data);
+    buf_close(&groups);
+}
+
+static void decide(struct swarm *s, const struct sim_node *current)
+{
+    struct world *w = s->w;
+    struct statement *all[MEMBERS_MAX] = {0};
+    struct resumption_step steps[SIM_GROUPS];
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        all[w->nodes[id]->member] = create_statement(w->nodes[id], id != current->id);
+    for (unsigned round = 1; round <= ROUNDS; round++) {
+        for (uint8_t id = 1; id <= w->node_count; id++) {
+            struct sim_node *n = w->nodes[id];
+            if (resumption_decide(all, n->member, steps)) resume(n, steps);
+            else if (round == ROUNDS && n != current) wipes_inject(s->wipes, n);
+        }
+    }
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) mem_free(all[node]);
+}
+
+bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
+{
+    struct world *w = s->w;
+    const struct sim_node *leader = swarm_meta_leader(s);
+    if (!leader || !faults_are_over(s->faults) || !broker_settled(node_broker(leader))) return false;
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        if (!w->nodes[id]->running) return false;
+    unsigned last = wipes_are_repaired(s->wipes) ? choose_last(s, node_topology(leader)) : 0;
+    if (!last) return false;
+    const struct sim_node *current = swarm_any_node(s); /* The very last snapshot need not have the newest logs. */
+    faults_record(s->faults, FAULT_FORCED_RECOVERY);
+    for (uint8_t id = 1; id <= w->node_count; id++) {
+        node_die(w->nodes[id], DEATH_OF_MACHINE);
+        if (id != current->id && !(last >> id & 1)) put_back(w->nodes[id], &snapshots->of[id]);
+        w->nodes[id]->start_at_ms = swarm_soon_ms(s, START_GAP_MS);
+    }
+    decide(s, current);
+    snapshots_close(snapshots);
+    swarm_note_forced(s);
+    return true;
+}
