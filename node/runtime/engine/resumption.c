@@ -30,6 +30,7 @@ void statement_encode(const struct statement *s, struct buf *bytes)
 
 void statement_decode(struct statement *s, struct reader *r)
 {
+    CHECK(r->at);
     memset(s, 0, sizeof *s);
     s->state = reader_u8(r);
     s->node = reader_u8(r);
