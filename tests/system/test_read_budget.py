@@ -94,7 +94,7 @@ def test_consumers_take_turns(compression: str) -> None:
 
 @pytest.mark.long
 def test_unread_fetches() -> None:
-    """Kafka connections that never read are bounded, and are closed when another reader needs the memory"""
+    """Kafka connections that never read are bounded, and stay open when another reader needs their memory"""
     with bounded_node() as (cluster, clients):
         kafka_kit.produce(cluster.kafka, "in", [bytes([number]) * SIZE for number in range(BATCHES_IN_BUDGET + 1)],
                           message_max_bytes=2 * SIZE)
@@ -103,7 +103,7 @@ def test_unread_fetches() -> None:
             ask_without_reading(cluster, clients, other).socket.recv(1)
         reader = clients.enter_context(Connection(cluster.kafka))
         kit.wait_for("the record", lambda: len(reader.ask(request).topics[0][1][0][-1]) > SIZE, timeout=120)
-        assert "other clients need the memory of a large read" in kit.read_log(cluster.nodes[0])
+        assert "other clients need the memory of a large read" not in kit.read_log(cluster.nodes[0])
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 """Stuck subscribers share the bytes of a message, and do not delay a subscriber that reads."""
 
 import contextlib
+import pathlib
 import random
 
 import pytest
@@ -33,16 +34,17 @@ def small_node(growth_max_mib=120):
             assert "other clients need the memory" not in kit.read_log(node)
 
 
-def stuck_amqp(node, stack, queue, method="basic.consume", **fields):
+def stuck_amqp(node, stack, queue, prefetch=10000, method="basic.consume", **fields):
     client = kit.connect(node)
     stack.callback(client.abort)
-    client.call(1, "basic.qos", prefetch_count=10000)
+    client.call(1, "basic.qos", prefetch_count=prefetch)
     client.send(1, method, queue=queue, **fields)
     client.flush()
+    return client
 
 
 def stuck_get(node, stack, queue):
-    stuck_amqp(node, stack, queue, "basic.get")
+    stuck_amqp(node, stack, queue, method="basic.get")
 
 
 def stuck_stomp(node, stack, queue):
@@ -67,6 +69,7 @@ def test_queues(subscribe):
         for queue in queues[1:]:
             subscribe(node, stack, queue)
         kit.wait_for("all deliveries", lambda: not any(ready(client, queue) for queue in queues[1:]))
+        assert node.get_json(f"/api/nodes/{node.get_json('/api/overview')['node']}/memory/top")["vhosts"][0]["bytes"] < 8 * len(BODY)
         with amqp10_connection(node) as connection:
             assert bytes(connection.create_receiver("/queues/q0").receive().body) == BODY
 
@@ -110,20 +113,49 @@ def test_small_messages_of_a_stream():
         assert all(body for _, body in read_with_pika(node, 300))
 
 
-@pytest.mark.parametrize("subscribe", [stuck_amqp, stuck_get])
-def test_different_messages(subscribe):
-    """Stuck workers use up their share, and leave the rest to a consumer that has been reading"""
+def temporary_files(node):
+    return pathlib.Path(f"/proc/{node.process.pid()}/maps").read_text().count("/unread-")
+
+
+def next_body(client):
+    while event := client.poll(kit.PATIENCE):
+        if event.name in ("basic.deliver", "basic.get-ok"):
+            return event.body
+    raise AssertionError("no message arrived")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", ["basic.consume", "basic.get", "stream"])
+def test_different_messages(source):
+    """The messages of stuck workers move to files, so a new client gets its own, and the workers get theirs later"""
+    bodies = [bytes([number]) + BODY for number in range(10 if source == "stream" else 20)]
     with small_node(250) as (node, client, stack):
-        for queue in "jobs", "other":
-            kit.declare(client, queue)
-        kit.publish(client, "other", [BODY])
-        assert kit.bodies_of(kit.consume(client, "other", 1)) == [BODY]
-        kit.publish(client, "jobs", [bytes([number]) + BODY for number in range(20)], window=1)
-        for _ in range(20):
-            subscribe(node, stack, "jobs")
-        kit.wait_for("a used budget", lambda: ready(client, "jobs") <= 5)
-        kit.publish(client, "other", [BODY])
-        assert kit.bodies_of(kit.consume(client, "other", 1)) == [BODY]
-        assert ready(client, "jobs")
-        stack.close()
-        kit.wait_for("the messages are requeued", lambda: ready(client, "jobs") == 20)
+        if source == "stream":
+            kit.publish(client, "in", [*bodies, BODY], window=1)
+            workers = [stuck_amqp(node, stack, "in", 1, arguments={"x-stream-offset": offset}) for offset in range(len(bodies))]
+            assert read_with_pika(node, 1, len(bodies))[0][1] == BODY
+        else:
+            kit.declare(client, "jobs")
+            kit.publish(client, "jobs", [*bodies, BODY], window=1)
+            workers = [stuck_amqp(node, stack, "jobs", 1, source) for _ in bodies]
+            kit.wait_for("a message for each worker", lambda: ready(client, "jobs") == 1)
+            assert next_body(stuck_amqp(node, stack, "jobs", 1, "basic.get")) == BODY
+        kit.wait_for("a temporary file", lambda: temporary_files(node))
+        assert sorted(next_body(worker) for worker in workers) == bodies
+        kit.wait_for("the files are deleted", lambda: not temporary_files(node))
+
+
+def test_several_raft_groups():
+    """Queues and streams in several Raft groups get a large message between the small ones that surround it"""
+    bodies = [b"first", BODY[:MIB], b"between", BODY[:MIB // 2], b"last"]
+    with serving({"shards": 1, "cluster.groups": 4}) as node:
+        with kit.connected(node) as client:
+            queues = [f"q{number}" for number in range(4)]
+            for queue in queues:
+                kit.declare(client, queue)
+            for queue in "in", *queues:
+                client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+            kit.publish(client, "", bodies, exchange="amq.fanout")
+            for queue in queues:
+                assert kit.bodies_of(kit.consume(client, queue, len(bodies))) == bodies
+        assert [body for _, body in read_with_pika(node, len(bodies))] == bodies

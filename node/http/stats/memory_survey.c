@@ -1,12 +1,13 @@
 #include "node/http/stats/memory_survey.h"
 
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/http/stats/process.h"
 #include "node/protocols/common/connection/conn.h"
-#include "node/queue/port/uncommitted.h"
+#include "node/queue/port/fanout.h"
 #include "node/runtime/shard/client_memory.h"
 
 enum { UNACKED_BYTES = 64 }; /* in the channel; the queue's part counts for the queue */
@@ -27,6 +28,7 @@ struct survey {
     struct map_str vhosts, users;
     uint64_t cursor;
     uint32_t group;
+    uint64_t body_bytes; /* of the group's queues together, which counts a shared body for each */
     bool more;
 };
 
@@ -74,6 +76,24 @@ static json_t *largest_of(struct map_str *sums)
     return top;
 }
 
+static uint64_t share_of(uint64_t bytes, uint64_t resident, uint64_t counted)
+{
+    return counted > resident ? (uint64_t)((double)bytes * (double)resident / (double)counted) : bytes;
+}
+
+/* The connections of a shard divide the memory of its pool by how much of it they have yet to read. */
+static uint64_t output_memory(const struct conn *conn)
+{
+    const struct output_account *account = &conn->session.account;
+    uint64_t own = conn_output_size(conn), held = 0, resident = 0;
+    if (!account->pool) return own;
+    for (int source = 0; source < OUTPUT_SOURCES; source++) {
+        held += account->bytes[source];
+        resident += account->pool->bytes[source];
+    }
+    return own - u64_min(conn->large_bytes, held) + share_of(held, resident, account->pool->held_bytes);
+}
+
 static void add_connection(struct shard *s, const struct shard_connection_info *info, void *arg)
 {
     struct survey *survey = arg;
@@ -88,8 +108,8 @@ static void add_connection(struct shard *s, const struct shard_connection_info *
     uint64_t bytes[PURPOSES] = {
         [CONNECTIONS] = account ? account->connection_bytes : 0,
         [CHANNELS] = shard_object_budget(s)->measure(info->handle) + unacked * UNACKED_BYTES,
-        [PUBLISHES] = conn_unfinished_bytes(conn) + broker_connection_uncommitted_bytes(info->broker),
-        [DELIVERIES] = conn_output_size(conn),
+        [PUBLISHES] = conn_unfinished_bytes(conn) + admission_resident_bytes(info->broker),
+        [DELIVERIES] = output_memory(conn),
     };
     for (unsigned i = 0; i < PURPOSES; i++) {
         survey->bytes[i] += bytes[i];
@@ -109,7 +129,20 @@ static void add_connection(struct shard *s, const struct shard_connection_info *
     json_put(row, "delivery_bytes", json_number(bytes[DELIVERIES]));
 }
 
-/* A follower holds as much as the leader, so every replica on this node counts. */
+static void sum_bodies(struct shard *s, void *arg)
+{
+    struct survey *survey = arg;
+    const struct queue_machine *m = broker_queues(shard_broker(s), survey->group);
+    struct queue_stat stat;
+    for (unsigned i = 0; i < HTTP_SLICE; i++) {
+        survey->more = m && queue_machine_next(m, &survey->cursor, &stat);
+        if (!survey->more) return;
+        survey->body_bytes += stat.memory_bytes;
+    }
+}
+
+/* A follower holds as much as the leader, so every replica on this node counts. The bodies in memory are those that the
+ * group has logged since its last checkpoint, so whatever its queues count beyond that is shared. */
 static void add_queues(struct shard *s, void *arg)
 {
     struct survey *survey = arg;
@@ -118,13 +151,15 @@ static void add_queues(struct shard *s, void *arg)
     for (unsigned i = 0; i < HTTP_SLICE; i++) {
         survey->more = m && queue_machine_next(m, &survey->cursor, &stat);
         if (!survey->more) return;
-        survey->bytes[MESSAGES] += stat.memory_bytes;
-        survey->bytes[QUEUES] += stat.held_bytes > stat.memory_bytes ? stat.held_bytes - stat.memory_bytes : 0;
+        uint64_t bodies = share_of(stat.memory_bytes, shard_unsaved_bytes(s, survey->group), survey->body_bytes);
+        uint64_t index = stat.held_bytes - u64_min(stat.held_bytes, stat.memory_bytes);
+        survey->bytes[MESSAGES] += bodies;
+        survey->bytes[QUEUES] += index;
         const struct queue_record *queue = topology_queue_by_id(broker_topology(shard_broker(s)), stat.id);
         if (!queue) continue;
-        add_to(&survey->vhosts, queue->vhost, stat.held_bytes, 0, 0);
+        add_to(&survey->vhosts, queue->vhost, bodies + index, 0, 0);
         /* The name of a direct reply-to queue lets anybody send replies. */
-        json_t *row = topology_is_reply_queue(queue->name) ? NULL : rank(survey->queues, queue->name, stat.held_bytes);
+        json_t *row = topology_is_reply_queue(queue->name) ? NULL : rank(survey->queues, queue->name, bodies + index);
         if (!row) continue;
         json_put(row, "vhost", json_slice(queue->vhost));
         json_put(row, "messages_ready", json_number(stat.ready));
@@ -165,7 +200,7 @@ static void walk(struct shard *s, void (*add_some)(struct shard *s, void *arg), 
     while (survey->more);
 }
 
-/* Queues and consumers can share one copy of a message, so the estimates are scaled down if they exceed the total. */
+/* A queue, its publisher and its consumers can share one copy of a message, so the estimates are scaled down if they exceed the total. */
 static json_t *purposes_json(const struct survey *survey, uint64_t resident)
 {
     json_t *purposes = json_object();
@@ -201,8 +236,12 @@ json_t *memory_survey_here(struct http *h)
     const struct node_settings *settings = node_settings(node);
     struct survey survey = {.connections = json_array(), .queues = json_array()};
     each_connection(h, HTTP_SLICE, add_connection, NULL, &survey);
-    for (survey.group = 1; survey.group < settings->placement.group_count; survey.group++)
-        walk(node_shard(node, (uint16_t)(survey.group % settings->shard_count)), add_queues, &survey);
+    for (survey.group = 1; survey.group < settings->placement.group_count; survey.group++) {
+        struct shard *s = node_shard(node, (uint16_t)(survey.group % settings->shard_count));
+        survey.body_bytes = 0;
+        walk(s, sum_bodies, &survey);
+        walk(s, add_queues, &survey);
+    }
     walk(node_shard(node, 0), add_vhosts, &survey);
     walk(node_shard(node, 0), add_creators, &survey);
     uint64_t resident = process_resident_bytes();

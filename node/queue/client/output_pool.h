@@ -6,6 +6,7 @@
 #define WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
 
 #include "base/blob.h"
+#include "base/list.h"
 #include "base/map.h"
 
 enum { OUTPUT_COPIED_MAX = 64 << 10 }; /* Every protocol keeps a body with more bytes in the pool. */
@@ -15,7 +16,16 @@ enum output_source { OUTPUT_READ, OUTPUT_RETAINED, OUTPUT_QUEUE, OUTPUT_SOURCES 
 
 struct output_pool {
     struct map_u64 by_hash;
-    uint64_t bytes[OUTPUT_SOURCES];
+    uint64_t bytes[OUTPUT_SOURCES]; /* in memory */
+    uint64_t held_bytes;            /* of all accounts */
+    struct output_spill *spill;     /* See output_spill.h. It may be NULL. */
+    struct pooled_body *writing;
+    bool has_spill_failed;
+    struct resident_bodies {
+        struct list bodies; /* The oldest come first. */
+        uint64_t keep_bytes;
+        uint64_t tick, retry_tick, calm_tick;
+    } resident[OUTPUT_SOURCES];
     size_t references;
     size_t senders;           /* connections that are in the middle of a body */
     size_t reader_high_water; /* bytes of output for each connection that reads stored messages */
@@ -34,7 +44,7 @@ struct output_account {
 struct output_hold {
     struct pooled_body *body;
     struct output_account *account;
-    struct slice bytes;
+    size_t offset, size;
     bool is_sending;
 };
 
@@ -49,7 +59,11 @@ struct output_hold output_hold_create(struct output_account *account, enum outpu
 struct output_hold output_hold_split(struct output_hold *hold, size_t size);
 /* Releases and zeroes a hold. It may be repeated. */
 void output_hold_release(struct output_hold *hold);
-/* Returns the blob with the bytes, or NULL for a zeroed hold. */
+/* Returns the bytes, of which a zeroed hold has none. Do not keep them or their blob: a body can move between two turns. */
+struct slice output_hold_bytes(const struct output_hold *hold);
+/* Call it after reading some of them. If the body is in a file, they leave the memory again. */
+void output_hold_evict(const struct output_hold *hold);
+/* Returns the blob with the bytes, or NULL for a zeroed hold and for a body in a file. */
 struct blob *output_hold_blob(const struct output_hold *hold);
 /* Returns how many bytes to copy for the socket at a time. The more connections are sending, the fewer they are. */
 size_t output_hold_piece_bytes(struct output_hold *hold);

@@ -1,4 +1,5 @@
 /* Contents of messages as bytes; chunks: runs of commands with consecutive numbers. */
+#include "node/queue/machine/chunk_tail.h"
 #include "node/queue/machine/command.h"
 
 /* --- contents --- */
@@ -135,6 +136,17 @@ struct blob *chunk_writer_finish(struct chunk_writer *w, uint64_t received)
     struct blob *blob = blob_copy(w->bytes.data, w->bytes.size);
     enum { KEPT_BYTES_MAX = 2 << 20 }; /* A large message for many groups passes through the writer of each. */
     if (w->bytes.size > KEPT_BYTES_MAX) buf_close(&w->bytes);
+    buf_clear(&w->bytes);
+    w->count = 0;
+    return blob;
+}
+
+struct blob *chunk_writer_finish_with(struct chunk_writer *w, uint64_t received, struct slice tail)
+{
+    struct blob *blob = blob_create(w->bytes.size + tail.size);
+    finish_header(w, blob->size, received);
+    memcpy(blob->data, w->bytes.data, w->bytes.size);
+    memcpy(blob->data + w->bytes.size, tail.data, tail.size);
     buf_clear(&w->bytes);
     w->count = 0;
     return blob;

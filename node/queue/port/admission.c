@@ -1,5 +1,7 @@
-/* Holds a port's chunks back until their disk space is reserved (disk_credit.h). A held chunk has never been sent. */
+/* Holds a port's chunks back until their disk space is reserved (disk_credit.h), and the copies of a large message
+ * until it is their turn (fanout.h). A held chunk has never been sent. */
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/port_internal.h"
 
 enum {
@@ -13,6 +15,8 @@ enum {
 struct held_chunk {
     struct list link;
     struct sent_chunk chunk;
+    struct fanout_copy *copy; /* If set, the chunk has no blob yet. */
+    uint64_t bytes;
 };
 
 static struct held_chunk *first_held(const struct port *p)
@@ -25,8 +29,9 @@ static struct sent_chunk take_first(struct port *p)
     struct held_chunk *held = first_held(p);
     struct sent_chunk chunk = held->chunk;
     list_remove(&held->link);
+    port_count_bytes(p, -(int64_t)held->bytes);
+    fanout_copy_destroy(held->copy);
     mem_free(held);
-    port_count_bytes(p, -(int64_t)chunk.blob->size);
     if (list_empty(&p->admission.held)) list_remove(&p->admission.link);
     return chunk;
 }
@@ -53,24 +58,79 @@ bool admission_awaits_space(const struct port *p)
     return first_held(p) && !p->sent_count && broker_group_is_led(p->broker, p->group);
 }
 
+static void hold(struct port *p, struct sent_chunk chunk, struct fanout_copy *copy)
+{
+    struct port_admission *a = &p->admission;
+    if (list_empty(&a->held)) {
+        a->since_ms = p->broker->now_ms;
+        a->awaits_turn = copy != NULL;
+        list_append(&p->broker->ports->awaiting_space, &a->link);
+    }
+    struct held_chunk *held = mem_alloc(sizeof *held);
+    *held =
+        (struct held_chunk){.chunk = chunk, .copy = copy, .bytes = copy ? fanout_copy_bytes(copy) : chunk.blob->size};
+    list_append(&a->held, &held->link);
+    port_count_bytes(p, (int64_t)held->bytes);
+}
+
+static void try_again(struct broker *b)
+{
+    b->ports->credit_version = UINT64_MAX;
+}
+
 void admission_add(struct port *p, struct blob *blob)
 {
     struct port_admission *a = &p->admission;
     struct sent_chunk chunk = {blob, p->last_number, a->cost ? a->cost + (uint64_t)DISK_COST_WRITES * blob->size : 0};
     a->cost = 0;
-    if (list_empty(&a->held)) {
-        if (charge(p, chunk.disk_cost)) {
-            admit(p, chunk);
-            return;
+    if (list_empty(&a->held) && charge(p, chunk.disk_cost)) admit(p, chunk);
+    else hold(p, chunk, NULL);
+}
+
+void admission_add_copy(struct port *p, struct fanout_copy *copy)
+{
+    uint64_t cost = p->admission.cost + DISK_COST_WRITES * fanout_copy_bytes(copy);
+    p->admission.cost = 0;
+    hold(p, (struct sent_chunk){.last = ++p->last_number, .disk_cost = cost, .is_copy = true}, copy);
+    try_again(p->broker);
+}
+
+void admission_release(struct port *p, const struct sent_chunk *chunk)
+{
+    disk_credit_settle(p->broker, chunk->disk_cost);
+    if (!chunk->is_copy) return;
+    p->broker->ports->fanout.group_bytes[p->group] -= chunk->blob->size;
+    try_again(p->broker);
+}
+
+uint64_t admission_resident_bytes(const struct broker_connection *c)
+{
+    uint64_t bytes = c->unanswered_bytes;
+    if (bytes <= c->broker->ports->fanout.small_bytes) return bytes;
+    LIST_FOR(&c->broker->ports->awaiting_space, link) {
+        const struct port *p = LIST_ITEM(link, struct port, admission.link);
+        if (!p->channel || p->channel->connection != c) continue;
+        LIST_FOR(&p->admission.held, each) {
+            const struct held_chunk *held = LIST_ITEM(each, struct held_chunk, link);
+            if (held->copy) bytes -= held->bytes - fanout_copy_resident_bytes(held->copy);
         }
-        a->since_ms = p->broker->now_ms;
-        list_append(&p->broker->ports->awaiting_space, &a->link);
     }
-    struct held_chunk *held = mem_alloc(sizeof *held);
-    held->chunk = chunk;
-    list_init(&held->link);
-    list_append(&a->held, &held->link);
-    port_count_bytes(p, blob->size);
+    return bytes;
+}
+
+/* Returns true if the first held chunk has got all that it waits for. */
+static bool reserve_first(struct port *p)
+{
+    struct held_chunk *held = first_held(p);
+    if (p->admission.awaits_turn) p->admission.since_ms = p->broker->now_ms;
+    /* A copy that follows an ack must not take the turn, because that ack may be behind another copy. */
+    p->admission.awaits_turn =
+        held->copy && (key_order_holds(p, held->chunk.last) || !fanout_has_room(p->broker, p->group));
+    if (p->admission.awaits_turn || !charge(p, held->chunk.disk_cost)) return false;
+    if (!held->copy) return true;
+    held->chunk.blob = fanout_copy_encode(held->copy);
+    p->broker->ports->fanout.group_bytes[p->group] += held->chunk.blob->size;
+    return true;
 }
 
 bool admission_has_work(const struct broker *b)
@@ -86,7 +146,7 @@ void admission_turn(struct broker *b)
     b->ports->credit_version = disk_credit_version(b);
     for (struct list *before = waiting; before->next != waiting;) {
         struct port *p = LIST_ITEM(before->next, struct port, admission.link);
-        if (!charge(p, first_held(p)->chunk.disk_cost)) {
+        if (!reserve_first(p)) {
             before = before->next;
             continue;
         }
@@ -124,11 +184,16 @@ static bool may_abandon(const struct port *p)
            (p->attended || ports->sent_bytes - ports->unanswered_bytes > LEFT_BEHIND_MAX);
 }
 
+static bool has_lacked_space(const struct port *p, uint64_t for_ms)
+{
+    return !p->admission.awaits_turn && p->broker->now_ms - p->admission.since_ms >= for_ms;
+}
+
 static struct port *find_wait(const struct broker *b, bool (*matches)(const struct port *p), uint64_t ms)
 {
     LIST_FOR(&b->ports->awaiting_space, link) {
         struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (b->now_ms - p->admission.since_ms >= ms && matches(p)) return p;
+        if (has_lacked_space(p, ms) && matches(p)) return p;
     }
     return NULL;
 }
@@ -138,8 +203,7 @@ bool admission_holds_long(const struct broker_connection *c)
     if (c->unanswered_bytes <= LARGE_BYTES) return false;
     LIST_FOR(&c->broker->ports->awaiting_space, link) {
         const struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (p->channel && p->channel->connection == c && c->broker->now_ms - p->admission.since_ms >= LONG_WAIT_MS)
-            return true;
+        if (p->channel && p->channel->connection == c && has_lacked_space(p, LONG_WAIT_MS)) return true;
     }
     return false;
 }
@@ -153,6 +217,7 @@ uint8_t admission_blocking_node(const struct broker *b)
 void admission_tick(struct broker *b)
 {
     struct port *p;
+    try_again(b); /* A group with copies in flight may have fallen silent. */
     while ((p = find_wait(b, may_abandon, LONG_WAIT_MS))) abandon(p);
     if ((p = find_wait(b, admission_awaits_space, WARNING_MS)))
         admission_warn(b, p->group, first_held(p)->chunk.disk_cost);

@@ -218,6 +218,7 @@ static bool backend_leave(void *self)
 struct publishing {
     struct backend_channel *channel;
     uint64_t tag;
+    struct part body; /* See fanout_copy_create(). */
 };
 
 static bool publish_in_place(struct port *p, uint8_t flags, const struct publish *m, const struct publish_share *share,
@@ -263,6 +264,13 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (share->marks && share->marks->key.data) key_order_before_publish(p);
+    if (!share->only && m->content.body.size > p->broker->ports->fanout.small_bytes) {
+        port_send_now(p);
+        charge_share(p, m, share);
+        admission_add_copy(p, fanout_copy_create(p, flags, m, share, &publishing->body));
+        if (publishing->tag) port_tag(p, publishing->tag);
+        return;
+    }
     bool may_be_in_place = m->space && share->only && !share->of_log;
     if (may_be_in_place) port_send_now(p);
     charge_share(p, m, share);

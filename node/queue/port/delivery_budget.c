@@ -2,7 +2,7 @@
 
 #include "base/memory_budget.h"
 #include "base/u64.h"
-#include "node/queue/client/output_pool.h"
+#include "node/queue/client/output_spill.h"
 #include "node/queue/machine/get_limit.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
@@ -40,6 +40,7 @@ struct delivery_window {
     uint32_t needed;             /* while it waits for the memory of a large message */
     unsigned extra_budgets;      /* that this message may use */
     uint64_t pooled, pooled_from; /* unread bytes in the pool, while the port's `received_bytes` is the second */
+    unsigned rank;                /* in the line, where the highest comes first */
     bool is_for_one_message;     /* It has got that memory. */
     uint64_t charged;            /* to the budget */
     uint64_t used_from, used_ms; /* the port's `received_bytes` when it last used up or changed its window */
@@ -239,6 +240,19 @@ static bool is_modest(const struct delivery_window *w)
     return w->needed <= budget_of(w)->bytes_max / MODEST_PART;
 }
 
+/* It has stopped, or it moves only as fast as the messages of stuck clients are written to files. */
+static bool is_line_slow(const struct broker *b)
+{
+    return b->now_ms >= b->ports->delivery_budget->moved_ms + IDLE_MS ||
+           output_pool_is_spilling(read_budget_pool(b), OUTPUT_QUEUE);
+}
+
+/* A client that has sent basic.get is waiting for the reply, so it is less likely to be stuck than a consumer. */
+static unsigned rank_of(unsigned extra_budgets, bool is_get)
+{
+    return 2 * extra_budgets + is_get;
+}
+
 static void wait_in_line(struct delivery_window *w, uint32_t bytes)
 {
     struct list *waiting = &budget_of(w)->waiting, *behind = waiting;
@@ -246,9 +260,11 @@ static void wait_in_line(struct delivery_window *w, uint32_t bytes)
     if (!list_empty(&w->waiting_link)) return;
     w->extra_budgets = is_modest(w);
     /* While the line moves, new clients are not passed. */
-    w->extra_budgets += w->port->broker->now_ms >= w->budget->moved_ms + IDLE_MS && is_working(w);
+    bool may_pass = is_line_slow(w->port->broker);
+    w->extra_budgets += may_pass && is_working(w);
+    w->rank = rank_of(w->extra_budgets, may_pass && w->get);
     while (behind->previous != waiting &&
-           LIST_ITEM(behind->previous, struct delivery_window, waiting_link)->extra_budgets < w->extra_budgets)
+           LIST_ITEM(behind->previous, struct delivery_window, waiting_link)->rank < w->rank)
         behind = behind->previous;
     list_insert_before(behind, &w->waiting_link);
 }
@@ -338,10 +354,10 @@ static void pause_stuck(struct delivery_budget *budget)
 /* Clients that read pass those that may be stuck, once the line has stopped. */
 static void promote_working(struct broker *b, struct delivery_budget *budget)
 {
-    if (b->now_ms < budget->moved_ms + IDLE_MS) return;
+    if (!is_line_slow(b)) return;
     LIST_FOR_SAFE(&budget->waiting, link) {
         struct delivery_window *w = LIST_ITEM(link, struct delivery_window, waiting_link);
-        if (w->extra_budgets > is_modest(w) || !is_working(w)) continue;
+        if (w->rank >= rank_of(is_modest(w) + is_working(w), w->get)) continue;
         list_remove(link);
         wait_in_line(w, w->needed);
     }
@@ -357,6 +373,8 @@ void delivery_budget_tick(struct broker *b)
     struct delivery_budget *budget = b->ports->delivery_budget;
     promote_working(b, budget);
     serve_waiting(budget);
+    unsigned kept_budgets = list_empty(&budget->waiting) ? LARGE_BUDGETS + 2 : 1;
+    output_pool_spill(read_budget_pool(b), OUTPUT_QUEUE, kept_budgets * budget->bytes_max);
     pause_stuck(budget);
     if (used_bytes(budget) < budget->bytes_max / 2 || !has_windows(b)) return;
     LIST_FOR(&budget->charged, link) {

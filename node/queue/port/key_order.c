@@ -60,6 +60,7 @@ static void release_up_to(struct port *p, uint64_t settlement)
         struct port *waiter = wait->port;
         if (wait->settlement > settlement) return;
         destroy(wait);
+        if (waiter->admission.awaits_turn) waiter->broker->ports->credit_version = UINT64_MAX;
         pace_resume(waiter);
     }
 }

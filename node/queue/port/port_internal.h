@@ -9,6 +9,7 @@
 #include "node/queue/machine/team.h"
 #include "node/queue/port/connections.h"
 #include "node/queue/port/events.h"
+#include "node/queue/port/fanout.h"
 #include "node/queue/port/pace.h"
 #include "node/queue/port/port.h"
 #include "node/queue/port/reach.h"
@@ -35,6 +36,7 @@ struct sent_chunk {
     struct blob *blob;
     uint64_t last; /* number of its last command */
     uint64_t disk_cost;
+    bool is_copy; /* It counts in struct fanout. */
 };
 
 /* admission.c */
@@ -44,6 +46,7 @@ struct port_admission {
     struct list link;     /* ports.awaiting_space, while it holds any */
     uint64_t last_number; /* of the last command that is not held */
     uint64_t since_ms;    /* when the first held chunk began to wait */
+    bool awaits_turn;     /* That chunk waits for other copies (fanout.h), and not for disk space. */
 };
 struct port_tag {
     uint64_t number;
@@ -396,6 +399,7 @@ struct ports {
     struct auth *auth;
     struct guesses *guesses;
     struct census census;
+    struct fanout fanout;
     struct disk_credit *disk_credit;
     uint64_t chunk_cost_max;                   /* A chunk is admitted whole, so it shrinks with the grants. */
     struct list awaiting_space;                /* admission.c: ports */
@@ -428,6 +432,10 @@ void orphans_tick(struct broker *b);
 /* --- admission.c --- */
 void admission_add(struct port *p, struct blob *chunk); /* moves; its last command is the port's last */
 void admission_close(struct port *p);                   /* drops the held chunks */
+/* Makes `copy` the port's next command, and takes it over. It is not encoded before admission_turn(). */
+void admission_add_copy(struct port *p, struct fanout_copy *copy);
+/* Returns the reservations of a chunk that has been applied or dropped. */
+void admission_release(struct port *p, const struct sent_chunk *chunk);
 bool admission_awaits_space(
     const struct port *p); /* Nothing else keeps its commands waiting, so they do not time out. */
 void admission_turn(struct broker *b);

@@ -1,7 +1,6 @@
 /* What a port wrote and its group has not applied: kept in a ring, so that it can go again. It counts for the client's
  * connection, which is not read while it has too much of it, and for the shard, whose bound its clients share. */
 #include "base/circular.h"
-#include "node/queue/port/disk_credit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/uncommitted.h"
@@ -52,7 +51,7 @@ void port_sent_applied(struct port *p, uint64_t number)
     bool waited = p->sent_count > 0;
     while (p->sent_count && p->sent[p->sent_head].last <= number) {
         struct blob *chunk = p->sent[p->sent_head].blob;
-        disk_credit_settle(p->broker, p->sent[p->sent_head].disk_cost);
+        admission_release(p, &p->sent[p->sent_head]);
         p->sent_head = (p->sent_head + 1) & (p->sent_capacity - 1);
         p->sent_count--;
         pace_answered(p, chunk->size);
@@ -70,7 +69,7 @@ void port_sent_close(struct port *p)
     pace_forget(p);
     admission_close(p);
     for (size_t i = 0; i < p->sent_count; i++)
-        disk_credit_settle(p->broker, p->sent[(p->sent_head + i) & (p->sent_capacity - 1)].disk_cost);
+        admission_release(p, &p->sent[(p->sent_head + i) & (p->sent_capacity - 1)]);
     if (p->sent_count) reach_waits_no_more(p->broker, p->group);
     port_count_bytes(p, -(int64_t)p->sent_bytes);
     for (; p->sent_count; p->sent_count--) {

@@ -19,6 +19,7 @@ void ports_open(struct broker *b)
     for (uint32_t g = 0; g < b->params.group_count; g++) list_init(&ports->of_group[g]);
     ports->reach = mem_zalloc(b->params.group_count * sizeof *ports->reach);
     pace_open(b);
+    fanout_open(b);
     disk_credit_open(b);
     list_init(&ports->awaiting_space);
     census_init(&ports->census);
@@ -57,6 +58,7 @@ void ports_close(struct broker *b)
     census_close(&ports->census);
     quota_close(b);
     pace_close(b);
+    fanout_close(b);
     disk_credit_close(b);
     mem_free(ports->reach);
     mem_free(ports->of_group);

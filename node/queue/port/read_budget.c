@@ -1,6 +1,7 @@
 #include "node/queue/port/read_budget.h"
 
 #include "base/memory_budget.h"
+#include "node/queue/client/output_spill.h"
 #include "node/queue/client/protocol.h"
 #include "node/queue/content/range_limit.h"
 #include "node/queue/port/port_internal.h"
@@ -341,6 +342,8 @@ static void flush(struct broker *b, struct read_budget *budget)
     }
     drop_oldest_ranges(b, budget);
     if (budget->has_working && has_spare_room(budget)) serve_working(budget);
+    while (budget->has_working && has_room(budget) && output_pool_is_spilling(budget->pool, budget->source))
+        serve_working(budget);
     const struct broker_connection *oldest = oldest_request(budget);
     LIST_FOR_SAFE(&budget->waiting, link) {
         struct read_hold *hold = LIST_ITEM(link, struct read_hold, link);
@@ -395,10 +398,16 @@ static void watch_readers(struct broker *b, struct read_budget *budget, bool may
         hold->is_working = read_budget_is_working(hold->connection);
         budget->has_working |= hold->is_working;
     }
+    may_close &= !output_pool_can_spill(budget->pool);
     LIST_FOR_SAFE(&b->ports->connections, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, link);
         if (c->session && c->session->account.bytes[budget->source] && is_stuck(c) && may_close) close_connection(c);
     }
+}
+
+static bool is_wanted(const struct read_budget *budget)
+{
+    return budget->has_refused_reply || !list_empty(&budget->waiting);
 }
 
 static void tick(struct broker *b, struct read_budget *budget)
@@ -411,7 +420,7 @@ static void tick(struct broker *b, struct read_budget *budget)
         destroy_hold(hold);
     }
     flush(b, budget);
-    bool is_needed = budget->has_refused_reply || !list_empty(&budget->waiting);
+    bool is_needed = is_wanted(budget);
     budget->has_refused_reply = false;
     if (is_needed) drop_idle_results(b, budget);
     watch_readers(b, budget, is_needed && !has_room(budget));
@@ -432,6 +441,9 @@ void read_budget_flush(struct broker *b)
 
 void read_budget_tick(struct broker *b)
 {
+    for (struct read_budget *budget = b->ports->read_budgets; budget < b->ports->read_budgets + BUDGETS; budget++)
+        output_pool_spill(budget->pool, budget->source,
+                          is_wanted(budget) ? budget->bytes_max / 4 : 4 * budget->bytes_max);
     visit_used(b, tick);
 }
 

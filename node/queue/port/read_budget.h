@@ -2,7 +2,8 @@
  *
  * The size of a large result is known only when it arrives. If it does not fit, its owner drops it, and asks again when
  * room has been reserved. Its bodies then move to the shard's pool (node/queue/client/output_pool.h), where equal ones
- * count once. While others need room, consumers drop their results, and connections that do not read are closed.
+ * count once. While others need room, consumers drop their results, and unread bodies move to files. If that is not
+ * possible, connections that do not read are closed.
  *
  * Reads of small messages never wait. The more readers there are, the less output each gets, and the oldest ranges are
  * dropped to make room for new ones.

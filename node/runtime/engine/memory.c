@@ -2,6 +2,7 @@
 #include "base/memory_budget.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/port/delivery_budget.h"
+#include "node/queue/port/fanout.h"
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/engine/engine_internal.h"
 
@@ -17,6 +18,7 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
     uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
     e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;
+    fanout_set_watermark(e->broker, bytes);
     read_budget_set_watermark(e->broker, bytes);
     delivery_budget_set_watermark(e->broker, bytes);
 }

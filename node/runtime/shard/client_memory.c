@@ -8,6 +8,7 @@
 #include "node/queue/port/uncommitted.h"
 #include "node/runtime/shard/input_pool.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "replication/log/log.h"
 #include "router/vhost_quota.h"
 
 enum {
@@ -121,6 +122,11 @@ static struct shard_clients *clients_of(struct shard *s)
 struct object_budget *shard_object_budget(struct shard *s)
 {
     return &clients_of(s)->objects;
+}
+
+uint64_t shard_unsaved_bytes(struct shard *s, uint32_t group)
+{
+    return log_group_bytes(engine_log(s->engine), group);
 }
 
 /* --- Large messages --- */

@@ -39,6 +39,8 @@ const struct object_totals *client_budgets_totals(const struct client_budgets *b
 unsigned client_budgets_waiting(const struct client_budgets *b);
 /* Returns the budget for the accounts of this shard. */
 struct object_budget *shard_object_budget(struct shard *s);
+/* Returns the bytes that one of the shard's Raft groups has logged since its last checkpoint. */
+uint64_t shard_unsaved_bytes(struct shard *s, uint32_t group);
 
 /* `m` must be zeroed, and stay in place until it is closed. */
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,

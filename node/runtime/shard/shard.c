@@ -3,6 +3,7 @@
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "node/runtime/shard/spill_files.h"
 
 #include "node/queue/machine/queue_machine.h"
 #include "node/runtime/shard/audit.h"
@@ -94,6 +95,7 @@ static int open_engine(struct shard *s, uint32_t epoch, struct err *err)
     int code = engine_open(s->engine, err);
     s->membership.floors = NULL;
     if (!code && s->id == 0) archive_lanes_open(&s->archive_lanes, &s->loop, shard_standby(s));
+    if (!code) s->spill_files = spill_files_open(s);
     if (!code) shard_audit_start(s);
     return code;
 }
@@ -146,6 +148,7 @@ static void close_handles(struct shard *s)
     executor_uv_close(s->read_executor);
     executor_uv_close(s->run_executor);
     archive_lanes_close(&s->archive_lanes);
+    spill_files_close(s->spill_files);
     shard_scrub_close(s);
     outside_answers_end(s->outside_answers);
     wake_end(&s->wake, NULL);

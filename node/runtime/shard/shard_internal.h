@@ -138,6 +138,7 @@ struct shard {
     atomic_bool alarm_hurried; /* ... unless a log has found no room */
     struct reserve reserve;
     struct freeing freeing;
+    struct spill_files *spill_files;
     struct thrift thrift;
     struct shed shed;
     uint8_t alarms[64]; /* by node */

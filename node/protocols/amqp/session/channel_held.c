@@ -32,10 +32,8 @@ void channel_hold(struct channel *ch, const struct session_delivery *d)
     uint8_t *at = h->bytes;
     h->delivery = *d;
     h->large_body = conn_is_large(c->body) ? conn_hold_body(&ch->session->conn, d, c->body) : (struct output_hold){0};
-    h->delivery.blob = output_hold_blob(&h->large_body);
     h->delivery.content = (struct content){slice_copy_to(&at, c->exchange), slice_copy_to(&at, c->routing_key),
                                            slice_copy_to(&at, c->properties), slice_copy_to(&at, copied)};
-    if (h->large_body.body) h->delivery.content.body = h->large_body.bytes;
     list_append(&ch->held, &h->link);
 }
 
@@ -50,6 +48,8 @@ void channel_held_show(struct channel *ch)
 {
     while (ch->state == CHANNEL_OPEN && !list_empty(&ch->held) && !is_full(ch)) {
         struct held_delivery *h = LIST_ITEM(ch->held.next, struct held_delivery, link);
+        h->delivery.blob = output_hold_blob(&h->large_body);
+        if (h->large_body.body) h->delivery.content.body = output_hold_bytes(&h->large_body);
         channel_deliver(ch, channel_consumer_by_id(ch, h->delivery.consumer), &h->delivery);
         drop(h);
     }

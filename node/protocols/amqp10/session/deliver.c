@@ -21,7 +21,7 @@ bool amqp10_session_can_send(const struct amqp10_session *s)
 
 static size_t unsent_bytes(const struct transmission *t)
 {
-    return t->rest.size + t->tail.bytes.size;
+    return t->rest.size + t->tail.size;
 }
 
 static void send_frame(struct transmission *t)

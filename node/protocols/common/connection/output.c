@@ -10,7 +10,7 @@ struct large_output {
     struct list link;
     struct fifo frames;
     struct output_hold hold; /* It may be empty. */
-    struct slice body;       /* The unsent part of it, which follows the frames. */
+    size_t unsent_bytes;     /* at its end; they follow the frames */
     uint16_t channel;
 };
 
@@ -29,7 +29,7 @@ static void next_piece(struct conn *c)
     while (c->large_bytes && c->front.size < piece / 2) {
         struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
         struct slice frames = fifo_rest(&large->frames);
-        size_t size = u64_min(frames.size ? frames.size : large->body.size, piece - c->front.size);
+        size_t size = u64_min(frames.size ? frames.size : large->unsent_bytes, piece - c->front.size);
         if (size < frames.size && large->frames.bytes.size <= UNDIVIDED_BYTES_MAX) { /* They need no copy. */
             if (c->front.size) return;
             buf_close(&c->front);
@@ -40,12 +40,15 @@ static void next_piece(struct conn *c)
             buf_put(&c->front, frames.data, size);
             large->frames.taken += size;
         } else {
-            if (!conn_protocol_of(c)->put_body) buf_put(&c->front, large->body.data, size);
-            else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, large->body, piece);
-            large->body = slice_of(large->body.data + size, large->body.size - size);
+            struct slice body = output_hold_bytes(&large->hold);
+            body = slice_of(body.data + body.size - large->unsent_bytes, large->unsent_bytes);
+            if (!conn_protocol_of(c)->put_body) buf_put(&c->front, body.data, size);
+            else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, body, piece);
+            large->unsent_bytes -= size;
+            output_hold_evict(&large->hold);
         }
         c->large_bytes -= size;
-        if (!fifo_rest(&large->frames).size && !large->body.size) destroy_large(large);
+        if (!fifo_rest(&large->frames).size && !large->unsent_bytes) destroy_large(large);
     }
 }
 
@@ -124,8 +127,8 @@ struct output_hold conn_hold_body(struct conn *c, const struct session_delivery 
 void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body)
 {
     struct large_output *large = mem_alloc(sizeof *large);
-    *large = (struct large_output){.hold = body, .body = body.bytes, .channel = channel};
-    c->large_bytes += c->output.size + body.bytes.size;
+    *large = (struct large_output){.hold = body, .unsent_bytes = body.size, .channel = channel};
+    c->large_bytes += c->output.size + body.size;
     if (c->output.size < c->output.capacity / 4) {
         buf_set(&large->frames.bytes, buf_slice(&c->output));
         buf_close(&c->output);
@@ -138,7 +141,7 @@ void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body)
 
 void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer)
 {
-    if (c->websocket) websocket_wrap_start(c->websocket, &c->output, start, body.bytes, trailer.size);
+    if (c->websocket) websocket_wrap_start(c->websocket, &c->output, start, output_hold_bytes(&body), trailer.size);
     conn_put_body(c, 0, body);
     buf_put_slice(&c->output, trailer);
     c->sent_frames++;

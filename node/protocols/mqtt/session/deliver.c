@@ -59,12 +59,12 @@ static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, c
     *g = (struct gated_packet){.large_body = body, .sent = sent, .awaits_commit = awaits_commit};
     (body.body ? mqtt_put_publish_head : mqtt_put_publish)(&g->bytes, s->version, m, f ? f->id : 0);
     list_append(&s->sending.gated, &g->link);
-    s->sending.gated_bytes += g->bytes.size + body.bytes.size;
+    s->sending.gated_bytes += g->bytes.size + body.size;
 }
 
 static void free_gated(struct mqtt_session *s, struct gated_packet *g)
 {
-    s->sending.gated_bytes -= g->bytes.size + g->large_body.bytes.size;
+    s->sending.gated_bytes -= g->bytes.size + g->large_body.size;
     list_remove(&g->link);
     buf_close(&g->bytes);
     mem_free(g);
@@ -173,12 +173,10 @@ void mqtt_deliver(struct session *session, uint16_t channel, const struct sessio
         w->large_body = conn_hold_body(&s->conn, d, d->content.body);
         w->delivery.content.body.size = 0;
     }
-    w->delivery.blob = output_hold_blob(&w->large_body);
     content_encode(&w->bytes, &w->delivery.content);
     CHECK(content_decode(buf_slice(&w->bytes), &w->delivery.content));
-    if (w->large_body.body) w->delivery.content.body = w->large_body.bytes;
     list_append(&s->sending.waiting, &w->link);
-    s->sending.waiting_bytes += w->bytes.size + w->large_body.bytes.size;
+    s->sending.waiting_bytes += w->bytes.size + w->large_body.size;
 }
 
 bool mqtt_is_holding(const struct session *session, uint16_t channel)
@@ -188,7 +186,7 @@ bool mqtt_is_holding(const struct session *session, uint16_t channel)
 
 static void free_waiting(struct mqtt_session *s, struct waiting_delivery *w)
 {
-    s->sending.waiting_bytes -= w->bytes.size + w->large_body.bytes.size;
+    s->sending.waiting_bytes -= w->bytes.size + w->large_body.size;
     list_remove(&w->link);
     buf_close(&w->bytes);
     output_hold_release(&w->large_body);
@@ -210,6 +208,8 @@ static void dispatch_waiting(struct mqtt_session *s)
     LIST_FOR_SAFE(&s->sending.waiting, link) {
         struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
         struct session_delivery d = w->delivery;
+        d.blob = output_hold_blob(&w->large_body);
+        if (w->large_body.body) d.content.body = output_hold_bytes(&w->large_body);
         uint64_t waited_ms = s->conn.now_ms > w->since_ms ? s->conn.now_ms - w->since_ms : 0;
         bool has_expired = d.expires && waited_ms > d.ready_left;
         if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;

@@ -1,0 +1,47 @@
+/* A large message for several Raft groups needs a chunk for each, and each chunk takes as much memory again on every
+ * replica. So the groups take turns: a copy waits in its port with a reference to the one body, and becomes a chunk when
+ * the shard's earlier copies have been applied (admission.c). The port's later commands wait behind it.
+ *
+ * Thread: the shard's. Nothing here can fail. */
+#ifndef WARREN_NODE_QUEUE_PORT_FANOUT_H
+#define WARREN_NODE_QUEUE_PORT_FANOUT_H
+
+#include "node/queue/port/publish.h"
+
+struct broker;
+struct broker_connection;
+struct fanout_copy;
+struct port;
+
+struct fanout {
+    uint64_t small_bytes;  /* A body of up to this size is copied at once. */
+    uint64_t bytes_max;    /* of the copies in flight; the last one may exceed it */
+    uint64_t *group_bytes; /* in flight to each Raft group */
+};
+
+void fanout_open(struct broker *b);
+void fanout_close(struct broker *b);
+/* Derives the bound from the node's memory watermark in bytes. 0 means that there is none. */
+void fanout_set_watermark(struct broker *b, uint64_t watermark);
+/* For simulations, whose messages are small: sets the first two members of the shard's struct fanout. */
+void fanout_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max);
+/* Returns true if another copy may be sent to this group now. */
+bool fanout_has_room(const struct broker *b, uint32_t group);
+
+/* Describes the port's next command. `body` must be zeroed for a message's first copy, and be passed to the others,
+ * which share its blob. It holds no reference of its own. */
+struct fanout_copy *fanout_copy_create(const struct port *p, uint8_t flags, const struct publish *m,
+                                       const struct publish_share *share, struct part *body);
+/* `copy` may be NULL. */
+void fanout_copy_destroy(struct fanout_copy *copy);
+/* Returns about the size of its chunk. */
+uint64_t fanout_copy_bytes(const struct fanout_copy *copy);
+/* Returns its share of the body's memory. */
+uint64_t fanout_copy_resident_bytes(const struct fanout_copy *copy);
+/* Returns its chunk, with one reference. */
+struct blob *fanout_copy_encode(const struct fanout_copy *copy);
+
+/* In admission.c: returns the memory of the connection's uncommitted commands, in which a shared body counts once. */
+uint64_t admission_resident_bytes(const struct broker_connection *c);
+
+#endif
