@@ -1,5 +1,6 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
 #include "node/queue/port/delivery_budget.h"
+#include "node/queue/port/fanout.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
@@ -7,10 +8,13 @@
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
 
+enum { FANOUT_EVERY = 7, FANOUT_BYTES = 8 << 10 };
+
 void swarm_bound_broker(const struct swarm *s, struct broker *b)
 {
     if (s->plan.bounds.delivery_budget_bytes) delivery_budget_set_bytes(b, s->plan.bounds.delivery_budget_bytes);
     if (s->plan.bounds.read_budget_bytes) read_budget_set_bounds(b, 0, s->plan.bounds.read_budget_bytes);
+    if (s->plan.seed % FANOUT_EVERY == 0) fanout_set_bounds(b, s->plan.body_bytes, FANOUT_BYTES);
     if (plan_has_small_steps(&s->plan)) {
         unacked_budget_of(b)->messages_max = 4;
         unacked_budget_of(b)->assured = 2;

@@ -15,6 +15,7 @@
 #define LOGIN slice_of("\0guest\0guest", 12)
 
 enum { CREDIT = 10000, REQUEST_BYTES = 1 << 20, POLL_MS = 100, TIMEOUT_MS = 10000 };
+enum { PIECE_BYTES = 4000, WRITE_BYTES = 64 << 10, FRAME_BYTES_MAX = 2 * GREEDY_MESSAGE_BYTES };
 
 static struct session *subscribe_amqp(struct greedy_client *c, const struct backend *backend)
 {
@@ -26,7 +27,7 @@ static struct session *subscribe_amqp(struct greedy_client *c, const struct back
     m.connection_start_ok.response = LOGIN;
     amqp_method_put(out, 0, &m);
     m = amqp_method_of(AMQP_CONNECTION_TUNE_OK);
-    m.connection_tune.channel_max = 1;
+    m.connection_tune.channel_max = w->session.channel_max;
     m.connection_tune.frame_max = w->session.frame_max;
     amqp_method_put(out, 0, &m);
     m = amqp_method_of(AMQP_CONNECTION_OPEN);
@@ -37,7 +38,7 @@ static struct session *subscribe_amqp(struct greedy_client *c, const struct back
     m = amqp_method_of(AMQP_BASIC_CONSUME);
     m.basic_consume.queue = slice_str(c->name);
     m.basic_consume.no_ack = c->without_acks;
-    amqp_method_put(out, 1, &m);
+    if (!c->only_connects) amqp_method_put(out, 1, &m);
     return session_create(&w->session, backend, PEER, true, w->now_ms);
 }
 
@@ -47,9 +48,10 @@ static struct session *subscribe_stomp(struct greedy_client *c, const struct bac
     struct stomp_gateway login = {0};
     struct session *session = stomp_gateway_open(&login, &w->session, backend, PEER, VHOST, w->now_ms);
     buf_put_slice(&c->socket.input, buf_slice(&login.to_session));
+    stomp_gateway_close(&login);
+    if (c->only_connects) return session;
     buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:client\n\n", c->name);
     buf_put_u8(&c->socket.input, 0);
-    stomp_gateway_close(&login);
     return session;
 }
 
@@ -66,8 +68,10 @@ static struct session *subscribe_amqp10(struct greedy_client *c, const struct ba
     struct amqp10_flow flow = {
         .incoming_window = CREDIT, .handle = amqp10_some(link.handle), .link_credit = amqp10_some(CREDIT)};
     buf_put_slice(out, buf_slice(&login.to_session));
-    amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_ATTACH, .attach = link});
-    amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_FLOW, .flow = flow});
+    if (!c->only_connects) {
+        amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_ATTACH, .attach = link});
+        amqp10_frame_put(out, 0, &(struct amqp10_performative){AMQP10_FLOW, .flow = flow});
+    }
     buf_close(&address);
     buf_close(&source);
     amqp10_gateway_close(&login);
@@ -94,19 +98,20 @@ static struct session *subscribe_mqtt(struct greedy_client *c, const struct back
                                                   .anonymous_password = "guest",
                                                   .login_timeout_ms = TIMEOUT_MS,
                                                   .connect_size_max = REQUEST_BYTES,
-                                                  .packet_size_max = REQUEST_BYTES,
+                                                  .packet_size_max = FRAME_BYTES_MAX,
                                                   .session_expiry_max_s = UINT32_MAX,
                                                   .prefetch = CREDIT,
                                                   .session_max = CREDIT};
     const struct world *w = c->socket.s->w;
     put_mqtt_packet(&c->socket.input, CONNECT, slice_of("\0\4MQTT\4\0\0\0", 10), c->name, slice_str(""));
-    put_mqtt_packet(&c->socket.input, SUBSCRIBE, slice_of("\0\1", 2), GREEDY_TOPIC, slice_str("\1"));
+    if (!c->only_connects)
+        put_mqtt_packet(&c->socket.input, SUBSCRIBE, slice_of("\0\1", 2), GREEDY_TOPIC, slice_str("\1"));
     return mqtt_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
 }
 
 static struct session *subscribe_stream(struct greedy_client *c, const struct backend *backend)
 {
-    static const struct stream_settings settings = {0};
+    static const struct stream_settings settings = {.frame_max = FRAME_BYTES_MAX};
     const struct world *w = c->socket.s->w;
     const struct stream_frame frames[] = {{.key = STREAM_PEER_PROPERTIES},
                                           {.key = STREAM_SASL_HANDSHAKE},
@@ -117,15 +122,18 @@ static struct session *subscribe_stream(struct greedy_client *c, const struct ba
                                            .stream = slice_str(GREEDY_TOPIC),
                                            .offset.type = STREAM_OFFSET_FIRST,
                                            .credit = CREDIT}};
-    for (size_t i = 0; i < sizeof frames / sizeof frames[0]; i++) stream_frame_put(&c->socket.input, &frames[i]);
+    for (size_t i = 0; i < sizeof frames / sizeof frames[0] - c->only_connects; i++)
+        stream_frame_put(&c->socket.input, &frames[i]);
     return stream_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
 }
 
 static struct session *subscribe_kafka(struct greedy_client *c, const struct backend *backend)
 {
     static const struct kafka_settings settings = {
-        .vhost = VHOST, .anonymous_user = "guest", .anonymous_password = "guest", .request_size_max = REQUEST_BYTES};
+        .vhost = VHOST, .anonymous_user = "guest", .anonymous_password = "guest", .request_size_max = FRAME_BYTES_MAX};
     const struct world *w = c->socket.s->w;
+    struct kafka_request_header header = {KAFKA_API_METADATA, 1, 1, slice_str(c->name)};
+    if (c->only_connects) kafka_request_encode(&c->socket.input, &header, &(struct kafka_metadata_request){0});
     return kafka_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
 }
 
@@ -141,10 +149,56 @@ static void poll_kafka(struct greedy_client *c)
     kafka_request_encode(&c->socket.input, &header, &fetch);
 }
 
+static void upload_amqp(struct buf *out, bool is_first, struct slice piece)
+{
+    if (is_first) {
+        struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
+        amqp_method_put(out, 1, &publish);
+        amqp_header_put(out, 1, GREEDY_MESSAGE_BYTES, slice_of("\0", 2));
+    }
+    amqp_body_put(out, 1, piece, 0);
+}
+
+static void upload_stomp(struct buf *out, bool is_first, struct slice piece)
+{
+    if (is_first) buf_printf(out, "SEND\ndestination:/topic/none\ncontent-length:%d\n\n", GREEDY_MESSAGE_BYTES);
+    buf_put_slice(out, piece);
+}
+
+static void upload_amqp10(struct buf *out, bool is_first, struct slice piece)
+{
+    struct amqp10_transfer transfer = {.more = true};
+    if (is_first) {
+        transfer.delivery_id = transfer.message_format = amqp10_some(0);
+        transfer.delivery_tag = slice_str("1");
+    }
+    amqp10_frame_put_transfer(out, 0, &transfer, piece, FRAME_BYTES_MAX);
+}
+
+static void upload_mqtt(struct buf *out, bool is_first, struct slice piece)
+{
+    enum { PUBLISH = 0x30 };
+    if (is_first) {
+        buf_put_u8(out, PUBLISH);
+        buf_put_varint(out, GREEDY_MESSAGE_BYTES);
+    }
+    buf_put_slice(out, piece);
+}
+
+/* Kafka and the stream protocol look at a frame only when it is complete. */
+static void upload_frame(struct buf *out, bool is_first, struct slice piece)
+{
+    if (is_first) buf_put_be32(out, GREEDY_MESSAGE_BYTES);
+    buf_put_slice(out, piece);
+}
+
 const struct greedy_protocol greedy_protocols[GREEDY_PROTOCOLS] = {
-    {"AMQP 0-9-1", GREEDY_QUEUE, subscribe_amqp}, {"STOMP", GREEDY_QUEUE, subscribe_stomp},
-    {"AMQP 1.0", GREEDY_QUEUE, subscribe_amqp10}, {"MQTT", GREEDY_SESSION, subscribe_mqtt},
-    {"stream", GREEDY_STREAM, subscribe_stream},  {"Kafka", GREEDY_STREAM, subscribe_kafka, poll_kafka}};
+    {"AMQP 0-9-1", GREEDY_QUEUE, subscribe_amqp, upload_amqp},
+    {"STOMP", GREEDY_QUEUE, subscribe_stomp, upload_stomp},
+    {"AMQP 1.0", GREEDY_QUEUE, subscribe_amqp10, upload_amqp10},
+    {"MQTT", GREEDY_SESSION, subscribe_mqtt, upload_mqtt},
+    {"stream", GREEDY_STREAM, subscribe_stream, upload_frame},
+    {"Kafka", GREEDY_STREAM, subscribe_kafka, upload_frame, poll_kafka}};
 
 void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard)
 {
@@ -154,19 +208,35 @@ void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct s
         *socket = (struct client_socket){.s = s, .node = shard->node->id, .shard = shard->id};
         socket->broker = broker_connection_open(engine_broker(shard->engine));
         socket->session = c->protocol->subscribe(c, broker_connection_backend(socket->broker));
+        if (c->host) client_memory_open(&c->memory, c->host, socket->session, socket->broker, false);
         client_socket_attach(socket, socket->session);
     }
-    if (c->protocol->poll && !socket->input.size && swarm_now_ms(s) % POLL_MS == 0) c->protocol->poll(c);
+    if (c->protocol->poll && !c->only_connects && !socket->input.size && swarm_now_ms(s) % POLL_MS == 0)
+        c->protocol->poll(c);
     socket->reads_from_ms = c->is_stuck ? UINT64_MAX : 0;
+    socket->writes_from_ms = !c->host || client_memory_may_read(&c->memory) ? 0 : UINT64_MAX;
+    size_t unsent = socket->input.size;
     const struct buf *output = client_socket_exchange(socket);
+    if (socket->input.size < unsent) client_memory_note_input(&c->memory, unsent - socket->input.size);
     if (!output) return;
     c->received_bytes += output->size;
     if (!client_socket_consume(socket, output->size)) greedy_client_disconnect(c);
     buf_close(&socket->output);
 }
 
+void greedy_client_upload(struct greedy_client *c)
+{
+    static const uint8_t piece[PIECE_BYTES];
+    struct buf *out = &c->socket.input;
+    while (c->socket.node && out->size < WRITE_BYTES && c->uploaded_bytes + PIECE_BYTES < GREEDY_MESSAGE_BYTES) {
+        c->protocol->upload(out, !c->uploaded_bytes, slice_of(piece, sizeof piece));
+        c->uploaded_bytes += sizeof piece;
+    }
+}
+
 void greedy_client_disconnect(struct greedy_client *c)
 {
+    client_memory_close(&c->memory);
     if (c->socket.node) client_socket_close(&c->socket);
-    c->received_bytes = 0;
+    c->received_bytes = c->uploaded_bytes = 0;
 }

@@ -1,13 +1,15 @@
 /* A consumer of any protocol that asks for all messages at once and never acknowledges. It sends its whole handshake
- * without waiting, and only counts the bytes that it reads, so it holds no memory of its own. */
+ * without waiting, and only counts the bytes that it reads, so it holds no memory of its own. It can also send a large
+ * message that it never finishes. */
 #ifndef WARREN_TESTS_SIM_SWARM_GREEDY_CLIENT_H
 #define WARREN_TESTS_SIM_SWARM_GREEDY_CLIENT_H
 
+#include "node/runtime/shard/client_memory.h"
 #include "tests/sim/swarm/socket.h"
 
 #define GREEDY_TOPIC "overload" /* the name of the stream, and the routing key in amq.topic */
 
-enum { GREEDY_VHOST = 0, GREEDY_PROTOCOLS = 6 };
+enum { GREEDY_VHOST = 0, GREEDY_PROTOCOLS = 6, GREEDY_MESSAGE_BYTES = 3 << 20 };
 
 struct greedy_client {
     const struct greedy_protocol *protocol;
@@ -15,13 +17,17 @@ struct greedy_client {
     struct client_socket socket;
     bool is_stuck; /* It does not read. */
     bool without_acks; /* It subscribes with no-ack, which is no mistake. Only for AMQP 0-9-1. */
-    uint64_t received_bytes;
+    bool only_connects; /* It does not subscribe. */
+    uint64_t received_bytes, uploaded_bytes;
+    struct shard *host; /* If set, its memory budgets apply (client_host.h). */
+    struct client_memory memory;
 };
 
 struct greedy_protocol {
     const char *name;
     enum { GREEDY_QUEUE, GREEDY_STREAM, GREEDY_SESSION } source;
     struct session *(*subscribe)(struct greedy_client *c, const struct backend *backend);
+    void (*upload)(struct buf *out, bool is_first, struct slice piece); /* of a body of GREEDY_MESSAGE_BYTES */
     void (*poll)(struct greedy_client *c); /* NULL if the broker pushes the messages */
 };
 
@@ -29,6 +35,8 @@ extern const struct greedy_protocol greedy_protocols[GREEDY_PROTOCOLS]; /* The f
 
 /* Connects to `shard` if necessary, and exchanges bytes with the session. */
 void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard);
+/* Queues more of its large message if the broker has read the rest, but never the end. */
+void greedy_client_upload(struct greedy_client *c);
 /* Breaks the connection, if there is one. */
 void greedy_client_disconnect(struct greedy_client *c);
 

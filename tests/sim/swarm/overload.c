@@ -3,11 +3,15 @@
 #include <inttypes.h>
 #include <malloc.h>
 
+#include "base/memory_budget.h"
+#include "node/formats/amqp/frame.h"
 #include "node/formats/message/table.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "replication/store/store.h"
+#include "tests/sim/swarm/client_host.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/greedy_client.h"
 #include "tests/sim/swarm/wire.h"
@@ -15,11 +19,15 @@
 enum { CROWD = 42, READING_MAX = 4, BODY_BYTES = 2000, BATCH = 16, BATCHES = 8 };
 enum { BACKLOG_BYTES = BATCHES * BATCH * BODY_BYTES, MQTT_SUBSCRIBED_BYTES = 9 /* CONNACK and SUBACK */ };
 enum { STUCK_MS = 600, SAMPLE_MS = 50, STALL_MS = 120000 };
+enum { INPUT_WATERMARK = 64 << 20, LEAK_WATERMARK = 32 << 10 };
 
 struct overload {
     struct swarm *s;
     void (*tick)(struct swarm *s);
     const struct sim_shard *shard;
+    struct shard *host;
+    enum object_kind leaked_kind;
+    unsigned leaked;
     uint64_t budget_bytes; /* for deliveries, and the same for reads */
     struct greedy_client crowd[CROWD], worker;
     struct connection publisher;
@@ -40,6 +48,40 @@ static size_t heap_bytes(void)
     if (__sanitizer_get_current_allocated_bytes) return __sanitizer_get_current_allocated_bytes() - disk_heap_bytes();
     struct mallinfo2 heap = mallinfo2();
     return heap.uordblks + heap.hblkhd - disk_heap_bytes();
+}
+
+/* AMQP 0-9-1 allocates a large body whole, but its pages take memory only when their bytes arrive. */
+static size_t untouched_bytes(const struct overload *o)
+{
+    size_t bytes = 0;
+    for (const struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++)
+        if (c->protocol == greedy_protocols && c->socket.node &&
+            conn_unfinished_bytes(conn_of(c->socket.session)) > o->s->w->session.frame_max)
+            bytes += GREEDY_MESSAGE_BYTES - c->uploaded_bytes;
+    return bytes;
+}
+
+static void sample_heap(struct overload *o)
+{
+    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : heap_bytes() - untouched_bytes(o);
+    if (bytes > o->heap_peak) o->heap_peak = bytes;
+}
+
+static void check_heap(const struct overload *o, const char *kind, const char *role, uint64_t allowed)
+{
+    size_t growth = o->heap_peak - o->heap_before;
+    world_say(o->s->w, "with %s, the heap has grown by %zu of %" PRIu64 " bytes", role, growth, allowed);
+    if (growth > allowed)
+        world_fail(o->s->w, "%s %s take %zu bytes of memory, and their budgets allow %" PRIu64, kind, role, growth,
+                   allowed);
+}
+
+static uint64_t allowed_input(void)
+{
+    enum { POOLS = 3, UNRESERVED_BYTES = 384 << 10 /* with the client's own buffer */, CAPACITY_FACTOR = 2 };
+    uint64_t pools =
+        memory_budget_bytes(INPUT_WATERMARK, MEMORY_INPUT, 1) + memory_budget_bytes(INPUT_WATERMARK, MEMORY_UPLOADS, 1);
+    return CAPACITY_FACTOR * (pools + (uint64_t)POOLS * GREEDY_MESSAGE_BYTES + (uint64_t)CROWD * UNRESERVED_BYTES);
 }
 
 static uint64_t allowed_growth(const struct overload *o)
@@ -135,8 +177,7 @@ static bool serve_worker(struct overload *o)
 {
     for (unsigned i = 0; i < CROWD; i++) greedy_client_tick(&o->crowd[i], o->s, o->shard);
     if (o->step_ms >= STUCK_MS) greedy_client_tick(&o->worker, o->s, o->shard);
-    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : heap_bytes();
-    if (bytes > o->heap_peak) o->heap_peak = bytes;
+    sample_heap(o);
     return o->worker.received_bytes >= BACKLOG_BYTES;
 }
 
@@ -153,6 +194,71 @@ static bool serve_crowd(struct overload *o)
             c->received_bytes >= (is_limited && c->protocol->source != GREEDY_STREAM ? BODY_BYTES : BACKLOG_BYTES);
     }
     return is_done;
+}
+
+static bool connect_crowd(struct overload *o)
+{
+    bool is_done = true;
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        greedy_client_tick(c, o->s, o->shard);
+        is_done &= c->received_bytes && !c->socket.input.size && c->memory.account.user;
+    }
+    return is_done;
+}
+
+static void publish_to_self(struct greedy_client *c)
+{
+    static const uint8_t body[BODY_BYTES];
+    struct amqp_method m = amqp_method_of(AMQP_BASIC_PUBLISH);
+    m.basic_publish.routing_key = slice_str(c->name);
+    amqp_method_put(&c->socket.input, 1, &m);
+    wire_put_content(&c->socket.input, 1, slice_of(body, sizeof body));
+    c->received_bytes = 0;
+}
+
+/* The worker publishes when the crowd has taken all that it can get. */
+static bool upload(struct overload *o)
+{
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        greedy_client_upload(c);
+        if (c->socket.node) greedy_client_tick(c, o->s, o->shard);
+    }
+    greedy_client_tick(&o->worker, o->s, o->shard);
+    if (o->step_ms && o->step_ms % STUCK_MS == 0 && o->worker.socket.node) publish_to_self(&o->worker);
+    sample_heap(o);
+    return o->step_ms > STUCK_MS && o->worker.received_bytes >= BODY_BYTES;
+}
+
+static struct object_totals *totals_of(const struct overload *o)
+{
+    return shard_object_budget(o->host)->totals;
+}
+
+static void leak_in_connection(struct overload *o)
+{
+    char name[sizeof "leak-4294967295"];
+    struct amqp_method m = amqp_method_of(AMQP_CHANNEL_OPEN);
+    snprintf(name, sizeof name, "leak-%u", ++o->leaked);
+    if (o->leaked_kind == OBJECT_CONSUMER) {
+        m = amqp_method_of(AMQP_BASIC_CONSUME);
+        m.basic_consume.queue = slice_str(o->worker.name);
+    } else if (o->leaked_kind == OBJECT_QUEUE) {
+        m = amqp_method_of(AMQP_QUEUE_DECLARE);
+        m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(name), .durable = true};
+    }
+    amqp_method_put(&o->worker.socket.input, o->leaked_kind == OBJECT_CHANNEL ? (uint16_t)(o->leaked + 1) : 1, &m);
+}
+
+static bool leak(struct overload *o)
+{
+    if (o->leaked_kind == OBJECT_CONNECTION) {
+        connect_crowd(o);
+    } else {
+        greedy_client_tick(&o->worker, o->s, o->shard);
+        if (!o->worker.socket.node) return true; /* There may be no room for it to reconnect. */
+        if (o->leaked < CROWD) leak_in_connection(o);
+    }
+    return atomic_load(&totals_of(o)->refusals[o->leaked_kind]) > 0;
 }
 
 static void run_step(struct overload *o, bool (*step)(struct overload *o), const char *failure)
@@ -199,6 +305,36 @@ static const char *create_crowd(struct overload *o)
     return kind < GREEDY_PROTOCOLS ? greedy_protocols[kind].name : "mixed";
 }
 
+static void run_publishers(struct overload *o, const char *kind)
+{
+    o->s->w->session.message_size_max = GREEDY_MESSAGE_BYTES;
+    o->worker.host = o->host;
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        c->host = o->host;
+        c->only_connects = true;
+        snprintf(c->name, sizeof c->name, "upload-%u", (unsigned)(c - o->crowd));
+    }
+    run_step(o, connect_crowd, "a greedy publisher cannot connect");
+    o->heap_before = o->heap_peak = heap_bytes();
+    run_step(o, upload, "stuck publishers keep another one from publishing");
+    check_heap(o, kind, "publishers", allowed_input());
+    for (unsigned i = 0; i < CROWD; i++) greedy_client_disconnect(&o->crowd[i]);
+}
+
+/* The worker leaks within its connection, and then the crowd leaks connections. */
+static void run_leaks(struct overload *o)
+{
+    atomic_store(&totals_of(o)->watermark, LEAK_WATERMARK);
+    o->leaked_kind = (enum object_kind)DRAW(o->s->random, OBJECT_CHANNEL, OBJECT_CONSUMER, OBJECT_QUEUE);
+    world_say(o->s->w, "a client leaks a %s each millisecond", object_kind_name(o->leaked_kind));
+    run_step(o, leak, "a leak within a connection is not refused");
+    greedy_client_disconnect(&o->worker);
+    o->leaked_kind = OBJECT_CONNECTION;
+    run_step(o, leak, "leaked connections are not refused");
+    disconnect_consumers(o);
+    if (atomic_load(&totals_of(o)->client_bytes)) world_fail(o->s->w, "closed connections are still charged");
+}
+
 void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
 {
     static const struct connection_handlers handlers = {.method = on_method, .closed = on_closed};
@@ -219,11 +355,14 @@ void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
     for (unsigned i = 0; i < READING_MAX; i++) o.crowd[random_below(s->random, CROWD)].is_stuck = false;
     o.heap_before = o.heap_peak = heap_bytes();
     run_step(&o, serve_worker, "stuck consumers keep another one from getting its messages");
-    world_say(s->w, "the heap has grown by %zu of %" PRIu64 " bytes", o.heap_peak - o.heap_before, allowed_growth(&o));
-    if (o.heap_peak - o.heap_before > allowed_growth(&o))
-        world_fail(s->w, "%s consumers take %zu bytes of memory, and their budgets allow %" PRIu64, kind,
-                   o.heap_peak - o.heap_before, allowed_growth(&o));
+    check_heap(&o, kind, "consumers", allowed_growth(&o));
     run_step(&o, serve_crowd, "a consumer that was stuck does not get its messages");
     disconnect_consumers(&o);
+    if (!s->w->failed && !o.is_interrupted) {
+        o.host = client_host_create(o.shard, INPUT_WATERMARK);
+        run_publishers(&o, kind);
+        run_leaks(&o);
+        client_host_destroy(o.host);
+    }
     s->overload = NULL;
 }
