@@ -137,6 +137,7 @@ static void release_body(struct pooled_body *body)
 {
     struct output_pool *pool = body->pool;
     if (--body->holds) return;
+    CHECK(body->blob || pool);
     if (body->blob) free_blob(body);
     else pool->spill->remove(pool->spill, body->bytes);
     if (pool) {
