@@ -149,6 +149,19 @@ static void propose_forwarded(struct host *h, const struct sending_lane *lane, b
     command_forwarded_encode(host_system_writer(h), &(struct command_forwarded){lane->target, lane->taken, deleted});
 }
 
+/* Has the next messages of a deleted target routed again. Unrouted messages cannot be spilled, so they must not leave
+ * their lanes faster than they are routed. */
+static void reroute(struct host *h, struct sending_lane *lane)
+{
+    enum { UNROUTED_MAX = 6 * FORWARD_WINDOW }; /* Spilled retries pause below this, so they cannot starve the lane. */
+    if (queue_machine_unrouted_count(h->queues) >= UNROUTED_MAX) {
+        make_wait(h, lane, false);
+        return;
+    }
+    propose_forwarded(h, lane, true);
+    make_idle(h, lane);
+}
+
 static void destroy_lane(struct forward_sending *s, struct sending_lane *lane)
 {
     map_u64_remove(&s->lanes, lane->target);
@@ -213,8 +226,7 @@ void forward_send_replied(struct host *h, const struct effect *e)
     peer->silences = 0;
     lane->repeats = false;
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
-        propose_forwarded(h, lane, true);
-        make_idle(h, lane);
+        reroute(h, lane);
     } else if (lane->is_probing && (e->forwarded.target & TARGET_IS_DRAINED) &&
                (!lane->loan_cost || loan_limit(h, lane, e->forwarded.target))) {
         lane->drained = e->forwarded.target;
@@ -521,9 +533,7 @@ static void look_at_peer(struct host *h, struct forward_peer *peer)
     if (peer->leader.node || silent_ms < ABANDON_MS) return;
     LIST_FOR_SAFE(&peer->ready, link) {
         struct sending_lane *lane = LIST_ITEM(link, struct sending_lane, peer_link);
-        if (!target_is_deleted(h, lane)) continue;
-        propose_forwarded(h, lane, true);
-        make_idle(h, lane);
+        if (target_is_deleted(h, lane)) reroute(h, lane);
     }
 }
 

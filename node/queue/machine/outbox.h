@@ -20,6 +20,8 @@ uint64_t queue_machine_lane_after(const struct queue_machine *m, uint64_t target
 bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, uint64_t other, uint64_t after,
                                uint64_t last);
 
+/* Returns the number of messages whose targets are not decided yet. */
+uint64_t queue_machine_unrouted_count(const struct queue_machine *m);
 /* Counts the messages that are on their way to `target` or may yet be routed there. With `copies`, only replayed ones.
  * Returns `enough` while that many messages are unrouted. */
 uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough);

@@ -365,6 +365,11 @@ bool queue_machine_lanes_agree(const struct queue_machine *m, uint64_t target, u
     return true;
 }
 
+uint64_t queue_machine_unrouted_count(const struct queue_machine *m)
+{
+    return m->forwarding->unrouted_count;
+}
+
 uint64_t queue_machine_backlog_to(const struct queue_machine *m, uint64_t target, bool copies, uint64_t enough)
 {
     const struct lane *lane = map_u64_get(&m->forwarding->outbox.lanes, target);

@@ -77,10 +77,20 @@ static bool is_spilled(const struct queue_machine *m, const struct classes *c, c
     return c->nodes[d->class_index].members >= spill_scaled(m, SPILL_RUN_MIN);
 }
 
+/* Returns how many messages of each lane stay in memory. Many lanes that drain together load enough to cause the next
+ * spill, which must not take those messages away again before they are sent. */
+static uint64_t head_length(const struct queue_machine *m)
+{
+    enum { LOADED_HEADS = 4 * SPILL_HEADS }; /* of all lanes; replicated behaviour */
+    uint64_t parts = m->forwarding->outbox.lanes.count + 1;
+    return (spill_scaled(m, SPILL_HEADS) / parts) +
+           u64_min(spill_scaled(m, SPILL_LOAD_MIN), 1 + (spill_scaled(m, LOADED_HEADS) / parts));
+}
+
 /* A class that is too small is not divided any further, which bounds the number of nodes. */
 static void classify_by_lane(const struct queue_machine *m, struct classes *c, const struct lane *lane)
 {
-    uint64_t head_end = lane->head + 1 + (spill_scaled(m, SPILL_HEADS) / (m->forwarding->outbox.lanes.count + 1));
+    uint64_t head_end = lane->head + head_length(m);
     for (uint64_t at = lane->head; at < lane->end; at++) {
         struct pending_message *d = lane_item_at(lane, at)->record;
         if (at < head_end || !is_spilled(m, c, d)) move_to_class(c, d, 0);

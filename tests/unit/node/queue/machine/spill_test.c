@@ -261,6 +261,29 @@ static void due_messages_for_a_full_queue_outlive_their_exchange(void **state)
     drain_and_destroy(&r);
 }
 
+static void lanes_that_drain_together_keep_what_they_have_loaded(void **state)
+{
+    enum { LANES = 100, ROUNDS = 20, LARGER_STEP = 256, LOADED = 5 };
+    struct bench *b = start(*state);
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.due_per_entry = LARGER_STEP});
+    for (unsigned id = 1; id <= LANES * ROUNDS; id++) {
+        struct buf to = {0};
+        add_delayed(b, id);
+        forward_destination_put(&to, &(struct forward_destination){FIRST_TARGET + (id % LANES), 1});
+        command_route_encode(begin_system(b), &(struct command_route){1, queue_machine_first_unrouted(b->queues),
+                                                                      VERDICT_SEND, 0, buf_slice(&to)});
+        end_system(b);
+        buf_close(&to);
+    }
+    for (unsigned turn = 0; turn < LANES * ROUNDS / LOADED; turn++) {
+        uint64_t last = 0;
+        for (uint64_t next; (next = queue_machine_lane_after(b->queues, FIRST_TARGET + (turn % LANES), last));)
+            last = next;
+        forwarded(b, turn % LANES, last, false);
+    }
+    assert_int_equal(b->queues->forwarding->outbox.lanes.count, 0);
+}
+
 static void ignore_damage(void *watcher, const struct store_damage *damage)
 {
     (void)watcher;
@@ -299,6 +322,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_target_gets_its_messages_once_and_in_order),
         cmocka_unit_test(due_messages_for_a_full_queue_outlive_their_exchange),
+        BENCH_TEST(lanes_that_drain_together_keep_what_they_have_loaded),
         BENCH_TEST(the_only_replica_forwards_the_intact_entries_of_a_damaged_index),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
