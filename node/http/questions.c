@@ -9,6 +9,7 @@
 #include "node/http/api/group_recreation.h"
 #include "node/http/api/holders.h"
 #include "node/http/api/recovery.h"
+#include "node/http/api/restore.h"
 #include "node/http/api/streams.h"
 #include "node/http/definitions/boot.h"
 #include "node/http/inspect/inspect.h"
@@ -88,6 +89,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "catching up")) return catching_up_here(h);
     if (slice_is(word, "group testimony")) return group_testimony_of_question(h, rest);
+    if (slice_is(word, "remote shovels")) return json_boolean(restore_has_remote_shovels(h));
     if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {
         json_t *asked = json_loadb((const char *)rest.data, rest.size, JSON_ALLOW_NUL, NULL);

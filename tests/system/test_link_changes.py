@@ -1,5 +1,7 @@
 """Links whose definition, policy, owner or source changes, and the links of a restored cluster."""
 
+import pytest
+
 import kit
 import places
 from http_api import Api
@@ -8,7 +10,7 @@ from test_auth_http import Judge
 from test_exchange_shovels import keys_bound, publish, shovel_queues
 from test_link_delivery import add_vhost, bind_federated, federate, link, ready, set_shovel, shovel
 from test_links import wait_state
-from test_standby import two_sites
+from test_standby import prepared_site, two_sites
 from test_timelines import undone
 
 LOCAL = "amqp://"
@@ -60,6 +62,32 @@ def test_server_named_queue_with_several_bindings(node):
     define("bc")
     wait_for_bodies(node, "out", [b"a", b"b"])
     kit.wait_for("the new bindings alone", lambda: sorted(keys_bound(node)) == ["b", "c"])
+
+
+def test_server_named_queue_at_a_former_source(node):
+    """A shovel that may only use server-named queues finds its backlog when it returns to a source"""
+    api = Api(node)
+    add_vhost(api, "far")
+    api.put("/users/narrow", {"password": "narrow", "tags": ""})
+    for vhost in "%2F", "far":
+        api.put(f"/permissions/{vhost}/narrow", {"configure": "^amq[.]gen", "write": "^amq[.]gen", "read": ".*"})
+
+    def point_at(vhost, **more):
+        set_shovel(api, "s", src_uri=f"amqp://narrow:narrow@{node.host}:{node.amqp_port}/{vhost}", **FROM_EXCHANGE, **more)
+
+    point_at("%2F")
+    name = wait_state(api, "s", "running")["src_exchange_queue"]
+    assert api.get(f"/queues/%2F/{name}")["arguments"] == {"x-queue-type": "classic"}, "RabbitMQ names no other type"
+    point_at("%2F", paused=True)
+    kit.wait_for("the pause", lambda: not shovel(api, "s"))
+    publish(node, "a", b"backlog")
+    point_at("far")
+    kit.wait_for("the old binding to be removed", lambda: not keys_bound(node))
+    point_at("%2F")
+    wait_for_bodies(node, "out", [b"backlog"])
+    kit.wait_for("the other binding to be removed", lambda: not api.get("/exchanges/far/amq.direct/bindings/source"))
+    api.delete("/parameters/shovel/%2F/s")
+    kit.wait_for("both queues to be deleted", lambda: [one["name"] for one in api.get("/queues")] == ["out"])
 
 
 def test_outranked_federation(node):
@@ -120,6 +148,23 @@ def test_restored_copy():
         kit.wait_for("the message to be ready", lambda: ready(connection, "in") == 1)
         copy.ctl("restore", "resume", "--links")
         wait_for_bodies(copy.first, "end", [b"live"])
+
+
+@pytest.mark.extended
+def test_static_shovel_of_a_restored_copy():
+    """A static shovel stays off although the node that resumes the cluster does not have it"""
+    with prepared_site(1) as original, prepared_site(3) as copy:
+        path = copy.nodes[1].dir / "conf.d" / "shovel.conf"
+        path.parent.mkdir(parents=True)
+        keys = {"src-uri": uri_of(original.first), "src-queue": "in", "dest-uri": LOCAL, "dest-queue": "out"}
+        path.write_text("".join(f"shovel.s.{key} = {value}\n" for key, value in keys.items()))
+        for site in original, copy:
+            site.start()
+            site.wait_healthy()
+        original.ctl("backup", original.made.dir / "backup")
+        copy.ctl("restore", original.made.dir / "backup")
+        assert "--links" in copy.ctl("restore", "resume")
+        kit.wait_for("the held shovel", lambda: "restore resume --links" in shovel(copy.api, "s").get("reason", ""))
 
 
 def test_source_put_back_and_restarted():

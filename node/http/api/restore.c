@@ -10,6 +10,8 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/api/restore.h"
+#include "node/http/state/peers.h"
 #include "node/http/state/restore_inbox.h"
 #include "node/http/state/site.h"
 #include "node/sites/links/bridge/restored_links.h"
@@ -25,6 +27,7 @@ struct progress {
     uint8_t role;
     bool is_gateway;
     bool holds_links, has_remote_links;
+    uint32_t member_count;
     uint64_t cut; /* of the backup that is being restored, or has been */
     struct standby_status status;
 };
@@ -36,6 +39,8 @@ static void read_progress(struct shard *s, void *arg)
     const struct site *site = topology_site(t);
     p->holds_links = internal_state_find(t, RESTORED_LINKS_ITEM) != NULL;
     p->has_remote_links = site->role == SITE_RESTORED && restored_links_has_remote(t);
+    uint8_t members[64];
+    p->member_count = shard_members(s, members);
     p->role = site->role;
     p->is_gateway = site->gateway == shard_settings(s)->node;
     p->cut = site->offer.cut ? site->offer.cut : site->base_cut;
@@ -118,6 +123,25 @@ void api_restore_start(struct request *r, struct answer *a)
                  "Restore into a new cluster, or save them with warrenctl export_messages and purge their queues");
 }
 
+bool restore_has_remote_shovels(const struct http *h)
+{
+    const struct config_pair *pairs = h->params.config->shovels;
+    for (size_t i = 0; i < CONFIG_SHOVEL_KEYS_MAX && *pairs[i].name; i++)
+        if (restored_links_is_remote_setting(pairs[i].name, pairs[i].value)) return true;
+    return false;
+}
+
+/* Each node has static shovels of its own, so one that does not reply may have some. */
+static bool may_have_remote_links(struct http *h, const struct progress *p)
+{
+    if (p->has_remote_links || restore_has_remote_shovels(h)) return true;
+    json_t *replies = peers_ask(h->peers, "remote shovels");
+    uint32_t without = 1;
+    for (size_t i = 0; i < json_array_size(replies); i++) without += json_is_false(json_array_get(replies, i));
+    json_decref(replies);
+    return without < p->member_count;
+}
+
 static bool hold_links(struct http *h, bool holds, struct answer *a)
 {
     struct node_change_result result;
@@ -139,8 +163,7 @@ void api_restore_resume(struct request *r, struct answer *a)
         answer_error(a, 409, "conflict", "the restore is not complete; wait for it, or repeat 'warrenctl restore'");
         return;
     }
-    bool has_links = p.has_remote_links || *r->http->params.config->shovels[0].name;
-    bool holds = !starts_links && (p.holds_links || (p.role == SITE_RESTORED && has_links));
+    bool holds = !starts_links && (p.holds_links || (p.role == SITE_RESTORED && may_have_remote_links(r->http, &p)));
     if (holds != p.holds_links && !hold_links(r->http, holds, a)) return;
     /* The cluster serves already, and may have been paired since. */
     if (starts_links && p.holds_links && p.role != SITE_RESTORED) answer_json(a, progress_json(r->http));

@@ -135,7 +135,7 @@ json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
     if (!shovel->queue || !read_definition(&d, shovel)) return missing;
     shovel_progress_read(&progress, shovel->progress, &d);
     add_records_of_queue(s, shovel, shovel->queue, d.src_bindings, missing);
-    if (*progress.queue) add_records_of_queue(s, shovel, progress.queue, d.src_bindings, missing);
+    if (*progress.queues[0]) add_records_of_queue(s, shovel, progress.queues[0], d.src_bindings, missing);
     shovel_definition_close(&d);
     return missing;
 }
@@ -193,7 +193,7 @@ static enum binding_state binding_state_of(const json_t *record, const struct pl
     shovel_progress_read(&progress, shovel->progress, &d);
     struct slice queue = json_text(record, "queue");
     bool is_replaced =
-        shovel->queue && *progress.queue && !slice_is(queue, shovel->queue) && !slice_is(queue, progress.queue);
+        shovel->queue && *progress.queues[0] && !slice_is(queue, shovel->queue) && !slice_is(queue, progress.queues[0]);
     enum binding_state state = BINDING_NEEDED;
     if (!d.src_queue || !slice_is(queue, d.src_queue)) {
         if (is_replaced || !has_binding(&d, record)) state = BINDING_OUTDATED;

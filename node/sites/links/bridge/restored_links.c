@@ -35,6 +35,15 @@ bool restored_links_is_remote(struct slice definition)
     return is_remote;
 }
 
+bool restored_links_is_remote_setting(const char *key, const char *value)
+{
+    if (!strstr(key, ".src-uri") && !strstr(key, ".dest-uri")) return false;
+    json_t *end = json_pack("{so}", "uri", *value == '[' ? json_loads(value, 0, NULL) : json_string(value));
+    bool is_remote = has_remote_end(end);
+    json_decref(end);
+    return is_remote;
+}
+
 bool restored_links_has_remote(const struct topology *t)
 {
     const struct registry_item *item;

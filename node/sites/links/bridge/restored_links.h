@@ -12,6 +12,8 @@
 
 /* Says whether the JSON text of a shovel, an upstream, an upstream set or a federation link names another broker. */
 bool restored_links_is_remote(struct slice definition);
+/* Says whether a configuration key of a static shovel names another broker. */
+bool restored_links_is_remote_setting(const char *key, const char *value);
 /* Says whether any parameter of a link names another broker. */
 bool restored_links_has_remote(const struct topology *t);
 

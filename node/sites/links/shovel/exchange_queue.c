@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/formats/message/table.h"
 #include "router/json.h"
 
 /* What was requested last. It is also the token of that request. */
@@ -44,7 +45,7 @@ static bool is_durable(const struct exchange_queue *q)
 const char *exchange_queue_durable_name(const struct exchange_queue *q)
 {
     if (!is_durable(q)) return NULL;
-    return q->refused ? q->given_name : q->durable_name;
+    return q->refused ? q->given_names[0] : q->durable_name;
 }
 
 static void request(struct exchange_queue *q, struct client *source, const struct amqp_method *m, enum step step)
@@ -58,13 +59,30 @@ static void declare(struct exchange_queue *q, struct client *source, enum step s
 {
     struct amqp_method m = amqp_method_of(AMQP_QUEUE_DECLARE);
     const char *name = q->refused ? "" : q->durable_name;
-    m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(step == STEP_LOOK_GIVEN ? q->given_name : name),
+    struct buf arguments = {0};
+    struct amqp_value type;
+    if (step == STEP_LOOK_GIVEN) name = q->given_names[q->tried];
+    buf_put_slice(&arguments, buf_slice(&q->definition->src_queue_args));
+    /* RabbitMQ names only classic queues, and the vhost may have another default type. */
+    if (!*name && is_durable(q) && !amqp_table_find(buf_slice(&arguments), "x-queue-type", &type))
+        amqp_table_put_string(&arguments, "x-queue-type", slice_str("classic"));
+    m.queue_declare = (struct amqp_queue_declare){.queue = slice_str(name),
                                                   .passive = step != STEP_DECLARE,
                                                   .durable = is_durable(q),
                                                   .exclusive = !is_durable(q),
                                                   .auto_delete = !is_durable(q),
-                                                  .arguments = buf_slice(&q->definition->src_queue_args)};
+                                                  .arguments = buf_slice(&arguments)};
     request(q, source, &m, step);
+    buf_close(&arguments);
+}
+
+/* Makes `name` the first of the given names. The others lead to the backlog if the shovel returns to their source. */
+static void use_given_name(struct exchange_queue *q, struct slice name)
+{
+    size_t at = 0;
+    while (at + 1 < PROGRESS_QUEUES_MAX && !slice_is(name, q->given_names[at])) at++;
+    memmove(q->given_names + 1, q->given_names, at * sizeof *q->given_names);
+    snprintf(q->given_names[0], sizeof q->given_names[0], "%.*s", (int)name.size, (const char *)name.data);
 }
 
 /* Sends all bindings, or removes them for STEP_UNBIND. The last reply ends the step. */
@@ -106,18 +124,31 @@ static void take_poll(struct exchange_queue *q, const struct amqp_queue_declare_
 /* A queue that exists is used as it is, so that a change of src-queue-args does not lock the shovel out of its backlog. */
 void exchange_queue_begin(struct exchange_queue *q, struct client *source)
 {
-    q->refused = *q->durable_name && *q->given_name;
+    q->refused = *q->durable_name && *q->given_names[0];
+    q->tried = 0;
     q->empty_polls = 0;
     if (q->refused) declare(q, source, STEP_LOOK_GIVEN);
     else declare(q, source, is_durable(q) ? STEP_LOOK : STEP_DECLARE);
 }
 
-/* Permissions that were given for an older version may allow server-named queues only. */
-static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct client *source, uint16_t reply_code)
+/* RabbitMQ also replies "not found" while a queue's node restarts. Replacing the queue would abandon its backlog. */
+static bool is_only_unavailable(struct slice reply)
 {
+    static const char *const texts[] = {"is down or inaccessible", "stopped by supervisor", "due to timeout"};
+    for (size_t i = 0; reply.size && i < sizeof texts / sizeof texts[0]; i++)
+        if (memmem(reply.data, reply.size, texts[i], strlen(texts[i]))) return true;
+    return false;
+}
+
+/* Permissions that were given for an older version may allow server-named queues only. */
+static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct client *source,
+                                             const struct client_event *e)
+{
+    uint16_t reply_code = e->reply_code;
     if (q->step == STEP_LOOK_GIVEN && reply_code == AMQP_NOT_FOUND) {
-        q->refused = false;
-        declare(q, source, STEP_LOOK);
+        if (is_only_unavailable(e->text)) return EXCHANGE_QUEUE_FAILED;
+        q->refused = ++q->tried < PROGRESS_QUEUES_MAX && *q->given_names[q->tried];
+        declare(q, source, q->refused ? STEP_LOOK_GIVEN : STEP_LOOK);
         return EXCHANGE_QUEUE_BUSY;
     }
     if (q->step == STEP_LOOK && reply_code == AMQP_NOT_FOUND) {
@@ -139,15 +170,14 @@ static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct cl
 enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct client *source,
                                                 const struct client_event *e, uint64_t now_ms)
 {
-    if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) return on_refusal(q, source, e->reply_code);
+    if (e->kind == CLIENT_EVENT_CHANNEL_CLOSED) return on_refusal(q, source, e);
     if (e->kind != CLIENT_EVENT_ANSWERED || e->token == STEP_NONE) return EXCHANGE_QUEUE_BUSY;
     if (e->token <= STEP_DECLARE) {
         const struct amqp_queue_declare_ok *ok = &e->method->queue_declare_ok;
         buf_clear(&q->name);
         buf_put_slice(&q->name, ok->queue);
         bool is_given = q->refused && is_durable(q);
-        if (is_given)
-            snprintf(q->given_name, sizeof q->given_name, "%.*s", (int)ok->queue.size, (const char *)ok->queue.data);
+        if (is_given) use_given_name(q, ok->queue);
         if (q->is_ending) {
             send_bindings(q, source, STEP_UNBIND);
             return EXCHANGE_QUEUE_READY;
@@ -165,7 +195,7 @@ enum exchange_queue_result exchange_queue_event(struct exchange_queue *q, struct
 void exchange_queue_turn(struct exchange_queue *q, struct client *source, const char *saved_name, uint64_t now_ms)
 {
     if (q->step == STEP_NONE || !source || !client_channel_is_open(source, EXCHANGE_QUEUE_CHANNEL)) return;
-    if (q->step == STEP_SAVE_NAME && !strcmp(saved_name, q->given_name)) send_bindings(q, source, STEP_BIND);
+    if (q->step == STEP_SAVE_NAME && !strcmp(saved_name, q->given_names[0])) send_bindings(q, source, STEP_BIND);
     if (q->step == STEP_BOUND && !q->is_ending && now_ms >= q->replied_ms + EXCHANGE_QUEUE_REBIND_MS)
         send_bindings(q, source, STEP_REBIND);
 }

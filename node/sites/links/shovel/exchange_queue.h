@@ -11,6 +11,7 @@
 
 #include "node/sites/links/bridge/bridge.h"
 #include "node/sites/links/shovel/definition.h"
+#include "node/sites/links/shovel/progress.h"
 
 enum {
     EXCHANGE_QUEUE_CHANNEL = 2,
@@ -24,8 +25,9 @@ struct exchange_queue {
     struct buf name;    /* of the queue in use */
     uint8_t step;
     bool refused;                           /* The source did not permit `durable_name`. */
-    bool may_save_name;                     /* The shovel can save `given_name`. */
-    char given_name[AMQP_SHORTSTR_MAX + 1]; /* of a durable queue that the source has named, or "" */
+    bool may_save_name;                     /* The shovel can save `given_names`. */
+    char given_names[PROGRESS_QUEUES_MAX][AMQP_SHORTSTR_MAX + 1]; /* as `queues` in struct shovel_progress */
+    uint8_t tried; /* the index of the given name that was looked up last */
     uint64_t replied_ms;
     bool is_ending;      /* The queue is unbound instead of bound, so that the shovel can empty it. */
     uint8_t empty_polls; /* in a row, since the shovel last held a message */

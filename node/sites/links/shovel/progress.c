@@ -168,8 +168,10 @@ void shovel_progress_read(struct shovel_progress *p, const char *text, const str
         p->wall_ms = (uint64_t)json_integer_value(json_object_get(o, "saved"));
     }
     find_position(p, o, d);
-    const char *queue = json_string_value(json_object_get(o, "queue"));
-    if (queue) snprintf(p->queue, sizeof p->queue, "%s", queue);
+    for (size_t i = 0; i < PROGRESS_QUEUES_MAX; i++) {
+        const char *queue = json_string_value(json_array_get(json_object_get(o, "queues"), i));
+        if (queue) snprintf(p->queues[i], sizeof p->queues[i], "%s", queue);
+    }
     json_decref(o);
 }
 
@@ -210,7 +212,9 @@ char *shovel_progress_text(const struct shovel_progress *p, const char *stored, 
         json_set_u64(o, "seen", p->fingerprint.next_offset);
         json_set_u64(o, "fingerprint", p->fingerprint.hash);
     }
-    if (*p->queue) json_object_set_new(o, "queue", json_string(p->queue));
+    if (*p->queues[0]) json_object_set_new(o, "queues", json_array());
+    for (size_t i = 0; i < PROGRESS_QUEUES_MAX && *p->queues[i]; i++)
+        json_array_append_new(json_object_get(o, "queues"), json_string(p->queues[i]));
     put_former_positions(o, stored, p->has_offset, d);
     char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(o);

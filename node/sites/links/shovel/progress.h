@@ -15,6 +15,10 @@
 
 enum { PROGRESS_FORMER_MAX = 16 /* positions in streams that the shovel no longer reads; the oldest is forgotten */ };
 
+enum {
+    PROGRESS_QUEUES_MAX = 4 /* names of server-named queues, which differ at each source; the oldest is forgotten */
+};
+
 struct shovel_progress {
     uint64_t serial;    /* of the stored value; 0: there is none */
     uint64_t remaining; /* messages; PROGRESS_UNLIMITED: the shovel does not count, or has not counted its queue yet */
@@ -28,7 +32,8 @@ struct shovel_progress {
     uint64_t stream_id; /* 0: unknown */
     uint64_t fork_id, restart_id; /* as in struct stream_source */
     struct stream_fingerprint fingerprint;
-    char queue[AMQP_SHORTSTR_MAX + 1]; /* the name that the source gave the shovel's queue (exchange_queue.h), or "" */
+    /* The names that sources gave the shovel's queue (exchange_queue.h), the one in use first. The rest are "". */
+    char queues[PROGRESS_QUEUES_MAX][AMQP_SHORTSTR_MAX + 1];
 };
 
 /* Reads a stored value, which may be NULL. Leaves out each part that was saved for other settings than those of `d`,

@@ -108,7 +108,7 @@ static void restore_progress(struct shovel *s, const struct shovel_identity *ide
     s->bridge.stream.restart_id = p->restart_id;
     s->bridge.stream.newest = p->fingerprint;
     s->exchange_queue.may_save_name = s->saves && identity->saves_queue_name;
-    memcpy(s->exchange_queue.given_name, p->queue, sizeof p->queue);
+    memcpy(s->exchange_queue.given_names, p->queues, sizeof p->queues);
     if (!s->saves || d->delete_after == SHOVEL_NEVER) return;
     s->bridge.relay.ack_allowance = 0;
     s->bridge.ack_delay_ms = SHOVEL_SAVE_COUNT_MS;
@@ -580,7 +580,7 @@ static uint64_t count_save_ms(const struct shovel *s)
 void shovel_turn(struct shovel *s, uint64_t now_ms)
 {
     struct bridge *l = &s->bridge;
-    exchange_queue_turn(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, s->saved.queue, now_ms);
+    exchange_queue_turn(&s->exchange_queue, l->ends[BRIDGE_SOURCE].client, s->saved.queues[0], now_ms);
     if (s->definition.src_address) l->window_limit = s->remaining; /* It limits the credit that this turn grants. */
     bridge_turn(l, now_ms);
     uint64_t settled = l->relay.settled - s->settled_before;
@@ -622,7 +622,7 @@ static struct shovel_progress progress_of(const struct shovel *s)
     p.fork_id = p.has_offset ? s->bridge.stream.fork_id : 0;
     p.restart_id = p.has_offset ? s->bridge.stream.restart_id : 0;
     p.fingerprint = s->bridge.stream.newest;
-    memcpy(p.queue, s->exchange_queue.given_name, sizeof p.queue);
+    memcpy(p.queues, s->exchange_queue.given_names, sizeof p.queues);
     return p;
 }
 
@@ -636,7 +636,8 @@ enum shovel_save_need shovel_save_need(const struct shovel *s, uint64_t now_ms)
     bool acks_wait = !relay->ack_allowance && relay_settleable(relay);
     if (s->outdated || acks_wait || p.remaining != saved->remaining || p.ends_ms != saved->ends_ms ||
         p.has_offset != saved->has_offset || p.stream_id != saved->stream_id || p.fork_id != saved->fork_id ||
-        p.restart_id != saved->restart_id || p.began_ms != saved->began_ms || strcmp(p.queue, saved->queue) != 0)
+        p.restart_id != saved->restart_id || p.began_ms != saved->began_ms ||
+        strcmp(p.queues[0], saved->queues[0]) != 0)
         return SHOVEL_SAVE_NOW;
     bool is_timed = p.clock_id && (p.began_ms || saved->wall_ms < p.ends_ms);
     if (is_timed && !s->bridge.draining && now_ms >= s->saved_ms + SHOVEL_SAVE_TIME_MS) return SHOVEL_SAVE_SOON;

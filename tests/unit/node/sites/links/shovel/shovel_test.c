@@ -4,6 +4,7 @@
 
 #include <cmocka.h>
 
+#include "node/sites/links/shovel/exchange_queue.h"
 #include "node/sites/links/shovel/properties.h"
 #include "tests/unit/node/sites/links/shovel/scene.h"
 
@@ -144,6 +145,26 @@ static void an_exchange_is_consumed_through_a_queue_of_its_own(void **state)
     assert_true(topology_next_binding(s.two.brokers[BRIDGE_SOURCE].topology, &cursor, &b));
     assert_true(slice_is(b.source, "amq.topic"));
     assert_true(slice_is(b.routing_key, "a.#"));
+    close_scene(&s);
+}
+
+static void a_server_named_queue_is_not_replaced_while_its_node_is_down(void **state)
+{
+    (void)state;
+    struct scene s;
+    struct exchange_queue q;
+    open_scene(&s, "{\"src-uri\":\"amqp://\",\"src-exchange\":\"amq.direct\",\"dest-uri\":\"amqp://\"}");
+    start_scene(&s);
+    struct client *source = s.bridge->ends[BRIDGE_SOURCE].client;
+    exchange_queue_init(&q, shovel_definition(s.shovel), "shovel: s1");
+    snprintf(q.given_names[0], sizeof q.given_names[0], "amq.gen-1");
+    exchange_queue_begin(&q, source);
+    struct client_event e = {.kind = CLIENT_EVENT_CHANNEL_CLOSED, .reply_code = AMQP_NOT_FOUND};
+    e.text = slice_str("NOT_FOUND - home node 'r@b' of durable queue 'amq.gen-1' in vhost '/' is down or inaccessible");
+    assert_int_equal(exchange_queue_event(&q, source, &e, 0), EXCHANGE_QUEUE_FAILED);
+    e.text = slice_str("NOT_FOUND - no queue 'amq.gen-1' in vhost '/'");
+    assert_int_equal(exchange_queue_event(&q, source, &e, 0), EXCHANGE_QUEUE_BUSY);
+    exchange_queue_close(&q);
     close_scene(&s);
 }
 
@@ -449,6 +470,7 @@ int main(void)
         cmocka_unit_test(the_next_uri_is_tried_when_one_fails),
         cmocka_unit_test(predeclared_queues_are_not_declared),
         cmocka_unit_test(an_exchange_is_consumed_through_a_queue_of_its_own),
+        cmocka_unit_test(a_server_named_queue_is_not_replaced_while_its_node_is_down),
         cmocka_unit_test(declarations_come_first),
         cmocka_unit_test(a_blocked_destination_stops_the_source),
         cmocka_unit_test(a_destination_that_stays_blocked_is_waited_for),
