@@ -91,6 +91,7 @@ struct flush {
     struct log_file **opened; /* files that this flush begins, in order of their RECORD_HEADER */
     size_t opened_count, opened_capacity;
     struct log_file *file; /* the file before the first header */
+    bool omits_locators;
     struct err err;
 };
 
@@ -136,7 +137,7 @@ struct log {
     uint64_t claim;          /* as `durable`, but never in the gap that a restart leaves */
     struct flush flushes[2]; /* one fills while the other is written */
     unsigned filling;
-    bool writing, broken;
+    bool writing, broken, omits_locators;
     struct flush *waiting; /* it found no room on the disk; NULL: none, or it is being tried again */
     bool stuck;            /* none has gone through since */
     bool tight, avoids_allocation;
@@ -169,6 +170,7 @@ struct record *log_add_record(struct log *l, uint8_t kind, uint32_t group, uint6
 
 /* record.c */
 void record_put_header(uint8_t *at, const struct record *r, uint64_t index); /* all but the checksum */
+void record_put_locator(uint8_t *at, uint32_t payload);                      /* optional, before the seal */
 void record_seal(uint8_t *at, uint32_t payload);
 /* False: no whole, undamaged record starts here. */
 bool record_read(struct slice bytes, struct record *r, struct slice *payload);

@@ -33,10 +33,14 @@ void record_put_header(uint8_t *at, const struct record *r, uint64_t index)
     memcpy(at + 32, &r->term, 8);
 }
 
-void record_seal(uint8_t *at, uint32_t payload)
+void record_put_locator(uint8_t *at, uint32_t payload)
 {
     uint16_t crc = locator(at, payload);
     memcpy(at + LOCATOR_AT, &crc, sizeof crc);
+}
+
+void record_seal(uint8_t *at, uint32_t payload)
+{
     uint32_t sum = checksum(at, payload);
     memcpy(at, &sum, 4);
 }
@@ -81,7 +85,7 @@ uint8_t *record_correct(uint8_t *at, size_t available)
     memcpy(&size, at + 4, sizeof size);
     memcpy(&stored, at + LOCATOR_AT, sizeof stored);
     if (size > available - RECORD_HEADER_SIZE || size > CORRECTED_SIZE_MAX) return NULL;
-    bool tries_all = !stored && size <= FLIPPED_BIT_SIZE_MAX; /* Version 1.0 wrote no locator. */
+    bool tries_all = !stored && size <= FLIPPED_BIT_SIZE_MAX; /* Version 1.0 and clusters write no locator. */
     uint16_t error = stored ^ locator(at, size), error_of_bit = LOCATOR_POLYNOMIAL;
     for (size_t bit = 0; bit < (size_t)size * CHAR_BIT; bit++) {
         uint8_t *byte = at + RECORD_HEADER_SIZE + size - 1 - bit / CHAR_BIT;

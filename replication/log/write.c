@@ -2,9 +2,10 @@
 #include <sys/uio.h>
 
 #include "base/check.h"
+#include "replication/log/locator.h"
 #include "replication/log/log_internal.h"
 
-static uint8_t *put_record(struct buf *b, const struct record *r, uint64_t index)
+static uint8_t *put_record(struct buf *b, const struct record *r, uint64_t index, bool has_locator)
 {
     uint64_t span = record_span(r->size);
     uint8_t *at = buf_reserve(b, span);
@@ -19,6 +20,7 @@ static uint8_t *put_record(struct buf *b, const struct record *r, uint64_t index
     else if (r->payload.size) memcpy(to, r->payload.data, r->payload.size);
     CHECK(to + r->payload.size == at + RECORD_HEADER_SIZE + r->size);
     memset(at + RECORD_HEADER_SIZE + r->size, 0, span - RECORD_HEADER_SIZE - r->size);
+    if (has_locator) record_put_locator(at, r->size);
     record_seal(at, r->size);
     b->size += span;
     return at;
@@ -60,7 +62,7 @@ static int next_file(struct flush *f, struct log_file **file, size_t *opened, ui
     *file = f->opened[(*opened)++];
     if (!code) code = file_open_for_write(f->log, *file, &f->err);
     if (code) return code;
-    put_record(&f->bytes, r, r->index);
+    put_record(&f->bytes, r, r->index, true);
     code = write_bytes(f, *file, 0);
     *offset = (*file)->data_start;
     return code;
@@ -82,7 +84,7 @@ int flush_write(struct flush *f)
         }
         if (!offset) offset = file->data_start + (r->lsn - file->first_lsn);
         CHECK(offset + f->bytes.size == file->data_start + (r->lsn - file->first_lsn));
-        put_record(&f->bytes, r, r->kind == RECORD_FRAME ? f->claim : r->index);
+        put_record(&f->bytes, r, r->kind == RECORD_FRAME ? f->claim : r->index, !f->omits_locators);
         if (f->bytes.size < LOG_WRITE_BYTES) continue;
         uint64_t size = f->bytes.size;
         code = write_bytes(f, file, offset);
@@ -140,6 +142,11 @@ static void done(struct job *job)
 }
 
 /* Hands what was appended to the writer; the next records go to the other flush. */
+void log_omit_locators(struct log *log, bool omits)
+{
+    log->omits_locators = omits;
+}
+
 void flush_start(struct log *l)
 {
     struct flush *f = &l->flushes[l->filling];
@@ -147,6 +154,7 @@ void flush_start(struct log *l)
     f->log = l;
     f->end_lsn = l->next_lsn;
     f->claim = l->claim;
+    f->omits_locators = l->omits_locators;
     l->filling ^= 1;
     CHECK(!l->flushes[l->filling].count);
     flush_submit(f);

@@ -61,13 +61,13 @@ bool manifest_mend(struct fs *fs, const char *directory, bool is_sole)
 {
     struct buf bytes = {0};
     struct buf copy = {0};
-    bool is_mended;
-    int code = manifest_read_best(fs, directory, &bytes, &is_mended, NULL);
-    /* Version 1.0 wrote no copy. */
-    if (code == ERR_CORRUPT && is_sole) is_mended = flipped_bit_correct(bytes.data, bytes.size, is_intact, NULL);
+    int code = read_verified(fs, path_of(directory, "manifest"), &bytes, NULL);
+    is_sole |= read_verified(fs, path_of(directory, MANIFEST_COPY_NAME), &copy, NULL) != ERR_NOT_FOUND;
+    /* This comes first, because version 1.0 neither writes a copy nor deletes an outdated one. */
+    bool is_mended = code == ERR_CORRUPT && is_sole && flipped_bit_correct(bytes.data, bytes.size, is_intact, NULL);
+    if (code && !is_mended) code = manifest_read_best(fs, directory, &bytes, &is_mended, NULL);
     if (is_mended) code = fs_write_file(fs, path_of(directory, "manifest").text, buf_slice(&bytes), NULL);
-    bool has_copy = read_verified(fs, path_of(directory, MANIFEST_COPY_NAME), &copy, NULL) != ERR_NOT_FOUND;
-    if (!code && (has_copy || is_sole) && !slice_equal(buf_slice(&bytes), buf_slice(&copy)))
+    if (!code && is_sole && !slice_equal(buf_slice(&bytes), buf_slice(&copy)))
         manifest_copy_write(fs, directory, buf_slice(&bytes));
     buf_close(&bytes);
     buf_close(&copy);

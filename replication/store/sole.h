@@ -17,7 +17,7 @@ void manifest_copy_write(struct fs *fs, const char *directory, struct slice mani
  * sets `*is_mended`. Changes no file. Returns the manifest's own error if the copy does not help. */
 int manifest_read_best(struct fs *fs, const char *directory, struct buf *bytes, bool *is_mended, struct err *err);
 
-/* Makes the manifest of a closed store and its copy equal and intact, if possible. With `is_sole`, it also corrects
+/* Makes the manifest of a closed store and its copy equal and intact, if possible. With `is_sole` or a copy, it also corrects
  * one bit and writes a missing copy. Returns true if it has replaced the manifest. */
 bool manifest_mend(struct fs *fs, const char *directory, bool is_sole);
 

@@ -2,10 +2,14 @@
 
 import contextlib
 import json
+import subprocess
+import time
 
 import pytest
 
+import kafka_kit
 import kit
+from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster
 from test_damaged_files import FILES, SMALL, STREAM, checkpoint, containing, damage, messages, read_all
 from test_disk import flip_bit
 from test_recover import contents_of, findings, on
@@ -71,7 +75,7 @@ def test_damage_that_costs_nothing():
         check_holds(node, "orders", [*BODIES[:10], b"in an older file", b"in the last write"])
 
 
-@pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("shards", [1, pytest.param(2, marks=pytest.mark.extended)])
 def test_hole_in_the_log(shards):
     """Only the damaged messages are lost. Later acks remove no other message, and a length limit keeps none out"""
     events, large = messages(5, size=2000, prefix=b"event"), b"large" + bytes(1_200_000)
@@ -99,7 +103,7 @@ def test_hole_in_the_log(shards):
             fill(node, "orders", arguments=limit)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_lost_declaration():
     """No queue gets the messages of another, and those of queues without a name are exported"""
     with single_node() as (cluster, node, data):
@@ -116,7 +120,7 @@ def test_lost_declaration():
             check_holds(node, queue, bodies)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_missing_and_truncated_files():
     """The node loses its log, all metadata files and the end of a segment, and keeps the rest of its checkpoints"""
     with single_node() as (cluster, node, data):
@@ -138,3 +142,113 @@ def test_missing_and_truncated_files():
         assert read_all(node, "orders", 19) == BODIES[:19]
         fill(node, "new")
         check_holds(node, "new", BODIES)
+
+
+@contextlib.contextmanager
+def behind_a_hole(cluster):
+    """Loses the entry before those of the block, and salvages the node."""
+    node = cluster.nodes[0]
+    fill(node, "lost", BODIES[:1])
+    yield node
+    kit.terminate(node)
+    zero(node, b"message 00000")
+    assert any(group["lost_entries"] for group in salvage(node)["groups"])
+    kit.start(cluster, node)
+
+
+@pytest.mark.extended
+def test_keys_that_were_used_again():
+    """A deduplication key that had left its window does not count as a duplicate, and a delayed message stays"""
+    window = {"x-cache-size": 10, "x-cache-ttl": 1}
+    with single_node() as (cluster, node, data):
+        with behind_a_hole(cluster), kit.connected(node) as connection:
+            kit.declare(connection, "own", arguments={"x-message-deduplication": True, **window})
+            for name, kind, arguments in [("once", "x-message-deduplication", window),
+                                          ("late", "x-delayed-message", {"x-delayed-type": "direct"})]:
+                kit.declare(connection, name)
+                connection.call(1, "exchange.declare", exchange=name, type=kind, durable=True, arguments=arguments)
+                connection.call(1, "queue.bind", queue=name, exchange=name, routing_key=name)
+            for body in b"first", b"second":
+                time.sleep(0.1)
+                for queue, exchange in ("own", ""), ("once", "once"):
+                    kit.publish(connection, queue, [body], exchange=exchange, headers={"x-deduplication-header": "key"})
+                    assert kit.get(connection, queue).body == body
+            kit.publish(connection, "late", [b"delayed"], exchange="late", headers={"x-delay": 2000})
+        assert read_all(node, "late", 1) == [b"delayed"]
+        for queue in "own", "once":
+            check_holds(node, queue, [b"first", b"second"])
+
+
+@pytest.mark.extended
+def test_mqtt_behind_a_hole():
+    """A session that began behind the damage keeps its subscription and its messages"""
+    with mqtt_cluster(settings=SMALL) as cluster:
+        with behind_a_hole(cluster) as node:
+            device = logged_in(node, "device", **PERSISTENT)
+            device.subscribe("orders")
+            device.close()
+            logged_in(node, "publisher").close()
+            publisher = logged_in(node, "publisher")
+            publisher.publish("orders", b"one")
+            publisher.publish("orders", b"two", qos=2)
+            publisher.publish("state", b"retained", qos=2, retain=True)
+            kit.wait_for("both messages", lambda: kit.queue_facts(node, "mqtt-subscription-deviceqos1")["messages"] == 2)
+            publisher.subscribe("state")
+            publisher.receive()
+        reader = logged_in(node)
+        reader.subscribe("state")
+        assert reader.receive().payload == b"retained"
+        device = logged_in(node, "device", **PERSISTENT)
+        assert device.connack.session_present
+        assert [device.receive().payload for _ in range(2)] == [b"one", b"two"]
+
+
+@pytest.mark.extended
+def test_kafka_behind_a_hole():
+    """A consumer group misses no record, even if it would begin at the end without a stored offset"""
+    with kafka_kit.kafka_cluster(settings=SMALL) as cluster:
+        kafka_kit.create_topic(cluster.kafka, "orders")
+        kafka_kit.produce(cluster.kafka, "orders", [b"0"])
+        with behind_a_hole(cluster):
+            kafka_kit.produce(cluster.kafka, "orders", [b"1", b"2", b"3"], compression_type="zstd")
+            kafka_kit.commit(cluster.kafka, "billing", "orders", {0: 2})
+        assert [one.value() for one in kafka_kit.read(cluster.kafka, "orders", 4)] == [b"0", b"1", b"2", b"3"]
+        offset = kafka_kit.committed(cluster.kafka, "billing", "orders")[0]
+        assert kafka_kit.read(cluster.kafka, "orders", 1, offset=offset)[0].value() in (b"1", b"2")
+
+
+@pytest.mark.extended
+def test_interrupted_before_the_export():
+    """The node does not start, which would delete the queues without a name, until a second salvage has exported them"""
+    with single_node() as (cluster, node, data):
+        fill(node, "the-queue", [b"saved"])
+        kit.terminate(node)
+        for path in list(data.glob("groups/0/manifest*")):
+            path.unlink()
+        zero(node, b"the-queue", 8)
+        warrend = [kit.binary(), "--config", node.dir / "warren.conf"]
+        subprocess.run([*warrend, "--salvage", "apply"], check=True)
+        assert "recover salvage" in findings(node)["damaged_data"]["options"][0]["command"]
+        assert subprocess.run(warrend, timeout=kit.PATIENCE).returncode == 70
+        export, = salvage(node)["exports"]
+        kit.start(cluster, node)
+        on(node, "import_messages", export)
+        check_holds(node, "unknown-1", [b"saved"])
+
+
+@pytest.mark.extended
+def test_outdated_manifest_copy():
+    """Version 1.0 leaves the copy as it is, so a flipped bit of the manifest is corrected instead"""
+    with single_node() as (cluster, node, data):
+        copy = data / "groups/1/manifest.copy"
+        fill(node, "traffic", [])
+        with kit.connected(node) as connection:
+            checkpoint(cluster, connection)
+            outdated = copy.read_bytes()
+            fill(node, "orders")
+            checkpoint(cluster, connection)
+        kit.terminate(node)
+        copy.write_bytes(outdated)
+        flip_bit(data / "groups/1/manifest", 30)
+        kit.start(cluster, node)
+        check_holds(node, "orders", BODIES)

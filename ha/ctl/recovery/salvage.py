@@ -73,9 +73,11 @@ def _export_unnamed(report: Json, group: int) -> Path | None:
         complaint = warrend.stderr.read()
         if warrend.wait():
             raise warrend_failure(warrend.returncode, b"the data is salvaged, but Raft groups %r have queues without a name. Save them "
-                                  b"with warrend --export-replica before you start the node. That has just failed: %s"
+                                  b"by repeating this command, or delete the file salvaging to give them up. The export has failed: %s"
                                   % (report["unnamed_in"], complaint))
         file.write(json.dumps({"type": "end", "messages": messages}).encode() + b"\n")
+        file.flush()
+        os.fsync(file.fileno())
     if not messages:
         path.unlink()
     return path if messages else None
@@ -85,6 +87,7 @@ def run(node_arguments: list[str]) -> tuple[str, Json]:
     """Salvages the node, and returns the result for people and for programs."""
     report = dict(json.loads(run_warrend([*node_arguments, "--salvage", "apply"])))
     report["exports"] = [str(path) for group in report["unnamed_in"] if (path := _export_unnamed(report, group))]
+    Path(report["data_dir"], "salvaging").unlink(missing_ok=True)
     lines = [f"The data in {report['data_dir']} is usable again. Start the node.", f"Lost: {_losses(report)}"]
     if os.path.isdir(report["originals"]):
         lines.append(f"The damaged files are in {report['originals']}.")

@@ -10,6 +10,7 @@
 #include "node/sites/standby/recovery.h"
 #include "replication/group/generation.h"
 #include "replication/store/damage.h"
+#include "replication/store/sole.h"
 #include "replication/store/staged.h"
 #include "router/members.h"
 #include "router/recreation.h"
@@ -212,6 +213,7 @@ static int remove_manifest(struct engine *e, uint32_t id, struct err *err)
 {
     char directory[512], path[sizeof directory + 16];
     replica_directory(e, id, directory, sizeof directory);
+    manifest_copy_write(e->params.fs, directory, (struct slice){0}); /* A start would put the manifest back. */
     snprintf(path, sizeof path, "%s/manifest", directory);
     int code = e->params.fs->unlink(e->params.fs, path, err);
     return code && code != ERR_NOT_FOUND ? code : e->params.fs->sync_dir(e->params.fs, directory, err);

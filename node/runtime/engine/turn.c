@@ -8,6 +8,7 @@
 #include "base/moments.h"
 #include "node/queue/machine/usage.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "replication/log/locator.h"
 #include "replication/log/move.h"
 #include "replication/log/room.h"
 #include "replication/store/damage.h"
@@ -124,6 +125,7 @@ static void each_second(struct engine *e)
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
     save_topology(e);
+    log_omit_locators(e->log, topology_member_count(e->topology) > 1);
     scrub_second(e);
     clock_skew_measure(e->clock_skew);
     if (log_waits_for_room(e->log) && !e->stopping) engine_hands_over(e);

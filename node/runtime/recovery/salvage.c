@@ -155,7 +155,8 @@ static int load_intact_topology(struct salvage *s)
 
 static int mend(struct salvage *s)
 {
-    int code = 0;
+    int code = salvage_read_progress(s);
+    if (!code) code = salvage_optional_files(s); /* A repeated salvage would not know that a log has been replaced. */
     for (uint32_t id = 0; !code && id < s->group_count; id++)
         if (replica_is_here(&s->groups[id].replica)) code = salvage_segments(s, id);
     if (!code && *s->aside && !(s->damaged_logs & 1)) code = load_intact_topology(s);

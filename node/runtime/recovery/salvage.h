@@ -7,6 +7,9 @@
 
 #include "node/runtime/shard/shard.h"
 
+/* This file exists until warrenctl has exported the queues without a name, which a start would delete. */
+#define SALVAGE_PROGRESS_NAME "salvaging"
+
 /* Prints what it does and what is lost as JSON. The files that it replaces move to `damaged-N` in the data directory, where N
  * is `aside_number`. With 0, it changes nothing.
  *

@@ -1,10 +1,13 @@
 /* Chooses the commands that are applied behind a gap in a log.
  *
  * An acknowledgement names a delivery by its number, which means another message once a publish is missing. The same
- * holds for most other commands that remove something. A queue group therefore keeps only the commands that add messages. */
+ * holds for most other commands that remove something. A queue group therefore keeps only the commands that add messages,
+ * and those without which MQTT and Kafka consumers would miss them. */
 #include "base/mem.h"
 #include "node/queue/machine/forward_command.h"
+#include "node/queue/machine/kafka_group_command.h"
 #include "node/queue/machine/log_command.h"
+#include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/topology_sync.h"
@@ -25,17 +28,40 @@ static void finish_chunk(struct chunk_writer *w, struct buf *chunks)
 
 static void copy_command(struct chunk_writer *w, const struct command *c)
 {
-    chunk_writer_begin_command(w, 0, c->type, c->payload.size);
+    chunk_writer_begin_command(w, c->number, c->type, c->payload.size);
     buf_put_slice(&w->bytes, c->payload);
 }
 
-static void filter_queue_command(struct chunk_writer *w, const struct command *c)
+static void filter_enqueue(struct chunk_writer *w, const struct command *c)
+{
+    struct command_enqueue enqueue;
+    if (!command_enqueue_decode(c->payload, &enqueue)) return;
+    /* One of its queues may have been deleted since, which must not keep the message from the others. */
+    uint8_t flags = enqueue.flags & (uint8_t)~ENQUEUE_WHOLE;
+    /* No time passes between these commands, so a key would never leave its window. */
+    if ((flags & ENQUEUE_MARKED) && enqueue.marks.window.data &&
+        (enqueue.marks.window_ttl_ms || enqueue.marks.key_ttl_ms))
+        flags |= ENQUEUE_JUDGED;
+    copy_command(w, c);
+    w->bytes.data[w->bytes.size - c->payload.size] = flags;
+}
+
+/* A consumer without an offset may begin at the end. The fork has removed the members, so none commits as one. */
+static void filter_kafka_group(struct chunk_writer *w, const struct command *c)
+{
+    struct command_kafka_group group;
+    if (!command_kafka_group_decode(c->payload, &group) || group.op != KAFKA_GROUP_OP_COMMIT) return;
+    group.generation = -1;
+    command_kafka_group_encode(w, &group);
+}
+
+static void filter_queue_command(struct chunk_writer *w, const struct command *c, bool keeps_offsets)
 {
     struct command_partition p;
-    if (c->type == COMMAND_ENQUEUE && c->payload.size) {
-        copy_command(w, c);
-        /* One of its queues may have been deleted since, which must not keep the message from the others. */
-        w->bytes.data[w->bytes.size - c->payload.size] &= (uint8_t)~ENQUEUE_WHOLE;
+    if (c->type == COMMAND_ENQUEUE) {
+        filter_enqueue(w, c);
+    } else if (c->type == COMMAND_KAFKA_GROUP && keeps_offsets) {
+        filter_kafka_group(w, c);
     } else if (c->type == COMMAND_APPEND || c->type == COMMAND_FORWARD) {
         copy_command(w, c);
     } else if (c->type == COMMAND_PARTITION && command_partition_decode(c->payload, &p) && p.op != PARTITION_TRIM) {
@@ -46,19 +72,48 @@ static void filter_queue_command(struct chunk_writer *w, const struct command *c
     }
 }
 
-/* The numbers of a port's commands may have a gap too, so each chunk comes from a port that exists only for it. */
-void salvage_filter_chunk(struct slice chunk, bool is_meta, struct buf *chunks)
+/* A session's queue is deleted with it, or a minute after the start if it has none. No client leaves here, so its session
+ * begins to expire only at the start. Its will may have been published already. */
+static void filter_session_command(struct chunk_writer *w, const struct command *c)
+{
+    struct command_attach attach;
+    struct command_mqtt mqtt;
+    if (c->type == COMMAND_ATTACH && command_attach_decode(c->payload, &attach) && (attach.flags & ATTACH_MQTT_SESSION))
+        copy_command(w, c);
+    if (c->type != COMMAND_MQTT || !command_mqtt_decode(c->payload, &mqtt)) return;
+    if (mqtt.op == MQTT_OP_CONNECT) {
+        mqtt.data = (struct slice){0};
+        mqtt.number = UINT32_MAX;
+        if (mqtt.flags & MQTT_ONLY_TAKES_OVER) mqtt.flags &= (uint8_t)~MQTT_CLEAN_START; /* It may have been refused. */
+    } else if (mqtt.op == MQTT_OP_UPDATE) {
+        mqtt.flags &= MQTT_DROPS_WILL;
+    } else if (mqtt.op == MQTT_OP_SHARE) {
+        if (!mqtt.expiry_s || (mqtt.flags & MQTT_LEAVES)) return; /* The queue's consumers are unknown. */
+    } else if (mqtt.op != MQTT_OP_SUBSCRIBE_MANY && mqtt.op != MQTT_OP_UNSUBSCRIBE_MANY &&
+               mqtt.op != MQTT_OP_PROGRESS) {
+        return;
+    }
+    size_t number_at = w->bytes.size;
+    command_mqtt_encode(w, &mqtt);
+    buf_set_le64(&w->bytes, number_at, c->number);
+}
+
+/* The numbers of a port's commands may have a gap too, so each chunk comes from a port that exists only for it.
+ * Sessions need their own ports, and get sparse chunks instead. */
+void salvage_filter_chunk(struct slice chunk, enum salvage_filter filter, struct buf *chunks)
 {
     struct chunk decoded;
     struct chunk_cursor cursor;
     struct chunk_writer w = {0};
     if (!chunk_decode(chunk, &decoded)) return;
-    bool needs_port = !is_meta && port_id_node(decoded.port) != PORT_NODE_SYSTEM;
-    chunk_writer_begin(&w, needs_port ? decoded.port | UINT32_MAX : 0, 0, 0);
+    bool needs_port = filter >= SALVAGE_MESSAGES && port_id_node(decoded.port) != PORT_NODE_SYSTEM;
+    if (filter == SALVAGE_SESSIONS) chunk_writer_begin(&w, decoded.port, 0, CHUNK_SPARSE);
+    else chunk_writer_begin(&w, needs_port ? decoded.port | UINT32_MAX : 0, 0, 0);
     chunk_cursor_init(&cursor, &decoded);
     for (struct command c; chunk_cursor_next(&cursor, &c);) {
-        if (is_meta) copy_command(&w, &c);
-        else filter_queue_command(&w, &c);
+        if (filter == SALVAGE_DEFINITIONS) copy_command(&w, &c);
+        else if (filter == SALVAGE_SESSIONS) filter_session_command(&w, &c);
+        else filter_queue_command(&w, &c, filter == SALVAGE_MESSAGES_AND_OFFSETS);
     }
     if (needs_port && !chunk_writer_empty(&w)) command_close_encode(&w, false);
     finish_chunk(&w, chunks);

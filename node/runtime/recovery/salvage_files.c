@@ -1,8 +1,10 @@
 /* Salvages a single node's metadata files and segments. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/runtime/recovery/salvage.h"
 #include "node/runtime/recovery/salvage_internal.h"
 #include "node/runtime/shard/identity.h"
 #include "replication/link/tokens.h"
@@ -31,6 +33,34 @@ int salvage_move_aside(struct salvage *s, const char *path)
     if (!code) code = s->fs->sync_dir(s->fs, folder, s->err);
     mem_free(folder);
     return code;
+}
+
+/* --- progress --- */
+
+int salvage_write_progress(struct salvage *s)
+{
+    char path[LAYOUT_PATH_MAX];
+    struct buf text = {0};
+    snprintf(path, sizeof path, "%s/" SALVAGE_PROGRESS_NAME, s->settings->data_dir);
+    buf_printf(&text, "%" PRIu64 "\n", s->last_named_queue);
+    int code = checked_file_write(s->fs, path, buf_slice(&text), s->err);
+    buf_close(&text);
+    return code;
+}
+
+int salvage_read_progress(struct salvage *s)
+{
+    char path[LAYOUT_PATH_MAX];
+    struct checked_text found;
+    snprintf(path, sizeof path, "%s/" SALVAGE_PROGRESS_NAME, s->settings->data_dir);
+    int code = checked_file_read(s->fs, path, &found, s->err);
+    if (code) return code == ERR_NOT_FOUND ? 0 : code;
+    s->last_named_queue = strtoull(found.text, NULL, 10);
+    mem_free(found.text);
+    s->is_resumed = s->has_lost_definitions = true;
+    for (uint32_t id = 1; id < s->group_count; id++) salvage_find_unnamed(s, id);
+    salvage_note_file(s, "replaced", path);
+    return *s->aside ? fs_make_folders(s->fs, s->aside, s->err) : 0;
 }
 
 /* --- segments --- */
@@ -161,7 +191,7 @@ static int write_replicas(struct salvage *s, uint16_t shard)
 }
 
 /* These files matter only among peers, and a start writes them again. The tokens name positions in the old logs. */
-static int drop_optional_files(struct salvage *s)
+int salvage_optional_files(struct salvage *s)
 {
     static const char *const names[] = {"members", "floors", "joining", "formation"};
     char path[LAYOUT_PATH_MAX];
@@ -176,8 +206,7 @@ static int drop_optional_files(struct salvage *s)
 
 int salvage_metadata(struct salvage *s)
 {
-    int code = drop_optional_files(s);
-    if (!code) code = mend_epoch(s);
+    int code = mend_epoch(s);
     for (uint16_t shard = 0; !code && shard < s->settings->shard_count; shard++)
         if (s->damaged_lists >> shard & 1) code = write_replicas(s, shard);
     return code || !s->has_lost_identity ? code : write_identity(s);

@@ -33,6 +33,7 @@ struct salvage {
     struct topology *topology;
     uint64_t last_named_queue; /* Higher IDs in the old logs belong to lost declarations. */
     bool has_lost_definitions; /* Even a queue that no log mentions may have lost its name. */
+    bool is_resumed;           /* These two come from an interrupted salvage. */
     uint64_t recovery_id;
     json_t *report;
     struct err *err;
@@ -47,6 +48,12 @@ void salvage_note_file(struct salvage *s, const char *field, const char *path);
 int salvage_move_aside(struct salvage *s, const char *path);
 /* Finds the node's ID and shards, also if their files are damaged. */
 int salvage_read_identity(struct salvage *s);
+/* Records `last_named_queue`, which the new log of the meta group no longer tells. */
+int salvage_write_progress(struct salvage *s);
+/* Continues from that record, if there is one. It needs the remains. */
+int salvage_read_progress(struct salvage *s);
+/* Moves the files aside that a start writes again, if they are damaged or belong to a damaged log. */
+int salvage_optional_files(struct salvage *s);
 /* Replaces the metadata files that are damaged. Except in a dry run, it needs the topology. */
 int salvage_metadata(struct salvage *s);
 /* Fills up missing and truncated segments with zeros, so that their lost messages count as damaged ones. */
@@ -63,11 +70,13 @@ int salvage_load_topology(struct salvage *s, struct log *log);
 
 /* --- salvage_commands.c; pure --- */
 
+enum salvage_filter { SALVAGE_DEFINITIONS, SALVAGE_SESSIONS, SALVAGE_MESSAGES, SALVAGE_MESSAGES_AND_OFFSETS };
+
 /* Fills the group's `unnamed` from its remains. */
 void salvage_find_unnamed(struct salvage *s, uint32_t group);
 /* Appends a chunk that creates the group's queues, and makes them accept everything and deliver nothing. */
 void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct buf *chunks);
 /* Appends those commands of `chunk` that mean the same although entries before it are lost. */
-void salvage_filter_chunk(struct slice chunk, bool is_meta, struct buf *chunks);
+void salvage_filter_chunk(struct slice chunk, enum salvage_filter filter, struct buf *chunks);
 
 #endif

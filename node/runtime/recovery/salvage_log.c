@@ -91,7 +91,7 @@ static void copy_up_to_gap(struct rewrite *w)
 }
 
 /* A large chunk that has lost a fragment must not be completed with those of another. */
-static void filter_next_entry(struct rewrite *w, struct buf *chunks)
+static void filter_next_entry(struct rewrite *w, enum salvage_filter filter, struct buf *chunks)
 {
     const struct entry *e = w->remains->entries[w->next];
     struct entry_cursor cursor;
@@ -102,10 +102,10 @@ static void filter_next_entry(struct rewrite *w, struct buf *chunks)
     if (entry_piece_read(e, &piece)) {
         if (piece.first) buf_clear(&w->fragments);
         if (piece.first || w->fragments.size) buf_put_slice(&w->fragments, part_slice(piece.bytes));
-        if (w->fragments.size == piece.chunk_size) salvage_filter_chunk(buf_slice(&w->fragments), !w->group, chunks);
+        if (w->fragments.size == piece.chunk_size) salvage_filter_chunk(buf_slice(&w->fragments), filter, chunks);
     } else if (!entry_cursor_init(&cursor, e)) {
         for (struct part chunk; entry_cursor_next(&cursor, &chunk);)
-            salvage_filter_chunk(part_slice(chunk), !w->group, chunks);
+            salvage_filter_chunk(part_slice(chunk), filter, chunks);
     }
 }
 
@@ -132,25 +132,49 @@ static bool skip_queue_ids(struct rewrite *w)
     return true;
 }
 
+static int note_lost_definitions(const struct rewrite *w)
+{
+    struct salvage *s = w->salvage;
+    s->has_lost_definitions = w->next < w->remains->count || !s->groups[0].manifest.index;
+    s->last_named_queue = topology_last_queue_id(s->topology);
+    for (uint32_t id = 1; id < s->group_count; id++) {
+        salvage_find_unnamed(s, id);
+        s->has_lost_definitions |= s->groups[id].unnamed.count > 0;
+    }
+    return s->has_lost_definitions ? salvage_write_progress(s) : 0;
+}
+
 /* The entries keep their indexes, from which the IDs of exchanges and vhosts are derived. */
 static int continue_meta_group(struct rewrite *w)
 {
     struct salvage *s = w->salvage;
     int code = salvage_load_topology(s, w->log);
     if (code) return code;
-    s->has_lost_definitions = w->next < w->remains->count || !s->groups[0].manifest.index;
-    s->last_named_queue = topology_last_queue_id(s->topology);
-    for (uint32_t id = 1; id < s->group_count; id++) salvage_find_unnamed(s, id);
-    if (!skip_queue_ids(w)) return 0;
+    if (!s->is_resumed) code = note_lost_definitions(w);
+    if (code || !skip_queue_ids(w)) return code;
     while (w->next < w->remains->count) {
         struct buf entry = begin_command(0, 0);
-        if (w->remains->entries[w->next]->index == w->index + 1) filter_next_entry(w, &entry);
+        if (w->remains->entries[w->next]->index == w->index + 1) filter_next_entry(w, SALVAGE_DEFINITIONS, &entry);
         append(w, ENTRY_COMMAND, &entry);
     }
     return salvage_load_topology(s, w->log);
 }
 
 /* --- queue groups --- */
+
+/* Makes one pass over the entries behind the gap. */
+static void append_filtered(struct rewrite *w, enum salvage_filter filter, uint64_t time_ms, uint64_t wall_ms)
+{
+    size_t first = w->next;
+    buf_clear(&w->fragments);
+    while (w->next < w->remains->count) {
+        struct buf entry = begin_command(time_ms, wall_ms);
+        filter_next_entry(w, filter, &entry);
+        if (entry.size > ENTRY_HEADER_SIZE) append(w, ENTRY_COMMAND, &entry);
+        else buf_close(&entry);
+    }
+    w->next = first;
+}
 
 /* All later commands get the time of the last. Forwarded messages take their numbers from the clock, and a target would
  * drop one whose number it has seen before. */
@@ -167,15 +191,14 @@ static void continue_queue_group(struct rewrite *w)
     struct buf entry = begin_command(0, 0);
     salvage_encode_preparation(w->salvage, w->group, &entry);
     append(w, ENTRY_COMMAND, &entry);
+    /* The sessions come before time passes, and before the fork lifts the fences that their takeovers raise. */
+    append_filtered(w, SALVAGE_SESSIONS, 0, 0);
     /* The offsets of streams differ from here on, which their readers learn from a fork. */
     recovery_entry_encode(w->salvage->recovery_id ^ 2, &entry);
     append(w, ENTRY_COMMAND, &entry);
-    while (w->next < w->remains->count) {
-        entry = begin_command(last_ms, wall_ms);
-        filter_next_entry(w, &entry);
-        if (entry.size > ENTRY_HEADER_SIZE) append(w, ENTRY_COMMAND, &entry);
-        else buf_close(&entry);
-    }
+    /* At older feature levels, a stream gives the old offsets to later messages. */
+    bool has_offset_gaps = topology_level(w->salvage->topology) >= LEVEL_OF_VERSION_1_1;
+    append_filtered(w, has_offset_gaps ? SALVAGE_MESSAGES_AND_OFFSETS : SALVAGE_MESSAGES, last_ms, wall_ms);
 }
 
 static int rewrite_group(struct salvage *s, struct log *log, uint32_t id)

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/reader.h"
 #include "node/runtime/recovery/correct.h"
+#include "node/runtime/recovery/salvage.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
@@ -295,6 +296,11 @@ enum join_outcome join_before_open(const struct join_params *params, struct err 
 {
     const struct node_settings *s = params->settings;
     struct joining joining;
+    if (data_dir_has(s->data_dir, SALVAGE_PROGRESS_NAME)) {
+        err_set(err, ERR_CORRUPT, "the salvage of %s was interrupted; run warrenctl recover salvage again",
+                s->data_dir);
+        return JOIN_FAILED;
+    }
     small_files_correct(s);
     correct_manifests(s);
     correct_logs(s, true);

@@ -13,6 +13,7 @@ static uint8_t *sealed_record(uint32_t size)
     uint8_t *bytes = mem_alloc(RECORD_HEADER_SIZE + size);
     record_put_header(bytes, &(struct record){.kind = RECORD_ENTRY, .size = size}, 1);
     for (uint32_t i = 0; i < size; i++) bytes[RECORD_HEADER_SIZE + i] = bench_byte(1, 1, 1, i);
+    record_put_locator(bytes, size);
     record_seal(bytes, size);
     return bytes;
 }
