@@ -17,6 +17,7 @@ struct held_chunk {
     struct sent_chunk chunk;
     struct fanout_copy *copy; /* If set, the chunk has no blob yet. */
     uint64_t bytes;
+    bool has_asked_for_space; /* From then on, the turns of others do not restart its waiting time. */
 };
 
 static struct held_chunk *first_held(const struct port *p)
@@ -122,11 +123,13 @@ uint64_t admission_resident_bytes(const struct broker_connection *c)
 static bool reserve_first(struct port *p)
 {
     struct held_chunk *held = first_held(p);
-    if (p->admission.awaits_turn) p->admission.since_ms = p->broker->now_ms;
+    if (p->admission.awaits_turn && !held->has_asked_for_space) p->admission.since_ms = p->broker->now_ms;
     /* A copy that follows an ack must not take the turn, because that ack may be behind another copy. */
     p->admission.awaits_turn =
         held->copy && (key_order_holds(p, held->chunk.last) || !fanout_has_room(p->broker, p->group));
-    if (p->admission.awaits_turn || !charge(p, held->chunk.disk_cost)) return false;
+    if (p->admission.awaits_turn) return false;
+    held->has_asked_for_space = true;
+    if (!charge(p, held->chunk.disk_cost)) return false;
     if (!held->copy) return true;
     held->chunk.blob = fanout_copy_encode(held->copy);
     p->broker->ports->fanout.group_bytes[p->group] += held->chunk.blob->size;

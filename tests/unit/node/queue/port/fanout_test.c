@@ -18,6 +18,7 @@ struct bench {
     struct leader leaders[GROUPS];
     struct port *ports[GROUPS];
     struct publish message;
+    unsigned drops;
 };
 
 static const uint64_t queue = 7;
@@ -90,6 +91,35 @@ static void a_closed_channel_keeps_its_turn(void **state)
     assert_int_equal(admission_blocking_node(&b->broker), 0);
 }
 
+static struct disk_offer offer_nothing(void *self)
+{
+    (void)self;
+    return (struct disk_offer){0};
+}
+
+static void count_drops(void *self, int level, const char *line)
+{
+    (void)level;
+    ((struct bench *)self)->drops += strstr(line, "publishes_dropped") != NULL;
+}
+
+static void turns_do_not_restart_a_wait_for_disk_space(void **state)
+{
+    struct bench *b = *state;
+    uint64_t *in_flight = &b->broker.ports->fanout.group_bytes[1];
+    b->io = (struct broker_io){.self = b, .note = count_drops, .disk_offer = offer_nothing};
+    disk_credit_close(&b->broker);
+    disk_credit_open(&b->broker);
+    b->ports[1]->attended = true;
+    port_close(b->ports[1]);
+    for (; b->broker.now_ms < LONG_MS; b->broker.now_ms += 1000) {
+        admission_turn(&b->broker);
+        admission_tick(&b->broker);
+        *in_flight = !*in_flight; /* The smaller copies of another client come and go. */
+    }
+    assert_int_equal(b->drops, 1);
+}
+
 static void a_copy_that_follows_an_ack_takes_no_turn(void **state)
 {
     struct bench *b = *state;
@@ -145,6 +175,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(later_commands_follow_their_copy, setup, teardown),
         cmocka_unit_test_setup_teardown(unavailable_groups_are_passed, setup, teardown),
         cmocka_unit_test_setup_teardown(a_closed_channel_keeps_its_turn, setup, teardown),
+        cmocka_unit_test_setup_teardown(turns_do_not_restart_a_wait_for_disk_space, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_that_follows_an_ack_takes_no_turn, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_has_the_usual_encoding, setup, teardown),
     };
