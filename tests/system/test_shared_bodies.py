@@ -124,8 +124,8 @@ def next_body(client):
     raise AssertionError("no message arrived")
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("source", ["basic.consume", "basic.get", "stream"])
+@pytest.mark.parametrize("source", [pytest.param("basic.consume", marks=pytest.mark.extended),
+                                    pytest.param("basic.get", marks=pytest.mark.long), pytest.param("stream", marks=pytest.mark.long)])
 def test_different_messages(source):
     """The messages of stuck workers move to files, so a new client gets its own, and the workers get theirs later"""
     bodies = [bytes([number]) + BODY for number in range(10 if source == "stream" else 20)]
