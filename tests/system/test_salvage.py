@@ -249,6 +249,10 @@ def test_outdated_manifest_copy():
             checkpoint(cluster, connection)
         kit.terminate(node)
         copy.write_bytes(outdated)
-        flip_bit(data / "groups/1/manifest", 30)
+        manifest = data / "groups/1/manifest"
+        current = manifest.read_bytes()
+        flip_bit(manifest, 30)
+        subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", "--salvage", "apply"], check=True)  # as a start does
+        assert manifest.read_bytes() == current
         kit.start(cluster, node)
         check_holds(node, "orders", BODIES)
