@@ -240,6 +240,7 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
     if (verdict == TOKEN_ACCEPTED) {
         count_connection(t, p, &other);
         *process = other.process;
+        if (!t->accepted) t->awaits_service = true;
         t->accepted |= UINT64_C(1) << node;
         t->has_changed |= (t->unchecked & t->accepted) != 0;
         t->unchecked &= ~t->accepted;
@@ -281,6 +282,7 @@ void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader)
     uint64_t unmet = members & ~t->accepted;
     uint64_t unchecked = has_leader && t->accepted ? unmet : t->unchecked & unmet;
     bool has_resumed = t->has_resumed && (unmet || t->is_chosen);
+    if (has_leader) t->awaits_service = false;
     if (unchecked != t->unchecked || has_resumed != t->has_resumed) {
         t->unchecked = unchecked;
         t->has_resumed = has_resumed;
@@ -288,6 +290,11 @@ void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader)
         t->events++;
     }
     pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_await_service(const struct tokens *t)
+{
+    return t->awaits_service;
 }
 
 bool tokens_have_served_unchecked(struct tokens *t)

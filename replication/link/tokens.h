@@ -80,6 +80,9 @@ void tokens_take_report(struct tokens *t, uint8_t node, struct slice report);
 
 /* Call it regularly with the bitmap of the other `members`, and whether any Raft group has a leader. */
 void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader);
+/* Returns true from the first accepted peer until a leader has been noted. Meanwhile, call tokens_note_service() in every
+ * turn, or a crash could follow a confirm before the record is saved. Takes no lock. */
+bool tokens_await_service(const struct tokens *t);
 /* Returns true if this disk may have confirmed messages together with some members, and another has not accepted it since.
  * If it then turns out to be a copy, it has a history of its own. */
 bool tokens_have_served_unchecked(struct tokens *t);

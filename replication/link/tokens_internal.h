@@ -42,6 +42,7 @@ struct tokens {
     pthread_mutex_t lock;
     atomic_uint events;
     atomic_bool is_outdated;
+    atomic_bool awaits_service; /* See tokens_await_service(). */
     struct random random;
     uint64_t holder, process;
     enum token_stage stage;

@@ -222,6 +222,7 @@ void copied_data_note_service(struct shard *s)
 void copied_data_turn(struct shard *s)
 {
     char path[LAYOUT_PATH_MAX];
+    if (tokens_await_service(s->settings->tokens)) copied_data_note_service(s);
     if (!tokens_are_outdated(s->settings->tokens) || shard_now_ms(s) < s->mark_outdated_at_ms) return;
     s->mark_outdated_at_ms = shard_now_ms(s) + MARK_AGAIN_MS;
     copied_data_note_service(s);

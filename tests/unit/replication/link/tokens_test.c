@@ -304,7 +304,9 @@ static void service_without_a_member_is_remembered_until_that_accepts_the_disk(v
     struct bench *b = *state;
     tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);
     assert_false(tokens_have_served_unchecked(b->a.t));
+    assert_true(tokens_await_service(b->a.t));
     tokens_note_service(b->a.t, 1 << 2 | 1 << 3, true);
+    assert_false(tokens_await_service(b->a.t));
     save(&b->a);
     restart(b, &b->a);
     tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);

@@ -83,6 +83,16 @@ static void a_witness_continues_nothing(void **state)
     assert_int_equal(settle(b), 1 << 2);
 }
 
+/* Node 1 has confirmed messages in degraded mode. The operator may still have its current disk. */
+static void a_single_copy_does_not_let_a_server_overrule_the_witness(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].is_witness = true;
+    b->of[2].state = STATEMENT_RUNNING;
+    b->of[2].connected = b->of[3].connected = 1 << 2 | 1 << 3;
+    assert_int_equal(settle(b), 0);
+}
+
 static void every_member_must_be_present_with_its_own_data(void **state)
 {
     struct bench *b = *state;
@@ -142,6 +152,7 @@ int main(void)
         BENCH_TEST(the_newest_copy_continues_once_all_have_published_that),
         BENCH_TEST(an_outdated_node_continues_its_newer_log_and_retires_the_rest),
         BENCH_TEST(a_witness_continues_nothing),
+        BENCH_TEST(a_single_copy_does_not_let_a_server_overrule_the_witness),
         BENCH_TEST(every_member_must_be_present_with_its_own_data),
         BENCH_TEST(a_copy_that_has_served_needs_an_operator),
         BENCH_TEST(a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone),
