@@ -52,9 +52,10 @@ def cluster_of(servers, has_witness):
         yield cluster
 
 
-@pytest.mark.long
 @pytest.mark.limit(400)
-@pytest.mark.parametrize("servers, has_witness", [(3, False), (2, True), (5, False)])
+@pytest.mark.parametrize("servers, has_witness", [pytest.param(3, False, marks=pytest.mark.extended),
+                                                  pytest.param(2, True, marks=pytest.mark.long),
+                                                  pytest.param(5, False, marks=pytest.mark.long)])
 def test_staggered_copies_resume(servers, has_witness):
     """With a witness or five nodes, the last copy lacks some Raft groups, which outdated nodes must continue"""
     with cluster_of(servers, has_witness) as cluster:
