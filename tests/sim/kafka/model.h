@@ -43,6 +43,7 @@ struct partition_model {
     } * skipped; /* by fetches, oldest first */
     size_t skipped_count, skipped_capacity;
     size_t records_at_fork; /* Later records must be beyond a gap. 0 if the partition may be newer than the fork. */
+    uint32_t group;         /* the Raft group of its stream, or 0 if that is not known */
     struct watermark start, end;
     struct watermark deletable; /* Clients have asked to delete the records below it. */
 };

@@ -1,6 +1,9 @@
 #include "tests/sim/kafka/workload.h"
 
+#include "node/protocols/kafka/session/admin.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/kafka/client.h"
+#include "tests/sim/swarm/admin.h"
 
 enum { AUDITORS = 2 };
 
@@ -37,8 +40,21 @@ void workload_destroy(struct workload *k)
     mem_free(k);
 }
 
+/* No node is running when a recovery is announced, so the model remembers the Raft groups. */
+static void locate_partitions(struct workload *k)
+{
+    const struct sim_node *leader = swarm_meta_leader(k->s);
+    for (unsigned i = 0; leader && i < k->partition_count; i++) {
+        char space[KAFKA_STREAM_NAME_SIZE];
+        struct slice name = kafka_partition_name(slice_str(SIM_TOPIC), i, space);
+        const struct queue_record *stream = topology_queue(node_topology(leader), slice_str("/"), name);
+        if (stream) k->log.partitions[i].group = stream->group;
+    }
+}
+
 void workload_tick(struct workload *k)
 {
+    if (k && k->s->plan.snapshots) locate_partitions(k);
     for (unsigned i = 0; k && k->s->phase != PHASE_SETUP && i < k->client_count; i++) kafka_client_tick(k->clients[i]);
 }
 
@@ -71,11 +87,15 @@ void workload_note_fork(struct workload *k, struct cut_time cut)
         if (k->clients[i]->role->note_fork) k->clients[i]->role->note_fork(k->clients[i]);
 }
 
-void workload_note_forced(struct workload *k)
+void workload_note_forced(struct workload *k, uint64_t groups)
 {
     if (!k) return;
     uint64_t after_ms = swarm_now_ms(k->log.s) + 1;
     log_model_note_fork(&k->log, (struct cut_time){after_ms, after_ms});
+    for (unsigned i = 0; i < k->partition_count; i++) {
+        struct partition_model *p = &k->log.partitions[i];
+        if (exception_if("rollback-without-gap", p->group && !(groups >> p->group & 1))) p->records_at_fork = 0;
+    }
 }
 
 void workload_summarize(const struct workload *k, char *text, size_t text_size)

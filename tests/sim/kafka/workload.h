@@ -19,8 +19,8 @@ const char *workload_unfinished(const struct workload *k);
 
 /* The clients have left their cluster, and continue with one that has its state at the cut. */
 void workload_note_fork(struct workload *k, struct cut_time cut);
-/* A forced recovery has forked the history just now, and has lost nothing that was acknowledged. */
-void workload_note_forced(struct workload *k);
+/* A forced recovery has just forked the Raft groups in the bitmap `groups`, and has lost nothing acknowledged. */
+void workload_note_forced(struct workload *k, uint64_t groups);
 
 /* Appends to the string `text` what the clients have reached. */
 void workload_summarize(const struct workload *k, char *text, size_t text_size);

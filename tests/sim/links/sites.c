@@ -45,8 +45,9 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
 }
 
 /* Deduplication keys survive only one fork (docs/operate/links.md). */
-void swarm_note_forced(struct swarm *s)
+void swarm_note_forced(struct swarm *s, uint64_t groups)
 {
+    (void)groups;
     s->plan.faults[FAULT_FORCED_RECOVERY] = false;
 }
 

@@ -56,12 +56,12 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     clients_node_gone(&r->clients, node);
 }
 
-void swarm_note_forced(struct swarm *s)
+void swarm_note_forced(struct swarm *s, uint64_t groups)
 {
     struct run *r = ((struct sim_site *)s)->run;
     r->recoveries++;
     if (r->clients.w == s->w) fleet_note_fork(r->clients.fleet, (struct cut_time){r->now_ms, r->now_ms});
-    if (r->clients.w == s->w) workload_note_forced(r->clients.kafka);
+    if (r->clients.w == s->w) workload_note_forced(r->clients.kafka, groups);
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)

@@ -3,6 +3,7 @@
 #ifndef WARREN_TESTS_SIM_SWARM_ADMIN_H
 #define WARREN_TESTS_SIM_SWARM_ADMIN_H
 
+#include "router/members.h"
 #include "router/recreation.h"
 #include "tests/sim/swarm/swarm.h"
 

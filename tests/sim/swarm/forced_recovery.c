@@ -80,7 +80,7 @@ bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor)
     }
     node_die(survivor, DEATH_OF_ANY);
     forced_recovery_force(w, survivor, NULL);
-    swarm_note_forced(s);
+    swarm_note_forced(s, UINT64_MAX);
     survivor->start_at_ms = swarm_soon_ms(s, 300);
     return true;
 }

@@ -32,7 +32,7 @@ void swarm_node_gone(struct swarm *s, uint8_t node);
 /* A node that stops gracefully closes its shovels and federation links first. Returns true once they are closed. */
 bool swarm_close_links(struct swarm *s, uint8_t node);
 
-/* A forced recovery has forked the cluster's history just now. */
-void swarm_note_forced(struct swarm *s);
+/* A forced recovery has forked the Raft groups in the bitmap `groups` just now. */
+void swarm_note_forced(struct swarm *s, uint64_t groups);
 
 #endif

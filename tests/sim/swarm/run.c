@@ -36,10 +36,10 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     overload_interrupt(s->overload);
 }
 
-void swarm_note_forced(struct swarm *s)
+void swarm_note_forced(struct swarm *s, uint64_t groups)
 {
     fleet_note_fork(s->fleet, (struct cut_time){s->w->now_ms, s->w->now_ms});
-    workload_note_forced(s->kafka);
+    workload_note_forced(s->kafka, groups);
 }
 
 bool swarm_close_links(struct swarm *s, uint8_t node)

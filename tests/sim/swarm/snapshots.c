@@ -97,7 +97,8 @@ static void resume(struct sim_node *n, const struct resumption_step *steps)
     buf_close(&groups);
 }
 
-static void decide(struct swarm *s, const struct sim_node *current)
+/* Returns the bitmap of the forced groups. */
+static uint64_t decide(struct swarm *s, const struct sim_node *current)
 {
     struct world *w = s->w;
     struct statement *all[MEMBERS_MAX] = {0};
@@ -111,19 +112,11 @@ static void decide(struct swarm *s, const struct sim_node *current)
             else if (round == ROUNDS && n != current) wipes_inject(s->wipes, n);
         }
     }
+    uint64_t forced = 0;
+    for (uint32_t group = 0; group < w->placement.group_count; group++)
+        if (all[current->member]->groups[group].choice) forced |= UINT64_C(1) << group;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) mem_free(all[node]);
-}
-
-static bool is_only_voter_of_a_group(const struct sim_node *n)
-{
-    for (uint32_t group = 0; group < n->w->placement.group_count; group++) {
-        struct group_status status;
-        unsigned voters = 0;
-        if (world_leader_of(n->w, group, &status) != n->id) continue;
-        for (uint32_t i = 0; i < status.member_count; i++) voters += status.members[i].role == GROUP_VOTER;
-        if (voters == 1) return true;
-    }
-    return false;
+    return forced;
 }
 
 bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
@@ -136,16 +129,14 @@ bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
     unsigned last = wipes_are_repaired(s->wipes) ? choose_last(s, node_topology(leader)) : 0;
     if (!last) return false;
     const struct sim_node *current = swarm_any_node(s); /* The very last snapshot need not have the newest logs. */
-    /* Kafka's model expects all groups to fork, but one that keeps its majority does not (docs/reference/nodes.md). */
-    if (s->kafka && is_only_voter_of_a_group(current)) return false;
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
     for (uint8_t id = 1; id <= w->node_count; id++) {
         node_die(w->nodes[id], DEATH_OF_MACHINE);
         if (id != current->id && !(last >> id & 1)) put_back(w->nodes[id], &snapshots->of[id]);
         w->nodes[id]->start_at_ms = swarm_soon_ms(s, START_GAP_MS);
     }
-    decide(s, current);
+    uint64_t forced = decide(s, current);
     snapshots_close(snapshots);
-    swarm_note_forced(s);
+    swarm_note_forced(s, forced);
     return true;
 }
