@@ -8,6 +8,7 @@
 #include "router/kafka_topic.h"
 #include "router/members.h"
 #include "router/pattern.h"
+#include "router/policy_alternates.h"
 #include "router/queue_defaults.h"
 #include "router/setting_syntax.h"
 #include "router/topology_internal.h"
@@ -33,6 +34,7 @@ struct policies {
         struct policy *items; /* by vhost, priority (highest first), name */
         size_t count;
     } lists[2]; /* users', operators' */
+    bool alternates_are_outdated;
 };
 
 /* --- decoding --- */
@@ -458,12 +460,19 @@ void policy_lay_over_exchange(struct topology *t, struct exchange_record *x)
     if (!name.data == !x->alternate.data && slice_equal(name, x->alternate)) return;
     slice_drop(x->alternate);
     x->alternate = name.data ? slice_keep(name) : (struct slice){0};
-    t->version++; /* routes may go elsewhere */
 }
 
 void policy_changed(struct topology *t)
 {
-    struct exchange_record *x;
     t->policy_version++;
+    t->version++; /* Routes may lead to another alternate exchange. */
+    t->policies->alternates_are_outdated = true;
+}
+
+void policy_update_alternates(struct topology *t)
+{
+    struct exchange_record *x;
+    if (!t->policies->alternates_are_outdated) return;
+    t->policies->alternates_are_outdated = false;
     for (uint64_t cursor = 0; (x = ordered_next(&t->exchanges, &cursor));) policy_lay_over_exchange(t, x);
 }

@@ -6,6 +6,7 @@
 #include "base/split.h"
 #include "base/table_index.h"
 #include "router/federation.h"
+#include "router/policy_alternates.h"
 #include "router/route_limit.h"
 #include "router/route_unbound.h"
 #include "router/selector_indexed.h"
@@ -237,7 +238,9 @@ static void visit(struct walk *w, struct exchange_record *x)
             if (x->kind != EXCHANGE_HEADERS || headers_match(b->arguments, &w->headers)) take(w, b);
         }
     }
-    if (w->found || !x->alternate.size) return; /* the default exchange leads nowhere as an alternate: so in RabbitMQ */
+    if (w->found) return;
+    policy_update_alternates(w->topology);
+    if (!x->alternate.size) return; /* the default exchange leads nowhere as an alternate: so in RabbitMQ */
     struct exchange_record *alternate = map_str_get(&x->vhost->exchanges, x->alternate);
     if (alternate) visit_later(w, alternate);
 }

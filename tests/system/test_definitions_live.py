@@ -140,6 +140,62 @@ def test_a_new_dead_letter_queue_never_has_the_old_policy(exchange, padding):
         assert kit.queue_facts(node, "dead")["ledger"]["removed"] == 0
 
 
+@pytest.mark.parametrize("policies, bindings", ((100, 0), (0, 3100)))
+def test_a_large_import_takes_effect_in_one_step(policies, bindings):
+    """the file's first policy and binding feed a queue, and its last policy lifts that queue's limit"""
+    dying = {"max-length": 0, "dead-letter-exchange": "amq.direct", "dead-letter-routing-key": "dead"}
+    document = {"policies": [policy("work", "^work", dying, 3), policy("dead", "^dead$", {"max-length": 10 ** 9}, 1),
+                             *(policy(f"other.{at}", f"^{at}{'x' * 2000}", {"max-length": 1}, 2) for at in range(policies))],
+                "queues": [{"vhost": "/", "name": "dead"}],
+                "bindings": [{**binding("amq.direct", "dead"), "routing_key": key} for key in ("dead", *map(str, range(bindings)))]}
+    with kit.cluster(nodes=1) as cluster, kit.connected(cluster.nodes[0]) as connection, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = cluster.nodes[0]
+        Api(node).post("/definitions", {"policies": [
+            policy("all", "", {"max-length": 0}), policy("work", "^work.live$", dying, 3),
+            policy("kept", "^work.stored$", {"max-length": MESSAGES}, 1)]}, 204)
+        for queue in ("work.live", "work.stored"):
+            kit.declare(connection, queue)
+        kit.publish(connection, "work.stored", kit.numbered(MESSAGES))
+        importing = pool.submit(Tools(cluster).ctl, "import_definitions", text=json.dumps(document))
+        while concurrent.futures.wait([importing], 0.01).not_done:
+            kit.publish(connection, "work.live", [b"during"])
+        importing.result()
+        kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["ledger"]["accepted"] >= MESSAGES)
+        assert kit.queue_facts(node, "dead")["ledger"]["removed"] == 0
+
+
+@pytest.mark.parametrize("padding, body_max", ((0, 10 ** 7), (1500, 10 ** 7), (1500, 10 ** 5)))
+def test_a_new_limit_waits_for_the_bindings_of_an_argument(padding, body_max):
+    """the policy names no dead-letter exchange itself; the bindings need not fit into one request"""
+    with kit.cluster(nodes=1, settings={"management.http.max_body_size": body_max}) as cluster, \
+            kit.connected(cluster.nodes[0]) as connection:
+        node = cluster.nodes[0]
+        Api(node).post("/definitions", {
+            "queues": [{"vhost": "/", "name": "work", "arguments": {"x-dead-letter-exchange": "amq.fanout"}}]}, 204)
+        kit.publish(connection, "work", kit.numbered(MESSAGES))
+        Tools(cluster).ctl("import_definitions", text=json.dumps({
+            "policies": [policy("limit", "^work$", {"max-length": 0})], "queues": [{"vhost": "/", "name": "dead"}],
+            "bindings": [binding("amq.fanout", "dead")] * (1 + padding)}))
+        kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == MESSAGES)
+
+
+@pytest.mark.parametrize("padding", (0, 600))
+def test_a_binding_replaces_an_alternate_exchange(padding):
+    """every message has one of the two routes"""
+    def route(pattern, source, copies=1):
+        return {"policies": [policy("alternate", pattern, {"alternate-exchange": "amq.fanout"})],
+                "queues": [{"vhost": "/", "name": f"of.{source}"}] * copies, "bindings": [binding(source, f"of.{source}")]}
+
+    message = {"properties": {}, "routing_key": "", "payload": "during", "payload_encoding": "string"}
+    with kit.cluster(nodes=1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        api = Api(cluster.nodes[0])
+        api.post("/definitions", route("^amq.direct$", "amq.fanout"), 204)
+        importing = pool.submit(Tools(cluster).ctl, "import_definitions", text=json.dumps(route("^other$", "amq.direct", 400 + padding)))
+        while concurrent.futures.wait([importing], 0.005).not_done:
+            assert api.post("/exchanges/%2F/amq.direct/publish", message, 200).json["routed"]
+        importing.result()
+
+
 def test_a_cut_off_node_does_not_confirm_policies():
     """without a majority, a node cannot know that its copy of a policy is still the cluster's"""
     document = {"policies": [{**policy("limit", "^work$", {"max-length": 1000}), "apply-to": "all"}]}

@@ -9,14 +9,14 @@ from ..cli.formatters import FOR_MACHINES, Message, Report
 from ..cli.outcome import DATA, BadUsage, Failure, Refused
 from ..cli.progress import Progress
 from ..commands import command
-from .destinations import Destinations, key_of, named_by
+from .destinations import Destinations, key_of, member, named_by
 
 SECTION = "Definitions"
 FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
-JOINT_SIZE = 3000               # queues, exchanges and bindings that are sent together with the policies
 IMPORT_TIMEOUT = 300.0
 REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
+TOO_LARGE = "the body has more than"      # the node's refusal of a request beyond management.http.max_body_size
 # Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues.
 HELD_BACK = "not imported, because its queues, exchanges or bindings may be missing"
 # What has to be there before what comes after it.
@@ -184,7 +184,7 @@ def check_whole(call, document):
     try:
         return (call.api.post("/api/cluster/definitions/check", document) or {}).get("left_out", [])
     except Refused as refused:
-        if refused.status not in (404, 405) and "the body has more than" not in refused.text:
+        if refused.status not in (404, 405) and TOO_LARGE not in refused.text:
             raise Failure(f"{refused.text}\nNothing was imported") from None
         return []
 
@@ -203,7 +203,11 @@ def send(call, document):
     limit_reached = False
     existing = call.api.get("/api/definitions")
     destinations = Destinations(document, existing)
-    for kind, entries, joint in sections_in_order(document, existing, destinations.found):
+    destinations.add_rerouted(existing["policies"], document.get("policies") or [])
+    sections = sections_in_order(document, existing, destinations.found)
+    total = sum(len(entries) + total_of(joint) for _, entries, joint in sections)
+    while sections:
+        kind, entries, joint = sections.pop(0)
         if kind in ("policies", "parameters"):
             held = [entry for entry in entries if limit_reached or not destinations.are_complete_for(entry)]
             reasons += [f"{component_of(entry) or 'policy'} {entry.get('name')}: {HELD_BACK}"
@@ -215,6 +219,9 @@ def send(call, document):
             try:
                 call.api.post(path, {**frame, **joint, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
             except Failure as failure:
+                if total_of(joint) and TOO_LARGE in failure.text:
+                    sections[:0] = [(section, sent, {}) for section, sent in {**joint, kind: part}.items()]
+                    break
                 rest_done = failure.text.endswith(REST_DONE)
                 if not (isinstance(failure, Refused) and failure.status == 400 and (rest_done or skip)):
                     progress.end()
@@ -245,7 +252,8 @@ def sections_in_order(document, existing, destinations):
     sections = {kind: document.get(kind) or [] for kind in ORDER if kind not in OBJECTS}
     sections["parameters"] = [entry for entry in parameters if component_of(entry) not in (*POLICY_COMPONENTS, "shovel")]
     sections["policies"] = [*(entry for entry in parameters if component_of(entry) in POLICY_COMPONENTS), *sections["policies"]]
-    vhosts = [entry.get("vhost") for entry in sections["policies"] if named_by(entry)]
+    feeding = {str(entry.get("vhost")) for entry in (*sections["policies"], *existing["policies"], *existing["queues"]) if named_by(entry)}
+    vhosts = feeding & {str(member(entry, "vhost")) for entry in sections["policies"]}
     postponed = sections.pop("policies") if any(queue["vhost"] in vhosts for queue in existing["queues"]) else []
 
     def objects(are_destinations):
@@ -255,9 +263,12 @@ def sections_in_order(document, existing, destinations):
     def alone(*pairs):
         return [(kind, entries, {}) for kind, entries in pairs]
 
-    joint = dict(objects(True))
-    is_joint = postponed and total_of(joint) <= JOINT_SIZE
-    return [*alone(*sections.items()), *([("policies", postponed, joint)] if is_joint else alone(*joint.items(), ("policies", postponed))),
+    def only_new(kind, entries):
+        known = {identity(kind, entry) for entry in existing[kind]}
+        return [entry for entry in entries if not isinstance(entry, dict) or identity(kind, entry) not in known]
+
+    joint = {kind: only_new(kind, entries) for kind, entries in objects(True)} if postponed else {}
+    return [*alone(*sections.items()), *([("policies", postponed, joint)] if postponed else alone(*objects(True))),
             *alone(*objects(False), ("parameters", [entry for entry in parameters if component_of(entry) == "shovel"]))]
 
 

@@ -1,6 +1,7 @@
 """Finds the dead-letter queues and other destinations in definitions, as node/http/definitions/destinations.h does."""
 
 import collections
+import re
 import typing
 
 # The policy keys, arguments (without "x-") and shovel settings that name a destination, with its kind.
@@ -33,6 +34,17 @@ def named_by(entry: typing.Any) -> list[str]:
     return named_in(member(entry, "definition") or member(entry, "value", "definition") or member(entry, "arguments"))
 
 
+def may_apply(policy: typing.Any, exchange: str) -> bool:
+    """Returns whether a policy can apply to an exchange. A pattern that Python cannot read counts as a match."""
+    if not exchange or member(policy, "apply-to") not in (None, "all", "exchanges"):
+        return False
+    pattern = str(member(policy, "pattern"))
+    try:
+        return "[:" in pattern or bool(re.search(pattern, exchange))
+    except re.error:
+        return True
+
+
 class Destinations:
     """The destinations of several documents together. `found` has their keys."""
 
@@ -47,6 +59,17 @@ class Destinations:
         self.found = self.reachable_from([key for entry in entries("policies", "parameters", "queues", "exchanges")
                                           for key in named_by(entry)])
         self.missing: set[str] = set()
+
+    def add_rerouted(self, old: list[typing.Any], new: list[typing.Any]) -> None:
+        """Adds the exchanges that may lose their alternate exchange when the `new` policies are set over the `old` ones."""
+        changed = [policy for policy in new if policy not in old]
+        names = [member(policy, "name") for policy in changed]
+        changed += [policy for policy in old if policy["name"] in names]
+        with_alternate = [policy for policy in old if member(policy, "definition", "alternate-exchange")]
+        keys = [key for key in self.routes if key.startswith("exchange ")]
+        for policies in (with_alternate, changed):
+            keys = [key for key in keys if any(may_apply(policy, key.removeprefix("exchange ")) for policy in policies)]
+        self.found |= self.reachable_from(keys)
 
     def reachable_from(self, keys: list[str]) -> set[str]:
         """Returns the keys and all that their bindings lead to. Empties the list."""

@@ -1,6 +1,7 @@
 /* Every shard's copy of the topology: shard 0 applies what the meta group commits and hands it to its siblings by
  * ring; when all have it, and the queues that they lead go by it, the node tells the meta leader. */
 #include "node/cluster/broker/broker_internal.h"
+#include "router/policy.h"
 
 static void tell_leader(struct broker *b, bool again)
 {
@@ -49,6 +50,8 @@ static void note_change(struct broker *b, struct slice bytes)
 {
     struct topology_command command;
     bool whole = !bytes.size || !topology_command_decode(bytes, &command);
+    /* An import sets many policies in one entry. The connections are told once, at its end. */
+    if (!whole && command.type == TOPOLOGY_SET && policy_is_changed_by(&command)) return;
     const struct queue_record *declared = !whole && command.type == TOPOLOGY_QUEUE_DECLARE
                                               ? topology_queue(b->params.topology, command.vhost, command.name)
                                               : NULL;
@@ -95,6 +98,7 @@ void broker_topology_applied(struct broker *b, uint64_t index, struct slice comm
 
 void broker_topology_entry_applied(struct broker *b)
 {
+    ports_topology_changed(b, false);
     if (b->topology_commands.size)
         post_to_siblings(b, MAIL_TOPOLOGY, topology_index(b->params.topology), &b->topology_commands);
 }
@@ -123,6 +127,7 @@ void topology_spread_mail(struct broker *b, struct mail *m)
             topology_apply(t, m->topology.index, &command, &ignored);
             note_change(b, bytes);
         }
+        ports_topology_changed(b, false);
     }
     topology_spread_turn(b);
 }

@@ -504,8 +504,10 @@ static void import_later_stages(struct import *i, const json_t *file)
 {
     i->held = held_changes_open(i->request, told, i);
     apply_policies_early(i);
-    json_t *existing = existing_definitions(i);
+    json_t *existing = existing_definitions(i), *changed = policy_batch_list_changes(&i->policies, i->request->http);
     destinations_init(&i->destinations, file, existing);
+    destinations_add_rerouted(&i->destinations, existing, changed);
+    json_decref(changed);
     destinations_init(&i->in_use, NULL, existing);
     json_decref(existing);
     import_stage(i, file, STAGE_DESTINATIONS);

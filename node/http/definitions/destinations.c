@@ -1,6 +1,7 @@
 #include "node/http/definitions/destinations.h"
 
 #include "node/formats/json/json_amqp.h"
+#include "router/pattern.h"
 
 /* The policy keys, arguments and shovel settings that name a destination. */
 static const struct {
@@ -92,6 +93,39 @@ void destinations_init(struct destinations *d, const json_t *file, const json_t 
     read_document(d, file, named);
     read_document(d, existing, named);
     d->found = reachable_from(d, named);
+}
+
+/* Adds those keys of `exchanges` to `matched` to which the policy can apply. */
+static void match_exchanges(const json_t *policy, json_t *exchanges, json_t *matched)
+{
+    struct slice target = json_text(policy, "apply-to");
+    if (!json_object_size(exchanges)) return;
+    if (target.size && !slice_is(target, "all") && !slice_is(target, "exchanges")) return;
+    struct pattern *pattern = pattern_create(json_text(policy, "pattern"), NULL);
+    for (void *at = json_object_iter(exchanges); at && pattern; at = json_object_iter_next(exchanges, at)) {
+        const char *key = json_object_iter_key(at);
+        struct slice name = slice_str(key + strlen("exchange "));
+        if (name.size && pattern_matches(pattern, name)) json_object_set_new(matched, key, json_true());
+    }
+    pattern_destroy(pattern);
+}
+
+void destinations_add_rerouted(struct destinations *d, const json_t *existing, const json_t *changed)
+{
+    if (!json_array_size(changed)) return;
+    json_t *with_alternate = json_object(), *rerouted = json_object(), *keys = json_array();
+    const json_t *o;
+    for (size_t i = 0; (o = json_array_get(json_object_get(existing, "policies"), i)); i++)
+        if (json_object_get(json_object_get(o, "definition"), "alternate-exchange"))
+            match_exchanges(o, d->routes, with_alternate);
+    for (size_t i = 0; (o = json_array_get(changed, i)); i++) match_exchanges(o, with_alternate, rerouted);
+    for (void *at = json_object_iter(rerouted); at; at = json_object_iter_next(rerouted, at))
+        json_array_append_new(keys, json_string(json_object_iter_key(at)));
+    json_t *reached = reachable_from(d, keys);
+    json_object_update(d->found, reached);
+    json_decref(reached);
+    json_decref(rerouted);
+    json_decref(with_alternate);
 }
 
 void destinations_close(struct destinations *d)

@@ -23,6 +23,10 @@ struct destinations {
 void destinations_init(struct destinations *d, const json_t *file, const json_t *existing);
 void destinations_close(struct destinations *d);
 
+/* Adds the exchanges that may lose their alternate exchange through the `changed` policies. Their new bindings may be
+ * meant to take its messages. */
+void destinations_add_rerouted(struct destinations *d, const json_t *existing, const json_t *changed);
+
 /* `kind` is "queue" or "exchange". */
 bool destinations_include(const struct destinations *d, const char *kind, struct slice name);
 void destinations_note_missing(struct destinations *d, const char *kind, struct slice name);

@@ -2,7 +2,11 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "node/formats/json/json_amqp.h"
 #include "node/http/state/audit.h"
+#include "node/protocols/rules/object_budget.h"
+
+enum { UNBUDGETED_MAX = 1000 /* Changes that a policymaker may hold while memory is short. */ };
 
 struct held {
     struct list link;
@@ -29,29 +33,47 @@ struct held_changes {
     void *arg;
     struct list items;
     size_t count;
+    json_t *queues; /* For each vhost, an object with the names of the queues that were added. */
+    size_t queue_count;
 };
+
+static json_t *member_of(const json_t *object, struct slice name)
+{
+    json_t *key = json_key(name), *value = json_object_get(object, json_string_value(key));
+    json_decref(key);
+    return value;
+}
+
+/* Returns the member, which is a new empty object if there was none. */
+static json_t *ensure_member(json_t *object, struct slice name)
+{
+    json_t *key = json_key(name), *value = json_object_get(object, json_string_value(key));
+    if (!value) json_object_set_new(object, json_string_value(key), value = json_object());
+    json_decref(key);
+    return value;
+}
+
+static bool names_held_queue(const struct held *c)
+{
+    return member_of(member_of(c->all->queues, c->vhost), c->plan.command.name) != NULL;
+}
 
 /* --- On the shard --- */
 
-/* Counts the held queues of the vhost: all of them, or those with `name` if its data is not NULL. */
-static int64_t count_held_queues(const struct held *c, struct slice name)
-{
-    int64_t count = 0;
-    LIST_FOR(&c->all->items, link) {
-        const struct topology_command *other = &LIST_ITEM(link, struct held, link)->plan.command;
-        count += other->type == TOPOLOGY_QUEUE_DECLARE && slice_equal(other->vhost, c->vhost) &&
-                 (!name.data || slice_equal(other->name, name));
-    }
-    return count;
-}
-
 /* The rules see only the queues that exist already. */
-static enum rule_result check_queue_limit(const struct topology *t, const struct held *c, struct refusal *refusal)
+static enum rule_result check_queue_limits(const struct principal *p, const struct held *c, struct refusal *refusal)
 {
+    const struct topology *t = access_topology(p);
     const struct queue_record *queue;
+    uint64_t cluster_max = p->settings->cluster_queue_max;
+    if (names_held_queue(c)) return RULE_DONE;
+    if (cluster_max && topology_queue_count(t) + c->all->queue_count >= cluster_max)
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "cannot declare queue '%.*s': queue limit in cluster (%llu) is reached", SLICE_ARG(c->name),
+                           (unsigned long long)cluster_max);
     int64_t limit = registry_limit(t, REGISTRY_VHOST_LIMIT, c->vhost, slice_str("max-queues"), (struct slice){0});
-    if (limit < 0 || count_held_queues(c, c->plan.command.name)) return RULE_DONE;
-    int64_t count = count_held_queues(c, (struct slice){0});
+    if (limit < 0) return RULE_DONE;
+    int64_t count = (int64_t)json_object_size(member_of(c->all->queues, c->vhost));
     for (uint64_t cursor = 0; (queue = topology_next_queue(t, &cursor));)
         count += slice_equal(queue->vhost, c->vhost) && !topology_is_reply_queue(queue->name);
     if (count < limit) return RULE_DONE;
@@ -60,10 +82,16 @@ static enum rule_result check_queue_limit(const struct topology *t, const struct
                        SLICE_ARG(c->vhost), (long long)limit);
 }
 
+/* The object budget does not see held changes. As there, an administrator's import is exempt. */
+static bool lacks_memory(const struct principal *p, const struct held_changes *h)
+{
+    return !h->request->trusted && h->count >= UNBUDGETED_MAX && object_memory_is_short(p->account->budget->totals);
+}
+
 static bool binds_held_queue(const struct topology *t, const struct held *c)
 {
     const struct topology_command *command = &c->plan.command;
-    return command->type == TOPOLOGY_BIND && !command->to_exchange && count_held_queues(c, command->name) &&
+    return command->type == TOPOLOGY_BIND && !command->to_exchange && names_held_queue(c) &&
            topology_exchange(t, c->vhost, command->source);
 }
 
@@ -73,6 +101,9 @@ static enum rule_result plan(struct api_client *client, void *arg, struct refusa
     struct topology *t = access_topology(&client->principal);
     struct topology_result examined = {0};
     if (c->policy) return RULE_DONE; /* The session has entered the vhost, so it will not wait later. */
+    if (lacks_memory(&client->principal, c->all))
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "the node's memory limit is reached; free memory, and repeat the import");
     declare_plan_close(&c->plan);
     enum rule_result result = operation_plan(&client->principal, &c->change, &c->plan, refusal);
     if (result == RULE_DONE) topology_examine(t, &c->plan.command, &examined);
@@ -80,7 +111,8 @@ static enum rule_result plan(struct api_client *client, void *arg, struct refusa
     if (result == RULE_REFUSED && refusal->code == REFUSED_NOT_FOUND && binds_held_queue(t, c)) return RULE_DONE;
     if (result != RULE_DONE) return result;
     c->exists = !examined.created;
-    return c->change.kind == CHANGE_DECLARE_QUEUE && !c->exists ? check_queue_limit(t, c, refusal) : RULE_DONE;
+    return c->change.kind == CHANGE_DECLARE_QUEUE && !c->exists ? check_queue_limits(&client->principal, c, refusal)
+                                                                : RULE_DONE;
 }
 
 static enum rule_result submit(struct api_client *client, void *arg, struct refusal *refusal)
@@ -138,6 +170,9 @@ static void hold(struct held_changes *h, struct held *c)
     }
     list_append(&h->items, &c->link);
     h->count++;
+    if (c->plan.command.type != TOPOLOGY_QUEUE_DECLARE || names_held_queue(c)) return;
+    ensure_member(ensure_member(h->queues, c->vhost), c->plan.command.name);
+    h->queue_count++;
 }
 
 /* Carries out what is held for `vhost`, or for all vhosts if its data is NULL. */
@@ -167,7 +202,7 @@ static void commit(struct held_changes *h, struct slice vhost)
 struct held_changes *held_changes_open(struct request *r, lanes_result *result, void *arg)
 {
     struct held_changes *h = mem_alloc(sizeof *h);
-    *h = (struct held_changes){.request = r, .result = result, .arg = arg};
+    *h = (struct held_changes){.request = r, .result = result, .arg = arg, .queues = json_object()};
     list_init(&h->items);
     return h;
 }
@@ -175,7 +210,6 @@ struct held_changes *held_changes_open(struct request *r, lanes_result *result, 
 void held_changes_add(struct held_changes *h, const char *what, struct slice name, struct slice vhost,
                       const struct change *change, struct buf arguments)
 {
-    if (h->count == HELD_CHANGES_MAX) commit(h, (struct slice){0});
     struct held *c = mem_alloc(sizeof *c);
     *c = (struct held){.vhost = vhost, .bytes = arguments, .what = what, .name = name, .change = *change};
     hold(h, c);
@@ -219,5 +253,6 @@ void held_changes_commit(struct held_changes *h, struct item_update *policies, s
 void held_changes_close(struct held_changes *h)
 {
     commit(h, (struct slice){0});
+    json_decref(h->queues);
     mem_free(h);
 }

@@ -1,7 +1,8 @@
 /* The queues and bindings of an import that must appear together with its policies. Before the policies, a new dead-letter
  * queue would get messages under its old limits. After them, the first dead letters would find no queue.
  *
- * Each change is checked when it is added, so the import knows whether it can complete the destinations.
+ * Each change is checked when it is added, so the import knows whether it can complete the destinations. The size of
+ * the request bounds their number.
  *
  * Thread: the request's. Lifetime: held_changes_open() .. held_changes_close(). */
 #ifndef WARREN_NODE_HTTP_DEFINITIONS_HELD_CHANGES_H
@@ -9,8 +10,6 @@
 
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
-
-enum { HELD_CHANGES_MAX = 1000 /* One more makes these take effect before the policies. */ };
 
 struct held_changes;
 

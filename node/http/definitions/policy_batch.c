@@ -5,6 +5,11 @@
 #include "base/mem.h"
 #include "node/http/definitions/destinations.h"
 #include "node/http/state/shards.h"
+#include "router/members.h"
+#include "router/queue_arguments.h"
+
+/* Changed policies of one step during an upgrade. Version 1.0 compiles all patterns again for each of them. */
+enum { LEGACY_STEP_MAX = 32 };
 
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value)
 {
@@ -22,8 +27,15 @@ void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *val
 
 struct queue_search {
     struct slice vhost;
+    bool needs_dead_letter_argument;
     bool found;
 };
+
+static bool has_dead_letter_argument(const struct queue_record *queue)
+{
+    struct queue_settings settings;
+    return queue_arguments_decode(queue->arguments, &settings, NULL) && settings.has_dead_letter_exchange;
+}
 
 static void search_queues(struct shard *s, void *arg)
 {
@@ -31,23 +43,49 @@ static void search_queues(struct shard *s, void *arg)
     struct topology *t = broker_topology(shard_broker(s));
     const struct queue_record *queue;
     for (uint64_t cursor = 0; !search->found && (queue = topology_next_queue(t, &cursor));)
-        search->found = slice_equal(queue->vhost, search->vhost);
+        search->found = slice_equal(queue->vhost, search->vhost) &&
+                        (!search->needs_dead_letter_argument || has_dead_letter_argument(queue));
 }
 
-static bool has_queues(struct http *h, struct slice vhost)
+/* Checks the new and the existing policies of the vhost. */
+static bool policies_name_destination(const struct policy_batch *b, struct http *h, struct slice vhost)
 {
-    struct queue_search search = {.vhost = vhost};
-    shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
-    return search.found;
+    for (size_t i = 0; i < b->count; i++)
+        if (slice_equal(b->updates[i].name.vhost, vhost) &&
+            destinations_are_named_by(json_object_get(b->updates[i].value, "definition")))
+            return true;
+    json_t *existing = items_shown(h, REGISTRY_POLICY, vhost);
+    bool found = false;
+    for (size_t i = 0; i < json_array_size(existing) && !found; i++)
+        found = destinations_are_named_by(json_object_get(json_array_get(existing, i), "definition"));
+    json_decref(existing);
+    return found;
 }
 
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
 {
-    for (size_t i = 0; i < b->count; i++)
-        if (destinations_are_named_by(json_object_get(b->updates[i].value, "definition")) &&
-            has_queues(h, b->updates[i].name.vhost))
-            return true;
-    return false;
+    struct queue_search search = {0};
+    for (size_t i = 0; i < b->count && !search.found; i++) {
+        if (slice_equal(b->updates[i].name.vhost, search.vhost)) continue;
+        search.vhost = b->updates[i].name.vhost;
+        search.needs_dead_letter_argument = !policies_name_destination(b, h, search.vhost);
+        shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
+    }
+    return search.found;
+}
+
+json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h)
+{
+    json_t *values = json_array();
+    for (size_t i = 0; i < b->count; i++) {
+        json_t *stored = item_get(h, b->updates[i].name);
+        if (b->updates[i].name.kind == REGISTRY_POLICY && !json_equal(stored, b->updates[i].value)) {
+            json_array_append(values, b->updates[i].value);
+            if (stored) json_array_append(values, stored);
+        }
+        json_decref(stored);
+    }
+    return values;
 }
 
 /* If a vhost needs several steps, the policy that wins in the end comes before those that it overrides. Operator
@@ -65,10 +103,10 @@ static int compare_updates(const void *left, const void *right)
 }
 
 /* Returns the number of updates, from `first` on, that the next step takes. */
-static size_t step_size(const struct policy_batch *b, size_t first)
+static size_t step_size(const struct policy_batch *b, size_t first, size_t size_max)
 {
     size_t size = 1;
-    while (size < POLICY_BATCH_STEP_MAX && first + size < b->count &&
+    while (size < size_max && first + size < b->count &&
            slice_equal(b->updates[first + size].name.vhost, b->updates[first].name.vhost))
         size++;
     return size;
@@ -100,10 +138,11 @@ static void drop_unchanged(struct policy_batch *b, struct http *h, lanes_result 
 void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
                         void *arg)
 {
+    size_t size_max = cluster_level(r->http) < LEVEL_OF_VERSION_1_1 ? LEGACY_STEP_MAX : b->count;
     drop_unchanged(b, r->http, result, arg);
     if (b->count) qsort(b->updates, b->count, sizeof *b->updates, compare_updates);
     for (size_t first = 0, size; first < b->count; first += size) {
-        size = step_size(b, first);
+        size = step_size(b, first, size_max);
         held_changes_commit(held, b->updates + first, size);
     }
     for (size_t i = 0; i < b->count; i++) {

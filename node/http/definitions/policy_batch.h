@@ -9,9 +9,6 @@
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 
-/* Changed policies of one step. Each makes every shard read all policies again, so a step must be short. */
-enum { POLICY_BATCH_STEP_MAX = 32 };
-
 struct policy_batch {
     struct item_update *updates;
     size_t count, capacity;
@@ -20,12 +17,15 @@ struct policy_batch {
 /* Adds a policy, or replaces an earlier one of that name. Takes over `value`, and borrows the slices of `name`. */
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value);
 
-/* Returns true if a policy sends messages to an exchange or queue, in a vhost that has queues already. The batch must
- * then wait until the import has completed the destinations (destinations.h). */
+/* Returns true if the batch is for a vhost that has queues already, and a new policy, an existing policy or a queue of
+ * that vhost names a destination. The batch must then wait until the import has completed those (destinations.h). */
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
 
+/* Returns a new array with the old and the new value of each policy that the batch changes. */
+json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h);
+
 /* Sets the policies, reports each result, and leaves the batch empty. It skips those that this node has already, so
- * call node_confirm_topology() first. The `held` changes of a vhost go with its first step. */
+ * call node_confirm_topology() first. The `held` changes of a vhost take effect with its policies. */
 void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
                         void *arg);
 
