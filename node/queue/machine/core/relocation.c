@@ -1,8 +1,10 @@
 #include "node/queue/machine/core/relocation.h"
 
 #include "node/queue/machine/core/private.h"
+#include "node/queue/machine/forwarding/forwarding.h"
 
 enum { STEP_NS = 2000000, COST_MESSAGE = 150 };
+enum { SPILLED_NOTED_MAX = 65536 }; /* messages; beyond these, only unchanged runs are reused */
 
 struct named_location {
     struct content_name name;
@@ -29,15 +31,32 @@ static void note_own_message(void *arg, const struct visited_message *message)
     map_u64_set(&r->by_name, content_name_hash(own->name), own);
 }
 
+/* The other replica may have loaded the oldest spilled messages, or spilled them again in other runs. */
+static void note_own_spilled_messages(struct queue_relocation *r)
+{
+    uint64_t noted = 0;
+    for (struct run_cursor at = {0}; noted < SPILLED_NOTED_MAX && delayed_next_run(r->own, &at);) {
+        if (at.kind != CONTENT_FORWARDED) continue;
+        delayed_run_visit(r->own, at.run, note_own_message, r, &(struct err){0}); /* Unreadable ones are fetched. */
+        noted += at.messages;
+    }
+}
+
+struct location *relocation_find_own(struct queue_relocation *r, struct content_name name, struct location remote)
+{
+    struct named_location *own = map_u64_get(&r->by_name, content_name_hash(name));
+    if (!own || !content_name_equal(own->name, name) || own->where.size != remote.size) return NULL;
+    if (!delta_keep(r->delta, own->where.segment)) return NULL;
+    if (!r->is_compared) delta_compare(r->delta, remote, own->where);
+    r->is_compared = true;
+    return &own->where;
+}
+
 static void match_remote_message(void *arg, const struct visited_message *message)
 {
     struct queue_relocation *r = arg;
-    struct location remote = message->content.where;
-    struct named_location *own = map_u64_get(&r->by_name, content_name_hash(message->name));
-    if (!own || !content_name_equal(own->name, message->name) || own->where.size != remote.size) return;
-    if (!delta_keep(r->delta, own->where.segment)) return;
-    if (!r->by_remote.count) delta_compare(r->delta, remote, own->where);
-    map_u64_set(&r->by_remote, key_of(remote), own);
+    struct location *own = relocation_find_own(r, message->name, message->content.where);
+    if (own) map_u64_set(&r->by_remote, key_of(message->content.where), own);
 }
 
 static enum relocation_result relocate_message(struct queue_relocation *r, const struct located_piece *piece)
@@ -45,8 +64,8 @@ static enum relocation_result relocate_message(struct queue_relocation *r, const
     if (piece->run) return delayed_relocate(r, piece);
     struct reader bytes = reader_of(piece->bytes);
     struct location remote = location_decode(&bytes);
-    const struct named_location *own = map_u64_get(&r->by_remote, key_of(remote));
-    location_encode(delta_replace(r->delta, piece->bytes), own ? own->where : delta_fetch(r->delta, remote));
+    const struct location *own = map_u64_get(&r->by_remote, key_of(remote));
+    location_encode(delta_replace(r->delta, piece->bytes), own ? *own : delta_fetch(r->delta, remote));
     r->work_ns += COST_MESSAGE;
     return RELOCATION_ENDS;
 }
@@ -71,6 +90,7 @@ static void destroy(struct relocation *base)
     delayed_relocation_end(r);
     pile_close(&r->pieces);
     pile_close(&r->locations);
+    map_u64_close(&r->by_name);
     map_u64_close(&r->by_remote);
     mem_free(r);
 }
@@ -88,7 +108,7 @@ struct relocation *machine_relocate(void *self, struct slice state, struct delta
         return NULL;
     }
     parts_visit_messages(own, note_own_message, r);
+    note_own_spilled_messages(r);
     parts_visit_messages(remote, match_remote_message, r);
-    map_u64_close(&r->by_name);
     return &r->base;
 }

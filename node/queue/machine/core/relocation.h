@@ -37,6 +37,7 @@ struct queue_relocation {
     /* For messages outside queues: the own locations, by the message's name and by its remote location */
     struct pile locations;
     struct map_u64 by_name, by_remote;
+    bool is_compared; /* One of those messages is compared with the other replica's. */
     uint64_t work_ns; /* an estimate for the current step */
 };
 
@@ -45,6 +46,9 @@ struct relocation *machine_relocate(void *self, struct slice state, struct delta
 
 /* A restore reports each piece with this, which does nothing in an ordinary machine. */
 void relocation_note_piece(struct queue_machine *m, struct located_piece piece);
+
+/* Returns this replica's copy of a message outside queues, and keeps its segment. Returns NULL if it must be fetched. */
+struct location *relocation_find_own(struct queue_relocation *r, struct content_name name, struct location remote);
 
 /* Relocates one more page of a queue's priority, and replaces the piece after the last. */
 enum relocation_result queues_relocate(struct queue_relocation *r, const struct located_piece *piece);

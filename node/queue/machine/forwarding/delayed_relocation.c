@@ -1,9 +1,10 @@
 /* Relocates a run of another replica (core/relocation.h). All replicas have the same runs, so a run that is paged out here
- * keeps its own index and contents. Any other is fetched. */
+ * keeps its own index and contents. Of any other, the index and the missing messages are fetched. */
 #include <stdlib.h>
 
 #include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/forwarding/delayed.h"
+#include "node/queue/machine/forwarding/spill.h"
 
 enum { COST_RUN = 20, COST_MESSAGE = 150 }; /* ns */
 
@@ -87,15 +88,26 @@ static void fetch_contents(struct queue_relocation *r, const struct delayed_run 
 {
     struct location **sorted = mem_alloc(run->live * sizeof(struct location *));
     uint32_t count = 0, from = l->first_page * run->page_size;
-    for (uint32_t at = run->head; at < run->count; at++)
-        if (delayed_run_has(run, at)) sorted[count++] = &r->run->entries[at - from].where;
-    CHECK(count == run->live);
+    struct content_name name = {.kind = run_is_routed(run) ? CONTENT_FORWARDED : CONTENT_POSTPONED};
+    for (uint32_t at = run->head; at < run->count; at++) {
+        if (!delayed_run_has(run, at)) continue;
+        struct delayed_entry *entry = &r->run->entries[at - from];
+        name.number = entry->key.serial;
+        const struct location *own = relocation_find_own(r, name, entry->where);
+        if (own) {
+            entry->where = *own;
+            delayed_layout_add(l, own->segment, own->size);
+        } else {
+            CHECK(count < run->live);
+            sorted[count++] = &entry->where;
+        }
+    }
     qsort(sorted, count, sizeof(struct location *), by_location);
     for (uint32_t i = 0; i < count; i++) {
         *sorted[i] = delta_fetch(r->delta, *sorted[i]);
         delayed_layout_add(l, sorted[i]->segment, sorted[i]->size);
     }
-    r->work_ns += (uint64_t)count * COST_MESSAGE;
+    r->work_ns += (uint64_t)run->live * COST_MESSAGE;
     mem_free(sorted);
 }
 
