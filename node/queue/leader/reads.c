@@ -104,7 +104,7 @@ void read_serve(struct served_read *r)
     list_remove(&r->link);
     if (r->host->broker->now_ms > r->until_ms) read_drop(r);
     else if (kind->can_serve && !kind->can_serve(r)) read_failed(r);
-    else if (!group_avoids_readers(r->host->group) || !pass_to_leader(r)) kind->serve(r);
+    else if (is_remote(r) || !group_avoids_readers(r->host->group) || !pass_to_leader(r)) kind->serve(r);
 }
 
 void read_serve_all(struct list *reads)
