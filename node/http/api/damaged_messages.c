@@ -23,6 +23,7 @@ enum {
     REBUILD_QUEUES_MAX = 10000, /* that are named for one replica */
     ROUND_MS = 20,              /* between two steps of a discard */
     DISCARD_TIMEOUT_MS = 30000,
+    CHANGE_TIMEOUT_MS = 10000, /* for a change of replicas to end */
     CLEANING_TIMEOUT_MS = 3000,
 };
 
@@ -260,6 +261,17 @@ static uint64_t now_ms(void)
     return uv_hrtime() / 1000000;
 }
 
+/* A Raft group drops the replica of a forgotten node a moment after the cluster has removed that node. */
+static bool awaits_replica_change(struct http *h, const struct outcome *o)
+{
+    struct members members;
+    if (o->refusal != DISCARD_REPLICA_DOWN) return o->refusal == DISCARD_REPLICAS_CHANGE;
+    members_open(h, &members);
+    bool is_forgotten = !members.names[o->down];
+    members_close(&members);
+    return is_forgotten;
+}
+
 /* After the removal, the rounds continue until the list no longer shows the messages. */
 static struct outcome run_discard(struct http *h, const json_t *id)
 {
@@ -267,7 +279,13 @@ static struct outcome run_discard(struct http *h, const json_t *id)
     uint64_t request = 0, until_ms = now_ms() + DISCARD_TIMEOUT_MS;
     CHECK(!uv_random(NULL, NULL, &request, sizeof request, 0, NULL));
     json_t *question = json_pack("{s:O, s:o, s:{}}", "id", id, "request", json_number(request >> 12 | 1), "passes");
-    while (!o.discarded && !o.refusal && now_ms() < until_ms && !atomic_load(&h->closing)) run_round(h, question, &o);
+    uint64_t change_until_ms = now_ms() + CHANGE_TIMEOUT_MS;
+    while (!o.discarded && !o.refusal && now_ms() < until_ms && !atomic_load(&h->closing)) {
+        run_round(h, question, &o);
+        if (o.was_proposed || !awaits_replica_change(h, &o)) continue;
+        o.refusal = now_ms() < change_until_ms ? DISCARD_WAITS : DISCARD_REPLICAS_CHANGE;
+        json_object_clear(json_object_get(question, "passes")); /* The new replicas verify the damage again. */
+    }
     until_ms = now_ms() + CLEANING_TIMEOUT_MS;
     for (bool is_first = true; o.discarded && (is_first || o.is_cleaning) && now_ms() < until_ms; is_first = false)
         run_round(h, question, &o);
