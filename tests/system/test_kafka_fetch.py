@@ -123,7 +123,8 @@ def test_limits_and_long_polls() -> None:
         assert client.fetch(5, least=100 * MIB, wait_ms=FOREVER_MS)[0].offsets == list(range(5, 13))
         writer.produce(1, 1, compression=ZSTD)
         # Without a minimum, the response may end at a checkpoint between the two batches.
-        assert client.fetch(15, 2, least=300, wait_ms=FOREVER_MS)[1] == (0, 5, [2, 3, 4]), "kafka-python reads zstd with an old version of Fetch"
+        fetched = client.fetch(15, 2, least=300, wait_ms=FOREVER_MS)
+        assert fetched[1] == (0, 5, [2, 3, 4]), "kafka-python reads zstd with an old version of Fetch"
 
 
 def test_timestamps_and_changes() -> None:

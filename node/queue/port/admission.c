@@ -90,6 +90,7 @@ void admission_add(struct port *p, struct blob *blob)
 
 void admission_add_copy(struct port *p, struct fanout_copy *copy)
 {
+    CHECK(copy);
     uint64_t cost = p->admission.cost + DISK_COST_WRITES * fanout_copy_bytes(copy);
     p->admission.cost = 0;
     hold(p, (struct sent_chunk){.last = ++p->last_number, .disk_cost = cost, .is_copy = true}, copy);

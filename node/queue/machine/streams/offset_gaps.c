@@ -142,6 +142,7 @@ void stream_encode_gaps(const struct queue_stream *stream, struct buf *b)
 void stream_restore_gaps(struct queue_stream *stream, struct reader *r)
 {
     uint64_t lowest = 0;
+    CHECK(r->at);
     CHECK(!stream->segments.gaps.count);
     stream->must_jump = reader_u8(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) {
