@@ -110,9 +110,9 @@ def test_transactions_that_fill_the_memory():
         pytest.skip("a sanitizer's memory would raise the alarm")
     with serving(Amqp091, heartbeat=0, shards=1, **SMALL) as (_, node), kit.connected(node, heartbeat=0) as client:
         def publish(channel, count):
+            """Queues all frames first, so that none follows the client's channel.close-ok."""
             for _ in range(count):
-                announce(client, channel, 100000)
-                send_frame(client, amqp.FRAME_BODY, channel, bytes(100000))
+                client.publish(channel, "", "target", bytes(100000))
             client.call(channel, "tx.commit")
 
         for channel in 2, 3:
