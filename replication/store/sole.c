@@ -43,35 +43,35 @@ static int read_verified(struct fs *fs, struct path path, struct buf *bytes, str
     return manifest_decode(buf_slice(bytes), &m, err);
 }
 
-int manifest_read_best(struct fs *fs, const char *directory, struct buf *bytes, bool *is_mended, struct err *err)
+int manifest_read_best(struct fs *fs, const char *directory, struct buf *bytes, bool *is_corrected, struct err *err)
 {
     struct buf copy = {0};
-    *is_mended = false;
+    *is_corrected = false;
     int code = read_verified(fs, path_of(directory, "manifest"), bytes, err);
     if (!code || code == ERR_VERSION) return code;
     /* A staged checkpoint takes effect through the deletion of the old manifest. */
     if (code == ERR_NOT_FOUND && fs_exists(fs, path_of(directory, STAGED_PREFIX "manifest").text)) return code;
-    *is_mended = !read_verified(fs, path_of(directory, MANIFEST_COPY_NAME), &copy, NULL);
-    if (*is_mended) buf_set(bytes, buf_slice(&copy));
+    *is_corrected = !read_verified(fs, path_of(directory, MANIFEST_COPY_NAME), &copy, NULL);
+    if (*is_corrected) buf_set(bytes, buf_slice(&copy));
     buf_close(&copy);
-    return *is_mended ? 0 : code;
+    return *is_corrected ? 0 : code;
 }
 
-bool manifest_mend(struct fs *fs, const char *directory, bool is_sole)
+bool manifest_correct(struct fs *fs, const char *directory, bool is_sole)
 {
     struct buf bytes = {0};
     struct buf copy = {0};
     int code = read_verified(fs, path_of(directory, "manifest"), &bytes, NULL);
     is_sole |= read_verified(fs, path_of(directory, MANIFEST_COPY_NAME), &copy, NULL) != ERR_NOT_FOUND;
     /* This comes first, because version 1.0 neither writes a copy nor deletes an outdated one. */
-    bool is_mended = code == ERR_CORRUPT && is_sole && flipped_bit_correct(bytes.data, bytes.size, is_intact, NULL);
-    if (code && !is_mended) code = manifest_read_best(fs, directory, &bytes, &is_mended, NULL);
-    if (is_mended) code = fs_write_file(fs, path_of(directory, "manifest").text, buf_slice(&bytes), NULL);
+    bool is_corrected = code == ERR_CORRUPT && is_sole && flipped_bit_correct(bytes.data, bytes.size, is_intact, NULL);
+    if (code && !is_corrected) code = manifest_read_best(fs, directory, &bytes, &is_corrected, NULL);
+    if (is_corrected) code = fs_write_file(fs, path_of(directory, "manifest").text, buf_slice(&bytes), NULL);
     if (!code && is_sole && !slice_equal(buf_slice(&bytes), buf_slice(&copy)))
         manifest_copy_write(fs, directory, buf_slice(&bytes));
     buf_close(&bytes);
     buf_close(&copy);
-    return is_mended && !code;
+    return is_corrected && !code;
 }
 
 static bool is_short(struct fs *fs, const char *path, uint64_t wanted)

@@ -1,4 +1,4 @@
-/* Protects and mends the files of a Raft group's only replica, which no peer can repair
+/* Protects and corrects the files of a Raft group's only replica, which no peer can repair
  * (docs/internals/decisions/0052-salvage.md).
  *
  * Thread: any. All functions block, and `directory` is the replica's. */
@@ -14,12 +14,12 @@
 void manifest_copy_write(struct fs *fs, const char *directory, struct slice manifest);
 
 /* Reads the manifest of a closed store into `bytes`. If it is damaged or missing, it takes the copy, and
- * sets `*is_mended`. Changes no file. Returns the manifest's own error if the copy does not help. */
-int manifest_read_best(struct fs *fs, const char *directory, struct buf *bytes, bool *is_mended, struct err *err);
+ * sets `*is_corrected`. Changes no file. Returns the manifest's own error if the copy does not help. */
+int manifest_read_best(struct fs *fs, const char *directory, struct buf *bytes, bool *is_corrected, struct err *err);
 
 /* Makes the manifest of a closed store and its copy equal and intact, if possible. With `is_sole` or a copy, it also corrects
  * one bit and writes a missing copy. Returns true if it has replaced the manifest. */
-bool manifest_mend(struct fs *fs, const char *directory, bool is_sole);
+bool manifest_correct(struct fs *fs, const char *directory, bool is_sole);
 
 /* Calls `found` for each file with messages that is missing, or shorter than the `size` that `m` gives it. */
 void manifest_find_short_files(struct fs *fs, const char *directory, const struct manifest *m,

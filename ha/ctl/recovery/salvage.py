@@ -73,7 +73,7 @@ def _export_unnamed(report: Json, group: int) -> Path | None:
         complaint = warrend.stderr.read()
         if warrend.wait():
             raise warrend_failure(warrend.returncode, b"the data is salvaged, but Raft groups %r have queues without a name. Save them "
-                                  b"by repeating this command, or delete the file salvaging to give them up. The export has failed: %s"
+                                  b"by repeating this command, or delete the file 'salvaging' to discard them. The export has failed: %s"
                                   % (report["unnamed_in"], complaint))
         file.write(json.dumps({"type": "end", "messages": messages}).encode() + b"\n")
         file.flush()

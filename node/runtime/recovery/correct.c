@@ -22,7 +22,7 @@ void correct_manifests(const struct node_settings *s)
     for (uint32_t group = 0; group < s->placement.group_count; group++) {
         char directory[LAYOUT_PATH_MAX];
         snprintf(directory, sizeof directory, "%s/groups/%u", s->data_dir, group);
-        if (manifest_mend(fs_posix(), directory, is_alone) && s->logger)
+        if (manifest_correct(fs_posix(), directory, is_alone) && s->logger)
             logger_printf(s->logger, LOG_WARN, -1,
                           "node file_corrected file=\"%s/manifest\" action=\"nothing was lost; check the disk\"",
                           directory);

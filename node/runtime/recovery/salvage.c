@@ -20,12 +20,12 @@
 static int read_manifest(struct salvage *s, uint32_t id)
 {
     struct salvaged_group *g = &s->groups[id];
-    bool is_mended;
+    bool is_corrected;
     snprintf(g->directory, sizeof g->directory, "%s/groups/%u", s->settings->data_dir, id);
     int code = *s->aside ? staged_recover(s->fs, g->directory, s->err) : 0;
     if (code) return code;
-    code = manifest_read_best(s->fs, g->directory, &g->manifest_bytes, &is_mended, s->err);
-    if (!code && is_mended && *s->aside)
+    code = manifest_read_best(s->fs, g->directory, &g->manifest_bytes, &is_corrected, s->err);
+    if (!code && is_corrected && *s->aside)
         return (int)err_set(s->err, ERR_IO, "cannot restore %s/manifest from its copy; check the disk", g->directory);
     if (!code) code = manifest_decode(buf_slice(&g->manifest_bytes), &g->manifest, s->err);
     s->remains[id].after_index = g->manifest.index;
@@ -141,7 +141,7 @@ static int examine(struct salvage *s)
                         s->settings->data_dir);
 }
 
-/* --- mending it --- */
+/* --- repairing it --- */
 
 static int load_intact_topology(struct salvage *s)
 {
@@ -153,7 +153,7 @@ static int load_intact_topology(struct salvage *s)
     return code;
 }
 
-static int mend(struct salvage *s)
+static int repair(struct salvage *s)
 {
     int code = salvage_read_progress(s);
     if (!code) code = salvage_optional_files(s); /* A repeated salvage would not know that a log has been replaced. */
@@ -214,7 +214,7 @@ int salvage_data(struct node_settings *settings, unsigned aside_number, struct e
     s.report = json_pack("{s:o, s:o, s:[], s:[], s:[], s:[]}", "data_dir", json_slice(slice_str(settings->data_dir)),
                          "originals", json_slice(slice_str(s.aside)), "replaced", "padded", "groups", "unnamed_in");
     int code = examine(&s);
-    if (!code) code = mend(&s);
+    if (!code) code = repair(&s);
     for (uint32_t id = 0; !code && id < s.group_count; id++) report_group(&s, id);
     if (!code) {
         json_dumpf(s.report, stdout, JSON_COMPACT);
