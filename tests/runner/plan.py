@@ -14,6 +14,7 @@ OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which n
 PROGRAMS = ("warrend", "load-generators")
 PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
 MORE_SEEDS = "^sim/.*-extended$"
+LONG_SYSTEM_PARTS = 8           # An interrupted long run repeats only the part that it was in.
 
 QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
                       "links.dynamic_shovel", "http.objects", "ctl.queues", "releases.kept_folders_with", "manual.pages", "manual.readme"]
@@ -103,7 +104,8 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             arm64("unit", "-L", "^unit$", "-E", "^unit/base/mem$"),     # It tests huge pages, which QEMU does not give.
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),
             Step("system-release", "release", (), ["ha/release", "--allow-changes", "--jobs", str(jobs)], has_junit=False),
-            system("system-long", "release", "--long"),
+            *(system(f"system-long-{part}", "release", "--long", f"--part={part}/{LONG_SYSTEM_PARTS}")
+              for part in range(1, LONG_SYSTEM_PARTS + 1)),
             Step("kubernetes", "release", ("warrend",), ["tests/kubernetes/run", "--binary", "build/release/warrend"], has_junit=False),
         ],
     }[mode]

@@ -29,11 +29,19 @@ USUAL_CORES = 0.2
 CPU_AT_START = pytest.StashKey[float]()
 
 
+def parse_part(text):
+    part, count = map(int, text.split("/"))
+    if not 1 <= part <= count:
+        raise ValueError(text)
+    return part, count
+
+
 def pytest_addoption(parser):
     group = parser.getgroup("warren")
     group.addoption("--binary", type=pathlib.Path, default=kit.binary(), help="the warrend to test")
     group.addoption("--long", action="store_true", help="run the long tests instead of the others")
     group.addoption("--stage", choices=("first", "extended"), help="run only the tests of this stage")
+    group.addoption("--part", type=parse_part, default=(1, 1), metavar="K/N", help="divide the tests into N parts, and run part K")
     group.addoption("--prefix", action="append", default=[], help="run the tests whose name, AREA.NAME, starts with this")
     group.addoption("--list", action="store_true", help="print the names and titles of the tests")
 
@@ -144,6 +152,8 @@ def pytest_collection_modifyitems(config, items):
         # What matches only long tests, or only others, selects them with or without --long.
         selected.update([item for item in named if config.option.lf or is_marked(item, "long") == config.option.long] or named)
     selected = {item for item in selected if config.option.stage in (None, stage_of(item))}
+    part, count = config.option.part
+    selected = set(sorted(selected, key=name_of)[(part - 1) * len(selected) // count:part * len(selected) // count])
     config.hook.pytest_deselected(items=[item for item in items if item not in selected])
     items[:] = in_running_order([item for item in items if item in selected])
 

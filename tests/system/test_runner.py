@@ -137,6 +137,16 @@ def test_a_long_run_continues(tmp_path):
     assert (tmp_path / "ran").read_text().split() == ["true", "false", "false"]
 
 
+def test_parts_hold_every_test_once():
+    """The parts of a run together have the same tests as the whole run"""
+    def listed(*options):
+        return subprocess.check_output([RUNNER.parent / "system/run", "--list", "runner.", *options], text=True).strip().splitlines()
+
+    first, second = listed("--part=1/2"), listed("--part=2/2")
+    assert first and second
+    assert sorted(first + second) == sorted(listed())
+
+
 def test_both_stages_must_pass(tmp_path):
     """The summary of continuous integration fails if a stage has failed or has left no results"""
     for outcome in "passed", "failed":
