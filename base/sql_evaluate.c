@@ -1,13 +1,22 @@
 /* Evaluates a SQL condition. A null operand is SQL's "unknown". The number of tokens bounds the recursion. */
 #include "base/sql_internal.h"
+#include "base/sql_progress.h"
 
 enum { TOKEN_STEPS = 4, LOOKUP_STEPS = 32, COMPARED_BYTES_PER_STEP = 32 };
+
+/* One call of sql_continue(). */
+struct continuation {
+    struct sql_progress *progress;
+    unsigned likes_seen;
+    int64_t budget, spent; /* in steps */
+};
 
 struct context {
     sql_lookup *lookup;
     const void *message;
     bool is_jms;
     int64_t *steps_left;
+    struct continuation *continuation; /* It may be NULL. */
 };
 
 static const struct operand unknown = {.kind = OPERAND_NULL};
@@ -101,6 +110,24 @@ static struct operand is_in(struct operand subject, const struct sql_token *item
     return boolean(false);
 }
 
+static struct operand continue_like(const struct like *pattern, struct slice text, const struct context *c)
+{
+    struct continuation *call = c->continuation;
+    struct sql_progress *progress = call->progress;
+    unsigned index = call->likes_seen++;
+    if (index >= progress->like_count) {
+        if (call->spent && call->spent >= call->budget) {
+            *c->steps_left = -1;
+            return unknown;
+        }
+        spend(c, like_count_steps(pattern, text.size));
+        call->spent = INT64_MAX - *c->steps_left;
+        progress->likes[index / 8] |= (uint8_t)(like_matches(pattern, text) << index % 8);
+        progress->like_count++;
+    }
+    return boolean(progress->likes[index / 8] >> index % 8 & 1);
+}
+
 static struct operand evaluate(const struct sql_token *tree, const struct context *c)
 {
     enum sql_kind kind = (enum sql_kind)tree->kind;
@@ -125,6 +152,7 @@ static struct operand evaluate(const struct sql_token *tree, const struct contex
         return found.kind == OPERAND_BOOLEAN ? boolean(!found.boolean) : unknown;
     case SQL_LIKE:
         found = evaluate(tree->left, c);
+        if (found.kind == OPERAND_BYTES && c->continuation) return continue_like(tree->pattern, found.bytes, c);
         if (found.kind != OPERAND_BYTES || !spend(c, like_count_steps(tree->pattern, found.bytes.size))) return unknown;
         return boolean(like_matches(tree->pattern, found.bytes));
     case SQL_IN:
@@ -145,6 +173,17 @@ bool sql_evaluate(const struct sql *sql, sql_lookup *lookup, const void *message
 bool sql_evaluate_within(const struct sql *sql, sql_lookup *lookup, const void *message, int64_t *steps_left)
 {
     return is(evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms, steps_left}), true);
+}
+
+void sql_continue(const struct sql *sql, sql_lookup *lookup, const void *message, struct sql_progress *progress,
+                  int64_t *steps_left)
+{
+    struct continuation call = {.progress = progress, .budget = *steps_left};
+    int64_t steps = INT64_MAX;
+    struct operand result = evaluate(sql->root, &(struct context){lookup, message, sql->dialect.is_jms, &steps, &call});
+    progress->is_done = steps >= 0;
+    progress->is_true = progress->is_done && is(result, true);
+    *steps_left -= progress->is_done ? INT64_MAX - steps : call.spent;
 }
 
 unsigned sql_count_passes(const struct sql *sql)

@@ -20,8 +20,24 @@ struct walk {
     bool windowed; /* a window lies before it */
     struct table_index headers;
     int64_t *steps_left;
-    int64_t own_steps; /* for each selector, once `steps_left` is used up */
+    struct route_progress *progress; /* It may be NULL. */
 };
+
+struct selector_test {
+    struct selector *selector; /* This reference keeps another selector from getting the same address. */
+    struct sql_progress progress;
+};
+
+void route_progress_close(struct route_progress *progress)
+{
+    struct selector_test *test;
+    for (size_t at = 0; (test = map_u64_next(&progress->tests, &at, NULL));) {
+        selector_destroy(test->selector);
+        mem_free(test);
+    }
+    map_u64_close(&progress->tests);
+    *progress = (struct route_progress){0};
+}
 
 void route_close(struct route *r)
 {
@@ -101,18 +117,30 @@ static void visit_later(struct walk *w, struct exchange_record *x)
     t->pending[t->pending_count++] = x;
 }
 
-static bool is_selected(struct walk *w, const struct selector *selector)
+static struct sql_progress *progress_of(struct route_progress *all, struct selector *selector)
+{
+    struct selector_test *test = map_u64_get(&all->tests, (uintptr_t)selector);
+    if (!test) {
+        test = mem_zalloc(sizeof *test);
+        test->selector = selector_ref(selector);
+        map_u64_set(&all->tests, (uintptr_t)selector, test);
+    }
+    return &test->progress;
+}
+
+static bool is_selected(struct walk *w, struct selector *selector)
 {
     struct selector_message message;
     w->route->depends_on_headers = w->route->depends_on_properties = true;
+    if (*w->steps_left < 0) return true;
+    struct sql_progress *progress = w->progress ? progress_of(w->progress, selector) : NULL;
+    if (progress && progress->is_done) return progress->is_true;
     selector_message_init(&message, w->query->properties, w->query->envelope);
     struct table_index *headers = w->query->headers.size ? &w->headers : NULL;
-    if (*w->steps_left >= 0) {
-        bool matches = selector_matches_indexed(selector, &message, headers, w->steps_left);
-        if (*w->steps_left >= 0) return matches;
-    }
-    int64_t own_steps = w->own_steps;
-    return !own_steps || selector_matches_indexed(selector, &message, headers, &own_steps) || own_steps < 0;
+    if (!progress) return selector_matches_indexed(selector, &message, headers, w->steps_left) || *w->steps_left < 0;
+    selector_continue(selector, &message, headers, progress, w->steps_left);
+    if (!progress->is_done && !*w->steps_left) *w->steps_left = -1;
+    return progress->is_true;
 }
 
 static void take(struct walk *w, struct binding_record *b)
@@ -245,8 +273,8 @@ static void visit(struct walk *w, struct exchange_record *x)
     if (alternate) visit_later(w, alternate);
 }
 
-static bool find(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left,
-                 int64_t own_steps)
+bool route_continue(struct topology *t, const struct route_query *query, struct route *route,
+                    struct route_progress *progress, int64_t *steps_left)
 {
     route->count = route->store_count = 0;
     route->window = (struct route_window){0};
@@ -256,7 +284,7 @@ static bool find(struct topology *t, const struct route_query *query, struct rou
     struct exchange_record *x = v ? map_str_get(&v->exchanges, query->exchange) : NULL;
     if (!x) return false;
     t->walk++;
-    struct walk w = {.topology = t, .route = route, .query = query, .steps_left = steps_left, .own_steps = own_steps};
+    struct walk w = {.topology = t, .route = route, .query = query, .steps_left = steps_left, .progress = progress};
     table_index_open(&w.headers, query->headers);
     x->visited = t->walk;
     x->windowed = false;
@@ -276,17 +304,15 @@ bool route_message(struct topology *t, struct slice vhost, struct slice exchange
 
 bool route_find_within(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
 {
-    return find(t, query, route, steps_left, 0);
-}
-
-bool route_find_beyond(struct topology *t, const struct route_query *query, struct route *route, int64_t *steps_left)
-{
-    return find(t, query, route, steps_left, ROUTE_SELECTOR_OWN_STEPS);
+    return route_continue(t, query, route, NULL, steps_left);
 }
 
 bool route_find(struct topology *t, const struct route_query *query, struct route *route)
 {
-    return route_find_beyond(t, query, route, &(int64_t){ROUTE_SELECTOR_STEPS_MAX});
+    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
+    if (route_find_within(t, query, route, &steps_left) && steps_left >= 0) return true;
+    route->count = route->store_count = 0;
+    return false;
 }
 
 bool route_exchange_is_unbound(const struct topology *t, struct slice vhost, struct slice exchange)

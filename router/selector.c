@@ -31,6 +31,7 @@ static const char *const names[] = {
 };
 
 struct selector {
+    unsigned other_owners;
     struct sql *condition;
     uint64_t text_size, passes;
     bool awaits_reply; /* It only compares `correlation_id`. Thousands of these may see each message. */
@@ -69,8 +70,18 @@ struct selector *selector_create(struct slice text, struct err *err)
     return selector;
 }
 
+struct selector *selector_ref(struct selector *selector)
+{
+    selector->other_owners++;
+    return selector;
+}
+
 void selector_destroy(struct selector *selector)
 {
+    if (selector && selector->other_owners) {
+        selector->other_owners--;
+        return;
+    }
     if (selector) sql_destroy(selector->condition);
     mem_free(selector);
 }
@@ -215,6 +226,12 @@ bool selector_matches_indexed(const struct selector *selector, const struct sele
     struct slice id = message->properties[CORRELATION_ID];
     if (selector->awaits_reply && id.data) return slice_equal(id, selector->correlation_id);
     return sql_evaluate_within(selector->condition, look_up, &(struct lookup){message, headers}, steps_left);
+}
+
+void selector_continue(const struct selector *selector, const struct selector_message *message,
+                       struct table_index *headers, struct sql_progress *progress, int64_t *steps_left)
+{
+    sql_continue(selector->condition, look_up, &(struct lookup){message, headers}, progress, steps_left);
 }
 
 bool selector_matches(const struct selector *selector, const struct selector_message *message)

@@ -85,9 +85,9 @@ def test_work_limit_of_bindings() -> None:
 
 def test_work_limit_of_wills_and_the_firehose() -> None:
     """Beyond the work limit of routing, a will is neither lost nor misrouted, and a firehose copy is left out"""
-    def bind(exchange: str, header: str, pattern: str) -> None:
+    def bind(exchange: str, header: str, pattern: str, queue: str = "target") -> None:
         selector = " OR ".join([f"{header} LIKE '%<%'"] * 200 + [f"{header} LIKE '{pattern}'"])
-        connection.call(1, "queue.bind", queue="target", exchange=exchange, routing_key="#", arguments={"x-selector": selector})
+        connection.call(1, "queue.bind", queue=queue, exchange=exchange, routing_key="#", arguments={"x-selector": selector})
 
     with serving(PROTOCOLS[0]) as (_, node), kit.connected(node) as connection:
         for pattern in "a", "b", "x%":
@@ -95,7 +95,7 @@ def test_work_limit_of_wills_and_the_firehose() -> None:
             bind("amq.rabbitmq.trace", "exchange_name", pattern)
         kit.declare(connection, "other")
         connection.call(1, "exchange.bind", source="amq.topic", destination="amq.fanout", routing_key="#")   # It is visited last.
-        connection.call(1, "queue.bind", queue="other", exchange="amq.fanout", arguments={"x-selector": "text = 'short'"})
+        bind("amq.fanout", "text", "short", "other")
         mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone", user_properties=[("text", "x" * 40_000)])).abort()
         assert kit.wait_for("the will", lambda: kit.get(connection, "target")).body == b"gone"
         kit.wait_for("the log event", lambda: "routing_too_costly" in kit.read_log(node))
@@ -108,6 +108,29 @@ def test_work_limit_of_wills_and_the_firehose() -> None:
             connection.call(1, "queue.bind", queue="traced", exchange=exchange)
             kit.publish(connection, "", [exchange.encode()], exchange=exchange)
         assert kit.wait_for("a copy", lambda: kit.get(connection, "target")).body == b"x"
+
+
+def test_work_limit_of_events() -> None:
+    """Beyond the work limit of routing, events keep their order and reach only the queues that select them"""
+    with kit.cluster(nodes=1, settings=SMALL) as cluster:
+        node = cluster.nodes[0]
+        kit.terminate(node)
+        (node.dir / "enabled_plugins").write_text("[rabbitmq_event_exchange].\n")
+        kit.start(cluster, node)
+        kit.wait_for("the exchange", lambda: Api(node)("GET", "/exchanges/%2F/amq.rabbitmq.event").status == 200)
+        with kit.connected(node) as connection:
+            for queue in "all", "short":
+                kit.declare(connection, queue)
+            for number in range(90):
+                for queue, pattern in ("all", "%"), ("short", "x"):
+                    selector = " OR ".join([f"name LIKE '<{number}'"] * 200 + [f"name LIKE '{pattern}'"])
+                    connection.call(1, "queue.bind", queue=queue, exchange="amq.rabbitmq.event", routing_key="exchange.created",
+                                    arguments={"x-selector": selector})
+            names = ["x" * 250, "x"]
+            for name in names:
+                connection.call(1, "exchange.declare", exchange=name, type="fanout")
+            for queue, name in ("all", names[0]), ("all", "x"), ("short", "x"):
+                assert kit.wait_for("an event", lambda: kit.get(connection, queue)).properties["headers"]["name"] == name
 
 
 @pytest.mark.long

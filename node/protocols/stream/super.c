@@ -1,6 +1,7 @@
 /* Route, Partitions, CreateSuperStream and DeleteSuperStream. node/protocols/rules/super_stream.h decides. */
 #include "node/protocols/rules/super_stream.h"
 #include "node/protocols/stream/session_internal.h"
+#include "router/route_limit.h"
 
 static void put_name(struct stream_list *list, struct buf *items, struct slice name)
 {
@@ -34,7 +35,10 @@ bool stream_route(struct stream_session *s, const struct stream_frame *f)
     struct route route = {0};
     struct stream_list list = {0};
     struct buf items = {0};
-    route_message(access_topology(p), access_vhost(p), f->stream, f->text, slice_of(NULL, 0), &route);
+    if (!route_message(access_topology(p), access_vhost(p), f->stream, f->text, slice_of(NULL, 0), &route)) {
+        route_close(&route);
+        return stream_refuse(s, f, rule_refuse(&refusal, REFUSED_PRECONDITION, ROUTE_TOO_COSTLY), &refusal);
+    }
     for (size_t i = 0; i < route.count; i++) {
         const struct queue_record *queue = topology_queue_by_id(access_topology(p), route.targets[i].queue);
         if (queue && queue->is_log) put_name(&list, &items, queue->name);

@@ -101,7 +101,8 @@ void death_close(struct death *d)
     buf_close(&d->copies);
 }
 
-bool death_route(struct topology *t, const struct death *d, struct route *route, int64_t *steps_left)
+bool death_route(struct topology *t, const struct death *d, struct route *route, struct route_progress *progress,
+                 int64_t *steps_left)
 {
     /* Who leads which group is left out: a new leader that sends the letter again must choose as the old one did. */
     struct route_query query = {.vhost = d->vhost,
@@ -117,7 +118,7 @@ bool death_route(struct topology *t, const struct death *d, struct route *route,
     struct amqp_value cc;
     if (d->uses_cc && amqp_table_find(d->headers, "CC", &cc) && cc.type == 'A') query.further[0] = cc.bytes;
     query.further[1] = d->content.bcc;
-    if (!route_find_beyond(t, &query, route, steps_left)) return false;
+    if (!route_continue(t, &query, route, progress, steps_left)) return false;
     if (d->due) jms_leave_out_local(t, jms_find_client_number(d->headers), route);
     return true;
 }

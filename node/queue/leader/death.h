@@ -7,7 +7,7 @@
 #include "node/formats/message/marks.h"
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/effect.h"
-#include "router/route.h"
+#include "router/route_limit.h"
 
 struct death {
     struct slice vhost;
@@ -46,8 +46,9 @@ uint64_t death_ttl(struct slice expiration); /* UINT64_MAX: none */
 bool death_compose_moved(struct death *d, struct slice content);
 bool death_look_at_headers(struct death *d); /* after the content is there; false: they do not parse */
 void death_close(struct death *d);
-/* `steps_left` and the result are as in route_find_beyond(). */
-bool death_route(struct topology *t, const struct death *d, struct route *route, int64_t *steps_left);
+/* `progress`, `steps_left` and the result are as in route_continue(). */
+bool death_route(struct topology *t, const struct death *d, struct route *route, struct route_progress *progress,
+                 int64_t *steps_left);
 /* The message has been in this queue since a client published it, and nobody rejected it on the way round. */
 bool death_is_cycle(struct topology *t, const struct death *d, uint64_t queue);
 

@@ -34,6 +34,7 @@ void forward_start(struct host *h)
 void forward_stop(struct host *h)
 {
     content_reader_close(&h->forwarding.routing.reader);
+    route_progress_close(&h->forwarding.routing.progress);
     forward_send_stop(h);
     h->forwarding = (struct forwarding){0};
 }

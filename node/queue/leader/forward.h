@@ -9,7 +9,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "node/queue/leader/content_reader.h"
-#include "router/route.h"
+#include "router/route_limit.h"
 
 enum {
     FORWARD_WINDOW = 4096,       /* messages that are routed with one entry, and messages in one batch */
@@ -27,6 +27,8 @@ struct forward_routing {
     uint64_t ticket, ticket_covers;
     bool awaits_ticket;
     struct content_reader reader;
+    uint64_t costly;                /* the number of the message that is being routed over several turns, or 0 */
+    struct route_progress progress; /* of that message */
 };
 
 struct forward_sending {

@@ -203,18 +203,26 @@ static bool may_wait(const struct forward_message *m)
            pending_kind_of(kind)->if_missing == IF_MISSING_AWAIT_EXCHANGE;
 }
 
-/* Returns false if the message has to wait until the bindings are simpler. One that cannot wait passes the costly
- * selectors that are beyond the work limit, because it may have been confirmed. */
+/* Returns false if the selectors need more work. A message that may wait does so until the bindings are simpler. Any
+ * other one continues in the next turn. */
 static bool route_by_bindings(struct host *h, struct forward_message *m, struct route *route)
 {
-    int64_t steps_left = ROUTE_SELECTOR_STEPS_MAX;
-    death_route(h->broker->params.topology, &m->death, route, &steps_left);
-    m->routing_steps += ROUTE_SELECTOR_STEPS_MAX - steps_left;
+    struct forward_routing *r = &h->forwarding.routing;
+    bool continues = r->costly == m->record->number;
+    int64_t steps = continues ? ROUTE_SELECTOR_TURN_STEPS : ROUTE_SELECTOR_STEPS_MAX, steps_left = steps;
+    death_route(h->broker->params.topology, &m->death, route, continues ? &r->progress : NULL, &steps_left);
+    m->routing_steps += steps - steps_left;
     if (steps_left >= 0) return true;
+    if (!may_wait(m)) {
+        if (!continues) route_progress_close(&r->progress);
+        r->costly = m->record->number;
+        forward_wake(h);
+    }
+    if (continues) return false;
     broker_note(h->broker, 1, "queue routing_too_costly group=%u vhost=\"%.*s\" exchange=\"%.*s\"", h->id,
                 (int)m->death.vhost.size, (const char *)m->death.vhost.data, (int)m->death.exchange.size,
                 (const char *)m->death.exchange.data);
-    return !may_wait(m);
+    return false;
 }
 
 static bool makes_copies(const struct broker *b, const struct route *route)
@@ -243,7 +251,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     enum pending_if_missing if_missing = pending_kind_of(e->code)->if_missing;
     CHECK(!route->count);
     if (fixed_targets(e).size || (e->code == PENDING_HISTORY && e->pending.details)) {
-        if (also_follows_bindings(t, m)) route_by_bindings(h, m, route);
+        if (also_follows_bindings(t, m) && !route_by_bindings(h, m, route)) return FORWARD_WAY_UNFINISHED;
         route_to_fixed_targets(t, e, route);
         if (route->count || if_missing == IF_MISSING_DISCARD || if_missing == IF_MISSING_RETURN)
             return found_or(route, REMOVED_QUEUE_DELETED, reason);
@@ -254,7 +262,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (pending_kind_of(e->code)->origin == PENDING_FROM_MQTT && will_is_revoked(h->broker, m->death.vhost, m->stored))
         return found_or(route, REMOVED_SUPERSEDED, reason);
     if (pending_kind_has(e->code, PENDING_TO_RETAINED)) return route_to_retained(t, m, route);
-    if (!route_by_bindings(h, m, route)) return FORWARD_WAY_LATER;
+    if (!route_by_bindings(h, m, route)) return may_wait(m) ? FORWARD_WAY_LATER : FORWARD_WAY_UNFINISHED;
     if (route_goes_nowhere(route) && awaits_declaration(h, m)) return FORWARD_WAY_LATER;
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);

@@ -26,10 +26,11 @@ struct forward_message {
 void forward_message_open(struct forward_message *m, struct host *h, const struct effect *record, struct slice content);
 void forward_message_close(struct forward_message *m);
 
-enum forward_way { FORWARD_WAY_FOUND, FORWARD_WAY_LATER, FORWARD_WAY_NONE };
+enum forward_way { FORWARD_WAY_FOUND, FORWARD_WAY_LATER, FORWARD_WAY_NONE, FORWARD_WAY_UNFINISHED };
 
 /* Routes the message by this shard's topology. FORWARD_WAY_FOUND: `route` has at least one target. FORWARD_WAY_LATER: it
- * has no route yet, or a limit holds it back, and it must be tried again. FORWARD_WAY_NONE: it is to be discarded for `reason`. */
+ * has no route yet, or a limit holds it back, and it must be tried again. FORWARD_WAY_NONE: it is to be discarded for `reason`.
+ * FORWARD_WAY_UNFINISHED: its selectors need another turn, and no later message may be routed before it. */
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason);
 

@@ -136,7 +136,7 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     if (way == FORWARD_WAY_LATER && message.routing_steps > ROUTE_SELECTOR_STEPS_MAX) c.value *= COSTLY_RETRY_FACTOR;
     *steps += message.routing_steps;
     c.destinations = buf_slice(&destinations);
-    bool decided = way != FORWARD_WAY_NONE || may_discard(h, record->number, newest);
+    bool decided = way == FORWARD_WAY_NONE ? may_discard(h, record->number, newest) : way != FORWARD_WAY_UNFINISHED;
     if (decided) command_route_encode(host_system_writer(h), &c);
     if (record->code == PENDING_STATUS_CHECK && reason == REMOVED_EXCHANGE_DELETED) look_for_late_half_messages(h);
     buf_close(&destinations);
@@ -150,6 +150,10 @@ static bool may_route(struct host *h)
     struct forward_routing *r = &h->forwarding.routing;
     uint64_t first = queue_machine_first_unrouted(h->queues);
     r->wanted = first != UINT64_MAX;
+    if (r->costly && r->costly < first && first > queue_machine_legacy_number(h->queues)) {
+        route_progress_close(&r->progress);
+        r->costly = 0;
+    }
     if (!r->wanted || first <= queue_machine_legacy_number(h->queues) || first <= r->proposed) return false;
     if (content_reader_is_busy(&r->reader) || !settings_are_current(h)) return false;
     if (r->awaits_ticket && !broker_topology_confirmed(h->broker, r->ticket)) return false;
@@ -165,7 +169,7 @@ void forward_route_turn(struct host *h)
     struct slice content;
     if (!r->wanted || !may_route(h)) return;
     effects_clear(records);
-    queue_machine_dead_letters(h->queues, 0, forward_window(h), records);
+    queue_machine_dead_letters(h->queues, 0, r->costly ? 1 : forward_window(h), records);
     CHECK(records->count > 0);
     size_t count = 0;
     int64_t steps = 0;

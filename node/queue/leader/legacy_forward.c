@@ -226,7 +226,7 @@ static bool send_one(struct host *h, struct dead_letter *d)
     enum removal_reason reason;
     forward_message_open(&message, h, &record, part_slice(d->content));
     enum forward_way way = forward_message_route(&message, h, &route, &reason);
-    d->sent = way != FORWARD_WAY_FOUND || targets_known(h, &route);
+    d->sent = way == FORWARD_WAY_FOUND ? targets_known(h, &route) : way != FORWARD_WAY_UNFINISHED;
     if (d->sent && way == FORWARD_WAY_FOUND) send_to_targets(d, &route, &message);
     d->again |= way == FORWARD_WAY_LATER;
     forward_message_close(&message);

@@ -48,10 +48,14 @@ struct port_events {
     struct event_settings settings;
     struct port **ports; /* by Raft group; NULL until the first event is published */
     bool dropping;       /* the last event was dropped, and the log says so */
+    struct event_backlog *backlog; /* NULL unless the selectors of an event need further turns */
 };
 
 /* Frees what `struct port_events` owns. The ports are freed with all others. */
 void events_close(struct broker *b);
+
+/* Continues to route the events of the backlog. Call it in each turn. */
+void events_turn(struct broker *b);
 
 /* Says whether the event exchange exists. */
 bool events_are_published(const struct broker *b);

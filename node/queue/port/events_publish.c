@@ -2,7 +2,30 @@
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/publish.h"
 #include "router/members.h"
+#include "router/route_limit.h"
 #include "router/site.h"
+
+struct encoded_event {
+    struct slice name, fields, properties;
+    uint64_t at_ms;
+};
+
+/* An event beyond the work limit of routing, and those that follow it. */
+struct event_backlog {
+    struct buf events;
+    size_t taken;                   /* bytes of `events` */
+    struct route_progress progress; /* of the first one */
+    bool has_dropped;
+};
+
+static void close_backlog(struct port_events *events)
+{
+    if (!events->backlog) return;
+    route_progress_close(&events->backlog->progress);
+    buf_close(&events->backlog->events);
+    mem_free(events->backlog);
+    events->backlog = NULL;
+}
 
 void broker_events_start(struct broker *b, const struct event_settings *settings)
 {
@@ -12,6 +35,7 @@ void broker_events_start(struct broker *b, const struct event_settings *settings
 
 void events_close(struct broker *b)
 {
+    close_backlog(&b->ports->events);
     mem_free(b->ports->events.ports);
 }
 
@@ -74,25 +98,82 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     port_written(p);
 }
 
-void broker_events_publish(struct broker *b, const struct audit_event *e, const char *node, uint64_t at_ms)
+/* Returns false, and publishes nothing, if the selectors need more steps. */
+static bool publish_event(struct broker *b, const struct encoded_event *e, struct route_progress *progress,
+                          int64_t *steps_left)
 {
-    if (!events_are_published(b)) return;
-    struct buf properties = {0};
     struct route route = {0};
-    audit_event_properties(e, node, at_ms, &properties);
     struct route_query query = {.vhost = slice_str(b->ports->events.settings.vhost),
                                 .exchange = slice_str(AUDIT_EXCHANGE),
-                                .routing_key = slice_str(e->name),
-                                .headers = buf_slice(&e->fields),
-                                .properties = buf_slice(&properties),
-                                .random = at_ms};
+                                .routing_key = e->name,
+                                .headers = e->fields,
+                                .properties = e->properties,
+                                .random = e->at_ms};
     struct publish message = {.vhost = query.vhost,
                               .content = {query.exchange, query.routing_key, query.properties},
                               .flags = ENQUEUE_PERSISTENT,
                               .ttl_ms = UINT64_MAX};
-    if (route_find(b->params.topology, &query, &route) && route.count)
+    if (route_continue(b->params.topology, &query, &route, progress, steps_left) && *steps_left >= 0 && route.count)
         publish_shares(&route, &message, false, publish_share, b);
     route_close(&route);
+    return *steps_left >= 0;
+}
+
+static void add_to_backlog(struct broker *b, const struct encoded_event *e)
+{
+    if (!b->ports->events.backlog) b->ports->events.backlog = mem_zalloc(sizeof(struct event_backlog));
+    struct event_backlog *backlog = b->ports->events.backlog;
+    if (backlog->events.size - backlog->taken > EVENTS_UNAPPLIED_MAX) {
+        if (!backlog->has_dropped)
+            broker_note(b, 1, "node events_dropped reason=\"the selectors of the bindings are too costly\"");
+        backlog->has_dropped = true;
+        return;
+    }
+    buf_put_counted(&backlog->events, e->name);
+    buf_put_counted(&backlog->events, e->fields);
+    buf_put_counted(&backlog->events, e->properties);
+    buf_put_varint(&backlog->events, e->at_ms);
+}
+
+/* Returns false if the event needs another turn. */
+static bool publish_oldest(struct broker *b, struct event_backlog *backlog, int64_t *steps_left)
+{
+    struct buf *events = &backlog->events;
+    struct reader r = reader_of(slice_of(events->data + backlog->taken, events->size - backlog->taken));
+    struct encoded_event e = {.name = reader_counted(&r)};
+    e.fields = reader_counted(&r);
+    e.properties = reader_counted(&r);
+    e.at_ms = reader_varint(&r);
+    CHECK(!r.failed);
+    if (!publish_event(b, &e, &backlog->progress, steps_left)) return false;
+    route_progress_close(&backlog->progress);
+    backlog->taken = events->size - reader_left(&r);
+    if (backlog->taken >= reader_left(&r)) {
+        events->size = reader_left(&r);
+        memmove(events->data, events->data + backlog->taken, events->size);
+        backlog->taken = 0;
+    }
+    return true;
+}
+
+void events_turn(struct broker *b)
+{
+    struct event_backlog *backlog = b->ports->events.backlog;
+    int64_t steps_left = ROUTE_SELECTOR_TURN_STEPS;
+    if (!backlog) return;
+    while (backlog->events.size && events_are_published(b))
+        if (!publish_oldest(b, backlog, &steps_left)) return;
+    close_backlog(&b->ports->events);
+}
+
+void broker_events_publish(struct broker *b, const struct audit_event *e, const char *node, uint64_t at_ms)
+{
+    if (!events_are_published(b)) return;
+    struct buf properties = {0};
+    audit_event_properties(e, node, at_ms, &properties);
+    struct encoded_event event = {slice_str(e->name), buf_slice(&e->fields), buf_slice(&properties), at_ms};
+    if (b->ports->events.backlog || !publish_event(b, &event, NULL, &(int64_t){ROUTE_SELECTOR_STEPS_MAX}))
+        add_to_backlog(b, &event);
     buf_close(&properties);
 }
 

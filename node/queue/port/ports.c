@@ -83,6 +83,7 @@ void ports_flush(struct broker *b)
     struct list *dirty = &b->ports->dirty;
     if (b->ports->has_outdated) ports_close_outdated(b);
     owners_turn(b);
+    events_turn(b);
     patience_turn(b);
     delivery_budget_flush(b);
     while (!list_empty(dirty)) {
@@ -102,7 +103,7 @@ bool ports_have_work(const struct broker *b)
 {
     const struct ports *ports = b->ports;
     return !list_empty(&ports->dirty) || !list_empty(&ports->owners_asked) || pace_has_work(b) ||
-           readers_have_work(b) || admission_has_work(b);
+           readers_have_work(b) || admission_has_work(b) || ports->events.backlog;
 }
 
 struct port *broker_port(struct broker *b, uint64_t id)

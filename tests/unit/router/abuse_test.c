@@ -2,6 +2,7 @@
  * of the processor's time, far above what it takes and far below what the square of the size would. */
 #include <time.h>
 
+#include "router/route_limit.h"
 #include "tests/unit/router/harness.h"
 
 enum { MANY = 60000, SECONDS_MAX = 15 };
@@ -78,11 +79,64 @@ static void many_bindings_with_one_key_go_at_once(void **state)
     go_away("amq.topic");
 }
 
+/* Binds or unbinds a selector that reads the text 100 times before `last` decides. */
+static void change_costly(struct topology *t, bool binds, const char *queue, const char *last)
+{
+    struct buf selector = {0}, arguments = {0};
+    for (unsigned i = 0; i < 50; i++) buf_printf(&selector, "text LIKE '%%x' AND text NOT LIKE '%%y' AND ");
+    buf_printf(&selector, "text LIKE '%s'", last);
+    buf_put_u8(&selector, 0);
+    put_text(&arguments, "x-selector", (const char *)selector.data);
+    struct topology_command c = bind_of("amq.fanout", queue, "");
+    if (!binds) c.type = TOPOLOGY_UNBIND;
+    c.arguments = buf_slice(&arguments);
+    apply(t, c);
+    buf_close(&selector);
+    buf_close(&arguments);
+}
+
+static void costly_selectors_are_tested_in_steps(void **state)
+{
+    enum { OVERSHOOT_MAX = 10000 };
+    (void)state;
+    struct topology *t = topology_create(HARNESS_GROUPS);
+    struct buf headers = {0};
+    struct route route = {0};
+    char text[1000] = {0};
+    put_text(&headers, "text", memset(text, 'x', sizeof text - 1));
+    struct route_query query = {.vhost = S("/"), .exchange = S("amq.fanout"), .headers = buf_slice(&headers)};
+    uint64_t wanted = declare_queue(t, "wanted");
+    declare_queue(t, "other");
+    for (int64_t steps = 0; steps < 20000; steps += 997) {
+        struct route_progress progress = {0};
+        change_costly(t, true, "other", "x%");
+        route_continue(t, &query, &route, &progress, &(int64_t){INT64_MAX});
+        assert_int_equal(route.count, 1);
+        change_costly(t, false, "other", "x%"); /* Its result must not pass to the next selector. */
+        change_costly(t, true, "other", "y%");
+        change_costly(t, true, "wanted", "x%");
+        for (int64_t left = -1, calls = 0; left < 0; calls++) {
+            left = steps;
+            assert_true(route_continue(t, &query, &route, &progress, &left));
+            assert_true(left > -OVERSHOOT_MAX && calls < 300);
+        }
+        assert_int_equal(route.count, 1);
+        assert_int_equal(route.targets[0].queue, wanted);
+        change_costly(t, false, "other", "y%");
+        change_costly(t, false, "wanted", "x%");
+        route_progress_close(&progress);
+    }
+    route_close(&route);
+    buf_close(&headers);
+    topology_destroy(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(many_headers_against_many_arguments),
         cmocka_unit_test(many_bindings_with_one_key_go_at_once),
+        cmocka_unit_test(costly_selectors_are_tested_in_steps),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
