@@ -19,6 +19,9 @@ struct mqtt_storing {
     uint64_t sent;       /* Counts the messages that go to the group of the retained messages. */
     uint64_t due_ms, retry_ms;
     bool awaits_check;
+    /* A refused message counts in `sent` but may not be pending, so checks must then wait for all messages. */
+    bool has_refusal;
+    uint64_t later; /* The pending messages that the current check tolerates. */
 };
 
 /* Returns NULL beyond the end. */
@@ -82,10 +85,11 @@ bool mqtt_storing_confirm(struct mqtt_session *s, uint64_t tag, bool ok)
     if (!st) return false;
     if (tag == CHECK_TAG) {
         st->awaits_check = false;
-        if (ok) release_checked(s, st);
+        if (ok && !(st->has_refusal && st->later)) release_checked(s, st);
         else retry_later(st, s->conn.now_ms);
         return true;
     }
+    st->has_refusal |= !ok;
     struct delayed_confirm *next = delayed_at(st, st->confirmed);
     if (!next || next->tag != tag) return false;
     st->confirmed++;
@@ -101,8 +105,8 @@ void mqtt_storing_check(struct mqtt_session *s)
     if (s->conn.phase != CONN_RUNNING) return;
     if (!st->checked) st->checked = st->confirmed; /* A retry covers no more, or a busy client could wait for ever. */
     st->awaits_check = true;
-    uint64_t later = st->sent - delayed_at(st, st->checked - 1)->sent;
-    mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_STORED, .number = later}, CHECK_TAG);
+    st->later = st->has_refusal ? 0 : st->sent - delayed_at(st, st->checked - 1)->sent;
+    mqtt_tell(s, &(struct command_mqtt){.op = MQTT_OP_STORED, .number = st->later}, CHECK_TAG);
 }
 
 uint64_t mqtt_storing_due_ms(const struct mqtt_session *s)
