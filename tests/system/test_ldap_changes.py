@@ -138,6 +138,27 @@ def test_mqtt():
         mqtt_kit.check_nothing_more(watcher)
 
 
+def test_wills_of_offline_clients():
+    """The directory is asked again for a will that is due"""
+    topics = """{'or', [{match, "${routing_key}", "open"}, %s]}""" % TEAM
+    wills = {"team": "bob", "open-left": "anna", "open": "bob"}
+    with directory_kit.running() as directory, mqtt_kit.mqtt_cluster(settings={
+            **directory.settings({"queries.topic_access": topics, "other_bind": "anon"}), "cluster.groups": 1}) as cluster:
+        node = cluster.nodes[0]
+        for topic, user in wills.items():
+            mqtt_kit.logged_in(node, topic, user=user, password=f"{user} secret", will=mqtt_kit.will_for(topic, will_delay=3600),
+                               **mqtt_kit.PERSISTENT).abort()
+        kit.terminate(node)    # This empties the cache.
+        directory.remove_member("team", "bob")
+        directory.change("cn=anna," + directory_kit.PEOPLE, "delete")
+        kit.start(cluster, node)
+        watcher = mqtt_kit.logged_in(node)
+        watcher.subscribe("#")
+        for client_id in wills:
+            mqtt_kit.logged_in(node, client_id).close()    # A clean start ends the old session, so its will is due.
+        assert watcher.receive().topic == "open", "the first will"
+
+
 def test_links_from_exchanges():
     """Federation and a shovel work for a directory's user, and stop when that user may no longer read their source"""
     with directory_kit.running() as directory, kit.cluster(nodes=1, settings={

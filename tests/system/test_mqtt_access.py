@@ -168,6 +168,29 @@ def test_failing_backend():
         assert kit.wait_for("the recovery", lambda: logged_in(node, "anna-1", **login)).receive().payload == b"kept", "the message"
 
 
+def test_backend_decides_about_due_wills():
+    """The HTTP auth backend is asked again for a will that is due, and only its refusal discards the will"""
+    judge = Judge()
+    judge.rules = dict.fromkeys(("/user", "/vhost", "/resource", "/topic"), lambda form: "allow monitoring")
+    users = ("vhost", "resource", "topic", "allowed", "failing")
+    with judge.sitting(), mqtt_cluster(settings={**judge.settings(), "cluster.groups": 1}) as cluster:    # One group keeps the order.
+        node = cluster.nodes[0]
+        for user in users:
+            logged_in(node, user, user=user, password="x", will=will_for(f"wills/{user}", will_delay=3600), **PERSISTENT).abort()
+        for path in "vhost", "resource", "topic":
+            judge.rules[f"/{path}"] = lambda form, path=path: {path: "deny", "failing": 500}.get(form["username"], "allow")
+        kit.terminate(node)    # This empties the cache.
+        kit.start(cluster, node)
+        watcher = logged_in(node)
+        watcher.subscribe("wills/#")
+        for user in users:
+            logged_in(node, user).close()    # A clean start ends the old session, so its will is due.
+        assert [watcher.receive().topic for _ in range(2)] == ["wills/allowed", "wills/failing"]
+        for path in "/vhost", "/resource", "/topic":
+            forms = [form for form in judge.about(path) if form["username"] == "allowed"]
+            assert len(forms) > 1 and forms[0] == forms[-1], f"{path} is asked as at CONNECT"
+
+
 def test_token_renewal():
     """AUTH renews a token without a reconnect, and the subscriptions are checked against the new one"""
     with signer() as sign, mqtt_cluster(settings={**BACKENDS, **sign.settings}) as cluster:

@@ -268,6 +268,10 @@ _Static_assert((int)AUTH_LDAP_VHOST == CONFIG_LDAP_VHOST && (int)AUTH_LDAP_RESOU
 static enum auth_ldap_verdict check_permission(struct attempt *a)
 {
     const struct auth_ldap_question *q = a->question;
+    if (a->settings->other.as_user && !q->password.size) { /* The will is older than this setting. */
+        a->connection->server_error = true;
+        return fail(a, "a check without a password needs auth_ldap.other_bind");
+    }
     set_user(a, q->canonical_user);
     if (q->client_id.size) auth_ldap_set(&a->variables, "client_id", q->client_id);
     auth_ldap_set(&a->variables, "user_dn", q->user_dn);

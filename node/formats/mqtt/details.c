@@ -8,21 +8,24 @@
 #include "node/formats/mqtt/will_owner.h"
 
 enum { DETAILS_QOS = 3, DETAILS_RETAIN = 4, DETAILS_COPY = 8, DETAILS_STAMP = 16, DETAILS_FLAGS = 31 };
-enum { DETAILS_OWNER = 128 /* in place of the flags */ };
+enum { DETAILS_OWNER = 128, DETAILS_OWNER_WITH_LOGIN = 129 }; /* in place of the flags */
 
 void mqtt_will_owner_put(struct buf *out, const struct mqtt_will_owner *owner)
 {
-    buf_put_u8(out, DETAILS_OWNER);
+    buf_put_u8(out, owner->login.size ? DETAILS_OWNER_WITH_LOGIN : DETAILS_OWNER);
     buf_put_counted(out, owner->user);
     buf_put_counted(out, owner->client_id);
+    if (owner->login.size) buf_put_counted(out, owner->login);
 }
 
 bool mqtt_will_owner_take(struct slice *details, struct mqtt_will_owner *owner)
 {
     struct reader r = reader_of(*details);
-    if (!details->size || reader_u8(&r) != DETAILS_OWNER) return false;
+    uint8_t kind = details->size ? reader_u8(&r) : 0;
+    if (kind != DETAILS_OWNER && kind != DETAILS_OWNER_WITH_LOGIN) return false;
     owner->user = reader_counted(&r);
     owner->client_id = reader_counted(&r);
+    owner->login = kind == DETAILS_OWNER_WITH_LOGIN ? reader_counted(&r) : (struct slice){0};
     if (!r.failed) *details = reader_bytes(&r, reader_left(&r));
     return !r.failed;
 }

@@ -1,4 +1,5 @@
-/* From feature level 14 on, the details of a will begin with its owner while the session's Raft group forwards it.
+/* From feature level 14 on, the details of a will begin with its owner while the session's Raft group forwards it. In
+ * the session's record, they have an owner only if it has a login.
  *
  * Pure; any thread. Decoded slices borrow. */
 #ifndef WARREN_NODE_MQTT_WILL_OWNER_H
@@ -9,6 +10,7 @@
 struct mqtt_will_owner {
     struct slice user; /* See auth_put_owner(). */
     struct slice client_id;
+    struct slice login; /* Empty unless an external backend can be asked (node/access/auth/stored_login.h). */
 };
 
 /* Appends the owner. mqtt_details_put() must follow. */

@@ -1,6 +1,7 @@
 #include "node/queue/leader/forward.h"
 
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/will_backends.h"
 #include "node/queue/machine/outbox.h"
 
 uint32_t forward_window(const struct host *h)
@@ -35,6 +36,7 @@ void forward_stop(struct host *h)
 {
     content_reader_close(&h->forwarding.routing.reader);
     route_progress_close(&h->forwarding.routing.progress);
+    will_backends_close(h);
     forward_send_stop(h);
     h->forwarding = (struct forwarding){0};
 }

@@ -29,6 +29,7 @@ struct forward_routing {
     struct content_reader reader;
     uint64_t costly;                /* the number of the message that is being routed over several turns, or 0 */
     struct route_progress progress; /* of that message */
+    struct will_batch *wills;       /* See will_backends.h. NULL until a will needs it. */
 };
 
 struct forward_sending {

@@ -5,6 +5,7 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/forward_message.h"
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/will_backends.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/port/disk_credit.h"
@@ -145,6 +146,15 @@ static bool decide(struct host *h, const struct effect *record, struct slice con
     return decided;
 }
 
+static void discard_will(struct host *h, uint64_t number)
+{
+    struct command_route c = {.topology_index = topology_index(h->broker->params.topology),
+                              .number = number,
+                              .verdict = VERDICT_DISCARD,
+                              .value = REMOVED_SUPERSEDED};
+    command_route_encode(host_system_writer(h), &c);
+}
+
 static bool may_route(struct host *h)
 {
     struct forward_routing *r = &h->forwarding.routing;
@@ -155,7 +165,7 @@ static bool may_route(struct host *h)
         r->costly = 0;
     }
     if (!r->wanted || first <= queue_machine_legacy_number(h->queues) || first <= r->proposed) return false;
-    if (content_reader_is_busy(&r->reader) || !settings_are_current(h)) return false;
+    if (will_backends_poll(h) || content_reader_is_busy(&r->reader) || !settings_are_current(h)) return false;
     if (r->awaits_ticket && !broker_topology_confirmed(h->broker, r->ticket)) return false;
     if (broker_topology_is_fresh(h->broker)) return true;
     broker_topology_refresh(h->broker);
@@ -176,9 +186,13 @@ void forward_route_turn(struct host *h)
     while (count < records->count && content_reader_request(&r->reader, h, &records->items[count])) count++;
     for (size_t i = 0; i < count && !content_reader_is_busy(&r->reader); i++) {
         const struct effect *record = &records->items[i];
-        bool is_decided = content_reader_get(&r->reader, record, &content)
-                              ? decide(h, record, content, records->items[records->count - 1].number, &steps)
-                              : host_set_aside_forwarded(h, record, false, &r->unreadable);
+        enum auth_word permission = will_backends_check(h, record, count - i);
+        bool is_decided = true;
+        if (permission == AUTH_UNKNOWN) break;
+        if (permission == AUTH_NO) discard_will(h, record->number);
+        else if (content_reader_get(&r->reader, record, &content))
+            is_decided = decide(h, record, content, records->items[records->count - 1].number, &steps);
+        else is_decided = host_set_aside_forwarded(h, record, false, &r->unreadable);
         if (!is_decided) break;
         r->proposed = record->number;
         r->proposed_ms = h->broker->now_ms;

@@ -7,7 +7,7 @@
 struct broker;
 
 /* Returns true if the stored content of a pending message is a will whose user has been deleted, or may no longer publish
- * it according to the registry. External backends are not asked. */
+ * it according to the registry. will_backends.h asks the external backends. */
 bool will_is_revoked(struct broker *b, struct slice vhost, struct slice stored);
 
 #endif

@@ -1,4 +1,6 @@
 /* What an HTTP server says about users: asked for channels that wait, and kept for this shard. */
+#include "node/queue/port/outside.h"
+
 #include "node/queue/port/port_internal.h"
 
 enum auth_word backend_outside(void *self, struct slice question, struct slice *tags)
@@ -9,6 +11,11 @@ enum auth_word backend_outside(void *self, struct slice question, struct slice *
 enum auth_word broker_outside_find(const struct broker *b, struct slice question, struct slice *tags)
 {
     return auth_outside_find(b->ports->outside, question, b->now_ms, tags);
+}
+
+enum auth_word broker_outside_find_since(const struct broker *b, struct slice question, uint64_t since_ms)
+{
+    return auth_outside_find(b->ports->outside, question, since_ms, NULL);
 }
 
 void backend_ask(void *self, struct backend_channel *c, struct slice question)

@@ -1,7 +1,11 @@
 /* CONNECT: the client ID, the will, taking the session, restoring its subscriptions, and CONNACK. */
+#include "node/access/auth/ldap_question.h"
+#include "node/access/auth/stored_login.h"
 #include "node/formats/message/table.h"
+#include "node/formats/mqtt/will_owner.h"
 #include "node/protocols/mqtt/session/batch.h"
 #include "node/protocols/mqtt/session/copies.h"
+#include "router/members.h"
 #include "router/replicas.h"
 #include "router/vhost_quota.h"
 
@@ -98,7 +102,7 @@ static enum mqtt_progress begin(struct mqtt_session *s, const struct mqtt_connec
     return go_to(s, LOG_IN);
 }
 
-/* The group that publishes the will checks the permissions again, but cannot ask an external backend. */
+/* The group that publishes the will checks the permissions again. */
 static enum mqtt_progress check_will(struct mqtt_session *s, const struct mqtt_connect *c)
 {
     struct slice key = buf_slice(&s->will_key);
@@ -114,19 +118,53 @@ static enum mqtt_progress check_will(struct mqtt_session *s, const struct mqtt_c
 
 /* --- The session's record --- */
 
+/* A directory that needs the user's password cannot be asked later, because passwords are not stored. */
+static struct stored_login describe_login(const struct principal *p)
+{
+    const struct access_identity *id = &p->identity;
+    struct stored_login login = {0};
+    if (id->authz == AUTH_BACKEND_HTTP)
+        login = (struct stored_login){LOGIN_HTTP_PERMISSIONS, .tags = buf_slice(&id->tags),
+                                      .address = access_host_of(p->peer)};
+    if ((id->authn != AUTH_BACKEND_LDAP && id->authz != AUTH_BACKEND_LDAP) || !id->authz_data.size) return login;
+    struct auth_ldap_login ldap = auth_ldap_login_read(buf_slice(&id->authz_data));
+    if (ldap.needs_password) return login;
+    if (ldap.can_recheck) login.checks |= LOGIN_LDAP_USER;
+    if (id->authz == AUTH_BACKEND_LDAP) login.checks |= LOGIN_LDAP_PERMISSIONS;
+    login.allows_all = ldap.allows_all;
+    login.needs_client_id = ldap.needs_client_id;
+    login.given_name = buf_slice(&id->given_name);
+    login.ldap_name = ldap.user;
+    login.user_dn = ldap.user_dn;
+    return login;
+}
+
+static void encode_will(struct mqtt_session *s, const struct mqtt_message *will, struct slice owner, struct buf *out)
+{
+    struct stored_login login = describe_login(&s->principal);
+    struct buf encoded = {0}, details = {0};
+    struct content content;
+    mqtt_make_content(s, will, buf_slice(&s->will_key), &content);
+    if (login.checks && topology_level(access_topology(&s->principal)) >= LEVEL_OF_VERSION_1_1) {
+        stored_login_put(&encoded, &login);
+        mqtt_will_owner_put(&details, &(struct mqtt_will_owner){owner, s->principal.client_id, buf_slice(&encoded)});
+        buf_put_slice(&details, content.mqtt);
+        content.mqtt = buf_slice(&details);
+    }
+    content_encode(out, &content);
+    buf_close(&encoded);
+    buf_close(&details);
+}
+
 static enum mqtt_progress take(struct mqtt_session *s, const struct mqtt_connect *c, uint8_t flags)
 {
     const struct topology *t = access_topology(&s->principal);
     uint64_t groups = topology_home_group_count(t);
     struct buf user = {0}, will = {0};
-    struct content content;
     if (s->principal.is_replacement) flags |= MQTT_ONLY_TAKES_OVER;
     if (s->request.node_is_full) flags |= MQTT_ON_SAME_NODE;
     auth_put_owner(&user, access_user(&s->principal), access_realm(&s->principal.identity));
-    if (c->has_will) {
-        mqtt_make_content(s, &c->will, buf_slice(&s->will_key), &content);
-        content_encode(&will, &content);
-    }
+    if (c->has_will) encode_will(s, &c->will, buf_slice(&user), &will);
     struct command_mqtt command = {.op = MQTT_OP_CONNECT,
                                    .flags = flags | (c->clean_start ? MQTT_CLEAN_START : 0),
                                    .packet_id = mqtt_last_id_at_qos_2(s),

@@ -195,8 +195,9 @@ void mqtt_forward_will(struct queue_machine *m, const struct mqtt_record *s, str
         struct mqtt_backlog backlog = mqtt_backlog_of(m, a.vhost_id, a.details.publisher);
         a.mode = backlog.ways == MQTT_BACKLOG_TO_QUEUES ? MQTT_STORES_APART : MQTT_RELAYS;
         a.details.stamp = mqtt_fence_departed(m, mqtt_record_key(s));
-        if (machine_has(m, SINCE_WILL_OWNERS))
-            mqtt_will_owner_put(&details, &(struct mqtt_will_owner){buf_slice(&s->user), buf_slice(&s->client_id)});
+        struct mqtt_will_owner owner = {buf_slice(&s->user), buf_slice(&s->client_id)};
+        mqtt_will_owner_take(&parts.mqtt, &owner);
+        if (machine_has(m, SINCE_WILL_OWNERS)) mqtt_will_owner_put(&details, &owner);
         mqtt_details_put(&details, &a.details);
         parts.mqtt = buf_slice(&details);
         content_encode(&encoded, &parts);
