@@ -140,6 +140,7 @@ static void leadership_turn(struct group *g)
     }
     if (new_term) { /* everything before it is committed with this barrier */
         g->lead_term = core_term(g->core);
+        g->elected_ms = g->now_ms;
         memset(g->commit_told, 0, sizeof g->commit_told);
         g->commit_rides = 0;
         g->lost_data = 0;

@@ -240,6 +240,7 @@ struct group {
     bool was_leader;
     uint8_t lost_data;                 /* a member that came back empty in this term; 0: none */
     uint64_t lead_term, barrier_index; /* index of our barrier in this term; 0: not submitted */
+    uint64_t elected_ms;               /* when it won `lead_term` */
     uint64_t answered;       /* bit per node: has taken entries or a heartbeat of this term, in its present life */
     uint64_t sent_at_ms[64]; /* last AppendEntries per node */
     struct flow flows[GROUP_MEMBERS_MAX];

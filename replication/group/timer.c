@@ -5,6 +5,7 @@
  * multiple of GROUP_IDLE_MS. A program that does not know the mark never answers with it, and gets heartbeats as usual. */
 #include "base/moments.h"
 #include "replication/group/group_internal.h"
+#include "replication/group/silence.h"
 
 static bool shard_is_idle(const struct group *g)
 {
@@ -80,10 +81,24 @@ void timer_hears(struct group *g, const struct core_message *m)
     if (m->type == CORE_APPEND_ENTRIES_RESULT && m->idle) g->idle_members |= UINT64_C(1) << (m->peer & 63);
 }
 
+static uint64_t longest_interval_ms(const struct group *g)
+{
+    return g->params.heartbeat_ms > GROUP_IDLE_MS ? g->params.heartbeat_ms : GROUP_IDLE_MS;
+}
+
+/* The member may still hear the previous leader, or be that leader. A leader steps down at its second check for a
+ * majority, and each check waits for a heartbeat, which may be rounded up. */
+uint64_t group_silence_noticed_ms(const struct group *g, uint64_t cut_ms)
+{
+    uint64_t check_ms = g->params.election_timeout_ms + 2 * (uint64_t)g->params.heartbeat_ms;
+    uint64_t stepped_down_ms = (g->elected_ms < cut_ms ? g->elected_ms : cut_ms) + GROUP_IDLE_MS + 2 * check_ms;
+    return (stepped_down_ms > cut_ms ? stepped_down_ms : cut_ms) + longest_interval_ms(g);
+}
+
 uint64_t group_heartbeat_due_ms(const struct group *g)
 {
     if (!g->heard_term || core_state(g->core) == CORE_LEADER) return 0;
-    return g->heard_ms + (g->params.heartbeat_ms > GROUP_IDLE_MS ? g->params.heartbeat_ms : GROUP_IDLE_MS);
+    return g->heard_ms + longest_interval_ms(g);
 }
 
 uint64_t group_leader_contact_ms(const struct group *g)

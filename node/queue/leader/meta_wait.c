@@ -1,7 +1,10 @@
 /* "declare-ok means: applied on every node that is reachable": the meta leader keeps its replies until the nodes that
  * are connected have told that they applied what the reply stands for, or a named time has passed. */
 #include "node/queue/leader/leader_internal.h"
+#include "replication/group/silence.h"
 #include "router/members.h"
+
+enum { SUSPENDING_MS = 1000 }; /* from a missed heartbeat until a node has suspended its limits */
 
 struct held {
     struct list link;
@@ -72,13 +75,26 @@ static uint8_t lagging_leader(const struct host *h, uint64_t index)
     return 0;
 }
 
+/* Returns a node that is cut off and may not have suspended its limits yet, or 0. */
+static uint8_t unaware_node(const struct host *h)
+{
+    const struct broker *b = h->broker;
+    for (unsigned node = 1; node < BROKER_NODES_MAX; node++) {
+        if (!b->down_since_ms[node] || b->dead[node] || node == b->params.node) continue;
+        if (b->now_ms >= group_silence_noticed_ms(h->group, b->down_since_ms[node]) + SUSPENDING_MS) continue;
+        if (group_has_member(h->group, (uint8_t)node) && !broker_is_witness(b, node)) return (uint8_t)node;
+    }
+    return 0;
+}
+
 /* Holding the reply to a policy change any longer would hold up all later ones. Its requester asks again instead. */
 static void name_lagging_leader(const struct host *h, struct mail *m, uint64_t index)
 {
     for (size_t i = 0; i < m->effects.count; i++) {
         struct effect *e = &m->effects.items[i];
-        if (e->type == EFFECT_REPLY && e->code == REPLY_OK && !change_group(e->result))
-            e->consumer = lagging_leader(h, index);
+        if (e->type != EFFECT_REPLY || e->code != REPLY_OK || change_group(e->result)) continue;
+        e->consumer = lagging_leader(h, index);
+        if (!e->consumer) e->consumer = unaware_node(h);
     }
 }
 

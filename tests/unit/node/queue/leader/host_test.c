@@ -1,5 +1,6 @@
 /* Chunks on their way into a group: which may pass which. */
 #include "node/queue/leader/leader_internal.h"
+#include "replication/group/group_internal.h"
 #include "router/topology_internal.h"
 #include "tests/unit/replication/group/group_bench.h"
 
@@ -296,6 +297,33 @@ static void a_reply_names_a_connected_leader_that_lacks_a_policy(void **state)
     p->broker.leaders = NULL;
 }
 
+static void expect_named_for(struct place *p, uint64_t cut_ms, uint64_t at_least_ms, uint64_t at_most_ms)
+{
+    struct broker *b = &p->broker;
+    b->down_since_ms[PEER] = cut_ms;
+    b->now_ms = cut_ms + at_least_ms;
+    assert_int_equal(node_named_in_a_reply(p), PEER);
+    b->dead[PEER] = true;
+    assert_int_equal(node_named_in_a_reply(p), 0);
+    b->dead[PEER] = false;
+    b->now_ms = cut_ms + at_most_ms;
+    assert_int_equal(node_named_in_a_reply(p), 0);
+}
+
+static void a_reply_names_a_cut_off_node_until_its_timers_have_run_out(void **state)
+{
+    static const struct broker_io io = {.connected = is_never_connected};
+    struct place *p = *state;
+    uint64_t elected_ms = p->bench->now_ms, much_later_ms = elected_ms + 600000;
+    p->broker.io = &io;
+    expect_named_for(p, much_later_ms, 1800, 2000);
+    p->bench->group->params.election_timeout_ms = 15000;
+    expect_named_for(p, much_later_ms, 1800, 2000);
+    expect_named_for(p, elected_ms, 32800, 35000); /* The node may still hear the previous leader. */
+    p->bench->group->params.heartbeat_ms = 5000;
+    expect_named_for(p, much_later_ms, 5800, 6000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -309,6 +337,8 @@ int main(void)
                                         set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_policy_waits_for_a_node_that_was_just_cut_off, set_up_host, tear_down_host),
         cmocka_unit_test_setup_teardown(a_reply_names_a_connected_leader_that_lacks_a_policy, set_up_host,
+                                        tear_down_host),
+        cmocka_unit_test_setup_teardown(a_reply_names_a_cut_off_node_until_its_timers_have_run_out, set_up_host,
                                         tear_down_host),
     };
     group_library_init();
