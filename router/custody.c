@@ -90,13 +90,17 @@ void custody_note_upgrade(struct topology *t, uint16_t old_level)
         if (topology_group_is_there(t, group)) t->members->groups[group].custody.former_nodes |= UNKNOWN_NODES;
 }
 
-static bool has_dead_letter_policy(const struct topology *t, struct slice vhost)
+static bool names_dead_letter_exchange(struct slice policy)
 {
     static const char key[] = "\"dead-letter-exchange\"";
+    return memmem(policy.data, policy.size, key, sizeof key - 1) != NULL;
+}
+
+static bool has_dead_letter_policy(const struct topology *t, struct slice vhost)
+{
     const struct registry_item *policy;
     for (uint64_t cursor = 0; (policy = registry_next(t, REGISTRY_POLICY, &cursor));)
-        if (slice_equal(policy->vhost, vhost) && memmem(policy->value.data, policy->value.size, key, sizeof key - 1))
-            return true;
+        if (slice_equal(policy->vhost, vhost) && names_dead_letter_exchange(policy->value)) return true;
     return false;
 }
 
@@ -110,6 +114,16 @@ void custody_note_policy_change(struct topology *t, struct slice vhost)
         if (!queue->is_log && queue->group <= topology_last_group(t) && custody_overlooks_forwarding(t, queue->group) &&
             slice_equal(queue->vhost, vhost))
             t->members->groups[queue->group].custody.has_forwarded = true;
+}
+
+void custody_note_policy_set(struct topology *t, struct slice vhost, struct slice value)
+{
+    struct policy_run *run = &t->policy_run;
+    if (!run->vhost || run->vhost != vhost_find(t, vhost)) {
+        *run = (struct policy_run){vhost_find(t, vhost), has_dead_letter_policy(t, vhost)};
+        if (run->is_marked) custody_note_policy_change(t, vhost);
+    }
+    if (!run->is_marked && names_dead_letter_exchange(value)) run->vhost = NULL;
 }
 
 struct topology_command custody_confirm_command(uint32_t group, uint64_t version, uint64_t members, bool is_drained)

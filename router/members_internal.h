@@ -71,6 +71,8 @@ void custody_note_deletion(struct topology *t, uint32_t group, uint64_t queue_id
 void custody_note_unknown_past(struct topology *t); /* Any spare group may have deleted queues. */
 void custody_note_upgrade(struct topology *t, uint16_t old_level);
 void custody_note_policy_change(struct topology *t, struct slice vhost); /* Call it before the change. */
+/* The same before `value` is set. An import sets many policies in one entry, and this searches only once for them. */
+void custody_note_policy_set(struct topology *t, struct slice vhost, struct slice value);
 void custody_change(struct topology *t, const struct topology_command *c, bool change, struct topology_result *r);
 bool removal_guard_permits(const struct topology *t, const struct topology_command *c, struct topology_result *r);
 void custody_encode(const struct topology *t, struct buf *b);

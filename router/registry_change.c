@@ -105,7 +105,7 @@ void registry_set(struct topology *t, const struct topology_command *c, bool cha
         !r->created && !slice_equal(registry_find(t, item.kind, item.vhost, item.name, item.detail)->value, item.value);
     bool changes_policy = (r->created || new_words) && (is_policy(item.kind) || is_topic_config(&item));
     if (is_policy(item.kind) && withheld_policy_release(t, &item)) changes_policy = true;
-    if (changes_policy) custody_note_policy_change(t, item.vhost);
+    if (changes_policy) custody_note_policy_set(t, item.vhost, item.value);
     registry_put(t, &item);
     if (changes_policy) policy_changed(t);
 }

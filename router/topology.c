@@ -174,6 +174,7 @@ void topology_apply(struct topology *t, uint64_t index, const struct topology_co
                     struct topology_result *result)
 {
     uint64_t policies = t->policy_version;
+    if (c->type != TOPOLOGY_SET || index != t->index) t->policy_run.vhost = NULL;
     carry_out(t, c, true, result);
     if (!result->reply_code && t->policy_version != policies) t->policy_index = index;
     if (!result->reply_code) t->index = index;

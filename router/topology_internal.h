@@ -130,6 +130,11 @@ struct topology {
     uint64_t policy_index;     /* topology_policy_index() */
     uint64_t last_exchange_id; /* the highest ever given */
     struct policies *policies; /* decoded; policy.c */
+    /* Not state: what custody_note_policy_set() has found out during the entry's present run of SET commands. */
+    struct policy_run {
+        const struct vhost *vhost; /* NULL: nothing */
+        bool is_marked;            /* Its groups are marked. Otherwise it has no dead-letter policy. */
+    } policy_run;
     bool seeded;
     struct members *members;
     struct site *site;

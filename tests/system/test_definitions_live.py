@@ -179,6 +179,30 @@ def test_a_new_limit_waits_for_the_bindings_of_an_argument(padding, body_max):
         kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == MESSAGES)
 
 
+@pytest.mark.parametrize("bindings, body_max", (pytest.param(4100, 10 ** 7, marks=pytest.mark.extended), (700, 70_000)))
+def test_a_step_that_is_too_large_is_refused_or_split(bindings, body_max):
+    """an import that lifts the limit of a dead-letter queue changes nothing, and succeeds once that policy is set"""
+    lifted = policy("dead", "^dead$", {"max-length": MESSAGES}, 1)
+    document = {"vhosts": [{"name": "new"}], "queues": [{"vhost": "/", "name": "dead"}],
+                "policies": [policy("work", "^work$", {"max-length": 0, "dead-letter-exchange": "amq.direct"}), lifted],
+                "bindings": [{**binding("amq.direct", "dead"), "routing_key": key} for key in (*map(str, range(bindings)), "work")]}
+    with kit.cluster(nodes=1, settings={"management.http.max_body_size": body_max}) as cluster, \
+            kit.connected(cluster.nodes[0]) as connection:
+        node, api = cluster.nodes[0], Api(cluster.nodes[0])
+        api.post("/definitions", {"policies": [policy("small", "^dead", {"max-length": 1})]}, 204)
+        kit.declare(connection, "work")
+        kit.publish(connection, "work", kit.numbered(MESSAGES))
+        if body_max > len(json.dumps(document)):
+            assert "limits of queue 'dead'" in api.post("/definitions?skip_refused=true", document, 400).json["reason"]
+        Tools(cluster).ctl("import_definitions", "--skip-refused", text=json.dumps(document), code=69)
+        assert [len(api.get("/definitions")[kind]) for kind in document] == [1, 1, 1, 0]
+        api.post("/definitions", {"policies": [lifted]}, 204)
+        Tools(cluster).ctl("import_definitions", text=json.dumps(document))
+        kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == MESSAGES)
+        lifted["definition"]["max-length"] += 1     # Bindings that exist already do not count.
+        Tools(cluster).ctl("import_definitions", text=json.dumps(document))
+
+
 @pytest.mark.parametrize("padding", (0, 600))
 def test_a_binding_replaces_an_alternate_exchange(padding):
     """every message has one of the two routes"""

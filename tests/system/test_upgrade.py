@@ -98,6 +98,27 @@ def level_of(cluster: Cluster) -> int:
 
 
 @pytest.mark.limit(600)
+def test_many_limits_are_not_imported_in_steps() -> None:
+    """Beside version 1.0, over 32 changed limits are refused for a vhost with queues, and accepted for an empty one"""
+    def limits(length: int, count: int) -> dict[str, object]:
+        return {"policies": [{"vhost": "/", "name": f"p{at}", "pattern": f"^{at}$", "definition": {"max-length": length}}
+                             for at in range(count)]}
+
+    with places.prepared_cluster(binary=binary_of("d3352f2d"), settings={"cluster.groups": 1}) as cluster, kit.explained(cluster):
+        kit.start(cluster, *cluster.nodes)
+        kit.wait_for("the feature level of 1.0", lambda: level_of(cluster) == 13)
+        kit.terminate(cluster.nodes[0])
+        cluster.binary = str(kit.binary())
+        kit.start(cluster, cluster.nodes[0])
+        api = Api(cluster.nodes[0])
+        api.post("/definitions", {**limits(1, 33), "queues": [{"vhost": "/", "name": "1"}]}, 204)
+        kit.wait_for("the queue", lambda: api.get("/definitions")["queues"])
+        assert "Finish the upgrade" in api.post("/definitions", limits(2, 33), 400).json["reason"]
+        assert {policy["definition"]["max-length"] for policy in api.get("/policies")} == {1}
+        api.post("/definitions", limits(2, 32), 204)
+
+
+@pytest.mark.limit(600)
 @pytest.mark.heavy
 def test_rolling_upgrade() -> None:
     """Under load, with one node downgraded on the way, nothing is lost and the replicas agree"""

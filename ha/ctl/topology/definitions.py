@@ -10,13 +10,13 @@ from ..cli.outcome import DATA, BadUsage, Failure, Refused
 from ..cli.progress import Progress
 from ..commands import command
 from .destinations import Destinations, key_of, member, named_by
+from .import_order import TOO_LARGE, check_bindings_first, fits
 
 SECTION = "Definitions"
 FORMATS = ("json", "erlang")
 PART_SIZE = 500                 # entries of one request, when a document is sent in parts
 IMPORT_TIMEOUT = 300.0
 REST_DONE = "The rest of the file was brought in."     # the node's last line when it has left out what Warren does not have
-TOO_LARGE = "the body has more than"      # the node's refusal of a request beyond management.http.max_body_size
 # Without its queues and bindings, a shovel or a dead-letter policy would discard the messages of existing queues.
 HELD_BACK = "not imported, because its queues, exchanges or bindings may be missing"
 # What has to be there before what comes after it.
@@ -204,10 +204,11 @@ def send(call, document):
     existing = call.api.get("/api/definitions")
     destinations = Destinations(document, existing)
     destinations.add_rerouted(existing["policies"], document.get("policies") or [])
-    sections = sections_in_order(document, existing, destinations.found)
+    queues = [queue for queue in (*existing["queues"], *(document.get("queues") or [])) if key_of("queues", queue) in destinations.found]
+    sections = [step for section in sections_in_order(document, existing, destinations.found)
+                for step in safe_steps(call, frame, section, queues)]
     total = sum(len(entries) + total_of(joint) for _, entries, joint in sections)
-    while sections:
-        kind, entries, joint = sections.pop(0)
+    for kind, entries, joint in sections:
         if kind in ("policies", "parameters"):
             held = [entry for entry in entries if limit_reached or not destinations.are_complete_for(entry)]
             reasons += [f"{component_of(entry) or 'policy'} {entry.get('name')}: {HELD_BACK}"
@@ -219,9 +220,6 @@ def send(call, document):
             try:
                 call.api.post(path, {**frame, **joint, **body_of(kind, [entry for entry in part if not needs_one_of(missing, entry)])})
             except Failure as failure:
-                if total_of(joint) and TOO_LARGE in failure.text:
-                    sections[:0] = [(section, sent, {}) for section, sent in {**joint, kind: part}.items()]
-                    break
                 rest_done = failure.text.endswith(REST_DONE)
                 if not (isinstance(failure, Refused) and failure.status == 400 and (rest_done or skip)):
                     progress.end()
@@ -239,6 +237,19 @@ def send(call, document):
     progress.end()
     if reasons:
         raise Failure("\n".join([*reasons, REST_DONE]))
+
+
+def safe_steps(call, frame, section, destination_queues):
+    """Returns the section, or its parts if it is too large for one request. Fails if either could lose messages."""
+    kind, entries, joint = section
+    if kind != "policies" or not entries:
+        return [section]
+    policies = {**frame, **body_of(kind, entries)}
+    if fits(call.api, {**policies, **joint}):
+        return [section]
+    vhosts = {str(member(entry, "vhost")) for added in joint.values() for entry in added}
+    check_bindings_first(call.api, policies, [queue for queue in destination_queues if str(member(queue, "vhost")) in vhosts])
+    return [(name, sent, {}) for name, sent in {**joint, kind: entries}.items()]
 
 
 def component_of(entry):
@@ -296,6 +307,7 @@ def needs_one_of(missing, entry):
 # The difference
 
 def identity(kind, entry):
+    entry = {**entry, "arguments": entry.get("arguments") or {}}
     return tuple(json.dumps(entry.get(key), sort_keys=True) for key in KEYS[kind])
 
 

@@ -10,6 +10,7 @@
 #include "node/http/definitions/definitions.h"
 #include "node/http/definitions/destinations.h"
 #include "node/http/definitions/entries.h"
+#include "node/http/definitions/import_steps.h"
 #include "node/http/definitions/policy_batch.h"
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/definitions/upload.h"
@@ -41,6 +42,7 @@ struct import {
     struct destinations destinations; /* zeroed in a rehearsal, and until the registry is imported */
     struct destinations in_use;       /* those that the existing definitions name */
     struct held_changes *held;
+    struct import_steps steps;
     struct buf report;
     size_t done, refused;
     bool outcome_unknown; /* A change timed out, and may still take effect. */
@@ -222,7 +224,7 @@ static void import_global_parameter(struct import *i, const json_t *o)
 /* Returns true if the change can bring messages to a queue whose policy is still postponed. */
 static bool waits_for_policies(const struct import *i, const struct change *change)
 {
-    if (!i->policies.count) return false;
+    if (!i->policies.count || i->steps.binds_first) return false;
     if (change->kind != CHANGE_DECLARE_QUEUE) return change->kind == CHANGE_BIND;
     return destinations_include(&i->in_use, "queue", change->queue.name) ||
            destinations_include(&i->in_use, "exchange", slice_str(""));
@@ -443,7 +445,7 @@ static const struct refusal held_back = {
 
 /* Clients may be publishing, so nothing gets messages before its policy and its own destinations are in place. A shovel
  * begins to move messages at once. A rehearsal does everything in the first stage. */
-enum stage { STAGE_REGISTRY, STAGE_DESTINATIONS, STAGE_OTHER_OBJECTS, STAGE_SHOVELS };
+enum stage { STAGE_REGISTRY, STAGE_DESTINATIONS, STAGE_LATE_BINDINGS, STAGE_OTHER_OBJECTS, STAGE_SHOVELS };
 
 static bool is_in_stage(const struct import *i, const struct section *part, const json_t *o, enum stage stage)
 {
@@ -451,10 +453,11 @@ static bool is_in_stage(const struct import *i, const struct section *part, cons
     if (part->import == import_parameter && slice_is(json_text(o, "component"), "shovel"))
         return stage == STAGE_SHOVELS;
     if (!is_binding && part->import != import_queue && part->import != import_exchange) return stage == STAGE_REGISTRY;
-    if (stage != STAGE_DESTINATIONS && stage != STAGE_OTHER_OBJECTS) return false;
+    if (stage == STAGE_REGISTRY || stage == STAGE_SHOVELS) return false;
     bool is_destination = is_binding ? destinations_include(&i->destinations, "exchange", json_text(o, "source"))
                                      : destinations_include(&i->destinations, part->what, json_text(o, "name"));
-    return is_destination == (stage == STAGE_DESTINATIONS);
+    if (!is_destination) return stage == STAGE_OTHER_OBJECTS;
+    return stage == (is_binding && import_steps_binds_late(&i->steps, o) ? STAGE_LATE_BINDINGS : STAGE_DESTINATIONS);
 }
 
 static bool may_start_shovel(const struct import *i, const json_t *o)
@@ -511,6 +514,7 @@ static void import_later_stages(struct import *i, const json_t *file)
     destinations_init(&i->in_use, NULL, existing);
     json_decref(existing);
     import_stage(i, file, STAGE_DESTINATIONS);
+    if (i->steps.binds_first) import_stage(i, file, STAGE_LATE_BINDINGS);
     if (i->interrupted || !destinations_are_complete(&i->destinations))
         policy_batch_refuse(&i->policies, &held_back, told, i);
     else policy_batch_apply(&i->policies, i->request, i->held, told, i);
@@ -562,9 +566,39 @@ static size_t apply(struct import *i, const json_t *file, struct buf *reasons)
     return refused;
 }
 
+static void collect_policies(const struct import *i, const json_t *file, const char *section, struct policy_batch *b)
+{
+    bool is_parameter = strcmp(section, "parameters") == 0;
+    const json_t *o;
+    for (size_t k = 0; (o = json_array_get(json_object_get(file, section), k)); k++) {
+        struct slice component = is_parameter ? json_text(o, "component") : slice_str("policy");
+        struct item_name name = {REGISTRY_POLICY, vhost_of(i, o), json_text(o, "name"), {0}};
+        if (slice_is(component, "operator_policy")) name.kind = REGISTRY_OPERATOR_POLICY;
+        else if (!slice_is(component, "policy")) continue;
+        if (json_is_object(o) && definitions_entry_is_sound(section, o, &(struct err){0}))
+            policy_batch_add(b, name, policy_value(is_parameter ? json_object_get(o, "value") : o));
+    }
+}
+
+/* Fills `i->steps`. Returns false and appends to `reasons` if no order of the steps is safe. */
+static bool plan_steps(struct import *i, const json_t *file, bool in_parts, struct buf *reasons)
+{
+    struct policy_batch policies = {0};
+    struct import_subject subject = {i->request->http, file, i->vhost, &policies};
+    collect_policies(i, file, "parameters", &policies);
+    collect_policies(i, file, "policies", &policies);
+    bool is_safe = in_parts ? import_steps_plan_parts(&i->steps, &subject, reasons)
+                            : import_steps_plan(&i->steps, &subject, reasons);
+    policy_batch_close(&policies);
+    return is_safe;
+}
+
 size_t definitions_import(struct request *r, const json_t *file, struct slice vhost, struct buf *reasons)
 {
-    return apply(&(struct import){.request = r, .vhost = vhost}, file, reasons);
+    struct import i = {.request = r, .vhost = vhost};
+    size_t refused = plan_steps(&i, file, false, reasons) ? apply(&i, file, reasons) : 1;
+    import_steps_close(&i.steps);
+    return refused;
 }
 
 static void carry_out(struct request *r, struct answer *a, const json_t *file, struct slice vhost, bool rehearsed_only)
@@ -573,8 +607,10 @@ static void carry_out(struct request *r, struct answer *a, const json_t *file, s
     json_t *left_out = json_array();
     struct import trial = {.request = r, .vhost = vhost, .left_out = left_out}, real = {.request = r, .vhost = vhost};
     if (rehearsed_only && request_flag(r, "queue_policies")) trial.queues = json_array();
-    bool check = rehearsed_only || !request_flag(r, "skip_refused");
+    bool check = !request_flag(r, rehearsed_only ? "order_only" : "skip_refused");
     size_t refused = check ? rehearse(&trial, file, &reasons) : 0;
+    if (!refused && !plan_steps(&real, file, rehearsed_only && request_flag(r, "bindings_first"), &reasons))
+        refused = 1;
     bool nothing_done = refused > 0 || rehearsed_only;
     if (!nothing_done) refused = apply(&real, file, &reasons);
     /* Every release of warrenctl recognises this exact sentence, and then continues with the next part. */
@@ -586,6 +622,7 @@ static void carry_out(struct request *r, struct answer *a, const json_t *file, s
     else if (trial.queues) answer_json(a, json_pack("{s:O,s:O}", "left_out", left_out, "queues", trial.queues));
     else if (rehearsed_only && json_array_size(left_out)) answer_json(a, json_pack("{s:O}", "left_out", left_out));
     else answer_done(a, false);
+    import_steps_close(&real.steps);
     json_decref(trial.queues);
     json_decref(left_out);
     buf_close(&reasons);

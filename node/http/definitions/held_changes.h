@@ -1,8 +1,8 @@
 /* The queues and bindings of an import that must appear together with its policies. Before the policies, a new dead-letter
  * queue would get messages under its old limits. After them, the first dead letters would find no queue.
  *
- * Each change is checked when it is added, so the import knows whether it can complete the destinations. The size of
- * the request bounds their number.
+ * Each change is checked when it is added, so the import knows whether it can complete the destinations.
+ * import_steps.h bounds their number.
  *
  * Thread: the request's. Lifetime: held_changes_open() .. held_changes_close(). */
 #ifndef WARREN_NODE_HTTP_DEFINITIONS_HELD_CHANGES_H

@@ -8,9 +8,6 @@
 #include "router/members.h"
 #include "router/queue_arguments.h"
 
-/* Changed policies of one step during an upgrade. Version 1.0 compiles all patterns again for each of them. */
-enum { LEGACY_STEP_MAX = 32 };
-
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value)
 {
     for (size_t i = 0; i < b->count; i++) {
@@ -72,6 +69,57 @@ bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
         shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
     }
     return search.found;
+}
+
+static bool can_lose_messages(const json_t *policy)
+{
+    static const char *const keys[] = {"max-length", "max-length-bytes", "max-age", "message-ttl",
+                                       "expires",    "delivery-limit",   "overflow"};
+    const json_t *definition = json_object_get(policy, "definition");
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+        if (json_object_get(definition, keys[i])) return true;
+    return destinations_are_named_by(definition);
+}
+
+static bool has_stored_limits(struct http *h, enum registry_kind kind, struct slice vhost)
+{
+    json_t *existing = items_shown(h, kind, vhost);
+    bool found = false;
+    for (size_t i = 0; i < json_array_size(existing) && !found; i++)
+        found = can_lose_messages(json_array_get(existing, i));
+    json_decref(existing);
+    return found;
+}
+
+/* Checks the vhost of the update at `first`, unless an earlier update has the same vhost. */
+static bool splits_limits_of_vhost(const struct policy_batch *b, struct http *h, size_t first)
+{
+    struct queue_search search = {.vhost = b->updates[first].name.vhost};
+    size_t changed = 0;
+    bool has_limits = false;
+    for (size_t i = 0; i < b->count; i++) {
+        const struct item_update *u = &b->updates[i];
+        if (!slice_equal(u->name.vhost, search.vhost)) continue;
+        if (i < first) return false;
+        json_t *stored = item_get(h, u->name);
+        changed += !json_equal(stored, u->value);
+        has_limits |= can_lose_messages(u->value);
+        json_decref(stored);
+    }
+    if (changed <= POLICY_LEGACY_STEP_MAX) return false;
+    shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
+    return search.found && (has_limits || has_stored_limits(h, REGISTRY_POLICY, search.vhost) ||
+                            has_stored_limits(h, REGISTRY_OPERATOR_POLICY, search.vhost));
+}
+
+bool policy_batch_splits_limits(const struct policy_batch *b, struct http *h, struct slice *vhost)
+{
+    if (b->count <= POLICY_LEGACY_STEP_MAX || cluster_level(h) >= LEVEL_OF_VERSION_1_1) return false;
+    for (size_t i = 0; i < b->count; i++) {
+        *vhost = b->updates[i].name.vhost;
+        if (splits_limits_of_vhost(b, h, i)) return true;
+    }
+    return false;
 }
 
 json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h)
@@ -138,7 +186,7 @@ static void drop_unchanged(struct policy_batch *b, struct http *h, lanes_result 
 void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
                         void *arg)
 {
-    size_t size_max = cluster_level(r->http) < LEVEL_OF_VERSION_1_1 ? LEGACY_STEP_MAX : b->count;
+    size_t size_max = cluster_level(r->http) < LEVEL_OF_VERSION_1_1 ? POLICY_LEGACY_STEP_MAX : b->count;
     drop_unchanged(b, r->http, result, arg);
     if (b->count) qsort(b->updates, b->count, sizeof *b->updates, compare_updates);
     for (size_t first = 0, size; first < b->count; first += size) {
@@ -155,10 +203,13 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_c
 
 void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg)
 {
-    for (size_t i = 0; i < b->count; i++) {
-        result(arg, label_of(&b->updates[i]), b->updates[i].name.name, why);
-        json_decref(b->updates[i].value);
-    }
+    for (size_t i = 0; i < b->count; i++) result(arg, label_of(&b->updates[i]), b->updates[i].name.name, why);
+    policy_batch_close(b);
+}
+
+void policy_batch_close(struct policy_batch *b)
+{
+    for (size_t i = 0; i < b->count; i++) json_decref(b->updates[i].value);
     mem_free(b->updates);
     *b = (struct policy_batch){0};
 }

@@ -9,6 +9,9 @@
 #include "node/http/state/items.h"
 #include "node/http/state/lanes.h"
 
+/* Changed policies of one step during an upgrade. Version 1.0 compiles all patterns again for each of them. */
+enum { POLICY_LEGACY_STEP_MAX = 32 };
+
 struct policy_batch {
     struct item_update *updates;
     size_t count, capacity;
@@ -21,6 +24,9 @@ void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *val
  * that vhost names a destination. The batch must then wait until the import has completed those (destinations.h). */
 bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h);
 
+/* Returns true and sets `vhost` if the batch needs several steps there, between which queues could lose messages. */
+bool policy_batch_splits_limits(const struct policy_batch *b, struct http *h, struct slice *vhost);
+
 /* Returns a new array with the old and the new value of each policy that the batch changes. */
 json_t *policy_batch_list_changes(const struct policy_batch *b, struct http *h);
 
@@ -31,5 +37,8 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_c
 
 /* Sets nothing, reports `why` for each policy, and leaves the batch empty. */
 void policy_batch_refuse(struct policy_batch *b, const struct refusal *why, lanes_result *result, void *arg);
+
+/* Sets nothing, and leaves the batch empty. */
+void policy_batch_close(struct policy_batch *b);
 
 #endif

@@ -184,10 +184,22 @@ static void bring_policies(struct rehearsal *r, enum registry_kind kind)
     json_decref(items);
 }
 
-void rehearsal_list_queue_policies(struct rehearsal *r, json_t *queues)
+void rehearsal_copy_policies(struct rehearsal *r)
 {
     bring_policies(r, REGISTRY_POLICY);
     bring_policies(r, REGISTRY_OPERATOR_POLICY);
+}
+
+bool rehearsal_queue_settings(struct rehearsal *r, struct slice vhost, struct slice name,
+                              struct queue_settings *settings)
+{
+    const struct queue_record *queue = topology_queue(r->topology, vhost, name);
+    return queue && policy_queue_arguments(r->topology, queue, settings);
+}
+
+void rehearsal_list_queue_policies(struct rehearsal *r, json_t *queues)
+{
+    rehearsal_copy_policies(r);
     const struct queue_record *queue;
     for (uint64_t cursor = 0; (queue = topology_next_queue(r->topology, &cursor));) {
         struct policy_match match;

@@ -8,6 +8,7 @@
 
 #include "node/http/state/items.h"
 #include "node/http/state/operations.h"
+#include "router/queue_settings.h"
 
 struct rehearsal;
 
@@ -23,6 +24,13 @@ void rehearsal_apply(struct rehearsal *r, const struct topology_command *command
 
 bool rehearsal_has_queue(struct rehearsal *r, struct slice vhost, struct slice name);
 bool rehearsal_has_exchange(struct rehearsal *r, struct slice vhost, struct slice name);
+
+/* Copies the existing policies of the scratch topology's vhosts, except those that the rehearsal has set. */
+void rehearsal_copy_policies(struct rehearsal *r);
+
+/* Fills `settings`, which borrow until the next change. Returns false if the scratch topology lacks the queue. */
+bool rehearsal_queue_settings(struct rehearsal *r, struct slice vhost, struct slice name,
+                              struct queue_settings *settings);
 
 /* Appends an object to the array `queues` for each queue of the scratch topology: its vhost, its name, and the
  * operator_policy and effective_policy_definition that it would have after the import. */

@@ -275,6 +275,14 @@ static void dead_letters_stay_protected_without_their_policy(void **state)
     assert_true(is_protected_after(dead_letters, clear));
     assert_true(is_protected_after(dead_letters, limit));
     assert_false(is_protected_after(limit, clear));
+
+    declare_in_spare_group();
+    uint64_t one_entry = topology_index(t) + 1;
+    topology_apply(t, one_entry, &limit, &(struct topology_result){0});
+    topology_apply(t, one_entry, &dead_letters, &(struct topology_result){0});
+    assert_true(custody_overlooks_forwarding(t, SPARE));
+    topology_apply(t, one_entry, &limit, &(struct topology_result){0});
+    assert_false(custody_overlooks_forwarding(t, SPARE));
 }
 
 static uint16_t remove_guarded(uint8_t node, struct removal_guard guard)
