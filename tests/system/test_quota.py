@@ -1,6 +1,7 @@
 """The storage quota of a vhost."""
 
 import concurrent.futures
+import contextlib
 import time
 import typing
 
@@ -9,8 +10,9 @@ import pytest
 import kit
 import mqtt_client
 import mqtt_kit
+from amqp10_codec import Described
 from http_api import Api
-from protocol_clients import PROTOCOLS
+from protocol_clients import PROTOCOLS, Amqp10
 from test_ctl import Tools
 from test_protocols import serving
 
@@ -28,6 +30,10 @@ def set_quota(node: typing.Any, size: int) -> None:
 
 def wait_until_reached(*nodes: typing.Any) -> None:
     kit.wait_for("the quota is reached", lambda: all(quota(node).get("reached") for node in nodes))
+
+
+def ready(connection: typing.Any, queue: str) -> int:
+    return int(kit.declare(connection, queue, passive=True).fields["message_count"])
 
 
 def test_blocks_one_vhost() -> None:
@@ -169,13 +175,15 @@ def test_nothing_multiplies_far_above_it() -> None:
             kit.publish(connection, queue, [BODY])
         for queue in "fanned", "target":
             connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        reject("fanned")
+        kit.wait_for("the first dead letter", lambda: all(ready(connection, queue) for queue in ("fanned", "target")))
         kit.publish(connection, "target", [BODY] * 25)
         set_quota(node, 1)
         kit.wait_for("all is counted", lambda: quota(node).get("used_bytes", 0) > 25 * len(BODY))
         with pytest.raises(kit.amqp.Closed):
             mqtt_kit.logged_in(node, will=mqtt_kit.will_for("gone"))
         mqtt_kit.logged_in(node).close()
-        for queue in ["kept", "fanned"] * 2 + ["plain"] * 5:
+        for queue in ["kept", "kept", "fanned"] + ["plain"] * 5:
             reject(queue)
         assert Api(node)("POST", "/queues/%2F/target/actions", {"action": "move", "to": "kept"}).json["moved"] == 0
         assert not kit.get(connection, "kept") and not kit.get(connection, "fanned")
@@ -207,6 +215,69 @@ def test_no_copies_far_above_it() -> None:
         kit.publish(connection, "full", [b"unblocked"])
         count_copies("d")
         assert set(kit.bodies_of(kit.consume(connection, "copies", 2))) == {b"past", BODY}
+
+
+COPIES = [f"copy.{at}" for at in range(12)]
+BURST = [b"%05d" % at * 4000 for at in range(40)]   # In all queues, this is almost ten times the quota.
+
+
+@contextlib.contextmanager
+def fanning_out() -> typing.Iterator[typing.Any]:
+    with kit.cluster(nodes=1, settings={"shards": 1, "cluster.groups": 2}) as cluster, kit.connected(cluster.nodes[0]) as connection:
+        set_quota(cluster.nodes[0], 10**6)
+        for queue in COPIES:
+            kit.declare(connection, queue)
+            connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+        yield cluster.nodes[0], connection
+
+
+@pytest.mark.parametrize("source", ("dead_letters", "history"))
+def test_a_burst_of_copies_waits(source: str) -> None:
+    """Copies for many queues stop near twice the quota, and each queue's consumer still gets all of them in order"""
+    with fanning_out() as (node, connection):
+        kit.declare(connection, "work", arguments={"x-dead-letter-exchange": "amq.fanout"})
+        if source == "history":
+            connection.call(1, "exchange.declare", exchange="recent", type="x-recent-history",
+                            arguments={"x-recent-history-length": len(BURST)})
+            kit.declare(connection, "sink", arguments={"x-max-length": 0})
+            connection.call(1, "queue.bind", queue="sink", exchange="recent")
+            kit.publish(connection, "", BURST, exchange="recent")
+            connection.call(1, "exchange.bind", source="recent", destination="amq.fanout")
+        else:
+            kit.publish(connection, "work", BURST)
+            Api(node).put("/policies/%2F/empty", {"pattern": "^work$", "definition": {"max-length": 0}})
+        kit.wait_for("copies in all queues", lambda: all(ready(connection, queue) for queue in COPIES))
+        wait_until_reached(node)
+        with kit.connected(node) as consumer:
+            consumer.call(1, "basic.consume", queue=COPIES[0], no_ack=True)
+            assert [consumer.poll(kit.PATIENCE).body for _ in BURST] == BURST
+        assert sum(ready(connection, queue) for queue in COPIES) * len(BURST[0]) < 3 * 10**6
+        Api(node).delete(LIMIT)
+        for queue in COPIES[1:]:
+            assert kit.bodies_of(kit.consume(connection, queue, len(BURST))) == BURST
+
+
+def test_a_transaction_cannot_multiply_beyond_it() -> None:
+    """A commit whose copies exceed the quota fails and stores nothing, and a smaller one succeeds"""
+    def commit(bodies: list[bytes]) -> None:
+        with kit.connected(node) as publisher:
+            publisher.call(1, "tx.select")
+            for body in bodies:
+                publisher.publish(1, "amq.fanout", "", body)
+            publisher.call(1, "tx.commit")
+
+    with fanning_out() as (node, connection):
+        with pytest.raises(kit.amqp.ChannelClosed, match="storage quota"):
+            commit(BURST)
+        client = Amqp10(node)
+        client.TARGET = Described(client.TARGET.code, ["/exchanges/amq.fanout"])
+        transaction = client.control(client.DECLARE).field(0)
+        for body in BURST:
+            client.publish(body, Described(client.TRANSACTIONAL_STATE, [transaction]))
+        with pytest.raises(kit.amqp.Closed, match="rolled back.*storage quota"):
+            client.control(client.DISCHARGE, transaction)
+        commit(BURST[:5])
+        assert {ready(connection, queue) for queue in COPIES} == {5}
 
 
 def test_shovels(node: typing.Any) -> None:

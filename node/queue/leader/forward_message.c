@@ -231,7 +231,7 @@ static bool makes_copies(const struct broker *b, const struct route *route)
            (route->count && quota_queue_keeps_copies(b, route->targets[0].queue));
 }
 
-/* A loop that leaves a copy in each round would fill the disk without any publish. A first dead letter always moves. */
+/* A loop that leaves a copy in each round would fill the disk without any publish. A first dead letter is routed. */
 static bool evades_quota(const struct broker *b, const struct forward_message *m, const struct route *route)
 {
     struct content content;

@@ -8,6 +8,7 @@
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/forward_loan.h"
 #include "node/queue/leader/forward_message.h"
+#include "node/queue/leader/forward_quota.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/machine/outbox.h"
 #include "node/queue/machine/pending_kind.h"
@@ -50,6 +51,8 @@ struct sending_lane {
     uint64_t drained;    /* ... the target's state. This is that state if it allows a batch beyond the grants, or 0. */
     uint64_t loan_cost;  /* of the batch that is asked for, if that would be a loan; otherwise 0 */
     struct forward_loan loan;
+    bool lacks_quota; /* That is the reason for the probe. */
+    struct forward_reservation reservation;
     bool repeats;        /* the last batch got no reply, so only its first message is sent again */
     uint32_t backoff_ms; /* 0 unless the target is refusing */
     uint64_t at_ms;      /* LANE_WAITING: the next attempt. LANE_IDLE: since when */
@@ -112,6 +115,7 @@ static void leave_peer(struct host *h, struct sending_lane *lane)
         peer_of(h, lane)->bytes -= lane->batch_bytes;
         disk_credit_settle(h->broker, lane->disk_cost);
         lane->disk_cost = 0;
+        forward_copies_settle(&lane->reservation, h);
     }
     list_remove(&lane->peer_link);
 }
@@ -228,6 +232,7 @@ void forward_send_replied(struct host *h, const struct effect *e)
     if (target_is_deleted(h, lane) && (e->code == FORWARD_MISSING || target_is_undeclared(h, lane))) {
         reroute(h, lane);
     } else if (lane->is_probing && (e->forwarded.target & TARGET_IS_DRAINED) &&
+               (!lane->lacks_quota || forward_target_is_empty(e->forwarded.target)) &&
                (!lane->loan_cost || loan_limit(h, lane, e->forwarded.target))) {
         lane->drained = e->forwarded.target;
         if (lane->loan_cost && lane->batch_max > loan_limit(h, lane, lane->drained))
@@ -248,6 +253,7 @@ struct batch {
     struct chunk_writer commands;
     uint64_t number;    /* of the message that is being added */
     bool is_unreadable; /* The lane's first message is damaged. */
+    struct forward_copies copies;
 };
 
 static void add_share(void *arg, const struct publish *m, const struct publish_share *share)
@@ -285,13 +291,14 @@ static uint32_t batch_limit(const struct host *h, const struct sending_lane *lan
 }
 
 /* Begins to read what the lane's next batch needs from segments. */
-static void request_contents(struct host *h, const struct sending_lane *lane)
+static void request_contents(struct host *h, const struct sending_lane *lane, struct forward_copies *copies)
 {
     struct slice details;
     uint64_t after = lane->taken;
     for (uint32_t count = 0; count < batch_limit(h, lane); count++) {
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
+        if (!forward_copies_admit(copies, h, &h->answers.items[0])) break;
         if (!content_reader_request(&peer_of(h, lane)->reader, h, &h->answers.items[0])) break;
         after = h->answers.items[0].number;
     }
@@ -303,13 +310,15 @@ static void fill_batch(struct host *h, struct sending_lane *lane, struct batch *
 {
     struct forward_peer *peer = peer_of(h, lane);
     struct slice details, content;
-    if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane);
+    struct forward_copies requested = batch->copies = forward_copies_begin(h, lane->target, lane->drained);
+    if (!content_reader_is_busy(&peer->reader)) request_contents(h, lane, &requested);
     if (content_reader_is_busy(&peer->reader)) return;
     for (uint64_t after = lane->taken; batch->commands.count < batch_limit(h, lane); after = batch->number) {
         if (peer->bytes + batch->commands.bytes.size >= forward_bytes_max(h)) break;
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;
         const struct effect *record = &h->answers.items[0];
+        if (!forward_copies_admit(&batch->copies, h, record)) break;
         if (!content_reader_get(&peer->reader, record, &content)) {
             batch->is_unreadable = !batch->number && content_reader_has_failed(&peer->reader, record);
             if (batch->is_unreadable) host_set_aside_forwarded(h, record, true, &lane->unreadable);
@@ -328,7 +337,7 @@ static void launch(struct host *h, struct sending_lane *lane, uint64_t batch_end
     if (list_empty(&peer->in_flight) && !peer->silences) peer->heard_ms = h->broker->now_ms;
     lane->state = LANE_IN_FLIGHT;
     lane->batch_end = batch_end;
-    lane->is_probing = false;
+    lane->is_probing = lane->lacks_quota = false;
     lane->drained = 0;
     lane->batch_bytes = bytes + BATCH_OVERHEAD;
     peer->bytes += lane->batch_bytes;
@@ -364,6 +373,7 @@ static bool launch_with_equal_lanes(struct host *h, struct sending_lane *lane, c
     lane->batch_end = batch->number;
     LIST_FOR(&peer_of(h, lane)->ready, link) {
         struct sending_lane *other = LIST_ITEM(link, struct sending_lane, peer_link);
+        if (batch->copies.is_beyond_room) break;
         if (other != lane && may_share(h, lane, other)) {
             buf_put_le64(&equal, other->target);
             cost += disk_cost_in_queue(h->broker, other->target, count, bytes);
@@ -446,14 +456,21 @@ static bool send_batch(struct host *h, struct sending_lane *lane, struct chunk_w
     if (!target_is_deleted(h, lane)) {
         fill_batch(h, lane, &batch);
         if (batch.is_unreadable) make_wait(h, lane, false); /* The group's other lanes continue. */
-        if (!batch.number) return batch.is_unreadable;
+        if (!batch.number && !batch.copies.is_held_back) return batch.is_unreadable;
     }
     struct buf targets = {0};
-    if (!launch_with_equal_lanes(h, lane, &batch, &targets) && !launch_as_last_resort(h, lane, &batch, &targets)) {
+    if (!batch.number && batch.copies.is_held_back) {
+        launch(h, lane, 0, 0, &targets);
+        lane->is_probing = lane->lacks_quota = true;
+        lane->loan_cost = 0;
+    } else if (!launch_with_equal_lanes(h, lane, &batch, &targets) &&
+               !launch_as_last_resort(h, lane, &batch, &targets)) {
         wait_for_space(h, lane, &batch);
         chunk_writer_close(&batch.commands);
         return false;
     }
+    if (!lane->is_probing)
+        forward_copies_reserve(&lane->reservation, h, &batch.copies, targets.size / sizeof(uint64_t));
     if (chunk_writer_empty(chunk)) chunk_writer_begin(chunk, 0, 0, 0);
     uint32_t source = queue_machine_forward_source(h->queues);
     command_forward_encode(chunk,
@@ -586,6 +603,7 @@ void forward_send_stop(struct host *h)
     while (s->lanes.count) {
         struct sending_lane *lane = LIST_ITEM(s->lane_order.next, struct sending_lane, order_link);
         disk_credit_settle(h->broker, lane->disk_cost);
+        forward_copies_settle(&lane->reservation, h);
         destroy_lane(s, lane);
     }
     for (uint32_t group = 0; s->peers && group < h->broker->params.group_count; group++)

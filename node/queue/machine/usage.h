@@ -14,6 +14,10 @@ uint64_t queue_machine_queue_usage(const struct queue_machine *m, uint64_t queue
 typedef void usage_cb(void *arg, struct slice vhost, uint64_t queue, uint64_t bytes);
 void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, void *arg);
 
+/* Returns the number of lanes that hold the first message above `after` in the target's lane, or 0 if there is none.
+ * However many they are, the message is reported once. */
+uint32_t queue_machine_lanes_holding(const struct queue_machine *m, uint64_t target, uint64_t after);
+
 /* Returns "max-unacked", "delivery-rate" or "selectors" if that holds back the queue's ready messages, or NULL. */
 const char *queue_machine_waiting_reason(const struct queue_machine *m, uint64_t queue);
 

@@ -23,6 +23,8 @@ struct vhost_usage {
     const char *reason, *logged_reason; /* for blocking its publishers; NULL: there is none */
     uint64_t log_at_ms;
     uint64_t charged[2], charged_ms; /* by this shard: in the period that began then, and in the one before */
+    uint64_t copies_in_flight;
+    uint64_t copies[2], copies_ms;   /* like `charged`, for forwarded copies that are no longer in flight */
     uint64_t *measured;              /* by group; only during measure() */
     struct list link;
 };
@@ -79,7 +81,7 @@ void quota_close(struct broker *b)
 
 /* --- Blocking --- */
 
-static const struct vhost_usage *find_vhost(const struct broker *b, struct slice vhost)
+static struct vhost_usage *find_vhost(const struct broker *b, struct slice vhost)
 {
     const struct quotas *q = b->ports ? b->ports->quotas : NULL;
     return q && vhost.size ? map_str_get(&q->by_name, vhost) : NULL;
@@ -163,12 +165,16 @@ static void add_report(struct quotas *q, const struct group_report *report)
     }
 }
 
-static const char *reason_for(const struct quota_usage *u)
+static uint64_t far_above_bytes(const struct quota_usage *u)
 {
     uint64_t limit = (uint64_t)u->limit_bytes;
-    if (u->limit_bytes < 0 || u->used_bytes < limit) return NULL;
-    uint64_t excess = u->used_bytes - limit;
-    return excess >= limit && excess >= FAR_ABOVE_BYTES_MIN ? VHOST_QUOTA_FAR_ABOVE : VHOST_QUOTA_REACHED;
+    return limit + (limit > FAR_ABOVE_BYTES_MIN ? limit : FAR_ABOVE_BYTES_MIN);
+}
+
+static const char *reason_for(const struct quota_usage *u)
+{
+    if (u->limit_bytes < 0 || u->used_bytes < (uint64_t)u->limit_bytes) return NULL;
+    return u->used_bytes >= far_above_bytes(u) ? VHOST_QUOTA_FAR_ABOVE : VHOST_QUOTA_REACHED;
 }
 
 static void log_change(struct broker *b, struct vhost_usage *v)
@@ -232,6 +238,45 @@ static void follow_limits(struct broker *b, struct quotas *q)
     }
     for (uint32_t group = 1; !q->limited_count && group < b->params.group_count; group++)
         buf_clear(&q->reports[group].bytes);
+}
+
+/* --- Forwarded copies --- */
+
+uint64_t quota_room_for_copies(const struct broker *b, struct slice vhost)
+{
+    const struct vhost_usage *v = find_vhost(b, vhost);
+    if (!v || v->usage.limit_bytes < 0) return UINT64_MAX;
+    uint64_t ceiling = far_above_bytes(&v->usage), used = v->usage.used_bytes;
+    uint64_t share = ceiling > used ? (ceiling - used) / b->ports->quotas->shard_count : 0;
+    uint64_t unmeasured = v->copies_in_flight + v->copies[0] + v->copies[1];
+    return share > unmeasured ? share - unmeasured : 0;
+}
+
+void quota_reserve_copies(struct broker *b, struct slice vhost, uint64_t bytes)
+{
+    struct vhost_usage *v = find_vhost(b, vhost);
+    if (v) v->copies_in_flight += bytes;
+}
+
+void quota_settle_copies(struct broker *b, struct slice vhost, uint64_t bytes)
+{
+    struct vhost_usage *v = find_vhost(b, vhost);
+    if (!v) return;
+    if (bytes > v->copies_in_flight) bytes = v->copies_in_flight; /* The vhost has been deleted and created again. */
+    v->copies_in_flight -= bytes;
+    v->copies[0] += bytes;
+}
+
+/* Only a measurement ends a period, so that neither a pause nor slow measuring releases the copies early. */
+static void release_measured_copies(const struct broker *b, struct quotas *q)
+{
+    LIST_FOR(&q->vhosts, link) {
+        struct vhost_usage *v = LIST_ITEM(link, struct vhost_usage, link);
+        if (b->now_ms < v->copies_ms + UNMEASURED_MS) continue;
+        v->copies[1] = v->copies[0];
+        v->copies[0] = 0;
+        v->copies_ms = b->now_ms;
+    }
 }
 
 /* --- Reports --- */
@@ -323,6 +368,7 @@ static void measure(struct broker *b, struct quotas *q, struct queue_machine *(*
         queue_machine_other_usage(m, count_other, &(struct measured_group){b, group});
         send_report(b, q, group);
     }
+    release_measured_copies(b, q);
     if (b->now_ms >= q->repeat_at_ms) q->repeat_at_ms = b->now_ms + REPEAT_MS;
     q->measure_at_ms = b->now_ms + MEASURE_MS + q->work / WORK_PER_MS;
 }

@@ -40,6 +40,14 @@ void quota_note_applied(struct broker_connection *c);
 /* Applies the quota to a connection that has entered its vhost. */
 void quota_apply(struct broker_connection *c);
 
+/* Returns the bytes of forwarded copies that this shard may send to the vhost's queues before it would be far above its
+ * quota, or UINT64_MAX if it has no quota. */
+uint64_t quota_room_for_copies(const struct broker *b, struct slice vhost);
+/* Takes bytes from that room, which they may exceed. They stay reserved until quota_settle_copies(). */
+void quota_reserve_copies(struct broker *b, struct slice vhost, uint64_t bytes);
+/* The copies may have arrived. They still count until the next measurements must include them. */
+void quota_settle_copies(struct broker *b, struct slice vhost, uint64_t bytes);
+
 /* Measures and reports when that is due. `machine_of` returns NULL for a group that is not on this shard. */
 void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group));
 /* Takes a report, which is a MAIL_CENSUS that names a group. Borrows `m`. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/protocols/common/transaction_quota.h"
 #include "node/queue/machine/transaction_command.h"
 
 void channel_tx_select(struct channel *ch)
@@ -91,9 +92,20 @@ void channel_tx_rollback(struct channel *ch)
     channel_send_empty(ch, AMQP_TX_ROLLBACK_OK);
 }
 
+static void check_quota(struct channel *ch)
+{
+    struct transaction_copies copies = {0};
+    for (struct transaction_message *m = NULL; (m = transaction_next_message(&ch->tx.open, m));) {
+        const struct outgoing_copy *copy = (void *)m->bytes;
+        transaction_copies_add(&copies, &copy->message);
+    }
+    transaction_check_quota(&ch->tx.open, &copies, ch->session->conn.alarm);
+}
+
 void channel_tx_commit(struct channel *ch)
 {
     if (!is_selected(ch)) return;
+    check_quota(ch);
     channel_question_open(ch, QUESTION_TX_COMMIT, slice_of(NULL, 0), false);
     channel_tx_continue(ch);
 }

@@ -1,6 +1,7 @@
 #include "base/circular.h"
 #include "base/fiber.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/usage.h"
 
 enum { LANE_CAPACITY_MIN = 4, COST_ITEM = 100 /* ns, for the fiber */ };
 enum { FAN_OUT_SEARCH_MAX = 1024 }; /* of the newest items of a lane */
@@ -398,6 +399,12 @@ bool queue_machine_lane_next(const struct queue_machine *m, uint64_t target, uin
     pending_emit(item->record, effects);
     *details = item->details;
     return true;
+}
+
+uint32_t queue_machine_lanes_holding(const struct queue_machine *m, uint64_t target, uint64_t after)
+{
+    const struct lane_item *item = item_after(m, target, after);
+    return item ? item->record->lanes : 0;
 }
 
 bool queue_machine_lane_fans_out(const struct queue_machine *m, uint64_t target, uint64_t after)

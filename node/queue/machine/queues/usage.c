@@ -76,7 +76,10 @@ static void report_message(void *arg, const struct visited_message *message)
         const struct queue_settings *settings = queue_machine_dead_letter_settings(s->machine, source, &former);
         if (settings) vhost = settings->origin.vhost;
     }
-    s->each(s->arg, vhost, source, message->content.size + message->bytes.size + s->run_bytes);
+    /* A copy for a new binding shares the history's bytes. It is charged when it is sent. */
+    bool is_shared = message->pending && message->pending->kind == PENDING_HISTORY;
+    s->each(s->arg, vhost, source,
+            is_shared ? QUEUED_INDEX_BYTES : message->content.size + message->bytes.size + s->run_bytes);
 }
 
 void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, void *arg)
