@@ -50,7 +50,6 @@ void damage_close(struct group *g)
 {
     store_watch_damage(g->params.store, NULL, NULL);
     store_watch_replicas(g->params.store, NULL);
-    store_set_aside_batches(g->params.store, (struct slice){0});
     buf_close(&g->damage.lost_items);
     repair_close(g);
 }

@@ -8,9 +8,8 @@
 #include "replication/group/group.h"
 
 enum {
-    GROUP_LOST_ITEMS_MAX = 4096,      /* Further damage is only counted until these are discarded. */
-    GROUP_LOST_BATCHES_MAX = 1 << 20, /* of streams, that readers skip */
-    GROUP_LOST_HAS_EXTENT = 1,        /* the `label` of stream batches that can become a gap */
+    GROUP_LOST_ITEMS_MAX = 4096, /* Further damage is only counted until these are discarded. */
+    GROUP_LOST_HAS_EXTENT = 1,   /* the `label` of stream batches that can become a gap */
 };
 
 /* All that the last repair pass has found. group_lost() has only the first items. */
@@ -21,6 +20,8 @@ struct group_lost_items {
     bool is_new;       /* No earlier call has returned this pass. */
 };
 struct group_lost_items group_take_lost(struct group *g);
+/* Returns whether one of these items has the message. In a stream, `owner` is its ID, and `position` the offset. */
+bool group_has_lost(const struct group *g, uint8_t kind, uint64_t owner, uint64_t position);
 
 /* Makes the next repair pass replace the lost batches of `queue` in the offsets from `first` to `end` - 1 with gaps. The
  * other replicas then do the same. The caller repeats the call until there is a result. */

@@ -35,8 +35,7 @@ struct repair {
     bool needs_rebuild;
     uint64_t began_ms;
     struct group_lost lost;
-    struct buf lost_items;   /* struct group_lost_item */
-    struct buf lost_batches; /* struct content_name */
+    struct buf lost_items; /* struct group_lost_item */
 
     struct damaged_file file;
     struct content_name cursor;
@@ -59,7 +58,6 @@ struct repair {
     uint64_t answered_at;                  /* the highest applied index among the answers */
     uint64_t damaged_on[REPAIR_ITEMS_MAX]; /* bit per node that has said so */
     bool is_discarded[REPAIR_ITEMS_MAX];   /* A peer has a gap in its place. */
-    bool is_unreadable[REPAIR_ITEMS_MAX];  /* A peer has had an I/O error, which may pass. */
     struct blob *gaps[REPAIR_ITEMS_MAX];   /* That gap, if it fits here; NULL: none */
 };
 
@@ -105,7 +103,6 @@ void repair_close(struct group *g)
     clear_items(p);
     buf_close(&p->items);
     buf_close(&p->lost_items);
-    buf_close(&p->lost_batches);
     mem_free(p);
     g->damage.repair = NULL;
 }
@@ -125,7 +122,6 @@ static void end_pass(struct group *g, struct repair *p)
     for (size_t at = 0; at < p->lost_items.size && p->lost.count < GROUP_LOST_LISTED_MAX; at += sizeof *p->lost.items)
         memcpy(&p->lost.items[p->lost.count++], p->lost_items.data + at, sizeof *p->lost.items);
     buf_set(&d->lost_items, buf_slice(&p->lost_items));
-    store_set_aside_batches(g->params.store, buf_slice(&p->lost_batches));
     publish_lost(g, &p->lost);
     d->has_unreadable_file = p->needs_rebuild;
     d->retry_ms = d->retry_ms ? 2 * d->retry_ms : FIRST_RETRY_MS;
@@ -243,7 +239,7 @@ static void next_batch(struct group *g, struct repair *p)
     while (p->batch_from + p->batch_count < item_count(p) && p->batch_count < REPAIR_ITEMS_MAX) {
         bytes += batch_of(p)[p->batch_count].where.size;
         if (p->batch_count && bytes > REPAIR_BYTES_MAX) break;
-        p->is_discarded[p->batch_count] = p->is_unreadable[p->batch_count] = false;
+        p->is_discarded[p->batch_count] = false;
         p->damaged_on[p->batch_count++] = 0;
     }
     p->stage = p->batch_count ? ASKING : NEXT_ITEMS;
@@ -349,7 +345,6 @@ void repair_receive_copies(struct group *g, uint8_t from, uint64_t id, struct re
         if (is_behind && !counts_from_lagging_peer(g, from, item, states[i], bytes)) continue;
         if (is_behind && states[i] == COPY_NOWHERE) states[i] = COPY_DAMAGED;
         p->is_discarded[i] |= states[i] == COPY_DISCARDED;
-        p->is_unreadable[i] |= states[i] == COPY_UNREADABLE;
         if (states[i] == COPY_DAMAGED || states[i] == COPY_DISCARDED || states[i] == COPY_UNREADABLE)
             p->damaged_on[i] |= UINT64_C(1) << (from & 63);
         if (states[i] == COPY_DISCARDED && !p->gaps[i] && store_item_accepts(g->params.store, item, bytes))
@@ -374,7 +369,7 @@ static bool is_damaged_on_all_peers(const struct group *g, const struct repair *
     return true;
 }
 
-static void note_lost(struct repair *p, const struct content_item *item, bool is_unreadable)
+static void note_lost(struct repair *p, const struct content_item *item)
 {
     struct group_lost_item *items = (struct group_lost_item *)(void *)p->lost_items.data;
     size_t count = p->lost_items.size / sizeof *items;
@@ -387,9 +382,6 @@ static void note_lost(struct repair *p, const struct content_item *item, bool is
                                     .label = is_batch && item->extent.is_known ? GROUP_LOST_HAS_EXTENT : item->label,
                                     .where = item->where};
     struct group_lost_item *last = count ? &items[count - 1] : NULL;
-    /* Readers never return to what they have skipped, so they wait for a copy that may become readable again. */
-    if (is_batch && !is_unreadable && p->lost_batches.size < GROUP_LOST_BATCHES_MAX * sizeof item->name)
-        buf_put(&p->lost_batches, &item->name, sizeof item->name);
     bool continues = last && last->kind == named.kind && last->queue == named.queue && last->owner == named.owner &&
                      last->label == named.label;
     /* Neighbours with damaged index records have the same offsets. */
@@ -444,7 +436,7 @@ static void write_batch(struct group *g, struct repair *p)
             continue;
         }
         p->is_incomplete = true;
-        if (is_lost) note_lost(p, item, p->is_unreadable[i]);
+        if (is_lost) note_lost(p, item);
     }
     p->stage = WRITING;
     store_write_items(g->params.store, batch_of(p), p->batch_count, on_written, g);
@@ -480,7 +472,6 @@ void repair_turn(struct group *g)
     struct group_damage *d = &g->damage;
     struct damaged_file file;
     if (!d->repair && !store_damaged_files(g->params.store)) {
-        if (d->lost.total) store_set_aside_batches(g->params.store, (struct slice){0});
         d->lost.total = d->lost.count = 0;
         buf_clear(&d->lost_items);
         d->has_unreadable_file = false;
@@ -514,6 +505,16 @@ struct group_lost_items group_take_lost(struct group *g)
                                     .is_new = d->taken_pass != d->lost.pass};
     d->taken_pass = d->lost.pass;
     return lost;
+}
+
+bool group_has_lost(const struct group *g, uint8_t kind, uint64_t owner, uint64_t position)
+{
+    const struct group_lost_item *item = (const void *)g->damage.lost_items.data;
+    for (size_t left = g->damage.lost_items.size / sizeof *item; left; left--, item++) {
+        if (item->kind != kind || (kind == CONTENT_STREAM_BATCH ? item->queue : item->owner) != owner) continue;
+        if (position >= item->position && position < item->position + item->messages) return true;
+    }
+    return false;
 }
 
 void group_discard_batches(struct group *g, uint64_t request, uint64_t queue, uint64_t first, uint64_t end)

@@ -91,13 +91,6 @@ bool store_item_is_gap(const struct content_item *item)
     return line.flags & RUN_DISCARDED;
 }
 
-void store_set_aside_batches(struct store *store, struct slice names)
-{
-    CHECK(names.size % sizeof(struct content_name) == 0);
-    blob_unref(store->damage.set_aside);
-    store->damage.set_aside = names.size ? blob_copy(names.data, names.size) : NULL;
-}
-
 /* --- jobs --- */
 
 /* The file of an item, which is pinned while the job runs. Both pointers are NULL for an item that is skipped. */

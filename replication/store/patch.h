@@ -68,10 +68,6 @@ struct part store_item_gap(const struct content_item *item);
 /* Returns whether `item` is a batch whose `bytes` are such a gap. */
 bool store_item_is_gap(const struct content_item *item);
 
-/* Names the batches that no replica can read, in place of those of the last call. Copies `names`, which is an array of
- * struct content_name in ascending order. Call it with no names before the store closes. */
-void store_set_aside_batches(struct store *store, struct slice names);
-
 /* Records that everything that is still needed of the file is intact. The next checkpoint then rewrites a segment or
  * syncs a stream segment, which ends its mark. */
 void store_note_patched(struct store *store, const struct damaged_file *file);

@@ -123,7 +123,6 @@ struct run_want {
     uint64_t offset; /* the piece begins with the line that has it ... */
     uint64_t ms;     /* ... and is no older than this */
     uint32_t bytes;  /* about so many: at least one line, and no more than fit */
-    bool skips_lost; /* A batch that is set aside (store_set_aside_batches()) counts as a gap while it is unreadable. */
     bool by_record_time; /* `ms` is compared with run_line_record_ms(), which can fall from line to line. */
 };
 /* `ready` runs later, once: with a reference to a piece; with .blob NULL and no err if the run has nothing there (any

@@ -1,7 +1,4 @@
 /* Reading a run: the line that is asked for, and its neighbours, proven by their sums. */
-#include <stdlib.h>
-
-#include "replication/store/patch.h"
 #include "replication/store/store_internal.h"
 
 enum {
@@ -18,7 +15,6 @@ struct run_reading {
     struct file *data, *index;
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
     struct blob *piece;
-    struct blob *set_aside; /* a reference to that of the store, or NULL */
     struct err err;         /* why there is no piece */
     struct err damage;      /* the last that was met, even if the piece does not need those bytes */
     run_fetch_cb ready;
@@ -63,11 +59,11 @@ static uint32_t find_among(const struct run_reading *r, const struct run_line *l
     return low;
 }
 
-/* A damaged line counts as wanted, unless a later one proves that it is not. */
-static bool line_is_before(struct run_reading *r, uint32_t at)
+/* A damaged line counts as wanted, unless a later one up to `high` proves that it is not. */
+static bool line_is_before(struct run_reading *r, uint32_t at, uint32_t high)
 {
     struct run_line line;
-    for (uint32_t i = at; i < r->lines && i - at < LINES_AT_ONCE; i++)
+    for (uint32_t i = at; i < r->lines && i <= high && (i - at < LINES_AT_ONCE || r->damage.code != ERR_IO); i++)
         if (read_lines(r, i, &line, 1)) return is_before(&line, &r->want) || (i > at && line.first <= r->want.offset);
     return false;
 }
@@ -87,7 +83,7 @@ static uint32_t find_line(struct run_reading *r)
             continue;
         }
         uint32_t middle = low + (high - low) / 2;
-        if (line_is_before(r, middle)) low = middle + 1;
+        if (line_is_before(r, middle, high)) low = middle + 1;
         else high = middle;
     }
     return low;
@@ -138,20 +134,6 @@ static uint32_t read_data(struct run_reading *r, const struct run_line *lines, u
     return count;
 }
 
-static int compare_batches(const void *left, const void *right)
-{
-    const struct content_name *a = left, *b = right;
-    if (a->owner != b->owner) return a->owner < b->owner ? -1 : 1;
-    return a->number < b->number ? -1 : a->number > b->number;
-}
-
-static bool is_set_aside(const struct run_reading *r, uint32_t at)
-{
-    struct content_name name = {CONTENT_STREAM_BATCH, r->run->number, at};
-    return r->set_aside &&
-           bsearch(&name, r->set_aside->data, r->set_aside->size / sizeof name, sizeof name, compare_batches);
-}
-
 /* The piece ends before any damage, so that a reader needs another replica only for the damaged batch itself. Returns
  * false if the reader has to skip the line `at`. */
 static bool read_piece(struct run_reading *r, uint32_t at)
@@ -171,8 +153,6 @@ static bool read_piece(struct run_reading *r, uint32_t at)
     }
     blob_unref(r->piece);
     r->piece = NULL;
-    /* A reader never returns to what it has skipped, and an I/O error may pass. */
-    if (r->damage.code != ERR_IO && is_set_aside(r, at)) return false;
     r->err = r->damage;
     return true;
 }
@@ -185,7 +165,7 @@ static void run_reading(struct job *job)
     run_paths(r->run->store, r->run->number, r->data_path, r->index_path);
     int code = fs->open(fs, r->data_path, FS_READ_ONLY, &r->data, &r->damage);
     if (!code) code = fs->open(fs, r->index_path, FS_READ_ONLY, &r->index, &r->damage);
-    if (code && (code != ERR_NOT_FOUND || !r->set_aside)) r->err = r->damage;
+    if (code) r->err = r->damage;
     else {
         uint32_t at = r->want.by_record_time ? find_line_by_record_time(r) : find_line(r);
         while (at < r->lines && !read_piece(r, at)) at++;
@@ -204,7 +184,6 @@ static void on_read(struct job *job)
     if (wanted && (failed || r->damage.code))
         damage_mark(store, &r->run->damaged, failed ? &r->err : &r->damage, failed);
     run_release(r->run);
-    blob_unref(r->set_aside);
     if (failed) blob_unref(r->piece);
     r->ready(r->arg, piece, failed && wanted ? &r->err : NULL);
     mem_free(r);
@@ -219,7 +198,6 @@ void run_fetch(struct run *run, const struct run_want *want, run_fetch_cb ready,
                               .lines = run->written_lines,
                               .ready = ready,
                               .arg = arg};
-    if (want->skips_lost && run->store->damage.set_aside) r->set_aside = blob_ref(run->store->damage.set_aside);
     run->users++;
     run->store->reads++;
     executor_submit(run->store->params.read_executor, &r->job);

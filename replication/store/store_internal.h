@@ -86,7 +86,6 @@ struct damage {
     void (*found)(void *arg, const struct store_damage *damage);
     bool (*is_only_replica)(void *arg);
     void *arg;
-    struct blob *set_aside; /* struct content_name, in ascending order; NULL: none */
 };
 
 struct store {

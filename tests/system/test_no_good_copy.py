@@ -6,6 +6,7 @@ import time
 import pytest
 
 import kit
+import stomp_kit
 import witness_kit
 from http_api import Api
 from stream_client import Client
@@ -14,6 +15,7 @@ from test_damaged_files import (FILES, SMALL, STREAM, check_nobody_stopped, chec
                                 pass_through)
 from test_disk import flip_bit
 from test_http_tags import make_user
+from test_jms import browse
 from test_repair import LONG_QUEUE, damage_page_indexes
 from test_stream_protocol import read, settings
 
@@ -255,9 +257,30 @@ def test_history_on_three_nodes():
     check_history(3)
 
 
-def subscribe(connection):
+def test_copy_from_a_history_is_set_aside():
+    """A new binding gets the intact messages of a history without a discard, and the damaged copy outlasts a restart"""
+    with started(1) as (cluster, connection):
+        connection.call(1, "exchange.declare", exchange="news", type="x-recent-history", durable=True)
+        connection.call(1, "queue.bind", queue="traffic", exchange="news")
+        kit.publish(connection, "", BODIES, "news")
+        connection.call(1, "queue.purge", queue="traffic")
+        damage_everywhere(cluster, connection, LOST)
+        kit.declare(connection, "late")
+        connection.call(1, "queue.bind", queue="late", exchange="news")
+        check_queue_has(cluster, "late", INTACT)
+        checkpoint(cluster, connection)
+        connection.close()
+        kit.terminate(cluster.nodes[0])
+        kit.start(cluster, cluster.nodes[0])
+        Tools(cluster).run("warrenctl", "scrub", "--no-wait")
+        for item in listed(cluster, "history", "delayed"):
+            discard(cluster, item)
+        check_damage_ends(cluster, 2)
+
+
+def subscribe(connection, offset="first"):
     connection.call(1, "basic.qos", prefetch_count=100)
-    connection.call(1, "basic.consume", queue="events", arguments={"x-stream-offset": "first"})
+    connection.call(1, "basic.consume", queue="events", arguments={"x-stream-offset": offset})
 
 
 def check_stream(nodes):
@@ -270,13 +293,15 @@ def check_stream(nodes):
         with kit.connected(cluster.nodes[0]) as blocked, contextlib.closing(Client("127.0.0.1", base + nodes, timeout=60)) as client:
             subscribe(blocked)
             client.subscribe(1, "events", 0)
-            assert receive(blocked, 8) == intact, "the messages around the damage"
-            assert [message.offset for message in read(client, 8)] == [0, 1, 2, 3, 5, 6, 7, 8], "offsets in the stream protocol"
+            assert receive(blocked, 4) == intact[:4], "the messages before the damage"
             item, = listed(cluster, "stream")
             check_item(item, queue="events", position=4, messages=1, discards=1)
             warning = Tools(cluster).run("warrenctl", "discard_damaged_messages", item["id"], code=69)
             assert "1 damaged" in warning and "INTACT" not in warning, f"the warning: {warning}"
+            assert blocked.poll(1) is None, "the consumer has skipped a batch"
             discard(cluster, item)
+            assert receive(blocked, 4) == intact[4:], "the messages behind the gap"
+            assert [message.offset for message in read(client, 8)] == [0, 1, 2, 3, 5, 6, 7, 8], "offsets in the stream protocol"
         check_damage_ends(cluster, 0)
         node = cluster.nodes[-1]
         if nodes > 1:  # It returns by a snapshot transfer.
@@ -294,7 +319,7 @@ def check_stream(nodes):
 
 
 def test_stream_on_one_node():
-    """The readers of both protocols get past a damaged batch, and a discard removes only that batch"""
+    """The readers of both protocols wait at a damaged batch, and a discard removes only that batch"""
     check_stream(1)
 
 
@@ -303,9 +328,23 @@ def test_stream_on_three_nodes():
     check_stream(3)
 
 
-def read_stream(node, count):
+def test_replay_names_the_damage():
+    """A replay fails at a batch without a good copy, and continues after the discard"""
+    with started(1) as (cluster, connection):
+        api, request = Api(cluster.nodes[0]), ("POST", "/queues/%2F/events/replay", {"to": "copy", "id": "r"})
+        kit.declare(connection, "events", arguments=STREAM)
+        kit.declare(connection, "copy")
+        kit.publish(connection, "events", BODIES, window=0)
+        damage_everywhere(cluster, connection, LOST, files="stream")
+        kit.wait_for("the replay fails", lambda: "stopped at offset 1," in str(api(*request).body))
+        discard(cluster, listed(cluster, "stream")[0])
+        kit.wait_for("the replay ends", lambda: api(*request).json.get("next", 0) is None)
+        check_queue_has(cluster, "copy", INTACT)
+
+
+def read_stream(node, count, offset="first"):
     with kit.connected(node) as reader:
-        subscribe(reader)
+        subscribe(reader, offset)
         return receive(reader, count)
 
 
@@ -322,7 +361,7 @@ def test_stream_index_of_a_single_node():
         content = index.read_bytes()
         index.write_bytes(bytes(3 * 64) + content[3 * 64:-64])     # the header, the first two records and the last one
         kit.start(cluster, node)
-        assert read_stream(node, 2) == BODIES[2:4], "the messages whose index records are intact"
+        assert read_stream(node, 2, offset=2) == BODIES[2:4], "the messages whose index records are intact"
         items = listed(cluster, "stream", "stream")
         assert [(item["position"], item["discards"]) for item in items] == [(0, 2), (4, 1)], "the list"
         for item in items:
@@ -424,6 +463,24 @@ def test_read_error_salvages_nothing():
         kit.start(cluster, node)
         with kit.connected(node) as consumer:
             assert kit.bodies_of(kit.consume(consumer, "target", LONG_QUEUE, timeout=60, prefetch=100)) == bodies, "the messages"
+
+
+@pytest.mark.extended
+def test_browser_gets_past_damage():
+    """A browser gets past a damaged index, and past a damaged message that no consumer has set aside"""
+    with stomp_kit.stomp_cluster(settings=SMALL) as cluster:
+        node, bodies = cluster.nodes[0], kit.numbered(LONG_QUEUE)
+        with kit.connected(node) as connection:
+            for queue in "traffic", "long":
+                kit.declare(connection, queue)
+            kit.declare(connection, "grouped", arguments={"x-message-group": "order"})
+            kit.publish(connection, "long", bodies)
+            kit.publish(connection, "grouped", [b"first", b"the damaged one", b"last"])
+            damage_everywhere(cluster, connection, b"the damaged one")
+        damage_page_indexes(node)
+        client = stomp_kit.logged_in(node)
+        assert browse(client, "grouped") == [b"first", b"last"]
+        assert browse(client, "long") == bodies
 
 
 def test_queue_index_of_a_single_node():
@@ -695,7 +752,8 @@ def test_shovel_waits_at_a_damaged_batch():
         kit.declare(connection, "copy")
         kit.publish(connection, "events", BODIES, window=0)
         damage(node, FILES["stream"], LOST)
-        assert read_stream(node, len(INTACT)) == INTACT, "a consumer skips the batch"
+        assert read_stream(node, 1) == BODIES[:1], "the message before the damage"
+        listed(cluster, "stream")
         Api(node).put("/parameters/shovel/%2F/s", {"value": {
             "src-uri": "amqp://", "src-queue": "events", "src-predeclared": True, "src-consumer-args": {"x-stream-offset": "first"},
             "dest-uri": "amqp://", "dest-queue": "copy"}})

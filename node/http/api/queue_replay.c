@@ -59,6 +59,7 @@ static enum work_state step(struct shard *s, void *arg, bool stops)
     enum replayer_state state = broker_replay(shard_broker(s), r);
     w->led |= state != REPLAYER_STRANGE;
     w->reused = state == REPLAYER_REUSED;
+    if (r->is_at_damage) return WORK_OVER;
     if (state == REPLAYER_DONE && !stops && r->next.offset < r->end.offset) return WORK_WAITS;
     if (state == REPLAYER_WAITS) return WORK_WAITS;
     return state >= REPLAYER_DONE ? WORK_OVER : WORK_GOES_ON;
@@ -103,6 +104,12 @@ json_t *queue_replay_here(struct http *h, const json_t *question)
     if (w.reused)
         return json_pack("{s:s}", "refused",
                          "this id belongs to a replay of later messages into the same queue; use a new id");
+    if (r->is_at_damage)
+        return json_pack("{s:o}", "refused",
+                         json_sprintf("the replay has stopped at offset %llu, which is damaged on every replica; see "
+                                      "warrenctl list_damaged_messages. Restore or discard the message and repeat the "
+                                      "replay with the same id, or start behind it",
+                                      (unsigned long long)r->next.offset));
     json_t *answer = json_object();
     bool over = r->next.offset >= r->end.offset;
     json_put(answer, r->counts ? "messages" : "copied", json_number(r->copied));

@@ -2,19 +2,30 @@
 #include "node/queue/content/browse_page.h"
 #include "node/queue/leader/page_reply.h"
 #include "node/queue/machine/browse.h"
+#include "node/queue/machine/contents.h"
+#include "node/queue/machine/index_salvage.h"
+#include "node/queue/machine/move.h"
 #include "node/queue/machine/outage.h"
+#include "replication/group/lost.h"
 
 static uint32_t size_of(const struct browsed_message *message)
 {
     return message->content.blob ? message->content.size : message->location.size;
 }
 
+/* A queue with message groups sets a damaged message aside only when a consumer reaches it. */
+static bool is_lost(const struct served_read *r, uint64_t place)
+{
+    uint64_t position = (uint64_t)move_place_priority(place) << CONTENT_PRIORITY_SHIFT | move_place_number(place);
+    return group_has_lost(r->host->group, CONTENT_QUEUED, r->request->browse.queue, position);
+}
+
 /* Leaves the ready messages that fit into one page. */
-static void shorten(struct browsed_list *list)
+static void shorten(const struct served_read *r, struct browsed_list *list)
 {
     size_t kept = 0, bytes = 0, i = 0;
     for (; i < list->count && kept < BROWSE_PAGE_MESSAGES && bytes < BROWSE_PAGE_BYTES; i++) {
-        if (list->items[i].state != MESSAGE_READY) continue;
+        if (list->items[i].state != MESSAGE_READY || is_lost(r, list->items[i].position)) continue;
         if (kept && size_of(&list->items[i]) >= BROWSE_PAGE_BYTES) break; /* Only a whole page can be read again. */
         bytes += size_of(&list->items[i]);
         list->items[kept++] = list->items[i];
@@ -43,7 +54,8 @@ static void serve(struct served_read *r)
     struct browsed_list list = {0};
     if (!read_may_start(r, 0)) return;
     queue_machine_browse(r->host->queues, r->request->browse.queue, r->request->browse.position, &list);
-    shorten(&list);
+    if (list.unreadable) queue_machine_salvage_index(r->host->queues, r->request->browse.queue, list.next - 1);
+    shorten(r, &list);
     if (list.count && queue_machine_doubts_page(r->host->queues, r->request->browse.queue, list.items[0].position)) {
         mem_free(list.items);
         read_drop(r); /* The reader asks again. */

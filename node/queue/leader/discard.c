@@ -170,8 +170,7 @@ static bool may_set_aside(struct host *h, struct group_status *status)
            group_lost(h->group)->configuration_index == status->configuration_index;
 }
 
-/* The messages of an MQTT client must not overtake each other. */
-static bool can_wait(uint8_t kind)
+static bool can_wait_in_version_1_0(uint8_t kind)
 {
     return kind == PENDING_DELAYED ||
            (pending_kind_has(kind, PENDING_MAY_RETRY) && pending_kind_of(kind)->origin != PENDING_FROM_MQTT);
@@ -195,13 +194,13 @@ bool host_set_aside_forwarded(struct host *h, const struct effect *record, bool 
     struct group_status status;
     if (*noted != record->number) group_verify_damage(h->group);
     *noted = record->number;
-    if (!can_wait(record->code) || !may_set_aside(h, &status)) return false;
-    if (topology_level(h->broker->params.topology) < LEVEL_OF_VERSION_1_1 && has_voter_behind_checkpoint(&status))
-        return false;
-    if (!is_lost(h, &(struct content_range){CONTENT_FORWARDED, 0, record->number, 1})) return false;
+    if (!may_set_aside(h, &status)) return false;
+    bool is_old = topology_level(h->broker->params.topology) < LEVEL_OF_VERSION_1_1;
+    if (is_old && (!can_wait_in_version_1_0(record->code) || has_voter_behind_checkpoint(&status))) return false;
+    if (!group_has_lost(h->group, CONTENT_FORWARDED, 0, record->number)) return false;
     struct command_route command = {.topology_index = topology_index(h->broker->params.topology),
                                     .number = record->number,
-                                    .verdict = is_routed ? VERDICT_SET_ASIDE : VERDICT_RETRY,
+                                    .verdict = is_routed || !is_old ? VERDICT_SET_ASIDE : VERDICT_RETRY,
                                     .value = SET_ASIDE_MS};
     command_route_encode(host_system_writer(h), &command);
     group_verify_damage(h->group);

@@ -91,8 +91,7 @@ static void read_item(struct query *q, struct stream_query_item item, unsigned r
     struct queue_machine *m = q->base.host->queues;
     struct stream_result result = look_up(q->base.host, &item);
     uint64_t room = q->head.bytes > q->bytes ? q->head.bytes - q->bytes : 0;
-    struct run_want want = {
-        .offset = item.offset, .bytes = item.bytes < room ? item.bytes : (uint32_t)room, .skips_lost = true};
+    struct run_want want = {.offset = item.offset, .bytes = item.bytes < room ? item.bytes : (uint32_t)room};
     struct run *run = NULL;
     if (result.status == STREAM_FOUND && item.offset >= result.first && item.offset < result.next) {
         want.offset = offset_gaps_skip(queue_machine_offset_gaps(m, item.stream), item.offset);

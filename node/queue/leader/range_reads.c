@@ -21,7 +21,6 @@ struct read {
     uint32_t bytes;
     bool is_large;     /* Its piece is known to be. */
     bool wants_newest; /* in place of the log's next offset */
-    bool skips_lost;   /* as in struct run_want */
 };
 
 /* A piece on its way from the disk, or one that others may want, too. */
@@ -33,7 +32,7 @@ struct fetch {
     uint32_t bytes;
     uint64_t end; /* of what the run has: nothing there is wanted if no piece comes */
     struct part piece;
-    bool ready, skips_lost;
+    bool ready;
     uint64_t since_ms;
     struct list reads;
 };
@@ -132,7 +131,6 @@ static struct fetch *find_fetch(struct host *h, const struct read *r)
 {
     LIST_FOR(&h->reads.fetches, link) {
         struct fetch *f = LIST_ITEM(link, struct fetch, link);
-        if (f->skips_lost != r->skips_lost) continue;
         if (f->queue == r->queue && f->offset == r->offset && f->ms == r->ms && f->bytes == r->bytes) return f;
     }
     return NULL;
@@ -169,7 +167,7 @@ static void go_on(struct host *h)
         }
         f->end = run_written(run);
         h->reads.running++;
-        run_fetch(run, &(struct run_want){f->offset, f->ms, f->bytes, .skips_lost = f->skips_lost}, on_fetched, f);
+        run_fetch(run, &(struct run_want){.offset = f->offset, .ms = f->ms, .bytes = f->bytes}, on_fetched, f);
     }
 }
 
@@ -178,7 +176,6 @@ static void begin_fetch(struct host *h, struct read *r)
 {
     struct fetch *f = mem_zalloc(sizeof *f);
     *f = (struct fetch){.host = h, .queue = r->queue, .offset = r->offset, .ms = r->ms, .bytes = r->bytes};
-    f->skips_lost = r->skips_lost;
     list_init(&f->reads);
     list_prepend(&h->reads.fetches, &f->link);
     h->reads.fetch_count++;
@@ -222,7 +219,6 @@ static bool open_read(struct served_read *base)
     r->ms = reader_le64(&what);
     r->bytes = reader_le32(&what);
     r->wants_newest = reader_left(&what) && reader_u8(&what);
-    r->skips_lost = !reader_left(&what) || !reader_u8(&what);
     return !what.failed;
 }
 

@@ -9,6 +9,8 @@
 #include "node/queue/leader/move.h"
 #include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/outbox.h"
+#include "replication/group/lost.h"
+#include "replication/store/patch.h"
 #include "replication/store/run.h"
 
 enum {
@@ -51,14 +53,16 @@ void broker_replay_end(struct replayer *r)
 /* What lies at an offset, or after a time. True: it is in hand. */
 static bool fetch(struct host *h, struct replayer *r, uint64_t offset, uint64_t ms, uint32_t bytes)
 {
-    if (r->piece && r->piece->failed) broker_replay_end(r); /* The replay tries again, and never skips messages. */
-    if (r->piece) return r->piece->ready;
     offset = offset_gaps_skip(queue_machine_offset_gaps(h->queues, r->queue), offset);
+    bool has_failed = r->piece && r->piece->failed;
+    r->is_at_damage = has_failed && !ms && group_has_lost(h->group, CONTENT_STREAM_BATCH, r->queue, offset);
+    if (has_failed) broker_replay_end(r); /* The replay tries again, and never skips messages. */
+    if (r->piece) return r->piece->ready;
     struct run *run = queue_machine_run(h->queues, r->queue, offset);
     if (!run || run_written(run) <= offset) return false;
     r->piece = mem_zalloc(sizeof *r->piece);
     r->piece->end = run_written(run);
-    run_fetch(run, &(struct run_want){offset, ms, bytes, .skips_lost = false}, on_piece, r->piece);
+    run_fetch(run, &(struct run_want){.offset = offset, .ms = ms, .bytes = bytes}, on_piece, r->piece);
     return false;
 }
 

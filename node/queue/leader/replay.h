@@ -37,6 +37,7 @@ struct replayer {
     uint64_t compressed;           /* of `looked`, what only clients of the stream protocol can read: it is left out */
     uint64_t proposed, copies;     /* the offset behind those that are proposed; 0: none are. How many they are */
     uint64_t waiting;              /* copies that the target has yet to accept */
+    bool is_at_damage;             /* It waits for a message that has no good copy. */
     bool has_plain_name;           /* Its progress is stored under the name alone, as older versions do. */
     uint64_t announce_ms;          /* for broker_announce_forwarding() */
     struct replay_piece *piece;    /* being read, or in hand */

@@ -51,9 +51,7 @@ static struct mail *request(struct client_reader *base)
         m->read.offset = r->offset;
         buf_put_le64(&what, r->not_before_ms);
         buf_put_le32(&what, r->what.bytes);
-        bool is_link = base->channel->link_id != 0;
-        if (r->what.wants_newest || is_link) buf_put_u8(&what, r->what.wants_newest);
-        if (is_link) buf_put_u8(&what, 1); /* It waits at damage, because its copy would lack the batch for ever. */
+        if (r->what.wants_newest) buf_put_u8(&what, 1);
     }
     mail_take_part(m, &what);
     return m;

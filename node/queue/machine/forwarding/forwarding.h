@@ -43,10 +43,17 @@ struct pending_message {
     uint32_t lanes;          /* that still hold it */
     uint32_t exchange_lanes; /* those of them that lead to exchanges */
     bool taken;              /* At least one target has accepted it. */
+    bool is_overtaken;       /* Its kind keeps an order, but it has been set aside as damaged. */
     uint32_t class_index;    /* only while spill.c sorts the messages */
     struct list link;        /* while it is unrouted or routed */
     const struct spill_class *spilled; /* NULL unless it only describes a message of a spilled run */
 };
+
+/* Returns whether the message can be scheduled for another attempt, and can have fixed targets. */
+static inline bool pending_may_retry(const struct pending_message *d)
+{
+    return d->is_overtaken || pending_kind_has(d->kind, PENDING_MAY_RETRY);
+}
 
 /* Returns a message without content. The caller owns it until it is submitted. */
 struct pending_message *pending_create(uint8_t kind);

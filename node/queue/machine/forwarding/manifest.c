@@ -5,6 +5,7 @@
 
 enum { COST_ITEM = 100 }; /* ns, for the fiber */
 enum { RECORD_TAKEN = 1, RECORD_WAS_QUEUED = 2, RECORD_TRACED = 4, RECORD_ANNOTATED = 8, RECORD_WITH_ACKS = 16 };
+enum { RECORD_OVERTAKEN = 128 };
 enum { KIND_HAS_TARGETS = 0x80 };
 #define SERIAL_IS_RETRY (UINT64_C(1) << 63)
 
@@ -23,7 +24,7 @@ static void encode_accounting(struct buf *b, const struct pending_message *d)
     buf_put_varint(b, d->owner);
     buf_put_u8(b, (d->taken ? RECORD_TAKEN : 0) | (d->was_queued ? RECORD_WAS_QUEUED : 0) |
                       (d->is_traced ? RECORD_TRACED : 0) | (d->annotations ? RECORD_ANNOTATED : 0) |
-                      (d->with_acks ? RECORD_WITH_ACKS : 0));
+                      (d->with_acks ? RECORD_WITH_ACKS : 0) | (d->is_overtaken ? RECORD_OVERTAKEN : 0));
     if (d->is_traced) buf_put_varint(b, d->trace_position);
     if (d->annotations) buf_put_counted(b, slice_of(d->annotations->data, d->annotations->size));
 }
@@ -60,7 +61,7 @@ static void encode_postponed(void *arg, struct pending_message *d)
 {
     const struct encoding *e = arg;
     struct buf *b = checkpoint_manifest(e->checkpoint);
-    bool again = pending_kind_has(d->kind, PENDING_MAY_RETRY);
+    bool again = pending_may_retry(d);
     fiber_worked(checkpoint_fiber(e->checkpoint), COST_ITEM);
     CHECK(again || d->kind == PENDING_DELAYED);
     CHECK(!d->number);
@@ -74,6 +75,7 @@ static void encode_postponed(void *arg, struct pending_message *d)
         buf_put_counted(b, d->targets);
     }
     if (!pending_kind_is_dead_letter(d->kind)) encode_names(b, d);
+    if (d->is_overtaken) buf_put_le64(b, d->details.encoded);
 }
 
 void forwarding_encode_pending(struct queue_machine *m, struct checkpoint *c)
@@ -104,7 +106,7 @@ static void restore_targets(struct reader *r, struct pending_message *d)
     CHECK(r->at);
     CHECK(!d->targets.size);
     struct slice targets = reader_counted(r);
-    if (targets.size % 8 || !pending_kind_has(d->kind, PENDING_MAY_RETRY)) reader_fail(r);
+    if (targets.size % 8 || !pending_may_retry(d)) reader_fail(r);
     if (!r->failed) pending_set_targets(d, targets);
 }
 
@@ -114,6 +116,8 @@ static void restore_accounting(struct reader *r, struct pending_message *d)
     d->owner = reader_varint(r);
     uint8_t flags = reader_u8(r);
     d->with_acks = flags & RECORD_WITH_ACKS;
+    d->is_overtaken = flags & RECORD_OVERTAKEN;
+    if (d->is_overtaken && d->kind == PENDING_DELAYED && d->number) reader_fail(r);
     d->taken = flags & RECORD_TAKEN;
     d->was_queued = flags & RECORD_WAS_QUEUED;
     d->is_traced = flags & RECORD_TRACED;
@@ -164,10 +168,12 @@ static void restore_postponed(struct queue_machine *m, struct reader *r)
         restore_kind(r, d, reader_u8(r));
         restore_targets(r, d);
         if (!pending_kind_is_dead_letter(d->kind)) restore_names(r, d);
+        if (d->is_overtaken) d->details.encoded = reader_le64(r);
         pending_count(m, d);
     } else {
         restore_names(r, d);
     }
+    if (d->is_overtaken && d->kind == PENDING_DELAYED) reader_fail(r);
     postponed_insert(m, d);
 }
 
@@ -190,8 +196,7 @@ struct digest_sum {
 static void digest_postponed(void *arg, struct pending_message *d)
 {
     struct digest_sum *sum = arg;
-    uint64_t aim = pending_kind_has(d->kind, PENDING_MAY_RETRY) ? hash_slice(d->targets) ^ hash_u64(d->source)
-                                                                : hash_slice(d->destination);
+    uint64_t aim = pending_may_retry(d) ? hash_slice(d->targets) ^ hash_u64(d->source) : hash_slice(d->destination);
     CHECK(!d->lanes);
     sum->value += 1 + hash_u64(d->due_ms ^ hash_u64(d->serial ^ aim ^ (uint64_t)d->kept.content.size << 32));
     fiber_worked(sum->fiber, COST_ITEM);

@@ -1,6 +1,7 @@
 #include "base/circular.h"
 #include "base/fiber.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/usage.h"
 
 enum { LANE_CAPACITY_MIN = 4, COST_ITEM = 100 /* ns, for the fiber */ };
@@ -223,28 +224,50 @@ static void remove_from_lanes(struct queue_machine *m, const struct content_rang
 
 static bool may_wait(const struct queue_machine *m, const struct pending_message *d)
 {
-    return pending_kind_has(d->kind, PENDING_MAY_RETRY) ||
-           (d->kind == PENDING_DELAYED && machine_has(m, SINCE_REPEATED_DELAYS));
+    return pending_may_retry(d) || (d->kind == PENDING_DELAYED && machine_has(m, SINCE_REPEATED_DELAYS));
 }
 
-/* The message leaves all its lanes, and gets a new number when it is tried again. If it can, it remembers the targets
- * that lack it, so that the others do not receive it twice. */
+/* Returns the routed message with this number, or the oldest unrouted one if it has the number, or NULL. */
+static struct pending_message *find_to_set_aside(struct queue_machine *m, uint64_t number)
+{
+    bool takes_all = machine_has(m, SINCE_ALL_SET_ASIDE);
+    if (takes_all && queue_machine_first_unrouted(m) == number) return forwarding_find_unrouted(m, number);
+    LIST_FOR(&m->forwarding->outbox.routed, at) {
+        struct pending_message *d = LIST_ITEM(at, struct pending_message, link);
+        if (d->number == number && (takes_all || may_wait(m, d))) return d;
+    }
+    return NULL;
+}
+
+/* If it can, the message remembers the targets that lack it, so that the others do not receive it twice. */
+static void leave_lanes(struct queue_machine *m, struct pending_message *d, struct effects *effects)
+{
+    struct buf targets = {0};
+    bool names_target = d->kind == PENDING_HISTORY && d->details.history_queue;
+    CHECK(d->lanes);
+    if (pending_may_retry(d) && !d->exchange_lanes && !names_target)
+        pending_set_targets(d, pending_list_targets(m, d, &targets));
+    buf_close(&targets);
+    remove_from_lanes(m, &(struct content_range){CONTENT_FORWARDED, 0, d->number, 1}, effects);
+    end_routed(m, d);
+}
+
+/* The message gets a new number when it is tried again. A status check is dropped, because its half message repeats it. */
 static void set_aside(struct queue_machine *m, const struct command_route *c, struct effects *effects)
 {
-    struct outbox *o = &m->forwarding->outbox;
-    struct content_range range = {CONTENT_FORWARDED, 0, c->number, 1};
-    LIST_FOR(&o->routed, at) {
-        struct pending_message *d = LIST_ITEM(at, struct pending_message, link);
-        struct buf targets = {0};
-        if (d->number != c->number || !may_wait(m, d)) continue;
-        if (pending_kind_has(d->kind, PENDING_MAY_RETRY) && !d->exchange_lanes)
-            pending_set_targets(d, pending_list_targets(m, d, &targets));
-        buf_close(&targets);
-        remove_from_lanes(m, &range, effects);
-        end_routed(m, d);
-        pending_retry_later(m, d, c->value);
-        return;
+    struct pending_message *d = find_to_set_aside(m, c->number);
+    if (!d) return;
+    CHECK(d->number == c->number);
+    bool keeps_order = !may_wait(m, d) || pending_kind_of(d->kind)->origin == PENDING_FROM_MQTT;
+    if (keeps_order && machine_has(m, SINCE_ALL_SET_ASIDE)) {
+        mqtt_count_pending(m, d, false);
+        d->is_overtaken = true;
     }
+    if (d->lanes) leave_lanes(m, d, effects);
+    else forwarding_take_unrouted(m, d);
+    if (d->kind == PENDING_STATUS_CHECK) pending_remove(m, d, REMOVED_DAMAGED);
+    else pending_retry_later(m, d, c->value);
+    if (effects && !list_empty(&m->forwarding->unrouted)) effects_add(effects, EFFECT_UNROUTED, 0);
 }
 
 /* Only the oldest unrouted message can be routed. That keeps the numbers in every lane rising, and it makes a repeated

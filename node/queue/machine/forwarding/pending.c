@@ -39,7 +39,7 @@ void pending_set_destination(struct pending_message *d, struct slice vhost, stru
 
 void pending_set_targets(struct pending_message *d, struct slice targets)
 {
-    CHECK(pending_kind_has(d->kind, PENDING_MAY_RETRY));
+    CHECK(pending_may_retry(d));
     CHECK(targets.size % sizeof(uint64_t) == 0);
     mem_free((void *)d->targets.data);
     d->targets = (struct slice){0};

@@ -117,7 +117,7 @@ uint64_t postponed_discard(struct queue_machine *m, const struct content_range *
 
 void pending_retry_later(struct queue_machine *m, struct pending_message *d, uint64_t after_ms)
 {
-    CHECK(pending_kind_has(d->kind, PENDING_MAY_RETRY) || d->kind == PENDING_DELAYED);
+    CHECK(pending_may_retry(d) || d->kind == PENDING_DELAYED);
     delayed_count_outside(m, d, false);
     d->number = 0;
     d->due_ms = timer_end_ms(m, after_ms);

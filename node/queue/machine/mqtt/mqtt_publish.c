@@ -36,6 +36,7 @@ static void count_pending(struct map_u64 *pending, uint64_t key, bool is_pending
 
 void mqtt_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending)
 {
+    if (d->is_overtaken) return; /* Its publisher does not wait for it. */
     if (d->kind == PENDING_MQTT_DEPARTURE)
         count_pending(&m->mqtt->pending, key_of_publisher(d->owner, d->details.publisher, 0), is_pending);
     if (pending_kind_of(d->kind)->origin != PENDING_FROM_MQTT || d->kind == PENDING_MQTT_COPY) return;

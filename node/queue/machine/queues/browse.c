@@ -1,4 +1,6 @@
 /* Lists the messages of a queue (browse.h). */
+#include "node/queue/machine/index_salvage.h"
+#include "node/queue/machine/queues/page_salvage.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/streams/streams.h"
 
@@ -46,6 +48,13 @@ void queue_machine_browse(struct queue_machine *m, uint64_t queue, uint64_t from
             return;
         }
     }
+}
+
+void queue_machine_salvage_index(struct queue_machine *m, uint64_t queue, uint64_t place)
+{
+    struct page *p = level_page(queue_find(m, queue)->levels[move_place_priority(place)], move_place_number(place));
+    CHECK(p->paged_out);
+    if (!p->pending && !store_checkpoint_running(m->store)) page_salvage(p, m->store);
 }
 
 uint64_t queue_machine_browse_end(const struct queue_machine *m, uint64_t queue)

@@ -200,27 +200,12 @@ bool page_try_in(struct page *p, struct store *store, struct err *err)
     return true;
 }
 
-static bool salvage(struct page *p, struct store *store)
-{
-    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
-    CHECK(p->index.size <= sizeof bytes);
-    enum salvage found = store_salvage_now(store, p->index, bytes);
-    if (found == SALVAGE_UNREADABLE) return false;
-    bool is_consistent = page_decode_index(p, store, bytes);
-    if (!(found == SALVAGE_EXACT && is_consistent) && !page_salvage_slots(p, store)) {
-        page_free_slots(p);
-        return false;
-    }
-    page_note_in(p, store);
-    return true;
-}
-
 /* The placeholders agree with the page's totals, so the machine's counts stay right. They have no content. */
 void page_in(struct page *p, struct store *store)
 {
     struct err err;
     if (page_try_in(p, store, &err)) return;
-    if (store_is_only_replica(store) && salvage(p, store)) return;
+    if (page_salvage(p, store)) return;
     store_lose_state(store, &err);
     allocate_slots(p);
     for (uint16_t i = 0, made = 0; i < PAGE_SLOTS; i++) {

@@ -74,7 +74,7 @@ static void recount_expiring(struct page *p)
     if (!p->expiring) level_expiry_move(p->level, p, UINT64_MAX);
 }
 
-bool page_salvage_slots(struct page *p, struct store *store)
+static bool salvage_slots(struct page *p, struct store *store)
 {
     struct rest rest = {.body_bytes = p->bytes, .slots = p->live};
     struct buf bytes = {0};
@@ -94,5 +94,21 @@ bool page_salvage_slots(struct page *p, struct store *store)
         if (rest.bytes[i]) return false;
     if (rest.body_bytes) return false;
     recount_expiring(p);
+    return true;
+}
+
+bool page_salvage(struct page *p, struct store *store)
+{
+    uint8_t bytes[PAGE_INDEX_SIZE_MAX];
+    CHECK(p->index.size <= sizeof bytes);
+    if (!store_is_only_replica(store)) return false;
+    enum salvage found = store_salvage_now(store, p->index, bytes);
+    if (found == SALVAGE_UNREADABLE) return false;
+    bool is_consistent = page_decode_index(p, store, bytes);
+    if (!(found == SALVAGE_EXACT && is_consistent) && !salvage_slots(p, store)) {
+        page_free_slots(p);
+        return false;
+    }
+    page_note_in(p, store);
     return true;
 }

@@ -6,9 +6,9 @@
 
 #include "node/queue/machine/queues/page.h"
 
-/* The page's slots have been decoded from a damaged index. Keeps those that lead to an intact message. The others get
- * an unknown location, so that they count as damaged messages and their segments stay. Reads all the messages. Returns
- * false if a file cannot be read, or if the result contradicts the page's totals. */
-bool page_salvage_slots(struct page *p, struct store *store);
+/* Reads the page in, with all messages that it can locate. The others get an unknown location, so that they count as damaged
+ * messages and their segments stay. Reads all the messages. Returns false, and leaves the page out, if the Raft group has
+ * another replica, if a file cannot be read, or if the result contradicts the page's totals. */
+bool page_salvage(struct page *p, struct store *store);
 
 #endif

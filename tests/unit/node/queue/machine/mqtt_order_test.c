@@ -1,4 +1,5 @@
 /* The fences of MQTT clients, and the backlog of their forwarded messages. Each restart() also compares the digests. */
+#include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/mqtt/private.h"
 #include "node/queue/machine/outbox.h"
@@ -94,6 +95,35 @@ static void a_confirmed_message_remembers_its_queues(void **state)
     const struct pending_message *d = forwarding_find_unrouted(b->queues, 0);
     assert_int_equal(d->kind, PENDING_MQTT_TARGETED);
     assert_true(pending_is_arriving(b->queues, d, OTHER));
+}
+
+static void a_client_does_not_wait_for_a_message_that_is_set_aside(void **state)
+{
+    struct bench *b = *state;
+    struct buf to = {0};
+    command_sync_encode(begin_system(b), &(struct command_sync){.version_1_1 = true});
+    end_system(b);
+    assert_true(passes(b, 1, 1));
+    struct pending_message was = *forwarding_find_unrouted(b->queues, 0);
+    assert_int_equal(mqtt_backlog_of(b->queues, was.owner, was.details.publisher).all, 1);
+    forward_destination_put(&to, &(struct forward_destination){.target = OTHER, .group = 1});
+    command_route_encode(begin_system(b), &(struct command_route){1, was.number, VERDICT_SEND, 0, buf_slice(&to)});
+    end_system(b);
+    buf_close(&to);
+    for (unsigned attempt = 0; attempt < 2; attempt++) { /* from its lane, and then before it is routed */
+        command_route_encode(begin_system(b), &(struct command_route){1, was.number, VERDICT_SET_ASIDE, 1000});
+        end_system(b);
+        restart(b);
+        assert_int_equal(queue_machine_postponed(b->queues), 1);
+        assert_int_equal(queue_machine_lane_after(b->queues, OTHER, 0), 0);
+        assert_int_equal(mqtt_backlog_of(b->queues, was.owner, was.details.publisher).all, 0);
+        pass(b, 2000);
+        restart(b);
+        const struct pending_message *d = forwarding_find_unrouted(b->queues, 0);
+        assert_int_equal(d->details.publisher, was.details.publisher);
+        assert_true(pending_is_arriving(b->queues, d, OTHER));
+        was.number = d->number;
+    }
 }
 
 static void old_fences_make_room_for_new_ones(void **state)
@@ -215,6 +245,7 @@ int main(void)
         BENCH_TEST(a_fork_lowers_the_fences),
         BENCH_TEST(a_forced_group_whose_clock_is_behind_passes_the_fences),
         BENCH_TEST(a_confirmed_message_remembers_its_queues),
+        BENCH_TEST(a_client_does_not_wait_for_a_message_that_is_set_aside),
         BENCH_TEST(old_fences_make_room_for_new_ones),
         BENCH_TEST(a_will_takes_the_path_of_the_last_messages),
         BENCH_TEST(only_a_drained_connection_spares_the_next_one_a_wait),

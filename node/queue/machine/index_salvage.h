@@ -1,0 +1,15 @@
+/* Lets a reader that changes no replicated state get past the damaged index of a long queue, as a consumer does.
+ *
+ * Thread: the machine's. */
+#ifndef WARREN_NODE_QUEUE_INDEX_SALVAGE_H
+#define WARREN_NODE_QUEUE_INDEX_SALVAGE_H
+
+#include <stdint.h>
+
+struct queue_machine;
+
+/* Saves what is left of the index of the page with `place`, which queue_machine_browse() has just reported as unreadable.
+ * Does nothing if the Raft group has another replica, if a read fails, or during a checkpoint. */
+void queue_machine_salvage_index(struct queue_machine *m, uint64_t queue, uint64_t place);
+
+#endif
