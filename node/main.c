@@ -1,5 +1,6 @@
 /* warrend: reads the configuration, builds the node, starts services, waits. */
 #include <errno.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -380,16 +381,25 @@ static int examine(const struct options *o, struct data_lock *lock)
     const struct config *c = &o->config;
     struct node_settings settings;
     struct err err;
-    if (owner_become(c->data_dir, &err) || data_lock_take(lock, c->data_dir, &err)) {
+    char folder[PATH_MAX];
+    bool is_replaced = !o->examine && strstr(o->salvage, "damaged-");
+    snprintf(folder, sizeof folder, "%s%s%s", c->data_dir, is_replaced ? "/" : "", is_replaced ? o->salvage : "");
+    if (is_replaced && access(folder, F_OK)) {
+        fprintf(stderr, "warrend: cannot find %s\n", folder);
+        return EXIT_SOFTWARE;
+    }
+    if (owner_become(c->data_dir, &err) || data_lock_take(lock, folder, &err)) {
         tell(err.text);
         return EXIT_SOFTWARE;
     }
     settings_fill(&settings, c);
+    settings.data_dir = folder;
     group_library_init();
     int code = 0;
     bool applies = !o->examine && !strcmp(o->salvage, "apply");
     if (applies) small_files_correct(&settings);
     if (o->examine) examine_data(&settings);
+    else if (is_replaced) code = salvage_replaced_data(&settings, damaged_next_number(folder), &err);
     else code = salvage_data(&settings, applies ? damaged_next_number(c->data_dir) : 0, &err);
     if (code) tell(err.text);
     settings_free(&settings);

@@ -24,6 +24,12 @@ target_sources(warren-sim PRIVATE swarm/client_host.c ${PROJECT_SOURCE_DIR}/node
     ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_pool.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
+# The shipped salvage, without its parts that need node/runtime/shard.
+set(salvage_sources commands.c files.c groups.c log.c mqtt.c)
+list(TRANSFORM salvage_sources PREPEND ${PROJECT_SOURCE_DIR}/node/runtime/recovery/salvage_)
+target_sources(warren-sim PRIVATE swarm/salvage.c ${salvage_sources})
+target_link_libraries(warren-sim node_formats_json)
+
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
 add_executable(warren-pair-sim ${pair_sim_sources})
 target_link_libraries(warren-pair-sim sim_swarm sim_cluster node_sites_archive_replay)
@@ -94,6 +100,7 @@ foreach(scenario late-queue late-half-message new-witness last-leaver drained-pa
         stream-after-force)
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
+sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)
 foreach(seed 277 533)
     warren_test(sim/full-disks-${seed} warren-sim --seeds ${seed}-${seed} --full-disks)
 endforeach()

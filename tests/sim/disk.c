@@ -366,6 +366,21 @@ static int do_unlink(struct fs *fs, const char *path, struct err *err)
     return 0;
 }
 
+/* The contents of a folder are durable under their new names at once. */
+static void move_contents(struct disk *d, const char *from, const char *to)
+{
+    char prefix[NAME_SIZE];
+    size_t size = (size_t)snprintf(prefix, sizeof prefix, "%s/", from);
+    for (size_t at; (at = place_of(&d->now, prefix)) < d->now.count && !strncmp(d->now.items[at].path, prefix, size);) {
+        struct name old = d->now.items[at];
+        char path[NAME_SIZE];
+        CHECK(snprintf(path, sizeof path, "%s/%s", to, old.path + size) < NAME_SIZE);
+        change_name(d, path, old.inode);
+        set_name(&d->durable, path, old.inode);
+        change_name(d, old.path, NULL);
+    }
+}
+
 static int do_rename(struct fs *fs, const char *from, const char *to, struct err *err)
 {
     before_change(disk_of(fs));
@@ -373,6 +388,7 @@ static int do_rename(struct fs *fs, const char *from, const char *to, struct err
     if (!i) return (int)err_set_errno(err, ENOENT, "rename %s", from);
     change_name(disk_of(fs), to, i);
     change_name(disk_of(fs), from, NULL);
+    if (i->folder) move_contents(disk_of(fs), from, to);
     inode_unref(i);
     return 0;
 }

@@ -1,6 +1,7 @@
 """An operator lists the messages that are damaged on every replica, and discards exactly those."""
 
 import contextlib
+import struct
 import time
 
 import pytest
@@ -331,7 +332,7 @@ def test_stream_on_three_nodes():
 def test_replay_names_the_damage():
     """A replay fails at a batch without a good copy, and continues after the discard"""
     with started(1) as (cluster, connection):
-        api, request = Api(cluster.nodes[0]), ("POST", "/queues/%2F/events/replay", {"to": "copy", "id": "r"})
+        api, request = Api(cluster.nodes[0]), ("POST", "/queues/%2F/events/actions", {"action": "replay", "to": "copy", "id": "r"})
         kit.declare(connection, "events", arguments=STREAM)
         kit.declare(connection, "copy")
         kit.publish(connection, "events", BODIES, window=0)
@@ -483,8 +484,44 @@ def test_browser_gets_past_damage():
         assert browse(client, "long") == bodies
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("first, size", [pytest.param(160, 320, id="middle"), pytest.param(-12, 16396, id="whole")])
+def test_lost_index_entries(first, size):
+    """A single node finds the messages whose entries in a long queue's index are lost, and keeps their order"""
+    with started(1, {"checkpoint.log_bytes": "64MiB"}) as (cluster, connection):
+        node, bodies = cluster.nodes[0], {queue: messages(LONG_QUEUE, size=20, prefix=queue.encode()) for queue in ("one", "two")}
+        for queue in bodies:
+            kit.declare(connection, queue)
+            kit.publish(connection, queue, bodies[queue])
+        Tools(cluster).run("warrenctl", "backup", str(cluster.dir / "backup"))     # This takes a checkpoint.
+        connection.close()
+        kit.terminate(node)
+        indexes = damage_page_indexes(node)
+        path, offset = max((path, offset) for path, offset in indexes  # a page that one checkpoint has written, behind another
+                           if (path, struct.unpack_from("<I", path.read_bytes(), offset + 4)[0] - 16396) in indexes)
+        with open(path, "r+b") as file:
+            file.seek(offset + first)
+            file.write(bytes(size))
+        kit.start(cluster, node)
+        for queue in bodies:
+            check_queue_has(cluster, queue, bodies[queue])
+
+
+def lose_entries_and_messages(node):
+    """Zeroes 20 entries of an index and damages their messages. One more entry has a flipped bit. Returns the index's file."""
+    path, offset = damage_page_indexes(node)[-1]
+    with open(path, "r+b") as file:
+        file.seek(offset + 10 * 16)
+        entries = file.read(20 * 16)
+        file.seek(offset + 10 * 16)
+        file.write(bytes(len(entries)))
+    for segment, at, _, _ in struct.iter_unpack("<4I", entries):
+        flip_bit(next(path.parent.glob(f"seg-*-{segment:08x}.seg")), at)
+    return path
+
+
 def test_queue_index_of_a_single_node():
-    """A flipped bit in a long queue's index costs nothing, and a zeroed range only the messages whose entries it covers"""
+    """Messages that are damaged together with their entries in a long queue's index are listed, and all others arrive"""
     with started(1) as (cluster, connection):
         node, bodies = cluster.nodes[0], kit.numbered(LONG_QUEUE)
         kit.declare(connection, "orders")
@@ -492,13 +529,10 @@ def test_queue_index_of_a_single_node():
         checkpoint(cluster, connection)
         connection.close()
         kit.terminate(node)
-        path, offset = damage_page_indexes(node)[-1]
-        with open(path, "r+b") as file:
-            file.seek(offset + 10 * 16)
-            file.write(bytes(20 * 16))
+        lose_entries_and_messages(node)
         kit.start(cluster, node)
         with kit.connected(node) as consumer:
-            got = kit.bodies_of(kit.consume(consumer, "orders", LONG_QUEUE - 21, timeout=60, prefetch=100))
+            got = kit.bodies_of(kit.consume(consumer, "orders", LONG_QUEUE - 20, timeout=60, prefetch=100))
         kit.kill(node)
         kit.start(cluster, node)
         Tools(cluster).run("warrenctl", "scrub", "--no-wait")
@@ -506,11 +540,11 @@ def test_queue_index_of_a_single_node():
             consumer.call(1, "basic.consume", queue="orders")
             items = kit.wait_for("the messages are listed", lambda: Api(node).get(PATH)["messages"], 60)
         lost = [number for item in items for number in range(item["position"], item["position"] + item["messages"])]
-        assert len(lost) == 21, "20 zeroed entries, and the one with the flipped bit"
+        assert len(lost) == 20, "the damaged messages"
         assert got == [body for number, body in enumerate(bodies) if number not in lost], "the other messages"
         for item in items:
             discard(cluster, item)
-        check_damage_ends(cluster, 21)
+        check_damage_ends(cluster, 20)
 
 
 @pytest.mark.long
@@ -524,13 +558,10 @@ def test_salvaged_node_gets_peers():
             kit.publish(connection, "orders", bodies)
         Tools(cluster).run("warrenctl", "backup", str(cluster.dir / "backup"))     # This takes a checkpoint.
         kit.terminate(node)
-        path, offset = damage_page_indexes(node)[-1]
-        with open(path, "r+b") as file:
-            file.seek(offset + 10 * 16)
-            file.write(bytes(20 * 16))
+        path = lose_entries_and_messages(node)
         kit.start(cluster, node)
         with kit.connected(node) as consumer:
-            kit.consume(consumer, "orders", LONG_QUEUE - 21, timeout=60, ack=False)
+            kit.consume(consumer, "orders", LONG_QUEUE - 20, timeout=60, ack=False)
         with open(path, "rb") as file:
             before = file.read()
             for _ in range(2):

@@ -9,10 +9,13 @@ import pytest
 
 import kafka_kit
 import kit
-from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster
+import stream_client
+from http_api import Api
+from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster, will_for
 from test_damaged_files import FILES, SMALL, STREAM, checkpoint, containing, damage, messages, read_all
 from test_disk import flip_bit
 from test_recover import contents_of, findings, on
+from test_stream_protocol import settings as stream_settings
 
 LOGS = "shard-*/log/*.wal"
 BODIES = messages(20, size=2000)
@@ -204,6 +207,50 @@ def test_mqtt_behind_a_hole():
 
 
 @pytest.mark.extended
+def test_wills_and_waiting_messages():
+    """A will that was not due stays, and so do QoS 2 messages that wait for a full queue. Forwarded ones are not repeated"""
+    with mqtt_cluster(settings=SMALL) as cluster:
+        with behind_a_hole(cluster) as node, kit.connected(node) as connection:
+            Api(node).put("/policies/%2F/full", {"pattern": "^full$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+            for queue in "full", "open", "wills":
+                kit.declare(connection, queue)
+                connection.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key=queue)
+            device = logged_in(node, "device", will=will_for("wills", will_delay=3600), **PERSISTENT)
+            for topic, body in ("open", b"same"), ("open", b"same"), ("full", b"one"), ("full", b"two"), ("full", b"three"):
+                device.publish(topic, body, qos=2)
+        Api(node).delete("/policies/%2F/full")
+        logged_in(node, "device").close()  # A clean start ends the session, which makes the will due.
+        check_holds(node, "wills", [b"gone"])
+        check_holds(node, "open", [b"same"] * 2)
+        with kit.connected(node) as connection:
+            connection.call(1, "basic.consume", queue="full", no_ack=True)
+            missing = {b"one", b"two", b"three"}
+            while missing:
+                missing.discard(connection.poll(kit.PATIENCE).body)
+
+
+@pytest.mark.extended
+def test_stored_offset_behind_a_hole():
+    """A stream consumer keeps its stored offset"""
+    base, listeners = stream_settings()
+    with single_node(**listeners) as (cluster, node, data):
+        def stored():
+            request = stream_client.text("worker") + stream_client.text("events")
+            return client.ask_plainly(stream_client.QUERY_OFFSET, request).endswith(b"\0\2")
+
+        fill(node, "events", [b"a", b"b", b"c", b"d", BODIES[0], b"e"], arguments=STREAM)
+        with contextlib.closing(stream_client.Client("127.0.0.1", base + 1, timeout=60)) as client:
+            client.store_offset("events", "worker", 2)
+            kit.wait_for("the offset is stored", stored)
+        kit.terminate(node)
+        zero(node, b"message 00000")
+        salvage(node)
+        kit.start(cluster, node)
+        with contextlib.closing(stream_client.Client("127.0.0.1", base + 1, timeout=60)) as client:
+            assert stored()
+
+
+@pytest.mark.extended
 def test_kafka_behind_a_hole():
     """A consumer group misses no record, even if it would begin at the end without a stored offset"""
     with kafka_kit.kafka_cluster(settings=SMALL) as cluster:
@@ -234,6 +281,31 @@ def test_interrupted_before_the_export():
         kit.start(cluster, node)
         on(node, "import_messages", export)
         check_holds(node, "unknown-1", [b"saved"])
+
+
+@pytest.mark.long
+@pytest.mark.limit(240)
+def test_only_replica_in_a_cluster():
+    """The intact messages of a queue with one replica return from the data that its node has moved aside"""
+    with kit.cluster(settings={"shards": 1, "cluster.groups": 1}) as cluster:
+        fill(cluster.nodes[0], "single", arguments={"x-quorum-initial-group-size": 1})
+        node = cluster.leader("single")
+        other, data = kit.others(cluster, node)[0], node.dir / "data"
+        group = str(kit.queue_facts(node, "single")["group"])
+        kit.terminate(node)
+        zero(node, b"message 00003")
+        warrend = [kit.binary(), "--config", node.dir / "warren.conf"]
+        assert subprocess.run([*warrend, "--salvage", "apply"]).returncode == 70, "a member's own data"
+        node.start()
+        other.change("DELETE", "/api/queues/%2F/single", timeout=kit.PATIENCE)
+        kit.wait_for("the data has moved", lambda: "node data_moved_aside" in kit.read_log(node), 90)
+        cluster.wait_ready(90)
+        fill(other, "single", [])
+        subprocess.run([*warrend, "--salvage", "damaged-1"], check=True)
+        export = subprocess.check_output([kit.binary(), "--export-replica", data / "damaged-1/groups" / group])
+        (cluster.dir / "export").write_bytes(export)
+        on(other, "import_messages", str(cluster.dir / "export"))
+        check_holds(other, "single", BODIES[:3] + BODIES[4:])
 
 
 @pytest.mark.extended

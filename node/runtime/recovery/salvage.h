@@ -17,4 +17,8 @@
  * or a crash, it can be called again. */
 int salvage_data(struct node_settings *settings, unsigned aside_number, struct err *err);
 
+/* Does the same for the data of a former member of a cluster, so that its replicas can be exported. `settings->data_dir` is
+ * the folder to which that data has moved, and no node may run on it again. Returns ERR_REFUSED unless it is such a folder. */
+int salvage_replaced_data(struct node_settings *settings, unsigned aside_number, struct err *err);
+
 #endif

@@ -2,7 +2,7 @@
  *
  * An acknowledgement names a delivery by its number, which means another message once a publish is missing. The same
  * holds for most other commands that remove something. A queue group therefore keeps only the commands that add messages,
- * and those without which MQTT and Kafka consumers would miss them. */
+ * and those without which the consumers of MQTT and of streams would miss them. */
 #include "base/mem.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/kafka_group_command.h"
@@ -15,6 +15,59 @@
 #include "node/runtime/recovery/salvage_internal.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
+
+/* --- reading the remains --- */
+
+/* A large chunk that has lost a fragment must not be completed with those of another. */
+static void visit_chunks(const struct log_remains *remains, size_t at, struct buf *fragments,
+                         void (*visit)(void *arg, struct slice chunk), void *arg)
+{
+    const struct entry *e = remains->entries[at];
+    struct entry_cursor cursor;
+    struct entry_piece piece;
+    if (at && remains->entries[at - 1]->index + 1 != e->index) buf_clear(fragments);
+    if (e->type != ENTRY_COMMAND) return;
+    if (entry_piece_read(e, &piece)) {
+        if (piece.first) buf_clear(fragments);
+        if (piece.first || fragments->size) buf_put_slice(fragments, part_slice(piece.bytes));
+        if (fragments->size == piece.chunk_size) visit(arg, buf_slice(fragments));
+    } else if (!entry_cursor_init(&cursor, e)) {
+        for (struct part chunk; entry_cursor_next(&cursor, &chunk);) visit(arg, part_slice(chunk));
+    }
+}
+
+struct command_visitor {
+    void (*visit)(void *arg, const struct command *c);
+    void *arg;
+};
+
+static void visit_commands(void *arg, struct slice bytes)
+{
+    const struct command_visitor *v = arg;
+    struct chunk chunk;
+    struct chunk_cursor cursor;
+    if (!chunk_decode(bytes, &chunk)) return;
+    chunk_cursor_init(&cursor, &chunk);
+    for (struct command c; chunk_cursor_next(&cursor, &c);) v->visit(v->arg, &c);
+}
+
+void salvage_visit_commands(const struct log_remains *remains, void (*visit)(void *arg, const struct command *c),
+                            void *arg)
+{
+    struct buf fragments = {0};
+    for (size_t at = 0; at < remains->count; at++)
+        visit_chunks(remains, at, &fragments, visit_commands, &(struct command_visitor){visit, arg});
+    buf_close(&fragments);
+}
+
+/* --- the filters --- */
+
+struct filtering {
+    struct salvage *salvage;
+    enum salvage_filter filter;
+    struct publish_origin origin;
+    struct buf *chunks;
+};
 
 static void finish_chunk(struct chunk_writer *w, struct buf *chunks)
 {
@@ -32,10 +85,11 @@ static void copy_command(struct chunk_writer *w, const struct command *c)
     buf_put_slice(&w->bytes, c->payload);
 }
 
-static void filter_enqueue(struct chunk_writer *w, const struct command *c)
+static void filter_enqueue(const struct filtering *f, struct chunk_writer *w, const struct command *c)
 {
     struct command_enqueue enqueue;
     if (!command_enqueue_decode(c->payload, &enqueue)) return;
+    if (!salvage_prepare_publish(f->salvage, f->origin, &enqueue, w)) return;
     /* One of its queues may have been deleted since, which must not keep the message from the others. */
     uint8_t flags = enqueue.flags & (uint8_t)~ENQUEUE_WHOLE;
     /* No time passes between these commands, so a key would never leave its window. */
@@ -55,14 +109,16 @@ static void filter_kafka_group(struct chunk_writer *w, const struct command *c)
     command_kafka_group_encode(w, &group);
 }
 
-static void filter_queue_command(struct chunk_writer *w, const struct command *c, bool keeps_offsets)
+static void filter_queue_command(const struct filtering *f, struct chunk_writer *w, const struct command *c)
 {
+    bool keeps_offsets = f->filter == SALVAGE_MESSAGES_AND_OFFSETS;
     struct command_partition p;
     if (c->type == COMMAND_ENQUEUE) {
-        filter_enqueue(w, c);
+        filter_enqueue(f, w, c);
     } else if (c->type == COMMAND_KAFKA_GROUP && keeps_offsets) {
         filter_kafka_group(w, c);
-    } else if (c->type == COMMAND_APPEND || c->type == COMMAND_FORWARD) {
+    } else if (c->type == COMMAND_APPEND || c->type == COMMAND_FORWARD ||
+               (c->type == COMMAND_STORE_OFFSET && keeps_offsets)) {
         copy_command(w, c);
     } else if (c->type == COMMAND_PARTITION && command_partition_decode(c->payload, &p) && p.op != PARTITION_TRIM) {
         /* The producer's sequence may have a gap. */
@@ -73,7 +129,7 @@ static void filter_queue_command(struct chunk_writer *w, const struct command *c
 }
 
 /* A session's queue is deleted with it, or a minute after the start if it has none. No client leaves here, so its session
- * begins to expire only at the start. Its will may have been published already. */
+ * begins to expire only at the start. Its will is published then, perhaps for the second time. */
 static void filter_session_command(struct chunk_writer *w, const struct command *c)
 {
     struct command_attach attach;
@@ -82,7 +138,6 @@ static void filter_session_command(struct chunk_writer *w, const struct command 
         copy_command(w, c);
     if (c->type != COMMAND_MQTT || !command_mqtt_decode(c->payload, &mqtt)) return;
     if (mqtt.op == MQTT_OP_CONNECT) {
-        mqtt.data = (struct slice){0};
         mqtt.number = UINT32_MAX;
         if (mqtt.flags & MQTT_ONLY_TAKES_OVER) mqtt.flags &= (uint8_t)~MQTT_CLEAN_START; /* It may have been refused. */
     } else if (mqtt.op == MQTT_OP_UPDATE) {
@@ -100,8 +155,10 @@ static void filter_session_command(struct chunk_writer *w, const struct command 
 
 /* The numbers of a port's commands may have a gap too, so each chunk comes from a port that exists only for it.
  * Sessions need their own ports, and get sparse chunks instead. */
-void salvage_filter_chunk(struct slice chunk, enum salvage_filter filter, struct buf *chunks)
+static void filter_chunk(void *arg, struct slice chunk)
 {
+    const struct filtering *f = arg;
+    enum salvage_filter filter = f->filter;
     struct chunk decoded;
     struct chunk_cursor cursor;
     struct chunk_writer w = {0};
@@ -113,10 +170,17 @@ void salvage_filter_chunk(struct slice chunk, enum salvage_filter filter, struct
     for (struct command c; chunk_cursor_next(&cursor, &c);) {
         if (filter == SALVAGE_DEFINITIONS) copy_command(&w, &c);
         else if (filter == SALVAGE_SESSIONS) filter_session_command(&w, &c);
-        else filter_queue_command(&w, &c, filter == SALVAGE_MESSAGES_AND_OFFSETS);
+        else filter_queue_command(f, &w, &c);
     }
     if (needs_port && !chunk_writer_empty(&w)) command_close_encode(&w, false);
-    finish_chunk(&w, chunks);
+    finish_chunk(&w, f->chunks);
+}
+
+void salvage_filter_entry(struct salvage *s, uint32_t group, size_t at, enum salvage_filter filter,
+                          struct buf *fragments, struct buf *chunks)
+{
+    struct filtering f = {s, filter, {group, entry_wall(s->remains[group].entries[at]).ms}, chunks};
+    visit_chunks(&s->remains[group], at, fragments, filter_chunk, &f);
 }
 
 /* --- queues without a name --- */
@@ -135,8 +199,15 @@ static struct command_configure *unnamed_queue(struct salvage *s, uint32_t group
     return c;
 }
 
-static void find_in_command(struct salvage *s, uint32_t group, const struct command *c)
+struct unnamed_search {
+    struct salvage *salvage;
+    uint32_t group;
+};
+
+static void find_in_command(void *arg, const struct command *c)
 {
+    struct salvage *s = ((struct unnamed_search *)arg)->salvage;
+    uint32_t group = ((struct unnamed_search *)arg)->group;
     struct command_configure configure;
     struct command_enqueue enqueue;
     struct command_forward forward;
@@ -158,17 +229,7 @@ static void find_in_command(struct salvage *s, uint32_t group, const struct comm
 
 void salvage_find_unnamed(struct salvage *s, uint32_t group)
 {
-    for (size_t i = 0; i < s->remains[group].count; i++) {
-        const struct entry *e = s->remains[group].entries[i];
-        struct entry_cursor chunks;
-        struct chunk_cursor commands;
-        struct chunk chunk;
-        if (e->type != ENTRY_COMMAND || entry_cursor_init(&chunks, e)) continue;
-        for (struct part bytes; entry_cursor_next(&chunks, &bytes) && chunk_decode(part_slice(bytes), &chunk);) {
-            chunk_cursor_init(&commands, &chunk);
-            for (struct command c; chunk_cursor_next(&commands, &c);) find_in_command(s, group, &c);
-        }
-    }
+    salvage_visit_commands(&s->remains[group], find_in_command, &(struct unnamed_search){s, group});
 }
 
 /* --- the settings behind the gap --- */

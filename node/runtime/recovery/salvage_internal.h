@@ -4,6 +4,7 @@
 
 #include "base/map.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/queue/machine/command.h"
 #include "node/runtime/shard/shard.h"
 #include "replication/cluster/layout.h"
 #include "replication/cluster/replicas.h"
@@ -17,12 +18,13 @@ struct salvaged_group {
     struct manifest manifest; /* zero if there is none */
     bool has_lost_checkpoint;
     struct replica replica;
+    struct map_u64 taken;   /* salvage_mqtt.c: the last number that each target has taken from the group */
     struct map_u64 unnamed; /* struct command_configure, by the IDs of queues whose declarations are lost */
 };
 
 struct salvage {
     struct node_settings *settings;
-    struct fs *fs, read_only;
+    struct fs *fs, *read_only;
     struct executor executor;
     char aside[LAYOUT_PATH_MAX]; /* empty in a dry run */
     uint32_t group_count;
@@ -35,10 +37,31 @@ struct salvage {
     bool has_lost_definitions; /* Even a queue that no log mentions may have lost its name. */
     bool is_resumed;           /* These two come from an interrupted salvage. */
     uint64_t recovery_id;
+    struct map_u64 arrivals; /* salvage_mqtt.c */
     json_t *report;
     struct err *err;
     struct err failure; /* from a callback */
 };
+
+/* --- salvage_groups.c --- */
+
+/* Allocates the groups and the report. The caller has set the settings, `group_count` and `aside`. */
+void salvage_init(struct salvage *s);
+/* Frees all that the salvage has collected. */
+void salvage_close(struct salvage *s);
+/* Reads the manifests, the lists of replicas and the remains of the logs, and notes which are damaged. */
+int salvage_examine_groups(struct salvage *s);
+/* Repairs the segments and logs. Except in a dry run, it sets the topology. */
+int salvage_repair_groups(struct salvage *s);
+
+/* --- salvage_metadata.c --- */
+
+/* Finds the node's ID and shards, also if their files are damaged. */
+int salvage_read_identity(struct salvage *s);
+/* Moves the files aside that a start writes again, if they are damaged or belong to a damaged log. */
+int salvage_optional_files(struct salvage *s);
+/* Replaces the metadata files that are damaged. Except in a dry run, it needs the topology. */
+int salvage_metadata(struct salvage *s);
 
 /* --- salvage_files.c --- */
 
@@ -46,16 +69,10 @@ struct salvage {
 void salvage_note_file(struct salvage *s, const char *field, const char *path);
 /* Reports a file or folder of the data directory as replaced, and moves it aside unless it is missing or this is a dry run. */
 int salvage_move_aside(struct salvage *s, const char *path);
-/* Finds the node's ID and shards, also if their files are damaged. */
-int salvage_read_identity(struct salvage *s);
 /* Records `last_named_queue`, which the new log of the meta group no longer tells. */
 int salvage_write_progress(struct salvage *s);
 /* Continues from that record, if there is one. It needs the remains. */
 int salvage_read_progress(struct salvage *s);
-/* Moves the files aside that a start writes again, if they are damaged or belong to a damaged log. */
-int salvage_optional_files(struct salvage *s);
-/* Replaces the metadata files that are damaged. Except in a dry run, it needs the topology. */
-int salvage_metadata(struct salvage *s);
 /* Fills up missing and truncated segments with zeros, so that their lost messages count as damaged ones. */
 int salvage_segments(struct salvage *s, uint32_t group);
 
@@ -76,7 +93,28 @@ enum salvage_filter { SALVAGE_DEFINITIONS, SALVAGE_SESSIONS, SALVAGE_MESSAGES, S
 void salvage_find_unnamed(struct salvage *s, uint32_t group);
 /* Appends a chunk that creates the group's queues, and makes them accept everything and deliver nothing. */
 void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct buf *chunks);
-/* Appends those commands of `chunk` that mean the same although entries before it are lost. */
-void salvage_filter_chunk(struct slice chunk, enum salvage_filter filter, struct buf *chunks);
+/* Appends those commands of the group's entry `at` that mean the same although entries before it are lost. `fragments` keeps
+ * the beginning of a large chunk from one entry to the next. */
+void salvage_filter_entry(struct salvage *s, uint32_t group, size_t at, enum salvage_filter filter,
+                          struct buf *fragments, struct buf *chunks);
+/* Calls `visit` for each command of the remains. */
+void salvage_visit_commands(const struct log_remains *remains, void (*visit)(void *arg, const struct command *c),
+                            void *arg);
+
+/* --- salvage_mqtt.c --- */
+
+struct publish_origin {
+    uint32_t group;
+    uint64_t wall_ms; /* of its entry */
+};
+
+/* Notes which MQTT messages have been forwarded to which targets. It needs the old logs. */
+int salvage_find_arrivals(struct salvage *s);
+/* Frees these notes. */
+void salvage_forget_arrivals(struct salvage *s);
+/* Prepares `w` for a publish that may need an MQTT session. Returns false if the publish is to be left out,
+ * because its targets have the message. Call it once for each publish, in the order of the log. */
+bool salvage_prepare_publish(struct salvage *s, struct publish_origin origin, const struct command_enqueue *c,
+                             struct chunk_writer *w);
 
 #endif

@@ -26,7 +26,7 @@ struct rewrite {
 
 static int open_store(struct salvage *s, uint32_t group, struct store **store)
 {
-    struct store_params params = {.fs = &s->read_only,
+    struct store_params params = {.fs = s->read_only,
                                   .executor = &s->executor,
                                   .read_executor = &s->executor,
                                   .directory = s->groups[group].directory,
@@ -90,23 +90,9 @@ static void copy_up_to_gap(struct rewrite *w)
     while (w->next < r->count && r->entries[w->next]->index == w->index + 1) append_entry(w, r->entries[w->next++]);
 }
 
-/* A large chunk that has lost a fragment must not be completed with those of another. */
 static void filter_next_entry(struct rewrite *w, enum salvage_filter filter, struct buf *chunks)
 {
-    const struct entry *e = w->remains->entries[w->next];
-    struct entry_cursor cursor;
-    struct entry_piece piece;
-    if (w->next && w->remains->entries[w->next - 1]->index + 1 != e->index) buf_clear(&w->fragments);
-    w->next++;
-    if (e->type != ENTRY_COMMAND) return;
-    if (entry_piece_read(e, &piece)) {
-        if (piece.first) buf_clear(&w->fragments);
-        if (piece.first || w->fragments.size) buf_put_slice(&w->fragments, part_slice(piece.bytes));
-        if (w->fragments.size == piece.chunk_size) salvage_filter_chunk(buf_slice(&w->fragments), filter, chunks);
-    } else if (!entry_cursor_init(&cursor, e)) {
-        for (struct part chunk; entry_cursor_next(&cursor, &chunk);)
-            salvage_filter_chunk(part_slice(chunk), filter, chunks);
-    }
+    salvage_filter_entry(w->salvage, w->group, w->next++, filter, &w->fragments, chunks);
 }
 
 /* --- the meta group --- */
@@ -186,7 +172,7 @@ static void continue_queue_group(struct rewrite *w)
         const struct entry *e = w->remains->entries[i];
         uint64_t time_ms;
         if (entry_time_ms(e, &time_ms) && time_ms >= last_ms) last_ms = time_ms + 1;
-        if (entry_wall(e).ms) wall_ms = entry_wall(e).ms;
+        if (entry_wall(e).ms) wall_ms = entry_wall(e).ms + 1;
     }
     struct buf entry = begin_command(0, 0);
     salvage_encode_preparation(w->salvage, w->group, &entry);

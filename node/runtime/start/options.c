@@ -32,6 +32,8 @@ static const char help[] =
     "  --salvage plan|apply\n"
     "                      save all that is intact in a single node's damaged data, print the result\n"
     "                      as JSON, and exit. Use it through warrenctl recover salvage.\n"
+    "  --salvage damaged-N the same for the data that a cluster's node has moved to that folder of\n"
+    "                      data_dir, so that --export-replica can read it. The node may be running.\n"
     "  --reset             move the data in data_dir to a backup directory (*aside-N), then start\n"
     "                      as a new, empty node. It then joins its cluster as a new member.\n"
     "  --reset-only        move the data as --reset does, and exit\n"
@@ -199,8 +201,9 @@ int options_read(int argc, char **argv, struct options *o)
             o->examine = true;
             break;
         case 'S':
-            if (strcmp(optarg, "plan") != 0 && strcmp(optarg, "apply") != 0)
-                return usage("--salvage takes plan or apply");
+            if (strcmp(optarg, "plan") != 0 && strcmp(optarg, "apply") != 0 &&
+                (strstr(optarg, "damaged-") != optarg || strchr(optarg, '/')))
+                return usage("--salvage takes plan, apply or damaged-N");
             o->salvage = optarg;
             break;
         case 'r':

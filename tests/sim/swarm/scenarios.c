@@ -5,6 +5,7 @@
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/port/port_internal.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/salvage.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum { STEP_TIMEOUT_MS = 60000, SETTLE_MS = 30000, REPLACE_FAILED_AFTER_MS = 1500, SLOW_WRITE_MS = 200, NODES = 5 };
@@ -281,16 +282,19 @@ static void stream_after_force(const struct script *script)
     AWAIT(script, wipes_are_repaired(s->wipes) && inspector_find_leader(s, group));
 }
 
+static void salvage(const struct script *script)
+{
+    salvage_scenario_run(script->s, script->tick);
+}
+
 const struct scenario *scenario_find(const char *name)
 {
-    static const struct scenario scenarios[] = {{"late-queue", late_queue, true, false},
-                                                {"late-half-message", late_half_message, false, false},
-                                                {"new-witness", new_witness, true, false},
-                                                {"last-leaver", last_leaver, false, false},
-                                                {"drained-pair", drained_pair, false, false},
-                                                {"late-forget", late_forget, false, false},
-                                                {"stream-after-force", stream_after_force, true, false},
-                                                {"old-move", old_move, false, true}};
+    static const struct scenario scenarios[] = {
+        {"late-queue", late_queue, true, false},    {"late-half-message", late_half_message, false, false},
+        {"salvage", salvage, false, false},         {"new-witness", new_witness, true, false},
+        {"last-leaver", last_leaver, false, false}, {"drained-pair", drained_pair, false, false},
+        {"late-forget", late_forget, false, false}, {"stream-after-force", stream_after_force, true, false},
+        {"old-move", old_move, false, true}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
@@ -298,6 +302,10 @@ const struct scenario *scenario_find(const char *name)
 
 void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
 {
+    if (scenario->run == salvage) {
+        plan_for_salvage(plan);
+        return;
+    }
     memset(plan->faults, 0, sizeof plan->faults);
     plan_for_many_wipes(plan);
     plan->zones = scenario->has_witness;

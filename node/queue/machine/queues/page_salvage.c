@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "node/queue/machine/command.h"
 #include "replication/store/damage.h"
+#include "replication/store/record_scan.h"
 
 /* What the page's totals leave for the slots that have not been identified. */
 struct rest {
@@ -40,6 +41,133 @@ static bool identify(const struct page *p, struct slot *slot, struct store *stor
     return true;
 }
 
+/* --- messages whose entries are lost ---
+ *
+ * A record does not name its queue. But a checkpoint writes a page's new records one after the other, and then its index.
+ * A range of records is taken for the page's only if something marks both of its ends, and if it has exactly the page's
+ * bytes in that segment. A page that has holes, or shares only some records with other queues, has no such range. */
+
+struct record_range {
+    const struct scanned_record *first, *end;
+};
+
+/* Returns PAGE_SLOTS if no slot has the record. */
+static size_t slot_of(const struct page *p, const struct scanned_record *r)
+{
+    size_t i = 0;
+    while (i < PAGE_SLOTS && memcmp(&p->slots[i].content.where, &r->where, sizeof r->where) != 0) i++;
+    return i;
+}
+
+static bool may_be_index(const struct scanned_record *r)
+{
+    uint32_t size = r->where.size;
+    return size % (PAGE_SLOTS * PAGE_INDEX_TAG) == 0 && size >= PAGE_SLOTS * PAGE_INDEX_ITEM &&
+           size <= PAGE_INDEX_SIZE_MAX;
+}
+
+/* Returns the records from the first to the last identified one. Without any, the range is empty and lies at the page's
+ * index, or else is the whole segment. */
+static struct record_range known_range(const struct page *p, uint32_t segment, struct record_range all)
+{
+    uint32_t from = UINT32_MAX;
+    uint32_t to = 0;
+    CHECK(segment);
+    for (const struct slot *slot = p->slots; slot < p->slots + PAGE_SLOTS; slot++) {
+        struct location where = slot->content.where;
+        if (where.segment == segment && where.offset < from) from = where.offset;
+        if (where.segment == segment && where.offset >= to) to = where.offset + 1;
+    }
+    if (!to && p->index.segment != segment) return all;
+    if (!to) from = to = p->index.offset;
+    while (all.first < all.end && all.first->where.offset < from) all.first++;
+    while (all.first < all.end && all.end[-1].where.offset >= to) all.end--;
+    return all;
+}
+
+/* A damaged part can hide the headers of further records. */
+static bool has_exactly(const struct page *p, struct record_range range, uint32_t bytes)
+{
+    uint64_t total = 0;
+    uint64_t damaged = 0;
+    uint64_t smallest = bytes;
+    CHECK(range.first <= range.end);
+    for (const struct scanned_record *r = range.first; r < range.end; r++) {
+        total += r->where.size;
+        if (!r->is_intact) damaged += r->where.size;
+        else if (r->where.size < smallest) smallest = r->where.size;
+    }
+    if (total < bytes || (total - bytes) % SCANNED_HEADER_SIZE) return false;
+    uint64_t hidden = (total - bytes) / SCANNED_HEADER_SIZE;
+    uint64_t count = (uint64_t)(range.end - range.first) + hidden;
+    if (hidden > damaged / (SCANNED_HEADER_SIZE + smallest)) return false;
+    return p->segments[1].segment ? count < p->live : count == p->live;
+}
+
+/* Each end is an identified record, an index or an end of the file. Returns an empty range unless exactly one fits. */
+static struct record_range find_range(const struct page *p, unsigned at, struct record_range all)
+{
+    struct record_range known = known_range(p, p->segments[at].segment, all);
+    struct record_range wide = known;
+    struct record_range found = {all.first, all.first};
+    CHECK(at < PAGE_SEGMENTS_MAX);
+    while (wide.first > all.first && !may_be_index(wide.first - 1)) wide.first--;
+    while (wide.end < all.end && !may_be_index(wide.end)) wide.end++;
+    const struct record_range ranges[] = {known, {known.first, wide.end}, {wide.first, known.end}, wide};
+    for (size_t i = 0; i < sizeof ranges / sizeof *ranges; i++) {
+        if (!has_exactly(p, ranges[i], p->segments[at].bytes)) continue;
+        if (found.first < found.end && found.first != ranges[i].first)
+            return (struct record_range){all.first, all.first};
+        found = ranges[i];
+    }
+    return found;
+}
+
+static bool lacks_location(const struct slot *slot)
+{
+    return slot->state == SLOT_READY && !slot->content.where.segment;
+}
+
+/* Keeps the order of the records. `next` is the slot behind those of the previous segment. Returns the same for this one. */
+static size_t adopt_range(struct page *p, struct store *store, struct rest *rest, struct record_range range,
+                          size_t next)
+{
+    struct buf bytes = {0};
+    const struct scanned_record *r = range.first;
+    CHECK(range.end - range.first <= PAGE_SLOTS);
+    while (r < range.end && slot_of(p, r) == PAGE_SLOTS) r++;
+    size_t leading = (size_t)(r - range.first);
+    if (r < range.end && slot_of(p, r) < leading) return next; /* They cannot all be the page's. */
+    if (r < range.end) next = slot_of(p, r) - leading;
+    for (r = range.first; r < range.end && rest->slots; r++, next++) {
+        if (slot_of(p, r) < PAGE_SLOTS) {
+            next = slot_of(p, r);
+        } else if (r->is_intact) {
+            while (!lacks_location(&p->slots[next % PAGE_SLOTS])) next++;
+            struct slot *slot = &p->slots[next % PAGE_SLOTS];
+            slot->content = (struct stored){.where = r->where, .size = r->where.size};
+            if (!identify(p, slot, store, rest, &bytes)) slot->content = (struct stored){0};
+        }
+    }
+    buf_close(&bytes);
+    return next;
+}
+
+static void search_segments(struct page *p, struct store *store, struct rest *rest)
+{
+    size_t next = 0;
+    for (unsigned at = 0; at < PAGE_SEGMENTS_MAX; at++) {
+        struct buf records = {0};
+        if (!rest->bytes[at] || !store_scan_records(store, p->segments[at].segment, p->index, &records)) continue;
+        CHECK(records.size);
+        struct record_range all = {(const void *)records.data, (const void *)(records.data + records.size)};
+        next = adopt_range(p, store, rest, find_range(p, at, all), next);
+        buf_close(&records);
+    }
+}
+
+/* --- the page --- */
+
 /* Gives the slot its share of the rest, such that the last slot uses up all segments. */
 static bool give_share(const struct page *p, struct slot *slot, const struct store *store, struct rest *rest)
 {
@@ -74,7 +202,7 @@ static void recount_expiring(struct page *p)
     if (!p->expiring) level_expiry_move(p->level, p, UINT64_MAX);
 }
 
-static bool salvage_slots(struct page *p, struct store *store)
+static bool salvage_slots(struct page *p, struct store *store, bool searches)
 {
     struct rest rest = {.body_bytes = p->bytes, .slots = p->live};
     struct buf bytes = {0};
@@ -86,10 +214,10 @@ static bool salvage_slots(struct page *p, struct store *store)
         if (p->keys) p->keys[i] = 0;
     }
     buf_close(&bytes);
+    if (searches) search_segments(p, store, &rest);
     if (rest.has_read_error) return false;
     for (struct slot *slot = p->slots; slot < p->slots + PAGE_SLOTS; slot++)
-        if (slot->state == SLOT_READY && !slot->content.where.segment && !give_share(p, slot, store, &rest))
-            return false;
+        if (lacks_location(slot) && !give_share(p, slot, store, &rest)) return false;
     for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
         if (rest.bytes[i]) return false;
     if (rest.body_bytes) return false;
@@ -104,11 +232,13 @@ bool page_salvage(struct page *p, struct store *store)
     if (!store_is_only_replica(store)) return false;
     enum salvage found = store_salvage_now(store, p->index, bytes);
     if (found == SALVAGE_UNREADABLE) return false;
-    bool is_consistent = page_decode_index(p, store, bytes);
-    if (!(found == SALVAGE_EXACT && is_consistent) && !salvage_slots(p, store)) {
+    for (unsigned attempt = 0; attempt < 2; attempt++) { /* The result of a search may contradict the totals. */
+        bool is_exact = page_decode_index(p, store, bytes) && found == SALVAGE_EXACT;
+        if (is_exact || salvage_slots(p, store, attempt == 0)) {
+            page_note_in(p, store);
+            return true;
+        }
         page_free_slots(p);
-        return false;
     }
-    page_note_in(p, store);
-    return true;
+    return false;
 }
