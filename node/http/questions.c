@@ -44,6 +44,10 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
     else if (slice_is(word, "consumers")) consumers_here(h, sink);
     else if (slice_is(word, "queues")) queues_here(h, &view, rest, sink);
     else if (slice_is(word, "half messages")) halves_here(h, sink);
+    else if (slice_is(word, "links")) links_here(h, sink);
+    else if (slice_is(word, "downstreams")) downstreams_here(h, sink);
+    else if (slice_is(word, "stream readers")) stream_readers_here(h, sink);
+    else if (slice_is(word, "stream publishers")) stream_publishers_here(h, sink);
     else return false;
     return true;
 }
@@ -90,7 +94,6 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "catching up")) return catching_up_here(h);
     if (slice_is(word, "group testimony")) return group_testimony_of_question(h, rest);
     if (slice_is(word, "remote shovels")) return json_boolean(restore_has_remote_shovels(h));
-    if (slice_is(word, "links")) return links_here(h);
     if (slice_is(word, "move messages")) {
         json_t *asked = json_loadb((const char *)rest.data, rest.size, JSON_ALLOW_NUL, NULL);
         json_t *answer = queue_move_here(h, asked);
@@ -111,14 +114,11 @@ json_t *question_answer(struct http *h, struct slice question)
         json_decref(asked);
         return answer;
     }
-    if (slice_is(word, "downstreams")) return downstreams_here(h);
     if (slice_is(word, "log readers")) return log_readers_here(h);
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
     if (slice_is(word, "stream reads")) return stream_reads_here(h, &view);
-    if (slice_is(word, "stream readers")) return stream_readers_here(h);
-    if (slice_is(word, "stream publishers")) return stream_publishers_here(h);
     if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);

@@ -171,7 +171,7 @@ void channels_here(struct http *h, const struct view *v, struct sink sink)
 void consumers_here(struct http *h, struct sink sink)
 {
     walk(h, NULL, true, sink);
-    sink.add(sink.self, stream_consumers_here(h));
+    stream_consumers_here(h, sink);
 }
 
 /* --- single active consumers: which one it is, the queue's replica here knows --- */
@@ -209,7 +209,6 @@ static void look(struct shard *s, void *arg)
 
 struct consumer_search {
     struct request *request;
-    json_t *readers; /* Consumers of streams are kept to the end, so that other nodes are asked for lags only once. */
     struct sink sink;
 };
 
@@ -217,7 +216,6 @@ static void complete_consumers(void *self, json_t *all)
 {
     struct consumer_search *search = self;
     struct request *r = search->request;
-    json_t *complete = json_array();
     for (size_t i = 0; i < json_array_size(all); i += HTTP_SLICE / 4) {
         size_t left = json_array_size(all) - i;
         struct looking l = {all, i, i + (left < HTTP_SLICE / 4 ? left : HTTP_SLICE / 4)};
@@ -227,21 +225,19 @@ static void complete_consumers(void *self, json_t *all)
         json_t *o = json_array_get(all, i);
         json_object_del(o, "consumer_id");
         json_object_del(o, "port_id");
-        json_array_append(json_object_get(o, LOG_ID) ? search->readers : complete, o);
     }
-    json_decref(all);
-    search->sink.add(search->sink.self, complete);
+    search->sink.add(search->sink.self, all);
 }
 
 static void each_consumer(struct request *r, const char *object, const char *member, struct slice text,
                           struct sink sink)
 {
-    struct consumer_search search = {r, json_array(), sink};
+    struct lag_search lags = {r, sink};
+    struct consumer_search search = {r, lag_sink(&lags)};
     struct selection wanted = {object, member, text, .next = {complete_consumers, &search}};
     consumers_here(r->http, selection_sink(&wanted));
     peers_each(r, "consumers", (struct slice){0}, selection_sink(&wanted));
-    log_lags_put(r, search.readers);
-    sink.add(sink.self, search.readers);
+    lag_search_finish(&lags);
 }
 
 /* --- paths --- */

@@ -40,6 +40,7 @@ static void add(struct walk *w, struct shard *s, const struct queue_record *reco
     put_ends(o, record->name);
     json_put(o, "status", json_string(stat.consumers ? "running" : "down"));
     json_put(o, "messages", json_number(stat.ready + stat.unacked));
+    json_put(o, "node", json_string(shard_settings(s)->name));
     json_array_append_new(w->array, o);
 }
 
@@ -64,24 +65,30 @@ static void slice(struct shard *s, void *arg)
     w->more = record != NULL;
 }
 
-json_t *downstreams_here(struct http *h)
+void downstreams_here(struct http *h, struct sink sink)
 {
-    struct walk w = {.array = json_array()};
-    const struct node_settings *settings = node_settings(h->params.node);
-    for (uint16_t i = 0; i < settings->shard_count; i++) {
-        w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), slice, &w);
-        while (w.more);
+    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
+        for (struct walk w = {.more = true}; w.more;) {
+            w.array = json_array();
+            shard_call_any(node_shard(h->params.node, i), slice, &w);
+            sink.add(sink.self, w.array);
+        }
     }
-    for (size_t i = 0; i < json_array_size(w.array); i++)
-        json_put(json_array_get(w.array, i), "node", json_string(settings->name));
-    return w.array;
+}
+
+static json_t *keep_seen(struct request *r, json_t *batch)
+{
+    return caller_filter(r, listing_keep(batch, NULL, "vhost", r->captures[0]));
 }
 
 void api_federation_downstreams_list(struct request *r, struct answer *a)
 {
     struct slice vhost = r->captures[0];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    json_t *all = peers_list(r->http->peers, downstreams_here(r->http), "downstreams");
-    listing_answer_all(r, caller_filter(r, listing_keep(all, NULL, "vhost", vhost)), "vhost,exchange,downstream", a);
+    struct listing l;
+    if ((vhost.data && !vhost_answer(r, vhost, a)) || !listing_open(&l, r, a)) return;
+    listing_begin(&l, "vhost,exchange,downstream");
+    struct sink sink = listing_prepared_sink(&l, keep_seen);
+    downstreams_here(r->http, sink);
+    peers_each(r, "downstreams", (struct slice){0}, sink);
+    listing_finish(&l, l.count, l.count, a);
 }

@@ -39,7 +39,7 @@ void certificates_each(struct http *h, certificate_found *found, void *arg);
 json_t *integrity_here(struct http *h, bool starts_pass);
 json_t *integrity_of_question(struct http *h, struct slice name, bool starts_pass);
 json_t *moves_here(struct http *h); /* what has still to move, if this node knows */
-json_t *links_here(struct http *h); /* shovels and federation links that run on this node */
+void links_here(struct http *h, struct sink sink); /* shovels and federation links that run on this node */
 /* at_leader.c, for queue_move.c and queue_replay.c. One answer is half a second's work on the shard of the queue's group, which
  * is returned: `step` is called there until it is over. Once `stops` is set it begins nothing new. */
 enum work_state { WORK_GOES_ON, WORK_WAITS, WORK_OVER };
@@ -78,7 +78,7 @@ json_t *standby_here(struct http *h);
 json_t *damaged_messages_discard_here(struct http *h, const json_t *question);
 void halves_here(struct http *h, struct sink sink); /* half messages of groups that this node leads */
 json_t *fork_marks_here(struct http *h);  /* of the Raft groups that this node leads */
-json_t *downstreams_here(struct http *h); /* of other clusters, whose messages wait in queues led here */
+void downstreams_here(struct http *h, struct sink sink); /* of other clusters, whose messages wait in queues led here */
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream);
 bool connection_close_here(struct http *h, struct slice name, struct slice reason);
 

@@ -7,6 +7,8 @@
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
 #include "node/http/api/parameters.h"
+#include "node/http/api/selection.h"
+#include "node/http/request/list_text.h"
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/caller.h"
@@ -18,20 +20,13 @@ static const struct http_links *links_of(struct http *h)
     return atomic_load(&h->links);
 }
 
-json_t *links_here(struct http *h)
+void links_here(struct http *h, struct sink sink)
 {
     const struct http_links *links = links_of(h);
     struct buf text = {0};
     if (links) links->status(links->self, &text);
-    json_t *array = text.size ? json_loadb((const char *)text.data, text.size, 0, NULL) : NULL;
+    sink_add_text(buf_slice(&text), sink);
     buf_close(&text);
-    if (!json_is_array(array)) {
-        json_decref(array);
-        array = json_array();
-    }
-    for (size_t i = 0; i < json_array_size(array); i++)
-        json_put(json_array_get(array, i), "node", json_string(node_settings(h->params.node)->name));
-    return array;
 }
 
 void link_restart_here(struct http *h, struct slice kind, struct slice vhost, struct slice name, struct slice upstream)
@@ -79,9 +74,20 @@ static json_t *keep_seen(struct request *r, json_t *all, bool federation)
     return all;
 }
 
-static json_t *links_seen(struct request *r, bool federation)
+static void each_link(struct request *r, struct sink sink)
 {
-    return keep_seen(r, peers_list(r->http->peers, links_here(r->http), "links"), federation);
+    links_here(r->http, sink);
+    peers_each(r, "links", (struct slice){0}, sink);
+}
+
+/* Returns the links that the path names. */
+static json_t *find_links(struct request *r, bool federation)
+{
+    json_t *found = json_array();
+    struct selection named = {NULL, federation ? "id" : "name", r->captures[1], .next = sink_of_array(found)};
+    struct selection in_vhost = {NULL, "vhost", r->captures[0], .next = selection_sink(&named)};
+    each_link(r, selection_sink(&in_vhost));
+    return keep_seen(r, found, federation);
 }
 
 static json_t *keep_shovels(struct request *r, json_t *links)
@@ -99,9 +105,7 @@ static void answer_list(struct request *r, json_t *(*keep)(struct request *r, js
     struct listing l;
     if ((r->captures[0].data && !vhost_answer(r, r->captures[0], a)) || !listing_open(&l, r, a)) return;
     listing_begin(&l, "vhost,name");
-    struct sink sink = listing_prepared_sink(&l, keep);
-    sink.add(sink.self, links_here(r->http));
-    peers_each(r, "links", (struct slice){0}, sink);
+    each_link(r, listing_prepared_sink(&l, keep));
     listing_finish(&l, l.count, l.count, a);
 }
 
@@ -130,8 +134,7 @@ static bool may_read_parameter(struct request *r)
 /* RabbitMQ 3 replies with the status and RabbitMQ 4 with the parameter, which only policymakers may read here. */
 void api_shovel_get(struct request *r, struct answer *a)
 {
-    json_t *found =
-        listing_keep(listing_keep(links_seen(r, false), NULL, "vhost", r->captures[0]), NULL, "name", r->captures[1]);
+    json_t *found = find_links(r, false);
     json_t *parameter = may_read_parameter(r) ? parameter_shown(r, shovel_of(r)) : NULL;
     json_object_update_missing(json_array_get(found, 0), parameter);
     json_decref(parameter);
@@ -162,8 +165,7 @@ static void restart(struct request *r, const char *kind, struct slice vhost, str
 
 void api_shovel_restart(struct request *r, struct answer *a)
 {
-    json_t *found =
-        listing_keep(listing_keep(links_seen(r, false), NULL, "vhost", r->captures[0]), NULL, "name", r->captures[1]);
+    json_t *found = find_links(r, false);
     if (json_array_size(found)) {
         restart(r, "shovel", r->captures[0], r->captures[1], (struct slice){0});
         answer_done(a, false);
@@ -196,8 +198,7 @@ void api_federation_links_down(struct request *r, struct answer *a)
 /* {vhost} {id} {node} */
 void api_federation_link_restart(struct request *r, struct answer *a)
 {
-    json_t *found =
-        listing_keep(listing_keep(links_seen(r, true), NULL, "vhost", r->captures[0]), NULL, "id", r->captures[1]);
+    json_t *found = find_links(r, true);
     if (json_array_size(found)) {
         const json_t *link = json_array_get(found, 0);
         const char *type =

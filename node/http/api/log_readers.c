@@ -8,6 +8,8 @@
 #include "node/http/api/families.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
+#include "node/http/request/budget.h"
+#include "node/http/request/rows.h"
 #include "node/http/state/log_readers.h"
 #include "node/http/state/peers.h"
 #include "node/http/stats/stream_reads.h"
@@ -135,18 +137,64 @@ const json_t *log_end_take(const json_t *ends, json_t *reader, const json_t **ga
     return *gaps ? json_array_get(entry, 0) : entry;
 }
 
-void log_lags_put(struct request *r, json_t *readers)
+static void keep_reader(struct lag_search *search, const json_t *reader)
 {
-    json_t *ends = NULL;
-    for (size_t i = 0; i < json_array_size(readers); i++) {
-        json_t *o = json_array_get(readers, i);
-        if (!json_object_get(o, LOG_ID)) continue;
-        if (!ends) ends = log_ends_find(r->http, readers);
-        uint64_t next = take_number(o, LOG_PLACE);
-        const json_t *gaps;
-        uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, o, &gaps));
-        json_put(o, "offset", json_number(next ? next - 1 : 0)); /* the last one that it got */
-        json_put(o, "offset_lag", json_number(log_lag(gaps, next, end)));
+    json_t *stream = json_object_get(reader, LOG_ID);
+    char id[24];
+    if (!search->readers) {
+        search->readers = rows_create(SIZE_MAX, false);
+        search->streams = json_object();
+    }
+    if (rows_bytes(search->readers) > HTTP_SMALL_BYTES_MAX && !http_budget_acquire(search->request)) return;
+    snprintf(id, sizeof id, "%llu", (unsigned long long)json_integer_value(stream));
+    if (!json_object_get(search->streams, id)) json_put(search->streams, id, json_pack("{s:O}", LOG_ID, stream));
+    rows_add(search->readers, slice_str(""), reader);
+    search->count++;
+}
+
+static void keep_readers(void *self, json_t *batch)
+{
+    struct lag_search *search = self;
+    json_t *others = json_array();
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        json_t *o = json_array_get(batch, i);
+        if (json_object_get(o, LOG_ID)) keep_reader(search, o);
+        else json_array_append(others, o);
+    }
+    json_decref(batch);
+    search->next.add(search->next.self, others);
+}
+
+struct sink lag_sink(struct lag_search *search)
+{
+    return (struct sink){keep_readers, search};
+}
+
+static json_t *with_lag(json_t *reader, const json_t *ends)
+{
+    uint64_t next = take_number(reader, LOG_PLACE);
+    const json_t *gaps;
+    uint64_t end = (uint64_t)json_integer_value(log_end_take(ends, reader, &gaps));
+    json_put(reader, "offset", json_number(next ? next - 1 : 0)); /* the last one that it got */
+    json_put(reader, "offset_lag", json_number(log_lag(gaps, next, end)));
+    return reader;
+}
+
+void lag_search_finish(struct lag_search *search)
+{
+    if (!search->readers) return;
+    json_t *streams = json_array(), *stream;
+    const char *id;
+    json_object_foreach(search->streams, id, stream) json_array_append(streams, stream);
+    json_decref(search->streams);
+    json_t *ends = log_ends_find(search->request->http, streams);
+    json_decref(streams);
+    for (size_t i = 0; i < search->count;) {
+        json_t *batch = json_array();
+        for (size_t end = i + HTTP_SLICE / 4; i < end && i < search->count; i++)
+            json_array_append_new(batch, with_lag(rows_get(search->readers, i), ends));
+        search->next.add(search->next.self, batch);
     }
     json_decref(ends);
+    rows_destroy(search->readers);
 }

@@ -80,39 +80,38 @@ static void walk_slice(struct shard *s, void *arg)
 {
     struct walk *w = arg;
     struct shard_connection_info c;
-    size_t before = json_array_size(w->array);
     w->more = true;
-    for (unsigned i = 0; i < HTTP_SLICE && json_array_size(w->array) - before < HTTP_SLICE / 4; i++) {
+    for (unsigned i = 0; i < HTTP_SLICE && json_array_size(w->array) < HTTP_SLICE / 4; i++) {
         if (!(w->more = shard_next_connection(s, &w->cursor, &c))) return;
         if (w->publishers) add_publishers(w, s, &c);
         else add_readers(w, s, &c);
     }
 }
 
-static json_t *walk(struct http *h, bool publishers)
+static void walk(struct http *h, bool publishers, struct sink sink)
 {
-    struct walk w = {.array = json_array(), .publishers = publishers};
     for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++) {
-        w.cursor = 0;
-        do shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
-        while (w.more);
+        for (struct walk w = {.more = true, .publishers = publishers}; w.more;) {
+            w.array = json_array();
+            shard_call_any(node_shard(h->params.node, i), walk_slice, &w);
+            sink.add(sink.self, w.array);
+        }
     }
-    return w.array;
 }
 
-json_t *stream_readers_here(struct http *h)
+void stream_readers_here(struct http *h, struct sink sink)
 {
-    return walk(h, false);
+    walk(h, false, sink);
 }
 
-json_t *stream_publishers_here(struct http *h)
+void stream_publishers_here(struct http *h, struct sink sink)
 {
-    return walk(h, true);
+    walk(h, true, sink);
 }
 
-json_t *stream_consumers_here(struct http *h)
+static void add_as_consumers(void *self, json_t *all)
 {
-    json_t *all = stream_readers_here(h);
+    const struct sink *next = self;
     static const char *const gone[] = {"subscription_id", "credits", "consumed", "properties", "connection_details"};
     char tag[32];
     for (size_t i = 0; i < json_array_size(all); i++) {
@@ -130,7 +129,12 @@ json_t *stream_consumers_here(struct http *h)
         json_put(o, "consumer_timeout", json_integer(0));
         for (size_t k = 0; k < sizeof gone / sizeof *gone; k++) json_object_del(o, gone[k]);
     }
-    return all;
+    next->add(next->self, all);
+}
+
+void stream_consumers_here(struct http *h, struct sink sink)
+{
+    walk(h, false, (struct sink){add_as_consumers, &sink});
 }
 
 /* --- connections --- */
@@ -174,64 +178,69 @@ void api_stream_connection_delete(struct request *r, struct answer *a)
 
 /* --- publishers and consumers --- */
 
-static void answer_rows(struct request *r, json_t *rows, const char *order, struct answer *a)
+struct client_kind {
+    void (*list_here)(struct http *h, struct sink sink);
+    const char *question, *order;
+};
+
+static const struct client_kind publishers = {stream_publishers_here, "stream publishers",
+                                              "connection_details.name,publisher_id"};
+static const struct client_kind consumers = {stream_readers_here, "stream readers",
+                                             "connection_details.name,subscription_id"};
+
+static json_t *keep_seen(struct request *r, json_t *rows)
 {
     for (size_t i = json_array_size(rows); i-- > 0;)
         if (!caller_sees(r, slice_json(json_object_get(json_object_get(json_array_get(rows, i), "queue"), "vhost"))))
             json_array_remove(rows, i);
-    listing_answer_all(r, rows, order, a);
+    return rows;
 }
 
-static json_t *publishers(struct request *r)
+/* Lists those in the path's vhost. Unless `object` is NULL, that member must have the name in the path. */
+static void answer_rows(struct request *r, const struct client_kind *kind, const char *object, struct answer *a)
 {
-    return peers_list(r->http->peers, stream_publishers_here(r->http), "stream publishers");
+    struct listing l;
+    if (!listing_open(&l, r, a)) return;
+    listing_begin(&l, kind->order);
+    struct lag_search lags = {r, listing_prepared_sink(&l, keep_seen)};
+    struct selection in_vhost = {"queue", "vhost", r->captures[0], .next = lag_sink(&lags)};
+    struct selection named = {object, "name", r->captures[1], .next = selection_sink(&in_vhost)};
+    struct sink sink = selection_sink(object ? &named : &in_vhost);
+    kind->list_here(r->http, sink);
+    peers_each(r, kind->question, (struct slice){0}, sink);
+    lag_search_finish(&lags);
+    listing_finish(&l, l.count, l.count, a);
 }
-
-static json_t *consumers(struct request *r)
-{
-    json_t *all = peers_list(r->http->peers, stream_readers_here(r->http), "stream readers");
-    log_lags_put(r, all);
-    return all;
-}
-
-#define PUBLISHER_ORDER "connection_details.name,publisher_id"
-#define CONSUMER_ORDER "connection_details.name,subscription_id"
 
 void api_stream_publishers_list(struct request *r, struct answer *a)
 {
-    struct slice vhost = r->captures[0];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    answer_rows(r, listing_keep(publishers(r), "queue", "vhost", vhost), PUBLISHER_ORDER, a);
+    if (!r->captures[0].data || vhost_answer(r, r->captures[0], a)) answer_rows(r, &publishers, NULL, a);
 }
 
 void api_stream_publishers_of_stream(struct request *r, struct answer *a)
 {
-    if (!queue_answer(r, a)) return;
-    json_t *there = listing_keep(publishers(r), "queue", "vhost", r->captures[0]);
-    answer_rows(r, listing_keep(there, "queue", "name", r->captures[1]), PUBLISHER_ORDER, a);
+    if (queue_answer(r, a)) answer_rows(r, &publishers, "queue", a);
 }
 
 void api_stream_consumers_list(struct request *r, struct answer *a)
 {
-    struct slice vhost = r->captures[0];
-    if (vhost.data && !vhost_answer(r, vhost, a)) return;
-    answer_rows(r, listing_keep(consumers(r), "queue", "vhost", vhost), CONSUMER_ORDER, a);
+    if (!r->captures[0].data || vhost_answer(r, r->captures[0], a)) answer_rows(r, &consumers, NULL, a);
 }
 
 /* Of one connection. */
-static void answer_own(struct request *r, json_t *(*all)(struct request *r), const char *order, struct answer *a)
+static void answer_own(struct request *r, const struct client_kind *kind, struct answer *a)
 {
     json_t *found = find_or_answer(r, find_connection, a);
-    if (found) answer_rows(r, listing_keep(all(r), "connection_details", "name", r->captures[1]), order, a);
+    if (found) answer_rows(r, kind, "connection_details", a);
     json_decref(found);
 }
 
 void api_stream_connection_publishers(struct request *r, struct answer *a)
 {
-    answer_own(r, publishers, PUBLISHER_ORDER, a);
+    answer_own(r, &publishers, a);
 }
 
 void api_stream_connection_consumers(struct request *r, struct answer *a)
 {
-    answer_own(r, consumers, CONSUMER_ORDER, a);
+    answer_own(r, &consumers, a);
 }

@@ -118,46 +118,54 @@ static const struct section {
                 {"bindings", "vhost,source,destination,routing_key", list_bindings}};
 enum { SECTIONS = sizeof sections / sizeof sections[0] };
 
-/* The owner of a link stands beside its value, where RabbitMQ ignores it. */
-static json_t *parameters_with_owners(struct http *h, struct slice vhost)
+/* Replaces each item on its way to a sink. `convert` borrows the item, and returns a new reference. */
+struct conversion {
+    json_t *(*convert)(json_t *item);
+    struct sink next;
+};
+
+static void add_converted(void *self, json_t *batch)
 {
-    json_t *items = items_list(h, REGISTRY_PARAMETER, vhost), *shown = json_array();
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
-        json_t *o = item_json(REGISTRY_PARAMETER, item);
-        struct slice owner = link_owner(json_object_get(item, "value"));
-        if (owner.size && link_is_component(slice_json(json_object_get(item, "name"))))
-            json_put(o, "owner", json_slice(owner));
-        json_array_append_new(shown, o);
-    }
-    json_decref(items);
-    return shown;
+    const struct conversion *c = self;
+    for (size_t i = 0; i < json_array_size(batch); i++)
+        json_array_set_new(batch, i, c->convert(json_array_get(batch, i)));
+    c->next.add(c->next.self, batch);
+}
+
+/* The owner of a link stands beside its value, where RabbitMQ ignores it. */
+static json_t *parameter_with_owner(json_t *item)
+{
+    json_t *o = item_json(REGISTRY_PARAMETER, item);
+    struct slice owner = link_owner(json_object_get(item, "value"));
+    if (owner.size && link_is_component(slice_json(json_object_get(item, "name"))))
+        json_put(o, "owner", json_slice(owner));
+    return o;
+}
+
+static json_t *parameter_of_limits(json_t *limits)
+{
+    json_put(limits, "component", json_string("vhost-limits"));
+    json_put(limits, "name", json_string("limits"));
+    return json_incref(limits);
+}
+
+static json_t *parameter_of_policy(json_t *policy)
+{
+    json_t *o = json_object();
+    json_put(o, "value", policy_value(policy));
+    json_object_set(o, "vhost", json_object_get(policy, "vhost"));
+    json_put(o, "component", json_string("operator_policy"));
+    json_object_set(o, "name", json_object_get(policy, "name"));
+    return o;
 }
 
 /* RabbitMQ keeps limits of vhosts and operator policies among the parameters. */
-static json_t *parameters(struct http *h, struct slice vhost)
+static void each_parameter(struct http *h, struct slice vhost, struct sink sink)
 {
-    static const char *const members[] = {"value", "vhost", "component", "name", "owner", NULL};
-    json_t *array = parameters_with_owners(h, vhost);
-    json_t *limits = limits_grouped(h, REGISTRY_VHOST_LIMIT, vhost);
-    json_t *operators = items_shown(h, REGISTRY_OPERATOR_POLICY, vhost);
-    for (size_t i = 0; i < json_array_size(limits); i++) {
-        json_t *o = json_array_get(limits, i);
-        json_put(o, "component", json_string("vhost-limits"));
-        json_put(o, "name", json_string("limits"));
-        json_array_append(array, o);
-    }
-    for (size_t i = 0; i < json_array_size(operators); i++) {
-        json_t *policy = json_array_get(operators, i), *o = json_object();
-        json_put(o, "value", policy_value(policy));
-        json_object_set(o, "vhost", json_object_get(policy, "vhost"));
-        json_put(o, "component", json_string("operator_policy"));
-        json_object_set(o, "name", json_object_get(policy, "name"));
-        json_array_append_new(array, o);
-    }
-    json_decref(limits);
-    json_decref(operators);
-    return project_all(array, members);
+    struct conversion own = {parameter_with_owner, sink}, policies = {parameter_of_policy, sink};
+    items_each_stored(h, REGISTRY_PARAMETER, vhost, (struct sink){add_converted, &own});
+    add_converted(&(struct conversion){parameter_of_limits, sink}, limits_grouped(h, REGISTRY_VHOST_LIMIT, vhost));
+    items_each(h, (struct item_name){REGISTRY_OPERATOR_POLICY, vhost}, (struct sink){add_converted, &policies});
 }
 
 static json_t *metadata_of(json_t *vhost)
@@ -166,12 +174,10 @@ static json_t *metadata_of(json_t *vhost)
     return definitions_project(vhost, described);
 }
 
-static json_t *vhosts(struct http *h)
+static json_t *with_metadata(json_t *vhost)
 {
-    json_t *all = items_shown(h, REGISTRY_VHOST, (struct slice){0});
-    for (size_t i = 0; i < json_array_size(all); i++)
-        json_put(json_array_get(all, i), "metadata", metadata_of(json_array_get(all, i)));
-    return all;
+    json_put(vhost, "metadata", metadata_of(vhost));
+    return json_incref(vhost);
 }
 
 /* These members describe the vhost of a file. An import takes the limits from the parameters. */
@@ -225,7 +231,6 @@ static void put_origin(json_t *o, const char *format, const char *kind, const ch
 
 static json_t *head_of_vhost(struct http *h, struct slice vhost)
 {
-    static const char *const policy[] = {"name", "pattern", "apply-to", "definition", "priority", NULL};
     json_t *o = json_object();
     json_put(o, "rabbit_version", json_string(h->params.version));
     json_put(o, "rabbitmq_version", json_string(h->params.version));
@@ -233,47 +238,52 @@ static json_t *head_of_vhost(struct http *h, struct slice vhost)
     json_put(o, "product_version", json_string(h->params.version));
     put_origin(o, "single_virtual_host", "virtual host", "original_vhost_name", json_slice(vhost));
     put_vhost(o, h, vhost);
-    json_put(o, "parameters", without_vhost(parameters(h, vhost)));
-    json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, vhost), policy));
+    json_put(o, "parameters", json_array());
+    json_put(o, "policies", json_array());
     return o;
 }
 
-/* These lists are long where each device has its own user. */
-static const struct user_section {
+/* The lists that a head leaves empty, because they can be long. */
+static const struct head_list {
     const char *name;
     enum registry_kind kind;
-    const char *members[6];
-} user_sections[] = {
-    {"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits", NULL}},
-    {"permissions", REGISTRY_PERMISSION, {"user", "vhost", "configure", "write", "read", NULL}},
-    {"topic_permissions", REGISTRY_TOPIC_PERMISSION, {"user", "vhost", "exchange", "write", "read", NULL}}};
-enum { USER_SECTIONS = sizeof user_sections / sizeof user_sections[0] };
+    const char *members[7]; /* none: all */
+} head_lists[] = {{"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits"}},
+                  {"vhosts", REGISTRY_VHOST},
+                  {"permissions", REGISTRY_PERMISSION, {"user", "vhost", "configure", "write", "read"}},
+                  {"topic_permissions", REGISTRY_TOPIC_PERMISSION, {"user", "vhost", "exchange", "write", "read"}},
+                  {"parameters", REGISTRY_PARAMETER, {"value", "vhost", "component", "name", "owner"}},
+                  {"policies", REGISTRY_POLICY, {"vhost", "name", "pattern", "apply-to", "definition", "priority"}}};
+enum { HEAD_LISTS = sizeof head_lists / sizeof head_lists[0] };
 
 struct projection {
     const char *const *members;
+    struct slice vhost;
     struct sink next;
 };
 
 static void add_projected(void *self, json_t *batch)
 {
     const struct projection *p = self;
-    p->next.add(p->next.self, project_all(batch, p->members));
+    batch = project_all(batch, p->members);
+    p->next.add(p->next.self, p->vhost.data ? without_vhost(batch) : batch);
 }
 
-static void walk_user_section(struct http *h, const struct user_section *section, struct sink sink)
+static void walk_head_list(struct http *h, const struct head_list *list, struct slice vhost, struct sink sink)
 {
-    struct projection projection = {section->members, sink};
+    struct projection projection = {list->members, vhost, sink};
+    struct conversion described = {with_metadata, sink};
     struct sink projected = {add_projected, &projection};
-    if (section->kind == REGISTRY_USER) users_each(h, projected);
-    else items_each(h, (struct item_name){.kind = section->kind}, projected);
+    struct item_name wanted = {list->kind, vhost};
+    if (list->kind == REGISTRY_USER) users_each(h, projected);
+    else if (list->kind == REGISTRY_PARAMETER) each_parameter(h, vhost, projected);
+    else if (list->kind == REGISTRY_VHOST) items_each(h, wanted, (struct sink){add_converted, &described});
+    else items_each(h, wanted, projected);
 }
 
-/* Leaves the user sections empty. */
 static json_t *head_of_all(struct http *h)
 {
     static const char *const global[] = {"name", "value", NULL};
-    static const char *const policy[] = {"vhost", "name", "pattern", "apply-to", "definition", "priority", NULL};
-    struct slice all = {0};
     json_t *o = json_object();
     json_put(o, "rabbit_version", json_string(h->params.version));
     json_put(o, "rabbitmq_version", json_string(h->params.version));
@@ -281,17 +291,21 @@ static json_t *head_of_all(struct http *h)
     json_put(o, "product_version", json_string(h->params.version));
     put_origin(o, "cluster", "cluster", "original_cluster_name", cluster_name_json(h));
     json_put(o, "users", json_array());
-    json_put(o, "vhosts", vhosts(h));
+    json_put(o, "vhosts", json_array());
     json_put(o, "permissions", json_array());
     json_put(o, "topic_permissions", json_array());
-    json_put(o, "parameters", parameters(h, all));
+    json_put(o, "parameters", json_array());
     json_put(o, "global_parameters", project_all(global_parameters(h), global));
-    json_put(o, "policies", project_all(items_shown(h, REGISTRY_POLICY, all), policy));
+    json_put(o, "policies", json_array());
     return o;
 }
 
 static json_t *with_sections(struct http *h, struct slice vhost, json_t *head)
 {
+    for (const struct head_list *list = head_lists; list < head_lists + HEAD_LISTS; list++) {
+        json_t *items = json_object_get(head, list->name);
+        if (items) walk_head_list(h, list, vhost, sink_of_array(items));
+    }
     for (size_t i = 0; i < SECTIONS; i++) {
         json_t *items = json_array();
         walk(h, &sections[i], vhost, sink_of_array(items));
@@ -307,26 +321,22 @@ json_t *definitions_of_vhost(struct http *h, struct slice vhost)
 
 json_t *definitions_of_all(struct http *h)
 {
-    json_t *head = head_of_all(h);
-    for (size_t i = 0; i < USER_SECTIONS; i++)
-        walk_user_section(h, &user_sections[i], sink_of_array(json_object_get(head, user_sections[i].name)));
-    return with_sections(h, (struct slice){0}, head);
+    return with_sections(h, (struct slice){0}, head_of_all(h));
 }
 
-static json_t *without_foreign_secrets(struct request *r, json_t *definitions)
+static json_t *without_foreign_secrets(struct request *r, json_t *all)
 {
-    const json_t *all = json_object_get(definitions, "parameters");
     for (size_t i = 0; i < json_array_size(all); i++) {
         json_t *parameter = json_array_get(all, i);
         if (!delegation_shows_secrets(r, slice_json(json_object_get(parameter, "owner"))))
             json_put(parameter, "value", secrets_hide(json_object_get(parameter, "value")));
     }
-    return definitions;
+    return all;
 }
 
-/* Makes a list of each user section, with the members before it, and returns their number. Leaves the text of the
+/* Makes rows of each long list, with the members before it, and returns their number. Leaves the text of the
  * remaining members in `text`. */
-static size_t split_head(struct http *h, json_t *head, struct rows **lists, struct buf *text)
+static size_t split_head(struct request *r, struct slice vhost, json_t *head, struct rows **lists, struct buf *text)
 {
     size_t count = 0;
     const char *name;
@@ -334,13 +344,16 @@ static size_t split_head(struct http *h, json_t *head, struct rows **lists, stru
     json_object_foreach(head, name, value)
     {
         buf_printf(text, "%c\"%s\":", count || text->size ? ',' : '{', name);
-        if (count == USER_SECTIONS || strcmp(name, user_sections[count].name) != 0) {
+        const struct head_list *list = head_lists;
+        while (list < head_lists + HEAD_LISTS && strcmp(name, list->name) != 0) list++;
+        if (list == head_lists + HEAD_LISTS) {
             json_append_text(text, value);
             continue;
         }
-        struct listing listing = {0};
+        struct listing listing = {.request = r};
+        bool hides = vhost.data && list->kind == REGISTRY_PARAMETER;
         listing_begin(&listing, NULL);
-        walk_user_section(h, &user_sections[count], listing_sink(&listing));
+        walk_head_list(r->http, list, vhost, listing_prepared_sink(&listing, hides ? without_foreign_secrets : NULL));
         rows_finish(listing.rows, 0, listing.count, buf_slice(text), slice_str(""));
         lists[count++] = listing.rows;
         buf_clear(text);
@@ -352,11 +365,11 @@ static size_t split_head(struct http *h, json_t *head, struct rows **lists, stru
 static void answer_export(struct request *r, struct slice vhost, struct answer *a)
 {
     struct listing listings[SECTIONS] = {0};
-    struct rows *lists[USER_SECTIONS + SECTIONS];
+    struct rows *lists[HEAD_LISTS + SECTIONS];
     struct buf before = {0};
     if (!http_budget_acquire(r)) return;
-    json_t *head = vhost.data ? without_foreign_secrets(r, head_of_vhost(r->http, vhost)) : head_of_all(r->http);
-    size_t count = split_head(r->http, head, lists, &before);
+    json_t *head = vhost.data ? head_of_vhost(r->http, vhost) : head_of_all(r->http);
+    size_t count = split_head(r, vhost, head, lists, &before);
     json_decref(head);
     for (size_t i = 0; i < SECTIONS; i++) {
         listing_begin(&listings[i], sections[i].order);

@@ -38,97 +38,101 @@ static bool is_running(const json_t *link)
     return slice_is(json_text(link, json_object_get(link, "upstream") ? "status" : "state"), "running");
 }
 
-/* One figure of each link; `member` NULL: whether it runs. */
-static void expose_each(struct exposition *e, json_t *links, const char *metric, const char *member, const char *help)
+/* A gauge with a line for each link or downstream. Its lines must stand together, so they are collected as text. */
+struct gauge {
+    const char *metric;
+    const char *member; /* NULL: The value says whether it runs. */
+    const char *help;
+    struct buf text;
+};
+
+enum { LINK_GAUGES = 4, GAUGES = 6 }; /* The others are those of the downstreams. */
+
+struct link_metrics {
+    struct kind federation, dynamic, fixed;
+    struct gauge gauges[GAUGES];
+};
+
+static void add_line(struct gauge *g, const json_t *item, struct slice labels, bool runs)
 {
-    json_t *link;
-    size_t i;
-    struct buf labels = {0};
-    if (json_array_size(links)) expose_head(e, metric, "gauge", help);
-    json_array_foreach(links, i, link)
-    {
-        if (member && !json_is_number(json_object_get(link, member))) continue; /* It is unknown at present. */
-        struct slice type = json_text(link, "type"), upstream = json_text(link, "upstream");
-        bool federation = upstream.size != 0;
-        buf_clear(&labels);
-        buf_put_u8(&labels, '{');
-        label_put(&labels, "kind", federation ? type : slice_str("shovel")); /* "exchange" or "queue" */
-        buf_put_u8(&labels, ',');
-        label_put(&labels, "vhost", json_text(link, "vhost"));
-        buf_put_u8(&labels, ',');
-        label_put(&labels, "name",
-                  json_text(link, !federation               ? "name"
-                                  : slice_is(type, "queue") ? "queue"
-                                                            : "exchange"));
-        buf_put_u8(&labels, ',');
-        label_put(&labels, "upstream", upstream);
-        if (json_text(link, "set_entry").size) { /* A set can have several links to one upstream. */
-            buf_put_u8(&labels, ',');
-            label_put(&labels, "set_entry", json_text(link, "set_entry"));
-        }
-        buf_put_u8(&labels, '}');
-        expose_value(e, metric, buf_slice(&labels),
-                     member ? json_number_value(json_object_get(link, member)) : is_running(link));
-    }
-    buf_close(&labels);
+    struct exposition e = {&g->text, "warren_"};
+    const json_t *value = g->member ? json_object_get(item, g->member) : NULL;
+    if (!g->text.size) expose_head(&e, g->metric, "gauge", g->help);
+    if (g->member && !json_is_number(value)) return; /* It is unknown at present. */
+    expose_value(&e, g->metric, labels, value ? json_number_value(value) : runs);
 }
 
-/* One figure of each downstream whose messages wait in a queue that this node leads. */
-static void expose_downstreams(struct exposition *e, json_t *downstreams, const char *metric, const char *member,
-                               const char *help)
+static void add_label(struct buf *labels, const char *name, struct slice value)
 {
-    json_t *one;
-    size_t i;
-    struct buf labels = {0};
-    if (json_array_size(downstreams)) expose_head(e, metric, "gauge", help);
-    json_array_foreach(downstreams, i, one)
-    {
-        const json_t *value = json_object_get(one, member);
-        buf_clear(&labels);
-        buf_put_u8(&labels, '{');
-        label_put(&labels, "vhost", json_text(one, "vhost"));
-        buf_put_u8(&labels, ',');
-        label_put(&labels, "exchange", json_text(one, "exchange"));
-        buf_put_u8(&labels, ',');
-        label_put(&labels, "downstream", json_text(one, "downstream"));
+    buf_put_u8(labels, labels->size ? ',' : '{');
+    label_put(labels, name, value);
+}
+
+static void add_links(void *self, json_t *batch)
+{
+    struct link_metrics *m = self;
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        const json_t *link = json_array_get(batch, i);
+        struct slice type = json_text(link, "type"), upstream = json_text(link, "upstream");
+        const char *federated = slice_is(type, "queue") ? "queue" : "exchange";
+        struct buf labels = {0};
+        if (json_object_get(link, "upstream")) count(&m->federation, link, "status");
+        else count(slice_is(type, "static") ? &m->fixed : &m->dynamic, link, "state");
+        add_label(&labels, "kind", upstream.size ? type : slice_str("shovel"));
+        add_label(&labels, "vhost", json_text(link, "vhost"));
+        add_label(&labels, "name", json_text(link, upstream.size ? federated : "name"));
+        add_label(&labels, "upstream", upstream);
+        /* A set can have several links to one upstream. */
+        if (json_text(link, "set_entry").size) add_label(&labels, "set_entry", json_text(link, "set_entry"));
         buf_put_u8(&labels, '}');
-        expose_value(e, metric, buf_slice(&labels),
-                     json_is_number(value) ? json_number_value(value) : slice_is(json_text(one, member), "running"));
+        for (unsigned g = 0; g < LINK_GAUGES; g++) add_line(&m->gauges[g], link, buf_slice(&labels), is_running(link));
+        buf_close(&labels);
     }
-    buf_close(&labels);
+    json_decref(batch);
+}
+
+static void add_downstreams(void *self, json_t *batch)
+{
+    struct link_metrics *m = self;
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        const json_t *one = json_array_get(batch, i);
+        struct buf labels = {0};
+        add_label(&labels, "vhost", json_text(one, "vhost"));
+        add_label(&labels, "exchange", json_text(one, "exchange"));
+        add_label(&labels, "downstream", json_text(one, "downstream"));
+        buf_put_u8(&labels, '}');
+        for (unsigned g = LINK_GAUGES; g < GAUGES; g++)
+            add_line(&m->gauges[g], one, buf_slice(&labels), slice_is(json_text(one, "status"), "running"));
+        buf_close(&labels);
+    }
+    json_decref(batch);
 }
 
 bool scrape_links(struct scrape *s, struct exposition *e)
 {
-    struct kind federation = {"federation_links", "Federation links that this node runs"};
-    struct kind dynamic = {"shovel_dynamic", "Dynamic shovels that this node runs"};
-    struct kind fixed = {"shovel_static", "Static shovels that this node runs"};
-    json_t *links = links_here(s->http), *link;
-    size_t i;
-    json_array_foreach(links, i, link)
-    {
-        if (json_object_get(link, "upstream")) count(&federation, link, "status");
-        else count(slice_is(json_text(link, "type"), "static") ? &fixed : &dynamic, link, "state");
+    struct link_metrics m = {
+        {"federation_links", "Federation links that this node runs"},
+        {"shovel_dynamic", "Dynamic shovels that this node runs"},
+        {"shovel_static", "Static shovels that this node runs"},
+        {{"link_up", NULL, "1 while a shovel or federation link is running, otherwise 0"},
+         {"link_lag_seconds", "lag_seconds",
+          "Seconds that messages take to cross a shovel or federation link, or have already waited at its source"},
+         {"link_lag_messages", "lag_messages",
+          "Messages waiting at the source of a shovel or federation link, or in transit"},
+         {"link_undeliverable_messages", "undeliverable",
+          "Messages that remain at the source of a shovel or federation link because the destination rejects them"},
+         {"downstream_up", NULL,
+          "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0"},
+         {"downstream_messages", "messages",
+          "Messages queued in this cluster for a downstream cluster's federation link"}}};
+    links_here(s->http, (struct sink){add_links, &m});
+    downstreams_here(s->http, (struct sink){add_downstreams, &m});
+    for (unsigned g = 0; g < GAUGES; g++) {
+        buf_put_slice(e->out, buf_slice(&m.gauges[g].text));
+        buf_close(&m.gauges[g].text);
     }
-    struct exposition own = {e->out, "warren_"};
-    expose_each(&own, links, "link_up", NULL, "1 while a shovel or federation link is running, otherwise 0");
-    expose_each(
-        &own, links, "link_lag_seconds", "lag_seconds",
-        "Seconds that messages take to cross a shovel or federation link, or have already waited at its source");
-    expose_each(&own, links, "link_lag_messages", "lag_messages",
-                "Messages waiting at the source of a shovel or federation link, or in transit");
-    expose_each(
-        &own, links, "link_undeliverable_messages", "undeliverable",
-        "Messages that remain at the source of a shovel or federation link because the destination rejects them");
-    json_decref(links);
-    links = downstreams_here(s->http);
-    expose_downstreams(&own, links, "downstream_up", "status",
-                       "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0");
-    expose_downstreams(&own, links, "downstream_messages", "messages",
-                       "Messages queued in this cluster for a downstream cluster's federation link");
-    json_decref(links);
-    expose_kind(e, &federation);
-    expose_kind(e, &dynamic);
-    expose_kind(e, &fixed);
+    expose_kind(e, &m.federation);
+    expose_kind(e, &m.dynamic);
+    expose_kind(e, &m.fixed);
     return false;
 }

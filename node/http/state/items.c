@@ -53,12 +53,20 @@ static void list_slice(struct shard *s, void *arg)
     w->more = item != NULL;
 }
 
+void items_each_stored(struct http *h, enum registry_kind kind, struct slice vhost, struct sink sink)
+{
+    for (struct walk w = {.kind = kind, .vhost = vhost, .more = true}; w.more;) {
+        w.array = json_array();
+        shard_call_any(node_shard(h->params.node, 0), list_slice, &w);
+        sink.add(sink.self, w.array);
+    }
+}
+
 json_t *items_list(struct http *h, enum registry_kind kind, struct slice vhost)
 {
-    struct walk w = {.kind = kind, .vhost = vhost, .array = json_array()};
-    do shard_call_any(node_shard(h->params.node, 0), list_slice, &w);
-    while (w.more);
-    return w.array;
+    json_t *all = json_array();
+    items_each_stored(h, kind, vhost, sink_of_array(all));
+    return all;
 }
 
 static void look_up(struct shard *s, void *arg)

@@ -56,5 +56,7 @@ void items_answer(struct request *r, struct item_name wanted, json_t *(*prepare)
 
 /* "a,b" or ["a","b"] as a list; new. */
 json_t *words_of(const json_t *value);
+/* Passes what items_list() would return to `sink`. */
+void items_each_stored(struct http *h, enum registry_kind kind, struct slice vhost, struct sink sink);
 
 #endif

@@ -7,6 +7,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "node/http/request/budget.h"
+#include "node/http/request/list_text.h"
 #include "node/http/request/request.h"
 #include "node/http/request/rows.h"
 #include "node/http/state/shards.h"
@@ -143,25 +144,6 @@ json_t *peers_list_view(struct request *r, json_t *own, const char *question)
     return joined(own, peers_ask_view(r, question));
 }
 
-/* Parses a compact array of objects, a few at a time. */
-static void parse_list(struct slice text, struct sink sink)
-{
-    json_t *batch = json_array();
-    for (size_t at = 0; at < text.size && text.data[at] == (at ? ',' : '[');) {
-        json_error_t end;
-        at++;
-        json_t *item =
-            json_loadb((const char *)text.data + at, text.size - at, JSON_ALLOW_NUL | JSON_DISABLE_EOF_CHECK, &end);
-        if (!item) break;
-        at += (size_t)end.position;
-        json_array_append_new(batch, item);
-        if (json_array_size(batch) < HTTP_SLICE / 4) continue;
-        sink.add(sink.self, batch);
-        batch = json_array();
-    }
-    sink.add(sink.self, batch);
-}
-
 /* Returns false, and drops the answers, if they are large and the request has no permit for them. */
 static bool try_each(struct request *r, const char *question, struct sink sink)
 {
@@ -170,7 +152,7 @@ static bool try_each(struct request *r, const char *question, struct sink sink)
     for (unsigned i = 0; i < NODE_IDS; i++) bytes += asking->nodes[i].bytes.size;
     bool fits = bytes <= HTTP_SMALL_BYTES_MAX || http_budget_try_acquire(r);
     for (unsigned i = 0; i < NODE_IDS; i++) {
-        if (fits && asking->nodes[i].done) parse_list(buf_slice(&asking->nodes[i].bytes), sink);
+        if (fits && asking->nodes[i].done) sink_add_text(buf_slice(&asking->nodes[i].bytes), sink);
         buf_close(&asking->nodes[i].bytes);
     }
     mem_free(asking);

@@ -213,19 +213,21 @@ static void delete_done(struct runner *r)
 
 static void publish_status(struct runner *r)
 {
-    json_t *all = json_array();
+    struct buf all = {0};
+    buf_put_u8(&all, '[');
     for (size_t i = 0; i < r->worker_count; i++) {
         json_t *one = worker_status(r->workers[i]);
         json_object_set_new(one, "node", json_string(r->settings->name));
-        json_array_append_new(all, one);
+        char *text = json_dumps(one, JSON_COMPACT);
+        if (text) buf_printf(&all, "%s%s", all.size > 1 ? "," : "", text);
+        free(text);
+        json_decref(one);
     }
-    char *text = json_dumps(all, JSON_COMPACT);
+    buf_put_u8(&all, ']');
     pthread_mutex_lock(&r->lock);
-    buf_clear(&r->status);
-    buf_put_slice(&r->status, slice_str(text));
+    buf_close(&r->status);
+    r->status = all;
     pthread_mutex_unlock(&r->lock);
-    free(text);
-    json_decref(all);
 }
 
 void runner_status_any(struct runner *r, struct buf *json)

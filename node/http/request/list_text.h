@@ -1,0 +1,11 @@
+/* Reads a long list from its JSON text, which takes a tenth of the memory of the parsed items. Thread: the request's. */
+#ifndef WARREN_NODE_HTTP_REQUEST_LIST_TEXT_H
+#define WARREN_NODE_HTTP_REQUEST_LIST_TEXT_H
+
+#include "base/slice.h"
+#include "node/http/request/sink.h"
+
+/* Parses a compact array of objects, and passes a few at a time to `sink`. It stops at the first error. */
+void sink_add_text(struct slice text, struct sink sink);
+
+#endif
