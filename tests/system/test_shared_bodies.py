@@ -1,7 +1,6 @@
 """Stuck subscribers share the bytes of a message, and do not delay a subscriber that reads."""
 
 import contextlib
-import pathlib
 import random
 
 import pytest
@@ -9,9 +8,11 @@ from kafka.protocol.fetch import FetchRequest
 
 import kafka_kit
 import kit
+import amqp
 import mqtt_kit
 import stomp_kit
 import stream_client
+from http_api import Api
 from test_kafka_sharing import amqp10_connection, read_stream, read_with_pika, serving
 from test_large_messages import peak_memory
 from test_read_budget import ask_without_reading, stomp_bodies
@@ -114,7 +115,7 @@ def test_small_messages_of_a_stream():
 
 
 def temporary_files(node):
-    return pathlib.Path(f"/proc/{node.process.pid()}/maps").read_text().count("/unread-")
+    return list((node.dir / "data").glob("unread-*.tmp"))
 
 
 def next_body(client):
@@ -143,6 +144,38 @@ def test_different_messages(source):
         kit.wait_for("a temporary file", lambda: temporary_files(node))
         assert sorted(next_body(worker) for worker in workers) == bodies
         kit.wait_for("the files are deleted", lambda: not temporary_files(node))
+
+
+def leave_in_files(node, client, stack):
+    """Returns the bodies and their stuck workers. The last gets its message only when another has left the memory."""
+    bodies = [bytes([number]) + BODY for number in range(7)]
+    kit.declare(client, "jobs")
+    kit.publish(client, "jobs", bodies, window=1)
+    Api(node).put("/this-node/limits", {"vm_memory_high_watermark": {"absolute": MIB}}, expect=204)
+    workers = [stuck_amqp(node, stack, "jobs", 1) for _ in bodies]
+    kit.wait_for("a message for each worker", lambda: not ready(client, "jobs"))
+    kit.wait_for("a temporary file", lambda: kit.metric(node, "warren_unread_files_bytes") > len(BODY))
+    return bodies, workers
+
+
+@pytest.mark.extended
+def test_damaged_file():
+    """A truncated file ends only its own connection, and its message is requeued. A start deletes old files."""
+    with kit.cluster(nodes=1, settings={**SETTINGS, "heartbeat": 0}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as client, contextlib.ExitStack() as stack:
+            bodies, workers = leave_in_files(node, client, stack)
+            min(temporary_files(node)).write_bytes(b"")
+            received = []
+            for worker in workers:
+                with contextlib.suppress(amqp.Closed, ConnectionError):
+                    received.append(next_body(worker))
+            assert sorted([*received, next_body(stuck_amqp(node, stack, "jobs", 1))]) == bodies
+            kit.wait_for("the log line", lambda: "node spill_unreadable" in kit.read_log(node))
+        kit.kill(node)
+        (node.dir / "data/unread-3-1.tmp").touch()
+        kit.start(cluster, node)
+        assert not temporary_files(node)
 
 
 def test_several_raft_groups():

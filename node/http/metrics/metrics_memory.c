@@ -2,6 +2,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/stats/memory_survey.h"
+#include "node/queue/port/unread_files.h"
 #include "node/runtime/shard/client_memory.h"
 
 /* `vhost` may be NULL. */
@@ -23,7 +24,7 @@ static void put(struct exposition *e, const char *name, const json_t *vhost, con
 bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
 {
     struct exposition own = {e->out, "warren_"};
-    const struct client_budgets *budgets = node_client_budgets(s->http->params.node);
+    struct client_budgets *budgets = node_client_budgets(s->http->params.node);
     const struct object_totals *totals = client_budgets_totals(budgets);
     expose(&own, "memory_objects_bytes", "gauge",
            "Estimated memory of connections, channels, consumers, queues, exchanges and bindings",
@@ -32,6 +33,9 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
            "Memory of such objects at which refusals begin, or 0 without a limit", object_budget_bytes(totals));
     expose(&own, "memory_publishers_waiting", "gauge", "Connections that wait for memory to send a large message",
            client_budgets_waiting(budgets));
+    expose(&own, "unread_files_bytes", "gauge",
+           "Disk space of the temporary files with messages that clients have not read",
+           atomic_load(&client_budgets_unread(budgets)->bytes));
     expose_head(&own, "memory_refusals_total", "counter", "Objects that were refused for lack of memory, by kind");
     for (unsigned kind = 0; kind < OBJECT_KINDS; kind++)
         put(&own, "memory_refusals_total", NULL, "kind", slice_str(object_kind_name(kind)),

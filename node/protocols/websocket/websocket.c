@@ -136,7 +136,8 @@ void websocket_wrap_start(const struct websocket *w, struct buf *output, size_t 
     buf_reserve(output, HEADER_MIN + extended);
     output->size += HEADER_MIN + extended;
     uint8_t *frame = output->data + start;
-    bool text = w->settings->text && utf8_is_valid(slice_of(frame, present)) && utf8_is_valid(body);
+    bool is_known = body.data || !body.size; /* A body in a file has only its size. */
+    bool text = w->settings->text && is_known && utf8_is_valid(slice_of(frame, present)) && utf8_is_valid(body);
     memmove(frame + HEADER_MIN + extended, frame, present);
     frame[0] = FINAL_FRAGMENT | (text ? WSLAY_TEXT_FRAME : WSLAY_BINARY_FRAME);
     if (!extended) {

@@ -18,13 +18,21 @@ enum {
 
 struct pooled_body {
     struct output_pool *pool;
-    struct blob *blob; /* NULL: The bytes are a mapped file. */
+    struct blob *blob; /* NULL: The bytes are in `file`, and only their size is valid. */
     struct slice bytes;
     uint64_t key; /* 0: It is not in the map. */
     size_t holds;
     enum output_source source;
     uint64_t tick; /* of its creation */
     struct list link;
+    struct list users;
+    struct output_file *file;
+};
+
+/* Holds are passed by value, so each has this fixed part. */
+struct body_user {
+    struct list link;
+    struct output_account *account;
 };
 
 struct output_pool *output_pool_create(void)
@@ -43,19 +51,10 @@ void output_pool_destroy(struct output_pool *pool)
     mem_free(pool);
 }
 
-static void evict(const struct pooled_body *body)
-{
-    if (!body->blob) body->pool->spill->evict(body->bytes);
-}
-
-/* Reading a whole file from the disk would stop the shard for too long. */
 static bool matches(const struct pooled_body *body, enum output_source source, struct slice bytes)
 {
     if (body->source != source || body->bytes.size != bytes.size) return false;
-    if (body->bytes.data == bytes.data) return true;
-    bool is_equal = (body->blob || body->pool->spill->is_cached(body->bytes)) && slice_equal(body->bytes, bytes);
-    evict(body);
-    return is_equal;
+    return body->bytes.data == bytes.data || slice_equal(body->bytes, bytes);
 }
 
 /* Most bodies differ at their ends, so only the others are hashed as a whole. Sets `key` to a free one, or to 0. */
@@ -73,64 +72,81 @@ static struct pooled_body *find(struct output_pool *pool, enum output_source sou
     return NULL;
 }
 
-static bool is_worth_keeping(const struct blob *blob, struct slice bytes)
+static bool lies_in(struct slice part, struct slice whole)
 {
-    return blob && blob->size >= bytes.size && blob->size - bytes.size <= bytes.size / WASTE_PART &&
-           (uintptr_t)bytes.data - (uintptr_t)blob->data <= blob->size - bytes.size;
+    return whole.size >= part.size && (uintptr_t)part.data - (uintptr_t)whole.data <= whole.size - part.size;
+}
+
+static struct pooled_body *find_or_add(struct output_pool *pool, enum output_source source, struct slice bytes,
+                                       struct blob *blob)
+{
+    uint64_t key = 0;
+    struct pooled_body *body = pool ? find(pool, source, bytes, &key) : NULL;
+    if (body) return body;
+    if (blob && lies_in(bytes, slice_of(blob->data, blob->size)) &&
+        blob->size - bytes.size <= bytes.size / WASTE_PART) {
+        blob_ref(blob);
+    } else {
+        blob = blob_copy(bytes.data, bytes.size);
+        bytes.data = blob->data;
+    }
+    body = mem_alloc(sizeof *body);
+    *body = (struct pooled_body){pool, blob, bytes, key, .source = source};
+    list_init(&body->users);
+    if (!pool) return body;
+    pool->references++;
+    pool->bytes[source] += blob->size;
+    body->tick = pool->resident[source].tick;
+    list_append(&pool->resident[source].bodies, &body->link);
+    if (key) map_u64_set(&pool->by_hash, key, body);
+    return body;
+}
+
+static struct output_hold add_hold(struct pooled_body *body, struct output_account *account, size_t offset, size_t size)
+{
+    struct body_user *user = mem_alloc(sizeof *user);
+    user->account = account;
+    list_append(&body->users, &user->link);
+    body->holds++;
+    account->file_holds += body->file != NULL;
+    return (struct output_hold){body, user, offset, size, false};
 }
 
 struct output_hold output_hold_create(struct output_account *account, enum output_source source, struct slice bytes,
                                       struct blob *blob)
 {
-    struct output_pool *pool = account->pool;
-    uint64_t key = 0;
+    const struct output_view *view = account->view && lies_in(bytes, account->view->bytes) ? account->view : NULL;
     CHECK(bytes.size);
-    struct pooled_body *body = pool ? find(pool, source, bytes, &key) : NULL;
-    if (!body) {
-        if (is_worth_keeping(blob, bytes)) {
-            blob_ref(blob);
-        } else {
-            blob = blob_copy(bytes.data, bytes.size);
-            bytes.data = blob->data;
-        }
-        body = mem_alloc(sizeof *body);
-        *body = (struct pooled_body){pool, blob, bytes, key, .source = source};
-        if (pool) {
-            pool->references++;
-            pool->bytes[source] += blob->size;
-            body->tick = pool->resident[source].tick;
-            list_append(&pool->resident[source].bodies, &body->link);
-            if (key) map_u64_set(&pool->by_hash, key, body);
-        }
-    }
-    body->holds++;
-    if (source != OUTPUT_QUEUE) {
-        if (!account->bytes[source]) account->progress_ms = 0;
+    struct pooled_body *body = view ? view->body : find_or_add(account->pool, source, bytes, blob);
+    if (body->source != OUTPUT_QUEUE) {
+        if (!account->bytes[body->source]) account->progress_ms = 0;
         account->read_bytes += bytes.size;
     }
-    account->bytes[source] += bytes.size;
-    if (pool) pool->held_bytes += bytes.size;
-    return (struct output_hold){body, account, 0, bytes.size, false};
+    account->bytes[body->source] += bytes.size;
+    if (account->pool) account->pool->held_bytes += bytes.size;
+    return add_hold(body, account, view ? view->offset + (size_t)(bytes.data - view->bytes.data) : 0, bytes.size);
 }
 
 struct output_hold output_hold_split(struct output_hold *hold, size_t size)
 {
     CHECK(size <= hold->size);
-    struct output_hold first = {hold->body, hold->account, hold->offset, size, false};
+    struct output_hold first = add_hold(hold->body, hold->user->account, hold->offset, size);
     hold->offset += size;
     hold->size -= size;
-    hold->body->holds++;
     return first;
 }
 
+/* A body in a file is not found any more, because the shard would have to read it for the comparison. */
 static void free_blob(struct pooled_body *body)
 {
     if (body->pool) {
         body->pool->bytes[body->source] -= body->blob->size;
         list_remove(&body->link);
+        if (body->key) map_u64_remove(&body->pool->by_hash, body->key);
     }
     blob_unref(body->blob);
     body->blob = NULL;
+    body->bytes.data = NULL;
 }
 
 static void release_body(struct pooled_body *body)
@@ -139,11 +155,8 @@ static void release_body(struct pooled_body *body)
     if (--body->holds) return;
     CHECK(body->blob || pool);
     if (body->blob) free_blob(body);
-    else pool->spill->remove(pool->spill, body->bytes);
-    if (pool) {
-        if (body->key) map_u64_remove(&pool->by_hash, body->key);
-        output_pool_destroy(pool);
-    }
+    else pool->spill->release(body->file);
+    if (pool) output_pool_destroy(pool);
     mem_free(body);
 }
 
@@ -152,25 +165,49 @@ void output_hold_release(struct output_hold *hold)
     struct pooled_body *body = hold->body;
     if (!body) return;
     struct output_pool *pool = body->pool;
-    CHECK(hold->account->bytes[body->source] >= hold->size);
-    hold->account->bytes[body->source] -= hold->size;
+    struct output_account *account = hold->user->account;
+    CHECK(account->bytes[body->source] >= hold->size);
+    account->bytes[body->source] -= hold->size;
+    account->file_holds -= body->file != NULL;
+    list_remove(&hold->user->link);
+    mem_free(hold->user);
     if (pool) {
         pool->senders -= hold->is_sending;
         pool->held_bytes -= hold->size;
-        evict(body);
     }
     *hold = (struct output_hold){0};
     release_body(body);
 }
 
-struct slice output_hold_bytes(const struct output_hold *hold)
+bool output_view_open(struct output_view *view, const struct output_hold *hold, size_t offset, size_t size)
 {
-    return hold->body ? slice_of(hold->body->bytes.data + hold->offset, hold->size) : slice_str("");
+    struct pooled_body *body = hold->body;
+    CHECK(offset + size <= hold->size);
+    offset += hold->offset;
+    if (!size || body->blob) {
+        *view = (struct output_view){size ? slice_of(body->bytes.data + offset, size) : slice_str("")};
+        return true;
+    }
+    struct output_account *account = hold->user->account;
+    uint8_t *buffer = NULL;
+    const uint8_t *data = account->has_lost_body ? NULL : body->pool->spill->read(body->file, offset, size, &buffer);
+    if (!data) {
+        mem_free(buffer);
+        account->has_lost_body = true;
+        return false;
+    }
+    *view = (struct output_view){slice_of(data, size), account, body, offset, buffer};
+    account->view = view;
+    body->holds++;
+    return true;
 }
 
-void output_hold_evict(const struct output_hold *hold)
+void output_view_close(struct output_view *view)
 {
-    if (hold->body) evict(hold->body);
+    if (!view->body) return;
+    view->account->view = NULL;
+    mem_free(view->buffer);
+    release_body(view->body);
 }
 
 struct blob *output_hold_blob(const struct output_hold *hold)
@@ -196,13 +233,17 @@ static void write_next(struct output_pool *pool, unsigned first_source)
 {
     for (unsigned i = 0; i < OUTPUT_SOURCES && pool->spill && !pool->writing; i++) {
         unsigned source = (first_source + i) % OUTPUT_SOURCES;
-        const struct resident_bodies *r = &pool->resident[source];
+        struct resident_bodies *r = &pool->resident[source];
         if (pool->bytes[source] <= r->keep_bytes || r->tick < r->retry_tick) continue;
         struct pooled_body *oldest = LIST_ITEM(r->bodies.next, struct pooled_body, link);
         if (r->tick <= oldest->tick + 1) continue;
-        oldest->holds++;
-        pool->writing = oldest;
-        pool->spill->write(pool->spill, pool, oldest->bytes);
+        if (pool->spill->write(pool->spill, pool, oldest->bytes, oldest->key | 1)) {
+            oldest->holds++;
+            pool->writing = oldest;
+        } else {
+            pool->has_spill_failed = true;
+            r->retry_tick = r->tick + RETRY_TICKS;
+        }
     }
 }
 
@@ -213,15 +254,16 @@ void output_pool_spill(struct output_pool *pool, enum output_source source, uint
     write_next(pool, source);
 }
 
-void output_pool_spilled(struct output_pool *pool, const uint8_t *mapped)
+void output_pool_spilled(struct output_pool *pool, struct output_file *file)
 {
     struct pooled_body *body = pool->writing;
     struct resident_bodies *r = &pool->resident[body->source];
     pool->writing = NULL;
-    pool->has_spill_failed = !mapped;
-    if (mapped) {
+    pool->has_spill_failed = !file;
+    if (file) {
         free_blob(body);
-        body->bytes.data = mapped;
+        body->file = file;
+        LIST_FOR(&body->users, link) LIST_ITEM(link, struct body_user, link)->account->file_holds++;
         r->calm_tick = r->tick + CALM_TICKS;
         write_next(pool, body->source + 1);
     } else {

@@ -1,7 +1,7 @@
 /* The large bodies that a shard's clients have not read yet. Equal bodies are stored and counted once, whichever queue,
  * replica or conversion they come from. The budgets in node/queue/port decide whether there is room for another one.
  *
- * Thread: the shard's. Nothing here can fail. */
+ * Thread: the shard's. Only output_view_open() can fail. */
 #ifndef WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
 #define WARREN_NODE_QUEUE_CLIENT_OUTPUT_POOL_H
 
@@ -38,14 +38,27 @@ struct output_account {
     uint64_t read_bytes;               /* of all holds that it has ever had, except those from queues */
     uint64_t acked_bytes, progress_ms; /* as of the last progress that the read budget has seen */
     size_t high_water;                 /* Lowers the configured mark, unless it is 0. */
+    const struct output_view *view;    /* of a file, while it is open */
+    uint32_t file_holds;               /* its holds on bodies in files */
+    bool has_lost_body;                /* A file was unreadable, so the connection has to end. */
 };
 
 /* One session's reference to some bytes of a body. A zeroed one holds nothing. */
 struct output_hold {
     struct pooled_body *body;
-    struct output_account *account;
+    struct body_user *user;
     size_t offset, size;
     bool is_sending;
+};
+
+/* Some bytes of a hold, in memory. */
+struct output_view {
+    struct slice bytes;
+    /* The rest is private, and only set for a body in a file. */
+    struct output_account *account;
+    struct pooled_body *body;
+    size_t offset;
+    uint8_t *buffer;
 };
 
 struct output_pool *output_pool_create(void);
@@ -59,10 +72,11 @@ struct output_hold output_hold_create(struct output_account *account, enum outpu
 struct output_hold output_hold_split(struct output_hold *hold, size_t size);
 /* Releases and zeroes a hold. It may be repeated. */
 void output_hold_release(struct output_hold *hold);
-/* Returns the bytes, of which a zeroed hold has none. Do not keep them or their blob: a body can move between two turns. */
-struct slice output_hold_bytes(const struct output_hold *hold);
-/* Call it after reading some of them. If the body is in a file, they leave the memory again. */
-void output_hold_evict(const struct output_hold *hold);
+/* Provides `size` bytes of a hold from `offset` on, which may wait for the disk. A new hold on these bytes shares their
+ * body. Returns false, and sets the account's `has_lost_body`, if they are unreadable. */
+bool output_view_open(struct output_view *view, const struct output_hold *hold, size_t offset, size_t size);
+/* Closes an open view. Do so at once, because a body can move between two turns. */
+void output_view_close(struct output_view *view);
 /* Returns the blob with the bytes, or NULL for a zeroed hold and for a body in a file. */
 struct blob *output_hold_blob(const struct output_hold *hold);
 /* Returns how many bytes to copy for the socket at a time. The more connections are sending, the fewer they are. */

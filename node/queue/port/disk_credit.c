@@ -11,8 +11,9 @@ enum {
     SMALL_RENEW_MS = 300,  /* On a short disk, busy shards need what idle ones hold. */
     SILENCE_MS = 1000,     /* A node that hangs must not stop the others' publishers. */
     LOAN_WANTED_MS = 3000, /* A lane with a large message tries again only after a pause. */
-    YIELD_EVERY = 8,       /* Otherwise two large messages could each hold the space that the other lacks. */
-    OVERDRAFT_PART = 4,    /* of the space above the floor, which all shards are offered at once */
+    LOCAL_WANTED_MS = 3000,
+    YIELD_EVERY = 8,    /* Otherwise two large messages could each hold the space that the other lacks. */
+    OVERDRAFT_PART = 4, /* of the space above the floor, which all shards are offered at once */
     CHUNK_COST_MIN = 16 << 10,
     CHUNK_COST_MAX = 4 << 20,
 };
@@ -36,6 +37,11 @@ struct disk_credit {
     uint64_t limit, renew_at;  /* the lowest of all grants that bind */
     uint64_t version;
     uint64_t wanted_loan, wanted_loan_ms; /* the smallest overdraft that was refused since the last one fitted, or 0 */
+    struct {
+        uint64_t unsettled;
+        uint64_t unreported;        /* charged since the last request */
+        uint64_t wanted, wanted_ms; /* the last charge, if it was refused */
+    } local;                        /* These lower the grant of the shard's own node instead of raising `charged`. */
     uint8_t shortest_node;
     bool has_alarm;
     struct grant grants[BROKER_NODES_MAX];
@@ -186,11 +192,17 @@ static void request(struct broker *b, uint8_t node)
     g->is_awaited = true;
     g->asked_ms = b->now_ms;
     g->asked_for = demand(c);
+    uint64_t unsettled = c->charged - c->settled, wanted = c->wanted;
+    if (node == b->params.node) {
+        unsettled += c->local.unsettled;
+        c->local.unreported = 0;
+        if (!wanted && b->now_ms < c->local.wanted_ms + LOCAL_WANTED_MS) wanted = c->local.wanted;
+    }
     buf_put_u8(&fields, b->params.node);
     buf_put_le16(&fields, b->params.shard);
     buf_put_varint(&fields, c->charged);
-    buf_put_varint(&fields, c->charged - c->settled);
-    buf_put_varint(&fields, g->requests % YIELD_EVERY ? c->wanted : 0);
+    buf_put_varint(&fields, unsettled);
+    buf_put_varint(&fields, g->requests % YIELD_EVERY ? wanted : 0);
     buf_put_varint(&fields, g->requests % YIELD_EVERY ? c->wanted_loan : 0);
     send_fields(b, MAIL_DISK_REQUEST, node, 0, &fields);
 }
@@ -215,20 +227,47 @@ static void take_request(struct broker *b, uint8_t node, struct reader *r)
     send_fields(b, MAIL_DISK_GRANT, node, asked.shard, &fields);
 }
 
-static void take_grant(struct ports *ports, uint8_t node, struct reader *r)
+static void take_grant(struct broker *b, uint8_t node, struct reader *r)
 {
-    struct disk_credit *c = ports->disk_credit;
+    struct disk_credit *c = b->ports->disk_credit;
     struct grant *g = &c->grants[node];
     uint64_t limit = reader_varint(r), loan_limit = reader_varint(r);
     uint64_t overdraft = reader_varint(r), spare = reader_varint(r), lendable = reader_varint(r);
     if (r->failed) return;
+    if (node == b->params.node) limit = less(limit, c->local.unreported);
     g->limit = limit;
     g->loan_limit = loan_limit;
     g->offer = (struct disk_offer){limit, overdraft, spare, lendable};
     g->bytes = limit > c->charged ? limit - c->charged : 0;
     g->is_awaited = false;
     g->binds = g->has_replied = true;
-    combine_grants(ports);
+    combine_grants(b->ports);
+}
+
+bool disk_credit_charge_local(struct broker *b, uint64_t bytes)
+{
+    struct disk_credit *c = b->ports->disk_credit;
+    struct grant *g = &c->grants[b->params.node];
+    if (!b->io->disk_offer) return true;
+    bool fits = c->charged + bytes <= g->limit;
+    c->local.wanted = fits ? 0 : bytes;
+    c->local.wanted_ms = b->now_ms;
+    if (fits) {
+        c->local.unsettled += bytes;
+        c->local.unreported += bytes;
+        g->limit -= bytes;
+        g->bytes = less(g->bytes, bytes);
+        combine_grants(b->ports);
+    }
+    if (!g->is_awaited) request(b, b->params.node);
+    return fits;
+}
+
+void disk_credit_settle_local(struct broker *b, uint64_t bytes)
+{
+    if (!b->io->disk_offer) return;
+    CHECK(bytes <= b->ports->disk_credit->local.unsettled);
+    b->ports->disk_credit->local.unsettled -= bytes;
 }
 
 void disk_credit_mail(struct broker *b, struct mail *m)
@@ -241,7 +280,7 @@ void disk_credit_mail(struct broker *b, struct mail *m)
     uint8_t node = reader_u8(&r);
     if (node && node < BROKER_NODES_MAX && m->disk.to_shard == b->params.shard && b->io->disk_offer) {
         if (m->type == MAIL_DISK_REQUEST) take_request(b, node, &r);
-        else take_grant(b->ports, node, &r);
+        else take_grant(b, node, &r);
     }
     mail_destroy(m);
 }

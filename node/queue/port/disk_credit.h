@@ -19,6 +19,9 @@ void disk_credit_close(struct broker *b);
 /* Charges `bytes` and returns true, or returns false and asks the nodes for them. */
 bool disk_credit_charge(struct broker *b, uint64_t bytes);
 void disk_credit_settle(struct broker *b, uint64_t bytes);
+/* The same for a file on this node's disk only. */
+bool disk_credit_charge_local(struct broker *b, uint64_t bytes);
+void disk_credit_settle_local(struct broker *b, uint64_t bytes);
 /* Returns whether this node's disk is within about a GiB of its limit. */
 bool disk_credit_is_short(const struct broker *b);
 /* Returns whether the node has stopped replying, so that charges leave it out. */

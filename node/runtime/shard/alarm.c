@@ -10,6 +10,7 @@
 #include "node/runtime/engine/disk_room.h"
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "node/runtime/shard/spill_files.h"
 #include "node/sites/standby/standby.h"
 #include "replication/sys/fs.h"
 #include "router/members.h"
@@ -81,6 +82,7 @@ static bool disk_is_low(struct shard *s, bool was_low)
     room_look(s, &room);
     if (!node_limit_any(s->node, NODE_LIMIT_DISK_WATCHED)) room.limit = 0;
     struct disk_room_answer answer = disk_room_judge(&room);
+    spill_files_note_disk(s, &room);
     bound_unanswered(s, s->settings->witness ? 0 : answer.unanswered_bytes);
     node_set_limit(s->node, NODE_LIMIT_DISK_NEAR, answer.near);
     atomic_store_explicit(&s->spare_bytes, answer.spare_bytes, memory_order_relaxed);

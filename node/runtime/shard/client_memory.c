@@ -6,6 +6,7 @@
 #include "node/queue/port/port_trim.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/uncommitted.h"
+#include "node/queue/port/unread_files.h"
 #include "node/runtime/shard/input_pool.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/log/log.h"
@@ -35,6 +36,7 @@ struct reservation {
 
 struct client_budgets {
     struct object_totals totals;
+    struct unread_totals unread;
     uint64_t configured_watermark;
     struct input_pool pools[POOLS];
     struct shard_clients {
@@ -105,6 +107,11 @@ void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark)
 const struct object_totals *client_budgets_totals(const struct client_budgets *b)
 {
     return &b->totals;
+}
+
+struct unread_totals *client_budgets_unread(struct client_budgets *b)
+{
+    return &b->unread;
 }
 
 unsigned client_budgets_waiting(const struct client_budgets *b)

@@ -3,6 +3,7 @@
 #include "node/runtime/shard/outside.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "node/runtime/shard/site.h"
+#include "node/runtime/shard/spill_files.h"
 
 #include <sys/random.h>
 #include <time.h>
@@ -187,6 +188,7 @@ static void io_second(void *self)
     thrift_second(self);
     shed_second(self);
     client_memory_second(self);
+    spill_files_second(self);
 }
 
 static void io_sessions(void *self)

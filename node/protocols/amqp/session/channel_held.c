@@ -48,9 +48,12 @@ void channel_held_show(struct channel *ch)
 {
     while (ch->state == CHANNEL_OPEN && !list_empty(&ch->held) && !is_full(ch)) {
         struct held_delivery *h = LIST_ITEM(ch->held.next, struct held_delivery, link);
+        struct output_view body;
+        if (!output_view_open(&body, &h->large_body, 0, h->large_body.size)) return;
         h->delivery.blob = output_hold_blob(&h->large_body);
-        if (h->large_body.body) h->delivery.content.body = output_hold_bytes(&h->large_body);
+        if (h->large_body.body) h->delivery.content.body = body.bytes;
         channel_deliver(ch, channel_consumer_by_id(ch, h->delivery.consumer), &h->delivery);
+        output_view_close(&body);
         drop(h);
     }
 }

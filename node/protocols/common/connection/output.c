@@ -40,12 +40,13 @@ static void next_piece(struct conn *c)
             buf_put(&c->front, frames.data, size);
             large->frames.taken += size;
         } else {
-            struct slice body = output_hold_bytes(&large->hold);
-            body = slice_of(body.data + body.size - large->unsent_bytes, large->unsent_bytes);
-            if (!conn_protocol_of(c)->put_body) buf_put(&c->front, body.data, size);
-            else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, body, piece);
+            struct output_view body;
+            size_t offset = large->hold.size - large->unsent_bytes;
+            if (!output_view_open(&body, &large->hold, offset, u64_min(large->unsent_bytes, piece))) return;
+            if (!conn_protocol_of(c)->put_body) buf_put(&c->front, body.bytes.data, size);
+            else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, body.bytes, piece);
             large->unsent_bytes -= size;
-            output_hold_evict(&large->hold);
+            output_view_close(&body);
         }
         c->large_bytes -= size;
         if (!fifo_rest(&large->frames).size && !large->unsent_bytes) destroy_large(large);
@@ -58,13 +59,30 @@ static void free_if_large(struct buf *buffer)
     if (!buffer->size && buffer->capacity > MEM_MAPPED_FROM) buf_close(buffer);
 }
 
+static void discard_behind_front(struct conn *c)
+{
+    LIST_FOR_SAFE(&c->large, link) destroy_large(LIST_ITEM(link, struct large_output, link));
+    buf_close(&c->output);
+    c->large_bytes = 0;
+}
+
+/* The client gets no error, because it would take any further bytes for the rest of the body. */
+static struct buf *break_off(struct conn *c)
+{
+    conn_drop(c, "the temporary file of an unread message is unreadable");
+    discard_behind_front(c);
+    return &c->front;
+}
+
 struct buf *session_output(struct session *s)
 {
     struct conn *c = conn_of(s);
+    if (s->account.has_lost_body) return break_off(c);
     free_if_large(&c->front);
     free_if_large(&c->output);
     if (c->large_bytes) {
         if (!c->front.size) next_piece(c);
+        if (s->account.has_lost_body) return break_off(c);
     } else if (c->front.size) {
         buf_put_slice(&c->front, buf_slice(&c->output));
         buf_clear(&c->output);
@@ -141,7 +159,12 @@ void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body)
 
 void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer)
 {
-    if (c->websocket) websocket_wrap_start(c->websocket, &c->output, start, output_hold_bytes(&body), trailer.size);
+    if (c->websocket) { /* Only STOMP has text frames, and its holds are new. */
+        struct output_view view = {.bytes.size = body.size};
+        if (output_hold_blob(&body)) output_view_open(&view, &body, 0, body.size);
+        websocket_wrap_start(c->websocket, &c->output, start, view.bytes, trailer.size);
+        output_view_close(&view);
+    }
     conn_put_body(c, 0, body);
     buf_put_slice(&c->output, trailer);
     c->sent_frames++;
@@ -149,8 +172,6 @@ void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, 
 
 void conn_output_close(struct conn *c)
 {
-    LIST_FOR_SAFE(&c->large, link) destroy_large(LIST_ITEM(link, struct large_output, link));
+    discard_behind_front(c);
     buf_close(&c->front);
-    buf_close(&c->output);
-    c->large_bytes = 0;
 }

@@ -12,6 +12,7 @@ struct waiting_delivery {
     struct buf bytes;
     struct output_hold large_body;
     uint64_t since_ms; /* 0: it has arrived in this turn, whose time is not known yet. */
+    bool was_refused;  /* An attempt to send it has failed. */
 };
 
 /* What has to be done when a PUBLISH enters the output. */
@@ -203,22 +204,33 @@ static void note_arrivals(struct mqtt_session *s)
     }
 }
 
+/* Each attempt reads the whole body, so one that is in a file is not tried in every turn. */
+static bool is_worth_trying(struct mqtt_session *s, const struct waiting_delivery *w)
+{
+    if (!w->was_refused || !w->large_body.body || output_hold_blob(&w->large_body)) return true;
+    return mqtt_in_flight(s) < s->sending.window && !s->principal.waiting && !(s->copies && mqtt_copies_are_due(s));
+}
+
 static void dispatch_waiting(struct mqtt_session *s)
 {
     LIST_FOR_SAFE(&s->sending.waiting, link) {
         struct waiting_delivery *w = LIST_ITEM(link, struct waiting_delivery, link);
         struct session_delivery d = w->delivery;
         d.blob = output_hold_blob(&w->large_body);
-        if (w->large_body.body) d.content.body = output_hold_bytes(&w->large_body);
         uint64_t waited_ms = s->conn.now_ms > w->since_ms ? s->conn.now_ms - w->since_ms : 0;
         bool has_expired = d.expires && waited_ms > d.ready_left;
         if (d.expires) d.ready_left = has_expired ? 0 : d.ready_left - waited_ms;
-        if (!mqtt_may_send(s)) return;
+        if (!mqtt_may_send(s) || !is_worth_trying(s, w)) return;
+        struct output_view body;
+        if (!output_view_open(&body, &w->large_body, 0, w->large_body.size)) return;
+        if (w->large_body.body) d.content.body = body.bytes;
         enum dispatched result = dispatch(s, &d, has_expired);
         /* A later reply to this wait, or to that of a packet, leads to another turn. */
         if (result == NEEDS_PERMISSION && !s->ending_text && !s->principal.waiting && !access_wait(&s->principal))
             result = dispatch(s, &d, has_expired);
-        if (result != DISPATCHED) return;
+        output_view_close(&body);
+        w->was_refused = result != DISPATCHED;
+        if (w->was_refused) return;
         free_waiting(s, w);
     }
 }

@@ -9,6 +9,14 @@
 
 enum { SIZE = 4096, KINDS = 3 };
 
+static void assert_bytes(const struct output_hold *hold, const uint8_t *expected)
+{
+    struct output_view view;
+    assert_true(output_view_open(&view, hold, 0, hold->size));
+    assert_memory_equal(view.bytes.data, expected, hold->size);
+    output_view_close(&view);
+}
+
 static void bodies_that_differ_in_the_middle(void **state)
 {
     struct output_account account = {.pool = output_pool_create()};
@@ -18,7 +26,7 @@ static void bodies_that_differ_in_the_middle(void **state)
     for (int i = 0; i < 2 * KINDS; i++) {
         body[SIZE / 2] = (uint8_t)(i % KINDS);
         holds[i] = output_hold_create(&account, OUTPUT_QUEUE, slice_of(body, SIZE), NULL);
-        assert_memory_equal(output_hold_bytes(&holds[i]).data, body, SIZE);
+        assert_bytes(&holds[i], body);
     }
     assert_int_equal(account.pool->bytes[OUTPUT_QUEUE], KINDS * SIZE);
     for (int i = 0; i < 2 * KINDS; i++) output_hold_release(&holds[i]);
@@ -45,35 +53,31 @@ static void only_a_blob_of_about_the_same_size_is_kept(void **state)
     blob_unref(blob);
 }
 
-struct fake_files {
+struct output_file {
     struct output_spill spill;
-    uint8_t file[SIZE];
+    uint8_t bytes[SIZE];
     unsigned writes, removals;
+    bool is_damaged;
 };
 
-static void write_file(struct output_spill *spill, struct output_pool *pool, struct slice bytes)
+static bool write_file(struct output_spill *spill, struct output_pool *pool, struct slice bytes, uint64_t key)
 {
-    struct fake_files *files = (struct fake_files *)spill;
-    (void)pool;
-    memcpy(files->file, bytes.data, bytes.size);
-    files->writes++;
+    struct output_file *file = (struct output_file *)spill;
+    (void)pool, (void)key;
+    memcpy(file->bytes, bytes.data, bytes.size);
+    file->writes++;
+    return true;
 }
 
-static void remove_file(struct output_spill *spill, struct slice mapped)
+static const uint8_t *read_file(const struct output_file *file, size_t offset, size_t size, uint8_t **buffer)
 {
-    struct fake_files *files = (struct fake_files *)spill;
-    assert_ptr_equal(mapped.data, files->file);
-    files->removals++;
+    (void)size, (void)buffer;
+    return file->is_damaged ? NULL : file->bytes + offset;
 }
 
-static bool is_cached(struct slice mapped)
+static void release_file(struct output_file *file)
 {
-    return mapped.size > 0;
-}
-
-static void evict(struct slice mapped)
-{
-    (void)mapped;
+    file->removals++;
 }
 
 static void tick(struct output_pool *pool, unsigned count, uint64_t keep_bytes)
@@ -83,7 +87,7 @@ static void tick(struct output_pool *pool, unsigned count, uint64_t keep_bytes)
 
 static void holds_follow_their_body_to_a_file(void **state)
 {
-    struct fake_files files = {{write_file, remove_file, is_cached, evict}};
+    struct output_file files = {{write_file, read_file, release_file}};
     struct output_account account = {.pool = output_pool_create()};
     uint8_t body[SIZE] = {1, 2, 3};
     (void)state;
@@ -98,29 +102,38 @@ static void holds_follow_their_body_to_a_file(void **state)
     assert_false(output_pool_can_spill(account.pool));
     assert_int_equal(account.pool->bytes[OUTPUT_QUEUE], SIZE);
     tick(account.pool, 9, 0);
-    output_pool_spilled(account.pool, files.file);
+    output_pool_spilled(account.pool, &files);
     assert_int_equal(files.writes, 2);
-    assert_ptr_equal(output_hold_bytes(&rest).data, files.file + 1);
-    struct output_hold later = output_hold_create(&account, OUTPUT_QUEUE, slice_of(body, SIZE), NULL);
+    assert_bytes(&rest, body + 1);
+    struct output_view view;
+    assert_true(output_view_open(&view, &rest, 0, rest.size));
+    struct output_hold later = output_hold_create(&account, OUTPUT_QUEUE, slice_of(view.bytes.data + 1, 2), NULL);
+    output_view_close(&view);
+    assert_bytes(&later, body + 2);
+    assert_int_equal(account.file_holds, 3);
+    files.is_damaged = true;
+    assert_false(output_view_open(&view, &rest, 0, 1));
+    assert_true(account.has_lost_body);
     assert_int_equal(account.pool->bytes[OUTPUT_QUEUE], 0);
     output_hold_release(&first);
     output_hold_release(&rest);
     assert_int_equal(files.removals, 0);
     output_hold_release(&later);
+    assert_int_equal(account.file_holds, 0);
     assert_int_equal(files.removals, 1);
     output_pool_destroy(account.pool);
 }
 
 static void a_client_leaves_during_the_write(void **state)
 {
-    struct fake_files files = {{write_file, remove_file, is_cached, evict}};
+    struct output_file files = {{write_file, read_file, release_file}};
     struct output_account account = {.pool = output_pool_create()};
     (void)state;
     account.pool->spill = &files.spill;
     struct output_hold hold = output_hold_create(&account, OUTPUT_QUEUE, slice_str("body"), NULL);
     tick(account.pool, 2, 0);
     output_hold_release(&hold);
-    output_pool_spilled(account.pool, files.file);
+    output_pool_spilled(account.pool, &files);
     assert_int_equal(files.removals, 1);
     assert_int_equal(account.pool->held_bytes, 0);
     output_pool_destroy(account.pool);
