@@ -3,6 +3,7 @@
 #include "node/formats/amqp/frame.h"
 #include "node/formats/amqp10/frame.h"
 #include "node/formats/kafka/codec.h"
+#include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/kafka/session/session.h"
 #include "node/protocols/mqtt/session/session.h"
@@ -12,10 +13,16 @@
 
 #define VHOST "v0"
 #define PEER "10.0.0.9:1 -> 10.0.0.1:2"
+#define STREAM_SUBSCRIBED slice_of("\x80\x07\0\1", 4)
 #define LOGIN slice_of("\0guest\0guest", 12)
 
 enum { CREDIT = 10000, REQUEST_BYTES = 1 << 20, POLL_MS = 100, TIMEOUT_MS = 10000 };
 enum { PIECE_BYTES = 4000, WRITE_BYTES = 64 << 10, FRAME_BYTES_MAX = 2 * GREEDY_MESSAGE_BYTES };
+
+static const char *topic_of(const struct greedy_client *c)
+{
+    return c->has_own_topic ? c->name : GREEDY_TOPIC;
+}
 
 static struct session *subscribe_amqp(struct greedy_client *c, const struct backend *backend)
 {
@@ -35,6 +42,9 @@ static struct session *subscribe_amqp(struct greedy_client *c, const struct back
     amqp_method_put(out, 0, &m);
     m = amqp_method_of(AMQP_CHANNEL_OPEN);
     amqp_method_put(out, 1, &m);
+    m = amqp_method_of(AMQP_BASIC_QOS);
+    m.basic_qos.prefetch_count = CREDIT;
+    if (c->has_prefetch) amqp_method_put(out, 1, &m);
     m = amqp_method_of(AMQP_BASIC_CONSUME);
     m.basic_consume.queue = slice_str(c->name);
     m.basic_consume.no_ack = c->without_acks;
@@ -50,7 +60,9 @@ static struct session *subscribe_stomp(struct greedy_client *c, const struct bac
     buf_put_slice(&c->socket.input, buf_slice(&login.to_session));
     stomp_gateway_close(&login);
     if (c->only_connects) return session;
-    buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:client\n\n", c->name);
+    buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:client\n", c->name);
+    if (c->has_prefetch) buf_printf(&c->socket.input, "prefetch-count:%d\n", CREDIT);
+    buf_put_u8(&c->socket.input, '\n');
     buf_put_u8(&c->socket.input, 0);
     return session;
 }
@@ -105,7 +117,7 @@ static struct session *subscribe_mqtt(struct greedy_client *c, const struct back
     const struct world *w = c->socket.s->w;
     put_mqtt_packet(&c->socket.input, CONNECT, slice_of("\0\4MQTT\4\0\0\0", 10), c->name, slice_str(""));
     if (!c->only_connects)
-        put_mqtt_packet(&c->socket.input, SUBSCRIBE, slice_of("\0\1", 2), GREEDY_TOPIC, slice_str("\1"));
+        put_mqtt_packet(&c->socket.input, SUBSCRIBE, slice_of("\0\1", 2), topic_of(c), slice_str("\1"));
     return mqtt_session_create(&w->session, &settings, backend, PEER, true, w->now_ms);
 }
 
@@ -119,7 +131,7 @@ static struct session *subscribe_stream(struct greedy_client *c, const struct ba
                                           {.key = STREAM_TUNE, .answer = true},
                                           {.key = STREAM_OPEN, .text = slice_str(VHOST)},
                                           {.key = STREAM_SUBSCRIBE,
-                                           .stream = slice_str(GREEDY_TOPIC),
+                                           .stream = slice_str(topic_of(c)),
                                            .offset.type = STREAM_OFFSET_FIRST,
                                            .credit = CREDIT}};
     for (size_t i = 0; i < sizeof frames / sizeof frames[0] - c->only_connects; i++)
@@ -142,7 +154,7 @@ static void poll_kafka(struct greedy_client *c)
 {
     enum { VERSION = 10 };
     struct kafka_fetch_partition partition = {0, -1, 0, -1, REQUEST_BYTES};
-    struct kafka_fetch_topic topic = {slice_str(GREEDY_TOPIC), {&partition, 1}};
+    struct kafka_fetch_topic topic = {slice_str(topic_of(c)), {&partition, 1}};
     struct kafka_fetch_request fetch = {
         .replica_id = -1, .min_bytes = 1, .max_bytes = REQUEST_BYTES, .session_epoch = -1, .topics = {&topic, 1}};
     struct kafka_request_header header = {KAFKA_API_FETCH, VERSION, 1, slice_str(c->name)};
@@ -200,6 +212,47 @@ const struct greedy_protocol greedy_protocols[GREEDY_PROTOCOLS] = {
     {"stream", GREEDY_STREAM, subscribe_stream, upload_frame},
     {"Kafka", GREEDY_STREAM, subscribe_kafka, upload_frame, poll_kafka}};
 
+void greedy_client_put_source(const struct greedy_client *c, struct buf *out)
+{
+    if (c->protocol->source == GREEDY_SESSION) return;
+    bool is_stream = c->protocol->source == GREEDY_STREAM;
+    struct slice name = slice_str(is_stream ? topic_of(c) : c->name);
+    struct buf arguments = {0};
+    struct amqp_method declare = amqp_method_of(AMQP_QUEUE_DECLARE), bind = amqp_method_of(AMQP_QUEUE_BIND);
+    if (is_stream) amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
+    declare.queue_declare =
+        (struct amqp_queue_declare){.queue = name, .durable = true, .arguments = buf_slice(&arguments)};
+    bind.queue_bind.queue = name;
+    bind.queue_bind.exchange = slice_str("amq.topic");
+    bind.queue_bind.routing_key = slice_str(topic_of(c));
+    amqp_method_put(out, 1, &declare);
+    amqp_method_put(out, 1, &bind);
+    buf_close(&arguments);
+}
+
+void greedy_client_send(struct greedy_client *c, unsigned method)
+{
+    struct amqp_method m = amqp_method_of(method);
+    amqp_method_put(&c->socket.input, 1, &m);
+}
+
+static bool contains(struct slice bytes, struct slice part)
+{
+    return bytes.size && part.size && memmem(bytes.data, bytes.size, part.data, part.size);
+}
+
+/* It knows no framing, so it misses a word that two frames divide. */
+static void scan(struct greedy_client *c, struct slice bytes)
+{
+    c->has_seen |= contains(bytes, c->awaited);
+    c->is_subscribed |= c->protocol->subscribe == subscribe_stream && contains(bytes, STREAM_SUBSCRIBED);
+    for (size_t i = 0; i < bytes.size && c->received_words < c->words; i++) {
+        c->last_bytes = c->last_bytes << 8 | bytes.data[i];
+        uint64_t missed = c->last_bytes - c->first_word - c->received_words;
+        if (missed <= 1) c->received_words += missed + 1;
+    }
+}
+
 void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard)
 {
     struct client_socket *socket = &c->socket;
@@ -213,14 +266,20 @@ void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct s
     }
     if (c->protocol->poll && !c->only_connects && !socket->input.size && swarm_now_ms(s) % POLL_MS == 0)
         c->protocol->poll(c);
-    socket->reads_from_ms = c->is_stuck ? UINT64_MAX : 0;
+    /* The stream protocol delivers nothing before the socket has taken that reply. */
+    bool awaits_reply = c->protocol->subscribe == subscribe_stream && !c->is_subscribed;
+    socket->reads_from_ms = c->is_stuck && !awaits_reply ? UINT64_MAX : 0;
     socket->writes_from_ms = !c->host || client_memory_may_read(&c->memory) ? 0 : UINT64_MAX;
     size_t unsent = socket->input.size;
     const struct buf *output = client_socket_exchange(socket);
     if (socket->input.size < unsent) client_memory_note_input(&c->memory, unsent - socket->input.size);
     if (!output) return;
     c->received_bytes += output->size;
-    if (!client_socket_consume(socket, output->size)) greedy_client_disconnect(c);
+    scan(c, buf_slice(output));
+    if (!client_socket_consume(socket, output->size)) {
+        c->closures++;
+        greedy_client_disconnect(c);
+    }
     buf_close(&socket->output);
 }
 
@@ -238,5 +297,6 @@ void greedy_client_disconnect(struct greedy_client *c)
 {
     client_memory_close(&c->memory);
     if (c->socket.node) client_socket_close(&c->socket);
-    c->received_bytes = c->uploaded_bytes = 0;
+    c->received_bytes = c->uploaded_bytes = c->received_words = 0;
+    c->is_subscribed = false;
 }

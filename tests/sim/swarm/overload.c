@@ -5,7 +5,6 @@
 
 #include "base/memory_budget.h"
 #include "node/formats/amqp/frame.h"
-#include "node/formats/message/table.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/read_budget.h"
@@ -13,11 +12,11 @@
 #include "replication/store/store.h"
 #include "tests/sim/swarm/client_host.h"
 #include "tests/sim/swarm/connection.h"
-#include "tests/sim/swarm/greedy_client.h"
+#include "tests/sim/swarm/pressure.h"
 #include "tests/sim/swarm/wire.h"
 
 enum { CROWD = 42, READING_MAX = 4, BODY_BYTES = 2000, BATCH = 16, BATCHES = 8 };
-enum { BACKLOG_BYTES = BATCHES * BATCH * BODY_BYTES, MQTT_SUBSCRIBED_BYTES = 9 /* CONNACK and SUBACK */ };
+enum { BACKLOG_BYTES = BATCHES * BATCH * BODY_BYTES };
 enum { STUCK_MS = 600, SAMPLE_MS = 50, STALL_MS = 120000 };
 enum { INPUT_WATERMARK = 64 << 20, LEAK_WATERMARK = 32 << 10 };
 
@@ -31,6 +30,7 @@ struct overload {
     uint64_t budget_bytes; /* for deliveries, and the same for reads */
     struct greedy_client crowd[CROWD], worker;
     struct connection publisher;
+    struct pressure pressure;
     unsigned commits;        /* The first one follows the declarations. */
     bool is_committing, is_interrupted;
     uint64_t step_ms; /* since the current step began */
@@ -43,7 +43,7 @@ struct overload {
 size_t __sanitizer_get_current_allocated_bytes(void) __attribute__((weak));
 
 /* The allocator knows nothing of the budgets, so it also sees memory that the broker has forgotten to charge. */
-static size_t heap_bytes(void)
+size_t overload_heap_bytes(void)
 {
     if (__sanitizer_get_current_allocated_bytes) return __sanitizer_get_current_allocated_bytes() - disk_heap_bytes();
     struct mallinfo2 heap = mallinfo2();
@@ -63,7 +63,7 @@ static size_t untouched_bytes(const struct overload *o)
 
 static void sample_heap(struct overload *o)
 {
-    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : heap_bytes() - untouched_bytes(o);
+    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : overload_heap_bytes() - untouched_bytes(o);
     if (bytes > o->heap_peak) o->heap_peak = bytes;
 }
 
@@ -114,24 +114,6 @@ static void on_closed(void *owner)
     ((struct overload *)owner)->is_committing = false;
 }
 
-static void declare_source(struct connection *c, const struct greedy_client *client)
-{
-    if (client->protocol->source == GREEDY_SESSION) return;
-    bool is_stream = client->protocol->source == GREEDY_STREAM;
-    struct slice name = slice_str(is_stream ? GREEDY_TOPIC : client->name);
-    struct buf arguments = {0};
-    struct amqp_method declare = amqp_method_of(AMQP_QUEUE_DECLARE), bind = amqp_method_of(AMQP_QUEUE_BIND);
-    if (is_stream) amqp_table_put_string(&arguments, "x-queue-type", slice_str("stream"));
-    declare.queue_declare =
-        (struct amqp_queue_declare){.queue = name, .durable = true, .arguments = buf_slice(&arguments)};
-    bind.queue_bind.queue = name;
-    bind.queue_bind.exchange = slice_str("amq.topic");
-    bind.queue_bind.routing_key = slice_str(GREEDY_TOPIC);
-    connection_send(c, OWNER_CHANNEL, &declare);
-    connection_send(c, OWNER_CHANNEL, &bind);
-    buf_close(&arguments);
-}
-
 static void publish_batch(struct connection *c)
 {
     static const uint8_t body[BODY_BYTES];
@@ -140,7 +122,7 @@ static void publish_batch(struct connection *c)
     m.basic_publish.routing_key = slice_str(GREEDY_TOPIC);
     for (unsigned i = 0; i < BATCH; i++) {
         connection_send(c, OWNER_CHANNEL, &m);
-        wire_put_content(&c->input, OWNER_CHANNEL, slice_of(body, sizeof body));
+        wire_put_persistent(&c->input, OWNER_CHANNEL, slice_of(body, sizeof body));
     }
 }
 
@@ -152,7 +134,7 @@ static bool open_sessions(struct overload *o)
     for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
         if (c->protocol->source != GREEDY_SESSION) continue;
         greedy_client_tick(c, o->s, o->shard);
-        is_done &= c->received_bytes >= MQTT_SUBSCRIBED_BYTES;
+        is_done &= c->received_bytes >= GREEDY_MQTT_SUBSCRIBED_BYTES;
     }
     return is_done;
 }
@@ -162,9 +144,9 @@ static bool store_backlog(struct overload *o)
     struct connection *c = &o->publisher;
     if (c->ready && !o->is_committing) {
         connection_send_empty(c, OWNER_CHANNEL, AMQP_TX_SELECT);
-        for (unsigned i = 0; !o->commits && i < CROWD; i++) declare_source(c, &o->crowd[i]);
+        for (unsigned i = 0; !o->commits && i < CROWD; i++) greedy_client_put_source(&o->crowd[i], &c->input);
         if (o->commits) publish_batch(c);
-        else declare_source(c, &o->worker);
+        else greedy_client_put_source(&o->worker, &c->input);
         connection_send_empty(c, OWNER_CHANNEL, AMQP_TX_COMMIT);
         o->is_committing = true;
     }
@@ -280,7 +262,9 @@ static void disconnect_consumers(struct overload *o)
 void overload_interrupt(struct overload *o)
 {
     if (!o) return;
-    o->is_interrupted = true;
+    o->is_interrupted = o->pressure.is_interrupted = true;
+    pressure_disconnect(&o->pressure);
+    pressure_files_close(&o->pressure);
     disconnect_consumers(o);
 }
 
@@ -315,7 +299,7 @@ static void run_publishers(struct overload *o, const char *kind)
         snprintf(c->name, sizeof c->name, "upload-%u", (unsigned)(c - o->crowd));
     }
     run_step(o, connect_crowd, "a greedy publisher cannot connect");
-    o->heap_before = o->heap_peak = heap_bytes();
+    o->heap_before = o->heap_peak = overload_heap_bytes();
     run_step(o, upload, "stuck publishers keep another one from publishing");
     check_heap(o, kind, "publishers", allowed_input());
     for (unsigned i = 0; i < CROWD; i++) greedy_client_disconnect(&o->crowd[i]);
@@ -335,10 +319,11 @@ static void run_leaks(struct overload *o)
     if (atomic_load(&totals_of(o)->client_bytes)) world_fail(o->s->w, "closed connections are still charged");
 }
 
-void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
+struct overload_counts overload_run(struct swarm *s, void (*tick)(struct swarm *s))
 {
     static const struct connection_handlers handlers = {.method = on_method, .closed = on_closed};
     struct overload o = {.s = s, .tick = tick, .worker = {greedy_protocols, "worker", .without_acks = true}};
+    struct overload_counts counts = {0};
     const char *kind = create_crowd(&o);
     o.budget_bytes = (uint64_t)DRAW(s->random, 32 << 10, 64 << 10, 128 << 10);
     s->overload = &o;
@@ -353,7 +338,7 @@ void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
 
     for (unsigned i = 0; i < CROWD; i++) o.crowd[i].is_stuck = true;
     for (unsigned i = 0; i < READING_MAX; i++) o.crowd[random_below(s->random, CROWD)].is_stuck = false;
-    o.heap_before = o.heap_peak = heap_bytes();
+    o.heap_before = o.heap_peak = overload_heap_bytes();
     run_step(&o, serve_worker, "stuck consumers keep another one from getting its messages");
     check_heap(&o, kind, "consumers", allowed_growth(&o));
     run_step(&o, serve_crowd, "a consumer that was stuck does not get its messages");
@@ -362,7 +347,23 @@ void overload_run(struct swarm *s, void (*tick)(struct swarm *s))
         o.host = client_host_create(o.shard, INPUT_WATERMARK);
         run_publishers(&o, kind);
         run_leaks(&o);
+        o.pressure =
+            (struct pressure){s, tick, o.shard, o.host, &counts, {~s->plan.seed}, .is_interrupted = o.is_interrupted};
+        pressure_run_limits(&o.pressure);
+        pressure_run_files(&o.pressure);
         client_host_destroy(o.host);
     }
     s->overload = NULL;
+    return counts;
+}
+
+void overload_summarize(struct overload_counts counts, char *text, size_t text_size)
+{
+    if (!counts.transactions) return;
+    snprintf(
+        text + strlen(text), text_size - strlen(text),
+        "; %u transactions refused, %u prefetch counts limited, half messages limited at %u, %u clients with files, "
+        "%u closed for damage, %u for a disk alarm",
+        counts.transactions, counts.prefetches, counts.halves, counts.filed, counts.closed_for_damage,
+        counts.closed_for_disk);
 }

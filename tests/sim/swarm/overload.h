@@ -9,9 +9,20 @@
 
 #include "tests/sim/swarm/swarm.h"
 
+/* What the parts in pressure.h have reached. */
+struct overload_counts {
+    unsigned filed, closed_for_damage, closed_for_disk; /* connections with temporary files */
+    unsigned transactions, prefetches;                  /* clients that were refused or limited */
+    unsigned halves;                                    /* at which a Raft group has refused more */
+};
+
 /* `tick` advances the cluster by one millisecond. */
-void overload_run(struct swarm *s, void (*tick)(struct swarm *s));
+struct overload_counts overload_run(struct swarm *s, void (*tick)(struct swarm *s));
 /* Ends the phase early, because a node that stops or starts changes the heap. `o` may be NULL. */
 void overload_interrupt(struct overload *o);
+/* Returns the size of the heap without the simulated disks. */
+size_t overload_heap_bytes(void);
+/* Appends the counts to `text`, if there are any. */
+void overload_summarize(struct overload_counts counts, char *text, size_t text_size);
 
 #endif

@@ -192,6 +192,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     struct world *w = s->w;
     struct finding finding = {0};
     struct tally tally = {0};
+    struct overload_counts overload = {0};
     if (!s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
     if (options->scenario) scenario_run(scenario_find(options->scenario), s, tick);
     if (s->plan.has_old_data) finish_phase(s, PHASE_SETUP);
@@ -204,7 +205,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (!w->failed) judge(s, &tally, &finding);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed && options->seed % OVERLOAD_EVERY == 0 && !s->plan.disk_spare_bytes && !options->scenario)
-        overload_run(s, tick);
+        overload = overload_run(s, tick);
     if (!w->failed) zones_check_survival(s);
 
     bool passed = !w->failed;
@@ -218,6 +219,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
                  s->full_confirms, s->degraded_confirms);
     if (passed && s->plan.disk_spare_bytes)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u disk alarms", (unsigned)w->alarms);
+    if (passed) overload_summarize(overload, text, text_size);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);
     if (!passed) fleet_print(s->fleet, stdout);

@@ -235,14 +235,31 @@ void wire_put_content(struct buf *out, uint16_t channel, struct slice body)
     amqp_body_put(out, channel, body, 4096);
 }
 
-void wire_put_decision(struct buf *out, uint16_t channel, const struct message *m)
+void wire_put_persistent(struct buf *out, uint16_t channel, struct slice body)
+{
+    struct amqp_properties properties = {.flags = AMQP_HAS_DELIVERY_MODE, .delivery_mode = AMQP_DELIVERY_PERSISTENT};
+    put_content_header(out, channel, &properties, body.size);
+    amqp_body_put(out, channel, body, 4096);
+}
+
+static void put_empty_message(struct buf *out, uint16_t channel, const char *header, int64_t value)
 {
     struct buf headers = {0};
     struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
     amqp_method_put(out, channel, &publish);
-    amqp_table_put_integer(&headers, m->half.intent == WILL_COMMIT ? "x-half-commit" : "x-half-rollback", m->id);
+    amqp_table_put_integer(&headers, header, value);
     put_content_header(out, channel, &(struct amqp_properties){.headers = buf_slice(&headers)}, 0);
     buf_close(&headers);
+}
+
+void wire_put_half(struct buf *out, uint16_t channel, int64_t id)
+{
+    put_empty_message(out, channel, "x-half-message", id);
+}
+
+void wire_put_decision(struct buf *out, uint16_t channel, const struct message *m)
+{
+    put_empty_message(out, channel, m->half.intent == WILL_COMMIT ? "x-half-commit" : "x-half-rollback", m->id);
 }
 
 struct message *wire_read_body(const struct history *h, struct slice body)
