@@ -22,9 +22,9 @@ FORMS = (
     (rf"\[DEAD_\w+\] = \{{ ?{NAME}, {HELP}", "global_messages_dead_lettered_{name}_total", "counter", "{help}"),
     (rf"\{{STREAM_\w+, {NAME}, {HELP}", "global_stream_error_{name}_total", "counter", "Stream protocol error responses: {help}"),
     (rf'\{{{NAME}, {HELP}, "auth_attempts', "{name}", "counter", "{help}"),
-    (rf'expose_(?:each|downstreams)\(&own, links, {NAME}, (?:NULL|"\w+"), {HELP}', "{name}", "gauge", "{help}"),
+    (rf'\{{(?="(?:link|downstream)_){NAME}, (?:NULL|"\w+"), {HELP}', "{name}", "gauge", "{help}"),
     (rf'put_top\(&own, {NAME}, "\w+", [^)]*\), {HELP}', "{name}", "gauge", "{help}"),
-    (rf"struct kind \w+ = \{{{NAME}, {HELP}", "{name}", "gauge", "{help}"),
+    (rf"\.(?:federation|dynamic|fixed) = \{{{NAME}, {HELP}", "{name}", "gauge", "{help}"),
 )
 
 # The families of /metrics/detailed that a function serves. Metrics that are defined in a table name their own families.

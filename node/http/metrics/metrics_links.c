@@ -111,20 +111,21 @@ static void add_downstreams(void *self, json_t *batch)
 bool scrape_links(struct scrape *s, struct exposition *e)
 {
     struct link_metrics m = {
-        {"federation_links", "Federation links that this node runs"},
-        {"shovel_dynamic", "Dynamic shovels that this node runs"},
-        {"shovel_static", "Static shovels that this node runs"},
-        {{"link_up", NULL, "1 while a shovel or federation link is running, otherwise 0"},
-         {"link_lag_seconds", "lag_seconds",
-          "Seconds that messages take to cross a shovel or federation link, or have already waited at its source"},
-         {"link_lag_messages", "lag_messages",
-          "Messages waiting at the source of a shovel or federation link, or in transit"},
-         {"link_undeliverable_messages", "undeliverable",
-          "Messages that remain at the source of a shovel or federation link because the destination rejects them"},
-         {"downstream_up", NULL,
-          "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0"},
-         {"downstream_messages", "messages",
-          "Messages queued in this cluster for a downstream cluster's federation link"}}};
+        .federation = {"federation_links", "Federation links that this node runs"},
+        .dynamic = {"shovel_dynamic", "Dynamic shovels that this node runs"},
+        .fixed = {"shovel_static", "Static shovels that this node runs"},
+        .gauges = {
+            {"link_up", NULL, "1 while a shovel or federation link is running, otherwise 0"},
+            {"link_lag_seconds", "lag_seconds",
+             "Seconds that messages take to cross a shovel or federation link, or have already waited at its source"},
+            {"link_lag_messages", "lag_messages",
+             "Messages waiting at the source of a shovel or federation link, or in transit"},
+            {"link_undeliverable_messages", "undeliverable",
+             "Messages that remain at the source of a shovel or federation link because the destination rejects them"},
+            {"downstream_up", NULL,
+             "1 while a downstream cluster's federation link is consuming from this cluster, otherwise 0"},
+            {"downstream_messages", "messages",
+             "Messages queued in this cluster for a downstream cluster's federation link"}}};
     links_here(s->http, (struct sink){add_links, &m});
     downstreams_here(s->http, (struct sink){add_downstreams, &m});
     for (unsigned g = 0; g < GAUGES; g++) {
