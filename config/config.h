@@ -341,6 +341,7 @@ struct config {
     char plugins_file[CONFIG_PATH_MAX];     /* enabled_plugins; it need not exist */
     bool plugin_management, plugin_prometheus, plugin_stream; /* enabled_plugins asks for their default ports */
     bool shovel_predeclared;
+    char remote_links[CONFIG_TEXT_MAX];
     struct config_pair shovels[CONFIG_SHOVEL_KEYS_MAX]; /* up to the first with an empty name */
     char decoder_passphrase[CONFIG_TEXT_MAX], decoder_cipher[CONFIG_TEXT_MAX], decoder_hash[CONFIG_TEXT_MAX];
     int64_t decoder_iterations;

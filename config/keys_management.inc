@@ -128,6 +128,10 @@ TLS_RULES("definitions.tls.", definitions_rules, "the server's"),
  "The default for the shovel keys `src-predeclared` and `dest-predeclared`. With `true`, shovels wait for their "
  "queues to exist instead of declaring them.",
  .section = "Shovels"},
+{"links.remote", KEY_TEXT, AT(remote_links), "on", 0, 0,
+ "Whether shovels and federation links connect to other brokers. With `after_restore`, they stay off until the cluster "
+ "has been restored and resumed with `--links`, or promoted as a standby. Give all nodes the same value.",
+ .choices = "on|after_restore|off"},
 {"shovel.", KEY_PAIRS, AT(shovels), "", 0, 0,
  "A setting of a static shovel, as shovel.NAME.KEY. `KEY` is any key of a dynamic shovel's definition.",
  .example = "shovel.NAME.src-queue = orders"},

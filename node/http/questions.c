@@ -90,6 +90,7 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "archive files")) return archive_files_here(h, rest);
     if (slice_is(word, "standby")) return standby_here(h);
     if (slice_is(word, "held messages")) return json_number(site_held_messages(h));
+    if (slice_is(word, "refuses clients")) return json_boolean(site_refusal(h));
     if (slice_is(word, "moves")) return moves_here(h);
     if (slice_is(word, "catching up")) return catching_up_here(h);
     if (slice_is(word, "group testimony")) return group_testimony_of_question(h, rest);

@@ -11,7 +11,7 @@ from test_exchange_shovels import keys_bound, publish, shovel_queues
 from test_link_delivery import add_vhost, bind_federated, federate, link, ready, set_shovel, shovel
 from test_links import wait_state
 from test_standby import prepared_site, two_sites
-from test_timelines import undone
+from test_timelines import force, undone
 
 LOCAL = "amqp://"
 FROM_EXCHANGE = {"src_queue": None, "src_exchange": "amq.direct", "src_exchange_key": "a", "dest_uri": LOCAL}
@@ -19,6 +19,15 @@ FROM_EXCHANGE = {"src_queue": None, "src_exchange": "amq.direct", "src_exchange_
 
 def uri_of(node):
     return f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+
+
+def configure_shovel(node, **keys):
+    """Writes the static shovel "s" into a file of its own, and returns its path."""
+    path = node.dir / "conf.d" / "shovel.conf"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    keys = {"dest_uri": LOCAL, "dest_queue": "out", **keys}
+    path.write_text("".join(f"shovel.s.{key.replace('_', '-')} = {value}\n" for key, value in keys.items()))
+    return path
 
 
 def wait_for_bodies(node, queue, bodies, vhost="%2F"):
@@ -90,6 +99,26 @@ def test_server_named_queue_at_a_former_source(node):
     kit.wait_for("both queues to be deleted", lambda: [one["name"] for one in api.get("/queues")] == ["out"])
 
 
+@pytest.mark.extended
+def test_server_named_queues_at_a_list_of_sources(node):
+    """The queue at one address of a list keeps collecting messages while the shovel uses another"""
+    api = Api(node)
+    add_vhost(api, "far")
+    api.put("/users/narrow", {"password": "narrow", "tags": ""})
+    for vhost in "%2F", "far":
+        api.put(f"/permissions/{vhost}/narrow", {"configure": "^amq[.]gen", "write": "^amq[.]gen", "read": ".*"})
+    uris = [f"amqp://narrow:narrow@{node.host}:{node.amqp_port}/{vhost}" for vhost in ("%2F", "far")]
+    set_shovel(api, "s", src_uri=uris, **FROM_EXCHANGE)
+    kit.wait_for("the first binding", lambda: keys_bound(node))
+    set_shovel(api, "s", src_uri=uris[::-1], **FROM_EXCHANGE)
+    kit.wait_for("the second binding", lambda: api.get("/exchanges/far/amq.direct/bindings/source"))
+    set_shovel(api, "later", dest_uri=LOCAL)    # A cleanup would begin before this one does.
+    wait_state(api, "later", "running")
+    publish(node, "a", b"meanwhile")
+    set_shovel(api, "s", src_uri=uris, **FROM_EXCHANGE)
+    wait_for_bodies(node, "out", [b"meanwhile"])
+
+
 def test_outranked_federation(node):
     """A policy that outranks federation's leaves the backlog at the upstream, and stops its growth"""
     api = Api(node)
@@ -107,7 +136,9 @@ def test_outranked_federation(node):
     wait_for_bodies(node, "bound", [b"backlog"], "far")
 
 
-def test_neighbours_of_a_full_queue():
+@pytest.mark.parametrize("destination", [{"dest_exchange": "amq.fanout"},
+                                         {"dest_protocol": "amqp10", "dest_address": "/exchanges/amq.fanout"}], ids=["amqp091", "amqp10"])
+def test_neighbours_of_a_full_queue(destination):
     """Retries for a full queue give the queues of other Raft groups no duplicates, and equal messages all arrive"""
     bodies, neighbours = [b"a", b"a", b"b", b"a"] * 3, [f"neighbour{number}" for number in range(6)]
     with kit.cluster(nodes=1, settings={"cluster.groups": 3}) as made, kit.connected(made.nodes[0]) as connection:
@@ -118,13 +149,70 @@ def test_neighbours_of_a_full_queue():
             connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
         kit.declare(connection, "in")
         kit.publish(connection, "in", bodies)
-        set_shovel(api, "s", dest_uri=LOCAL, dest_queue=None, dest_exchange="amq.fanout")
+        set_shovel(api, "s", dest_uri=LOCAL, dest_queue=None, **destination)
         kit.wait_for("a refusal", lambda: shovel(api, "s").get("blocked_status") == "flow")
         api.delete("/policies/%2F/full")
         kit.wait_for("all messages", lambda: ready(connection, "full") >= len(bodies))
         for queue in "full", *neighbours:
-            assert kit.bodies_of(kit.consume(connection, queue, len(bodies))) == bodies, queue
+            order = sorted if "dest_address" in destination else list
+            assert order(kit.bodies_of(kit.consume(connection, queue, len(bodies)))) == order(bodies), queue
             assert ready(connection, queue) == 0, queue
+
+
+def test_too_large_for_a_queue_over_amqp10(node):
+    """The destination names a message above max-length-bytes, and takes the others"""
+    with kit.connected(node) as connection:
+        kit.declare(connection, "in")
+        kit.declare(connection, "out", arguments={"x-max-length-bytes": 50, "x-overflow": "reject-publish"})
+        kit.publish(connection, "in", [b"a", b"x" * 100, b"b"])
+    set_shovel(Api(node), "s", dest_uri=LOCAL, dest_queue=None, dest_protocol="amqp10", dest_address="/queues/out")
+    kit.wait_for("the reason", lambda: "larger than max-length-bytes" in str(shovel(Api(node), "s").get("undeliverable_reason")))
+    wait_for_bodies(node, "out", [b"a", b"b"])
+
+
+def test_static_shovel_before_a_restore():
+    """With links.remote, a static shovel takes nothing until the restored cluster's links are started"""
+    with prepared_site(1) as original, prepared_site(1, **{"links.remote": "after_restore"}) as copy:
+        configure_shovel(copy.first, src_uri=uri_of(original.first), src_queue="in")
+        original.start()
+        original.wait_healthy()
+        original.ctl("backup", original.made.dir / "backup")
+        with kit.connected(original.first) as connection:
+            kit.declare(connection, "in")
+            kit.publish(connection, "in", [b"live"])
+        copy.start()
+        copy.wait_healthy()
+        assert "links.remote" in wait_state(copy.api, "s", "terminated")["reason"]
+        copy.ctl("restore", original.made.dir / "backup")
+        copy.ctl("restore", "resume")
+        kit.wait_for("the held shovel", lambda: "restore resume --links" in shovel(copy.api, "s").get("reason", ""))
+        copy.ctl("restore", "resume", "--links")
+        wait_for_bodies(copy.first, "out", [b"live"])
+
+
+@pytest.mark.extended
+def test_backlog_after_several_recoveries():
+    """The backlog of a stream leaves out all gaps in its offsets, over both protocols"""
+    with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as made:
+        node = made.nodes[0]
+        with kit.connected(node) as connection:
+            kit.declare(connection, "in", arguments=STREAM)
+            kit.declare(connection, "out", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+            kit.publish(connection, "in", kit.numbered(10))
+        sources = {"amqp091": {"src_consumer_args": {"x-stream-offset": 10}},
+                   "amqp10": {"src_queue": None, "src_protocol": "amqp10", "src_address": "/queues/in"}}
+        for name, source in sources.items():
+            set_shovel(Api(node), name, dest_uri=LOCAL, src_prefetch_count=1, **source)
+        kit.wait_for("the offsets", lambda: all(shovel(Api(node), name).get("src_offset") == 10 for name in sources))
+        for recoveries in range(4):
+            if recoveries:
+                kit.terminate(node)
+                force(node)
+                kit.start(made, node)
+            with kit.connected(node) as connection:
+                kit.publish(connection, "in", kit.numbered(3))
+            for name in sources:
+                kit.wait_for(f"the backlog of {name}", lambda: shovel(Api(node), name).get("lag_messages") == 3 * (recoveries + 1))
 
 
 def test_restored_copy():
@@ -154,10 +242,7 @@ def test_restored_copy():
 def test_static_shovel_of_a_restored_copy():
     """A static shovel stays off although the node that resumes the cluster does not have it"""
     with prepared_site(1) as original, prepared_site(3) as copy:
-        path = copy.nodes[1].dir / "conf.d" / "shovel.conf"
-        path.parent.mkdir(parents=True)
-        keys = {"src-uri": uri_of(original.first), "src-queue": "in", "dest-uri": LOCAL, "dest-queue": "out"}
-        path.write_text("".join(f"shovel.s.{key} = {value}\n" for key, value in keys.items()))
+        configure_shovel(copy.nodes[1], src_uri=uri_of(original.first), src_queue="in")
         for site in original, copy:
             site.start()
             site.wait_healthy()
@@ -167,27 +252,31 @@ def test_static_shovel_of_a_restored_copy():
         kit.wait_for("the held shovel", lambda: "restore resume --links" in shovel(copy.api, "s").get("reason", ""))
 
 
-def test_source_put_back_and_restarted():
+@pytest.mark.parametrize("arguments", [{}, pytest.param({"x-stream-filter": "wanted"}, marks=pytest.mark.extended)], ids=["all", "filter"])
+def test_source_put_back_and_restarted(arguments):
     """A shovel notices a source that was put back from a copy, although that has grown and restarted since"""
     with two_sites() as (source, dest):
-        def append(bodies):
+        def append(bodies, value="wanted"):
             with kit.connected(source.first) as connection:
                 kit.declare(connection, "in", arguments=STREAM)
-                kit.publish(connection, "in", bodies)
+                kit.publish(connection, "in", bodies, headers={"x-stream-filter-value": value})
 
         append([b"kept"])
-        set_shovel(dest.api, "s", src_uri=uri_of(source.first), dest_uri=LOCAL, src_consumer_args={"x-stream-offset": "first"})
+        set_shovel(dest.api, "s", src_uri=uri_of(source.first), dest_uri=LOCAL,
+                   src_consumer_args={"x-stream-offset": "first", **arguments})
         with undone(source, is_forced=False):
             append([b"lost 1", b"lost 2"])
             kit.wait_for("the offset", lambda: shovel(dest.api, "s").get("src_offset") == 3)
             kit.terminate(dest.first)
         source.wait_healthy()
-        append(kit.numbered(4))
+        append([b"new 1"])
+        append([b"in the place of lost 2"], "other")
+        append([b"new 2"])
         kit.terminate(source.first)
         for site in source, dest:
             site.start()
             site.wait_healthy()
-        wait_for_bodies(dest.first, "out", kit.numbered(4))
+        wait_for_bodies(dest.first, "out", [b"new 1", b"new 2"])
 
 
 def test_revoked_at_an_http_backend():
@@ -211,10 +300,7 @@ def test_password_of_a_static_shovel():
     settings = {"config_entry_decoder.passphrase": "open sesame"}
     with places.prepared_cluster(nodes=1, binary=kit.binary(), settings=settings) as made, kit.explained(made):
         node = made.nodes[0]
-        path = node.dir / "conf.d" / "shovel.conf"
-        path.parent.mkdir(parents=True)
-        keys = {"src-uri": uri_of(node), "src-exchange": "amq.direct", "dest-uri": LOCAL, "dest-queue": "out"}
-        path.write_text("".join(f"shovel.s.{key} = {value}\n" for key, value in keys.items()))
+        path = configure_shovel(node, src_uri=uri_of(node), src_exchange="amq.direct")
         kit.start(made, node)
         wait_state(Api(node), "s", "running")
         kit.terminate(node)
@@ -224,3 +310,21 @@ def test_password_of_a_static_shovel():
         path.unlink()
         kit.start(made, node)
         kit.wait_for("the queue to be deleted", lambda: not shovel_queues(node))
+
+
+def test_password_without_a_secret():
+    """Without a key, cleanups take the password from the configuration, or else name the queue in the log"""
+    settings = {"cluster.secret_file": '""', "cluster.listen": '""'}
+    with places.prepared_cluster(nodes=1, binary=kit.binary(), settings=settings) as made, kit.explained(made):
+        node = made.nodes[0]
+        for key in "ab":
+            path = configure_shovel(node, src_uri=uri_of(node), src_exchange="amq.direct", src_exchange_key=key)
+            kit.start(made, node)
+            kit.wait_for("this binding alone", lambda: keys_bound(node) == [key])
+            kit.terminate(node)
+        files = [one for one in (node.dir / "data").rglob("*") if one.is_file() and one.name != "reserve"]
+        assert any(b"lacks-password" in one.read_bytes() for one in files), "the record is not readable"
+        assert not [one for one in files if b"guest:guest" in one.read_bytes()]
+        path.unlink()
+        kit.start(made, node)
+        kit.wait_for("the warning", lambda: "its password was not stored" in kit.read_log(node))

@@ -13,6 +13,9 @@
 /* A client property: an integer other than 0 that is the same for all connections of one link. */
 #define AMQP_LINK_ID "warren_link_id"
 
+/* A capability of an AMQP 1.0 broker: it tells a link if a refused message exceeds max-length-bytes. */
+#define AMQP_LINK_SIZE_CAPABILITY "warren:size-check"
+
 /* A consumer argument. Unless it is true, a link's channel is closed at a compressed sub-batch of a stream. */
 #define AMQP_LINK_SKIP_COMPRESSED "x-skip-compressed"
 
@@ -23,6 +26,9 @@
 #define AMQP_LINK_REPLAYS "x-warren-replays"
 /* With this argument too, the offset is that of the last batch. The reply confirms that with a message count of 1. */
 #define AMQP_LINK_LAST_BATCH "x-warren-last-batch"
+/* The link's next offset. If the stream has gaps from there on, the reply ends with the bounds of one gap of their total
+ * size, because a queue name is too short for all of them. */
+#define AMQP_LINK_OFFSET "x-warren-offset"
 #define AMQP_LINK_STREAM_REPLY "amq.stream-end."
 /* Over AMQP 1.0, the attach frame of a stream has the same text in this property, with the offset of the link's first
  * message in place of the stream's next offset. */

@@ -4,6 +4,7 @@
  * /api/restore/exchange, and sends the bytes with its next call. */
 #include <errno.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/reader.h"
 #include "node/formats/json/base64.h"
@@ -15,10 +16,13 @@
 #include "node/http/state/restore_inbox.h"
 #include "node/http/state/site.h"
 #include "node/sites/links/bridge/restored_links.h"
+#include "replication/sys/clock.h"
 
 enum {
     EXCHANGE_WANTED_MAX = 256, /* ranges in one reply */
     EXCHANGE_WAIT_MS = 100,    /* for the first of them; it is also how late the client learns of the end */
+    STOP_WAIT_MS = 10000,      /* until all nodes have stopped serving */
+    STOP_POLL_NS = 100000000,
 };
 
 /* --- the state --- */
@@ -26,6 +30,7 @@ enum {
 struct progress {
     uint8_t role;
     bool is_gateway;
+    bool is_filled; /* Its messages are those of a backup. */
     bool holds_links, has_remote_links;
     uint32_t member_count;
     uint64_t cut; /* of the backup that is being restored, or has been */
@@ -42,6 +47,7 @@ static void read_progress(struct shard *s, void *arg)
     uint8_t members[64];
     p->member_count = shard_members(s, members);
     p->role = site->role;
+    p->is_filled = site->role == SITE_RESTORED || (site->role == SITE_RESTORING && site->has_state);
     p->is_gateway = site->gateway == shard_settings(s)->node;
     p->cut = site->offer.cut ? site->offer.cut : site->base_cut;
     standby_status(shard_standby(s), &p->status);
@@ -95,6 +101,35 @@ static bool cut_of(struct request *r, uint64_t *cut, struct answer *a)
     return false;
 }
 
+static const char not_empty[] =
+    "the cluster is not empty: it holds queued, delayed or half messages, which a restore would delete. Restore into a "
+    "new cluster with links.remote = after_restore, or save them with warrenctl export_messages and purge their queues";
+
+static bool all_refuse_clients(struct http *h, uint32_t member_count)
+{
+    json_t *replies = peers_ask(h->peers, "refuses clients");
+    uint32_t count = site_refusal(h) != NULL;
+    for (size_t i = 0; i < json_array_size(replies); i++) count += json_is_true(json_array_get(replies, i));
+    json_decref(replies);
+    return count >= member_count;
+}
+
+/* A static shovel can bring messages until its node stops serving, and a silent node can have their only replica.
+ * Returns why the restore must not continue, or NULL. */
+static const char *find_own_messages(struct http *h, uint32_t member_count)
+{
+    bool ran_shovels = restored_links_parse_setting(h->params.config->remote_links) == REMOTE_LINKS_ON &&
+                       restore_has_remote_shovels(h);
+    for (uint64_t until_ms = clock_read_ms(CLOCK_MONOTONIC) + STOP_WAIT_MS;
+         ran_shovels && !all_refuse_clients(h, member_count);) {
+        if (clock_read_ms(CLOCK_MONOTONIC) >= until_ms)
+            return "a node does not reply, and may hold messages that a static shovel has taken from another broker; "
+                   "start all nodes, and repeat the restore";
+        nanosleep(&(struct timespec){.tv_nsec = STOP_POLL_NS}, NULL);
+    }
+    return site_holds_messages(h) ? not_empty : NULL;
+}
+
 void api_restore_start(struct request *r, struct answer *a)
 {
     struct standby_request request = {.action = STANDBY_RESTORE};
@@ -108,19 +143,17 @@ void api_restore_start(struct request *r, struct answer *a)
     request.base.timeline = (uint32_t)timeline;
     request.base.group_count = (uint32_t)group_count;
     request.level = (uint16_t)level;
-    bool was_serving = progress_of(r->http).role == SITE_ALONE;
-    if (!was_serving || !site_holds_messages(r->http)) {
-        if (!site_submit(r->http, &request, a)) return;
-        /* A static shovel may have brought messages until the cluster stopped serving. */
-        if (!was_serving || !site_holds_messages(r->http)) {
-            answer_json(a, progress_json(r->http));
-            return;
-        }
-        if (!site_submit(r->http, &(struct standby_request){.action = STANDBY_DISABLE}, a)) return;
+    struct progress before = progress_of(r->http);
+    if (before.role == SITE_ALONE && site_holds_messages(r->http)) {
+        answer_error(a, 409, "conflict", not_empty);
+        return;
     }
-    answer_error(a, 409, "conflict",
-                 "the cluster is not empty: it holds queued, delayed or half messages, which a restore would delete. "
-                 "Restore into a new cluster, or save them with warrenctl export_messages and purge their queues");
+    if (!site_submit(r->http, &request, a)) return;
+    /* An earlier request may have ended before this check, so a repeated one makes it too. */
+    const char *obstacle = before.is_filled ? NULL : find_own_messages(r->http, before.member_count);
+    if (!obstacle || progress_of(r->http).is_filled) answer_json(a, progress_json(r->http));
+    else if (site_submit(r->http, &(struct standby_request){.action = STANDBY_DISABLE}, a))
+        answer_error(a, 409, "conflict", obstacle);
 }
 
 bool restore_has_remote_shovels(const struct http *h)

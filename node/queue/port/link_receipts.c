@@ -135,7 +135,8 @@ unsigned link_receipts_publish(struct link_receipts *r, uint16_t channel, uint64
     if (shares < 2 && !r->receipts.count) return publish_shares(route, m, true, each, arg);
     struct attempt *a = mem_zalloc(sizeof *a + shares * sizeof *a->shares);
     struct publishing p = {.receipts = r, .attempt = a, .content_hash = r->seed, .each = each, .arg = arg};
-    const struct slice parts[] = {m->content.exchange, m->content.routing_key, m->content.properties, m->content.body};
+    const struct slice parts[] = {m->content.exchange, m->content.routing_key, m->content.properties, m->content.body,
+                                  m->content.bcc,      m->content.envelope,    m->content.mqtt};
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) p.content_hash = add_to_hash(p.content_hash, parts[i]);
     a->unanswered = 1; /* The attempt must not end before all its shares are sent. */
     uint64_t key = key_of(channel, tag);

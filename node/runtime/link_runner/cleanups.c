@@ -6,13 +6,14 @@
 #include "node/system/logger/logger.h"
 #include "router/json.h"
 
-static bool record_source(struct runner *r, const struct plan_item *shovel)
+/* Takes over `changes`, and stops at the first one that fails. */
+static bool store_all(struct runner *r, json_t *changes)
 {
-    json_t *missing = sources_missing(&r->sources, shovel), *record;
+    json_t *record;
     const char *name;
     bool stored = true;
-    json_object_foreach(missing, name, record) stored = stored && look_store(r, name, json_string_value(record));
-    json_decref(missing);
+    json_object_foreach(changes, name, record) stored = stored && look_store(r, name, json_string_value(record));
+    json_decref(changes);
     return stored;
 }
 
@@ -21,8 +22,8 @@ static bool record_sources(struct runner *r, const struct plan *plan, uint64_t n
 {
     for (size_t i = 0; i < plan->count; i++) {
         const struct plan_item *item = &plan->items[i];
-        if (!item->queue || item->is_held || plan_owner(item, nodes & item->nodes) != r->settings->node) continue;
-        if (!record_source(r, item)) return false;
+        if (!item->queue || item->hold || plan_owner(item, nodes & item->nodes) != r->settings->node) continue;
+        if (!store_all(r, sources_missing(&r->sources, item))) return false;
     }
     return true;
 }
@@ -30,7 +31,8 @@ static bool record_sources(struct runner *r, const struct plan *plan, uint64_t n
 void cleanups_record_sources(struct runner *r, uint64_t nodes)
 {
     if (r->sources_stale && nodes) /* After a failure it is tried again at the next poll. */
-        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes);
+        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes) ||
+                           !store_all(r, sources_conceal(&r->sources, &r->cleanup_tasks));
 }
 
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
@@ -80,7 +82,7 @@ static bool waits_for_new_binding(const struct runner *r, const struct plan_item
 
 static bool is_due(const struct runner *r, const struct plan_item *task, uint64_t nodes)
 {
-    if (plan_owner(task, nodes & task->nodes) != r->settings->node) return false;
+    if (task->hold || plan_owner(task, nodes & task->nodes) != r->settings->node) return false;
     for (size_t i = 0; i < r->cleanup_count; i++)
         if (worker_is(r->cleanups[i], task)) return false;
     return !waits_for_new_binding(r, task) && !waits_for_consumer(r, task);

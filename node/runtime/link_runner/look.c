@@ -36,11 +36,10 @@ static void see_replicas(struct runner *r, struct shard *s)
     }
 }
 
-static void mark_held_links(struct plan *p, const struct topology *t)
+static void mark_held_links(struct plan *p, const char *reason)
 {
-    bool holds = internal_state_find(t, RESTORED_LINKS_ITEM) != NULL;
     for (size_t i = 0; i < p->count; i++)
-        p->items[i].is_held = holds && restored_links_is_remote(slice_str(p->items[i].text));
+        p->items[i].hold = reason && restored_links_is_remote(slice_str(p->items[i].text)) ? reason : NULL;
 }
 
 static void make_plans(struct runner *r, const struct topology *t)
@@ -51,8 +50,9 @@ static void make_plans(struct runner *r, const struct topology *t)
     r->worker_host.saves_queue_names = topology_level(t) >= LEVEL_OF_VERSION_1_1;
     plan_close(&r->dynamic);
     plan_read_topology(&r->dynamic, t, r->settings->session.cluster_name);
-    mark_held_links(&r->dynamic, t);
-    mark_held_links(&r->fixed, t);
+    const char *hold = restored_links_hold_reason(t, r->remote_links);
+    mark_held_links(&r->dynamic, hold);
+    mark_held_links(&r->fixed, hold);
     sources_name_queues(&r->dynamic, r->cluster.id);
     sources_name_queues(&r->fixed, r->cluster.id);
     r->statics_listed = static_shovels_read(t, r->settings->node, &r->fixed);
@@ -63,6 +63,7 @@ static void make_plans(struct runner *r, const struct topology *t)
     sources_plan_cleanups(&r->sources, PLAN_SHOVEL, &r->dynamic, &r->cleanup_tasks);
     sources_plan_cleanups(&r->sources, PLAN_STATIC_SHOVEL, &r->fixed, &r->cleanup_tasks);
     static_shovels_spare(t, &r->cleanup_tasks);
+    mark_held_links(&r->cleanup_tasks, hold);
     r->bindings_stale = r->sources_stale = true;
 }
 

@@ -55,7 +55,7 @@ void plan_add_copy(struct plan *p, const struct plan_item *item)
     plan_set_entry(added, item->entry);
     added->queue = item->queue ? mem_strdup(item->queue) : NULL;
     added->nodes = item->nodes;
-    added->is_held = item->is_held;
+    added->hold = item->hold;
     added->is_cleanup = item->is_cleanup;
 }
 

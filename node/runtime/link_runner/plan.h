@@ -21,7 +21,7 @@ struct plan_item {
     char *queue;     /* of a shovel from an exchange: its durable queue at the source (sources.h); else NULL */
     char *progress;  /* of a shovel, as it was saved (router/shovel_progress.h); NULL: nothing was */
     uint64_t nodes;  /* that can run it, a bit each */
-    bool is_held;    /* It must not connect, because the cluster may be a copy (restored_links.h). */
+    const char *hold; /* A static text that says why it must not connect (restored_links.h), or NULL. */
     bool is_cleanup; /* It is no shovel, but a task that removes what one has left behind (sources.h). */
 };
 

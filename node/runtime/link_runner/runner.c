@@ -332,6 +332,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     }
     r->node = node;
     r->settings = node_settings(node);
+    r->remote_links = restored_links_parse_setting(config->remote_links);
     uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
                   slice_str(config->decoder_passphrase));
     r->replicas = mem_zalloc(r->settings->placement.group_count * sizeof *r->replicas);

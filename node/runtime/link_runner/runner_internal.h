@@ -7,6 +7,7 @@
 #include "node/runtime/link_runner/runner.h"
 #include "node/runtime/link_runner/sources.h"
 #include "node/runtime/link_runner/worker.h"
+#include "node/sites/links/bridge/restored_links.h"
 #include "router/cluster_identity.h"
 
 /* A link that this node does not run yet, though it should: since when. */
@@ -27,6 +28,7 @@ struct save {
 struct runner {
     struct node *node;
     const struct node_settings *settings;
+    enum remote_links remote_links;
     struct worker_host worker_host;
     struct relay_budget budget;
     struct cluster_identity cluster; /* as of registry_version */

@@ -152,7 +152,7 @@ static int open_shovel(struct worker *w, const struct plan_item *item, struct er
                                        .exchange_queue = item->queue,
                                        .is_static = item->kind == PLAN_STATIC_SHOVEL,
                                        .has_owner = *w->owner != 0,
-                                       .saves_progress = *w->host->cluster_id != 0 && !item->is_held,
+                                       .saves_progress = *w->host->cluster_id != 0 && !item->hold,
                                        .saves_queue_name = w->host->saves_queue_names,
                                        .progress = item->progress,
                                        .backup_ms = w->host->backup_ms,
@@ -229,10 +229,7 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
         return NULL;
     }
     w->bridge->identity = identity_of(item, host);
-    if (item->is_held)
-        bridge_finish(w->bridge,
-                      "this cluster was restored from a backup, so its links to other brokers are off; if the "
-                      "original cluster is gone, run 'warrenctl restore resume --links'");
+    if (item->hold) bridge_finish(w->bridge, item->hold);
     w->state_noted = BRIDGE_WAITING;
     w->since_wall_s = clock_wall_ms() / 1000;
     w->timer = loop_timer_open(host->loop, on_timer, w);
@@ -302,7 +299,7 @@ struct queue_link *worker_queue_link(const struct worker *w)
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
     return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) && !worker_item(w)->queue == !item->queue &&
-           worker_item(w)->is_held == item->is_held;
+           worker_item(w)->hold == item->hold;
 }
 
 bool worker_is_done(const struct worker *w)

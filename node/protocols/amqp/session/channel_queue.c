@@ -1,6 +1,7 @@
 /* queue.declare, queue.purge and queue.delete. node/protocols/rules/declare.h decides. */
 #include "base/split.h"
 #include "node/protocols/amqp/session/channel_internal.h"
+#include "node/queue/machine/seek_reply.h"
 
 static void remember_queue(struct channel *ch, struct slice name)
 {
@@ -54,7 +55,11 @@ void channel_queue_tell_stream_end(struct channel *ch, const struct question *q,
     fork->previous_id = reader_le64(&r);
     fork->position = reader_le64(&r);
     struct buf text = {0};
-    amqp_link_put_stream_reply(&text, q->queue, reply->result.position.offset, reply->text);
+    amqp_link_put_stream_reply(&text, q->queue, reply->result.position.offset, seek_reply_points(reply->text));
+    struct offset_gap gap = seek_reply_join_gaps(reply->text, q->link_offset);
+    if (gap.first < gap.end)
+        buf_printf(&text, "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.first,
+                   AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.end);
     send_declare_ok(ch, buf_slice(&text), q->kind == QUESTION_LAST_BATCH, 0);
     buf_close(&text);
 }
@@ -110,6 +115,9 @@ static void declare_passive(struct channel *ch, const struct amqp_method *m, str
         bool last_batch = amqp_table_find(m->queue_declare.arguments, AMQP_LINK_LAST_BATCH, &asked);
         channel_question_open(ch, last_batch ? QUESTION_LAST_BATCH : QUESTION_STREAM_END, name, false);
         ch->question.queue = queue->id;
+        int64_t offset = 0;
+        amqp_table_find_integer(m->queue_declare.arguments, AMQP_LINK_OFFSET, &offset);
+        ch->question.link_offset = (uint64_t)offset;
         backend->stream_end(backend->self, ch->backend, queue->group, queue->id, last_batch);
         return;
     }

@@ -87,6 +87,7 @@ enum question_kind {
 
 /* What the channel waits for; one at a time. */
 struct question {
+    uint64_t link_offset; /* AMQP_LINK_OFFSET of QUESTION_STREAM_END */
     uint8_t kind;
     bool no_wait;
     bool no_ack;       /* get */

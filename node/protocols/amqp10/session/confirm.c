@@ -121,6 +121,7 @@ static void report(struct amqp10_session *s, const struct amqp10_unconfirmed *u,
     range->role = u->role;
     if (is_accepted && !range->count++) range->first = u->delivery_id;
     if (!stored) send_rejected(s, u);
+    if (!stored && !s->shovel_must_resume) s->shovel_must_resume = amqp10_shovel_id(s->connection) != 0;
     if (u->unroutable)
         amqp10_send_disposition(s, u->role, u->delivery_id, u->delivery_id,
                                 &(struct amqp10_state){.code = AMQP10_RELEASED});

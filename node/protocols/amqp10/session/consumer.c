@@ -74,10 +74,7 @@ static void take_flow(struct amqp10_link *link, const struct amqp10_flow *flow)
 
 static void note_end_of_stream(struct amqp10_reader *reader, const struct backend_reply *reply)
 {
-    struct reader r = reader_of(reply->text); /* It yields zeros if the stream has no gap. */
-    reader_bytes(&r, sizeof(struct fork_point) + sizeof(struct restart_point));
-    reader->last_gap.first = reader_le64(&r);
-    reader->last_gap.end = reader_le64(&r);
+    buf_set(&reader->seek_reply, reply->text);
     reader->end = reply->result.position.offset;
 }
 

@@ -1,5 +1,6 @@
 /* From the protocol header through SASL to an open connection. */
 #include "base/split.h"
+#include "node/formats/amqp/link_extension.h"
 #include "node/formats/amqp10/table.h"
 #include "node/protocols/amqp10/session/internal.h"
 #include "router/members.h"
@@ -129,8 +130,9 @@ static void put_properties(struct buf *out, const struct session_settings *setti
 
 void amqp10_send_open(struct amqp10_connection *c, bool fails)
 {
-    static const char *const offered[] = {"LINK_PAIR_V1_0",   "ANONYMOUS-RELAY",          "SHARED-SUBS",
-                                          "DELAYED_DELIVERY", CAPABILITY_SOLE_CONNECTION, NULL};
+    const char *for_shovel = amqp10_shovel_id(c) ? AMQP_LINK_SIZE_CAPABILITY : NULL;
+    const char *const offered[] = {"LINK_PAIR_V1_0",           "ANONYMOUS-RELAY", "SHARED-SUBS", "DELAYED_DELIVERY",
+                                   CAPABILITY_SOLE_CONNECTION, for_shovel,        NULL};
     const struct session_settings *settings = c->principal.settings;
     struct buf capabilities = {0}, properties = {0};
     amqp10_symbols_put(&capabilities, offered);

@@ -159,6 +159,17 @@ static void hold(struct amqp10_link *link, const struct amqp10_address *to, bool
     }
 }
 
+/* A shovel repeats a refused message, so its ports are ordered (node/queue/machine/link_port.h), which spares the other
+ * queues a second copy. It has no frame to end their refusals, but repeats nothing until it has all outcomes. */
+static void resume_shovel(struct amqp10_session *s)
+{
+    const struct backend *backend = s->connection->backend;
+    if (confirms_outstanding(&s->publisher.confirms)) return;
+    backend->link(backend->self, s->channel, amqp10_shovel_id(s->connection), true);
+    s->shovel_must_resume = false;
+    s->publisher.retries = true;
+}
+
 enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice payload)
 {
     struct amqp10_session *s = link->session;
@@ -177,10 +188,16 @@ enum amqp10_progress amqp10_on_message(struct amqp10_link *link, struct slice pa
     if (c->request.step == DECLARE_QUEUE && lacks_jms_queue(link, to)) return declare_jms_queue(link, to);
     if (c->request.step == QUEUE_DECLARED) return jms_queue_declared(link);
 
+    if (s->shovel_must_resume && !link->arrival.settled && !link->arrival.transactional) resume_shovel(s);
+    bool checks_size = s->publisher.retries; /* The check resets it. */
     struct publish_plan plan;
     struct refusal refusal;
     enum rule_result result = amqp10_prepare(s, amqp10_name_slice(&to->exchange), amqp10_name_slice(&to->key),
                                              link->arrival.transactional, &plan, &refusal);
+    if (result == RULE_REFUSED && checks_size && !s->publisher.retries) { /* Smaller messages may follow. */
+        amqp10_arrival_reject(link, amqp10_fault_of(&refusal));
+        return AMQP10_DONE;
+    }
     if (result != RULE_DONE) return result == RULE_WAIT ? amqp10_wait(c) : refuse_by_rule(link, &refusal);
     plan.message.mandatory = !link->arrival.settled && !to->is_jms_topic;
     if (link->arrival.transactional) hold(link, to, !route_goes_nowhere(plan.message.route), payload);

@@ -172,7 +172,7 @@ bool amqp10_reader_open(struct amqp10_link *link, struct slice filters, struct e
 void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, const struct backend_reply *reply)
 {
     struct buf text = {0};
-    amqp_link_put_stream_reply(&text, r->link->queue, r->stream.offset, reply->text);
+    amqp_link_put_stream_reply(&text, r->link->queue, r->stream.offset, seek_reply_points(reply->text));
     size_t map = amqp10_open_map(out);
     amqp10_put_symbol(out, slice_str(AMQP_LINK_STREAM_PROPERTY));
     amqp10_put_string(out, buf_slice(&text));
@@ -187,6 +187,7 @@ void amqp10_reader_close(struct amqp10_link *link)
     list_remove(&r->order);
     amqp10_filter_destroy(r->expressions);
     stream_reader_close(&r->stream);
+    buf_close(&r->seek_reply);
     mem_free(r);
     link->reader = NULL;
 }
@@ -297,7 +298,8 @@ static void serve(struct amqp10_reader *r)
     struct amqp10_link *link = r->link;
     if (amqp10_link_is_open(link)) (r->stream.browser ? browse : deliver)(r);
     uint64_t left = (r->end > r->stream.offset ? r->end - r->stream.offset : 0) + (r->next_part != 0);
-    left -= offset_gap_overlap(r->last_gap, r->stream.offset, r->end);
+    left -=
+        offset_gap_overlap(seek_reply_join_gaps(buf_slice(&r->seek_reply), r->stream.offset), r->stream.offset, r->end);
     link->available = left < UINT32_MAX ? (uint32_t)left : UINT32_MAX;
     bool is_at_end = r->stream.browser ? queue_browser_has_ended(r->stream.browser) : !left;
     link->queue_credit.answered = !link->drain || !link->credit || is_at_end;

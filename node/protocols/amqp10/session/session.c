@@ -31,11 +31,12 @@ uint64_t amqp10_shovel_id(const struct amqp10_connection *c)
 }
 
 /* A shovel names itself, so that its queues treat it as they treat one that speaks AMQP 0-9-1. */
-static void announce_link(const struct amqp10_session *s)
+static void announce_link(struct amqp10_session *s)
 {
     const struct amqp10_connection *c = s->connection;
     uint64_t id = amqp10_shovel_id(c);
     if (id) c->backend->link(c->backend->self, s->channel, id, false);
+    s->shovel_must_resume = id != 0;
 }
 
 enum amqp10_progress amqp10_on_begin(struct amqp10_connection *c, const struct amqp10_frame *f)

@@ -15,7 +15,7 @@
 #include "node/protocols/common/deliveries.h"
 #include "node/protocols/common/stream_reader.h"
 #include "node/protocols/rules/publish.h"
-#include "node/queue/machine/offset_gaps.h"
+#include "node/queue/machine/seek_reply.h"
 
 enum {
     AMQP10_LOGIN_FRAME_MAX = 8192,       /* bytes of a frame before open, unless initial_frame_max is higher */
@@ -89,7 +89,7 @@ struct amqp10_reader {
     struct content traced;      /* Its content, if the connection is traced. */
     size_t next_part; /* Of `expressions`, if the budget ran out in the middle of that message; otherwise 0. */
     uint64_t end;     /* The offset after the stream, as far as that is known. */
-    struct offset_gap last_gap;
+    struct buf seek_reply; /* It has the gaps before `end` (node/queue/machine/seek_reply.h). */
 };
 
 struct amqp10_link {
@@ -143,6 +143,7 @@ struct amqp10_session {
     int64_t incoming_window; /* Negative after transfers that were on their way when the window closed. */
     bool window_closed;
     struct publisher publisher;
+    bool shovel_must_resume; /* The client is a shovel, and has published nothing since its last refusal. */
     struct amqp10_unconfirmed *unconfirmed; /* A ring, indexed by the publisher's tag. */
     size_t unconfirmed_capacity;
 

@@ -26,9 +26,10 @@ void stream_put_points(const struct queue_machine *m, const struct queue *q, uin
     buf_put_le64(b, m->streams->restart_ms + 1);
     buf_put_le64(b, stream_of(q)->restart_offset);
     const struct offset_gaps *gaps = &stream_of(q)->segments.gaps;
-    if (!gaps->count) return;
-    buf_put_le64(b, gaps->items[gaps->count - 1].first);
-    buf_put_le64(b, gaps->items[gaps->count - 1].end);
+    for (size_t i = 0; i < gaps->count; i++) {
+        buf_put_le64(b, gaps->items[i].first);
+        buf_put_le64(b, gaps->items[i].end);
+    }
 }
 
 bool restart_points_exist(const struct queue_machine *m)

@@ -283,6 +283,8 @@ static void learn_dest(struct bridge *l)
 {
     const struct client *dest = l->ends[BRIDGE_DEST].client;
     l->relay.ordered = client_has_link_extension(dest);
+    l->relay.checks_size =
+        amqp_table_find(client_server_properties(dest), AMQP_LINK_SIZE_CAPABILITY, &(struct amqp_value){0});
     l->relay.hides_sequences = client_server_is_warren(dest) && !l->relay.ordered && !bridge_uri(l, BRIDGE_DEST)->local;
 }
 

@@ -43,6 +43,10 @@ static void ask(struct bridge *l, enum look_token token)
     if (token == TOKEN_LAST_BATCH) amqp_table_put_bool(&arguments, AMQP_LINK_LAST_BATCH, true);
     if (token != TOKEN_COUNT) amqp_table_put_bool(&arguments, AMQP_LINK_STREAM_END, true);
     if (token != TOKEN_COUNT && l->stream.replays) amqp_table_put_bool(&arguments, AMQP_LINK_REPLAYS, true);
+    if (token == TOKEN_STREAM_END) {
+        l->stream.gaps_from = l->stream.next;
+        amqp_table_put_integer(&arguments, AMQP_LINK_OFFSET, (int64_t)l->stream.next);
+    }
     m.queue_declare =
         (struct amqp_queue_declare){.queue = l->look_queue, .passive = true, .arguments = buf_slice(&arguments)};
     client_send(l->ends[BRIDGE_SOURCE].client, BRIDGE_LOOK_CHANNEL, &m, token);
@@ -97,8 +101,10 @@ static void on_count(struct bridge *l, uint64_t length)
     if (caught_up) {
         bridge_looked(l, 0);
     } else if (exact) {
-        uint64_t unread = s->end > s->next ? s->end - s->next - offset_gap_overlap(s->last_gap, s->next, s->end) : 0;
+        uint64_t unread = s->end > s->next ? s->end - s->next - offset_gap_overlap(s->gaps, s->next, s->end) : 0;
         bridge_looked(l, unread < length ? unread : length);
+        /* The link has crossed a gap since it asked, so the reply counts the wrong ones. */
+        if (s->end >= OFFSET_GAP_MIN && s->next - s->gaps_from >= OFFSET_GAP_MIN) l->look_at_ms = l->now_ms;
     } else if (s->kind == STREAM_CERTAIN && s->has_next) {
         l->looked = false;
     } else {

@@ -129,7 +129,10 @@ void bridge_forget_source(struct bridge *l)
     l->looks_open = 0;
     l->waiting = bridge_lag_messages(l);
     subscription_close(&l->subscription);
-    relay_forget_source(&l->relay, l->source_counts_returns && l->stream.kind != STREAM_CERTAIN);
+    /* Another broker can drop a blocked consumer of a stream again and again, and each new connection would repeat the
+     * held messages for the neighbours of the full queue. */
+    bool may_be_dropped = !l->stream.id && l->relay.refusing_since_ms;
+    relay_forget_source(&l->relay, l->source_counts_returns && (l->stream.kind != STREAM_CERTAIN || may_be_dropped));
 }
 
 /* --- Deliveries --- */

@@ -50,6 +50,7 @@ struct relay {
     /* After a refusal, the destination refuses all messages until it gets confirm.select again
      * (node/queue/machine/link_port.h). An unordered one may accept them. */
     bool ordered;
+    bool checks_size;     /* Like an ordered destination, it says if a message exceeds max-length-bytes. */
     bool hides_sequences; /* The destination would drop a message whose producer sequence is out of order. */
 
     /* A ring of the deliveries `first` .. `next` - 1. None before `send_at` waits to be sent, unless `halted`. */

@@ -52,7 +52,7 @@ static bool holds_smaller(const struct relay *r, uint64_t after, size_t size)
  * the latter in so many words. Elsewhere the link has to guess; a wrong guess costs order, but no message. */
 static bool may_be_too_large(const struct relay *r, const struct relay_entry *e, uint64_t now_ms)
 {
-    if (r->ordered || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
+    if (r->ordered || r->checks_size || !r->backoff_ms || !r->refusing_since_ms || !e->was_sent) return false;
     return now_ms >= r->refusing_since_ms + RELAY_TOO_LARGE_MS && e->message->body.size > 2 * r->largest_accepted;
 }
 

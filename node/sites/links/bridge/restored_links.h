@@ -10,6 +10,12 @@
 /* While this item exists, no link with a remote end runs. */
 #define RESTORED_LINKS_ITEM INTERNAL_STATE_PREFIX "links-held"
 
+enum remote_links { REMOTE_LINKS_ON, REMOTE_LINKS_AFTER_RESTORE, REMOTE_LINKS_OFF };
+
+/* Converts a valid value of the configuration key links.remote. */
+enum remote_links restored_links_parse_setting(const char *value);
+/* Returns a static text that says why links to other brokers must stay off, or NULL if they may run. */
+const char *restored_links_hold_reason(const struct topology *t, enum remote_links setting);
 /* Says whether the JSON text of a shovel, an upstream, an upstream set or a federation link names another broker. */
 bool restored_links_is_remote(struct slice definition);
 /* Says whether a configuration key of a static shovel names another broker. */

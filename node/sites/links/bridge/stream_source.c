@@ -102,8 +102,7 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     s->kind = STREAM_CERTAIN;
     s->id = id;
     s->end = end;
-    if (!read_hexadecimal(&r, &s->last_gap.first) || !read_hexadecimal(&r, &s->last_gap.end))
-        s->last_gap = (struct offset_gap){0};
+    if (!read_hexadecimal(&r, &s->gaps.first) || !read_hexadecimal(&r, &s->gaps.end)) s->gaps = (struct offset_gap){0};
     s->has_end = !s->replays; /* The backlog is derived from it and a length that only a stream reports. */
     /* The arguments could mean a later message at the next connection. In an empty stream, all starts are the same. */
     if (s->has_next) return;
@@ -156,9 +155,12 @@ uint64_t stream_source_start(const struct stream_source *s)
 enum stream_delivery stream_source_check(struct stream_source *s, struct stream_fingerprint delivered)
 {
     bool is_first = !s->has_delivered, is_early = delivered.next_offset <= stream_source_start(s);
+    bool expects_newest = stream_source_start(s) < s->newest.next_offset;
     s->has_delivered = true;
     if (!can_compare(s) || !delivered.next_offset) return STREAM_DELIVERY_NEW;
     if (is_first && is_early) return STREAM_DELIVERY_DIVERGED;
+    /* The message in its place fails the filter. If retention has deleted it instead, starting again repeats nothing. */
+    if (s->filtered && expects_newest && delivered.next_offset > s->newest.next_offset) return STREAM_DELIVERY_DIVERGED;
     if (delivered.next_offset != s->newest.next_offset) return STREAM_DELIVERY_NEW;
     if (delivered.hash != s->newest.hash) return STREAM_DELIVERY_DIVERGED;
     return is_first && delivered.next_offset == s->next ? STREAM_DELIVERY_REPEATED : STREAM_DELIVERY_NEW;

@@ -41,7 +41,8 @@ struct stream_source {
     bool deleted;          /* The history that the link has read is gone, so the next connection begins at 0. */
     bool has_next, has_end;
     uint64_t start;
-    struct offset_gap last_gap; /* before `end` */
+    struct offset_gap gaps; /* all between `gaps_from` and `end`, joined into one */
+    uint64_t gaps_from;
     int64_t age_ms;   /* The arguments ask for messages up to this age; otherwise 0. */
     int64_t began_ms; /* The age counts back from this time, at which the shovel was first started. */
     uint64_t next;    /* the offset after the last delivery that the link has taken */

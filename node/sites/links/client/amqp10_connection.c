@@ -124,6 +124,8 @@ static void on_open(struct client *c, const struct amqp10_open *open)
         c->beat_ms = needed_ms / 2 > BEAT_MIN_MS ? needed_ms / 2 : BEAT_MIN_MS;
     if (amqp10_fields_find(open->properties, "information", &information) && information.type == AMQP10_STRING)
         amqp_table_put_string(&c->server_properties, "information", information.bytes);
+    if (amqp10_symbols_have(open->offered_capabilities, AMQP_LINK_SIZE_CAPABILITY))
+        amqp_table_put_bool(&c->server_properties, AMQP_LINK_SIZE_CAPABILITY, true);
     struct amqp10_begin begin = {
         .incoming_window = CLIENT10_WINDOW, .outgoing_window = CLIENT10_WINDOW, .handle_max = UINT8_MAX};
     client10_put(c, &(struct amqp10_performative){.code = AMQP10_BEGIN, .begin = begin});

@@ -49,6 +49,14 @@ static json_int_t start_of(const struct shovel_definition *d)
     return (json_int_t)(hash >> 1);
 }
 
+/* Returns a hash of the consumer's arguments if they have a filter, or else 0. */
+static json_int_t filter_of(const struct shovel_definition *d)
+{
+    struct stream_source source;
+    stream_source_init(&source, buf_slice(&d->src_consumer_args));
+    return source.filtered ? (json_int_t)(hash_slice(buf_slice(&d->src_consumer_args)) >> 1) : 0;
+}
+
 static json_int_t limit_of(const struct shovel_definition *d)
 {
     return d->delete_after == SHOVEL_COUNT ? d->delete_after_count : -1 - (json_int_t)d->delete_after;
@@ -73,8 +81,8 @@ static json_int_t number_of(const json_t *o, const char *key)
 /* Returns a new array, with the latest position first. That one is a part of the stored object itself. */
 static json_t *positions_of(const json_t *stored)
 {
-    static const char *const keys[] = {"route",  "source", "host",    "start", "began",      "offset",
-                                       "stream", "fork",   "restart", "seen",  "fingerprint"};
+    static const char *const keys[] = {"route",  "source", "host",    "start", "began",       "offset",
+                                       "stream", "fork",   "restart", "seen",  "fingerprint", "filter"};
     json_t *positions = json_array(), *latest = json_object();
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
         json_object_set(latest, keys[i], json_object_get(stored, keys[i]));
@@ -129,6 +137,9 @@ static void find_position(struct shovel_progress *p, const json_t *stored, const
         const json_t *position = json_array_get(positions, i);
         if (continues_at(position, d)) {
             read_position(p, position);
+            /* Another filter may leave out the message that the fingerprint stands for. */
+            if (filter_of(d) && number_of(position, "filter") != filter_of(d))
+                p->fingerprint = (struct stream_fingerprint){0};
             break;
         }
         bool is_unnamed = i == 0 && json_object_get(position, "offset") && !json_object_get(position, "source");
@@ -211,6 +222,7 @@ char *shovel_progress_text(const struct shovel_progress *p, const char *stored, 
     if (p->has_offset && p->fingerprint.next_offset) {
         json_set_u64(o, "seen", p->fingerprint.next_offset);
         json_set_u64(o, "fingerprint", p->fingerprint.hash);
+        if (filter_of(d)) json_set_u64(o, "filter", (uint64_t)filter_of(d));
     }
     if (*p->queues[0]) json_object_set_new(o, "queues", json_array());
     for (size_t i = 0; i < PROGRESS_QUEUES_MAX && *p->queues[i]; i++)

@@ -117,6 +117,25 @@ static void after_losing_its_source_a_refused_link_consumes_only_when_there_is_r
     close_scene(&s);
 }
 
+/* Otherwise each consumer timeout would send the held messages to the neighbours of the full queue again. */
+static void a_refused_link_waits_before_it_reads_a_foreign_stream_again(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    deliver_letters(&s, "ab");
+    answer(&s, 1, "--");
+    s.bridge->stream.kind = STREAM_CERTAIN;
+    two_cut(&s.two, BRIDGE_SOURCE);
+    two_forget(&s.two);
+    two_wait(&s.two, 1000);
+    source_got(&s, "");
+    answer(&s, 1, "+");
+    source_got(&s, "consume");
+    close_scene(&s);
+}
+
 static void held_messages_count_once_in_the_lag(void **state)
 {
     (void)state;
@@ -160,6 +179,7 @@ int main(void)
         cmocka_unit_test(a_source_that_counts_returns_stays_while_the_destination_fails),
         cmocka_unit_test(a_source_that_does_not_count_returns_gets_its_messages_back),
         cmocka_unit_test(after_losing_its_source_a_refused_link_consumes_only_when_there_is_room),
+        cmocka_unit_test(a_refused_link_waits_before_it_reads_a_foreign_stream_again),
         cmocka_unit_test(held_messages_count_once_in_the_lag),
         cmocka_unit_test(held_messages_are_bounded_in_bytes),
     };
