@@ -1,5 +1,6 @@
 /* Deliveries that cannot go at once: their content lies in a segment and is read first, or the link to their node has
- * enough to do. What comes for the same port meanwhile waits behind them, in order.
+ * enough to do. What comes for the same port meanwhile waits behind them, in order. Only the results of its
+ * publishes pass an unreadable delivery.
  *
  * While a link is full nothing is read or kept for it. The machine is asked for the delivery when there is room: its
  * message may have moved by then, or be gone. */
@@ -91,11 +92,33 @@ static void drop(struct deferred *d)
     mem_free(d);
 }
 
+/* Until a port has these, its chunks count as in flight, and take the turns of other clients (fanout.h, pace.h). */
+static bool is_confirmation(const struct effect *e)
+{
+    return e->type == EFFECT_APPLIED || e->type == EFFECT_REFUSED || e->type == EFFECT_APPENDED;
+}
+
+static bool is_blocked(const struct backlog *backlog)
+{
+    return LIST_ITEM(backlog->deferred.next, struct deferred, link)->state == DEFERRED_UNREADABLE;
+}
+
+static void carry_confirmations(struct backlog *backlog)
+{
+    LIST_FOR_SAFE(&backlog->deferred, link) {
+        struct deferred *d = LIST_ITEM(link, struct deferred, link);
+        if (!is_confirmation(&d->effect)) continue;
+        carry_effect(backlog->host, &d->effect);
+        drop(d);
+    }
+}
+
 static void drain(struct backlog *backlog)
 {
     struct host *h = backlog->host;
     while (!list_empty(&backlog->deferred)) {
         struct deferred *d = LIST_ITEM(backlog->deferred.next, struct deferred, link);
+        if (d->state == DEFERRED_UNREADABLE) carry_confirmations(backlog);
         if (d->state != DEFERRED_READY) return;
         carry_effect(h, &d->effect);
         drop(d);
@@ -197,6 +220,7 @@ bool load_defer(struct host *h, struct effect *e)
 {
     if (!h->queues) return false;
     struct backlog *backlog = h->backlogs.count ? map_u64_get(&h->backlogs, e->port) : NULL;
+    if (backlog && is_confirmation(e) && is_blocked(backlog)) return false;
     bool delivers = e->type == EFFECT_DELIVER;
     uint8_t node = backlog ? backlog->node : delivers ? carry_node(h->broker, e->port) : 0;
     bool held = delivers && ((backlog && backlog->held) || !has_room(h, node, e));

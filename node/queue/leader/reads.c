@@ -180,7 +180,7 @@ bool read_may_start(struct served_read *r, uint64_t bytes)
     list_remove(&r->link);
     if (!is_remote(r)) list = &all->local;
     else if (!may_start_remote(r->host)) list = &all->queued_remote;
-    else if (!read_has_room(r, true) ||
+    else if (!read_has_room(r, !bytes || bytes > SMALL_READ_BYTES) ||
              (bytes > SMALL_READ_BYTES && reading_bytes_for(r->host->broker, port_id_node(r->request->port)) >=
                                               within_budget(r->host->broker, READING_BYTES_MAX)))
         list = &all->waiting;

@@ -19,6 +19,8 @@ struct bench {
     struct mail *outbox_nodes[BROKER_NODES_MAX], *outbox_shards[1];
     struct effects effects;
     struct disk *disk;
+    struct executor reads;
+    struct job *read;
     struct blob *body;
     uint64_t usual, bulk; /* bytes that wait */
     char sent[64];        /* of each frame "u" or "b" for its way, then the ports of its effects */
@@ -56,6 +58,11 @@ static uint64_t queued(void *self, uint8_t node, uint32_t group)
     return queued_large(self, node, group);
 }
 
+static void keep_read(struct executor *reads, struct job *job)
+{
+    LIST_ITEM(reads, struct bench, reads)->read = job;
+}
+
 static int set_up(void **state)
 {
     struct bench *b = mem_zalloc(sizeof *b);
@@ -63,7 +70,12 @@ static int set_up(void **state)
     b->broker = (struct broker){.params = {.node = SELF, .shard_count = 1}, .io = &b->io};
     b->host = (struct host){.broker = &b->broker, .id = GROUP, .outbox_nodes = b->outbox_nodes, .outbox_shards = b->outbox_shards};
     b->disk = disk_create();
-    assert_int_equal(store_open(&b->host.store, &(struct store_params){.fs = disk_fs(b->disk), .directory = "/group"}, NULL), 0);
+    b->reads.submit = keep_read;
+    assert_int_equal(
+        store_open(&b->host.store,
+                   &(struct store_params){.fs = disk_fs(b->disk), .read_executor = &b->reads, .directory = "/group"},
+                   NULL),
+        0);
     b->host.queues = queue_machine_create(GROUP, b->host.store);
     list_init(&b->broker.awake);
     list_init(&b->host.awake_link);
@@ -163,6 +175,26 @@ static void a_full_way_gets_no_more_deliveries(void **state)
     sends(b, "");
 }
 
+/* Otherwise the port's chunks would keep the turns of its shard's large messages until the damage is resolved. */
+static void confirms_pass_an_unreadable_delivery(void **state)
+{
+    struct bench *b = *state;
+    b->host.unreadable_noted_ms = 1;
+    effects_add(&b->effects, EFFECT_DELIVER, port_id(OTHER, 1, 1))->location =
+        (struct location){.segment = 9, .size = SMALL};
+    confirm(b, 1);
+    sends(b, "");
+    b->read->run(b->read);
+    b->read->done(b->read);
+    sends(b, "u1");
+    deliver(b, 1, SMALL);
+    effects_add(&b->effects, EFFECT_REPLY, port_id(OTHER, 1, 1));
+    sends(b, "");
+    effects_add(&b->effects, EFFECT_REFUSED, port_id(OTHER, 1, 1));
+    confirm(b, 1);
+    sends(b, "u11");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,6 +203,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_large_one_does_not_pass_a_large_frame_of_small_ones, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_repeated_after_a_hello_is_passed_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_full_way_gets_no_more_deliveries, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(confirms_pass_an_unreadable_delivery, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
