@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
+#include "node/http/request/load_budget.h"
 
 enum {
     BLOCK_BYTES = 48 << 10,      /* A multiple of three, so that Base64 pads only the last block. */
@@ -35,6 +36,7 @@ struct get_reply *get_reply_create(struct http *http)
 {
     struct get_reply *reply = mem_zalloc(sizeof *reply);
     uint64_t share = node_settings(http->params.node)->memory_limit / 2;
+    reply->budget.loads = http_budget_loads(http->budget, LOAD_GET);
     reply->budget.node_bytes = &http->fetched_bytes;
     reply->budget.node_bytes_max = share && share < FETCH_NODE_BYTES_MAX ? share : FETCH_NODE_BYTES_MAX;
     add_blocks(reply, ENCODING_NONE, slice_str("["));
@@ -103,9 +105,8 @@ static void on_sent(void *self, bool gzip, uint64_t made, uint64_t sent)
     get_reply_destroy(self);
 }
 
-void get_reply_send(struct get_reply *reply, struct answer *a)
+static void send_blocks(struct get_reply *reply, struct answer *a)
 {
-    add_blocks(reply, ENCODING_NONE, slice_str("]"));
     reply->unsent = reader_of(buf_slice(&reply->blocks));
     if (reply->blocks.size > WHOLE_BYTES_MAX) {
         a->stream = (struct stream_source){.self = reply, .next = encode_more, .close = on_sent};
@@ -113,4 +114,29 @@ void get_reply_send(struct get_reply *reply, struct answer *a)
     }
     while (encode_more(reply, &a->body)) continue;
     get_reply_destroy(reply);
+}
+
+void get_reply_send(struct get_reply *reply, struct answer *a)
+{
+    add_blocks(reply, ENCODING_NONE, slice_str("]"));
+    send_blocks(reply, a);
+}
+
+void get_reply_charge_answer(struct http *http, struct answer *a)
+{
+    if (a->body.size <= WHOLE_BYTES_MAX) return;
+    struct get_reply *reply = get_reply_create(http);
+    struct buf body = a->body;
+    a->body = (struct buf){0};
+    if (atomic_load(reply->budget.node_bytes) < reply->budget.node_bytes_max) {
+        fetch_budget_charge(&reply->budget, body.size);
+        buf_clear(&reply->blocks);
+        add_blocks(reply, ENCODING_NONE, buf_slice(&body));
+        send_blocks(reply, a);
+    } else {
+        get_reply_destroy(reply);
+        answer_error(a, 503, "service_unavailable",
+                     "other replies on this node use too much memory; try again, or lower 'count' or 'truncate'");
+    }
+    buf_close(&body);
 }

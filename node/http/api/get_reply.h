@@ -21,4 +21,7 @@ void get_reply_add(struct get_reply *reply, json_t *fields, struct slice payload
 /* Makes the reply the body of `a`, which takes it over. */
 void get_reply_send(struct get_reply *reply, struct answer *a);
 
+/* Counts a large finished answer with messages towards the same budget until it is sent, or replaces it by a 503. */
+void get_reply_charge_answer(struct http *http, struct answer *a);
+
 #endif

@@ -1,15 +1,19 @@
 /* Gets a task to the leader of its source, and reads the source's batches there. */
 #include <time.h>
 
+#include "base/u64.h"
 #include "node/http/api/kafka_survey.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/request/listing.h"
+#include "node/http/request/load_budget.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
+#include "node/queue/leader/leader.h"
 #include "router/replicas.h"
 
 enum {
+    SCAN_BYTES = 64 << 20, /* that a scan reserves, because the size of a batch is known only after its read */
     POLL_US = 50,
     UNWRITTEN_POLL_US = 1000,
     DISK_WAIT_MS = 2000, /* beyond the deadline, so that a slow disk still allows progress; below PEERS_PATIENCE_MS */
@@ -35,9 +39,41 @@ json_t *inspect_of_question(struct http *h, struct slice text)
     return reply;
 }
 
+struct leadership {
+    uint32_t group;
+    bool is_here;
+};
+
+static void find_leadership(struct shard *s, void *arg)
+{
+    struct leadership *l = arg;
+    l->is_here = host_of_led_group(shard_broker(s), l->group) != NULL;
+}
+
+/* Runs a task that loads messages of the group of `source`. The wait counts towards its time, so a long line moves fast. */
+static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *source)
+{
+    struct load_budget *budget = http_budget_loads(h->budget, LOAD_SCAN);
+    struct leadership l = {(uint32_t)json_get_u64(source, "group")};
+    uint64_t until_ms = node_uptime_ms(h->params.node) + json_get_u64(task, "ms");
+    shard_call_any(shard_of_source(h, source), find_leadership, &l);
+    if (!l.is_here || !load_budget_reserve(budget, SCAN_BYTES)) return NULL;
+    json_t *rest = json_deep_copy(task);
+    json_set_u64(rest, "ms", until_ms - u64_min(until_ms, node_uptime_ms(h->params.node)));
+    json_t *reply = run_here(h, rest);
+    json_decref(rest);
+    load_budget_release(budget, SCAN_BYTES);
+    return reply;
+}
+
+/* The tasks of other nodes need no reservation, because one thread runs them all. */
 json_t *leader_run(struct http *h, const json_t *task)
 {
-    json_t *reply = run_here(h, task);
+    struct slice work = text_at(task, "work");
+    json_t *reply;
+    if (slice_is(work, "search")) reply = run_in_turn(h, task, json_object_get(task, "source"));
+    else if (slice_is(work, "mqtt retained")) reply = run_in_turn(h, task, task);
+    else reply = run_here(h, task);
     return reply ? reply : ask_other_nodes(h, "inspect", task);
 }
 

@@ -1,4 +1,5 @@
 /* POST /api/queues/VHOST/NAME/peek and /api/messages/VHOST/search. */
+#include "node/http/api/get_reply.h"
 #include "node/http/inspect/inspect_internal.h"
 #include "node/http/state/caller.h"
 
@@ -102,6 +103,7 @@ void api_messages_search(struct request *r, struct answer *a)
     if (json_object_get(r->body, "offset") && !sources.is_stream) answer_bad(a, "'offset' applies only to one stream");
     else reply = walk_sources(r, &sources, task, count ? count : DEFAULT_COUNT, "messages", NULL, a);
     if (reply) answer_json(a, reply);
+    get_reply_charge_answer(r->http, a);
     json_decref(task);
     source_list_close(&sources);
 }

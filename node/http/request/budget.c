@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/memory_budget.h"
+#include "node/http/request/load_budget.h"
 #include "replication/sys/wait.h"
 
 enum {
@@ -21,6 +22,7 @@ struct http_budget {
     uint64_t share_bytes, unsent_bytes, free_permits;
     struct list waiters;
     unsigned waiter_count;
+    struct load_budget *loads[LOAD_KINDS];
 };
 
 struct http_budget *http_budget_create(uint64_t watermark)
@@ -32,11 +34,18 @@ struct http_budget *http_budget_create(uint64_t watermark)
     pthread_mutex_init(&b->lock, NULL);
     wait_init(&b->changed);
     list_init(&b->waiters);
+    for (unsigned i = 0; i < LOAD_KINDS; i++) b->loads[i] = load_budget_create(watermark);
     return b;
+}
+
+struct load_budget *http_budget_loads(const struct http_budget *b, enum load_kind kind)
+{
+    return b->loads[kind];
 }
 
 void http_budget_destroy(struct http_budget *b)
 {
+    for (unsigned i = 0; i < LOAD_KINDS; i++) load_budget_destroy(b->loads[i]);
     pthread_cond_destroy(&b->changed);
     pthread_mutex_destroy(&b->lock);
     mem_free(b);

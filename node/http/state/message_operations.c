@@ -1,14 +1,17 @@
 #include "node/http/state/message_operations.h"
 
+#include "node/http/request/load_budget.h"
 #include "node/http/state/operations.h"
 #include "node/protocols/rules/arguments.h"
 #include "node/protocols/rules/declare.h"
 #include "node/protocols/rules/log_offset.h"
 #include "node/queue/content/log_line.h"
+#include "node/queue/port/operator_get.h"
 #include "node/queue/port/quota.h"
 
 enum {
     READER = 1,
+    LOADED_COPIES = 2, /* of a message, until it is in the reply */
     PIECE_BYTES = 256 << 10,
     STREAM_SILENCE_MS = 300, /* without a further message, after which the stream counts as read to its end */
 };
@@ -80,6 +83,7 @@ struct fetching {
 
     uint64_t first_dseq, last_dseq;
     uint8_t outcome;
+    uint64_t large_bytes; /* The size of the next message, if it needs a reservation. */
 
     struct slice arguments;
     uint64_t offset;    /* Of the first message that is wanted from a stream. */
@@ -153,7 +157,7 @@ static void pass_on(struct fetching *f)
         CHECK(!r.failed);
         f->request->each(f->request->arg, &m);
     }
-    buf_clear(&f->copies);
+    buf_close(&f->copies);
 }
 
 static enum rule_result find_queue(struct api_client *c, struct fetching *f, enum queue_use use, bool *is_stream,
@@ -173,14 +177,13 @@ static enum rule_result find_queue(struct api_client *c, struct fetching *f, enu
 static enum rule_result start_get(struct api_client *c, void *arg, struct refusal *refusal)
 {
     struct fetching *f = arg;
-    const struct backend *backend = c->principal.backend;
     bool is_stream;
     enum rule_result result = f->queue ? RULE_DONE : find_queue(c, f, QUEUE_USE_GET, &is_stream, refusal);
     f->at_end = true;
     if (result != RULE_DONE || !f->request->count) return result;
-    if (!f->count && !check_budget(f)) return refuse_over_budget(refusal);
+    if (!check_budget(f)) return f->count ? RULE_DONE : refuse_over_budget(refusal);
     c->submitted = true;
-    backend->get(backend->self, c->publisher.channel, f->group, f->queue, false);
+    channel_get_for_operator(c->publisher.channel, f->group, f->queue, f->large_bytes || !f->request->budget);
     return RULE_DONE;
 }
 
@@ -197,9 +200,10 @@ static void take_got(struct api_client *c, void *arg, const struct session_deliv
 static enum rule_result end_get(struct api_client *c, void *arg, const struct backend_reply *reply,
                                 struct refusal *refusal)
 {
-    const struct fetching *f = arg;
+    struct fetching *f = arg;
+    if (!reply->reply_code && reply->code == REPLY_EMPTY) f->large_bytes = reply->result.counts.messages;
     enum rule_result result = declare_read_reply(&c->principal, f->request->queue, false, reply, refusal);
-    c->stats.get_empty += result == RULE_DONE && f->at_end;
+    c->stats.get_empty += result == RULE_DONE && f->at_end && !f->large_bytes;
     return result;
 }
 
@@ -216,15 +220,38 @@ static enum rule_result start_settle(struct api_client *c, void *arg, struct ref
     return RULE_DONE;
 }
 
-bool operation_get(struct api_session *s, const struct fetch_request *request, uint8_t outcome, struct refusal *refusal)
+static bool try_get(struct api_session *s, struct fetching *f, struct refusal *refusal)
 {
     static const struct api_operation get = {.start = start_get, .deliver = take_got, .reply = end_get};
+    bool done = api_session_run(s, &get, f, refusal);
+    pass_on(f);
+    return done;
+}
+
+static bool get_next(struct api_session *s, struct fetching *f, struct refusal *refusal)
+{
+    f->large_bytes = 0;
+    if (!try_get(s, f, refusal)) return false;
+    uint64_t bytes = LOADED_COPIES * f->large_bytes;
+    if (!bytes) return true;
+    if (!load_budget_reserve(f->request->budget->loads, bytes)) {
+        rule_refuse(
+            refusal, REFUSED_OUTCOME_UNKNOWN,
+            "no message was fetched, because other requests on this node are loading large messages; try again");
+        return f->count > 0;
+    }
+    bool done = try_get(s, f, refusal);
+    load_budget_release(f->request->budget->loads, bytes);
+    return done;
+}
+
+bool operation_get(struct api_session *s, const struct fetch_request *request, uint8_t outcome, struct refusal *refusal)
+{
     static const struct api_operation settle = {.start = start_settle};
     struct fetching f = {.request = request, .outcome = outcome};
     bool done;
     do {
-        done = api_session_run(s, &get, &f, refusal);
-        pass_on(&f);
+        done = get_next(s, &f, refusal);
     } while (done && !f.at_end && wants_more(&f));
     /* Once the acknowledgement is sent, it may take effect. The caller must get the messages whatever the reply is. */
     if (done && f.count) api_session_run(s, &settle, &f, refusal);

@@ -1,5 +1,6 @@
 #include "node/queue/content/range_limit.h"
 
+#include "base/u64.h"
 #include "node/formats/kafka/batch.h"
 
 enum { PLAIN_BYTES = 16 << 20 /* A range ends with the batch that exceeds this. */ };
@@ -23,13 +24,11 @@ static uint64_t expansion_of(const struct run_piece *piece, uint32_t index)
     return compression_of(piece, index, &payload) == KAFKA_ZSTD ? kafka_zstd_bound(payload) : 0;
 }
 
-static uint64_t plain_size_of(const struct run_piece *piece, uint32_t index, struct buf *scratch)
+static uint64_t plain_size_of(enum kafka_compression format, struct slice payload, struct buf *scratch)
 {
-    struct slice payload = {0};
-    enum kafka_compression format = compression_of(piece, index, &payload);
     if (format == KAFKA_UNCOMPRESSED || payload.size < sizeof(uint32_t)) return 0;
     if (format == KAFKA_ZSTD) return kafka_zstd_bound(payload);
-    if (format == KAFKA_GZIP) { /* It ends with its size, which was checked before the batch was stored. */
+    if (format == KAFKA_GZIP) { /* It ends with its size, and cannot be decompressed if that is wrong. */
         struct reader trailer = reader_of(slice_of(payload.data + payload.size - sizeof(uint32_t), sizeof(uint32_t)));
         return reader_le32(&trailer);
     }
@@ -45,11 +44,32 @@ uint64_t range_memory(struct part range)
     uint64_t largest = 0;
     if (!range.blob || !run_piece_open(range, &piece)) return 0;
     for (uint32_t i = 0; i < piece.lines; i++) {
-        uint64_t size = plain_size_of(&piece, i, &scratch);
+        struct slice payload = {0};
+        enum kafka_compression format = compression_of(&piece, i, &payload);
+        uint64_t size = plain_size_of(format, payload, &scratch);
         if (size > largest) largest = size;
     }
     buf_close(&scratch);
     return range.size + (largest < KAFKA_BATCH_PLAIN_MAX ? largest : KAFKA_BATCH_PLAIN_MAX);
+}
+
+/* Nobody has checked the size that a sub-batch declares. */
+uint64_t range_sub_batch_bytes(struct part range)
+{
+    struct run_piece piece;
+    struct buf scratch = {0};
+    uint64_t bytes = 0;
+    if (!range.blob || !run_piece_open(range, &piece)) return 0;
+    for (uint32_t i = 0; i < piece.lines && bytes <= PLAIN_BYTES; i++) {
+        struct run_line line = run_piece_line(&piece, i);
+        if ((line.flags & (RUN_PACKED | RUN_KAFKA)) != RUN_PACKED) continue;
+        struct reader r = reader_of(run_piece_entries(&piece, &line));
+        struct run_entry entry;
+        if (run_entry_next(&r, &entry))
+            bytes += u64_min(plain_size_of(entry.compression, entry.bytes, &scratch), KAFKA_BATCH_PLAIN_MAX);
+    }
+    buf_close(&scratch);
+    return bytes;
 }
 
 struct blob *range_limit(struct part range, uint64_t *end)

@@ -11,6 +11,10 @@ enum { RANGE_SMALL_BYTES = 2 << 20 };
  * RANGE_SMALL_BYTES may be left out. */
 uint64_t range_memory(struct part range);
 
+/* Returns the size of the stream protocol's compressed sub-batches after decompression, with the same exception. It counts
+ * no further than a Kafka request reads. */
+uint64_t range_sub_batch_bytes(struct part range);
+
 /* Returns NULL if the range is within the limit. Otherwise it returns a new range with the first batches, which the
  * caller unrefs, and sets `*end` to the offset after them. */
 struct blob *range_limit(struct part range, uint64_t *end);

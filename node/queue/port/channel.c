@@ -5,6 +5,7 @@
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/key_order.h"
 #include "node/queue/port/link_receipts.h"
+#include "node/queue/port/operator_get.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
@@ -493,19 +494,29 @@ static void ask_queue(struct backend_channel *c, uint32_t group, uint64_t queue,
     c->question->group = group;
 }
 
-static void backend_get(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, bool no_ack)
+static void ask_for_message(struct backend_channel *c, uint32_t group, uint64_t queue, uint8_t flags)
 {
-    (void)self;
     struct port *p = channel_port(c, group);
     p->attended = true;
-    uint8_t flags = no_ack ? GET_NO_ACK : 0;
-    if (c->connection->hidden) flags |= GET_PAUSED; /* over HTTP */
-    else if (delivery_get_must_reserve(p->broker)) flags |= GET_IF_SMALL;
     command_get_encode(port_write(p), queue, flags);
     question_ask(c, p, QUESTION_GET);
     c->question->get_flags = flags;
     c->question->queue_id = queue;
     c->question->group = group;
+}
+
+static void backend_get(void *self, struct backend_channel *c, uint32_t group, uint64_t queue, bool no_ack)
+{
+    (void)self;
+    uint8_t flags = no_ack ? GET_NO_ACK : 0;
+    if (delivery_get_must_reserve(c->connection->broker)) flags |= GET_IF_SMALL;
+    ask_for_message(c, group, queue, flags);
+}
+
+void channel_get_for_operator(struct backend_channel *c, uint32_t group, uint64_t queue, bool has_reserved)
+{
+    bool takes_any = has_reserved || topology_level(c->connection->broker->params.topology) < LEVEL_OF_VERSION_1_1;
+    ask_for_message(c, group, queue, takes_any ? GET_PAUSED : GET_PAUSED | GET_IF_SMALL);
 }
 
 static void backend_purge(void *self, struct backend_channel *c, uint32_t group, uint64_t queue)

@@ -6,6 +6,7 @@
 #include "node/queue/machine/get_limit.h"
 #include "node/queue/machine/queue_machine.h"
 #include "node/queue/machine/window.h"
+#include "node/queue/machine/window_limit.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
@@ -47,7 +48,9 @@ struct delivery_window {
     uint64_t unread_ms;          /* since when it has unread deliveries and has not been seen reading, or 0 */
     uint64_t acked_bytes;        /* what its client had received at the last check */
     uint64_t limited_at;         /* the port's `in_hand` when its unacknowledged messages were last limited */
-    struct list charged_link, waiting_link, unread_link;
+    uint32_t declined_bytes;     /* of the first declined delivery, until the port asks for it again */
+    uint64_t declined_up_to;     /* the number of the last one */
+    struct list charged_link, waiting_link, unread_link, declined_link;
 };
 
 struct delivery_budget {
@@ -56,6 +59,7 @@ struct delivery_budget {
     uint64_t moved_ms;            /* when a message last got room without an extra budget */
     struct list charged, waiting; /* The oldest come first. */
     struct list unread;           /* the windows with `unread_ms` */
+    struct list declined;         /* those with `declined_bytes` */
     struct unacked_budget unacked;
 };
 
@@ -71,6 +75,7 @@ void delivery_budget_open(struct broker *b)
     list_init(&budget->charged);
     list_init(&budget->waiting);
     list_init(&budget->unread);
+    list_init(&budget->declined);
     budget->unacked.assured = UNACKED_ASSURED;
     delivery_budget_set_watermark(b, 0);
 }
@@ -192,6 +197,13 @@ static void repeat_get(struct delivery_window *w)
     question_on(q, w->port);
 }
 
+static void ask_for_declined(struct delivery_window *w)
+{
+    w->declined_bytes = 0;
+    list_remove(&w->declined_link);
+    port_hello_soon(w->port);
+}
+
 /* The last message may exceed the budget, so that one of any size gets through. */
 static void serve_waiting(struct delivery_budget *budget)
 {
@@ -202,6 +214,7 @@ static void serve_waiting(struct delivery_budget *budget)
         if (!w->extra_budgets) budget->moved_ms = w->port->broker->now_ms;
         if (w->get) repeat_get(w);
         else set_window(w, w->needed, false);
+        if (w->declined_bytes) ask_for_declined(w);
         w->is_for_one_message = true;
     }
 }
@@ -216,6 +229,7 @@ void delivery_window_open(struct port *p)
     list_init(&w->charged_link);
     list_init(&w->waiting_link);
     list_init(&w->unread_link);
+    list_init(&w->declined_link);
     budget_of(w)->windows++;
     uint64_t bytes = free_share(budget_of(w));
     if (bytes < PORT_WINDOW_BYTES && has_windows(p->broker)) set_window(w, bytes, false);
@@ -231,6 +245,7 @@ void delivery_window_close(struct port *p)
     budget_of(w)->windows--;
     list_remove(&w->waiting_link);
     list_remove(&w->unread_link);
+    list_remove(&w->declined_link);
     mem_free(w);
     p->window = NULL;
 }
@@ -271,6 +286,7 @@ static void wait_in_line(struct delivery_window *w, uint32_t bytes)
 
 void delivery_window_request(struct port *p, uint32_t bytes)
 {
+    if (delivery_window_has_declined(p)) return;
     wait_in_line(p->window, bytes);
     serve_waiting(budget_of(p->window));
 }
@@ -280,6 +296,69 @@ void delivery_window_note_pooled(struct port *p, uint64_t bytes)
     p->window->pooled = pooled_bytes(p->window) + bytes;
     p->window->pooled_from = p->received_bytes;
 }
+
+/* --- deliveries beyond the window --- */
+
+static bool fits_window(const struct delivery_window *w, uint32_t bytes)
+{
+    uint64_t window = most(w->current.bytes, w->previous_bytes);
+    return unread_bytes(w) < window && bytes <= window_message_bytes_max(window);
+}
+
+/* Small messages cannot move to files, so they must leave a part of the second budget to the clients that read. */
+static bool fits_budget(const struct delivery_budget *budget, uint32_t bytes)
+{
+    if (bytes > OUTPUT_COPIED_MAX) return used_bytes(budget) < LARGE_BUDGETS * budget->bytes_max;
+    return budget->bytes < 3 * budget->bytes_max / 2;
+}
+
+/* Such a port must not wait for the memory that it holds itself. */
+static bool has_reserved_get(const struct port *p)
+{
+    LIST_FOR(&p->questions, link) {
+        const struct question *q = LIST_ITEM(link, struct question, port_link);
+        if (q->reservation && q->reservation->charged) return true;
+    }
+    return false;
+}
+
+/* A client that awaits a reply may take no deliveries until it has that, so it needs room for all of them. */
+static void retry_declined(struct delivery_window *w)
+{
+    if (!port_is_synced(w->port)) return;
+    if (has_reserved_get(w->port) || (!unread_bytes(w) && fits_window(w, w->declined_bytes))) ask_for_declined(w);
+    else if (!unread_bytes(w)) wait_in_line(w, w->declined_bytes);
+    else if (!list_empty(&w->port->questions))
+        wait_in_line(w, (uint32_t)most(unread_bytes(w) + w->declined_bytes, PORT_WINDOW_BYTES));
+}
+
+static bool must_decline(const struct delivery_window *w, const struct effect *e)
+{
+    const struct port *p = w->port;
+    if (fits_window(w, e->content.size) || fits_budget(budget_of(w), e->content.size)) return false;
+    bool is_next = e->dseq == p->in_hand + 1 || e->dseq <= p->retold;
+    return is_next && e->consumer && has_windows(p->broker) && !has_reserved_get(p);
+}
+
+bool delivery_window_accepts(struct port *p, const struct effect *delivery)
+{
+    struct delivery_window *w = p->window;
+    if (!w->declined_bytes) {
+        if (!must_decline(w, delivery)) return true;
+        w->declined_bytes = delivery->content.size;
+        list_append(&budget_of(w)->declined, &w->declined_link);
+        retry_declined(w);
+    }
+    w->declined_up_to = most(w->declined_up_to, delivery->dseq);
+    return false;
+}
+
+bool delivery_window_has_declined(const struct port *p)
+{
+    return p->window && p->in_hand < p->window->declined_up_to;
+}
+
+/* --- growing and shrinking --- */
 
 /* A consumer without a prefetch count may never acknowledge. This is repeated, because basic.qos can lift the limit. */
 static void limit_unacked(struct delivery_window *w)
@@ -338,6 +417,7 @@ void delivery_window_update(struct port *p)
         if (w->is_for_one_message && !list_empty(&budget->waiting)) set_window(w, 0, false);
         else grow_if_used(w);
     }
+    if (w->declined_bytes) retry_declined(w);
     serve_waiting(budget);
 }
 
@@ -371,6 +451,7 @@ void delivery_budget_flush(struct broker *b)
 void delivery_budget_tick(struct broker *b)
 {
     struct delivery_budget *budget = b->ports->delivery_budget;
+    LIST_FOR_SAFE(&budget->declined, link) retry_declined(LIST_ITEM(link, struct delivery_window, declined_link));
     promote_working(b, budget);
     serve_waiting(budget);
     unsigned kept_budgets = list_empty(&budget->waiting) ? LARGE_BUDGETS + 2 : 1;
@@ -404,6 +485,7 @@ void delivery_get_reserve(struct question *q, uint32_t bytes)
 
 bool delivery_get_waits(const struct question *q)
 {
+    if (q->port && q->port->window && q->port->window->declined_bytes && port_is_synced(q->port)) return true;
     return q->reservation && !q->reservation->charged;
 }
 

@@ -514,6 +514,7 @@ void port_effect(struct port *p, const struct effect *e)
         port_settled(p, e);
         return;
     case EFFECT_REPLY:
+        if (delivery_window_has_declined(p)) return;
         LIST_FOR_SAFE(&p->questions, link)
         {
             struct question *q = LIST_ITEM(link, struct question, port_link);

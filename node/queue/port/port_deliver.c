@@ -50,6 +50,7 @@ void port_deliver(struct port *p, const struct effect *e)
 {
     if (p->declines_deliveries) return;
     if (e->dseq <= p->in_hand) return;                     /* repeated after a change of leader */
+    if (p->window && !delivery_window_accepts(p, e)) return;
     if (e->dseq > p->in_hand + 1 && e->dseq > p->retold) { /* one was lost: the leader tells again from there */
         if (p->state == PORT_SYNCED) port_hello_soon(p);
         return;
@@ -84,7 +85,7 @@ void port_deliver(struct port *p, const struct effect *e)
 
 void port_credit(struct port *p, const struct effect *e)
 {
-    if (!p->channel) return;
+    if (!p->channel || delivery_window_has_declined(p)) return;
     if (e->dseq > p->in_hand) { /* A delivery was lost. A drain must not end before it, so the leader tells both again. */
         if (p->state == PORT_SYNCED) port_hello_soon(p);
         return;

@@ -1,10 +1,12 @@
 /* The readers that ask about many streams at once (node/queue/client/stream_query.h). A channel has one for each group,
  * so each query replaces the one before at the replica. */
 #include "node/queue/client/output_pool.h"
+#include "node/queue/content/range_limit.h"
 #include "node/queue/mail/stream_mail.h"
 #include "node/queue/port/port_internal.h"
 
 enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000, LISTED_MS = 30000 /* after the last fetch */ };
+enum { PLAIN_BYTES_MAX = 16 << 20 /* A request decompresses no further sub-batch after so many. */ };
 
 struct query_reader {
     struct client_reader base;
@@ -26,11 +28,14 @@ static void reply(struct client_reader *base, const struct mail *m)
 {
     struct query_reader *r = (struct query_reader *)base;
     struct stream_result *results = mem_alloc((m->effects.count + 1) * sizeof *results);
-    uint32_t largest = 0; /* The query's own limit bounds all other ranges. */
+    uint64_t plain = 0, largest = 0; /* The query's own limit bounds all other ranges. */
     for (size_t i = 0; i < m->effects.count; i++) {
         results[i] = stream_mail_result(m, i);
         if (results[i].range.size > largest) largest = results[i].range.size;
+        if (r->query.kind == STREAM_QUERY_READ && plain < PLAIN_BYTES_MAX)
+            plain += range_sub_batch_bytes(results[i].range);
     }
+    largest += plain;
     base->claim.has_large_bodies = largest > OUTPUT_COPIED_MAX;
     if (m->effects.count && reader_admit(base, largest)) {
         buf_close(&r->items);

@@ -501,7 +501,7 @@ void question_replied(struct question *q, const struct effect *e)
         if (e->code == REPLY_NOT_FOUND && declare_it_here(q, b)) return;
         break;
     case QUESTION_GET:
-        if (e->code != REPLY_EMPTY || !e->result.counts.messages || !q->channel) break;
+        if (e->code != REPLY_EMPTY || !e->result.counts.messages || !q->channel || (q->get_flags & GET_PAUSED)) break;
         delivery_get_reserve(q, (uint32_t)e->result.counts.messages);
         return;
     case QUESTION_SEEK:

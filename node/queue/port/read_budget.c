@@ -196,12 +196,10 @@ static const struct broker_connection *oldest_request(const struct read_budget *
     return hold->claim && hold->claim->is_part_of_request ? hold->connection : NULL;
 }
 
-/* The node's own connections must not be closed. */
 static bool is_counted(const struct read_claim *claim, const struct broker_connection *c, uint64_t bytes)
 {
     const struct read_budget *budget = budget_of(c, claim);
-    return !c->hidden &&
-           (bytes > budget->small_bytes || (claim->has_large_bodies && pooled_bytes(budget) >= 2 * budget->bytes_max));
+    return bytes > budget->small_bytes || (claim->has_large_bodies && pooled_bytes(budget) >= 2 * budget->bytes_max);
 }
 
 /* A Kafka request gives up after a few seconds. If its retry began at the end of a long line, it would never be served. */
@@ -222,7 +220,7 @@ static void wait_in_line(struct read_claim *claim, struct broker_connection *c, 
 uint32_t read_claim_limit(const struct read_claim *claim, const struct broker_connection *c)
 {
     const struct read_budget *budget = budget_of(c, claim);
-    if (c->hidden || (claim->hold && claim->hold->list == &budget->reserved)) return 0;
+    if (claim->hold && claim->hold->list == &budget->reserved) return 0;
     return budget->small_bytes ? (uint32_t)budget->small_bytes : 1;
 }
 
@@ -363,7 +361,7 @@ static void drop_idle_results(struct broker *b, struct read_budget *budget)
 }
 
 /* Returns true if the client has not read for long. The session's output would not show a slow client's progress,
- * because the socket's buffer can hold megabytes. */
+ * because the socket's buffer can hold megabytes. The node's own connections are never closed. */
 static bool is_stuck(const struct broker_connection *c)
 {
     struct output_account *account = &c->session->account;

@@ -51,7 +51,8 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
         return;
     }
     CHECK(next.slot->state == SLOT_READY);
-    if ((flags & GET_IF_SMALL) && next.slot->content.size > GET_SMALL_BYTES && !q->groups && !q->fair) {
+    if ((flags & GET_IF_SMALL) && next.slot->content.size > GET_SMALL_BYTES) {
+        pacing_undo_choice(q, &next);
         machine_upgrade(m, MACHINE_VERSION_1_1);
         reply(port, command, REPLY_EMPTY, REPLY_RESULT(.counts = {next.slot->content.size}), effects);
         return;

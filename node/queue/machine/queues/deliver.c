@@ -172,7 +172,10 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
     }
     if (q->delayed_count && pacing_waits_for_retries(m, q, &next)) return false;
     struct consumer *c = next.consumer;
-    if (c->port->window.bytes && !window_admit(c, next.slot, effects)) return true;
+    if (c->port->window.bytes && !window_admit(c, next.slot, effects)) {
+        pacing_undo_choice(q, &next);
+        return true;
+    }
     if (next.slot->expires_ms && q->reports) delivery_report_send(q, dedup_place(next.level, next.number), effects);
     uint64_t dseq = start_delivery(m, q, c->port, c, next.level, next.number, next.slot);
     if (effects) emit_delivery(m, c->port, dseq, unacked_at(c->port, dseq), effects);

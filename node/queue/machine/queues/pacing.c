@@ -125,7 +125,7 @@ bool queue_machine_doubts_page(const struct queue_machine *m, uint64_t queue, ui
     return earliest_ms <= m->now_ms && pacing_allowance(m, q) && !q->owed && !selections_are_behind(q);
 }
 
-static void undo_choice(struct queue *q, const struct group_choice *next)
+void pacing_undo_choice(struct queue *q, const struct group_choice *next)
 {
     if (next->consumer && next->consumer->selection) selections_note_return(q, next->level, next->number);
     else if (q->groups) groups_back(q, next->level, next->number, false);
@@ -143,14 +143,14 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
         if (!may_have_expired(m, q, next)) return false;
         postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     }
-    undo_choice(q, next);
+    pacing_undo_choice(q, next);
     return true;
 }
 
 bool pacing_waits_for_retries(const struct queue_machine *m, struct queue *q, const struct group_choice *next)
 {
     if (next->slot->redelivered || !unacked_limit_stops_new(m, q)) return false;
-    undo_choice(q, next);
+    pacing_undo_choice(q, next);
     return true;
 }
 

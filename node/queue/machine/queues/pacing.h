@@ -32,6 +32,8 @@ bool pacing_admit_expiry(struct queue_machine *m, struct queue *q);
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q);
 /* Call it when the queue's timer is due. Clears `queue.postponed`. */
 void pacing_retry(struct queue_machine *m, struct queue *q);
+/* Lets the chosen message, which stays ready, be found again. */
+void pacing_undo_choice(struct queue *q, const struct group_choice *next);
 /* Returns true if the chosen message, which has a TTL, can be neither delivered nor removed now. The choice is then
  * undone, and the delivery is postponed. */
 bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct group_choice *next, bool is_expired);

@@ -3,11 +3,10 @@
 #include "base/u64.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/window_limit.h"
 
 enum {
     WINDOW_PAYLOAD_SIZE = 5,
-    EXCESS_WINDOWS_MAX = 3, /* by which a message may exceed its window without asking */
-    EXCESS_BYTES_MAX = 128 << 10,
     URGENT_MS = 5000, /* before a message expires; this outlasts a change of leader */
 };
 
@@ -39,11 +38,6 @@ void window_apply(struct queue_machine *m, struct machine_port *port, const stru
     machine_port_deliver(m, port, effects);
 }
 
-static bool cannot_undo_choice(const struct queue *q)
-{
-    return q->groups || q->fair || q->selections;
-}
-
 bool window_has_room(const struct machine_port *p, const struct queue *q)
 {
     CHECK(p->window.bytes);
@@ -60,11 +54,9 @@ void window_tell_needed(const struct machine_port *port, struct effects *effects
 
 bool window_admit(const struct consumer *c, const struct slot *slot, struct effects *effects)
 {
-    const struct queue *q = c->queue;
-    uint64_t bytes = c->port->window.bytes, excess = EXCESS_WINDOWS_MAX * bytes;
-    CHECK(bytes);
-    if (slot->content.size <= bytes + (excess < EXCESS_BYTES_MAX ? excess : EXCESS_BYTES_MAX)) return true;
-    if (q->ignores_small_windows || cannot_undo_choice(q)) return true;
+    CHECK(c->port->window.bytes);
+    if (slot->content.size <= window_message_bytes_max(c->port->window.bytes)) return true;
+    if (c->queue->ignores_small_windows) return true;
     c->port->window_needed = slot->content.size;
     window_tell_needed(c->port, effects);
     return false;

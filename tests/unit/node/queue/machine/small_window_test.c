@@ -78,6 +78,25 @@ static void a_long_ttl_waits_until_shortly_before_its_end(void **state)
     counts(b, QUEUE, 0, BURST);
 }
 
+static void a_large_message_of_a_group_or_fair_key_waits_for_its_window(void **state)
+{
+    struct bench *b = *state;
+    for (unsigned id = 1; id <= 3; id++) {
+        struct queue_settings s = plain_settings();
+        if (id & 1) s.message_group = slice_str("g");
+        if (id & 2) s.fair_key = slice_str("g");
+        command_window_encode(begin(b, id), (struct command_window){1});
+        end(b, id);
+        configure_at(b, 1, id, s);
+        attach(b, id, id, 1, 0);
+        for (int i = 0; i < 2; i++) publish_message(b, 0, id, (struct message){"large", "g"});
+        counts(b, id, 2, 0);
+        command_window_encode(begin(b, id), (struct command_window){1000});
+        end(b, id);
+        counts(b, id, 0, 2);
+    }
+}
+
 static void a_port_limits_consumers_without_prefetch_until_it_closes(void **state)
 {
     struct bench *b = *state;
@@ -183,6 +202,7 @@ int main(void)
         BENCH_TEST(a_short_ttl_behind_other_messages),
         BENCH_TEST(a_short_ttl_with_groups_and_fair_keys),
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
+        BENCH_TEST(a_large_message_of_a_group_or_fair_key_waits_for_its_window),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
         BENCH_TEST(the_limit_spares_a_high_prefetch_count),
         BENCH_TEST(a_strict_limit_covers_prefetch_counts_and_gets),
