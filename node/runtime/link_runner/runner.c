@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/memory_budget.h"
 #include "base/moments.h"
+#include "node/runtime/link_runner/block_file.h"
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/shard/audit.h"
 #include "node/sites/links/shovel/definition.h"
@@ -295,6 +296,8 @@ static void on_look(void *self)
     uint64_t now_ms = loop_now_ms(r->worker_host.loop), nodes = look_around(r);
     uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
     r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
+    r->budget.store->bytes_max = r->budget.bytes_max;
+    block_file_tick(r->budget.store);
     r->worker_host.budget = &r->budget;
     stop_others(r, nodes);
     start_missing(r, &r->fixed, nodes, now_ms);
@@ -331,6 +334,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
         return code;
     }
     r->node = node;
+    r->budget.store = block_file_open(node);
     r->settings = node_settings(node);
     r->remote_links = restored_links_parse_setting(config->remote_links);
     uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
@@ -395,6 +399,7 @@ void runner_close(struct runner *r)
 {
     loop_thread_call(r->thread, close_all, r);
     loop_thread_close(r->thread);
+    block_file_close(r->budget.store);
     plan_close(&r->fixed);
     plan_close(&r->dynamic);
     plan_close(&r->restarts);

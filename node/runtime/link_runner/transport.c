@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "node/runtime/shard/descriptors.h"
+#include "node/sites/links/client/block_queue.h"
 #include "node/system/net/net.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
@@ -299,21 +300,30 @@ static void on_ended(void *self, const struct err *err)
 
 /* --- bytes out --- */
 
-static void write_out(struct transport *t, uint64_t now_ms)
+/* Returns true if more may follow at once. */
+static bool write_some(struct transport *t, uint64_t now_ms)
 {
     struct buf *out = client_output(t->client);
     if (t->tls) {
-        if (tls_is_open(t->tls) && out->size && tls_ciphertext(t->tls)->size < CLIENT_OUTPUT_HIGH) {
+        bool encrypts = tls_is_open(t->tls) && out->size && tls_ciphertext(t->tls)->size < LINK_BLOCK_BYTES;
+        if (encrypts) {
             tls_output(t->tls, buf_slice(out));
             buf_clear(out);
             client_written(t->client, now_ms);
         }
         net_socket_write(t->socket, tls_ciphertext(t->tls));
-        return;
+        return encrypts;
     }
-    if (!out->size) return;
+    if (!out->size) return false;
     net_socket_write(t->socket, out);
     client_written(t->client, now_ms);
+    return !out->size;
+}
+
+/* The socket keeps the buffer that it got last, so this must follow every large publish before the loop continues. */
+static void write_out(struct transport *t, uint64_t now_ms)
+{
+    while (write_some(t, now_ms)) continue;
 }
 
 /* A paused client hears nothing; its heartbeats go out all the same, and the kernel knows whether they arrive. */
@@ -348,6 +358,7 @@ void transport_flush(struct transport *t, uint64_t now_ms)
     if (!client_is_paused(t->client) && client_state(t->client) != CLIENT_CLOSED) {
         if (t->tls) offer_plain(t);
         net_socket_poke(t->socket);
+        if (!net_socket_flushed(t->socket)) write_out(t, now_ms);
     }
     t->inside = false;
 }

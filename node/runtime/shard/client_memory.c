@@ -298,7 +298,7 @@ static void close_if_stalled(struct client_memory *m)
     struct reservation *r = m->reservation;
     if (is_obstructed(m) || r->received_bytes >= STALL_BYTES) r->received_bytes = r->stalled_s = 0;
     else r->stalled_s++;
-    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && holds_up_others(m))
+    if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && conn->principal->account && holds_up_others(m))
         connection_close_for_memory(m, REFUSED_BY_SITE,
                                     "a large message has stopped arriving, and other publishers wait for its memory; "
                                     "reconnect and publish it again");
@@ -313,6 +313,11 @@ void client_memory_open(struct client_memory *m, struct shard *s, struct session
     m->account = (struct object_account){.budget = shard_object_budget(s), .session = session};
     list_init(&m->active_link);
     conn_of(session)->principal->account = &m->account;
+}
+
+void client_memory_exempt_objects(struct client_memory *m)
+{
+    conn_of(m->session)->principal->account = NULL;
 }
 
 void client_memory_close(struct client_memory *m)
@@ -351,7 +356,7 @@ void client_memory_second(struct shard *s)
     if (s->id == 0) follow_cluster_size(s);
     LIST_FOR_SAFE(&clients_of(s)->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);
-        object_account_measure(&m->account);
+        if (conn_of(m->session)->principal->account) object_account_measure(&m->account);
         if (m->reservation) make_way_if_slow(m);
         if (m->reservation) close_if_stalled(m);
         else if (!conn_of(m->session)->has_work) list_remove(&m->active_link);

@@ -47,6 +47,8 @@ uint64_t shard_unsaved_bytes(struct shard *s, uint32_t group);
 /* `m` must be zeroed, and stay in place until it is closed. */
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
                         struct broker_connection *broker, bool interleaves);
+/* For a local link: its objects do not count, and it is not disconnected when it stalls. */
+void client_memory_exempt_objects(struct client_memory *m);
 void client_memory_close(struct client_memory *m);
 /* Notes that the session has taken so many bytes. */
 void client_memory_note_input(struct client_memory *m, size_t bytes);

@@ -350,7 +350,8 @@ static void start_session(struct connection *c)
     if (c->actor) broker_connection_set_actor(c->broker, &c->actor->actor);
     c->session = create_session(c, peer);
     bool interleaves = c->speaks == SHARD_SPEAKS_AMQP || shard_speaks_amqp10(c->speaks);
-    if (!c->hidden) client_memory_open(&c->memory, s, c->session, c->broker, interleaves);
+    client_memory_open(&c->memory, s, c->session, c->broker, interleaves);
+    if (c->hidden) client_memory_exempt_objects(&c->memory);
     if (net_socket_is_secure(c->socket)) connection_secure(s, c->session, net_socket_tls(c->socket));
     broker_connection_attach(c->broker, c->session, touch, c);
     quota_watch(c->broker, follow_quota);

@@ -6,6 +6,8 @@
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 
+enum { STORE_RETRY_MS = 100 };
+
 /* A client's events arrive with its end, so that one callback serves both. */
 static void on_source(void *self, const struct client_event *e);
 static void on_dest(void *self, const struct client_event *e);
@@ -53,6 +55,7 @@ static void connect_end(struct bridge *l, enum bridge_side side)
     };
     end->ready = false;
     end->client = client_create(&settings, side == BRIDGE_SOURCE ? on_source : on_dest, l, l->now_ms);
+    client_use_store(end->client, bridge_store(l));
     l->host->connect(l->host_self, side, end->client, uri);
 }
 
@@ -266,6 +269,9 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
         if (l->ends[side].client) at = u64_min(at, client_deadline_ms(l->ends[side].client));
     at = u64_min(at, bridge_look_deadline_ms(l));
     if (l->draining) return at;
+    const struct client *source = l->ends[BRIDGE_SOURCE].client;
+    if (source && client_is_paused(source) && client_is_receiving_blocks(source))
+        at = u64_min(at, l->now_ms + STORE_RETRY_MS);
     at = u64_min(at, subscription_deadline_ms(&l->subscription));
     if (l->taking && l->rate && !l->rate_left) at = u64_min(at, l->rate_at_ms + 1000);
     if (l->state == BRIDGE_WAITING) return u64_min(at, l->restart_at_ms);

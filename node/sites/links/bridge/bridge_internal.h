@@ -5,6 +5,12 @@
 #include "node/formats/amqp/link_extension.h"
 #include "node/sites/links/bridge/bridge.h"
 
+/* Returns NULL if the link's memory has no bound. */
+static inline struct block_store *bridge_store(const struct bridge *l)
+{
+    return l->relay.budget ? l->relay.budget->store : NULL;
+}
+
 /* --- bridge_messages.c --- */
 
 /* Each returns true if it has handled the event, which the link's type then does not see. */

@@ -95,6 +95,21 @@ static bool source_must_wait(const struct bridge *l)
     return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || dest_is_full;
 }
 
+/* Without memory or disk space, one large message at a time gets through. */
+static bool awaits_store(const struct bridge *l)
+{
+    struct block_store *store = bridge_store(l);
+    if (!store) return false;
+    if (!block_store_is_full(store)) {
+        store->borrower = NULL;
+        return false;
+    }
+    bool is_busy = l->relay.held || !bridge_is_running(l) || client_is_full(dest_of(l));
+    bool is_receiving = client_is_receiving_blocks(source_of(l));
+    if (!is_busy && (!store->borrower || store->borrower == l)) store->borrower = is_receiving ? l : NULL;
+    return is_receiving && (is_busy || store->borrower != l);
+}
+
 /* The source is read only while the link has room for its messages, and no faster than the rate allows. */
 void bridge_steer_source(struct bridge *l)
 {
@@ -106,7 +121,7 @@ void bridge_steer_source(struct bridge *l)
         relay_settle(&l->relay, source_of(l), BRIDGE_CHANNEL);
     if (!l->draining && client_is_amqp10(source_of(l))) steer_credit(l);
     else if (!l->draining) steer_consumer(l);
-    client_pause(source_of(l), source_must_wait(l));
+    client_pause(source_of(l), awaits_store(l) || source_must_wait(l));
 }
 
 bool bridge_stream_offset(const struct bridge *l, uint64_t *offset)
@@ -119,7 +134,9 @@ bool bridge_stream_offset(const struct bridge *l, uint64_t *offset)
 
 void bridge_forget_source(struct bridge *l)
 {
+    struct block_store *store = bridge_store(l);
     uint64_t offset;
+    if (store && store->borrower == l) store->borrower = NULL;
     if (bridge_stream_offset(l, &offset)) stream_source_advance(&l->stream, offset);
     if (l->stream.deleted) l->stream.next = l->stream.newest.next_offset = 0;
     l->stream.has_end = l->stream.deleted = l->stream.has_delivered = false;
@@ -203,7 +220,7 @@ void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_m
 {
     struct buf renewed = {0};
     if (l->renews_keys && retry_key_renew(&renewed, properties)) properties = buf_slice(&renewed);
-    struct held_message *m = held_message_create(&publish->basic_publish, properties, body);
+    struct held_message *m = held_message_create_in(bridge_store(l), &publish->basic_publish, properties, body);
     buf_close(&renewed);
     relay_hold(&l->relay, take_delivery(l, delivery_tag), m);
     /* A message that needs no ack cannot return to the source, so it is sent while the link drains, too. */

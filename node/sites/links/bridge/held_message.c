@@ -38,17 +38,22 @@ struct held_message *held_message_create(const struct amqp_basic_publish *publis
     return m;
 }
 
-void held_message_destroy(struct held_message *m)
+struct held_message *held_message_create_in(struct block_store *store, const struct amqp_basic_publish *publish,
+                                            struct slice properties, struct slice body)
 {
-    mem_free(m);
+    if (body.size <= LINK_BLOCK_BYTES) return held_message_create(publish, properties, body);
+    struct held_message *m = held_message_create(publish, properties, slice_str(""));
+    block_queue_put(&m->blocks, store, body);
+    m->body = (struct slice){NULL, body.size};
+    m->size += body.size;
+    inspect(m);
+    return m;
 }
 
-uint64_t held_message_publish(const struct held_message *m, struct client *dest, uint16_t channel)
+void held_message_destroy(struct held_message *m)
 {
-    struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
-    publish.basic_publish =
-        (struct amqp_basic_publish){.exchange = m->exchange, .routing_key = m->routing_key, .mandatory = m->mandatory};
-    return client_publish(dest, channel, &publish, m->properties, m->body);
+    if (m && m->blocks.size) block_queue_close(&m->blocks);
+    mem_free(m);
 }
 
 /* `at` points into the message, and `bytes` is no longer than what it replaces. */
@@ -60,21 +65,40 @@ static void overwrite(struct held_message *m, const uint8_t *at, struct slice by
 static const char shown[] = "x-producer-sequence", hidden[] = "x-original-sequence";
 _Static_assert(sizeof shown == sizeof hidden, "the header is renamed in place");
 
-static void hide_sequence_in_map(struct held_message *m, struct slice items)
+static void hide_sequence_in_map(uint8_t *body, struct slice items)
 {
     struct amqp10_value key, value;
     for (struct reader r = reader_of(items); amqp10_next(&r, &key) && amqp10_next(&r, &value);)
         if (key.type >= AMQP10_BINARY && key.type <= AMQP10_SYMBOL && slice_is(key.bytes, shown))
-            overwrite(m, key.bytes.data, slice_str(hidden));
+            memcpy(body + (key.bytes.data - body), hidden, key.bytes.size);
+}
+
+static void hide_sequence_in_body(const struct held_message *m, uint8_t *body)
+{
+    struct amqp10_message sections;
+    if (m->properties.size || !amqp10_message_read(slice_of(body, m->body.size), &sections)) return;
+    hide_sequence_in_map(body, sections.message_annotations);
+    hide_sequence_in_map(body, sections.application_properties);
+}
+
+uint64_t held_message_publish(const struct held_message *m, struct client *dest, uint16_t channel)
+{
+    struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
+    publish.basic_publish =
+        (struct amqp_basic_publish){.exchange = m->exchange, .routing_key = m->routing_key, .mandatory = m->mandatory};
+    if (!m->blocks.size) return client_publish(dest, channel, &publish, m->properties, m->body);
+    struct buf body = {0};
+    block_queue_copy(&m->blocks, &body);
+    if (m->hides_sequence) hide_sequence_in_body(m, body.data);
+    uint64_t number = client_publish(dest, channel, &publish, m->properties, buf_slice(&body));
+    buf_close(&body);
+    return number;
 }
 
 void held_message_hide_sequence(struct held_message *m)
 {
-    struct amqp10_message sections;
-    if (!m->properties.size && amqp10_message_read(m->body, &sections)) {
-        hide_sequence_in_map(m, sections.message_annotations);
-        hide_sequence_in_map(m, sections.application_properties);
-    }
+    m->hides_sequence = true;
+    if (m->body.data) hide_sequence_in_body(m, m->bytes + (m->body.data - m->bytes));
     struct amqp_properties_brief brief;
     struct slice key;
     struct amqp_value value;

@@ -4,20 +4,26 @@
 #ifndef WARREN_NODE_LINKS_BRIDGE_HELD_MESSAGE_H
 #define WARREN_NODE_LINKS_BRIDGE_HELD_MESSAGE_H
 
+#include "node/sites/links/client/block_queue.h"
 #include "node/sites/links/client/client.h"
 
 struct held_message {
-    size_t size; /* of the whole allocation */
+    size_t size; /* with its blocks */
     bool mandatory;
     /* A hash of what a destination may object to: the exchange, the user ID and the approximate size. */
     uint64_t shape;
     struct slice exchange, routing_key, properties, body; /* They point into `bytes`. AMQP 1.0 has only a body. */
+    struct block_queue blocks;                            /* If a large body is here, `body` has only its size. */
+    bool hides_sequence;
     uint8_t bytes[];
 };
 
 /* Copies all arguments. */
 struct held_message *held_message_create(const struct amqp_basic_publish *publish, struct slice properties,
                                          struct slice body);
+/* The same, but keeps a large body in `store`, which may be NULL. */
+struct held_message *held_message_create_in(struct block_store *store, const struct amqp_basic_publish *publish,
+                                            struct slice properties, struct slice body);
 void held_message_destroy(struct held_message *m); /* Accepts NULL. */
 
 /* Publishes the message and returns the result of client_publish(). */

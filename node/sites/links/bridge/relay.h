@@ -43,6 +43,7 @@ struct relay_entry;
 struct relay_budget {
     uint64_t bytes_max; /* 0: There is no budget. */
     uint64_t relays, bytes;
+    struct block_store *store; /* for large messages; it may be NULL */
 };
 
 struct relay {

@@ -34,7 +34,10 @@ void client10_init(struct client *c, const struct client_amqp10 *settings)
 
 void client10_destroy(struct client10 *a)
 {
-    for (size_t i = 0; i < CLIENT10_LINKS; i++) buf_close(&a->links[i].partial);
+    for (size_t i = 0; i < CLIENT10_LINKS; i++) {
+        buf_close(&a->links[i].partial);
+        block_queue_close(&a->links[i].blocks);
+    }
     buf_close(&a->filter);
     mem_free(a->unsettled);
     mem_free(a->address);

@@ -37,7 +37,8 @@ struct client10_link {
     uint64_t published;
     /* A message that is being received, or the part of a published message that waits for credit or for the window. */
     struct buf partial;
-    size_t partial_sent;
+    struct block_queue blocks; /* of that message: the received ones before `partial`, or the unsent ones after it */
+    size_t partial_sent;       /* bytes of the message, which are no longer in `partial` */
     bool has_partial;
     bool foreign_format; /* The message that is being received is not in the standard's format. */
 };

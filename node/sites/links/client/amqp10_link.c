@@ -124,6 +124,7 @@ static void on_detach(struct client *c, struct client10_link *link, const struct
                                                   .detach = {.handle = channel - 1u, .closed = detach->closed}});
     client10_forget_transfers(c, channel);
     buf_close(&link->partial);
+    block_queue_close(&link->blocks);
     *link = (struct client10_link){0};
     c->event(c->self, &(struct client_event){.kind = CLIENT_EVENT_CHANNEL_CLOSED,
                                              .channel = channel,

@@ -31,19 +31,29 @@ static uint32_t begin_delivery(struct client *c, struct client10_link *link)
     return (uint32_t)delivery;
 }
 
-/* Sends `message` from the offset `sent` on, as far as the credit and the window allow. Returns the new offset. */
-static size_t send_frames(struct client *c, struct client10_link *link, struct slice message, size_t sent)
+static bool may_send(const struct client *c, const struct client10_link *link)
+{
+    return link->state == CLIENT10_ATTACHED && c->amqp10->remote_window && (link->partial_sent || link->credit);
+}
+
+/* Sends the next bytes of a message, as far as the credit and the window allow, and returns their number. A frame that
+ * took the last of `bytes` would end the message, so some are left while blocks follow. */
+static size_t send_frames(struct client *c, struct client10_link *link, struct slice bytes)
 {
     struct client10 *a = c->amqp10;
-    while (sent < message.size && link->state == CLIENT10_ATTACHED && a->remote_window && (sent || link->credit)) {
+    size_t sent = 0, kept = link->blocks.size ? c->frame_max : 0;
+    while (sent + kept < bytes.size && may_send(c, link)) {
         struct amqp10_transfer transfer = {.handle = client10_channel_of(c, link) - 1u, .settled = a->settled};
-        if (!sent) {
+        if (!link->partial_sent) {
             transfer.delivery_id = amqp10_some(begin_delivery(c, link));
             transfer.delivery_tag = slice_of(&link->published, sizeof link->published);
             transfer.message_format = amqp10_some(0);
         }
-        sent += amqp10_frame_put_transfer(&c->output, 0, &transfer, slice_of(message.data + sent, message.size - sent),
-                                          c->frame_max);
+        size_t size = amqp10_frame_put_transfer(&c->output, 0, &transfer,
+                                                slice_of(bytes.data + sent, bytes.size - sent), c->frame_max);
+        sent += size;
+        link->partial_sent += size;
+        if (link->partial_sent > LINK_BLOCK_BYTES) block_queue_absorb(&c->unsent, c->store, &c->output);
         a->next_outgoing_id++;
         a->remote_window--;
     }
@@ -56,9 +66,10 @@ uint64_t client10_publish(struct client *c, uint16_t channel, struct slice messa
     CHECK(!link->has_partial);
     CHECK(message.size > 0);
     link->published++;
-    link->partial_sent = send_frames(c, link, message, 0);
-    link->has_partial = link->partial_sent < message.size;
-    if (link->has_partial) buf_set(&link->partial, message);
+    link->partial_sent = 0;
+    size_t sent = send_frames(c, link, message);
+    link->has_partial = sent < message.size;
+    if (link->has_partial) block_queue_put(&link->blocks, c->store, slice_of(message.data + sent, message.size - sent));
     return c->amqp10->settled ? 0 : link->published;
 }
 
@@ -66,8 +77,12 @@ void client10_send_waiting(struct client *c)
 {
     for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++) {
         if (c->amqp10->receives || !link->has_partial) continue;
-        link->partial_sent = send_frames(c, link, buf_slice(&link->partial), link->partial_sent);
-        link->has_partial = link->partial_sent < link->partial.size;
+        while (link->has_partial && may_send(c, link)) {
+            if (link->blocks.size && link->partial.size <= c->frame_max)
+                block_queue_take(&link->blocks, &link->partial);
+            buf_consume(&link->partial, send_frames(c, link, buf_slice(&link->partial)));
+            link->has_partial = link->partial.size || link->blocks.size;
+        }
         if (!link->has_partial) buf_close(&link->partial);
     }
 }
@@ -173,7 +188,7 @@ void client10_on_transfer(struct client *c, struct client10_link *link, const st
                     "the server sent an unexpected transfer, or one with an invalid delivery-id");
         return;
     }
-    if (link->partial.size + frame->payload.size > CLIENT_BODY_MAX) {
+    if (link->blocks.size + link->partial.size + frame->payload.size > CLIENT_BODY_MAX) {
         client_fail(c, AMQP_CONTENT_TOO_LARGE, "the server sent a message of more than %d bytes", CLIENT_BODY_MAX);
         return;
     }
@@ -187,9 +202,18 @@ void client10_on_transfer(struct client *c, struct client10_link *link, const st
     bool is_whole = !link->has_partial && !transfer->more;
     link->has_partial = transfer->more && !transfer->aborted;
     if (!is_whole) buf_put_slice(&link->partial, frame->payload);
-    if (link->has_partial) return;
+    if (link->has_partial) {
+        block_queue_absorb(&link->blocks, c->store, &link->partial);
+        return;
+    }
+    if (!is_whole) block_queue_join(&link->blocks, &link->partial);
     if (!transfer->aborted) deliver(c, link, is_whole ? frame->payload : buf_slice(&link->partial));
     buf_close(&link->partial);
+}
+
+bool client10_is_receiving_blocks(const struct client *c)
+{
+    return c->amqp10->receives && c->amqp10->links[0].blocks.size;
 }
 
 void client10_accept(struct client *c, uint64_t tag, bool multiple)

@@ -1,4 +1,5 @@
 /* Channels: requests and their answers, content in, publishes out. */
+#include "base/u64.h"
 #include "node/access/auth/undecided.h"
 #include "node/sites/links/client/client_internal.h"
 
@@ -15,6 +16,7 @@ void client_channel_forget(struct client *c, uint16_t channel)
     buf_close(&ch->head);
     buf_close(&ch->properties);
     buf_close(&ch->body);
+    block_queue_close(&ch->body_start);
     mem_free(ch);
     c->channels[channel] = NULL;
 }
@@ -109,6 +111,15 @@ void client_send(struct client *c, uint16_t channel, const struct amqp_method *m
     client_put(c, channel, m);
 }
 
+static void put_large_body(struct client *c, uint16_t channel, struct slice body)
+{
+    for (struct reader r = reader_of(body); reader_left(&r);) {
+        struct slice payload = reader_bytes(&r, u64_min(reader_left(&r), c->frame_max - AMQP_FRAME_OVERHEAD));
+        amqp_body_put(&c->output, channel, payload, c->frame_max);
+        block_queue_absorb(&c->unsent, c->store, &c->output);
+    }
+}
+
 uint64_t client_publish(struct client *c, uint16_t channel, const struct amqp_method *publish, struct slice properties,
                         struct slice body)
 {
@@ -118,8 +129,9 @@ uint64_t client_publish(struct client *c, uint16_t channel, const struct amqp_me
     struct client_channel *ch = client_channel_find(c, channel);
     client_put(c, channel, publish);
     amqp_header_put(&c->output, channel, body.size, properties);
-    amqp_body_put(&c->output, channel, body, c->frame_max);
-    if (c->output.size >= CLIENT_OUTPUT_HIGH) c->was_full = true;
+    if (body.size > LINK_BLOCK_BYTES) put_large_body(c, channel, body);
+    else amqp_body_put(&c->output, channel, body, c->frame_max);
+    if (client_unsent_bytes(c) >= CLIENT_OUTPUT_HIGH) c->was_full = true;
     return ch->confirms ? ++ch->published : 0;
 }
 
@@ -303,27 +315,30 @@ void client_channel_header(struct client *c, uint16_t channel, struct slice payl
     if (!h.body_size) content_complete(c, channel, ch, (struct slice){NULL, 0});
 }
 
-enum { BODY_KEPT_MAX = 1 << 20 /* bytes of a body buffer that a channel keeps for its next message */ };
-
 void client_channel_body(struct client *c, uint16_t channel, struct slice payload)
 {
     struct client_channel *ch = content_channel(c, channel, CLIENT_CONTENT_BODY);
     if (!ch) return;
-    if (ch->body.size + payload.size > ch->body_size) {
+    uint64_t received = ch->body_start.size + ch->body.size + payload.size;
+    if (received > ch->body_size) {
         client_fail(c, AMQP_FRAME_ERROR,
                     "the server sent a message body that is longer than its content header declares");
         return;
     }
-    if (!ch->body.size && payload.size == ch->body_size) { /* the usual case: no copy */
+    if (payload.size == ch->body_size) { /* the usual case: no copy */
         content_complete(c, channel, ch, payload);
         return;
     }
     buf_put_slice(&ch->body, payload);
-    if (ch->body.size < ch->body_size) return;
+    if (received < ch->body_size) {
+        block_queue_absorb(&ch->body_start, c->store, &ch->body);
+        return;
+    }
+    block_queue_join(&ch->body_start, &ch->body);
     struct buf body = ch->body;
     ch->body = (struct buf){0};
     content_complete(c, channel, ch, buf_slice(&body));
     ch = client_channel_find(c, channel);
-    if (ch && body.capacity <= BODY_KEPT_MAX) ch->body = body;
+    if (ch && body.capacity <= LINK_BLOCK_BYTES) ch->body = body;
     else buf_close(&body);
 }

@@ -100,7 +100,8 @@ void client_mute(struct client *c);
 /* --- bytes --- */
 /* Takes whole frames and returns how many bytes were taken; give the rest again in front of what comes next. */
 size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t now_ms);
-struct buf *client_output(struct client *c); /* buf_consume() what was written, then client_written() */
+/* Returns the next bytes to write; more may follow them. buf_consume() what was written, then client_written(). */
+struct buf *client_output(struct client *c);
 void client_written(struct client *c, uint64_t now_ms);
 /* Bytes have arrived that client_input() cannot be given yet, such as a part of a TLS record. */
 void client_heard(struct client *c, uint64_t now_ms);

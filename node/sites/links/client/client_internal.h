@@ -7,6 +7,7 @@
 #include "node/formats/amqp/frame.h"
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/message/table.h"
+#include "node/sites/links/client/block_queue.h"
 #include "node/sites/links/client/client.h"
 
 /*   START -> TUNE -> OPEN_OK -> RUNNING -> CLOSE_OK -> OVER
@@ -38,6 +39,7 @@ struct client_channel {
     struct buf head; /* the payload of deliver, return or get-ok, while its content is awaited */
     struct buf properties;
     uint64_t body_size;
+    struct block_queue body_start; /* what comes before `body` */
     struct buf body;
 };
 
@@ -66,12 +68,20 @@ struct client {
     size_t unused;         /* bytes of the last input, which come again */
     struct buf oversized;  /* the part that has come of a header frame above frame_max */
     size_t oversized_size; /* of that whole frame; 0: there is none */
+    struct block_store *store; /* may be NULL */
+    struct buf sending;        /* These three go to the server in this order. Only large messages use the first two. */
+    struct block_queue unsent;
     struct buf output;
     struct buf server_properties;
     struct client_channel **channels; /* by number; NULL: not open */
     size_t channel_capacity;
     char reason[CLIENT_REASON_SIZE];
 };
+
+static inline uint64_t client_unsent_bytes(const struct client *c)
+{
+    return c->sending.size + c->unsent.size + c->output.size;
+}
 
 /* connection.c */
 void client_put(struct client *c, uint16_t channel, const struct amqp_method *m);
@@ -104,6 +114,7 @@ bool client10_has_link(const struct client *c, uint16_t channel);
 uint64_t client10_publish(struct client *c, uint16_t channel, struct slice message);
 bool client10_is_blocked(const struct client *c); /* A published message waits for credit or for the window. */
 bool client10_is_full(const struct client *c);    /* The next one would have to wait. */
+bool client10_is_receiving_blocks(const struct client *c);
 void client10_accept(struct client *c, uint64_t tag, bool multiple);
 
 #endif

@@ -36,6 +36,8 @@ void client_destroy(struct client *c)
     buf_close(&c->vhost);
     mem_free(c->name);
     buf_close(&c->oversized);
+    buf_close(&c->sending);
+    block_queue_close(&c->unsent);
     buf_close(&c->output);
     buf_close(&c->server_properties);
     mem_free(c);
@@ -162,7 +164,23 @@ size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t
 
 struct buf *client_output(struct client *c)
 {
+    if (!c->sending.size && c->unsent.size) block_queue_take(&c->unsent, &c->sending);
+    if (c->sending.size) return &c->sending;
+    if (c->sending.capacity) buf_close(&c->sending);
     return &c->output;
+}
+
+void client_use_store(struct client *c, struct block_store *store)
+{
+    c->store = store;
+}
+
+bool client_is_receiving_blocks(const struct client *c)
+{
+    if (c->amqp10) return client10_is_receiving_blocks(c);
+    for (size_t i = 0; i < c->channel_capacity; i++)
+        if (c->channels[i] && c->channels[i]->body_start.size) return true;
+    return false;
 }
 
 void client_written(struct client *c, uint64_t now_ms)
@@ -203,7 +221,7 @@ size_t client_properties_max(const struct client *c)
 
 bool client_is_full(const struct client *c)
 {
-    return c->blocked || c->output.size >= CLIENT_OUTPUT_HIGH || (c->amqp10 && client10_is_full(c));
+    return c->blocked || client_unsent_bytes(c) >= CLIENT_OUTPUT_HIGH || (c->amqp10 && client10_is_full(c));
 }
 
 /* Only an end of a pause begins the silence anew: owners say at each turn what they want, and a dead server would be

@@ -1,0 +1,142 @@
+"""Every way to read large messages stays within the memory of a small node."""
+
+import concurrent.futures
+import contextlib
+import gzip
+import random
+import struct
+
+import pytest
+from kafka.protocol.fetch import FetchRequest
+
+import kafka_kit
+import kit
+import stream_client
+from http_api import Api
+from test_amqp10_shovels import set_shovel
+from test_ctl import Tools
+from test_read_budget import ask_without_reading
+from test_shared_bodies import MIB, next_body, ready, small_node, stuck_amqp
+
+CLIENTS, SIZE, GROWTH_MAX_MIB = 32, 8 * MIB, 300
+NOISE = random.Random(1).randbytes(MIB)
+
+
+def body_of(number):
+    return bytes([number]) + NOISE * (SIZE // MIB)
+
+
+def fill(client, queue, count):
+    for number in range(count):
+        kit.publish(client, queue, [body_of(number)], headers={"key": str(number)})
+
+
+def check_all(bodies, count):
+    assert sorted(body[0] for body in bodies if body == body_of(body[0])) == list(range(count))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["x-message-group", "x-fair-key", "x-selector"])
+def test_chosen_messages(kind):
+    """Stuck workers of a queue with message groups, fair keys or selectors"""
+    with small_node(GROWTH_MAX_MIB) as (node, client, stack):
+        selects = kind == "x-selector"
+        kit.declare(client, "jobs", arguments={} if selects else {kind: "key"})
+        fill(client, "jobs", CLIENTS)
+        workers = [stuck_amqp(node, stack, "jobs", 1, arguments={kind: "key <> ''"} if selects else {}) for _ in range(CLIENTS)]
+        kit.wait_for("a message for each worker", lambda: not ready(client, "jobs"), 120)
+        check_all(map(next_body, workers), CLIENTS)
+
+
+@pytest.mark.extended
+def test_overflowing_queue():
+    """Stuck workers get the messages that a length limit would drop, and the reply to a cancel does not pass them"""
+    with small_node(GROWTH_MAX_MIB) as (node, client, stack):
+        kit.declare(client, "jobs", arguments={"x-max-length": 0})
+        workers = [stuck_amqp(node, stack, "jobs", 1, consumer_tag="worker") for _ in range(CLIENTS)]
+        kit.wait_for("the workers", lambda: kit.declare(client, "jobs", passive=True).fields["consumer_count"] == CLIENTS)
+        fill(client, "jobs", CLIENTS)
+        for worker in workers:
+            worker.send(1, "basic.cancel", consumer_tag="worker")
+            worker.flush()
+        check_all(map(next_body, workers), CLIENTS)
+        assert all(worker.poll(kit.PATIENCE).name == "basic.cancel-ok" for worker in workers)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("action", ["get", "peek"])
+def test_http(action):
+    """Simultaneous requests take turns"""
+    def fetch(_):
+        request = {"count": 1, "encoding": "base64", **({"ackmode": "ack_requeue_false"} if action == "get" else {"truncate": MIB})}
+        reply = Api(node)("POST", f"/queues/%2F/jobs/{action}", request)
+        assert reply.status in (200, 503)
+        return reply.status == 200 and (reply.json if action == "get" else reply.json["messages"])[0]["payload_bytes"]
+
+    with small_node(GROWTH_MAX_MIB) as (node, client, _), concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
+        kit.declare(client, "jobs")
+        fill(client, "jobs", CLIENTS)
+        assert set(pool.map(fetch, range(CLIENTS))) - {False} == {SIZE + 1}
+
+
+@pytest.mark.long
+def test_sub_batches():
+    """Kafka clients that do not read the compressed sub-batches that they have asked for"""
+    with small_node(GROWTH_MAX_MIB) as (node, _, stack):
+        producer = stack.enter_context(contextlib.closing(stream_client.Client(node.host, node.stream_port)))
+        producer.declare(1, "in")
+        plain = struct.pack(">I3sBI", 2 * SIZE + 8, b"\x00\x53\x75", 0xb0, 2 * SIZE) + bytes(2 * SIZE)
+        packed = gzip.compress(plain)
+        for number in range(CLIENTS):
+            producer.send(stream_client.PUBLISH, struct.pack(">BiQBHII", 1, 1, number, 0x90, 1, len(plain), len(packed)) + packed)
+            producer.wait_for(stream_client.CONFIRM)
+        readers = [ask_without_reading(node, stack, FetchRequest[4](-1, 0, 1, 1000, 0, [("in", [(0, offset, 1000)])]))
+                   for offset in range(CLIENTS)]
+        for reader in readers:
+            reader.socket.recv(1)
+        assert kafka_kit.read(node.kafka, "in", 1)[0].value() == bytes(2 * SIZE)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", ["queue", "stream", "amqp10"])
+def test_blocked_links(source):
+    """Shovels to a full queue hold up no other shovel, and deliver their messages later"""
+    with small_node(GROWTH_MAX_MIB) as (node, client, _):
+        api, count = Api(node), CLIENTS // 2
+        uri, prefix = (f"amqp://guest:guest@{node.host}:{node.amqp_port}", "/queues/") if source == "amqp10" else ("amqp://", "")
+        api.put("/policies/%2F/full", {"pattern": "^full$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+        for queue in "full", "free":
+            kit.declare(client, queue)
+        for number in range(count + 1):
+            kit.declare(client, f"q{number}", arguments={"x-queue-type": "stream"} if source == "stream" else {})
+            kit.publish(client, f"q{number}", [body_of(number)])
+        keys = {"src_consumer_args": {"x-stream-offset": "first"}} if source == "stream" else {}
+        for number in range(count):
+            set_shovel(api, f"s{number}", (uri, f"{prefix}q{number}"), (uri, f"{prefix}full"), **keys)
+        kit.wait_for("every shovel has tried", lambda: sum(one.get("forwarded", 0) for one in api.get("/shovels")) == count, 120, 0.5)
+        set_shovel(api, "working", (uri, f"{prefix}q{count}"), (uri, f"{prefix}free"), **keys)
+        assert kit.consume(client, "free", 1, timeout=120)[0].body == body_of(count)
+        api.delete("/policies/%2F/full")
+        check_all(kit.bodies_of(kit.consume(client, "full", count, timeout=120, prefetch=2)), count)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("has_file", [True, False])
+def test_message_beyond_the_memory_of_links(has_file):
+    """Shovels of both protocols move it, also if their temporary file cannot be created"""
+    bodies = [NOISE[:size] for size in (MIB // 4, MIB // 4 + 1, MIB // 2)] + [NOISE * 17, b"last"]
+    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 128 * MIB}) as cluster:
+        node = cluster.nodes[0]
+        Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")  # The links keep their share.
+        if not has_file:
+            (node.dir / "data/unread-links.tmp").mkdir()
+        with kit.connected(node) as client:
+            for queue in "first", "second", "third":
+                kit.declare(client, queue)
+            uri = f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+            set_shovel(Api(node), "local", ("amqp://", "first"), ("amqp://", "second"))
+            set_shovel(Api(node), "amqp10", (uri, "/queues/second"), (uri, "/queues/third"))
+            kit.publish(client, "first", bodies)
+            assert kit.bodies_of(kit.consume(client, "third", len(bodies), timeout=120)) == bodies
+        if not has_file:
+            kit.wait_for("the warning", lambda: "node spill_failed" in kit.read_log(node))
