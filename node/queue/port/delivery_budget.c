@@ -443,6 +443,12 @@ static void promote_working(struct broker *b, struct delivery_budget *budget)
     }
 }
 
+bool delivery_budget_is_memory_short(const struct broker *b)
+{
+    const struct unacked_budget *unacked = unacked_budget_of(b);
+    return unacked->is_memory_short && unacked->is_memory_short(unacked->arg);
+}
+
 void delivery_budget_flush(struct broker *b)
 {
     serve_waiting(b->ports->delivery_budget);
@@ -455,6 +461,7 @@ void delivery_budget_tick(struct broker *b)
     promote_working(b, budget);
     serve_waiting(budget);
     unsigned kept_budgets = list_empty(&budget->waiting) ? LARGE_BUDGETS + 2 : 1;
+    if (*budget->pooled_bytes && delivery_budget_is_memory_short(b)) kept_budgets = 0;
     output_pool_spill(read_budget_pool(b), OUTPUT_QUEUE, kept_budgets * budget->bytes_max);
     pause_stuck(budget);
     if (used_bytes(budget) < budget->bytes_max / 2 || !has_windows(b)) return;

@@ -28,6 +28,8 @@ void delivery_budget_close(struct broker *b);
 void delivery_budget_set_watermark(struct broker *b, uint64_t watermark);
 /* For simulations, whose messages are small: sets the budget itself. */
 void delivery_budget_set_bytes(struct broker *b, uint64_t bytes);
+/* Returns true if the node is near its memory watermark, so that unread bodies could keep an alarm on. */
+bool delivery_budget_is_memory_short(const struct broker *b);
 /* Gives the room of bodies that clients have read to waiting messages. */
 void delivery_budget_flush(struct broker *b);
 /* Shrinks idle windows while memory is short. */

@@ -4,6 +4,7 @@
 #include "node/queue/client/output_spill.h"
 #include "node/queue/client/protocol.h"
 #include "node/queue/content/range_limit.h"
+#include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
 
 enum {
@@ -437,11 +438,16 @@ void read_budget_flush(struct broker *b)
     visit_used(b, flush);
 }
 
+static uint64_t resident_bytes_max(const struct broker *b, const struct read_budget *budget)
+{
+    if (pooled_bytes(budget) && delivery_budget_is_memory_short(b)) return 0;
+    return is_wanted(budget) ? budget->bytes_max / 4 : 4 * budget->bytes_max;
+}
+
 void read_budget_tick(struct broker *b)
 {
     for (struct read_budget *budget = b->ports->read_budgets; budget < b->ports->read_budgets + BUDGETS; budget++)
-        output_pool_spill(budget->pool, budget->source,
-                          is_wanted(budget) ? budget->bytes_max / 4 : 4 * budget->bytes_max);
+        output_pool_spill(budget->pool, budget->source, resident_bytes_max(b, budget));
     visit_used(b, tick);
 }
 
