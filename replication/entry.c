@@ -3,8 +3,9 @@
 #include "base/check.h"
 #include "base/err.h"
 #include "base/mem.h"
+#include "replication/entry_rollback.h"
 
-enum { FLAG_AFTER_OUTAGE = 1, FLAG_AFTER_FREEZE = 2, WALL_AT = 2, WALL_SIZE = 6 };
+enum { FLAG_AFTER_OUTAGE = 1, FLAG_AFTER_FREEZE = 2, FLAG_AFTER_ROLLBACK = 4, WALL_AT = 2, WALL_SIZE = 6 };
 
 struct entry *entry_create(uint8_t type, uint64_t index, uint64_t term, const struct part *parts, uint32_t part_count)
 {
@@ -108,6 +109,17 @@ struct entry_wall entry_wall(const struct entry *e)
     wall.after_freeze = header[1] & FLAG_AFTER_FREEZE;
     memcpy(&wall.ms, header + WALL_AT, WALL_SIZE);
     return wall;
+}
+
+void entry_header_mark_rollback(struct part header)
+{
+    CHECK(header.size == ENTRY_HEADER_SIZE);
+    header.blob->data[header.offset + 1] |= FLAG_AFTER_ROLLBACK;
+}
+
+bool entry_follows_rollback(const struct entry *e)
+{
+    return has_header(e) && entry_version(e) == ENTRY_VERSION && part_slice(e->parts[0]).data[1] & FLAG_AFTER_ROLLBACK;
 }
 
 uint8_t entry_version(const struct entry *e)

@@ -9,6 +9,7 @@
  * marks its first entry as following an outage. The machine then derives the downtime from the wall time. */
 #include "replication/group/clock.h"
 
+#include "replication/entry_rollback.h"
 #include "replication/group/group_internal.h"
 
 enum { ROUNDING_MS = 2 /* Both clocks count whole milliseconds, so their difference varies by this much. */ };
@@ -58,10 +59,15 @@ static bool wall_clock_has_news(const struct group *g)
     return !c->runs || moved_ms > tolerance_ms || moved_ms < -tolerance_ms;
 }
 
+static bool must_mark_rollback(const struct group *g)
+{
+    return g->clock.marks_rollback && g->clock.rollback_term == g->lead_term && uses_wall_clock(g);
+}
+
 uint64_t clock_deadline_ms(const struct group *g)
 {
     if (g->params.frozen && *g->params.frozen) return UINT64_MAX;
-    if (wall_clock_has_news(g)) return g->turn_ms;
+    if (wall_clock_has_news(g) || must_mark_rollback(g)) return g->turn_ms;
     return g->clock.tell_at_ms ? g->clock.tell_at_ms : UINT64_MAX;
 }
 
@@ -70,8 +76,18 @@ struct part clock_entry_header(struct group *g)
     struct group_clock *c = &g->clock;
     if (!uses_wall_clock(g)) return entry_header(g->machine_ms);
     struct entry_wall wall = {.ms = c->wall_ms, .after_outage = !c->runs, .after_freeze = c->was_frozen};
-    c->was_frozen = false;
-    return entry_header_with_wall(g->machine_ms, wall);
+    struct part header = entry_header_with_wall(g->machine_ms, wall);
+    if (must_mark_rollback(g)) entry_header_mark_rollback(header);
+    c->was_frozen = c->marks_rollback = false;
+    return header;
+}
+
+void group_note_rollback(struct group *g)
+{
+    if (core_state(g->core) != CORE_LEADER || g->clock.rollback_term == core_term(g->core)) return;
+    g->clock.rollback_term = core_term(g->core);
+    g->clock.marks_rollback = true;
+    group_wake(g);
 }
 
 bool group_clock_runs(const struct group *g)

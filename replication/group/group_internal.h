@@ -88,6 +88,8 @@ struct group_clock {
     uint64_t last_ms, at_ms; /* the newest entry's time, and when it came */
     bool runs;               /* one has come since the start */
     bool was_frozen;         /* since the last entry that this leader sealed */
+    bool marks_rollback;     /* in the next entry, if that is of `rollback_term` */
+    uint64_t rollback_term;
     uint64_t wall_ms;        /* at the last turn */
     int64_t offset_ms;       /* wall time minus elapsed time, in the newest entry that had both */
     uint64_t tell_at_ms;     /* when a leader that has written nothing else tells the time; 0: nobody waits for it */
@@ -106,6 +108,7 @@ struct group_stall {
 
 /* damage.c */
 struct group_damage {
+    bool wants_replay;              /* See rebuild.h. */
     uint64_t blocked_until_ms;      /* a reader's request has failed a moment ago */
     uint64_t rotate_at_ms;          /* from when a blocked leader hands over even to a damaged follower */
     uint64_t log_index;             /* the newest entry that could not be read from the log; 0: none */

@@ -4,6 +4,8 @@
  * The replica stops, and its owner opens a stand-in for it on a staged store (group_params.rebuilds). The stand-in takes
  * no part in Raft and only fetches a checkpoint. The owner then opens the replica again, with its log and its vote, as
  * after a restart. */
+#include "replication/group/rebuild.h"
+
 #include "base/check.h"
 #include "replication/group/forced_term.h"
 #include "replication/group/repair_internal.h"
@@ -138,6 +140,18 @@ static void learn_commit(struct group *g, uint64_t sender_term, uint64_t index, 
     core_learn_commit(g->core, index);
 }
 
+/* No checkpoint is possible between two pieces of a chunk, and without a leader the remaining pieces never come. The
+ * replica therefore starts again from its own checkpoint, and applies its log only as far as the closed replica's. */
+static bool must_replay(const struct group *g, uint64_t checkpoint_index)
+{
+    return checkpoint_index && checkpoint_index < g->applied && pieces_open(g) && !core_leader(g->core) && !g->leading;
+}
+
+bool group_wants_replay(const struct group *g)
+{
+    return g->damage.wants_replay;
+}
+
 /* Any intact replica can be the source, so that a group without a leader recovers too. */
 void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
 {
@@ -145,13 +159,23 @@ void rebuild_serve(struct group *g, uint8_t from, struct reader *r)
     uint64_t sender_term = reader_varint(r);
     uint64_t committed_index = reader_varint(r);
     uint64_t committed_term = reader_varint(r);
+    uint64_t checkpoint_index = reader_left(r) ? reader_varint(r) : 0; /* Version 1.0 does not send it. */
+    uint64_t checkpoint_term = checkpoint_index ? reader_varint(r) : 0;
     if (r->failed || g->params.rebuilds || !is_member(g, from)) return;
     uint64_t term = core_term(g->core);
     if (forced_term_replaces(sender_term, term) || forced_term_replaces(term, sender_term)) return;
     if (damage_is_here(g) || witness_is(g, g->params.node)) return;
     learn_commit(g, sender_term, committed_index, committed_term);
-    if (g->snapshot_index >= least_index) outgoing_offer_at_least(g, from, least_index);
-    else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) group_checkpoint(g);
+    if (pieces_open(g)) learn_commit(g, sender_term, checkpoint_index, checkpoint_term);
+    if (g->snapshot_index >= least_index) {
+        outgoing_offer_at_least(g, from, least_index);
+    } else if (must_replay(g, checkpoint_index)) {
+        CHECK(g->applied > g->snapshot_index);
+        g->damage.wants_replay = true;
+        stop(g);
+    } else if (g->applied >= least_index && g->now_ms >= g->checkpoint_again_ms) {
+        group_checkpoint(g);
+    }
 }
 
 /* --- the stand-in --- */
@@ -197,6 +221,8 @@ static void send_request(struct group *g, uint8_t source)
     buf_put_varint(&b, state.term > state.snapshot_term ? state.term : state.snapshot_term);
     buf_put_varint(&b, trails ? state.first_index : state.snapshot_index);
     buf_put_varint(&b, trails ? log_entry_term(g->params.log, g->params.id, state.first_index) : state.snapshot_term);
+    buf_put_varint(&b, state.snapshot_index);
+    buf_put_varint(&b, state.snapshot_term);
     transfer_send(g, source, &b, NULL);
 }
 

@@ -4,7 +4,7 @@
 #include "replication/link/tokens_internal.h"
 
 enum { OFFER_IS_REPLY = 1, OFFER_LACKS_MARK = 2, OFFER_SEES_DUPLICATE = 4, OFFER_WAS_FORCED = 8, OFFER_OVERRULES = 16 };
-enum { REPORT_RENEW = 1 };
+enum { REPORT_RENEW = 1, REPORT_ROLLED_BACK = 2, REPORT_RUNNING = 4 };
 enum { MARK_IS_CONNECTED = 1, MARK_WAS_FORCED = 2 };
 
 struct offer {
@@ -35,6 +35,26 @@ static struct token_peer *peer_of(struct tokens *t, uint8_t node)
 {
     CHECK(node < LINK_NODES_MAX);
     return &t->peers[node];
+}
+
+static void save_at_once(struct tokens *t)
+{
+    t->has_changed = true;
+    t->events++;
+}
+
+static void enter_phase(struct tokens *t, enum cluster_phase phase)
+{
+    if (phase <= t->phase) return;
+    t->phase = phase;
+    t->was_complete = false;
+    save_at_once(t);
+}
+
+/* If this process has met the member before, only that member has gone back. */
+static void note_copy(struct tokens *t, uint8_t node)
+{
+    if ((t->members & ~t->accepted) >> node & 1) enter_phase(t, CLUSTER_ROLLED_BACK);
 }
 
 /* --- starting, while there is only one thread --- */
@@ -117,6 +137,8 @@ bool tokens_begin_save(struct tokens *t, struct buf *bytes)
     CHECK(t->stage != TOKEN_SAVING);
     CHECK(has_changed || t->stage != TOKEN_UNSAVED);
     if (has_changed) tokens_encode(t, bytes);
+    t->unchecked_saving = t->unchecked;
+    t->unchecked_saved &= t->unchecked;
     if (t->stage == TOKEN_UNSAVED) t->stage = TOKEN_SAVING;
     t->has_changed = false;
     pthread_mutex_unlock(&t->lock);
@@ -127,6 +149,7 @@ void tokens_end_save(struct tokens *t, bool is_durable)
 {
     pthread_mutex_lock(&t->lock);
     t->has_changed |= !is_durable;
+    if (is_durable) t->unchecked_saved = t->unchecked_saving;
     if (t->stage == TOKEN_SAVING && is_durable) {
         t->current = t->list[t->count - 1];
         t->current.shard_count = t->shard_count;
@@ -139,8 +162,7 @@ void tokens_end_save(struct tokens *t, bool is_durable)
 void tokens_request_save(struct tokens *t)
 {
     pthread_mutex_lock(&t->lock);
-    t->has_changed = true;
-    t->events++;
+    save_at_once(t);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -246,6 +268,8 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
         t->unchecked &= ~t->accepted;
         if (knows_recovery(t, &other)) t->overruled &= ~(UINT64_C(1) << node);
         t->events++;
+    } else if (verdict == TOKEN_PEER_OUTDATED) {
+        note_copy(t, node);
     } else if (verdict == TOKEN_PEER_DUPLICATE) {
         /* If the connected process is alive, its next token makes the other one an older copy. If it is dead, its
          * connections end, and the other one is its restart. */
@@ -276,19 +300,25 @@ bool tokens_are_outdated(const struct tokens *t)
 
 /* --- resuming from copies of all disks --- */
 
-void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader)
+void tokens_set_members(struct tokens *t, uint64_t members)
 {
     pthread_mutex_lock(&t->lock);
     uint64_t unmet = members & ~t->accepted;
-    uint64_t unchecked = has_leader && t->accepted ? unmet : t->unchecked & unmet;
     bool has_resumed = t->has_resumed && (unmet || t->is_chosen);
-    if (has_leader) t->awaits_service = false;
-    if (unchecked != t->unchecked || has_resumed != t->has_resumed) {
-        t->unchecked = unchecked;
-        t->has_resumed = has_resumed;
-        t->has_changed = true;
-        t->events++;
-    }
+    if (t->unchecked & ~unmet || has_resumed != t->has_resumed) save_at_once(t);
+    t->members = members;
+    t->unchecked &= unmet;
+    t->has_resumed = has_resumed;
+    pthread_mutex_unlock(&t->lock);
+}
+
+void tokens_note_service(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    uint64_t unmet = t->accepted ? t->members & ~t->accepted : 0;
+    if (unmet & ~t->unchecked) save_at_once(t);
+    t->unchecked |= unmet;
+    if (!(unmet & ~t->unchecked_saved)) t->awaits_service = false;
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -309,6 +339,7 @@ void tokens_note_resumption(struct tokens *t)
 {
     pthread_mutex_lock(&t->lock);
     t->is_chosen = t->has_resumed = t->has_changed = true;
+    enter_phase(t, CLUSTER_ROLLED_BACK);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -337,6 +368,51 @@ void tokens_check(struct tokens *t, uint8_t node, struct slice theirs)
     pthread_mutex_unlock(&t->lock);
 }
 
+void tokens_set_redundant(struct tokens *t, uint32_t group, bool is_redundant)
+{
+    CHECK(group < TOKEN_GROUPS_MAX);
+    pthread_mutex_lock(&t->lock);
+    if ((t->redundant[group / 8] >> group % 8 & 1) != is_redundant) {
+        t->redundant[group / 8] ^= 1U << group % 8;
+        save_at_once(t);
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_is_redundant(struct tokens *t, uint32_t group)
+{
+    CHECK(group < TOKEN_GROUPS_MAX);
+    pthread_mutex_lock(&t->lock);
+    bool is_redundant = t->redundant[group / 8] >> group % 8 & 1;
+    pthread_mutex_unlock(&t->lock);
+    return is_redundant;
+}
+
+/* --- noticing that the whole cluster has gone back in time --- */
+
+void tokens_note_copy(struct tokens *t, uint8_t node)
+{
+    CHECK(node < LINK_NODES_MAX);
+    pthread_mutex_lock(&t->lock);
+    note_copy(t, node);
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_suspect_rollback(const struct tokens *t)
+{
+    return t->phase == CLUSTER_ROLLED_BACK;
+}
+
+/* The second call leaves the peers time to meet each other, and the leaders time to mark a rollback. */
+void tokens_note_leaders(struct tokens *t, bool all_groups_are_led)
+{
+    pthread_mutex_lock(&t->lock);
+    bool is_complete = all_groups_are_led && !(t->members & ~t->accepted);
+    if (is_complete && t->was_complete) enter_phase(t, CLUSTER_RUNNING);
+    t->was_complete = is_complete;
+    pthread_mutex_unlock(&t->lock);
+}
+
 /* --- reports --- */
 
 uint32_t tokens_events(const struct tokens *t)
@@ -353,7 +429,8 @@ void tokens_report(struct tokens *t, uint8_t node, uint16_t shard, uint64_t posi
     CHECK(position >= t->current.positions[shard]);
     t->current.positions[shard] = position;
     buf_put_le32(report, shard);
-    buf_put_u8(report, p->must_renew ? REPORT_RENEW : 0);
+    buf_put_u8(report, (p->must_renew ? REPORT_RENEW : 0) | (t->phase == CLUSTER_ROLLED_BACK ? REPORT_ROLLED_BACK : 0) |
+                           (t->phase == CLUSTER_RUNNING ? REPORT_RUNNING : 0));
     p->must_renew = false;
     buf_put_le32(report, t->current.number);
     buf_put_le64(report, t->current.value);
@@ -432,6 +509,8 @@ void tokens_take_report(struct tokens *t, uint8_t node, struct slice report)
     pthread_mutex_lock(&t->lock);
     if (mark.number && peer_of(t, node)->connections) take_seen(t, node, &mark);
     if (flags & REPORT_RENEW && t->stage == TOKEN_SAVED) take_token(t);
+    if (flags & REPORT_ROLLED_BACK) enter_phase(t, CLUSTER_ROLLED_BACK);
+    if (flags & REPORT_RUNNING) enter_phase(t, CLUSTER_RUNNING);
     while (!r.failed && reader_left(&r)) take_heard(t, &r);
     pthread_mutex_unlock(&t->lock);
 }

@@ -78,10 +78,12 @@ void tokens_take_report(struct tokens *t, uint8_t node, struct slice report);
 
 /* --- resuming from copies of all disks (docs/internals/decisions/0050-resuming-from-snapshots.md) --- */
 
-/* Call it regularly with the bitmap of the other `members`, and whether any Raft group has a leader. */
-void tokens_note_service(struct tokens *t, uint64_t members, bool has_leader);
-/* Returns true from the first accepted peer until a leader has been noted. Meanwhile, call tokens_note_service() in every
- * turn, or a crash could follow a confirm before the record is saved. Takes no lock. */
+/* Sets the bitmap of the other members. Call it before the first handshake, and then regularly. */
+void tokens_set_members(struct tokens *t, uint64_t members);
+/* Records that a Raft group has a leader. */
+void tokens_note_service(struct tokens *t);
+/* Returns true from the first accepted peer until tokens_note_service() finds its record saved or unnecessary. Meanwhile, a
+ * replica that has a leader must not acknowledge entries. Takes no lock. */
 bool tokens_await_service(const struct tokens *t);
 /* Returns true if this disk may have confirmed messages together with some members, and another has not accepted it since.
  * If it then turns out to be a copy, it has a history of its own. */
@@ -94,6 +96,22 @@ bool tokens_have_resumed(struct tokens *t);
 void tokens_readmit(struct tokens *t, uint8_t node);
 /* Makes this node outdated if it lacks a mark in the offer of a trusted node with which no handshake is possible. */
 void tokens_check(struct tokens *t, uint8_t node, struct slice theirs);
+
+enum { TOKEN_GROUPS_MAX = 2048 };
+/* A witness records whether the servers have committed all its entries of `group` without its help. */
+void tokens_set_redundant(struct tokens *t, uint32_t group, bool is_redundant);
+/* Returns that record, or false if there is none. */
+bool tokens_is_redundant(struct tokens *t, uint32_t group);
+
+/* --- noticing that the whole cluster has gone back in time (docs/internals/decisions/0053-numbers-after-a-fork.md) --- */
+
+/* Records that `node` runs on an older copy of its disk. The handshake does that by itself. */
+void tokens_note_copy(struct tokens *t, uint8_t node);
+/* Returns true if all nodes have restarted and one was recognised as a copy, so the others may be copies too. Reports spread
+ * the finding, and it survives restarts. Takes no lock. */
+bool tokens_suspect_rollback(const struct tokens *t);
+/* Call it every second. The restart of the cluster is over once all members have met and all groups have leaders. */
+void tokens_note_leaders(struct tokens *t, bool all_groups_are_led);
 
 /* --- saving, one save at a time --- */
 

@@ -5,6 +5,7 @@
 #include "replication/link/tokens_internal.h"
 
 enum { VERSION = 1, CHECKSUM_SIZE = 8 };
+enum { HAS_RESUMED = 1, IS_ROLLED_BACK = 2 };
 
 void token_mark_put(struct buf *bytes, const struct token_mark *mark)
 {
@@ -47,9 +48,13 @@ void tokens_encode(const struct tokens *t, struct buf *bytes)
         token_mark_put(bytes, &t->peers[node].seen);
         token_mark_put(bytes, &t->peers[node].heard);
     }
-    if (t->unchecked || t->has_resumed) { /* Version 1.0 ignores these fields. */
+    uint8_t flags = (t->has_resumed ? HAS_RESUMED : 0) | (t->phase == CLUSTER_ROLLED_BACK ? IS_ROLLED_BACK : 0);
+    size_t redundant_size = sizeof t->redundant;
+    while (redundant_size && !t->redundant[redundant_size - 1]) redundant_size--;
+    if (t->unchecked || flags || redundant_size) { /* Version 1.0 ignores these fields. */
         buf_put_le64(bytes, t->unchecked);
-        buf_put_u8(bytes, t->has_resumed);
+        buf_put_u8(bytes, flags);
+        buf_put_counted(bytes, slice_of(t->redundant, redundant_size));
     }
     buf_put_le64(bytes, hash_slice(slice_of(bytes->data + start, bytes->size - start)));
 }
@@ -65,6 +70,17 @@ static bool read_list(struct tokens *t, struct reader *r)
         if (!token->number || token->number != t->list[0].number + t->count) return false;
     }
     return count ? t->list[0].number <= INT32_MAX : !t->is_open; /* The next numbers must not overflow. */
+}
+
+static void read_resumption(struct tokens *t, struct reader *r)
+{
+    t->unchecked = t->unchecked_saved = reader_le64(r);
+    uint8_t flags = reader_u8(r);
+    t->has_resumed = flags & HAS_RESUMED;
+    if (flags & IS_ROLLED_BACK) t->phase = CLUSTER_ROLLED_BACK;
+    struct slice redundant = reader_left(r) ? reader_counted(r) : (struct slice){0};
+    if (redundant.size > sizeof t->redundant) reader_fail(r);
+    else if (redundant.size) memcpy(t->redundant, redundant.data, redundant.size);
 }
 
 bool tokens_load(struct tokens *t, struct slice bytes)
@@ -87,10 +103,7 @@ bool tokens_load(struct tokens *t, struct slice bytes)
         token_mark_read(&r, &t->peers[node].seen);
         token_mark_read(&r, &t->peers[node].heard);
     }
-    if (!r.failed && reader_left(&r)) {
-        t->unchecked = reader_le64(&r);
-        t->has_resumed = reader_u8(&r);
-    }
+    if (!r.failed && reader_left(&r)) read_resumption(t, &r);
     return !r.failed;
 }
 

@@ -38,11 +38,20 @@ enum token_stage {
     TOKEN_SAVED,
 };
 
+/* A process only moves forward in this list, and takes over the phase of a peer that is further. */
+enum cluster_phase {
+    CLUSTER_STARTING,
+    CLUSTER_ROLLED_BACK, /* Only this phase is stored. */
+    CLUSTER_RUNNING,
+};
+
 struct tokens {
     pthread_mutex_t lock;
     atomic_uint events;
     atomic_bool is_outdated;
     atomic_bool awaits_service; /* See tokens_await_service(). */
+    atomic_uint phase;          /* enum cluster_phase */
+    bool was_complete;          /* at the last tokens_note_leaders() in this phase */
     struct random random;
     uint64_t holder, process;
     enum token_stage stage;
@@ -51,6 +60,8 @@ struct tokens {
     bool is_chosen;      /* This process has set `has_resumed` for the next one. */
     uint64_t accepted;   /* node bitmap: the peers that have accepted this process */
     uint64_t readmitted; /* node bitmap; see tokens_readmit() */
+    uint64_t members;    /* node bitmap, without this node */
+    uint64_t unchecked_saving, unchecked_saved;
     /* These are stored, as are the marks in `peers`. */
     struct token_mark *list; /* oldest first, with consecutive numbers */
     size_t count, capacity;
@@ -61,6 +72,7 @@ struct tokens {
     uint64_t overruled; /* node bitmap */
     uint64_t unchecked; /* node bitmap: the members without whose acceptance this disk has served */
     bool has_resumed;
+    uint8_t redundant[TOKEN_GROUPS_MAX / 8]; /* group bitmap */
     struct token_peer peers[LINK_NODES_MAX];
 };
 

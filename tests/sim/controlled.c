@@ -6,6 +6,7 @@
 #include "router/cluster_settings.h"
 #include "router/members.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/addresses.h"
 
 enum { ORDER_ONE_IN = 700 /* milliseconds, about */ };
 
@@ -32,7 +33,7 @@ void controlled_params(struct sim_node *n, struct engine_params *params)
     put_setting(&n->settings, SETTING_REPLICAS, n->founding.replicas);
     put_setting(&n->settings, SETTING_REPLACE_FAILED_AFTER, n->replace_failed_after_ms);
     n->membership = (struct membership_params){.name = n->name,
-                                               .address = n->name,
+                                               .address = addresses_listen(n),
                                                .zone = n->zone     ? n->zone
                                                        : n->id % 2 ? "left"
                                                                    : "right",

@@ -2,6 +2,7 @@
  * both; broken with all that was on its way. */
 #include "replication/link/link.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/swarm/addresses.h"
 #include "tests/sim/swarm/copies.h"
 
 enum {
@@ -297,6 +298,7 @@ static void try_up(struct world *w, struct net_pair *p)
     struct sim_node *a = w->nodes[p->a], *b = w->nodes[p->b];
     if (w->now_ms < p->retry_ms || p->cut[0] || p->cut[1] || !node_alive(a) || !node_alive(b)) return;
     if (!shards_have_line(a, b, p->line)) return;
+    if (!addresses_can_dial(a, b) && !addresses_can_dial(b, a)) return;
     if (a->tokens ? !copies_connect(w, p) : !data_lets_meet(a, b, p->line) || !data_lets_meet(b, a, p->line)) {
         p->retry_ms = w->now_ms + RETRY_MS;
         return;

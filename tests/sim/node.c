@@ -592,6 +592,7 @@ void node_tick(struct sim_node *n)
         run_jobs(s);
         if (n->w->swarm) swarm_note_stored(n->w->swarm, n);
         if (!n->stop_wanted) engine_turn(s->engine);
+        if (n->w->swarm && n->tokens) swarm_note_stored(n->w->swarm, n); /* The turn can release acknowledgements. */
         if (node_alive(n) && !n->stop_wanted) watch_shard(s);
     }
     if (!n->running || !n->stop_wanted) return;

@@ -1,10 +1,12 @@
 """Snapshots of all disks from different moments give a working cluster again."""
 
 import contextlib
+import uuid
 
 import pytest
 
 import kit
+import witness_kit
 from test_copied_disks import SENT, SMALL, publish, received, restore, snapshot, wait_for_tokens
 
 SETTINGS = SMALL | {"shards": 1}
@@ -23,16 +25,20 @@ def wait_until_whole(cluster):
     cluster.wait_settled(3 * kit.PATIENCE)
 
 
+def take_outdated_copy(cluster, node):
+    wait_for_tokens(cluster)
+    kit.terminate(node)
+    snapshot(node)
+    kit.start(cluster, node)
+    wait_until_whole(cluster)
+    fill(cluster.nodes[0], [b"later"])
+
+
 def copy_in_turn(cluster):
     """Each node takes a new token after its copy, so every later copy recognises the earlier ones."""
     for node in cluster.nodes:
         wait_until_whole(cluster)
-        wait_for_tokens(cluster)
-        kit.terminate(node)
-        snapshot(node)
-        kit.start(cluster, node)
-        wait_until_whole(cluster)
-        fill(cluster.nodes[0], [b"later"])
+        take_outdated_copy(cluster, node)
 
 
 def revert(node, expected):
@@ -86,3 +92,88 @@ def test_nodes_that_are_reverted_in_turn_lose_nothing():
             revert(node, "node admitted")
             wait_until_whole(cluster)
         assert received(cluster.nodes[2]) == SENT
+
+
+@pytest.mark.extended
+@pytest.mark.limit(400)
+def test_a_witness_that_is_slightly_ahead_does_not_stop_the_cluster():
+    """Its copy has entries that the second server lacks, but tokens that are too old to recognise that server as a copy"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        first, second, witness = cluster.nodes
+        fill(first, SENT)
+        take_outdated_copy(cluster, first)
+        kit.terminate(witness)      # It saves what it has seen of the first server.
+        kit.start(cluster, witness)
+
+        def read_tokens_of_three_redundant_groups():
+            content = (witness.dir / "data/tokens").read_bytes()
+            return content[-9] == 0b111 and content
+
+        tokens = kit.wait_for("the witness records that no group is degraded", read_tokens_of_three_redundant_groups)
+        kit.terminate(second)
+        fill(first, [b"lost"])      # In degraded mode, the witness has these entries before they are confirmed.
+        kit.kill(first, witness)
+        (witness.dir / "data/tokens").write_bytes(tokens)
+        witness.start()
+        revert(first, "node data_unusable")
+        second.start()
+        wait_until_whole(cluster)
+        fill(first, [b"new"])
+        for queue in QUEUES:
+            with kit.connected(first) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
+
+
+def append_to_stream(node):
+    """Returns the offset of the new message."""
+    with kit.connected(node) as writer, kit.connected(node) as reader:
+        kit.declare(writer, "stream", arguments={"x-queue-type": "stream"})
+        body = uuid.uuid4().bytes
+        kit.publish(writer, "stream", [body])
+        reader.call(1, "basic.qos", prefetch_count=10)
+        reader.call(1, "basic.consume", queue="stream", arguments={"x-stream-offset": "first"})
+        while (event := reader.poll(kit.PATIENCE)).body != body:
+            pass
+        return event.properties["headers"]["x-stream-offset"]
+
+
+@pytest.mark.extended
+@pytest.mark.limit(400)
+def test_offsets_jump_if_one_copy_is_recognised_after_an_outage():
+    """The other two nodes may be copies too. An outage alone leaves no gap"""
+    with cluster_of(3, False) as cluster:
+        first, second, third = cluster.nodes
+        assert append_to_stream(first) == 0
+        take_outdated_copy(cluster, first)
+        kit.kill(*cluster.nodes)
+        kit.start(cluster, *cluster.nodes)
+        wait_until_whole(cluster)
+        assert append_to_stream(first) == 1
+        kit.terminate(second)
+        kit.kill(first, third)
+        second.start()
+        revert(first, "node data_unusable")
+        kit.start(cluster, third)
+        assert append_to_stream(third) > 2 ** 32
+        assert not list(cluster.dir.glob("*/data/audit")), "a node was forced"
+
+
+@pytest.mark.extended
+@pytest.mark.limit(400)
+def test_a_majority_serves_only_after_it_has_recorded_that():
+    """It may run on copies, whose confirmed messages the absent member would otherwise replace"""
+    with cluster_of(3, False) as cluster:
+        first, second, third = cluster.nodes
+        wait_for_tokens(cluster)
+        for node in cluster.nodes:
+            kit.terminate(node)
+        obstacle = second.dir / "data/tokens.new"
+        obstacle.mkdir()
+        logged = {node: len(kit.read_log(node)) for node in (first, second)}
+        first.start()
+        second.start()
+        kit.wait_for("the write fails", lambda: "node tokens_not_written" in kit.read_log(second))
+        assert not any("group leads " in kit.read_log(node)[size:] for node, size in logged.items()), "an entry was committed"
+        obstacle.rmdir()
+        cluster.wait_ready(kit.PATIENCE, [1, 2])
+        publish(first)

@@ -53,6 +53,7 @@ struct admission_reply {
     uint8_t sender; /* its node ID, or its number in the list of founders, or 0 */
     uint8_t sender_data_id[MEMBER_DATA_ID_SIZE];
     uint64_t founders;
+    bool needs_all_founders; /* EMPTY: the sender could not lead a cluster that a mere majority has founded. */
     char reason[ADMISSION_REASON_SIZE];
     struct roster roster;
     uint8_t node; /* FOUNDER, GRANTED */

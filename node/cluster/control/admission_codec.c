@@ -89,6 +89,7 @@ void admission_reply_encode(const struct admission_reply *reply, struct buf *byt
         buf_put_varint(bytes, reply->floors[group].term);
         buf_put_varint(bytes, reply->floors[group].index);
     }
+    if (reply->needs_all_founders) buf_put_u8(bytes, true);
     buf_close(&roster);
 }
 
@@ -113,6 +114,7 @@ bool admission_reply_decode(struct slice bytes, struct admission_reply *reply)
         reply->floors[group].term = reader_varint(&r);
         reply->floors[group].index = reader_varint(&r);
     }
+    reply->needs_all_founders = reader_left(&r) && reader_u8(&r);
     if (reply->verdict < ADMISSION_EMPTY || reply->verdict > ADMISSION_GRANTED) return false;
     if (reply->verdict >= ADMISSION_FOUNDER && !reply->node) return false;
     if ((reply->verdict == ADMISSION_GRANTED) != (reply->generation != 0)) return false;

@@ -15,6 +15,7 @@ struct contact {
     uint8_t founder;  /* its number in the list of founders, or 0 */
     bool has_cluster; /* A member was there, and no node without an ID has answered since. */
     bool is_learned;  /* It is dropped when nobody answers there, unless `has_cluster` is set. */
+    bool needs_all_founders; /* as of its last reply */
     /* of this round */
     int failure;
     uint8_t verdict;  /* 0 without a reply */
@@ -166,6 +167,7 @@ void applicant_take_result(struct applicant *a, unsigned index, const struct err
         return;
     }
     c->verdict = a->reply.verdict;
+    c->needs_all_founders = a->reply.needs_all_founders;
     c->has_cluster = c->verdict >= ADMISSION_NOT_LEADER;
     memcpy(c->data_id, a->reply.sender_data_id, sizeof c->data_id);
     snprintf(c->reason, sizeof c->reason, "%s", a->reply.reason);
@@ -254,6 +256,8 @@ static enum applicant_decision decide_as_founder(struct applicant *a, uint64_t n
     bool majority_will_do = a->params.is_new_cluster && now_ms >= a->began_ms + APPLICANT_FOUNDERS_MS;
     majority_will_do |= has_given_up_on_founders(a, now_ms);
     majority_will_do &= !a->params.needs_all_founders;
+    for (unsigned i = 0; i < a->asked_count; i++)
+        majority_will_do &= a->contacts[i].verdict != ADMISSION_EMPTY || !a->contacts[i].needs_all_founders;
     bool is_enough = a->own_number && (majority_will_do ? present > listed / 2 : !missing && present == listed);
     if (!is_enough) {
         if (!a->own_number && !missing)
@@ -372,6 +376,7 @@ void applicant_answer(const struct applicant *a, struct slice request, const cha
     r->verdict = obstacle ? ADMISSION_NO_MEMBER : ADMISSION_EMPTY;
     r->sender = a->own_number;
     r->founders = a->founders;
+    r->needs_all_founders = a->params.needs_all_founders;
     memcpy(r->sender_data_id, a->params.request.data_id, sizeof r->sender_data_id);
     snprintf(r->reason, sizeof r->reason, "%s", obstacle ? obstacle : "it is empty too");
     admission_reply_encode(r, reply);

@@ -50,10 +50,8 @@ static void on_no_room(void *arg, const struct err *err)
 static void on_durable(void *arg)
 {
     struct engine *e = arg;
-    uint64_t now = e->io->now_ms(e->io->self);
     reached_durable(&e->reached);
-    for (uint32_t g = 0; g < e->params.placement->group_count; g++)
-        if (!e->rests_until_ms[g]) group_durable(e->groups[g].group, now);
+    engine_report_durable(e);
 }
 
 static int open_log(struct engine *e, struct err *err)

@@ -47,6 +47,7 @@ enum rebuild_stage {
     ADOPTION_CLOSED,
 };
 struct engine_rebuild {
+    bool replays; /* The replica is intact, and is closed only to return to its checkpoint. */
     enum rebuild_stage stage;
     bool has_new_files;
     bool was_leader;                      /* when adopt.c stopped the replica */
@@ -99,11 +100,13 @@ struct engine_tokens {
     uint64_t position, report_at_ms;
     uint32_t events; /* as of the last turn */
     struct buf report;
+    bool holds_acks; /* The replicas do not learn what is durable. */
     /* Only shard 0 saves. */
     struct job job;
     struct buf file;
     int code;
-    bool save_is_due, is_saving;
+    struct err err;
+    bool save_is_due, is_saving, has_logged;
 };
 
 struct engine {
@@ -174,6 +177,10 @@ void leaders_resign(struct engine *e,
                     uint32_t group); /* Tries to hand over a group that this node cannot go on leading. */
 
 /* tokens.c */
+void engine_tokens_begin_turn(struct engine *e);
+void engine_tokens_second(struct engine *e);
+/* Tells the replicas how far the WAL is durable, unless the node must first record that it serves. */
+void engine_report_durable(struct engine *e);
 void engine_tokens_turn(struct engine *e); /* just before the links are written */
 void engine_tokens_close(struct engine *e);
 
@@ -193,6 +200,7 @@ bool stall_disk_responds(struct engine *e);
 /* witness.c */
 void engine_witness_open(struct engine *e); /* Call it before the replicas are opened. */
 void engine_witness_turn(struct engine *e); /* Call it after the groups' turns. */
+void engine_witness_second(struct engine *e);
 void engine_witness_node_exited(struct engine *e, uint8_t node);
 uint64_t engine_witness_meta_contact_ms(void *engine);                            /* group_io.meta_contact_ms */
 bool engine_witness_lacks_copies(void *engine, uint32_t group, uint32_t servers); /* group_io.lacks_copies */

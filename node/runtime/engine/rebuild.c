@@ -1,5 +1,6 @@
 /* Closes a replica whose state is lost, lets a stand-in fetch a peer's checkpoint, and opens the replica again
  * (docs/internals/decisions/0029-repair-from-peers.md). The replica's log and vote are never touched. */
+#include "replication/group/rebuild.h"
 #include "base/check.h"
 #include "node/queue/machine/contents.h"
 #include "node/runtime/engine/engine_internal.h"
@@ -98,13 +99,15 @@ static void close_replica(struct engine *e, uint32_t group)
 {
     struct log_group_state state;
     struct err cause;
+    e->rebuilds[group].replays = group_wants_replay(e->groups[group].group);
     if (broker_group(e->broker, group)) broker_remove_group(e->broker, group);
     engine_witness_degraded(e, group, false);
     replica_close(e, group);
     log_group_state(e->log, group, &state);
     e->rebuilds[group].durable_at = log_append_vote(e->log, group, state.term, state.voted_for);
     err_set(&cause, ERR_CORRUPT, "the replica's state is damaged");
-    rebuild_begin(e, group, &cause);
+    if (e->rebuilds[group].replays) rebuild_set_stage(e, group, REBUILD_CLOSED);
+    else rebuild_begin(e, group, &cause);
 }
 
 static void run_swap(struct job *job)
@@ -142,21 +145,23 @@ static void open_again(struct engine *e, uint32_t group)
     struct engine_rebuild *r = &e->rebuilds[group];
     struct err err;
     bool log_is_too_long = log_total_bytes(e->log) > e->params.log_bytes_max + EXCESS_LOG_BYTES_MAX;
-    r->lacks_source_until_ms = r->has_new_files ? 0 : e->now_ms + LACKS_SOURCE_MS;
-    if (!r->has_new_files) {
+    bool has_failed = !r->has_new_files && !r->replays;
+    r->replays = false;
+    r->lacks_source_until_ms = has_failed ? e->now_ms + LACKS_SOURCE_MS : 0;
+    if (has_failed) {
         engine_note(e, LOG_ERROR,
                     "replica no_good_copy group=%u action=\"start the group's other nodes, or see "
                     "docs/operate/damage.md\"",
                     group);
         r->counts.failures++;
     }
-    if (!r->has_new_files && log_is_too_long) {
+    if (has_failed && log_is_too_long) {
         err_set(&err, ERR_CORRUPT, "Raft group %u cannot be rebuilt, and keeps the log from being trimmed", group);
         replica_fail(e, &err);
         return;
     }
     rebuild_set_stage(e, group, REBUILD_NONE);
-    r->awaits_source = !r->has_new_files;
+    r->awaits_source = has_failed;
     int code = replica_open_stored(e, group, &err);
     r->awaits_source = false;
     if (!code && r->has_new_files) {

@@ -4,7 +4,7 @@
 #include "base/check.h"
 
 enum { IS_WITNESS = 1, HAS_SERVED = 2, HAS_RESUMED = 4 };
-enum { IS_DAMAGED = 1, IS_LED = 2 };
+enum { IS_DAMAGED = 1, IS_LED = 2, IS_REDUNDANT = 4 };
 
 void statement_encode(const struct statement *s, struct buf *bytes)
 {
@@ -20,7 +20,8 @@ void statement_encode(const struct statement *s, struct buf *bytes)
     for (unsigned node = 1; node < MEMBERS_MAX; node++) buf_put_varint(bytes, s->members[node]);
     buf_put_le32(bytes, s->group_count);
     for (const struct statement_group *g = s->groups; g < s->groups + s->group_count; g++) {
-        buf_put_u8(bytes, (g->is_damaged ? IS_DAMAGED : 0) | (g->is_led ? IS_LED : 0));
+        buf_put_u8(bytes,
+                   (g->is_damaged ? IS_DAMAGED : 0) | (g->is_led ? IS_LED : 0) | (g->is_redundant ? IS_REDUNDANT : 0));
         buf_put_varint(bytes, g->position.term);
         buf_put_varint(bytes, g->position.index);
         buf_put_varint(bytes, g->position.voters);
@@ -51,6 +52,7 @@ void statement_decode(struct statement *s, struct reader *r)
         flags = reader_u8(r);
         g->is_damaged = flags & IS_DAMAGED;
         g->is_led = flags & IS_LED;
+        g->is_redundant = flags & IS_REDUNDANT;
         g->position.term = reader_varint(r);
         g->position.index = reader_varint(r);
         g->position.voters = reader_varint(r);
@@ -116,6 +118,18 @@ static bool assemble(struct assembly *a, const struct statement *own)
     return a->members & bit_of(own->node);
 }
 
+/* Returns true if the witness among `voters` refuses all the others, although the servers have committed its entries by
+ * themselves. A server then runs on a copy that was too recent for the tokens to tell. */
+static bool witness_exposes_copy(const struct assembly *a, uint64_t voters, uint32_t group)
+{
+    const struct statement *witness = find_newest(a, voters & a->witnesses, group);
+    const struct statement *server = find_newest(a, voters & ~a->witnesses, group);
+    if (!witness || !server || !witness->groups[group].is_redundant) return false;
+    struct group_position ahead = witness->groups[group].position;
+    struct group_position behind = server->groups[group].position;
+    return ahead.term != behind.term ? ahead.term > behind.term : ahead.index > behind.index;
+}
+
 /* Returns the process that should continue the group, or 0 if none has to or none may. */
 static uint64_t choose(const struct assembly *a, uint32_t group)
 {
@@ -129,10 +143,12 @@ static uint64_t choose(const struct assembly *a, uint32_t group)
         if (g->is_led) return 0;
         if (a->resumed & bit_of(node) && !g->position.index) excluded |= bit_of(node); /* It has retired its replica. */
     }
+    bool has_hidden_copy = witness_exposes_copy(a, voters & ~excluded, group);
+    if (has_hidden_copy) excluded |= a->witnesses;
     bool has_majority = 2 * __builtin_popcountll(voters & ~excluded) > __builtin_popcountll(voters);
     if (has_majority || !voters || voters & ~a->members) return 0;
     /* One copy among current disks may be a mistake that the operator can still correct. */
-    bool is_single_copy = a->outdated == bit_of(newest->node) && !a->resumed;
+    bool is_single_copy = a->outdated == bit_of(newest->node) && !a->resumed && !has_hidden_copy;
     return is_single_copy ? 0 : newest->process;
 }
 

@@ -31,6 +31,7 @@ struct statement_group {
     struct group_position position; /* all zero without a replica */
     bool is_damaged;
     bool is_led;     /* The node knows a leader. */
+    bool is_redundant; /* of a witness; see tokens_set_redundant() */
     uint64_t choice; /* the process that should continue the group, or 0 */
 };
 

@@ -2,7 +2,10 @@
 #include "base/check.h"
 #include "node/runtime/engine/engine_internal.h"
 #include "node/runtime/engine/token_file.h"
+#include "replication/group/clock.h"
 #include "replication/link/link.h"
+#include "router/members.h"
+#include "router/replicas.h"
 
 enum { REPORT_GAP_MS = 100 /* for peers that are sent nothing else */ };
 
@@ -19,13 +22,20 @@ void engine_seal_token(struct engine *e)
 static void write_file(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
-    e->tokens.code = token_file_write(e->params.fs, e->params.data_dir, buf_slice(&e->tokens.file), NULL);
+    e->tokens.code = token_file_write(e->params.fs, e->params.data_dir, buf_slice(&e->tokens.file), &e->tokens.err);
 }
 
 static void on_written(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
     tokens_end_save(e->params.tokens, !e->tokens.code);
+    if (e->tokens.code && e->tokens.holds_acks && !e->tokens.has_logged) {
+        e->tokens.has_logged = true;
+        engine_note(e, LOG_ERROR,
+                    "node tokens_not_written error=\"%s\" action=\"this node acknowledges no writes until it can write "
+                    "the file or has met all members; check the disk\"",
+                    e->tokens.err.text);
+    }
     e->tokens.file.size = 0;
     e->tokens.is_saving = false;
 }
@@ -57,6 +67,53 @@ static void send_reports(struct engine *e, bool is_urgent)
         tokens_report(e->params.tokens, node, e->params.shard, t->position, is_urgent && !e->params.shard, &t->report);
         e->io->send(e->io->self, node, LINK_URGENT, ENGINE_FRAME_TOKEN, buf_slice(&t->report), NULL, 0);
     }
+}
+
+static bool any_replica_has_leader(const struct engine *e)
+{
+    struct group_status status = {0};
+    for (uint32_t group = 0; !status.leader && group < e->params.placement->group_count; group++)
+        if (engine_group(e, group)) group_status(engine_group(e, group), &status);
+    return status.leader != 0;
+}
+
+/* A confirm must not precede the record that this disk has served. After a crash, the members would take the disk for an
+ * unused copy, and replace its history. */
+static bool must_hold_acks(struct engine *e)
+{
+    struct tokens *tokens = e->params.tokens;
+    if (!tokens || !tokens_await_service(tokens)) return false;
+    if (!e->tokens.holds_acks && !any_replica_has_leader(e)) return false;
+    tokens_note_service(tokens);
+    return tokens_await_service(tokens);
+}
+
+void engine_report_durable(struct engine *e)
+{
+    uint64_t now_ms = e->io->now_ms(e->io->self);
+    e->tokens.holds_acks = must_hold_acks(e);
+    for (uint32_t group = 0; !e->tokens.holds_acks && group < e->params.placement->group_count; group++)
+        if (!e->rests_until_ms[group]) group_durable(e->groups[group].group, now_ms);
+}
+
+void engine_tokens_begin_turn(struct engine *e)
+{
+    if (e->tokens.holds_acks) engine_report_durable(e);
+    else e->tokens.holds_acks = must_hold_acks(e);
+    if (!e->params.tokens || !tokens_suspect_rollback(e->params.tokens)) return;
+    for (uint32_t group = 1; group < e->params.placement->group_count; group++)
+        if (engine_group(e, group)) group_note_rollback(engine_group(e, group));
+}
+
+void engine_tokens_second(struct engine *e)
+{
+    if (!e->params.tokens || e->params.shard) return;
+    e->tokens.save_is_due = true;
+    bool all_are_led = broker_leader(e->broker, 0) != 0;
+    for (uint32_t group = 1; all_are_led && group < e->params.placement->group_count; group++)
+        all_are_led = !topology_group_queues(e->topology, group) || broker_leader(e->broker, group);
+    tokens_note_leaders(e->params.tokens, all_are_led && broker_topology_is_caught_up(e->broker));
+    if (any_replica_has_leader(e)) tokens_note_service(e->params.tokens);
 }
 
 void engine_tokens_turn(struct engine *e)

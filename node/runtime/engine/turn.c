@@ -18,6 +18,7 @@ enum {
     TURN_ROUNDS_MAX = 4, /* what sessions ask while answering goes out in the same turn, up to so many times */
     LOG_SHRINK_MS = 10000,
     OVERFLOW_LOOK_MS = 1,        /* between two tries to push mail into a sibling's full ring */
+    HELD_ACKS_POLL_MS = 5,       /* Shard 0 saves the tokens, and does not wake the others. */
     LOG_RETRY_MS = 100,          /* what found no room on the disk is tried again */
     LOG_FILES_SAVING = 2,        /* that a log should have, while room is to be saved */
     EARLY_CHECKPOINT_PART = 32,  /* of checkpoint_log_bytes, while this node's disk is short */
@@ -121,7 +122,8 @@ static void each_second(struct engine *e)
     }
     log_age_cache(e->log);
     e->io->second(e->io->self);
-    e->tokens.save_is_due = true;
+    engine_tokens_second(e);
+    engine_witness_second(e);
     reached_turn(&e->reached, e->now_ms);
     relieve_log(e);
     save_topology(e);
@@ -225,6 +227,7 @@ void engine_turn(struct engine *e)
     stall_turn(e);
     idle_turn(e);
     each_second(e);
+    engine_tokens_begin_turn(e);
     step_ended(e);
     rounds(e, clock);
     broker_call_observer(e->broker);
@@ -255,6 +258,7 @@ uint64_t engine_deadline_ms(const struct engine *e)
     uint64_t at = e->second_at_ms;
     if (log_waits_for_room(e->log) && e->log_retry_at_ms < at) at = e->log_retry_at_ms;
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
+    if (e->tokens.holds_acks && e->now_ms + HELD_ACKS_POLL_MS < at) at = e->now_ms + HELD_ACKS_POLL_MS;
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
     if (scrub_deadline_ms(e) < at) at = scrub_deadline_ms(e);

@@ -2,7 +2,11 @@
 #include "base/check.h"
 #include "node/cluster/control/control.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "replication/link/tokens.h"
 #include "router/replicas.h"
+#include "router/site.h"
+
+_Static_assert((int)SITE_GROUPS_MAX <= (int)TOKEN_GROUPS_MAX, "the tokens have a bit for every group");
 
 static void set_bit(uint64_t *nodes, uint8_t node, bool value)
 {
@@ -50,6 +54,23 @@ void engine_witness_turn(struct engine *e)
     atomic_store_explicit(&e->witness.meta_contact_ms, contact_ms, memory_order_relaxed);
 }
 
+/* A healthy leader sends the witness only what the servers have committed. An entry of an earlier term proves nothing,
+ * because the leader may not have noticed yet that it needs the witness. */
+void engine_witness_second(struct engine *e)
+{
+    if (!e->params.witness || !e->params.tokens) return;
+    for (uint32_t group = 0; group < e->params.placement->group_count; group++) {
+        struct group_status status;
+        struct log_group_state log;
+        if (!engine_group(e, group)) continue;
+        group_status(engine_group(e, group), &status);
+        log_group_state(e->log, group, &log);
+        bool is_current =
+            log.snapshot_term == status.term || log_entry_term(e->log, group, log.last_index) == status.term;
+        if (status.leader && !status.degraded && is_current) tokens_set_redundant(e->params.tokens, group, true);
+    }
+}
+
 /* Shard 0 is opened first and destroyed last, so it keeps what the shards share. */
 static struct engine_witness *shared(struct engine *e)
 {
@@ -68,6 +89,7 @@ void engine_witness_degraded(void *engine, uint32_t group, bool degraded)
     struct engine *e = engine;
     if (e->groups[group].degraded == degraded) return;
     e->groups[group].degraded = degraded;
+    if (degraded && e->params.tokens) tokens_set_redundant(e->params.tokens, group, false);
     if (degraded && atomic_fetch_add(&shared(e)->degraded_groups, 1) == 0)
         engine_note(e, LOG_WARN,
                     "cluster degraded group=%u action=\"messages are now confirmed with fewer copies; "

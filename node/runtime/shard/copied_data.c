@@ -206,26 +206,21 @@ int copied_data_force(const struct node_settings *s, struct err *err)
     return code;
 }
 
-void copied_data_note_service(struct shard *s)
+void copied_data_note_members(struct shard *s)
 {
     uint64_t members = 0;
-    bool has_leader = false;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (node != s->settings->node && s->roster.of[node].known && !s->roster.of[node].removed)
             members |= UINT64_C(1) << node;
-    for (uint32_t group = 0; !has_leader && group < s->settings->placement.group_count; group++)
-        has_leader = broker_leader(shard_broker(s), group) != 0;
-    tokens_note_service(s->settings->tokens, members, has_leader);
+    tokens_set_members(s->settings->tokens, members);
 }
 
 /* The engines ignore their peers already. The marker keeps the next start from trying a peer that knows less. */
 void copied_data_turn(struct shard *s)
 {
     char path[LAYOUT_PATH_MAX];
-    if (tokens_await_service(s->settings->tokens)) copied_data_note_service(s);
     if (!tokens_are_outdated(s->settings->tokens) || shard_now_ms(s) < s->mark_outdated_at_ms) return;
     s->mark_outdated_at_ms = shard_now_ms(s) + MARK_AGAIN_MS;
-    copied_data_note_service(s);
     marker_path(s->settings, path);
     if (fs_write_file(fs_posix(), path, slice_str(""), NULL)) return;
     s->mark_outdated_at_ms = UINT64_MAX;

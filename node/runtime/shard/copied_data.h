@@ -43,8 +43,8 @@ void copied_data_seal(const struct node_settings *s);
 /* After a forced recovery: makes the node continue with its data, whatever its former peers say. */
 int copied_data_force(const struct node_settings *s, struct err *err);
 
-/* Call it every second on shard 0. Records whether the node serves without having met all members. */
-void copied_data_note_service(struct shard *s);
+/* Passes the roster's members to the tokens. Call it on shard 0, at the start and then every second. */
+void copied_data_note_members(struct shard *s);
 /* Call it in each turn of shard 0. If the node has turned out to be outdated, it records that and restarts the node. */
 void copied_data_turn(struct shard *s);
 

@@ -123,6 +123,7 @@ int membership_find_peers(struct shard *s, struct err *err)
     int code = copied_data_read_roster(settings, &s->roster, err);
     if (code) return code;
     tell_links(s);
+    if (s->id == 0) copied_data_note_members(s);
     copied_data_find_single_node(s);
     if (copied_data_is_single_node(s)) return 0; /* Empty nodes ask by themselves, and others have their own cluster. */
     for (uint8_t node = 1; node < MEMBERS_MAX; node++) {
@@ -215,7 +216,7 @@ void membership_second(struct shard *s)
     }
     if (!s->links || s->links_closed) return;
     update_roster(s);
-    if (s->id == 0) copied_data_note_service(s);
+    if (s->id == 0) copied_data_note_members(s);
     link_set_seeking(s->links, !broker_leader(shard_broker(s), 0) || lacks_an_address(s));
     link_set_open(s->links, !knows_members(s));
     link_demand_level(s->links, topology_level(engine_topology(s->engine)));

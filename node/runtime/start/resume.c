@@ -103,6 +103,7 @@ static void look_at_replicas(struct shard *s, void *arg)
         *g = (struct statement_group){.is_led = broker_leader(shard_broker(s), id) != 0, .choice = g->choice};
         if (!engine_group(s->engine, id) && !repair.is_rebuilding) continue;
         g->position = group_position_of(engine_log(s->engine), engine_store(s->engine, id), id);
+        g->is_redundant = tokens_is_redundant(s->settings->tokens, id);
         g->is_damaged = repair.damaged_files || repair.awaits_rebuild || repair.is_rebuilding;
     }
 }
@@ -111,6 +112,7 @@ static void update_tokens(struct tokens *tokens, const struct statement *own, co
 {
     const struct statement *other = call->statement;
     if (!describes_same_cluster(own, other) || other->node == own->node) return;
+    if (other->state == STATEMENT_OUTDATED) tokens_note_copy(tokens, other->node);
     if (other->has_resumed && own->members[other->node] == other->data) tokens_readmit(tokens, other->node);
     /* If all its peers were replaced since a copy was taken, no handshake gets far enough to tell the copy. */
     if (!own->members[other->node] && other->members[own->node] == own->data)

@@ -98,6 +98,11 @@ void workload_note_forced(struct workload *k, uint64_t groups)
     }
 }
 
+void workload_allow_gaps(struct workload *k)
+{
+    if (k && !k->log.fork_ms) k->log.fork_ms = swarm_now_ms(k->log.s);
+}
+
 void workload_summarize(const struct workload *k, char *text, size_t text_size)
 {
     static const char *const names[WORKLOAD_COUNTERS] = {

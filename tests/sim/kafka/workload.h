@@ -22,6 +22,9 @@ void workload_note_fork(struct workload *k, struct cut_time cut);
 /* A forced recovery has just forked the Raft groups in the bitmap `groups`, and has lost nothing acknowledged. */
 void workload_note_forced(struct workload *k, uint64_t groups);
 
+/* A node suspects a rollback, so offsets may jump although nothing is lost. */
+void workload_allow_gaps(struct workload *k);
+
 /* Appends to the string `text` what the clients have reached. */
 void workload_summarize(const struct workload *k, char *text, size_t text_size);
 

@@ -4,6 +4,7 @@
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
+#include "tests/sim/swarm/addresses.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/swarm.h"
@@ -125,6 +126,7 @@ void cluster_open(struct swarm *s, const struct sim_options *options)
     s->history.now_ms = w->now_ms;
     create_cluster(s);
     s->copies = copies_create(s);
+    s->addresses = addresses_create(s);
     s->wipes = wipes_create(s);
 }
 
@@ -134,6 +136,7 @@ void cluster_close(struct swarm *s)
     faults_destroy(s->faults);
     wipes_destroy(s->wipes);
     copies_destroy(s->copies);
+    addresses_destroy(s->addresses);
     catch_up_close(&s->catch_ups);
     net_close(w);
     agreement_destroy(w->agreement);

@@ -65,10 +65,39 @@ static struct tokens *load(struct world *w, struct disk *disk, const uint8_t *da
     return t;
 }
 
+static void note_members(const struct sim_node *n)
+{
+    uint64_t members = 0;
+    for (uint8_t id = 1; id <= n->w->node_count; id++)
+        if (id != n->id && !n->w->nodes[id]->removed) members |= UINT64_C(1) << n->w->nodes[id]->member;
+    if (n->tokens) tokens_set_members(n->tokens, members);
+}
+
 void copies_load_tokens(struct sim_node *n)
 {
+    const struct swarm *s = n->w->swarm;
     tokens_destroy(n->tokens);
-    n->tokens = n->w->swarm && n->w->swarm->plan.copies ? load(n->w, n->disk, n->data_id) : NULL;
+    n->tokens = s && (s->plan.copies || s->plan.snapshots) ? load(n->w, n->disk, n->data_id) : NULL;
+    if (n->tokens) note_members(n);
+}
+
+void copies_reset_tokens(struct sim_node *n, uint8_t copy)
+{
+    struct err err;
+    struct tokens *t = tokens_create(slice_of(n->data_id, sizeof n->data_id), 0);
+    tokens_set_members(t, UINT64_C(1) << copy);
+    if (copy) tokens_note_copy(t, copy);
+    tokens_request_save(t);
+    disk_set_size(n->disk, 0); /* The next start sets the size again. */
+    if (token_file_save(t, disk_fs(n->disk), "", &err)) world_fail(n->w, "%s", err.text);
+    tokens_destroy(t);
+}
+
+bool copies_suspect_rollback(const struct world *w)
+{
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        if (w->nodes[id]->tokens && tokens_suspect_rollback(w->nodes[id]->tokens)) return true;
+    return false;
 }
 
 /* --- images --- */
@@ -262,6 +291,8 @@ static void tick_clone(struct copies *c)
 
 void copies_tick(struct copies *c)
 {
+    for (uint8_t id = 1; swarm_now_ms(c->s) % 1000 == 0 && id <= c->s->w->node_count; id++)
+        note_members(c->s->w->nodes[id]);
     if (c->restored.node) tick_restored(c);
     if (c->s->plan.copies && c->s->phase == PHASE_LOAD && swarm_now_ms(c->s) >= c->clone.next_ms) tick_clone(c);
 }

@@ -22,4 +22,9 @@ void copies_load_tokens(struct sim_node *n);
 bool copies_connect(struct world *w, struct net_pair *pair);
 void copies_disconnect(struct world *w, struct net_pair *pair);
 
+/* Returns whether a node has recognised a copy after a restart of all nodes. */
+bool copies_suspect_rollback(const struct world *w);
+/* Erases the marks of a stopped node. Unless `copy` is 0, the node has recognised that member as a copy. */
+void copies_reset_tokens(struct sim_node *n, uint8_t copy);
+
 #endif

@@ -3,6 +3,7 @@
 
 #include "router/members.h"
 #include "tests/sim/exceptions.h"
+#include "tests/sim/swarm/addresses.h"
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
@@ -364,6 +365,7 @@ static void administer(struct faults *f)
     if (removes || f->s->plan.replace_failed_after_ms) stop_removed_nodes(f);
     if (removes) membership_changes_tick(f->s, &f->changes);
     if (drawn[FAULT_SETTINGS]) config_files_tick(f->s, &f->files);
+    addresses_tick(f->s->addresses);
     group_recreation_tick(f->s, &f->recreation);
     if (!drawn[FAULT_FORCED_RECOVERY] || f->s->phase != PHASE_LOAD || f->recreation.group) return;
     if (f->s->plan.snapshots) snapshots_tick(f->s, &f->snapshots);
@@ -376,6 +378,7 @@ const char *faults_admin_unfinished(const struct faults *f)
     FOR_NODES(n, f)
         if (leader && !member_counts(topology_member(node_topology(leader), n->member)))
             return "a node does not finish leaving";
+    if (!addresses_are_known(f->s->addresses)) return "a node does not learn a new address";
     if (f->recreation.group) return "a recreated group gets no leader";
     /* faults_restart() waits for a checkpoint to drop the files that may be damaged, and an idle group takes none. */
     if (pair_is_damaged(f)) return NULL;

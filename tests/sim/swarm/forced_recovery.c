@@ -75,6 +75,7 @@ bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor)
             continue;
         }
         world_say(w, "node %u is lost, and will return with its data", id);
+        s->returned_nodes++;
         node_die(n, DEATH_OF_MACHINE);
         n->start_at_ms = swarm_soon_ms(s, 2000);
     }

@@ -1,6 +1,5 @@
 #include "tests/sim/swarm/plan.h"
 #include "router/members.h"
-#include "tests/sim/exceptions.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -339,9 +338,6 @@ void plan_draw_zones(struct plan *plan, unsigned percent)
     plan->witness = 1 + (unsigned)random_below(&random, plan->nodes);
     /* docs/operate/witness.md: a server cannot be replaced while degraded mode is forbidden. */
     plan->forbids_degraded = !plan->faults[FAULT_WIPE] && random_percent(&random, 15);
-    /* The same page: a pair's rebuild then needs an operator if it interrupts a message that goes in pieces. */
-    if (exception_if("no-pieces", plan->forbids_degraded && plan->nodes == 3 && plan->faults[FAULT_BIT_FLIP]))
-        plan->bounds.piece_bytes = 0;
 }
 
 void plan_draw_administration(struct plan *plan)
@@ -367,6 +363,16 @@ void plan_draw_discards(struct plan *plan)
     plan->discards = !plan->replace_failed_after_ms && !plan->copies && random_percent(&random, 60);
     plan->discards &= plan->seed % 3 != 0; /* recreation.c takes these seeds. */
     for (size_t i = 0; i < sizeof copying / sizeof *copying; i++) plan->discards &= !plan->faults[copying[i]];
+}
+
+/* The simulator does not put a node's roster on its disk, so these runs keep their disks and their members. */
+void plan_draw_address_changes(struct plan *plan)
+{
+    static const enum fault replacing[] = {FAULT_WIPE, FAULT_FORGET, FAULT_LEAVE, FAULT_JOIN, FAULT_FORCED_RECOVERY};
+    struct random random = {random_u64(&(struct random){plan->seed ^ 0xadd2e55})};
+    plan->address_changes = plan->nodes > 1 && !plan->replace_failed_after_ms && random_percent(&random, 30);
+    for (size_t i = 0; i < sizeof replacing / sizeof *replacing; i++)
+        plan->address_changes &= !plan->faults[replacing[i]];
 }
 
 void plan_draw_clients(struct plan *plan)
@@ -467,6 +473,7 @@ void plan_print(const struct plan *plan, FILE *out)
     if (plan->discards) fprintf(out, "  damaged messages are discarded\n");
     if (plan->snapshots) fprintf(out, "  staggered snapshots are put back\n");
     if (plan->lost_node_returns) fprintf(out, "  a lost node returns\n");
+    if (plan->address_changes) fprintf(out, "  addresses change\n");
     if (plan->copies) fprintf(out, "  disks are copied\n");
     if (plan->has_binding_selectors) fprintf(out, "  bindings have selectors\n");
     if (plan->quota_bytes) fprintf(out, "  storage quota of the first vhost: %u bytes\n", plan->quota_bytes);

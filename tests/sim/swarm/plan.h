@@ -154,6 +154,7 @@ struct plan {
     bool zones;       /* The nodes are spread over PLAN_ZONES zones. */
     unsigned witness; /* the node that is the witness, or 0 */
     bool forbids_degraded;
+    bool address_changes;
     bool copies;                      /* Disks are cloned, and most wipes put an old copy in the place of the disk. */
     bool snapshots, lost_node_returns; /* variants of FAULT_FORCED_RECOVERY */
     unsigned shards;                  /* 0: each node chooses at every start */
@@ -192,6 +193,8 @@ void plan_for_mqtt(struct plan *plan);
 void plan_draw(struct plan *plan, uint64_t seed);
 /* With a chance of `percent`, spreads the cluster over zones, and usually makes one node the witness. */
 void plan_draw_zones(struct plan *plan, unsigned percent);
+/* Lets the nodes of some plans change their addresses in turn. */
+void plan_draw_address_changes(struct plan *plan);
 /* Adds edited configuration files, changes of the members and forced recoveries to some plans. */
 void plan_draw_administration(struct plan *plan);
 /* Adds discards to some plans that have no other fault which needs a replica to be copied. Call it last. */

@@ -4,6 +4,7 @@
 #include "router/members.h"
 #include "tests/sim/kafka/workload.h"
 #include "tests/sim/mqtt/fleet.h"
+#include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/overload.h"
@@ -79,6 +80,7 @@ static void tick(struct swarm *s)
     faults_tick(s->faults);
     if (w->failed) return;
     net_tick(w);
+    if (copies_suspect_rollback(w)) workload_allow_gaps(s->kafka);
     swarm_quota_tick(s);
     if (s->phase != PHASE_SETUP || cluster_level(s) == LEVEL_NOW) clients_tick(s);
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
@@ -166,6 +168,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->kafka) plan_draw_small_disks(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->kafka) plan_draw_postponed_removals(plan);
+    if (!options->scenario) plan_draw_address_changes(plan);
     if (options->scenario) scenario_adjust_plan(scenario_find(options->scenario), plan);
 }
 
@@ -220,6 +223,10 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (passed && s->plan.disk_spare_bytes)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u disk alarms", (unsigned)w->alarms);
     if (passed) overload_summarize(overload, text, text_size);
+    if (passed && s->address_changes + s->snapshot_restores + s->returned_nodes)
+        snprintf(text + strlen(text), text_size - strlen(text),
+                 "; %u address changes, %u snapshot restores, %u lost nodes returned", s->address_changes,
+                 s->snapshot_restores, s->returned_nodes);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);
     if (!passed) fleet_print(s->fleet, stdout);

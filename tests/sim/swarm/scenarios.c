@@ -4,6 +4,7 @@
 #include "node/cluster/control/removal_check.h"
 #include "node/queue/leader/leader_internal.h"
 #include "node/queue/port/port_internal.h"
+#include "replication/group/group_internal.h"
 #include "tests/sim/swarm/admin.h"
 #include "tests/sim/swarm/salvage.h"
 #include "tests/sim/swarm/swarm.h"
@@ -287,6 +288,61 @@ static void salvage(const struct script *script)
     salvage_scenario_run(script->s, script->tick);
 }
 
+/* Trims the followers' logs. Returns a follower that only a new checkpoint of its leader could rebuild, if that leader is
+ * between two pieces of a chunk. */
+static struct group *find_follower_in_pieces(const struct swarm *s)
+{
+    for (uint32_t group = 1; group < s->w->placement.group_count; group++) {
+        struct group_status status;
+        struct log_group_state log;
+        uint8_t node = world_leader_of(s->w, group, &status);
+        struct group *follower = node ? node_group(s->w->nodes[node == 1 ? 2 : 1], group) : NULL;
+        if (!follower) continue;
+        const struct group *leader = node_group(s->w->nodes[node], group);
+        log_group_state(follower->params.log, group, &log);
+        if (log.first_index <= leader->snapshot_index + 1) group_checkpoint(follower);
+        else if (pieces_open(leader) && group_sends_pieces(leader) && !leader->checkpoint_running) return follower;
+    }
+    return NULL;
+}
+
+static struct repair_status repair_status_of(const struct sim_node *n, uint32_t group)
+{
+    struct repair_status status;
+    engine_repair_status(n->shards[group % n->shard_count].engine, group, &status);
+    return status;
+}
+
+/* One of two servers loses a replica during a large message. Without degraded mode, the other cannot finish that message. */
+static void rebuild_in_pieces(const struct script *script)
+{
+    struct swarm *s = script->s;
+    struct err cause;
+    s->phase = PHASE_LOAD;
+    AWAIT(script, find_follower_in_pieces(s));
+    struct group *follower = find_follower_in_pieces(s);
+    CHECK(follower);
+    const struct sim_node *n = s->w->nodes[follower->params.node];
+    uint32_t group = follower->params.id;
+    faults_record(s->faults, FAULT_BIT_FLIP);
+    err_set(&cause, ERR_CORRUPT, "the scenario breaks this replica");
+    rebuild_break(follower, &cause);
+    AWAIT(script, repair_status_of(n, group).counts.rebuilds || repair_status_of(n, group).counts.failures);
+    if (repair_status_of(n, group).counts.failures) world_fail(s->w, "the rebuild finds no source");
+}
+
+static void plan_pair_with_pieces(struct plan *plan)
+{
+    plan->nodes = plan->witness = 3;
+    plan->forbids_degraded = true;
+    plan->faults[FAULT_WIPE] = false;
+    plan->replace_failed_after_ms = 0;
+    plan->publish_gap_ms = 100;
+    plan->body_bytes = 2000;
+    plan->bounds.piece_bytes = 200;
+    plan->bounds.trailing_entries = 3;
+}
+
 const struct scenario *scenario_find(const char *name)
 {
     static const struct scenario scenarios[] = {
@@ -294,7 +350,7 @@ const struct scenario *scenario_find(const char *name)
         {"salvage", salvage, false, false},         {"new-witness", new_witness, true, false},
         {"last-leaver", last_leaver, false, false}, {"drained-pair", drained_pair, false, false},
         {"late-forget", late_forget, false, false}, {"stream-after-force", stream_after_force, true, false},
-        {"old-move", old_move, false, true}};
+        {"old-move", old_move, false, true},        {"rebuild-in-pieces", rebuild_in_pieces, true, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
@@ -316,6 +372,7 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->has_old_data = scenario->has_old_data;
     plan->forbids_degraded = plan->copies = false;
     plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
+    if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
 }
 
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))

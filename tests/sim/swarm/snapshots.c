@@ -2,6 +2,7 @@
  * (node/runtime/engine/resumption.h). The tokens' verdicts and the transport of the statements are not simulated. */
 #include "node/runtime/engine/resumption.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
 
 enum { SNAPSHOT_GAP_MS = 600, START_GAP_MS = 1500, ROUNDS = 2 };
@@ -75,6 +76,7 @@ static struct statement *create_statement(const struct sim_node *n, bool is_outd
     statement->state = is_outdated ? STATEMENT_OUTDATED : STATEMENT_RUNNING;
     statement->node = n->member;
     statement->process = n->id;
+    statement->connected = UINT64_MAX;
     statement->is_witness = n->witness;
     for (uint8_t id = 1; id <= n->w->node_count; id++) statement->members[n->w->nodes[id]->member] = STATEMENT_ANY_DATA;
     if (resumption_read_replicas(&data, &n->layout, statement, &err))
@@ -97,26 +99,22 @@ static void resume(struct sim_node *n, const struct resumption_step *steps)
     buf_close(&groups);
 }
 
-/* Returns the bitmap of the forced groups. */
-static uint64_t decide(struct swarm *s, const struct sim_node *current)
+/* The nodes in the bitmap `accepted` are not recognised as copies. */
+static void decide(struct swarm *s, unsigned accepted)
 {
     struct world *w = s->w;
     struct statement *all[MEMBERS_MAX] = {0};
     struct resumption_step steps[SIM_GROUPS];
     for (uint8_t id = 1; id <= w->node_count; id++)
-        all[w->nodes[id]->member] = create_statement(w->nodes[id], id != current->id);
+        all[w->nodes[id]->member] = create_statement(w->nodes[id], !(accepted >> id & 1));
     for (unsigned round = 1; round <= ROUNDS; round++) {
         for (uint8_t id = 1; id <= w->node_count; id++) {
             struct sim_node *n = w->nodes[id];
             if (resumption_decide(all, n->member, steps)) resume(n, steps);
-            else if (round == ROUNDS && n != current) wipes_inject(s->wipes, n);
+            else if (round == ROUNDS && !(accepted >> id & 1)) wipes_inject(s->wipes, n);
         }
     }
-    uint64_t forced = 0;
-    for (uint32_t group = 0; group < w->placement.group_count; group++)
-        if (all[current->member]->groups[group].choice) forced |= UINT64_C(1) << group;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) mem_free(all[node]);
-    return forced;
 }
 
 bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
@@ -129,14 +127,22 @@ bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
     unsigned last = wipes_are_repaired(s->wipes) ? choose_last(s, node_topology(leader)) : 0;
     if (!last) return false;
     const struct sim_node *current = swarm_any_node(s); /* The very last snapshot need not have the newest logs. */
+    unsigned accepted = 1U << current->id;
+    if (random_percent(s->random, 50))
+        accepted |= last | 1U << swarm_any_node(s)->id; /* Some groups keep their majority. */
+    uint8_t copy = 0;
+    s->snapshot_restores++;
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
     for (uint8_t id = 1; id <= w->node_count; id++) {
         node_die(w->nodes[id], DEATH_OF_MACHINE);
-        if (id != current->id && !(last >> id & 1)) put_back(w->nodes[id], &snapshots->of[id]);
+        if (!(accepted >> id & 1)) copy = w->nodes[id]->member;
+        if (!((accepted | last) >> id & 1)) put_back(w->nodes[id], &snapshots->of[id]);
         w->nodes[id]->start_at_ms = swarm_soon_ms(s, START_GAP_MS);
     }
-    uint64_t forced = decide(s, current);
+    decide(s, accepted);
+    for (uint8_t id = 1; id <= w->node_count; id++)
+        if (!wipes_node_waits(s->wipes, w->nodes[id])) copies_reset_tokens(w->nodes[id], copy);
     snapshots_close(snapshots);
-    swarm_note_forced(s, forced);
+    swarm_note_forced(s, copy ? UINT64_MAX : 0);
     return true;
 }

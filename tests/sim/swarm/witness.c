@@ -78,6 +78,7 @@ void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct
     if (exception_if("forced-replica-confirms", is_forced && !broker_topology_is_caught_up(engine_broker(
                                                                  n->shards[g->id % n->shard_count].engine))))
         return;
+    swarm_note_stored(s, g->node); /* The replica may have learned in this very turn what is durable. */
     unsigned disks = count_disks(s, g->id, e), promised = promised_disks(s, node_group(n, g->id));
     bool is_reported = n->logs_degraded && engine_degraded_groups_any(n->shards[0].engine);
     s->full_confirms += disks >= promised;

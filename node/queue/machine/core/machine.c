@@ -5,6 +5,7 @@
 #include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
+#include "replication/entry_rollback.h"
 
 /* It is not inlined, so that publishes and acks do not pay for its stack frame. */
 __attribute__((noinline)) static void apply_in_parts(struct queue_machine *m, struct machine_port *port,
@@ -67,6 +68,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     m->entry_removals = 0;
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
+    if (entry_follows_rollback(entry)) streams_note_rollback(m, entry->term != m->term);
     sync_note_term(m, entry->term);
     run_timers(m, effects);
     while (entry_cursor_next(&cursor, &chunk)) port_table_apply(&m->ports, chunk, effects);

@@ -46,6 +46,15 @@ void streams_promote(struct queue_machine *m, const struct promotion *p)
     if (p->is_fork && machine_has(m, SINCE_OFFSET_GAPS)) fork_all(m);
 }
 
+/* A leader reports once in its term that it has all queues, and only that report ends `is_forking`. */
+void streams_note_rollback(struct queue_machine *m, bool begins_term)
+{
+    if (!machine_has(m, SINCE_OFFSET_GAPS)) return;
+    bool is_forking = m->streams->is_forking || begins_term;
+    fork_all(m);
+    m->streams->is_forking = is_forking;
+}
+
 /* A recreated group, and one from an older backup, fork before they learn the cluster's feature level. */
 void streams_upgrade(struct queue_machine *m)
 {

@@ -39,6 +39,8 @@ uint64_t queue_stream_deadline_ms(const struct queue *q);
 void streams_correct_ages(struct queue_machine *m);
 /* Call it before the commands of the first entry after an outage, with that entry's wall time. */
 void streams_note_restart(struct queue_machine *m, uint64_t wall_ms);
+/* Makes the offsets jump. Call it before the commands of an entry that follows a rollback. */
+void streams_note_rollback(struct queue_machine *m, bool begins_term);
 /* Call it when the group reaches the state version of 1.1. */
 void streams_upgrade(struct queue_machine *m);
 /* Call it when the group has all queues of the current topology. A stream that is created later has no lost messages. */

@@ -302,17 +302,75 @@ static void all_damage_to_the_file_is_noticed(void **state)
 static void service_without_a_member_is_remembered_until_that_accepts_the_disk(void **state)
 {
     struct bench *b = *state;
-    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);
+    struct buf lost = {0};
+    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
     assert_false(tokens_have_served_unchecked(b->a.t));
+    tokens_note_service(b->a.t);
+    assert_true(tokens_begin_save(b->a.t, &lost));
+    tokens_end_save(b->a.t, false);
+    buf_close(&lost);
+    tokens_note_service(b->a.t);
     assert_true(tokens_await_service(b->a.t));
-    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, true);
-    assert_false(tokens_await_service(b->a.t));
     save(&b->a);
+    tokens_note_service(b->a.t);
+    assert_false(tokens_await_service(b->a.t));
     restart(b, &b->a);
-    tokens_note_service(b->a.t, 1 << 2 | 1 << 3, false);
+    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
     assert_true(tokens_have_served_unchecked(b->a.t));
     meet(&b->a, &b->c);
     assert_false(tokens_have_served_unchecked(b->a.t));
+}
+
+static void service_with_all_members_waits_for_no_save(void **state)
+{
+    struct bench *b = *state;
+    tokens_set_members(b->a.t, 1 << 2);
+    tokens_note_service(b->a.t);
+    assert_false(tokens_await_service(b->a.t));
+}
+
+static void a_copy_after_a_restart_of_all_nodes_is_a_rollback(void **state)
+{
+    struct bench *b = *state;
+    copy_a_and_write_one_byte(b);
+    restart(b, &b->b);
+    tokens_set_members(b->b.t, 1 << 1 | 1 << 3);
+    assert_int_equal(dial(&b->b, &b->copy), TOKEN_PEER_OUTDATED);
+    save(&b->b);
+    restart(b, &b->b);
+    meet(&b->b, &b->c);
+    tokens_set_members(b->c.t, 1 << 1 | 1 << 2);
+    for (int second = 0; second < 2; second++) tokens_note_leaders(b->c.t, true);
+    assert_true(tokens_suspect_rollback(b->c.t));
+    tokens_set_members(b->c.t, 1 << 2);
+    for (int second = 0; second < 2; second++) tokens_note_leaders(b->c.t, true);
+    report(&b->c, &b->b);
+    restart(b, &b->b);
+    assert_false(tokens_suspect_rollback(b->b.t));
+}
+
+static void a_copy_in_a_running_cluster_is_no_rollback(void **state)
+{
+    struct bench *b = *state;
+    for (int second = 0; second < 2; second++) tokens_note_leaders(b->c.t, true);
+    copy_a_and_write_one_byte(b);
+    restart(b, &b->b);
+    tokens_set_members(b->b.t, 1 << 1 | 1 << 3);
+    assert_int_equal(dial(&b->b, &b->copy), TOKEN_PEER_OUTDATED);
+    meet(&b->b, &b->c);
+    assert_false(tokens_suspect_rollback(b->b.t) || tokens_suspect_rollback(b->c.t));
+}
+
+static void a_witness_remembers_which_groups_are_redundant(void **state)
+{
+    struct bench *b = *state;
+    tokens_set_redundant(b->c.t, 9, true);
+    tokens_set_redundant(b->c.t, 10, true);
+    tokens_set_redundant(b->c.t, 10, false);
+    save(&b->c);
+    restart(b, &b->c);
+    for (uint32_t group = 0; group < TOKEN_GROUPS_MAX; group++)
+        assert_int_equal(tokens_is_redundant(b->c.t, group), group == 9);
 }
 
 static void only_a_forced_copy_is_readmitted(void **state)
@@ -348,6 +406,10 @@ int main(void)
         BENCH_TEST(forced_survivors_accept_each_other_and_convince_the_rest),
         BENCH_TEST(a_mark_from_before_the_recovery_does_not_come_back),
         BENCH_TEST(service_without_a_member_is_remembered_until_that_accepts_the_disk),
+        BENCH_TEST(service_with_all_members_waits_for_no_save),
+        BENCH_TEST(a_copy_after_a_restart_of_all_nodes_is_a_rollback),
+        BENCH_TEST(a_copy_in_a_running_cluster_is_no_rollback),
+        BENCH_TEST(a_witness_remembers_which_groups_are_redundant),
         BENCH_TEST(only_a_forced_copy_is_readmitted),
         BENCH_TEST(all_damage_to_the_file_is_noticed),
     };

@@ -141,6 +141,17 @@ static void a_timeout_lets_a_majority_found_only_beside_an_unreachable_founder(v
     assert_int_equal(round_of(1), APPLICANT_FOUND);
 }
 
+static void one_founder_can_insist_on_all_founders(void **state)
+{
+    (void)state;
+    start_with(1, (struct applicant_params){.request.node = 1, .founders = founders, .is_new_cluster = true});
+    start_with(2, (struct applicant_params){.request.node = 2, .founders = founders, .needs_all_founders = true});
+    assert_waits(1);
+    start_founder(3);
+    assert_int_equal(round_of(1), APPLICANT_ASK_AGAIN);
+    assert_int_equal(round_of(1), APPLICANT_FOUND);
+}
+
 static void a_member_that_was_seen_once_prevents_founding_until_it_is_empty(void **state)
 {
     (void)state;
@@ -247,6 +258,7 @@ int main(void)
         cmocka_unit_test_teardown(founding_needs_two_rounds_with_the_same_empty_founders, clear),
         cmocka_unit_test_teardown(nobody_founds_beside_damaged_data_or_an_old_version, clear),
         cmocka_unit_test_teardown(a_timeout_lets_a_majority_found_only_beside_an_unreachable_founder, clear),
+        cmocka_unit_test_teardown(one_founder_can_insist_on_all_founders, clear),
         cmocka_unit_test_teardown(a_member_that_was_seen_once_prevents_founding_until_it_is_empty, clear),
         cmocka_unit_test_teardown(founders_listen_for_later_members_before_they_found, clear),
         cmocka_unit_test_teardown(founders_with_different_lists_wait, clear),

@@ -93,6 +93,19 @@ static void a_single_copy_does_not_let_a_server_overrule_the_witness(void **stat
     assert_int_equal(settle(b), 0);
 }
 
+static void a_server_that_lacks_redundant_entries_of_the_witness_is_a_copy(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].is_witness = b->of[3].groups[0].is_redundant = b->of[3].groups[1].is_redundant = true;
+    b->of[2].state = STATEMENT_RUNNING;
+    b->of[2].connected = b->of[3].connected = 1 << 2 | 1 << 3;
+    b->of[2].groups[0].position = b->of[3].groups[0].position;
+    assert_int_equal(settle(b), 1 << 2);
+    assert_false(b->steps[2][0].forces);
+    b->of[1].groups[1].position = b->of[3].groups[1].position;
+    assert_int_equal(settle(b), 1 << 1);
+}
+
 static void every_member_must_be_present_with_its_own_data(void **state)
 {
     struct bench *b = *state;
@@ -153,6 +166,7 @@ int main(void)
         BENCH_TEST(an_outdated_node_continues_its_newer_log_and_retires_the_rest),
         BENCH_TEST(a_witness_continues_nothing),
         BENCH_TEST(a_single_copy_does_not_let_a_server_overrule_the_witness),
+        BENCH_TEST(a_server_that_lacks_redundant_entries_of_the_witness_is_a_copy),
         BENCH_TEST(every_member_must_be_present_with_its_own_data),
         BENCH_TEST(a_copy_that_has_served_needs_an_operator),
         BENCH_TEST(a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone),
