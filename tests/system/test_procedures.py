@@ -1,11 +1,19 @@
 """The manual's procedures for one node, carried out on every node in turn while clients publish."""
 
+import contextlib
 import shutil
+import subprocess
+import time
 
 import pytest
 
 import kit
-from test_membership import SETTINGS, Load, check_nothing_lost
+from certificates import Authority
+from manual_pages import commands, own_network
+from places import ROOT
+from test_copied_disks import NO_PEERS, snapshot, start_with
+from test_manual_links import TLS_PORTS, serves_certificate_of
+from test_membership import QUEUES, SETTINGS, Load, check_nothing_lost
 from test_recover import on, url_of
 
 
@@ -19,11 +27,13 @@ def change_address(node, other):
 
 
 def drain_and_restart(node, other):
+    on(node, "await_online_quorum_plus_one", "-t", "300")
     on(node, "drain")
     kit.terminate(node)
     node.start()
     kit.wait_for("the node knows its cluster", lambda: not node.get_json("/api/this-node")["no_majority"])
     on(node, "revive")
+    on(node, "await_startup", "-t", "60")
 
 
 def replace_server(node, other):
@@ -38,20 +48,151 @@ def reset(node, other):
     node.start()
 
 
+def move_data_aside(node):
+    subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", "--reset-only"], check=True, timeout=kit.PATIENCE)
+
+
+def add(node, other):
+    move_data_aside(node)
+    start_with(node, NO_PEERS | {"node.id": None, "cluster.join": f"{other.host}:{other.link_port}"})
+    on(other, "await_online_nodes", "3", "-t", "60")
+
+
+def leave_and_add(node, other):
+    on(node, "leave_cluster")
+    kit.wait_for("the node exits", lambda: node.process.pid() is None)
+    add(node, other)
+
+
+def forget_and_add(node, other):
+    kit.terminate(node)
+    on(other, "forget_cluster_node", node.name)
+    add(node, other)
+
+
+@contextlib.contextmanager
+def load_on(node):
+    load = Load(node)
+    try:
+        yield load
+    finally:
+        load.stop()
+
+
 @pytest.mark.long
 @pytest.mark.limit(400)
-@pytest.mark.parametrize("procedure", [change_address, drain_and_restart, replace_server, reset])
+@pytest.mark.parametrize("procedure", [change_address, drain_and_restart, replace_server, reset, leave_and_add, forget_and_add])
 def test_on_all_nodes_in_turn(procedure):
     """No publish is refused, and the changed node delivers every confirmed message"""
     with kit.cluster(settings=SETTINGS) as cluster:
         kit.wait_for_saved_members(cluster)
         for node in cluster.nodes:
             other = kit.others(cluster, node)[0]
-            load = Load(other)
-            try:
+            with load_on(other) as load:
                 procedure(node, other)
                 cluster.wait_ready(kit.PATIENCE)
                 on(other, "await_settled")
-            finally:
-                load.stop()
             check_nothing_lost(node, load)
+
+
+def tls_settings(block, folder):
+    """Returns a block of settings from the TLS page, and the authority of the files that it names."""
+    authority = Authority(folder, "cluster-ca")
+    for name in ("node", "server"):
+        authority.issue(name, directory=folder)
+    text = commands.blocks((ROOT / "docs/operate/tls.md").read_text(encoding="utf-8"), "ini")[block]
+    return dict(line.split(" = ") for line in text.replace("/etc/warren", str(folder)).splitlines() if line), authority
+
+
+def interrupt_load(cluster):
+    """Stops all nodes while a client publishes, and returns the confirmed messages."""
+    load = Load(cluster.nodes[0])
+    try:
+        kit.wait_for("200 confirms", lambda: len(load.books.confirmed) > 200)
+        for node in cluster.nodes:
+            kit.terminate(node)
+    finally:
+        load.stopping.set()
+        load.thread.join()
+    return load.books.confirmed
+
+
+def check_delivered(node, confirmed):
+    for queue in QUEUES:
+        wanted = [body for body in confirmed if body.startswith(queue.encode() + b" ")]
+        with kit.connected(node) as connection:
+            assert kit.bodies_of(kit.consume(connection, queue, len(wanted)))[:len(wanted)] == wanted
+
+
+@pytest.mark.extended
+@pytest.mark.limit(400)
+def test_enable_tls_between_nodes(tmp_path):
+    """A busy cluster is stopped and continues with TLS. A node that was overlooked is told why it cannot connect"""
+    with kit.cluster(settings=SETTINGS) as cluster:
+        first, second, overlooked = cluster.nodes
+        kit.wait_for_saved_members(cluster)
+        confirmed = interrupt_load(cluster)
+        overlooked.start()
+        kit.wait_for("the node has read its configuration", lambda: kit.read_log(overlooked).count("node started") > 1)
+        cluster.settings = cluster.settings | tls_settings(2, tmp_path)[0]
+        kit.start(cluster, first, second)
+        kit.wait_for("the node names the setting", lambda: "cluster.ssl differs" in kit.read_log(overlooked))
+        kit.terminate(overlooked)
+        kit.start(cluster, overlooked)
+        cluster.wait_settled(kit.PATIENCE)
+        check_delivered(overlooked, confirmed)
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_enable_tls_for_clients(tmp_path):
+    """A rolling restart under load opens the TLS listeners"""
+    own_network()
+    settings, authority = tls_settings(0, tmp_path)
+    with kit.cluster(settings=SETTINGS) as cluster:
+        cluster.settings = cluster.settings | settings | {key: f"40{index}{{node}}" for index, key in enumerate(TLS_PORTS)}
+        for node in cluster.nodes:
+            other = kit.others(cluster, node)[0]
+            with load_on(other) as load:
+                drain_and_restart(node, other)
+                on(other, "await_settled")
+            assert all(serves_certificate_of(authority, int(f"40{index}{node.number}")) for index in range(len(TLS_PORTS)))
+            check_nothing_lost(node, load)
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_copy_and_restore_the_data_directories():
+    """The snapshots are taken under load, and have all that was confirmed before the first"""
+    with kit.cluster(settings=SETTINGS | {"wal.file_size": "1MiB"}) as cluster:
+        kit.wait_for_saved_members(cluster)
+        with load_on(cluster.nodes[0]) as load:
+            kit.wait_for("200 confirms", lambda: len(load.books.confirmed) > 200)
+            confirmed = list(load.books.confirmed)
+            for node in cluster.nodes:
+                snapshot(node)
+                time.sleep(2)   # This is the distance between the snapshots.
+        for node in cluster.nodes:
+            kit.terminate(node)
+            move_data_aside(node)
+            shutil.copytree(node.dir / "snapshot", node.dir / "data", dirs_exist_ok=True)
+        kit.start(cluster, *reversed(cluster.nodes), timeout=3 * kit.PATIENCE)
+        check_delivered(cluster.nodes[0], confirmed)
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_rotate_the_certificates_of_peers(tmp_path):
+    """No publish is refused while the nodes load new files"""
+    settings, authority = tls_settings(2, tmp_path)
+    rotate = commands.blocks((ROOT / "docs/operate/tls.md").read_text(encoding="utf-8"), "sh")[0]
+    (tmp_path / "new").mkdir()
+    (tmp_path / "ha").symlink_to(ROOT / "ha")
+    authority.issue("node", directory=tmp_path / "new")
+    with kit.cluster(settings=SETTINGS | settings) as cluster:
+        with load_on(cluster.nodes[0]) as load:
+            logged = {node: len(kit.read_log(node)) for node in cluster.nodes}
+            commands.run(tmp_path, rotate, changes={"-o warren ": "", "server.": "node.", "/etc/warren": "."})
+            kit.wait_for("the files are loaded",
+                         lambda: all("certificates_read" in kit.read_log(node)[size:] for node, size in logged.items()))
+        check_nothing_lost(cluster.nodes[1], load)
