@@ -74,6 +74,7 @@ static bool read_list(struct tokens *t, struct reader *r)
 
 static void read_resumption(struct tokens *t, struct reader *r)
 {
+    CHECK(r->at);
     t->unchecked = t->unchecked_saved = reader_le64(r);
     uint8_t flags = reader_u8(r);
     t->has_resumed = flags & HAS_RESUMED;
