@@ -15,6 +15,9 @@ enum memory_share {
     MEMORY_READS = 4,         /* With its conversions and the output, a large read takes up to four times its size. */
     MEMORY_RETAINED = 16,     /* A retained message is either in its page or in the output. */
     MEMORY_UNACKED = 8,       /* the index of one channel's unacknowledged messages */
+    MEMORY_BLOCKS = 6,        /* what has been read from segments, and is cached */
+    MEMORY_PRODUCERS = 6,     /* Kafka's idempotent producers */
+    MEMORY_PENDING = 6,       /* forwarded messages that wait, and cannot be spilled to disk */
     MEMORY_PEER = 8,          /* large deliveries and reads on their way to one other node */
     MEMORY_LINKS = 8,         /* messages that shovels and federation links hold */
     MEMORY_TRANSACTIONS = 16, /* Open transactions may exceed this until memory is short. */

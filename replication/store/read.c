@@ -37,6 +37,9 @@ static void run_read(struct job *job)
 static void block_free(struct block *b)
 {
     list_remove(&b->link);
+    list_remove(&b->shard_link);
+    CHECK(read_cache_of(b->store)->block_bytes >= b->wanted);
+    read_cache_of(b->store)->block_bytes -= b->wanted;
     b->store->block_count--;
     blob_unref(b->bytes);
     mem_free(b);
@@ -86,6 +89,38 @@ static void tell(struct block *b, struct fetch *f)
     mem_free(f);
 }
 
+static bool is_above(const struct store_read_cache *cache, uint64_t bytes)
+{
+    return cache->bytes_max && cache->block_bytes + cache->tile_bytes > bytes;
+}
+
+/* A quarter of the budget stays free for reading ahead. */
+void blocks_evict(struct store_read_cache *cache)
+{
+    uint64_t kept_bytes = cache->bytes_max - cache->bytes_max / 4;
+    if (!cache->block_bytes) return;
+    for (struct list *link = cache->blocks.previous; link != &cache->blocks && is_above(cache, kept_bytes);) {
+        struct block *b = LIST_ITEM(link, struct block, shard_link);
+        link = link->previous;
+        if (b->ready && !b->telling && !b->is_awaited) block_free(b);
+    }
+}
+
+static void on_prefetched(void *arg, struct part content, const struct err *err)
+{
+    struct store *store = arg;
+    (void)err;
+    LIST_FOR(&store->blocks, link) {
+        struct block *b = LIST_ITEM(link, struct block, link);
+        b->is_awaited |= b->bytes == content.blob;
+    }
+}
+
+void store_prefetch(struct store *store, struct location where)
+{
+    store_fetch(store, where, on_prefetched, store);
+}
+
 static void on_read(struct job *job)
 {
     struct block *b = LIST_ITEM(job, struct block, job);
@@ -98,6 +133,7 @@ static void on_read(struct job *job)
     b->telling = false;
     if (!b->whole) block_free(b);
     else if (b->ahead) read_ahead(store, b, b->ahead); /* which may drop this one */
+    blocks_evict(read_cache_of(store));
     s->users -= 2;
     segment_drop_if_unused(store, s);
 }
@@ -132,6 +168,10 @@ static struct block *start_read(struct store *store, struct segment *s, uint32_t
     b->used = true;
     list_prepend(&store->blocks, &b->link);
     store->block_count++;
+    struct store_read_cache *cache = read_cache_of(store);
+    if (!cache->block_bytes) list_init(&cache->blocks);
+    list_prepend(&cache->blocks, &b->shard_link);
+    cache->block_bytes += b->wanted;
     store->reads++;
     s->users++;
     executor_submit(store->params.read_executor, &b->job);
@@ -151,7 +191,8 @@ static struct block *block_at(struct store *store, const struct segment *s, uint
 /* Where a block begins is known when the one before it was read, which goes on from there. */
 static void read_ahead(struct store *store, struct block *b, unsigned count)
 {
-    for (; count; count--) {
+    const struct store_read_cache *cache = read_cache_of(store);
+    for (; count && !is_above(cache, cache->bytes_max); count--) {
         uint32_t at = b->offset + b->whole;
         if (at >= b->segment->size) return;
         struct block *next = block_at(store, b->segment, at);
@@ -174,7 +215,10 @@ struct part store_cached(struct store *store, struct location where)
             list_remove(&b->link);
             list_prepend(&store->blocks, &b->link);
         }
+        list_remove(&b->shard_link);
+        list_prepend(&read_cache_of(store)->blocks, &b->shard_link);
         struct part found = part_of(b, where);
+        b->is_awaited = false;
         b->used = true;
         if (!b->entered) {
             b->entered = true;

@@ -35,6 +35,7 @@ static void remove_tile(struct tiles *tiles, struct tile *t)
     CHECK(t->is_ready);
     map_u64_remove(&tiles->by_key, t->key);
     list_remove(&t->link);
+    read_cache_of(t->store)->tile_bytes -= t->bytes->size;
     blob_unref(t->bytes);
     mem_free(t);
 }
@@ -51,6 +52,7 @@ static void on_read(struct job *job)
     struct tile *t = LIST_ITEM(job, struct tile, job);
     t->is_ready = true;
     t->store->reads--;
+    blocks_evict(read_cache_of(t->store));
     t->segment->users--;
     segment_drop_if_unused(t->store, t->segment);
 }
@@ -80,6 +82,9 @@ static void start_read(struct store *store, struct segment *s, uint64_t key)
     uint32_t offset = (uint32_t)key, size = TILE_BYTES + RECORD_BYTES_MAX;
     if (offset >= s->size || !make_room(store->tiles) || segment_open(store, s, NULL)) return;
     if (size > s->size - offset) size = s->size - offset;
+    struct store_read_cache *cache = read_cache_of(store);
+    if (cache->bytes_max && cache->tile_bytes + size > cache->bytes_max / 2) return;
+    cache->tile_bytes += size;
     struct tile *t = mem_alloc(sizeof *t);
     *t = (struct tile){
         .segment = s, .bytes = blob_create(size), .key = key, .used_at = store->tiles->lookups, .store = store};

@@ -15,6 +15,7 @@
 #include "base/blob.h"
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/list.h"
 #include "replication/sys/executor.h"
 #include "replication/sys/fs.h"
 
@@ -36,6 +37,13 @@ struct location {
     uint32_t size;   /* bytes of the content */
 };
 
+/* The blocks and tiles that the stores of a shard have read from segments. It starts zeroed. */
+struct store_read_cache {
+    uint64_t bytes_max; /* The owner sets it. 0: only each store's own bounds apply. */
+    uint64_t block_bytes, tile_bytes;
+    struct list blocks; /* last used first; valid while there are any */
+};
+
 /* What the stores of a shard and their owner tell each other about the disk. Only the shard's thread uses it. */
 struct store_disk {
     uint64_t free_limit;     /* Below so many free bytes, the node blocks all publishers. */
@@ -45,6 +53,7 @@ struct store_disk {
     bool has_taken_loan;                /* A store sets this, and the owner may clear it. */
     uint64_t merging_bytes;  /* See checkpoint_reserve_merge(). */
     uint64_t cached_bytes, cached_max; /* See store_reserve_cache(). */
+    struct store_read_cache read_cache;
     bool transfer_was_short; /* A store sets this when a transfer lacks space, and the owner clears it. */
 };
 
@@ -115,6 +124,8 @@ struct part store_cached(struct store *store, struct location where);
  * offset. */
 typedef void (*store_fetch_cb)(void *arg, struct part content, const struct err *err);
 void store_fetch(struct store *store, struct location where, store_fetch_cb ready, void *arg);
+/* The same for a caller that polls store_cached(). The shard's budget does not evict the block before it has been found. */
+void store_prefetch(struct store *store, struct location where);
 /* Reads contents without using the cache, so that a scan does not evict the blocks of consumers. `done` runs on this shard,
  * once. Each of `reads`, which must stay valid until then, has a reference to its content, or no blob if it is unreadable. */
 struct store_read {

@@ -56,6 +56,7 @@ struct segment {
  * checksums. */
 struct block {
     struct list link; /* store.blocks, last used first */
+    struct list shard_link; /* store_read_cache.blocks */
     struct store *store;
     struct job job;
     struct segment *segment;
@@ -65,6 +66,7 @@ struct block {
     bool ready;
     bool telling;   /* its waiters are being called: it stays */
     bool used;      /* since the last store_shrink() */
+    bool is_awaited; /* See store_prefetch(). */
     bool entered;   /* somebody reads here, and so will soon be behind its end */
     unsigned ahead; /* so many blocks after it are wanted */
     struct blob *bytes;
@@ -109,6 +111,7 @@ struct store {
     struct checkpoint *running;
     struct list blocks;
     size_t block_count;
+    struct store_read_cache own_cache; /* for a store that belongs to no shard */
     /* read_scattered.c: the requests that wait for one of its jobs to end, or NULL, and the number of those jobs */
     struct scattered_batch *scattered;
     size_t scattered_jobs;
@@ -161,6 +164,12 @@ void damage_end_checkpoint(struct store *store); /* It is durable. */
 int segment_verify(const struct store *store, const struct segment *s, struct err *err);
 
 /* read.c */
+static inline struct store_read_cache *read_cache_of(struct store *store)
+{
+    return store->params.disk ? &store->params.disk->read_cache : &store->own_cache;
+}
+/* Frees the shard's oldest blocks beyond its budget. Call it only when a read ends, because nobody borrows a block then. */
+void blocks_evict(struct store_read_cache *cache);
 void blocks_close(struct store *store);
 void blocks_forget(struct store *store, const struct segment *s);
 void blocks_forget_unused(struct store *store);

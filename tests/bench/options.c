@@ -27,6 +27,8 @@ static const char help[] =
     "  -f, --flag persistent|mandatory   repeatable\n"
     "      --queue-args K=V[,K=V]        arguments of the declaration; numbers and true/false are typed\n"
     "      --key-header NAME    a header with a unique text: 5 digits for the producer, 11 for the message, from 0\n"
+    "      --exchange NAME      publish to this exchange, which must exist\n"
+    "      --delay MS           a random x-delay of up to MS; the time in the body is then the due time\n"
     "      --keys N             that header has N values in random order; order is checked within each value\n"
     "      --selectors          each consumer selects one of these values of the first producer\n"
     "  -p, --predeclared        the queues are there         --delete               delete them at the end\n"
@@ -142,6 +144,8 @@ enum {
     QUEUE_ARGS,
     KEY_HEADER,
     KEYS,
+    EXCHANGE,
+    DELAY,
     SELECTORS,
     DELETE,
     RECONNECT,
@@ -176,6 +180,8 @@ static const struct option longs[] = {
     {"flag", 1, NULL, 'f'},
     {"queue-args", 1, NULL, QUEUE_ARGS},
     {"selectors", 0, NULL, SELECTORS},
+    {"exchange", 1, NULL, EXCHANGE},
+    {"delay", 1, NULL, DELAY},
     {"keys", 1, NULL, KEYS},
     {"key-header", 1, NULL, KEY_HEADER},
     {"predeclared", 0, NULL, 'p'},
@@ -224,6 +230,9 @@ static bool take_number(struct bench_options *o, int option, const char *v)
     case 'D':
         o->consumer_messages = number("--cmessages", v, 1, UINT64_MAX);
         return true;
+    case DELAY:
+        o->delay_ms = (uint32_t)number("--delay", v, 1, INT32_MAX);
+        return true;
     case THREADS:
         o->threads = (unsigned)number("--threads", v, 1, BENCH_THREADS_MAX);
         return true;
@@ -252,6 +261,10 @@ static void take_other(struct bench_options *o, int option, char *v)
     switch (option) {
     case 'h':
         add_uri(o, v);
+        break;
+    case EXCHANGE:
+        if (strlen(v) >= BENCH_TEXT_MAX) fail("--exchange is too long", v);
+        o->exchange = v;
         break;
     case PATTERN:
         o->queue_pattern = v;
@@ -333,6 +346,7 @@ void options_parse(struct bench_options *o, int argc, char **argv)
         fail("--queue-pattern wants one %d", o->queue_pattern);
     if (!percent && o->queues > 1) fail("--queue-pattern wants a %d for several queues", o->queue_pattern);
     if (o->producers + o->consumers == 0) fail("nothing to do", "no producers and no consumers");
+    if (o->delay_ms && (o->key_header || o->consumers)) fail("--delay", "it needs --consumers 0 and no --key-header");
     if (o->connection_per_message && o->window != 1) fail("--connection-per-message", "it needs --confirm 1");
     for (struct bench_uri *u = o->uris; u < o->uris + o->uri_count; u++)
         if (u->amqps && !(u->tls = bench_tls_context_create(o->ca_file)))

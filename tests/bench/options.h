@@ -44,6 +44,8 @@ struct bench_options {
     unsigned keys;          /* If it is not 0, `key_header` has so many values. */
     bool selectors;         /* Each consumer selects one of these values. */
     const char *key_header; /* the name of a header that is unique to each message, or NULL */
+    const char *exchange;
+    uint32_t delay_ms; /* the longest x-delay, or 0 */
     const char *json;
     const char *id;
 };

@@ -1,4 +1,6 @@
 /* A producer: publishes within its window, at its rate, with a stamp in each body; remembers what is not confirmed. */
+#include <arpa/inet.h>
+
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/formats/message/properties.h"
@@ -18,6 +20,7 @@ struct template
 { /* the frames of one publish */
     struct buf bytes;
     size_t stamp_at;
+    size_t delay_at;        /* 0 without --delay */
     size_t key_sequence_at; /* 0 without --key-header */
 };
 
@@ -116,12 +119,16 @@ static void make_template(struct producer *p, unsigned n)
     char name[BENCH_TEXT_MAX];
     options_queue_name(o, bench_queue(p->actor.index, o->producers, o->queues, n), name);
     m.basic_publish.routing_key = slice_str(name);
+    if (o->exchange) m.basic_publish.exchange = slice_str(o->exchange);
     m.basic_publish.mandatory = o->mandatory;
     if (o->persistent) properties.flags = AMQP_HAS_DELIVERY_MODE, properties.delivery_mode = AMQP_DELIVERY_PERSISTENT;
     if (o->key_header) {
         uint8_t key[KEY_PRODUCER_DIGITS + KEY_SEQUENCE_DIGITS] = {0};
         write_digits(key, KEY_PRODUCER_DIGITS, p->actor.index);
         amqp_table_put_string(&headers, o->key_header, (struct slice){key, sizeof key});
+    }
+    if (o->delay_ms) amqp_table_put_integer(&headers, "x-delay", INT32_MAX);
+    if (headers.size) {
         properties.flags |= AMQP_HAS_HEADERS;
         properties.headers = buf_slice(&headers);
     }
@@ -130,8 +137,9 @@ static void make_template(struct producer *p, unsigned n)
     buf_clear(&t->bytes);
     amqp_method_put(&t->bytes, CONNECTION_CHANNEL, &m);
     amqp_header_put(&t->bytes, CONNECTION_CHANNEL, o->size, buf_slice(&raw));
-    /* Only the delivery mode and the frame's end byte follow the key. */
+    /* Only the delivery mode and the frame's end byte follow the key or the delay. */
     if (o->key_header) t->key_sequence_at = t->bytes.size - (o->persistent ? 2 : 1) - KEY_SEQUENCE_DIGITS;
+    if (o->delay_ms) t->delay_at = t->bytes.size - (o->persistent ? 2 : 1) - sizeof(uint32_t);
     t->stamp_at = t->bytes.size + AMQP_FRAME_HEAD_SIZE;
     amqp_body_put(&t->bytes, CONNECTION_CHANNEL, buf_slice(&body), p->actor.connection.frame_max);
     buf_close(&headers);
@@ -154,6 +162,11 @@ static void publish(struct producer *p, struct outstanding m)
     const struct template *t = &p->templates[m.sequence % p->share];
     struct bench_stamp stamp = {w->run->id, (uint16_t)p->actor.index, m.attempt, m.sequence, m.intended_ns};
     buf_put_slice(out, buf_slice(&t->bytes));
+    if (t->delay_at) {
+        uint32_t delay_ms = 1 + (uint32_t)(hash_u64(m.sequence) % w->run->options->delay_ms);
+        memcpy(out->data + out->size - t->bytes.size + t->delay_at, &(uint32_t){htonl(delay_ms)}, sizeof delay_ms);
+        stamp.intended_ns += (uint64_t)delay_ms * 1000000;
+    }
     memcpy(out->data + out->size - t->bytes.size + t->stamp_at, &stamp, sizeof stamp);
     uint64_t key = w->run->options->keys ? hash_u64(m.sequence) % w->run->options->keys : m.sequence;
     if (t->key_sequence_at)

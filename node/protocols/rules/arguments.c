@@ -150,11 +150,18 @@ static enum rule_result check_size(struct slice arguments, const char *key, int6
                        (long long)most);
 }
 
-enum rule_result arguments_check_exchange_bounds(struct slice type, struct slice arguments, struct refusal *refusal)
+/* Nodes of version 1.0 would keep a smaller window without saying so. */
+static enum rule_result check_window(const struct principal *p, struct slice arguments, struct refusal *refusal)
+{
+    bool is_upgraded = topology_level(access_topology(p)) >= LEVEL_OF_VERSION_1_1;
+    return check_size(arguments, "x-cache-size", is_upgraded ? EXCHANGE_WINDOW_MAX : OLD_WINDOW_MAX, refusal);
+}
+
+enum rule_result arguments_check_exchange_bounds(const struct principal *p, struct slice type, struct slice arguments,
+                                                 struct refusal *refusal)
 {
     if (slice_is(type, "x-delayed-message")) amqp_table_find_string(arguments, "x-delayed-type", &type);
-    if (slice_is(type, "x-message-deduplication"))
-        return check_size(arguments, "x-cache-size", EXCHANGE_WINDOW_MAX, refusal);
+    if (slice_is(type, "x-message-deduplication")) return check_window(p, arguments, refusal);
     if (slice_is(type, "x-recent-history"))
         return check_size(arguments, "x-recent-history-length", EXCHANGE_HISTORY_MAX, refusal);
     return RULE_DONE;
@@ -178,7 +185,9 @@ enum rule_result arguments_check_queue(struct principal *p, struct slice queue, 
         if (!applies && (is_stream || (row->flags & OTHERS_IGNORE))) continue;
         if (check_argument(p, queue, arguments, row, applies, refusal) != RULE_DONE) return RULE_REFUSED;
     }
-    return is_stream ? check_stream_support(p, queue, arguments, refusal) : RULE_DONE;
+    if (is_stream) return check_stream_support(p, queue, arguments, refusal);
+    bool deduplicates = is_switched_on(setting_of_argument(slice_str("x-cache-size")), arguments);
+    return deduplicates ? check_window(p, arguments, refusal) : RULE_DONE;
 }
 
 enum rule_result arguments_check_stream_sizes(struct slice arguments, struct refusal *refusal)

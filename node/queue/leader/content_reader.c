@@ -52,7 +52,8 @@ bool content_reader_request(struct content_reader *r, struct host *h, const stru
     }
     r->running++;
     /* Delayed messages that become due together can be far apart on disk. */
-    if (record->code == PENDING_DELAYED) store_fetch_scattered(h->store, record->location, read_done, read);
+    if (record->code == PENDING_DELAYED || r->skips_neighbours)
+        store_fetch_scattered(h->store, record->location, read_done, read);
     else store_fetch(h->store, record->location, read_done, read);
     return true;
 }

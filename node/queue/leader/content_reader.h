@@ -13,6 +13,7 @@ struct content_reader {
     struct map_u64 reads; /* by the number of the message */
     uint64_t bytes;
     unsigned running;
+    bool skips_neighbours; /* The caller sets it if it is unlikely to need the messages that follow. */
 };
 
 /* Begins to read the content of the message that `record`, an EFFECT_DEAD_LETTER, describes, unless it is in memory. The

@@ -283,10 +283,12 @@ static void add_message(struct host *h, const struct sending_lane *lane, const s
     forward_message_close(&message);
 }
 
-/* A target applies a shared batch once for each queue, so many lanes need smaller batches. */
+/* A target applies a shared batch once for each queue, so many lanes need smaller batches. Those that wait get none. */
 static uint32_t batch_limit(const struct host *h, const struct sending_lane *lane)
 {
-    uint32_t share = BATCH_ASSURED + (uint32_t)(BATCHES_SHARED / h->forwarding.sending.lanes.count);
+    const struct forward_sending *s = &h->forwarding.sending;
+    CHECK(s->lanes.count > s->waiting_count);
+    uint32_t share = BATCH_ASSURED + (uint32_t)(BATCHES_SHARED / (s->lanes.count - s->waiting_count));
     return lane->repeats ? 1 : lane->batch_max < share ? lane->batch_max : share;
 }
 
@@ -295,6 +297,7 @@ static void request_contents(struct host *h, const struct sending_lane *lane, st
 {
     struct slice details;
     uint64_t after = lane->taken;
+    peer_of(h, lane)->reader.skips_neighbours = lane->backoff_ms && lane->batch_max == 1;
     for (uint32_t count = 0; count < batch_limit(h, lane); count++) {
         effects_clear(&h->answers);
         if (!queue_machine_lane_next(h->queues, lane->target, after, &h->answers, &details)) break;

@@ -11,11 +11,6 @@ enum {
     ANNOUNCE_AGAIN_MS = 1000,
 };
 
-static void ignore(void *arg, struct part content, const struct err *err)
-{
-    (void)arg, (void)content, (void)err;
-}
-
 /* Returns false while its content is being read, or while it may have expired. A move would restart its TTL. */
 static bool judge(struct host *h, struct mover *mover, const struct waiting_message *w, bool *wanted)
 {
@@ -24,7 +19,7 @@ static bool judge(struct host *h, struct mover *mover, const struct waiting_mess
     if (!mover->wants) return true;
     struct part content = w->content.blob ? w->content : store_cached(h->store, w->location);
     if (!content.blob) {
-        store_fetch(h->store, w->location, ignore, NULL); /* into the cache, with its neighbours */
+        store_prefetch(h->store, w->location);
         return false;
     }
     *wanted = mover->wants(mover->arg, part_slice(content));

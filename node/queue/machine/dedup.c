@@ -1,12 +1,10 @@
 #include "node/queue/machine/dedup.h"
 
 #include "base/mem.h"
+#include "base/u64.h"
 
 /* Marks the end time of a key that was stored after an outage, and that ends before the downtime is added. */
 static const uint64_t ENDS_BEFORE_DOWNTIME = UINT64_C(1) << 63;
-
-/* A new key pages out more than one, so that the resident part of a large set shrinks. */
-enum { PAGED_OUT_PER_KEY = 2 };
 
 static void close_set(struct dedup *d, struct key_set *set)
 {
@@ -154,15 +152,11 @@ static void page_out_oldest(struct dedup *d, struct key_set *set)
 /* Hash tables do not shrink by themselves. */
 static void shrink_tables(struct dedup *d, struct key_set *set)
 {
-    enum { SLOTS_PER_KEY_MAX = 16 };
-    struct recall *resident = &set->resident;
-    if (resident->entries.capacity <= SLOTS_PER_KEY_MAX * (recall_count(resident) + 1)) return;
-    map_str_close(&resident->entries);
-    if (set == &d->held) map_u64_close(&d->places);
-    LIST_FOR(&resident->order, link) {
+    if (!recall_shrink(&set->resident) || set != &d->held) return;
+    map_u64_close(&d->places);
+    LIST_FOR(&set->resident.order, link) {
         struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
-        map_str_set(&resident->entries, slice_of(e->key, e->size), e);
-        if (set == &d->held) map_u64_set(&d->places, e->value, e);
+        map_u64_set(&d->places, e->value, e);
     }
 }
 
@@ -216,6 +210,12 @@ static uint64_t key_end(uint64_t ttl_ms, struct dedup_time time)
     return marked ? end_ms | ENDS_BEFORE_DOWNTIME : end_ms;
 }
 
+static uint64_t window_size(const struct dedup *d, uint64_t wanted)
+{
+    if (!wanted) return DEDUP_WINDOW_DEFAULT;
+    return u64_min(wanted, keys_can_be_paged(d->keys) ? DEDUP_WINDOW_MAX : DEDUP_WINDOW_DEFAULT);
+}
+
 static void remember_key(struct dedup *d, struct slice name, struct slice key, uint64_t size, uint64_t ttl_ms,
                          struct dedup_time time)
 {
@@ -228,7 +228,7 @@ static void remember_key(struct dedup *d, struct slice name, struct slice key, u
     struct paged_key paged;
     if (e) remove_resident(d, w, e); /* its time was over */
     else if (paged_keys_find(w->paged, key, &paged)) paged_keys_remove(&w->paged, paged.number);
-    make_room(d, w, size && size < DEDUP_WINDOW_MAX ? size : DEDUP_WINDOW_MAX, time.now_ms);
+    make_room(d, w, window_size(d, size), time.now_ms);
     add_resident(d, w, key, key_end(ttl_ms, time));
     page_out(d, w, PAGED_OUT_PER_KEY);
 }

@@ -13,15 +13,10 @@
 #include "node/queue/machine/producers.h"
 
 enum {
-    DEDUP_WINDOW_MAX = 1 << 20, /* keys in one window, whatever is asked for */
-    DEDUP_EXCHANGES_MAX = 64,   /* windows of one queue; the one that was used least recently goes */
+    DEDUP_WINDOW_MAX = 1 << 26,     /* keys in one window, whatever is asked for */
+    DEDUP_WINDOW_DEFAULT = 1 << 20, /* for a window without a size; also the maximum while keys cannot be paged */
+    DEDUP_EXCHANGES_MAX = 64,       /* windows of one queue; the one that was used least recently goes */
     DEDUP_SETS_MAX = DEDUP_EXCHANGES_MAX + 1,
-};
-
-/* Every paged key is older than all resident ones. */
-struct key_set {
-    struct recall resident;
-    struct paged_keys *paged;
 };
 
 struct dedup_exchange {

@@ -1,5 +1,5 @@
-/* The older keys of a large deduplication window, or of the keys that a queue's messages hold. They live in segments
- * (docs/internals/decisions/0049-paged-keys.md).
+/* The older keys of a large deduplication window, of the keys that a queue's messages hold, or of the outcomes of half
+ * messages. They live in segments (docs/internals/decisions/0049-paged-keys.md).
  *
  * Each key has a number that is never used again: its position in the window, or the place of its message. A key counts
  * for as long as its number is in the set, so removing keys reads and writes nothing.
@@ -11,6 +11,7 @@
 #define WARREN_NODE_QUEUE_PAGED_KEYS_H
 
 #include "base/slice.h"
+#include "node/queue/machine/recall.h"
 
 struct keys_state; /* what the sets of a Raft group share */
 struct paged_keys;
@@ -23,6 +24,17 @@ struct paged_key {
     uint64_t number, value;
 };
 
+/* Every paged key is older than all resident ones. */
+struct key_set {
+    struct recall resident;
+    struct paged_keys *paged;
+};
+
+/* A new key pages out more than one, so that the resident part of a large set shrinks. */
+enum { PAGED_OUT_PER_KEY = 2 };
+
+/* Returns whether the group's feature level allows paged keys. */
+bool keys_can_be_paged(const struct keys_state *state);
 /* Reports that the resident part of a set has changed from `before` keys to `after`. */
 void keys_note_resident(struct keys_state *state, size_t before, size_t after);
 /* Returns whether a set with so many resident keys has to page out the oldest of them. All replicas agree on it. */

@@ -58,6 +58,18 @@ void recall_remove(struct recall *w, struct recall_entry *e)
     mem_free(e);
 }
 
+bool recall_shrink(struct recall *w)
+{
+    enum { SLOTS_PER_KEY_MAX = 16 };
+    if (w->entries.capacity <= SLOTS_PER_KEY_MAX * (recall_count(w) + 1)) return false;
+    map_str_close(&w->entries);
+    LIST_FOR(&w->order, link) {
+        struct recall_entry *e = LIST_ITEM(link, struct recall_entry, link);
+        map_str_set(&w->entries, key_of(e), e);
+    }
+    return true;
+}
+
 void recall_encode(const struct recall *w, struct buf *b, struct fiber *f)
 {
     buf_put_varint(b, recall_count(w));

@@ -35,6 +35,8 @@ struct recall_entry *recall_oldest(const struct recall *w);
 struct recall_entry *recall_add(struct recall *w, struct slice key, uint64_t value);
 void recall_touch(struct recall *w, struct recall_entry *e); /* makes it the newest */
 void recall_remove(struct recall *w, struct recall_entry *e);
+/* Rebuilds a hash table that is mostly empty, and returns whether it has done so. */
+bool recall_shrink(struct recall *w);
 
 /* Tells the fiber, if any, what it has done. */
 void recall_encode(const struct recall *w, struct buf *b, struct fiber *f); /* varint count | counted key, varint value ... */

@@ -1,5 +1,6 @@
 #include "node/queue/port/unacked_budget.h"
 
+#include "base/memory_budget.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
@@ -8,10 +9,12 @@
 
 enum {
     CHECK_INTERVAL_MS = 10,
-    RETRIES_PER_UNACKED = 2, /* No port or channel keeps a record of a delayed retry. */
-    RELIEF_PART = 4,         /* The limits end when this part of the budget is free again. */
-    UNACKED_PER_HALF = 4,    /* A half message takes twice the memory, and all of them get half as much. */
-    SHORTAGE_MS = 1000,      /* The strict limits last at least this long. */
+    RETRIES_PER_UNACKED = 2,  /* No port or channel keeps a record of a delayed retry. */
+    RELIEF_PART = 4,          /* The limits end when this part of the budget is free again. */
+    UNACKED_PER_HALF = 4,     /* A half message takes twice the memory, and all of them get half as much. */
+    SHORTAGE_MS = 1000,       /* The strict limits last at least this long. */
+    FAR_FACTOR = 4,           /* times the whole node's share; see struct state_share */
+    WATERMARK_MIN = 64 << 20, /* An operator sets a lower one to block publishers, and consumers must continue. */
 };
 
 struct limiting_port {
@@ -22,6 +25,42 @@ struct limiting_port {
 void unacked_budget_close(struct unacked_budget *budget)
 {
     mem_free(budget->ports);
+}
+
+void unacked_budget_set_watermark(struct broker *b, uint64_t watermark)
+{
+    struct unacked_budget *budget = unacked_budget_of(b);
+    if (watermark && watermark < WATERMARK_MIN) return;
+    budget->producers.bytes_max = memory_budget_bytes(watermark, MEMORY_PRODUCERS, b->params.shard_count);
+    budget->pending.bytes_max = memory_budget_bytes(watermark, MEMORY_PENDING, b->params.shard_count);
+}
+
+static bool exceeds(uint64_t bytes, uint64_t bound, bool has_exceeded)
+{
+    return bound && bytes > (has_exceeded ? bound - (bound / RELIEF_PART) : bound);
+}
+
+static void update_share(const struct broker *b, struct state_share *share, uint64_t bytes)
+{
+    uint64_t node_bytes = share->bytes_max * b->params.shard_count;
+    share->is_exceeded = exceeds(bytes, share->bytes_max, share->is_exceeded);
+    share->is_far_exceeded = exceeds(bytes, FAR_FACTOR * node_bytes, share->is_far_exceeded);
+}
+
+/* A group that holds little of the state is left alone. */
+static bool is_limited(const struct broker *b, const struct state_share *share, uint64_t group_bytes, bool is_short)
+{
+    return (is_short ? share->is_exceeded : share->is_far_exceeded) &&
+           group_bytes > share->bytes_max / b->params.group_count;
+}
+
+static uint32_t state_limits(const struct broker *b, const struct queue_machine *m, bool is_short)
+{
+    const struct unacked_budget *budget = unacked_budget_of(b);
+    uint64_t producers = queue_machine_producer_bytes(m);
+    return (producers && budget->producers.is_exceeded ? LIMIT_IDLE_PRODUCERS : 0) |
+           (is_limited(b, &budget->producers, producers, is_short) ? LIMIT_NEW_PRODUCERS : 0) |
+           (is_limited(b, &budget->pending, queue_machine_unspilled_bytes(m), is_short) ? LIMIT_PENDING : 0);
 }
 
 static uint64_t unacked_in(const struct queue_machine *m)
@@ -46,6 +85,16 @@ static void log_new_limits(struct broker *b, uint32_t group, uint32_t added)
         broker_note(b, 1,
                     "node half_messages_limited group=%u action=\"memory is short, so new half messages are nacked; "
                     "commit or roll back the open ones\"",
+                    group);
+    if (added & LIMIT_NEW_PRODUCERS)
+        broker_note(b, 1,
+                    "node producers_limited group=%u action=\"idempotent Kafka producers exceed their share of memory, "
+                    "so new ones are refused; reuse producers\"",
+                    group);
+    if (added & LIMIT_PENDING)
+        broker_note(b, 1,
+                    "node forwarding_limited group=%u action=\"messages that wait to be forwarded exceed their share "
+                    "of memory, so their sources wait; drain the full queues, or add the missing bindings\"",
                     group);
 }
 
@@ -73,16 +122,22 @@ void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(s
     budget->check_at_ms = b->now_ms + CHECK_INTERVAL_MS;
     uint64_t total = 0;
     uint64_t halves = 0;
+    uint64_t producers = 0;
+    uint64_t pending = 0;
     bool can_limit = topology_level(t) >= LEVEL_OF_VERSION_1_1 && site_runs_queues(topology_site(t));
     for (uint32_t group = 1; can_limit && group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         total += unacked_in(m);
         halves += m ? queue_machine_open_halves(m) : 0;
+        producers += m ? queue_machine_producer_bytes(m) : 0;
+        pending += m ? queue_machine_unspilled_bytes(m) : 0;
     }
+    update_share(b, &budget->producers, producers);
+    update_share(b, &budget->pending, pending);
     bool is_exceeded = total > budget->messages_max;
     bool is_tight = total > budget->messages_max - (budget->messages_max / RELIEF_PART);
     bool has_many_halves = halves > budget->messages_max / UNACKED_PER_HALF;
-    if (is_exceeded || has_many_halves) {
+    if (is_exceeded || has_many_halves || budget->producers.is_exceeded || budget->pending.is_exceeded) {
         if (!budget->ports) budget->ports = mem_zalloc(b->params.group_count * sizeof *budget->ports);
         if (budget->is_memory_short && budget->is_memory_short(budget->arg))
             budget->short_until_ms = b->now_ms + SHORTAGE_MS;
@@ -91,6 +146,7 @@ void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(s
     for (uint32_t group = 1; budget->ports && group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         uint32_t request = m && is_short && has_many_halves ? LIMIT_HALVES : 0;
+        if (m) request |= state_limits(b, m, is_short);
         if (budget->ports[group].request & LIMIT_MESSAGES ? m && is_tight
                                                           : is_exceeded && unacked_in(m) > budget->assured)
             request |= budget->assured | (is_short ? LIMIT_ALL_CLIENTS : 0);

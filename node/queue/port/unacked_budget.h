@@ -7,6 +7,8 @@
  * Prefetch counts, gets and half messages are limited only when the node is really short of memory, because applications
  * may depend on them (node/queue/machine/strict_limit.h).
  *
+ * The same ports limit Kafka's producers, and the sources of pending messages that cannot be spilled to disk.
+ *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
 #define WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
@@ -19,9 +21,16 @@ struct queue_machine;
 
 enum { UNACKED_ASSURED = 256 }; /* messages that each channel may always hold in each group */
 
+/* Beyond its share, such state is limited if memory is short, or if it takes several times as much. */
+struct state_share {
+    uint64_t bytes_max; /* 0: there is no limit */
+    bool is_exceeded, is_far_exceeded;
+};
+
 struct unacked_budget {
     uint64_t messages_max;
     uint32_t assured;
+    struct state_share producers, pending;
     uint64_t check_at_ms;
     bool (*is_memory_short)(void *arg); /* may be NULL */
     void *arg;
@@ -31,6 +40,8 @@ struct unacked_budget {
 
 /* Returns the shard's budget, which the delivery budget owns. */
 struct unacked_budget *unacked_budget_of(const struct broker *b);
+/* Derives the shares of producers and pending messages. */
+void unacked_budget_set_watermark(struct broker *b, uint64_t watermark);
 /* Frees its memory. The ports are freed with all others. */
 void unacked_budget_close(struct unacked_budget *budget);
 /* Call it in each turn. `machine_of` returns NULL for a group that has no replica on this shard. */

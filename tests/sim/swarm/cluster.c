@@ -19,6 +19,7 @@ void swarm_bound_broker(const struct swarm *s, struct broker *b)
     if (plan_has_small_steps(&s->plan)) {
         unacked_budget_of(b)->messages_max = 4;
         unacked_budget_of(b)->assured = 2;
+        unacked_budget_of(b)->producers.bytes_max = unacked_budget_of(b)->pending.bytes_max = 256;
     }
 }
 

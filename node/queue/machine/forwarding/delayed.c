@@ -1,6 +1,7 @@
 #include "node/queue/machine/forwarding/delayed.h"
 
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 enum { EXCHANGE_KEY_MAX = 2 * (UINT8_MAX + 1) };
 
@@ -21,6 +22,7 @@ struct schedule {
     size_t run_count, run_capacity;
     uint64_t in_runs;
     uint64_t released, among_retries; /* See delayed_count_outside(). */
+    uint64_t routed;                  /* See delayed_count_routed(). */
 
     /* update() derives these. */
     struct due_key next;
@@ -149,11 +151,12 @@ static void update(struct queue_machine *m, struct schedule *s)
     if (s->heap) heap_remove(&schedule_order, s->heap->items, &s->heap->count, s->heap_index);
     s->heap = NULL;
     if (!s->loose_count && !s->run_count) {
-        if (!s->released && !s->among_retries) destroy_schedule(state, s);
+        if (!s->released && !s->among_retries && !s->routed) destroy_schedule(state, s);
         return;
     }
     enum delayed_load load = s->released < delayed_page_size(m) ? DELAYED_LIGHT : DELAYED_HEAVY;
-    s->heap = &state->by_load[s->released < released_max(m) ? load : DELAYED_PAUSED];
+    struct schedule_heap *heaps = s->routed < PENDING_ASSURED ? state->by_load : state->backed_up;
+    s->heap = &heaps[s->released < released_max(m) ? load : DELAYED_PAUSED];
     s->next = run_is_next(s) ? s->runs[0]->next : key_of(s->loose[0]);
     s->heap->items = heap_push(&schedule_order, s->heap->items, &s->heap->count, &s->heap->capacity, &s);
 }
@@ -256,14 +259,19 @@ void delayed_seal(struct queue_machine *m)
 
 /* --- releasing --- */
 
+static struct schedule *earlier_of(struct schedule *s, const struct schedule_heap *heap)
+{
+    return heap->count && (!s || due_key_before(heap->items[0]->next, s->next)) ? heap->items[0] : s;
+}
+
 static struct schedule *next_schedule(const struct queue_machine *m)
 {
     const struct delayed_state *state = &m->forwarding->delayed;
     struct schedule *next = NULL;
     unsigned heaviest = state->released < 2 * released_max(m) ? DELAYED_HEAVY : DELAYED_LIGHT;
     for (unsigned load = 0; load <= heaviest; load++) {
-        const struct schedule_heap *heap = &state->by_load[load];
-        if (heap->count && (!next || due_key_before(heap->items[0]->next, next->next))) next = heap->items[0];
+        next = earlier_of(next, &state->by_load[load]);
+        if (!queue_machine_has_limit(m, LIMIT_PENDING)) next = earlier_of(next, &state->backed_up[load]);
     }
     return next;
 }
@@ -312,6 +320,14 @@ void delayed_count_outside(struct queue_machine *m, const struct pending_message
     *count = is_added ? *count + 1 : *count - 1;
     if (d->number) *total = is_added ? *total + 1 : *total - 1;
     update(m, s);
+}
+
+void delayed_count_routed(struct queue_machine *m, const struct pending_message *d, bool is_added)
+{
+    struct schedule *s = find_or_create(m, d->vhost, d->destination, d->owner);
+    CHECK(is_added || s->routed);
+    s->routed = is_added ? s->routed + 1 : s->routed - 1;
+    if (s->routed <= PENDING_ASSURED) update(m, s);
 }
 
 /* --- removing --- */
@@ -384,12 +400,15 @@ void delayed_close(struct queue_machine *m)
     delayed_checkpoint_done(m, false, NULL);
     LIST_FOR_SAFE(&state->schedules, link) {
         struct schedule *s = LIST_ITEM(link, struct schedule, link);
-        s->released = s->among_retries = 0;
+        s->released = s->among_retries = s->routed = 0;
         drop_messages(m, s);
     }
     CHECK(!state->exchanges.count);
     map_str_close(&state->exchanges);
-    for (unsigned load = 0; load < DELAYED_LOADS; load++) mem_free(state->by_load[load].items);
+    for (unsigned load = 0; load < DELAYED_LOADS; load++) {
+        mem_free(state->by_load[load].items);
+        mem_free(state->backed_up[load].items);
+    }
 }
 
 /* --- queries --- */

@@ -33,6 +33,7 @@ struct delayed_state {
     struct map_str exchanges;
     struct list schedules, runs;                 /* oldest first; the runs include the spilled ones */
     struct schedule_heap by_load[DELAYED_LOADS]; /* the schedules that hold messages, by their next one */
+    struct schedule_heap backed_up[DELAYED_LOADS]; /* instead, those that LIMIT_PENDING pauses */
     uint64_t loose, in_runs, released;           /* messages */
     uint64_t sealable;                           /* schedules that have at least a page of loose messages */
     uint64_t last_run_number;
@@ -55,6 +56,8 @@ void delayed_insert_run(struct queue_machine *m, struct delayed_run *run);
 /* Counts a delayed message that its schedule does not hold: an unrouted one, or any before SINCE_DELAYED_RUNS, when they
  * share the heap of the retries. Ignores all other messages. */
 void delayed_count_outside(struct queue_machine *m, const struct pending_message *d, bool is_added);
+/* Counts a delayed message that is routed and in memory. */
+void delayed_count_routed(struct queue_machine *m, const struct pending_message *d, bool is_added);
 
 /* Returns the key of the next message whose schedule is not paused. Its time is UINT64_MAX if there is none. */
 struct due_key delayed_next(const struct queue_machine *m);

@@ -44,6 +44,7 @@ struct pending_message {
     uint32_t exchange_lanes; /* those of them that lead to exchanges */
     bool taken;              /* At least one target has accepted it. */
     bool is_overtaken;       /* Its kind keeps an order, but it has been set aside as damaged. */
+    uint32_t charged_bytes;  /* its part of spill_state.charged_bytes */
     uint32_t class_index;    /* only while spill.c sorts the messages */
     struct list link;        /* while it is unrouted or routed */
     const struct spill_class *spilled; /* NULL unless it only describes a message of a spilled run */
@@ -82,6 +83,12 @@ enum { FORWARD_LONG_LANE = 16384 /* messages; replicated behaviour */ };
 bool forwarding_lane_is_long(const struct queue_machine *m, uint64_t target);
 /* Returns the number of pending messages that have left a queue of this group. */
 uint64_t forwarding_from_queues(const struct queue_machine *m);
+/* Returns how many of the queue's messages have recently been forwarded beside a backlog (progress.h). */
+uint32_t forwarding_progress_of(const struct queue_machine *m, uint64_t queue);
+/* Returns the pending messages at which a source has to wait, or UINT32_MAX without LIMIT_PENDING (strict_limit.h). */
+uint32_t forwarding_source_limit(const struct queue_machine *m);
+/* Returns whether ended half messages have reached that number, so that new ones must be refused. */
+bool forwarding_limits_halves(const struct queue_machine *m);
 /* Returns the number of unrouted messages. They are the only ones that cannot be spilled to disk. */
 uint64_t forwarding_unrouted_count(const struct queue_machine *m);
 /* Takes a message out of the unrouted ones. */

@@ -14,17 +14,26 @@ void outbox_init(struct outbox *o)
     list_init(&o->lane_order);
 }
 
+static void count_routed(struct queue_machine *m, const struct pending_message *d, bool is_added)
+{
+    struct outbox *o = &m->forwarding->outbox;
+    uint64_t change = is_added ? 1 : UINT64_MAX;
+    o->routed_count += change;
+    if (d->kind == PENDING_COMMITTED || d->kind == PENDING_ABANDONED) o->half_count += change;
+    if (d->kind == PENDING_DELAYED) delayed_count_routed(m, d, is_added);
+}
+
 void outbox_link(struct queue_machine *m, struct pending_message *d)
 {
     list_append(&m->forwarding->outbox.routed, &d->link);
-    m->forwarding->outbox.routed_count++;
+    count_routed(m, d, true);
 }
 
 void outbox_unlink(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(m->forwarding->outbox.routed_count);
     list_remove(&d->link);
-    m->forwarding->outbox.routed_count--;
+    count_routed(m, d, false);
     spill_lower_floors(m);
 }
 
@@ -62,6 +71,7 @@ static void lane_append(struct outbox *o, const struct forward_destination *to, 
     CHECK(last_number(lane) < d->number);
     if (!lane) {
         lane = mem_zalloc(sizeof *lane);
+        lane->outbox = o;
         lane->target = to->target;
         lane->group = to->group;
         lane->first_spilled = UINT64_MAX;
@@ -80,6 +90,7 @@ void lane_push(struct lane *lane, struct pending_message *d, struct slice detail
     lane->end++;
     *lane_item_at(lane, lane->end - 1) = (struct lane_item){d, details};
     lane->copies += pending_is_replayed(d);
+    lane->outbox->item_count++;
     d->lanes++;
     d->exchange_lanes += lane->target >= FORWARD_TO_EXCHANGES;
 }
@@ -104,6 +115,7 @@ static void release_item(struct lane *lane, const struct lane_item *item)
     CHECK(item->record->lanes > 0);
     mem_free((void *)item->details.data);
     lane->copies -= pending_is_replayed(item->record);
+    lane->outbox->item_count--;
     item->record->lanes--;
     item->record->exchange_lanes -= lane->target >= FORWARD_TO_EXCHANGES;
     CHECK(item->record->exchange_lanes <= item->record->lanes);
@@ -315,6 +327,7 @@ void outbox_forwarded(struct queue_machine *m, const struct command *command, st
         if (!taken && !c.deleted) return;
         struct pending_message *d = lane_pop(lane);
         d->taken |= taken;
+        if (taken) spill_note_taken(m, c.target, d);
         if (!d->lanes) finish(m, d, effects);
         if (!has_head(lane)) c.deleted = false; /* The leader repeats the command for each load of spilled messages. */
     } while (advance(m, lane, effects));
@@ -517,7 +530,7 @@ void outbox_restore(struct queue_machine *m, struct reader *r)
     LIST_FOR(&m->forwarding->outbox.routed, link) {
         struct pending_message *d = LIST_ITEM(link, struct pending_message, link);
         if (map_u64_set(&records, d->number, d)) reader_fail(r);
-        m->forwarding->outbox.routed_count++;
+        count_routed(m, d, true);
         delayed_count_outside(m, d, false);
     }
     for (uint64_t count = reader_varint(r); count && !r->failed; count--)
@@ -553,7 +566,7 @@ bool outbox_check(const struct outbox *o, struct err *err)
         records++;
         in_a_lane &= d->lanes > 0;
     }
-    if (in_a_lane && items == references && records == o->routed_count) return true;
+    if (in_a_lane && items == references && items == o->item_count && records == o->routed_count) return true;
     err_set(err, ERR_INVALID, "the routed messages do not match the lanes that hold them");
     return false;
 }

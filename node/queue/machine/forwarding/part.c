@@ -21,6 +21,7 @@ static void close_state(struct queue_machine *m)
     tombstones_clear(&m->forwarding->tombstones);
     former_routes_clear(m);
     CHECK(!m->forwarding->scheduled_count);
+    CHECK(!m->forwarding->spill.charged_bytes);
     mem_free(m->forwarding);
     m->forwarding = NULL;
 }

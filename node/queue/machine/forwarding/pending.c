@@ -19,6 +19,7 @@ struct pending_message *pending_create(uint8_t kind)
 void pending_destroy(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(!d->lanes);
+    if (d->charged_bytes) m->forwarding->spill.charged_bytes -= d->charged_bytes;
     blob_unref(d->annotations);
     mem_free((void *)d->vhost.data);
     mem_free((void *)d->targets.data);
@@ -103,9 +104,10 @@ uint64_t forwarding_unrouted_count(const struct queue_machine *m)
     return m->forwarding->unrouted_count;
 }
 
-void pending_count(struct queue_machine *m, const struct pending_message *d)
+void pending_count(struct queue_machine *m, struct pending_message *d)
 {
     CHECK(!d->lanes);
+    if (d->annotations) spill_charge(m, d, d->annotations->size);
     if (d->source) forwarding_begins(m, d->source, 1);
     delayed_count_outside(m, d, true);
     held_count_pending(m, d, true);

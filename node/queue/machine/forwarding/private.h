@@ -22,6 +22,7 @@ struct lane_item {
 
 /* A lane exists only while it has items. Their numbers rise, and the first is below those of its spilled messages. */
 struct lane {
+    struct outbox *outbox;
     uint64_t target;
     uint32_t group;
     struct lane_item *items; /* circular */
@@ -38,6 +39,8 @@ struct lane {
 struct outbox {
     struct list routed; /* struct pending_message, unless it is spilled */
     uint64_t routed_count;
+    uint64_t half_count;    /* those of them that were half messages */
+    uint64_t item_count;    /* of all lanes */
     struct map_u64 lanes;   /* by target */
     struct list lane_order; /* as they were created, which is the same on every replica */
 };
@@ -76,7 +79,7 @@ static inline bool pending_is_replayed(const struct pending_message *d)
 /* --- pending.c --- */
 
 /* Adds a new or restored message to the counts that its source queue and the other parts keep. */
-void pending_count(struct queue_machine *m, const struct pending_message *d);
+void pending_count(struct queue_machine *m, struct pending_message *d);
 /* Gives the message the next number, and appends it to the unrouted ones. */
 void pending_append_unrouted(struct queue_machine *m, struct pending_message *d, struct effects *effects);
 /* Adds the message's EFFECT_DEAD_LETTER. */

@@ -3,6 +3,7 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/forwarding/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 /* Classes form trees. A root stands for the messages' own fields, and each further node adds one lane. */
 struct class_node {
@@ -77,20 +78,27 @@ static bool is_spilled(const struct queue_machine *m, const struct classes *c, c
     return c->nodes[d->class_index].members >= spill_scaled(m, SPILL_RUN_MIN);
 }
 
-/* Returns how many messages of each lane stay in memory. Many lanes that drain together load enough to cause the next
+uint64_t spill_share_of(const struct queue_machine *m, const struct lane *lane, uint64_t parts)
+{
+    uint64_t all = spill_scaled(m, SPILL_HEADS);
+    uint64_t earned = u64_min(all, progress_get(&m->forwarding->spill.targets, lane->target));
+    return earned > all / parts ? earned : all / parts;
+}
+
+/* Returns how many messages of the lane stay in memory. Many lanes that drain together load enough to cause the next
  * spill, which must not take those messages away again before they are sent. */
-static uint64_t head_length(const struct queue_machine *m)
+static uint64_t head_length(const struct queue_machine *m, const struct lane *lane)
 {
     enum { LOADED_HEADS = 4 * SPILL_HEADS }; /* of all lanes; replicated behaviour */
     uint64_t parts = m->forwarding->outbox.lanes.count + 1;
-    return (spill_scaled(m, SPILL_HEADS) / parts) +
+    return spill_share_of(m, lane, parts) +
            u64_min(spill_scaled(m, SPILL_LOAD_MIN), 1 + (spill_scaled(m, LOADED_HEADS) / parts));
 }
 
 /* A class that is too small is not divided any further, which bounds the number of nodes. */
 static void classify_by_lane(const struct queue_machine *m, struct classes *c, const struct lane *lane)
 {
-    uint64_t head_end = lane->head + head_length(m);
+    uint64_t head_end = lane->head + head_length(m, lane);
     for (uint64_t at = lane->head; at < lane->end; at++) {
         struct pending_message *d = lane_item_at(lane, at)->record;
         if (at < head_end || !is_spilled(m, c, d)) move_to_class(c, d, 0);
@@ -235,9 +243,60 @@ void spill_lower_floors(struct queue_machine *m)
     state->spill.retries_floor = u64_min(state->spill.retries_floor, state->scheduled_count);
 }
 
+/* --- progress --- */
+
+void spill_note_taken(struct queue_machine *m, uint64_t target, const struct pending_message *d)
+{
+    struct spill_state *s = &m->forwarding->spill;
+    uint32_t step = spill_scaled(m, SPILL_STEP);
+    if ((s->routed || m->forwarding->from_queues > step) && machine_has(m, SINCE_DELAYED_RUNS)) {
+        progress_note(&s->targets, target, step);
+        if (d->source && !d->lanes) progress_note(&s->sources, d->source, step);
+    } else if (s->targets.items || s->sources.items) {
+        progress_close(&s->targets);
+        progress_close(&s->sources);
+    }
+}
+
+uint32_t forwarding_progress_of(const struct queue_machine *m, uint64_t queue)
+{
+    return progress_get(&m->forwarding->spill.sources, queue);
+}
+
+/* --- what stays in memory --- */
+
+void spill_charge(struct queue_machine *m, struct pending_message *d, size_t bytes)
+{
+    enum { COPIES = 3 }; /* The durable manifest and the next one are in memory too. */
+    d->charged_bytes += (uint32_t)(COPIES * bytes);
+    m->forwarding->spill.charged_bytes += (uint32_t)(COPIES * bytes);
+}
+
+uint64_t queue_machine_unspilled_bytes(const struct queue_machine *m)
+{
+    enum { MESSAGE_BYTES = 400, ITEM_BYTES = 64 };
+    const struct spill_state *s = &m->forwarding->spill;
+    const struct outbox *o = &m->forwarding->outbox;
+    uint64_t items = s->routed_floor ? o->item_count * s->routed_floor / o->routed_count : 0;
+    return ((s->routed_floor + s->retries_floor) * MESSAGE_BYTES) + (items * ITEM_BYTES) + s->charged_bytes;
+}
+
+uint32_t forwarding_source_limit(const struct queue_machine *m)
+{
+    return queue_machine_has_limit(m, LIMIT_PENDING) ? PENDING_ASSURED : UINT32_MAX;
+}
+
+bool forwarding_limits_halves(const struct queue_machine *m)
+{
+    return m->forwarding->outbox.half_count >= forwarding_source_limit(m);
+}
+
+/* --- the manifest --- */
+
 bool spill_floors_exist(const struct queue_machine *m)
 {
-    return m->forwarding->spill.routed_floor || m->forwarding->spill.retries_floor;
+    const struct spill_state *s = &m->forwarding->spill;
+    return s->routed_floor || s->retries_floor || s->targets.count || s->sources.count;
 }
 
 void spill_floors_digest(const struct queue_machine *m, struct buf *b, struct fiber *f)
@@ -245,6 +304,8 @@ void spill_floors_digest(const struct queue_machine *m, struct buf *b, struct fi
     (void)f;
     buf_put_varint(b, m->forwarding->spill.routed_floor);
     buf_put_varint(b, m->forwarding->spill.retries_floor);
+    progress_encode(&m->forwarding->spill.targets, b);
+    progress_encode(&m->forwarding->spill.sources, b);
 }
 
 void spill_floors_restore(struct queue_machine *m, struct reader *r)
@@ -252,6 +313,8 @@ void spill_floors_restore(struct queue_machine *m, struct reader *r)
     struct forwarding_state *state = m->forwarding;
     state->spill.routed_floor = reader_varint(r);
     state->spill.retries_floor = reader_varint(r);
+    progress_decode(&state->spill.targets, r);
+    progress_decode(&state->spill.sources, r);
     if (state->spill.routed_floor > state->outbox.routed_count || state->spill.retries_floor > state->scheduled_count)
         reader_fail(r);
 }

@@ -9,6 +9,7 @@
 #define WARREN_NODE_QUEUE_FORWARDING_SPILL_H
 
 #include "node/queue/machine/forwarding/delayed_run.h"
+#include "node/queue/machine/forwarding/progress.h"
 
 struct lane;
 
@@ -34,6 +35,8 @@ struct spill_state {
     uint64_t routed_floor, retries_floor; /* the fewest that were in memory since the last spill */
     struct delayed_run **retry_runs;      /* a heap */
     size_t retry_run_count, retry_run_capacity;
+    struct progress_table targets, sources; /* empty unless the group has a backlog */
+    uint64_t charged_bytes;                 /* of annotations and classes; local to the replica */
 };
 
 /* Returns one of the numbers above for this machine. It is never 0. */
@@ -83,6 +86,12 @@ bool spill_is_due(const struct queue_machine *m);
 void spill_if_due(struct queue_machine *m);
 /* Call it when routed messages or retries have left the memory. */
 void spill_lower_floors(struct queue_machine *m);
+/* Call it when the target has taken the message, and the message has left that lane. */
+void spill_note_taken(struct queue_machine *m, uint64_t target, const struct pending_message *d);
+/* Returns the lane's part of SPILL_HEADS if they are divided into `parts`. A lane that moves gets more. */
+uint64_t spill_share_of(const struct queue_machine *m, const struct lane *lane, uint64_t parts);
+/* Counts `bytes` of memory, and their copies in manifests, until the message is destroyed. */
+void spill_charge(struct queue_machine *m, struct pending_message *d, size_t bytes);
 /* These implement a block of core/part.h. */
 bool spill_floors_exist(const struct queue_machine *m);
 void spill_floors_digest(const struct queue_machine *m, struct buf *b, struct fiber *f);

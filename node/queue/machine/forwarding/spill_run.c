@@ -114,6 +114,7 @@ void spill_add_run(struct queue_machine *m, struct delayed_run *run)
 {
     struct spill_state *s = &m->forwarding->spill;
     CHECK(run->live);
+    spill_charge(m, run->spilled->sample, sizeof *run + sizeof *run->spilled + run->spilled->encoded.size);
     run->number = ++m->forwarding->delayed.last_run_number;
     list_append(&m->forwarding->delayed.runs, &run->link);
     if (!run_is_routed(run)) {
@@ -187,6 +188,8 @@ void spill_close(struct queue_machine *m)
         if (run->spilled) drop_run(m, run);
     }
     mem_free(m->forwarding->spill.retry_runs);
+    progress_close(&m->forwarding->spill.targets);
+    progress_close(&m->forwarding->spill.sources);
 }
 
 /* Removes the first message from a heap of runs. A run that becomes empty leaves the heap, but is not freed. */
@@ -246,7 +249,7 @@ void spill_load(struct queue_machine *m, struct lane *lane, struct effects *effe
 {
     struct map_u64 changed_lanes = {0};
     struct map_u64 changed_runs = {0};
-    uint64_t share = spill_scaled(m, SPILL_HEADS) / m->forwarding->outbox.lanes.count;
+    uint64_t share = spill_share_of(m, lane, m->forwarding->outbox.lanes.count);
     CHECK(lane->run_count);
     heap_build(&run_order, lane->runs, lane->run_count);
     for (uint64_t left = share + spill_scaled(m, SPILL_LOAD_MIN); left && lane->run_count; left--) {

@@ -85,7 +85,7 @@ void halves_init(struct halves *all)
 {
     *all = (struct halves){0};
     map_str_guard(&all->open);
-    recall_init(&all->settled);
+    recall_init(&all->settled.resident);
 }
 
 void halves_clear(struct queue_machine *m)
@@ -97,7 +97,7 @@ void halves_clear(struct queue_machine *m)
     }
     map_u64_close(&m->held->halves.by_check);
     map_str_close(&m->held->halves.open);
-    recall_close(&m->held->halves.settled);
+    outcomes_close(m);
     mem_free(m->held->halves.heap);
 }
 
@@ -121,12 +121,7 @@ struct half *half_make(const struct half_names *names)
 
 static void remember(struct queue_machine *m, const struct half *h, uint8_t outcome)
 {
-    CHECK(outcome > HALF_OPEN);
-    CHECK(outcome < HALF_UNKNOWN);
-    struct recall *settled = &m->held->halves.settled;
-    recall_add(settled, h->names.key, h->message->owner << 8 | outcome);
-    if (recall_count(settled) > bound_or(m->bounds.half_outcomes, HALF_SETTLED_MAX))
-        recall_remove(settled, recall_oldest(settled));
+    outcomes_add(m, h->names.key, (struct remembered_outcome){outcome, h->message->owner});
 }
 
 static void send_on(struct queue_machine *m, struct half *h, uint8_t reason, struct slice exchange,
@@ -202,19 +197,26 @@ void halves_forget(struct queue_machine *m, struct slice vhost, uint64_t below)
     CHECK(all->count == all->open.count);
 }
 
+/* Returns how the transaction stands, which may be HALF_OPEN or HALF_UNKNOWN. */
+static struct remembered_outcome state_of(const struct queue_machine *m, struct slice key)
+{
+    const struct half *h = map_str_get(&m->held->halves.open, key);
+    return h ? (struct remembered_outcome){HALF_OPEN, h->message->owner} : outcomes_find(m, key);
+}
+
 /* Drops what an earlier vhost of the same name has left under `key`. Returns false if the key belongs to a later one. */
 static bool claim_key(struct queue_machine *m, struct slice key, uint64_t vhost_id)
 {
     struct halves *all = &m->held->halves;
     struct half *h = map_str_get(&all->open, key);
-    struct recall_entry *settled = h ? NULL : recall_find(&all->settled, key);
-    uint64_t holder = h ? h->message->owner : settled ? settled->value >> 8 : vhost_id;
+    struct remembered_outcome known = state_of(m, key);
+    uint64_t holder = known.outcome == HALF_UNKNOWN ? vhost_id : known.vhost_id;
     if (holder >= vhost_id) return holder == vhost_id;
     if (h) {
         pending_remove(m, h->message, REMOVED_EXCHANGE_DELETED);
         take_out(all, h);
     } else {
-        recall_remove(&all->settled, settled);
+        outcomes_remove(m, key);
     }
     return true;
 }
@@ -239,7 +241,8 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     uint64_t likeness = likeness_of(parsed);
     const struct half *known = map_str_get(&all->open, key);
     if (known) return known->likeness == likeness;
-    if (recall_find(&all->settled, key) || all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
+    if (outcomes_find(m, key).outcome != HALF_UNKNOWN || forwarding_limits_halves(m)) return false;
+    if (all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
     if (all->count >= HALVES_ASSURED && queue_machine_limits_halves(m)) return false;
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
@@ -262,10 +265,7 @@ static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, s
 {
     CHECK(verb != HALF_KEEP);
     struct half *h = map_str_get(&m->held->halves.open, key);
-    if (!h) {
-        const struct recall_entry *settled = recall_find(&m->held->halves.settled, key);
-        return settled ? (uint8_t)settled->value : HALF_UNKNOWN;
-    }
+    if (!h) return outcomes_find(m, key).outcome;
     if (verb == HALF_WAIT) {
         /* The last check is answered, but not with an outcome, so another one has to follow. */
         disregard_last_check(&m->held->halves, h);
@@ -308,9 +308,8 @@ static bool try_realm(struct queue_machine *m, const struct enqueue_marks *marks
     buf_clear(key);
     half_key_put(key, buf_slice(&owner), marks->vhost, marks->half.id);
     buf_close(&owner);
-    const struct half *h = map_str_get(&m->held->halves.open, buf_slice(key));
-    const struct recall_entry *settled = h ? NULL : recall_find(&m->held->halves.settled, buf_slice(key));
-    return h ? h->message->owner == vhost_id : settled && settled->value >> 8 == vhost_id;
+    struct remembered_outcome known = state_of(m, buf_slice(key));
+    return known.outcome != HALF_UNKNOWN && known.vhost_id == vhost_id;
 }
 
 /* Transactions and commands from before feature level 14 have no realm, and match any. */

@@ -12,8 +12,8 @@
 
 #include "node/queue/machine/command.h"
 #include "node/queue/machine/discard.h"
+#include "node/queue/machine/held/outcomes.h"
 #include "node/queue/machine/queue_machine.h"
-#include "node/queue/machine/recall.h"
 
 enum {
     HALF_OPEN_MAX = 1 << 18,    /* of a group; one more is refused */
@@ -33,7 +33,7 @@ struct halves {
     size_t count, capacity;
     uint64_t serial;         /* of the newest */
     uint64_t checks_pending; /* status checks that their queues have not taken yet; derived after a restore */
-    struct recall settled;   /* enum half_outcome in the lowest byte, the ID of the vhost above it */
+    struct key_set settled;  /* See outcomes.h. */
 };
 
 void halves_init(struct halves *all);

@@ -9,7 +9,7 @@ enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2, HALF_HAS_UND
 
 bool halves_empty(const struct halves *all)
 {
-    return !all->serial && !all->count && !recall_count(&all->settled);
+    return !all->serial && !all->count && !recall_count(&all->settled.resident);
 }
 
 static void encode(const struct half *h, struct buf *b)
@@ -48,7 +48,7 @@ void halves_encode(struct queue_machine *m, struct checkpoint *c)
         if (machine_has(m, SINCE_ACCOUNTING)) buf_put_varint(b, all->heap[i]->message->owner);
         fiber_worked(f, COST_HALF);
     }
-    recall_encode(&all->settled, b, f);
+    recall_encode(&all->settled.resident, b, f);
 }
 
 /* A slice that is there has an address, also when it is empty. */
@@ -103,7 +103,7 @@ void halves_restore(struct queue_machine *m, struct reader *r)
     CHECK(r->at);
     m->held->halves.serial = reader_le64(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore(m, r);
-    if (!r->failed) recall_decode(&m->held->halves.settled, r);
+    if (!r->failed) outcomes_restore(m, r);
 }
 
 uint64_t halves_digest(const struct halves *all, struct fiber *f)
@@ -116,7 +116,7 @@ uint64_t halves_digest(const struct halves *all, struct fiber *f)
         sum += hash_u64((facts + h->undelivered_check) ^ hash_slice(h->names.key));
         fiber_worked(f, COST_HALF);
     }
-    recall_encode(&all->settled, &b, f);
+    recall_encode(&all->settled.resident, &b, f);
     sum ^= hash_slice(buf_slice(&b));
     buf_close(&b);
     return sum;
@@ -135,7 +135,7 @@ bool halves_check(const struct queue_machine *m, struct err *err)
         const struct half *h = all->heap[i], *above = all->heap[i ? (i - 1) / 2 : 0];
         if (h->place != i || h->due_ms < above->due_ms)
             return err_set(err, ERR_INVALID, "the timers of half messages are out of order"), false;
-        if (recall_find(&all->settled, h->names.key))
+        if (recall_find(&all->settled.resident, h->names.key))
             return err_set(err, ERR_INVALID, "a half message is open although its transaction has ended"), false;
         if (!h->message->kept.content.blob && !h->message->kept.content.where.segment)
             return err_set(err, ERR_INVALID, "a half message has no content in memory or on disk"), false;

@@ -12,6 +12,10 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
                const struct content *parsed, struct effects *effects);
 /* Counts a status check that becomes pending, or ceases to be. Ignores other kinds. */
 void held_count_pending(struct queue_machine *m, const struct pending_message *d, bool is_pending);
+/* Pages out up to `count_max` outcomes of half messages that should not be resident. */
+void outcomes_page_out(struct queue_machine *m, size_t count_max);
+/* Returns their set, whose paged keys the keys part writes and restores. */
+struct key_set *outcomes_key_set(const struct queue_machine *m);
 
 /* Appends a message to an exchange's history, and takes a reference to its content. */
 void history_keep(struct queue_machine *m, struct slice vhost, const struct enqueue_store *store,

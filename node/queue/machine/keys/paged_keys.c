@@ -4,6 +4,11 @@
 enum { UNSAVED_KEY_OVERHEAD = 32 /* bytes of memory for its number, its value and its slots */ };
 enum { RECORD_OVERHEAD = 176 /* bytes of disk for its headers, its first filter and its entry in the manifest */ };
 
+bool keys_can_be_paged(const struct keys_state *state)
+{
+    return machine_has(state->machine, SINCE_PAGED_KEYS);
+}
+
 void keys_note_resident(struct keys_state *state, size_t before, size_t after)
 {
     CHECK(state->shared_resident >= keys_shared_part(state->machine, before));

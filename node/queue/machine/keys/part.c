@@ -1,5 +1,6 @@
-/* The keys part, as the core sees it. The queues own the sets. */
+/* The keys part, as the core sees it. The queues and the half messages own the sets. */
 #include "node/queue/machine/dedup.h"
+#include "node/queue/machine/held/held.h"
 #include "node/queue/machine/keys/private.h"
 #include "node/queue/machine/queues/queues.h"
 #include "replication/store/table_records.h"
@@ -48,6 +49,7 @@ static void run_timers(struct queue_machine *m, struct effects *effects)
     size_t left = keys_shared_max(m) / 4 + 1;
     for (size_t i = 0; i < m->queue_count && left; i++)
         if (queue_dedup_of(m->order[i])) left -= dedup_page_out(queue_dedup_of(m->order[i]), left);
+    outcomes_page_out(m, left);
 }
 
 struct set_cursor {
@@ -55,11 +57,11 @@ struct set_cursor {
     struct key_set *sets[DEDUP_SETS_MAX];
 };
 
-/* Returns the key sets of all queues in the order of the manifest, and then NULL. The cursor starts zeroed. */
+/* Returns all key sets in the order of the manifest, and then NULL. The cursor starts zeroed. */
 static struct key_set *next_set(const struct queue_machine *m, struct set_cursor *c)
 {
     while (c->next == c->count) {
-        if (c->next_queue == m->queue_count) return NULL;
+        if (c->next_queue >= m->queue_count) return c->next_queue++ == m->queue_count ? outcomes_key_set(m) : NULL;
         c->count = dedup_list_sets(queue_dedup_of(m->order[c->next_queue++]), c->sets);
         c->next = 0;
     }

@@ -45,7 +45,7 @@ static void get(struct queue_machine *m, struct machine_port *port, const struct
     bool may_add_retry = !(flags & (GET_NO_ACK | GET_PAUSED));
     limited |= may_add_retry && unacked_limit_stops_get(port);
     if (paused || limited || !next_for_get(m, q, port, &next, effects) ||
-        (may_add_retry && pacing_waits_for_retries(m, q, &next))) {
+        (may_add_retry && (pacing_waits_for_retries(m, q, &next) || pacing_waits_for_targets(m, q, &next)))) {
         q->counts.get_empty++;
         reply(port, command, REPLY_EMPTY, NO_RESULT, effects);
         return;

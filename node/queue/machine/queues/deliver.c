@@ -170,6 +170,7 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
         dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
         return true;
     }
+    if (q->parts.pending && pacing_waits_for_targets(m, q, &next)) return false;
     if (q->delayed_count && pacing_waits_for_retries(m, q, &next)) return false;
     struct consumer *c = next.consumer;
     if (c->port->window.bytes && !window_admit(c, next.slot, effects)) {

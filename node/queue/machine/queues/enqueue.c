@@ -349,7 +349,7 @@ static void release_own_key(struct queue *q, struct machine_port *port, const st
 static bool would_drop_head(struct queue_machine *m, struct queue *q, const struct content *message)
 {
     if (q->settings.overflow != OVERFLOW_DROP_HEAD || !is_full(q, (uint32_t)message->body.size)) return false;
-    if (q->ready || unacked_limit_stops_new(m, q)) return true;
+    if (q->ready || unacked_limit_stops_new(m, q) || pacing_lacks_memory(m, q)) return true;
     queue_deliver(m, q, NULL); /* It delivers nothing, but completes a pending change of the single active consumer. */
     if (!next_consumer(q) || q->selections) return true; /* It may match no selector. */
     return q->groups && !groups_may_deliver(q, group_key_in(m, q, message));
@@ -433,11 +433,12 @@ static bool put_if_empty(struct queue_machine *m, struct queue *q, const struct 
 }
 
 /* Expired messages that wait for their own target must not keep others out, or two full queues that dead-letter to each
- * other would wait for ever. */
+ * other would wait for ever. The same holds while its consumers wait for that target. */
 static bool put_beside_expired(struct queue_machine *m, struct queue *q, const struct command_enqueue *c,
                                const struct stored *content, struct effects *effects)
 {
-    if (!(q->postponed & POSTPONED_EXPIRY) || q->settings.is_log || (c->flags & ENQUEUE_REPORT_DELIVERY)) return false;
+    bool is_paused = (q->postponed & POSTPONED_EXPIRY) || pacing_lacks_memory(m, q);
+    if (!is_paused || q->settings.is_log || (c->flags & ENQUEUE_REPORT_DELIVERY)) return false;
     if (would_take(m, q, c, content->body, is_windowed(c, 0)) || level_full(queue_level(q, level_of(q, c))))
         return false;
     put(m, q, c, content, is_windowed(c, 0), effects);

@@ -1,5 +1,6 @@
 #include "node/queue/machine/queues/pacing.h"
 
+#include "base/u64.h"
 #include "node/queue/machine/outage.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/selection.h"
@@ -29,12 +30,15 @@ static void postpone(struct queue_machine *m, struct queue *q, uint8_t what, uin
 
 /* --- removals --- */
 
-/* A queue without pending messages always has an allowance, so the stuck targets of other queues cannot stop it. */
-static uint32_t pending_bound(const struct queue_machine *m, uint32_t steps)
+/* A queue without pending messages always has an allowance, so the stuck targets of other queues cannot stop it. The
+ * allowance grows with its progress, so they do not slow it down either. */
+static uint32_t pending_bound(const struct queue_machine *m, uint64_t source, uint32_t steps)
 {
     uint32_t bound = steps * step_of(m);
     bool is_crowded = forwarding_from_queues(m) >= (uint64_t)CROWDED_STEPS * bound;
-    return is_crowded ? (bound + CROWDED_SHARE - 1) / CROWDED_SHARE : bound;
+    uint64_t share = (bound + CROWDED_SHARE - 1) / CROWDED_SHARE;
+    if (is_crowded) bound = (uint32_t)u64_min(bound, share + forwarding_progress_of(m, source));
+    return (uint32_t)u64_min(bound, forwarding_source_limit(m));
 }
 
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
@@ -44,14 +48,19 @@ uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q)
     const struct queue *oldest = remnant_oldest(m, source);
     if (oldest && oldest != q) return 0; /* Dead letters keep their order. */
     uint64_t pending = oldest ? former_route_pending(m, source) : q->parts.pending;
-    uint32_t bound = pending_bound(m, 1);
+    uint32_t bound = pending_bound(m, source, 1);
     return pending < bound ? bound - (uint32_t)pending : 0;
 }
 
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q)
 {
     return q->settings.has_dead_letter_exchange && machine_has(m, SINCE_PACED_REMOVALS) &&
-           q->parts.pending >= pending_bound(m, CLIENT_STEPS);
+           q->parts.pending >= pending_bound(m, q->id, CLIENT_STEPS);
+}
+
+bool pacing_lacks_memory(const struct queue_machine *m, const struct queue *q)
+{
+    return q->settings.has_dead_letter_exchange && q->parts.pending >= forwarding_source_limit(m);
 }
 
 void pacing_retry(struct queue_machine *m, struct queue *q)
@@ -138,7 +147,7 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
     if (is_expired) {
         bool is_paused = queue_dead_letters(q) && q->parts.pending >= DELIVERY_PENDING_MAX &&
                          forwarding_unrouted_count(m) >= DELIVERY_PENDING_MAX;
-        if (admit(m, q, POSTPONED_DELIVERY, is_paused)) return false;
+        if (admit(m, q, POSTPONED_DELIVERY, is_paused || pacing_lacks_memory(m, q))) return false;
     } else {
         if (!may_have_expired(m, q, next)) return false;
         postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
@@ -150,6 +159,14 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
 bool pacing_waits_for_retries(const struct queue_machine *m, struct queue *q, const struct group_choice *next)
 {
     if (next->slot->redelivered || !unacked_limit_stops_new(m, q)) return false;
+    pacing_undo_choice(q, next);
+    return true;
+}
+
+bool pacing_waits_for_targets(struct queue_machine *m, struct queue *q, const struct group_choice *next)
+{
+    if (!pacing_lacks_memory(m, q)) return false;
+    postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     pacing_undo_choice(q, next);
     return true;
 }

@@ -3,7 +3,7 @@
  * A pending dead letter costs more memory and work than a queued message. Length limits and expiry therefore
  * work in steps, and pause while many dead letters are pending. A delivery waits while the next message has expired but
  * cannot be removed yet, or would expire with downtime that is not confirmed (clock.h). Rejections are not paced,
- * because a stuck target must not stop the queue's consumers.
+ * because a stuck target must not stop the queue's consumers, unless a replica lacks the memory for them.
  *
  * A queue that has postponed something always has a timer, which clears `queue.postponed` and tries again.
  *
@@ -30,6 +30,10 @@ bool pacing_admit_trim(struct queue_machine *m, struct queue *q);
 bool pacing_admit_expiry(struct queue_machine *m, struct queue *q);
 /* Returns whether so many dead letters are pending that refused publishes must wait in a remnant. */
 bool pacing_is_backed_up(const struct queue_machine *m, const struct queue *q);
+/* Returns whether a replica has no memory for more dead letters of the queue (LIMIT_PENDING in strict_limit.h). */
+bool pacing_lacks_memory(const struct queue_machine *m, const struct queue *q);
+/* If so, this undoes the choice, postpones the delivery and returns true, because the consumer might reject the message. */
+bool pacing_waits_for_targets(struct queue_machine *m, struct queue *q, const struct group_choice *next);
 /* Call it when the queue's timer is due. Clears `queue.postponed`. */
 void pacing_retry(struct queue_machine *m, struct queue *q);
 /* Lets the chosen message, which stays ready, be found again. */

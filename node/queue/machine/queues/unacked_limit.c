@@ -35,6 +35,11 @@ bool unacked_limit_stops_get(const struct machine_port *p)
     return (p->queueing->limit_flags & LIMIT_ALL_CLIENTS) && p->unacked - p->held >= p->queueing->unacked_limit;
 }
 
+bool queue_machine_has_limit(const struct queue_machine *m, uint32_t bit)
+{
+    return m->queueing->limit_flags & bit;
+}
+
 bool queue_machine_limits_halves(const struct queue_machine *m)
 {
     return m->queueing->limit_flags & LIMIT_HALVES;

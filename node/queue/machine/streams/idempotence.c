@@ -1,6 +1,7 @@
 /* Kafka's idempotent producers: the epoch and the last batches of each producer in each stream (decision 0044). */
 #include "base/hash.h"
 #include "node/queue/machine/streams/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100, COUNT_HAS_TENANT = 0x80 };
 
@@ -93,6 +94,24 @@ static bool make_space(struct queue_machine *m, const struct queue *q)
     return true;
 }
 
+/* Applies the limits of a replica whose producers exceed their share of its memory. */
+static bool has_memory(struct queue_machine *m, const struct queue *q, uint64_t tenant)
+{
+    unsigned forgotten = 0;
+    if (!queue_machine_has_limit(m, LIMIT_IDLE_PRODUCERS)) return true;
+    while (forgotten < EXPIRED_PER_BATCH && forget_oldest(m, PARTITION_PRODUCER_PROTECTED_MS)) forgotten++;
+    if (forgotten || !queue_machine_has_limit(m, LIMIT_NEW_PRODUCERS)) return true;
+    if (stream_of(q)->producers.count < STREAM_PRODUCERS_ASSURED) return true;
+    if (!tenant) return false;
+    const size_t *count = map_u64_get(&m->streams->tenants, tenant);
+    return !count || *count < VHOST_PRODUCERS_ASSURED;
+}
+
+uint64_t queue_machine_producer_bytes(const struct queue_machine *m)
+{
+    return m->streams->producer_count * 2 * sizeof(struct producer);
+}
+
 static uint32_t sequence_after(const struct recent_batch *batch)
 {
     return (batch->sequence + batch->records) & INT32_MAX;
@@ -130,6 +149,7 @@ enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *
     struct producer *p = find(q, (uint64_t)h->producer);
     if (!p) {
         if (is_paused) return PARTITION_PAUSED;
+        if (!has_memory(m, q, tenant)) return PARTITION_TOO_MANY_PRODUCERS;
         if (!make_space(m, q) && !is_within_share(m, tenant)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
         if (h->sequence && !resumes) return PARTITION_UNKNOWN_PRODUCER;

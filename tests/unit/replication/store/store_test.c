@@ -453,6 +453,37 @@ static void reading_on_is_two_blocks_ahead(void **state)
 
 #define STORE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static struct location store_large(struct store_bench *b, struct store_disk *shard)
+{
+    struct blob *content = blob_create(STORE_READ_SIZE);
+    memset(content->data, 'x', content->size);
+    b->store->params.disk = shard;
+    begin(b, 10);
+    struct location where = checkpoint_add(b->checkpoint, (struct part){content, 0, content->size});
+    finish_well(b, "machine");
+    blob_unref(content);
+    return where;
+}
+
+static void the_stores_of_a_shard_share_a_budget_for_blocks(void **state)
+{
+    static struct store_disk shard = {.read_cache.bytes_max = 2ULL * STORE_READ_SIZE};
+    struct store_bench *a = *state, *b = bench_create();
+    struct location in_a = store_large(a, &shard), in_b = store_large(b, &shard);
+    fetch(a, in_a);
+    fetch(b, in_b);
+    assert_null(store_cached(a->store, in_a).blob);
+    assert_non_null(store_cached(b->store, in_b).blob);
+    shard.read_cache.bytes_max = 1;
+    store_prefetch(a->store, in_a);
+    run_reads(a);
+    fetch(b, in_b);
+    assert_non_null(store_cached(a->store, in_a).blob);
+    fetch(b, in_b);
+    assert_int_equal(shard.read_cache.block_bytes, 0);
+    bench_destroy(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -480,6 +511,7 @@ int main(void)
         STORE_TEST(a_store_without_a_segment_that_its_manifest_names_does_not_open),
         STORE_TEST(a_callback_may_fetch_more_however_full_the_cache_is),
         STORE_TEST(reading_on_is_two_blocks_ahead),
+        STORE_TEST(the_stores_of_a_shard_share_a_budget_for_blocks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

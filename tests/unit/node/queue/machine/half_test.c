@@ -1,5 +1,6 @@
 /* Half messages: kept until their transaction is over, which it is once. */
 #include "node/queue/machine/held/half.h"
+#include "node/queue/machine/held/held.h"
 #include "node/queue/machine/pending_kind.h"
 #include "node/queue/machine/topology_sync.h"
 #include "tests/unit/node/queue/machine/accounting.h"
@@ -344,6 +345,34 @@ static void a_namesake_ends_only_transactions_without_a_realm(void **state)
     assert_int_equal(queue_machine_halves(b->queues), 0);
 }
 
+static uint64_t outcome_of(struct bench *b, const char *id)
+{
+    say(b, (struct wish){.verb = HALF_WAIT, .id = id, .tell = true});
+    return b->effects.items[0].pending.details;
+}
+
+static void older_outcomes_move_to_disk_and_keep_their_bound(void **state)
+{
+    enum { KEPT = 100, RESIDENT = 8 };
+    struct bench *b = *state;
+    char id[16];
+    reach_version_1(b);
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.half_outcomes = KEPT, .resident_keys = RESIDENT});
+    for (unsigned i = 0; i <= KEPT; i++) {
+        if (i == KEPT / 2) machine_upgrade(b->queues, MACHINE_VERSION_1_1);
+        snprintf(id, sizeof id, "%u", i);
+        keep(b, id, "m");
+        finish(b, i == 2 ? HALF_COMMIT : HALF_ROLLBACK, id);
+    }
+    restart(b);
+    assert_in_range(recall_count(&outcomes_key_set(b->queues)->resident), 1, RESIDENT);
+    assert_int_equal(outcome_of(b, "0"), HALF_UNKNOWN);
+    assert_int_equal(outcome_of(b, "1"), HALF_ROLLED_BACK);
+    assert_int_equal(outcome_of(b, "2"), HALF_COMMITTED);
+    keep(b, "2", "m");
+    assert_int_equal(queue_machine_halves(b->queues), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -362,6 +391,7 @@ int main(void)
         BENCH_TEST(a_committed_one_that_was_refused_is_tried_again),
         BENCH_TEST(it_may_end_while_a_checkpoint_is_written),
         BENCH_TEST(outcomes_are_remembered_up_to_a_bound),
+        BENCH_TEST(older_outcomes_move_to_disk_and_keep_their_bound),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

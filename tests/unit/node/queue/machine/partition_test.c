@@ -4,6 +4,8 @@
 #include "node/queue/machine/partition_command.h"
 #include "node/queue/machine/promotion.h"
 #include "node/queue/machine/replay.h"
+#include "node/queue/machine/strict_limit.h"
+#include "node/queue/machine/window.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
@@ -388,6 +390,25 @@ static void only_streams_that_may_have_existed_jump(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, bench_tear_down)
 
+static void a_replica_without_memory_limits_new_producers(void **state)
+{
+    enum { ASSURED = VHOST_PRODUCERS_ASSURED };
+    struct bench *b = *state;
+    const struct batch next = {ASSURED, .records = 1, .tenant = 1};
+    command_unacked_limit_encode(begin(b, 3), LIMIT_IDLE_PRODUCERS | LIMIT_NEW_PRODUCERS);
+    end(b, 3);
+    for (int i = 0; i < ASSURED; i++) assert_int_equal(produce(b, (struct batch){i, .records = 1, .tenant = 1}), i);
+    restart(b);
+    uint64_t bytes = queue_machine_producer_bytes(b->queues);
+    assert_int_equal(produce(b, next), REFUSED(PARTITION_TOO_MANY_PRODUCERS));
+    assert_int_equal(send_as(b, 0, 0, 1, 1), ASSURED);
+    assert_int_equal(produce(b, (struct batch){ASSURED + 1, .records = 1, .tenant = 2}), ASSURED + 1);
+    pass(b, PARTITION_PRODUCER_PROTECTED_MS);
+    assert_int_equal(produce(b, next), ASSURED + 2);
+    assert_true(queue_machine_producer_bytes(b->queues) < bytes);
+    flush(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -405,6 +426,7 @@ int main(void)
         TEST(deletions_do_not_count_gaps),
         TEST(a_fork_before_the_upgrade_counts_until_the_next_message),
         TEST(only_streams_that_may_have_existed_jump),
+        TEST(a_replica_without_memory_limits_new_producers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

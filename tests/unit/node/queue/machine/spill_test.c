@@ -1,6 +1,9 @@
 /* Pending messages whose targets are stuck, with the test in the place of the leader. */
 #include "base/random.h"
+#include "node/queue/machine/annotations.h"
+#include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/walk.h"
+#include "node/queue/machine/window.h"
 #include "replication/store/damage.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 #include "tests/unit/node/queue/machine/delays.h"
@@ -317,6 +320,112 @@ static void the_only_replica_forwards_the_intact_entries_of_a_damaged_index(void
     reopen(b);
 }
 
+/* --- beside many stuck targets --- */
+
+static void route_to(struct bench *b, unsigned target)
+{
+    struct buf to = {0};
+    forward_destination_put(&to, &(struct forward_destination){FIRST_TARGET + target, 1});
+    for (uint64_t number; (number = queue_machine_first_unrouted(b->queues)) != UINT64_MAX; end_system(b))
+        command_route_encode(begin_system(b), &(struct command_route){1, number, VERDICT_SEND, 0, buf_slice(&to)});
+    buf_close(&to);
+}
+
+/* The first target takes all that the leader can see. Returns their number. */
+static unsigned take_visible(struct bench *b)
+{
+    uint64_t last = 0;
+    unsigned count = 0;
+    for (uint64_t next; (next = queue_machine_lane_after(b->queues, FIRST_TARGET, last)); count++) last = next;
+    forwarded(b, 0, last, false);
+    return count;
+}
+
+static void a_lane_that_moves_gets_whole_batches(void **state)
+{
+    enum { STUCK = 200, MESSAGES = 400 };
+    struct bench *b = start(*state);
+    for (unsigned id = 1; id <= STUCK + MESSAGES; id++) {
+        add_delayed(b, id);
+        route_to(b, id <= STUCK ? id : 0);
+    }
+    for (unsigned round = 0; round < 5; round++) take_visible(b);
+    reopen(b);
+    for (unsigned round = 0; round < 5; round++) assert_true(take_visible(b) >= STEP / 2);
+}
+
+static void a_queue_whose_dead_letters_move_keeps_its_pace(void **state)
+{
+    enum { STUCK = 40 };
+    struct bench *b = start(*state);
+    struct queue_settings s = with_dead_letter_exchange();
+    s.max_length = 0;
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.due_per_entry = STEP, .removal_step = STEP});
+    for (unsigned i = 0; i <= STUCK; i++) configure_at(b, 2, SOURCE + i, s);
+    for (unsigned i = 1; i <= STUCK; i++) {
+        publish(b, SOURCE + i, "m");
+        route_to(b, i);
+    }
+    for (unsigned i = 0; i < 20 * STEP; i++) publish(b, SOURCE, "m");
+    assert_int_equal(stat_of(b, SOURCE).dead_letters_pending, 1);
+    for (unsigned round = 0; round < 8; round++) {
+        route_to(b, 0);
+        take_visible(b);
+        pass(b, 1);
+    }
+    assert_true(stat_of(b, SOURCE).dead_letters_pending >= STEP / 2);
+}
+
+/* --- messages that stay in memory --- */
+
+enum { CONSUMER_PORT = 1, GET_PORT = 2, LIMITING_PORT = 3 };
+
+static struct bench *start_limited(struct bench *b)
+{
+    queue_machine_set_bounds(start(b)->queues, &(struct queue_bounds){0});
+    command_unacked_limit_encode(begin(b, LIMITING_PORT), LIMIT_PENDING);
+    end(b, LIMITING_PORT);
+    return b;
+}
+
+static void consumers_wait_while_a_replica_lacks_memory_for_their_rejections(void **state)
+{
+    struct bench *b = start_limited(*state);
+    attach(b, CONSUMER_PORT, SOURCE, 1, 1);
+    for (unsigned i = 0; i < PENDING_ASSURED + 2; i++) publish(b, SOURCE, "m");
+    for (uint8_t i = 1; i <= PENDING_ASSURED; i++) {
+        const uint8_t annotations[] = {1, 'k', 1, i};
+        struct command_modify c = {SETTLE_REJECT, i, i, 0, slice_of(annotations, sizeof annotations)};
+        command_modify_encode(begin(b, CONSUMER_PORT), &c);
+        end(b, CONSUMER_PORT);
+        route_to(b, 0);
+    }
+    uint64_t bytes = queue_machine_unspilled_bytes(b->queues);
+    assert_true(bytes > PENDING_ASSURED);
+    restart(b);
+    assert_int_equal(queue_machine_unspilled_bytes(b->queues), bytes);
+    get(b, GET_PORT, SOURCE);
+    counts(b, SOURCE, 2, 0);
+    take_visible(b);
+    pass(b, 1);
+    counts(b, SOURCE, 1, 1);
+    assert_int_equal(queue_machine_unspilled_bytes(b->queues), 0);
+}
+
+static void only_the_delayed_exchange_with_a_backlog_waits_for_memory(void **state)
+{
+    struct bench *b = start_limited(*state);
+    fill_lane(&(struct replica){b}, PENDING_ASSURED + 5);
+    restart(b);
+    put_delayed(begin(b, 0), 1, 1, 1);
+    end(b, 0);
+    pass(b, 2);
+    assert_int_equal(queue_machine_postponed(b->queues), 5);
+    close_port(b, LIMITING_PORT);
+    pass(b, 1);
+    assert_int_equal(queue_machine_postponed(b->queues), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +433,10 @@ int main(void)
         cmocka_unit_test(due_messages_for_a_full_queue_outlive_their_exchange),
         BENCH_TEST(lanes_that_drain_together_keep_what_they_have_loaded),
         BENCH_TEST(the_only_replica_forwards_the_intact_entries_of_a_damaged_index),
+        BENCH_TEST(a_lane_that_moves_gets_whole_batches),
+        BENCH_TEST(a_queue_whose_dead_letters_move_keeps_its_pace),
+        BENCH_TEST(consumers_wait_while_a_replica_lacks_memory_for_their_rejections),
+        BENCH_TEST(only_the_delayed_exchange_with_a_backlog_waits_for_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
