@@ -302,8 +302,8 @@ def test_slow_devices(seconds):
             assert len(connection.poll(kit.PATIENCE).body) == len(payload)
             assert "other clients need the memory" not in kit.read_log(node)
             last.subscribe("firmware")
+            assert len(last.receive().payload) == len(payload)
             for _ in range(seconds):
                 assert all(device.socket.recv(20 << 10) for device in devices)
                 assert last.poll(1) is None
-        assert len(last.receive().payload) == len(payload)
         assert not seconds or "other clients need the memory" not in kit.read_log(node)
