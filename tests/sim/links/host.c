@@ -217,6 +217,18 @@ const struct node_settings *node_settings(const struct node *n)
     return &n->settings;
 }
 
+uint64_t node_uptime_ms(const struct node *n)
+{
+    return n->thread.loop.now_ms;
+}
+
+/* The links' temporary file would be on the real disk, so a simulated node reports that it has no space for one. */
+uint64_t node_limit_any(const struct node *n, enum node_limit which)
+{
+    (void)n;
+    return which == NODE_LIMIT_DISK_NEAR;
+}
+
 static void on_changed(void *arg, const struct broker_changed *changed)
 {
     const struct sim_node *sim = arg;
