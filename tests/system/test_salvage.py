@@ -285,7 +285,8 @@ def test_interrupted_before_the_export():
 
 @pytest.mark.long
 @pytest.mark.limit(240)
-def test_only_replica_in_a_cluster():
+@pytest.mark.parametrize("way", ["delete", "recover"])
+def test_only_replica_in_a_cluster(way):
     """The intact messages of a queue with one replica return from the data that its node has moved aside"""
     with kit.cluster(settings={"shards": 1, "cluster.groups": 1}) as cluster:
         fill(cluster.nodes[0], "single", arguments={"x-quorum-initial-group-size": 1})
@@ -297,7 +298,12 @@ def test_only_replica_in_a_cluster():
         warrend = [kit.binary(), "--config", node.dir / "warren.conf"]
         assert subprocess.run([*warrend, "--salvage", "apply"]).returncode == 70, "a member's own data"
         node.start()
-        other.change("DELETE", "/api/queues/%2F/single", timeout=kit.PATIENCE)
+        if way == "delete":
+            other.change("DELETE", "/api/queues/%2F/single", timeout=kit.PATIENCE)
+        else:
+            kit.wait_for("the advice to salvage", lambda: "--salvage" in str(findings(other).get("lost_group")))
+            on(other, "recover", "continue-without", node.name, "--force")
+            on(other, "recover", "recreate", group, "--force")
         kit.wait_for("the data has moved", lambda: "node data_moved_aside" in kit.read_log(node), 90)
         cluster.wait_ready(90)
         fill(other, "single", [])

@@ -192,8 +192,13 @@ def lost_groups(plan: Json) -> list[Finding]:
                       f"all messages of these queues, and the {GROUP_CONTENTS} that were stored with them",
                       recover_command("recreate", *(group["group"] for group in groups)))
     removal = [continue_option(plan)] if absent_members(plan) and not groups_in(plan, "no_majority") else []
+    options = [*start_option(plan), *removal, recreate]
+    if names := names_found(plan, "unusable"):
+        options.append(Option(f"After recreate, get the intact messages back from the old files of {names} with `warrend --salvage "
+                              "damaged-N`; see docs/reference/damage.md#a-queue-with-one-replica-in-a-cluster.",
+                              "the messages in the damaged parts"))
     return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.{describe_waiting(plan)}",
-                    [*start_option(plan), *removal, recreate], queues_of(groups))]
+                    options, queues_of(groups))]
 
 
 def undecided_groups(plan: Json) -> list[Finding]:
