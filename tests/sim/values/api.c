@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "node/formats/json/json_amqp.h"
+#include "node/http/request/budget.h"
 #include "node/queue/port/events.h"
 #include "node/queue/port/port.h"
 #include "node/runtime/link_runner/runner.h"
@@ -56,6 +57,7 @@ bool api_call(struct fuzzer *f, request_handler *handler, json_t *parts, const c
     current_node = (uint8_t)(1 + random_below(&f->run.random, site->cluster.w->node_count));
     deadline_ms = f->run.now_ms + REPLY_MAX_MS;
     struct http http = {.params = {.node = site->nodes[current_node], .cluster_name = site->name}, .links = &links};
+    http.budget = http_budget_create(node_settings(http.params.node)->memory_limit);
     struct request *request = create_request(&http, parts);
     struct answer answer = {0};
     trace(f, parts);
@@ -72,6 +74,7 @@ bool api_call(struct fuzzer *f, request_handler *handler, json_t *parts, const c
     buf_close(&answer.body);
     mem_free(answer.location);
     request_free(request);
+    http_budget_destroy(http.budget);
     json_decref(parts);
     return has_succeeded;
 }
