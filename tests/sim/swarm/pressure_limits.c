@@ -18,7 +18,6 @@ enum {
     QUEUE_PROTOCOLS = 4,
     HELD_MESSAGES = 4, /* of each consumer */
     WATCH_MS = 300,
-    SAMPLE_MS = 10,
 };
 
 static const uint8_t body[BODY_BYTES];
@@ -43,26 +42,29 @@ static void continue_transaction(struct greedy_client *c)
     }
 }
 
-/* Each transaction alone would exceed the share. */
+/* Each transaction alone would exceed the share. The heap is measured around the sessions' turns, because a periodic
+ * comparison of replicas allocates megabytes of stacks in the same process. */
 static void run_transactions(struct pressure *p)
 {
     struct object_totals *totals = shard_object_budget(p->host)->totals;
     uint64_t watermark = (uint64_t)DRAW(&p->random, 1 << 20, 2 << 20, 4 << 20);
     uint64_t allowed = CAPACITY_FACTOR * (memory_budget_bytes(watermark, MEMORY_TRANSACTIONS, 1) +
                                           (uint64_t)PRESSURE_CLIENTS * CONNECTION_BYTES);
-    size_t before = overload_heap_bytes();
+    int64_t growth = 0;
     atomic_store(&totals->watermark, watermark);
     for (unsigned i = 0; i < PRESSURE_CLIENTS; i++)
         p->clients[i] = (struct greedy_client){&greedy_protocols[i % TRANSACTION_PROTOCOLS], .only_connects = true,
                                                .host = p->host, .awaited = slice_str(TRANSACTION_NO_MEMORY)};
     while (pressure_waits(p, p->counts->transactions == PRESSURE_CLIENTS, "a large transaction is not refused")) {
+        growth -= (int64_t)overload_heap_bytes();
         for (struct greedy_client *c = p->clients; c < p->clients + PRESSURE_CLIENTS; c++) {
             if (c->has_seen) continue;
             continue_transaction(c);
             pressure_tick(p, c);
             p->counts->transactions += c->has_seen;
         }
-        if (p->step_ms % SAMPLE_MS == 0 && overload_heap_bytes() > before + allowed)
+        growth += (int64_t)overload_heap_bytes();
+        if (growth > (int64_t)allowed)
             world_fail(p->s->w, "open transactions take more than the %" PRIu64 " bytes that their budget allows",
                        allowed);
     }
