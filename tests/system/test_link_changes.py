@@ -191,6 +191,27 @@ def test_static_shovel_before_a_restore():
 
 
 @pytest.mark.extended
+def test_restored_static_shovel_from_an_exchange():
+    """A restored cluster takes over the original's queue at the source, and declares no other"""
+    with prepared_site(1) as source, prepared_site(1) as original, prepared_site(1, **{"links.remote": "after_restore"}) as copy:
+        for site in original, copy:
+            configure_shovel(site.first, src_uri=uri_of(source.first), src_exchange="amq.direct", src_exchange_key="a")
+        for site in source, original, copy:
+            site.start()
+            site.wait_healthy()
+        queue = kit.wait_for("the queue", lambda: keys_bound(source.first) and shovel_queues(source.first))
+        wait_state(original.api, "s", "running")
+        wait_state(copy.api, "s", "terminated")
+        original.ctl("backup", original.made.dir / "backup")
+        kit.terminate(original.first)
+        publish(source.first, "a", b"meanwhile")
+        copy.ctl("restore", original.made.dir / "backup")
+        copy.ctl("restore", "resume", "--links")
+        wait_for_bodies(copy.first, "out", [b"meanwhile"])
+        assert shovel_queues(source.first) == queue
+
+
+@pytest.mark.extended
 def test_backlog_after_several_recoveries():
     """The backlog of a stream leaves out all gaps in its offsets, over both protocols"""
     with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as made:

@@ -94,10 +94,11 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
 {
     for (size_t i = 0; i < p->count && *cluster_id; i++) {
         struct plan_item *item = &p->items[i];
-        if (!plan_is_shovel(item) || item->queue || !needs_queue(item)) continue;
+        if (!plan_is_shovel(item) || (!item->queue && !needs_queue(item))) continue;
         struct buf name = {0};
         buf_printf(&name, "shovel: %s -> %s-%016llx", strlen(item->name) <= NAME_IN_QUEUE_MAX ? item->name : "",
                    cluster_id, (unsigned long long)plan_item_hash(item));
+        mem_free(item->queue); /* A static shovel outlives a restore or a promotion, which changes the ID. */
         item->queue = mem_strndup((const char *)name.data, name.size);
         buf_close(&name);
     }

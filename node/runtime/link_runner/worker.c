@@ -298,8 +298,9 @@ struct queue_link *worker_queue_link(const struct worker *w)
 
 bool worker_is_unchanged(const struct worker *w, const struct plan_item *item)
 {
-    return worker_is(w, item) && !strcmp(worker_item(w)->text, item->text) && !worker_item(w)->queue == !item->queue &&
-           worker_item(w)->hold == item->hold;
+    const struct plan_item *own = worker_item(w);
+    return worker_is(w, item) && !strcmp(own->text, item->text) && own->hold == item->hold &&
+           !strcmp(own->queue ? own->queue : "", item->queue ? item->queue : "");
 }
 
 bool worker_is_done(const struct worker *w)

@@ -155,8 +155,9 @@ uint64_t stream_source_start(const struct stream_source *s)
 enum stream_delivery stream_source_check(struct stream_source *s, struct stream_fingerprint delivered)
 {
     bool is_first = !s->has_delivered, is_early = delivered.next_offset <= stream_source_start(s);
-    bool expects_newest = stream_source_start(s) < s->newest.next_offset;
+    bool expects_newest = (is_first ? stream_source_start(s) : s->delivered_end) < s->newest.next_offset;
     s->has_delivered = true;
+    s->delivered_end = delivered.next_offset ? delivered.next_offset : s->next;
     if (!can_compare(s) || !delivered.next_offset) return STREAM_DELIVERY_NEW;
     if (is_first && is_early) return STREAM_DELIVERY_DIVERGED;
     /* The message in its place fails the filter. If retention has deleted it instead, starting again repeats nothing. */

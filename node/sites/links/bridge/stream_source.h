@@ -52,6 +52,7 @@ struct stream_source {
     uint64_t restart_id; /* likewise, of the restart point; 0: unknown */
     struct stream_fingerprint newest; /* of the message with the highest offset that the link has taken */
     bool has_delivered;               /* on the present connection */
+    uint64_t delivered_end;           /* If so: the offset after the last delivery, even if the link did not take it. */
 };
 
 /* Starts with what the shovel's consumer arguments say. */

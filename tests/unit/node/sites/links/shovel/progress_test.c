@@ -285,6 +285,19 @@ static void the_newest_message_is_compared_after_a_reconnect(void **state)
     assert_int_equal(first_delivery(41, 39, 7), STREAM_DELIVERY_DIVERGED);
 }
 
+/* A shovel that has reached src-delete-after takes no more deliveries, so `next` stays behind them. */
+static void a_filtered_stream_diverges_only_if_it_skips_the_newest_message(void **state)
+{
+    (void)state;
+    struct stream_source s = {
+        .kind = STREAM_CERTAIN, .filtered = true, .has_next = true, .next = 39, .newest = {41, 7}};
+    assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){40, 6}), STREAM_DELIVERY_NEW);
+    struct stream_source skipping = s;
+    assert_int_equal(stream_source_check(&skipping, (struct stream_fingerprint){42, 8}), STREAM_DELIVERY_DIVERGED);
+    assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){41, 7}), STREAM_DELIVERY_NEW);
+    assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){42, 8}), STREAM_DELIVERY_NEW);
+}
+
 /* The shovel knows the restart 1, and the stream has continued at offset 16 after the restart `id`. */
 static uint64_t offset_after_restart(uint64_t id, uint64_t next)
 {
@@ -412,6 +425,7 @@ int main(void)
         cmocka_unit_test(a_changed_definition_skips_no_message_of_a_stream),
         cmocka_unit_test(the_offsets_of_former_sources_are_kept),
         cmocka_unit_test(the_newest_message_is_compared_after_a_reconnect),
+        cmocka_unit_test(a_filtered_stream_diverges_only_if_it_skips_the_newest_message),
         cmocka_unit_test(a_rollback_behind_a_missed_restart_rewinds_to_the_start),
         cmocka_unit_test(a_fork_of_the_source_rewinds_to_the_shared_history),
         cmocka_unit_test(the_start_is_fixed_before_the_first_delivery),
