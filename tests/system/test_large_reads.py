@@ -15,6 +15,7 @@ import stream_client
 from http_api import Api
 from test_amqp10_shovels import set_shovel
 from test_ctl import Tools
+from test_large_messages import peak_memory
 from test_read_budget import ask_without_reading
 from test_shared_bodies import MIB, next_body, ready, small_node, stuck_amqp
 
@@ -140,3 +141,21 @@ def test_message_beyond_the_memory_of_links(has_file):
             assert kit.bodies_of(kit.consume(client, "third", len(bodies), timeout=120)) == bodies
         if not has_file:
             kit.wait_for("the warning", lambda: "node spill_failed" in kit.read_log(node))
+
+
+@pytest.mark.parametrize("mib", [1, pytest.param(127, marks=pytest.mark.long)])
+def test_converted_message(mib):
+    """A shovel converts a large message to AMQP 1.0 and edits it within the memory of a small node"""
+    with kit.cluster(nodes=1, settings={} if kit.is_sanitized() else {"total_memory_available_override_value": 512 * MIB}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as client:
+            for queue in "in", "out":
+                kit.declare(client, queue)
+            kit.publish(client, "in", [NOISE * mib], headers={"own": "kept"})
+            uri = f"amqp://guest:guest@{node.host}:{node.amqp_port}"
+            set_shovel(Api(node), "s", ("amqp://", "in"), (uri, "/queues/out"), src_delete_after=1,
+                       dest_application_properties={"added": "new"})
+            message = kit.consume(client, "out", 1, timeout=120)[0]
+        assert message.body == NOISE * mib
+        assert message.properties["headers"].items() >= {"own": "kept", "added": "new"}.items()
+        assert kit.is_sanitized() or peak_memory(node) < 512

@@ -223,8 +223,10 @@ void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_m
     struct held_message *m = held_message_create_in(bridge_store(l), &publish->basic_publish, properties, body);
     buf_close(&renewed);
     relay_hold(&l->relay, take_delivery(l, delivery_tag), m);
-    /* A message that needs no ack cannot return to the source, so it is sent while the link drains, too. */
-    if (bridge_is_running(l) && (!l->draining || l->ack_mode == RELAY_NO_ACK))
+    /* Sending copies a very large body once more, so it waits for the link's turn, when the caller's copies are freed. */
+    bool should_wait = l->draining || body.size >= RELAY_BYTES_MAX;
+    /* A message that needs no ack cannot return to the source, so it is always sent at once. */
+    if (bridge_is_running(l) && (!should_wait || l->ack_mode == RELAY_NO_ACK))
         relay_send(&l->relay, dest_of(l), BRIDGE_CHANNEL, l->now_ms);
     if (l->rate_left) l->rate_left--;
     if (source_must_wait(l)) client_pause(source_of(l), true);

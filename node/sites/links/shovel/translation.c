@@ -1,6 +1,7 @@
 #include "node/sites/links/shovel/translation.h"
 
 #include "node/formats/amqp10/operand.h"
+#include "node/sites/links/client/block_queue.h"
 #include "node/sites/links/shovel/properties.h"
 
 static const char not_amqp10[] = "it is not a valid AMQP 1.0 message";
@@ -13,6 +14,15 @@ static int64_t count_transfer(struct slice annotations)
     operand_find(annotations, slice_str(CC_TRANSFERS), &value);
     if (value.kind != OPERAND_INTEGER || value.integer < 0) return 1;
     return (value.integer < CC_TRANSFERS_MAX ? (int64_t)value.integer : CC_TRANSFERS_MAX) + 1;
+}
+
+static void replace_start(struct buf *b, size_t size, struct slice start)
+{
+    size_t rest = b->size - size;
+    if (start.size > size) buf_reserve(b, start.size - size);
+    memmove(b->data + start.size, b->data + size, rest);
+    if (start.size) memcpy(b->data, start.data, start.size);
+    b->size = start.size + rest;
 }
 
 static const char *edit(struct shovel_translation *t, const struct shovel_definition *d, uint64_t wall_ms,
@@ -28,6 +38,13 @@ static const char *edit(struct shovel_translation *t, const struct shovel_defini
     if (stamps.transfers > CC_TRANSFERS_MAX)
         return "its x-cc annotation keeps leading it back to a shovel; consume the message at the source";
     buf_clear(&t->edited);
+    if (!d->src_address && sections.body.size > LINK_BLOCK_BYTES) { /* It is in `converted`, and is not copied again. */
+        struct slice head = slice_of(bytes.data, (size_t)(sections.body.data - bytes.data));
+        shovel_edits_apply(&t->edited, head, &sections, &d->edits, stamps);
+        replace_start(&t->converted, head.size, buf_slice(&t->edited));
+        *message = (struct amqp10_content){.body = buf_slice(&t->converted)};
+        return NULL;
+    }
     shovel_edits_apply(&t->edited, bytes, &sections, &d->edits, stamps);
     *message = (struct amqp10_content){.body = buf_slice(&t->edited)};
     return t->edited.size ? NULL : not_amqp10;
