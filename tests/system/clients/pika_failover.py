@@ -45,6 +45,7 @@ def consume(connect, queue, count):
                         flagged += number in seen and method.redelivered
                         unflagged += number in seen and not method.redelivered
                         seen.add(number)
+                        end = time.monotonic() + PATIENCE
                         channel.basic_ack(method.delivery_tag)
                     if len(seen) == count or time.monotonic() > end:
                         channel.cancel()
