@@ -51,7 +51,7 @@ async function consume() {
   const seen = new Set();
   let flagged = 0;
   let unflagged = 0;
-  const end = Date.now() + PATIENCE_MS;
+  let end = Date.now() + PATIENCE_MS;
   while (seen.size < count && Date.now() < end) {
     await withConnection(async (connection, broken) => {
       const channel = await connection.createChannel();
@@ -65,6 +65,7 @@ async function consume() {
         const number = Number(message.content.toString());
         if (seen.has(number)) message.fields.redelivered ? flagged++ : unflagged++;
         seen.add(number);
+        end = Date.now() + PATIENCE_MS;
         channel.ack(message);
         if (seen.size === count) finish();
       });

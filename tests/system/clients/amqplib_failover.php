@@ -62,13 +62,14 @@ function consume(int $count, string $queue): void
     $flagged = $unflagged = 0;
     $end = microtime(true) + PATIENCE;
     while (count($seen) < $count && microtime(true) < $end) {
-        with_channel(function ($channel) use (&$seen, &$flagged, &$unflagged, $count, $queue, $end) {
+        with_channel(function ($channel) use (&$seen, &$flagged, &$unflagged, $count, $queue, &$end) {
             $channel->basic_qos(0, 50, false);
-            $channel->basic_consume($queue, '', false, false, false, false, function ($message) use (&$seen, &$flagged, &$unflagged) {
+            $channel->basic_consume($queue, '', false, false, false, false, function ($message) use (&$end, &$seen, &$flagged, &$unflagged) {
                 if (isset($seen[$message->body])) {
                     $message->isRedelivered() ? $flagged++ : $unflagged++;
                 }
                 $seen[$message->body] = true;
+                $end = microtime(true) + PATIENCE;
                 $message->ack();
             });
             while (count($seen) < $count && microtime(true) < $end) {

@@ -56,6 +56,7 @@ def consume
     with_channel do |connection, channel, queue|
       channel.prefetch(50)
       queue.subscribe(manual_ack: true) do |delivery, _, body|
+        finish = now + PATIENCE
         if !seen.add?(body.to_i)
           delivery.redelivered? ? flagged += 1 : unflagged += 1
         end
