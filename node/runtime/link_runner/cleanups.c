@@ -6,14 +6,13 @@
 #include "node/system/logger/logger.h"
 #include "router/json.h"
 
-/* Takes over `changes`, and stops at the first one that fails. */
-static bool store_all(struct runner *r, json_t *changes)
+static bool record_source(struct runner *r, const struct plan_item *shovel)
 {
-    json_t *record;
+    json_t *missing = sources_missing(&r->sources, shovel), *record;
     const char *name;
     bool stored = true;
-    json_object_foreach(changes, name, record) stored = stored && look_store(r, name, json_string_value(record));
-    json_decref(changes);
+    json_object_foreach(missing, name, record) stored = stored && look_store(r, name, json_string_value(record));
+    json_decref(missing);
     return stored;
 }
 
@@ -23,7 +22,7 @@ static bool record_sources(struct runner *r, const struct plan *plan, uint64_t n
     for (size_t i = 0; i < plan->count; i++) {
         const struct plan_item *item = &plan->items[i];
         if (!item->queue || item->hold || plan_owner(item, nodes & item->nodes) != r->settings->node) continue;
-        if (!store_all(r, sources_missing(&r->sources, item))) return false;
+        if (!record_source(r, item)) return false;
     }
     return true;
 }
@@ -31,8 +30,7 @@ static bool record_sources(struct runner *r, const struct plan *plan, uint64_t n
 void cleanups_record_sources(struct runner *r, uint64_t nodes)
 {
     if (r->sources_stale && nodes) /* After a failure it is tried again at the next poll. */
-        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes) ||
-                           !store_all(r, sources_conceal(&r->sources, &r->cleanup_tasks));
+        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes);
 }
 
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)

@@ -13,16 +13,10 @@
 #define RECORD_PREFIX INTERNAL_STATE_PREFIX "shovel-source."
 
 enum { NAME_IN_QUEUE_MAX = 200 /* A longer name of a shovel is left out of its queue's name. */ };
-enum { RECORD_NAME_SIZE = sizeof RECORD_PREFIX + 16 };
 
 static char *text_of(const json_t *value)
 {
     return json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS);
-}
-
-static bool is_static(const json_t *record)
-{
-    return json_is_true(json_object_get(record, "static"));
 }
 
 void sources_read(struct sources *s, const struct topology *t)
@@ -30,14 +24,10 @@ void sources_read(struct sources *s, const struct topology *t)
     const struct registry_item *item;
     sources_close(s);
     s->records = json_object();
-    s->exposed = json_object();
-    bool is_upgraded = topology_level(t) >= LEVEL_OF_VERSION_1_1;
-    s->seals = s->seal.keys.count && is_upgraded;
+    s->seals = s->seal.keys.count && topology_level(t) >= LEVEL_OF_VERSION_1_1;
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));) {
         if (!internal_state_name_begins(item->name, RECORD_PREFIX)) continue;
         json_t *record = json_of(item->value, NULL);
-        if (is_upgraded && is_static(record) && uri_seal_has_password(record))
-            json_object_setn(s->exposed, (const char *)item->name.data, item->name.size, json_true());
         if (uri_seal_decrypt(&s->seal, record))
             json_object_setn(s->records, (const char *)item->name.data, item->name.size, record);
         json_decref(record);
@@ -46,14 +36,13 @@ void sources_read(struct sources *s, const struct topology *t)
 
 static bool is_sealed(const struct sources *s, const json_t *record)
 {
-    return s->seals && is_static(record);
+    return s->seals && json_is_true(json_object_get(record, "static"));
 }
 
 static char *stored_text_of(const struct sources *s, const json_t *record)
 {
     json_t *copy = json_deep_copy(record);
     if (is_sealed(s, record)) uri_seal_encrypt(&s->seal, copy);
-    else if (is_static(record)) uri_seal_strip(copy);
     char *text = text_of(copy);
     json_decref(copy);
     return text;
@@ -62,8 +51,7 @@ static char *stored_text_of(const struct sources *s, const json_t *record)
 void sources_close(struct sources *s)
 {
     json_decref(s->records);
-    json_decref(s->exposed);
-    s->records = s->exposed = NULL;
+    s->records = NULL;
 }
 
 /* --- what definitions need --- */
@@ -104,32 +92,22 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
     }
 }
 
-/* `seal` is NULL for a record that is not encrypted. */
-static void name_record(const json_t *record, const struct uri_seal *seal, char name[static RECORD_NAME_SIZE])
-{
-    char *text = text_of(record);
-    struct slice bytes = slice_str(text ? text : "");
-    uint64_t hash = seal ? hash_bytes(bytes.data, bytes.size, seal->seed) : hash_slice(bytes);
-    snprintf(name, RECORD_NAME_SIZE, RECORD_PREFIX "%016llx", (unsigned long long)hash);
-    free(text);
-}
-
 static void add_if_missing(const struct sources *s, const json_t *record, json_t *missing)
 {
-    char plain[RECORD_NAME_SIZE], sealed[RECORD_NAME_SIZE];
-    if (!record) return;
-    json_t *stripped = json_deep_copy(record);
-    if (is_static(record)) uri_seal_strip(stripped);
-    name_record(stripped, NULL, plain);
-    name_record(record, &s->seal, sealed);
+    char plain[sizeof RECORD_PREFIX + 16], sealed[sizeof plain], *text = text_of(record);
+    if (!text) return;
+    snprintf(plain, sizeof plain, RECORD_PREFIX "%016llx", (unsigned long long)hash_slice(slice_str(text)));
+    snprintf(sealed, sizeof sealed, RECORD_PREFIX "%016llx",
+             (unsigned long long)hash_bytes(text, strlen(text), s->seal.seed));
+    free(text);
     const char *name = is_sealed(s, record) ? sealed : plain;
-    if (!json_equal(name == sealed ? record : stripped, json_object_get(s->records, name))) {
-        char *text = stored_text_of(s, record);
+    if (!json_equal(record, json_object_get(s->records, name))) {
+        text = stored_text_of(s, record);
         json_object_set_new(missing, name, json_string(text));
         free(text);
+    } else if (name == sealed && json_object_get(s->records, plain)) {
+        json_object_set_new(missing, plain, json_null());
     }
-    if (name == sealed && json_object_get(s->records, plain)) json_object_set_new(missing, plain, json_null());
-    json_decref(stripped);
 }
 
 /* Each address has records of its own, because the addresses of a list may lead to different brokers. */
@@ -143,9 +121,7 @@ static void add_records_of_queue(const struct sources *s, const struct plan_item
                 json_pack("{sbsssssssO}", "static", shovel->kind == PLAN_STATIC_SHOVEL, "vhost", shovel->vhost, "name",
                           shovel->name, "queue", queue, "uri", json_is_array(uris) ? json_array_get(uris, i) : uris);
             json_object_update(record, json_array_get(bindings, b));
-            char name[RECORD_NAME_SIZE];
-            name_record(record, NULL, name); /* sources_conceal() replaces a record of version 1.0. */
-            if (!json_equal(record, json_object_get(s->records, name))) add_if_missing(s, record, missing);
+            add_if_missing(s, record, missing);
             json_decref(record);
         }
     }
@@ -163,20 +139,6 @@ json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
     if (*progress.queues[0]) add_records_of_queue(s, shovel, progress.queues[0], d.src_bindings, missing);
     shovel_definition_close(&d);
     return missing;
-}
-
-json_t *sources_conceal(const struct sources *s, const struct plan *tasks)
-{
-    json_t *changes = json_object();
-    for (void *at = json_object_iter(s->exposed); at; at = json_object_iter_next(s->exposed, at)) {
-        const char *name = json_object_iter_key(at);
-        bool is_used = false;
-        for (size_t i = 0; i < tasks->count; i++) is_used = is_used || !strcmp(tasks->items[i].entry, name);
-        if (is_used) continue;
-        add_if_missing(s, json_object_get(s->records, name), changes);
-        json_object_set_new(changes, name, json_null());
-    }
-    return changes;
 }
 
 /* --- what is left over --- */
@@ -250,31 +212,17 @@ static json_t *without_binding(const json_t *record)
     return copy;
 }
 
-static void take_password(json_t *task, const struct plan_item *shovel)
-{
-    if (!shovel || !json_object_get(task, "lacks-password")) return;
-    json_t *definition = json_of(slice_str(shovel->text), NULL), *uris = json_object_get(definition, "src-uri");
-    uri_seal_complete(task, uris);
-    for (size_t i = 0; i < json_array_size(uris); i++) uri_seal_complete(task, json_array_get(uris, i));
-    json_decref(definition);
-}
-
 void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const struct plan *shovels, struct plan *tasks)
 {
     const char *item_name;
     json_t *record;
     json_object_foreach(s->records, item_name, record)
     {
-        if (is_static(record) != (kind == PLAN_STATIC_SHOVEL)) continue;
+        if (json_is_true(json_object_get(record, "static")) != (kind == PLAN_STATIC_SHOVEL)) continue;
         const struct plan_item *shovel = shovel_of(record, kind, shovels);
+        enum binding_state state = shovel ? binding_state_of(record, shovel) : BINDING_OUTDATED;
+        if (state == BINDING_NEEDED) continue;
         json_t *task = shovel ? json_deep_copy(record) : without_binding(record);
-        take_password(task, shovel);
-        enum binding_state state = shovel ? binding_state_of(task, shovel) : BINDING_OUTDATED;
-        if (state == BINDING_NEEDED) {
-            json_decref(task);
-            continue;
-        }
-        for (size_t i = 0; i < shovels->count; i++) take_password(task, &shovels->items[i]);
         if (state == BINDING_MOVED) json_object_set_new(task, "moved", json_true());
         char *text = text_of(task);
         struct plan_item *item = plan_add(tasks, kind, json_text(record, "vhost"), json_text(record, "name"),

@@ -17,9 +17,8 @@
 struct sources {
     json_t *
         records; /* by item name: {"static","vhost","name","queue","uri"}, and a member of `src_bindings` while bound */
-    json_t *exposed; /* Its keys name the records in which version 1.0 has stored a static shovel's password. */
     struct uri_seal seal;
-    bool seals; /* The URIs of static shovels are stored encrypted. Otherwise they lose their passwords. */
+    bool seals; /* The URIs of static shovels are stored encrypted. */
 };
 
 void sources_read(struct sources *s, const struct topology *t);
@@ -31,10 +30,6 @@ void sources_name_queues(struct plan *p, const char *cluster_id);
 /* Returns a new object with the records that `shovel` needs and that are not stored, by item name. Each is the text to
  * store, or null if the item is to be cleared. */
 json_t *sources_missing(const struct sources *s, const struct plan_item *shovel);
-
-/* Returns the changes that replace the `exposed` records, like sources_missing(). They must be stored in their order.
- * Leaves out the records that one of `tasks` is using. */
-json_t *sources_conceal(const struct sources *s, const struct plan *tasks);
 
 /* Adds a task to `tasks` for each record of one kind of shovel that is outdated. `shovels` has all shovels of that kind.
  * A task has the kind and the names of its shovel, and the record's item name as its `entry`. */

@@ -5,7 +5,6 @@
 #include "base/check.h"
 #include "base/hex.h"
 #include "base/reader.h"
-#include "node/sites/links/client/uri.h"
 #include "router/json.h"
 
 enum { ITERATIONS = 1000 /* the default of config_entry_decoder */ };
@@ -60,50 +59,4 @@ bool uri_seal_decrypt(const struct uri_seal *seal, json_t *record)
     buf_close(&uri);
     buf_close(&sealed);
     return fits;
-}
-
-bool uri_seal_has_password(const json_t *record)
-{
-    struct client_uri uri;
-    struct err err;
-    if (client_uri_parse(json_text(record, "uri"), &uri, &err)) return false;
-    bool has_password = uri.password || uri.key_password || uri.ambiguous;
-    client_uri_close(&uri);
-    return has_password;
-}
-
-/* Returns a new string, or NULL if `text` is no URI. */
-static json_t *address_of(struct slice text, bool *is_local)
-{
-    struct client_uri uri;
-    struct buf out = {0};
-    struct err err;
-    if (client_uri_parse(text, &uri, &err)) return NULL;
-    client_uri_public(&out, &uri);
-    json_t *address = json_stringn((const char *)out.data, out.size);
-    *is_local = uri.local && !uri.ambiguous;
-    buf_close(&out);
-    client_uri_close(&uri);
-    return address;
-}
-
-void uri_seal_strip(json_t *record)
-{
-    bool is_local = false;
-    if (!uri_seal_has_password(record)) return;
-    json_t *address = address_of(json_text(record, "uri"), &is_local);
-    json_object_set_new(record, "uri", address ? address : json_string(""));
-    if (!is_local) json_object_set_new(record, "lacks-password", json_true());
-}
-
-void uri_seal_complete(json_t *record, json_t *uri)
-{
-    bool is_local;
-    if (!json_object_get(record, "lacks-password") || !json_is_string(uri)) return;
-    json_t *address = address_of(slice_json(uri), &is_local);
-    if (json_equal(address, json_object_get(record, "uri"))) {
-        json_object_set(record, "uri", uri);
-        json_object_del(record, "lacks-password");
-    }
-    json_decref(address);
 }

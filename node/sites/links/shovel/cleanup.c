@@ -153,9 +153,5 @@ void shovel_cleanup_turn(struct shovel_cleanup *c, uint64_t now_ms)
     c->bridge.reconnect_ms = delay_ms < SHOVEL_CLEANUP_RETRY_MAX_MS ? delay_ms : SHOVEL_CLEANUP_RETRY_MAX_MS;
     if (now_ms >= c->created_ms + SHOVEL_CLEANUP_TIMEOUT_MS)
         bridge_finish(&c->bridge, "abandoned after retrying for one day");
-    if (json_object_get(c->task, "lacks-password"))
-        bridge_finish(&c->bridge,
-                      "do this yourself at the former source; its password was not stored, because the node "
-                      "had neither a cluster secret nor config_entry_decoder.passphrase");
     bridge_turn(&c->bridge, now_ms);
 }
