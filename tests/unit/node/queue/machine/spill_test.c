@@ -393,8 +393,8 @@ static void consumers_wait_while_a_replica_lacks_memory_for_their_rejections(voi
     struct bench *b = start_limited(*state);
     attach(b, CONSUMER_PORT, SOURCE, 1, 1);
     for (unsigned i = 0; i < PENDING_ASSURED + 2; i++) publish(b, SOURCE, "m");
-    for (uint8_t i = 1; i <= PENDING_ASSURED; i++) {
-        const uint8_t annotations[] = {1, 'k', 1, i};
+    for (unsigned i = 1; i <= PENDING_ASSURED; i++) {
+        const uint8_t annotations[] = {1, 'k', 1, (uint8_t)i};
         struct command_modify c = {SETTLE_REJECT, i, i, 0, slice_of(annotations, sizeof annotations)};
         command_modify_encode(begin(b, CONSUMER_PORT), &c);
         end(b, CONSUMER_PORT);
