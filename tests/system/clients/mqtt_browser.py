@@ -18,7 +18,7 @@ try:
     tour.shows("Overview")
     tour.go("connections", "Connections")
     tour.shows(client_id, "Web MQTT 5-0")
-    tour.on("the connection", lambda: tour.browser.find_element(By.CSS_SELECTOR, "a[href^='#/connection/']"), lambda link: link.click())
+    tour.on("the connection", lambda: tour.browser.find_element(By.CSS_SELECTOR, "a[href^='#/connection/']"), tour.click)
     tour.shows("Client ID", "Keep-alive", client_id)
 finally:
     tour.browser.quit()

@@ -82,7 +82,7 @@ def stop_and_continue(tour):
 def move_and_delete(tour):
     search(tour, "job 01", state="")
     for destination, reply in ("missing", "does not exist"), ("<u>odd</u>", "Message moved to <u>odd</u>."):
-        use(tour, ".found button", lambda button: button.click())
+        use(tour, ".found button", tour.click)
         tour.browser.switch_to.alert.send_keys(destination)
         tour.browser.switch_to.alert.accept()
         tour.shows(reply)

@@ -18,7 +18,7 @@ def main() -> None:
         tour.shows("Last scrub", "none yet")
         tour.go(f"node/{urllib.parse.quote(node)}", f"Node {node}")
         tour.shows("Data integrity", "none yet")
-        tour.on("the button", lambda: tour.browser.find_element(By.XPATH, "//button[text()='Scrub now']"), lambda button: button.click())
+        tour.on("the button", lambda: tour.browser.find_element(By.XPATH, "//button[text()='Scrub now']"), tour.click)
         tour.unfold_banner()
         tour.shows(f"Node {node} has 1 damaged file.", "no replica has a good copy", "Replicas without a good copy", " s ago")
         tour.look(height=1300)

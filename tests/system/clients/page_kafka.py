@@ -12,7 +12,7 @@ def kafka(tour: Any) -> None:
     tour.go("kafka", "Kafka consumer groups")
     tour.shows("billing / Stable 1 7 orders", '<b>old "é"/1</b> / Empty 0 9 orders')
     tour.picture("kafka-groups")
-    tour.on("the idle group", lambda: tour.browser.find_element(By.PARTIAL_LINK_TEXT, "<b>old"), lambda link: link.click())
+    tour.on("the idle group", lambda: tour.browser.find_element(By.PARTIAL_LINK_TEXT, "<b>old"), tour.click)
     tour.shows("No members.")
     tour.press("Delete group")
     tour.shows("1 of 1 items")

@@ -23,7 +23,7 @@ def main() -> None:
     browser = tour.browser
 
     def click(selector: str) -> None:
-        tour.on(selector, lambda: browser.find_element(By.CSS_SELECTOR, selector), lambda element: element.click())
+        tour.on(selector, lambda: browser.find_element(By.CSS_SELECTOR, selector), tour.click)
 
     def access_token() -> str:
         return str(json.loads(browser.execute_script("return sessionStorage.getItem('warren.tokens')"))["access_token"])

@@ -14,7 +14,8 @@ import time
 
 import seccomp
 from selenium import webdriver
-from selenium.common.exceptions import ElementNotInteractableException, NoAlertPresentException, StaleElementReferenceException
+from selenium.common.exceptions import (ElementClickInterceptedException, ElementNotInteractableException, NoAlertPresentException,
+                                        StaleElementReferenceException)
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
@@ -25,6 +26,16 @@ CHART_SECONDS = 100   # of traffic before the first picture, so that the charts 
 REPORT = pathlib.Path(__file__).parent / "drill_report.json"   # of `ha/drill --json`
 # Even without a window, Chromium renders its own address bar, which costs a second of CPU time for each start.
 UNUSED_FEATURES = "WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,PreloadTopChromeWebUI,SpareRendererForSitePerProcess"
+# A refresh can replace the element by an equal one, on which the click counts too.
+WATCH_CLICK = """
+    const {tagName, textContent} = arguments[0];
+    window.clickMissed = true;
+    window.watchClick && document.removeEventListener("click", window.watchClick, true);
+    window.watchClick = event => {
+        if (event.target.closest(tagName)?.textContent === textContent) window.clickMissed = false;
+    };
+    document.addEventListener("click", window.watchClick, true);
+"""
 
 
 def hide_network_changes():
@@ -79,10 +90,20 @@ class Tour:
         end = time.monotonic() + 2 * WAIT
         while time.monotonic() < end:
             element = self.until(what, find)
-            with contextlib.suppress(StaleElementReferenceException, ElementNotInteractableException):
+            with contextlib.suppress(StaleElementReferenceException, ElementNotInteractableException, ElementClickInterceptedException):
                 act(element)
                 return element
         raise AssertionError(f"the page never accepted input on: {what}")
+
+    def click(self, element):
+        """Clicks with the mouse, as an action for `on`. A refresh can move the element while the mouse is on its way."""
+        self.browser.execute_script(WATCH_CLICK, element)
+        element.click()
+        with contextlib.suppress(NoAlertPresentException):
+            self.browser.switch_to.alert
+            return
+        if self.browser.execute_script("return window.clickMissed"):
+            raise ElementNotInteractableException("the click missed the element")
 
     def shows(self, *words):
         for word in words:
@@ -106,7 +127,7 @@ class Tour:
 
     def press(self, word):
         """Presses a button and says yes to its question."""
-        self.on(word, lambda: self.labelled("button", word), lambda button: button.click())
+        self.on(word, lambda: self.labelled("button", word), self.click)
         with contextlib.suppress(NoAlertPresentException):
             self.browser.switch_to.alert.accept()
 
@@ -123,8 +144,9 @@ class Tour:
         self.until("a refresh", lambda: self.foot() != told)
 
     def fold_out(self, title):
-        summary = self.on(title, lambda: self.labelled("summary", title), lambda summary: summary.click())
-        return summary.find_element(By.XPATH, "..")
+        """Opens a form and returns it. A refresh replaces a closed form, but keeps an open one."""
+        self.on(title, lambda: self.labelled("summary", title), self.click)
+        return self.until(f"{title}, open", lambda: self.labelled("summary", title).find_element(By.XPATH, "parent::details[@open]"))
 
     def fill(self, title, **values):
         """Opens a form, types, sends; gives what the page said about it."""
@@ -134,7 +156,7 @@ class Tour:
             if field.tag_name != "select":
                 field.clear()
             field.send_keys(value)
-        form.find_element(By.CSS_SELECTOR, ".send button").click()
+        self.on(f"the button of {title}", lambda: form.find_element(By.CSS_SELECTOR, ".send button"), self.click)
         return self.until(f"an answer to {title}", lambda: form.find_element(By.CSS_SELECTOR, ".said").text)
 
     def hold(self, word):
@@ -160,7 +182,7 @@ class Tour:
         return self.browser.find_element(By.ID, "foot").text
 
     def unfold_banner(self):
-        self.on("the banner", lambda: self.browser.find_element(By.CSS_SELECTOR, "#banner .worst"), lambda line: line.click())
+        self.on("the banner", lambda: self.browser.find_element(By.CSS_SELECTOR, "#banner .worst"), self.click)
 
     def actions(self):
         """Returns the titles of the forms and buttons that the view offers, without those for paging, sorting and charts."""
@@ -220,8 +242,7 @@ def step_charts(tour):
 def step_node(tour):
     """A node of its own, that is not the one that answers: its log, a drain, and back."""
     tour.go("overview", "Overview")
-    tour.on("the second node", lambda: tour.browser.find_element(By.CSS_SELECTOR, "td.name a[href*=node2]"),
-            lambda link: link.click())
+    tour.on("the second node", lambda: tour.browser.find_element(By.CSS_SELECTOR, "td.name a[href*=node2]"), tour.click)
     tour.shows("Replica moves", "Cluster member", "serves_clients")
     tour.press("Drain")
     tour.shows("Drained for maintenance", "Revive")
@@ -288,7 +309,7 @@ def step_exchange(tour):
 def step_connections(tour):
     tour.go("connections", "Connections")
     tour.shows("guest", "AMQP 0-9-1")
-    tour.on("a connection", lambda: tour.browser.find_element(By.CSS_SELECTOR, "td.name a"), lambda name: name.click())
+    tour.on("a connection", lambda: tour.browser.find_element(By.CSS_SELECTOR, "td.name a"), tour.click)
     tour.shows("Client properties", "Force close")
     tour.go("channels", "Channels")
     tour.shows("Unacked")
