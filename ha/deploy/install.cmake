@@ -2,7 +2,9 @@
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON) # what is installed is built; tests are not
 install(TARGETS warrend DESTINATION bin)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/ha DESTINATION share/warren USE_SOURCE_PERMISSIONS
-    PATTERN "__pycache__" EXCLUDE PATTERN "deploy" EXCLUDE PATTERN "release" EXCLUDE PATTERN "releasing" EXCLUDE)
+    PATTERN "__pycache__" EXCLUDE PATTERN "deploy" EXCLUDE PATTERN "release" EXCLUDE PATTERN "releasing" EXCLUDE
+    PATTERN "manual" EXCLUDE PATTERN "manual_site" EXCLUDE)
+install(DIRECTORY ${PROJECT_BINARY_DIR}/manual DESTINATION share/warren OPTIONAL) # ha/manual builds it, and the node serves it.
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION share/doc/warren)
 install(FILES ${PROJECT_SOURCE_DIR}/README.md ${PROJECT_SOURCE_DIR}/CHANGELOG.md DESTINATION share/doc/warren)
 # The licences of libraries that are linked statically require their notices to come with the program.

@@ -61,7 +61,7 @@ def make_image(program: pathlib.Path, version: str, architecture: str, target: p
         run("strip", "-o", stripped, program)
         target.unlink(missing_ok=True)
         run(ROOT / "ha/deploy/image/build", "--binary", stripped, "--tag", f"localhost/warren:{version}", "--version", version,
-            "--output", target, "--packages", listing)
+            "--output", target, "--packages", listing, "--manual", program.parent / "manual")
         rows = [line.split("\t") for line in listing.read_text().splitlines()]
     return [bill.debian_package(row[0].partition(":")[0], row[1], architecture, IMAGE_DEBIAN) for row in rows]
 

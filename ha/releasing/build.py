@@ -16,9 +16,10 @@ def configure(sysroot: Sysroot, folder: pathlib.Path, *options: str, **variables
 
 
 def optimised(sysroot: Sysroot, jobs: int) -> pathlib.Path:
-    """Builds the fully optimised warrend, and returns the build folder."""
+    """Builds the fully optimised warrend and the manual's website, and returns the build folder."""
     folder = ROOT / "build" / f"release-{sysroot.architecture}"
     # Failed assertions name their source files, but must not name the build machine's folders.
     configure(sysroot, folder, "-DWARREN_TESTS=OFF", CFLAGS=f"-ffile-prefix-map={ROOT}/=")
     run("cmake", "--build", folder, "--target", "warrend", "-j", jobs, visibly=True)
+    run(ROOT / "ha/manual", "--no-setup", folder / "manual")
     return folder

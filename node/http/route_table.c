@@ -30,6 +30,10 @@ const struct route_entry route_table[] = {
     /* --- The page, health, metrics --- */
     {"/", TAG_NONE, GET = page_index_get},
     {"/page/{}", TAG_NONE, GET = page_file_get},
+    {"/manual/{}", TAG_NONE, GET = manual_file_get},
+    {"/manual/{}/{}", TAG_NONE, GET = manual_file_get},
+    {"/manual/{}/{}/{}", TAG_NONE, GET = manual_file_get},
+    {"/manual/{}/{}/{}/{}", TAG_NONE, GET = manual_file_get},
     {"/js/oidc-oauth/login-callback.html", TAG_NONE, GET = page_login_callback_get},
     {"/cli", TAG_NONE, GET = api_cli_index},
     {"/cli/index.html", TAG_NONE, GET = api_cli_index},

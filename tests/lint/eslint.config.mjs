@@ -17,4 +17,7 @@ export default [{
         "eqeqeq": ["error", "always", {null: "ignore"}], "prefer-const": "error", "no-var": "error", "no-eval": "error",
         "no-implied-eval": "error", "use-isnan": "error", "valid-typeof": "error", "no-fallthrough": "error",
     },
+}, {
+    files: ["docs/examples/**"],    // These run in Node.js.
+    languageOptions: {sourceType: "commonjs", globals: {process: "readonly", Buffer: "readonly"}},
 }];

@@ -60,7 +60,7 @@ def folder_of_a_reader() -> Iterator[pathlib.Path]:
     """What looks like a clone, with a place of its own for what the commands leave; clusters in it are stopped at the end."""
     with tempfile.TemporaryDirectory(prefix="warren-manual-") as name:
         folder = pathlib.Path(name)
-        for part in ("ha", "tests"):
+        for part in ("ha", "tests", "docs"):
             (folder / part).symlink_to(ROOT / part)
         try:
             yield folder

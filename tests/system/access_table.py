@@ -207,6 +207,7 @@ TABLE = [
     # The tag decides.
     *routes(EVERYBODY, "GET / /page/app.js /cli /cli/index.html /cli/rabbitmqadmin /health/live /api/auth", public=True),
     *routes(EVERYBODY, "GET /js/oidc-oauth/login-callback.html POST /api/auth/oauth2/start /api/auth/oauth2/token", public=True),
+    *routes(EVERYBODY, "GET /manual/a /manual/a/b /manual/a/b/c /manual/a/b/c/d", public=True),
     *routes(EVERYBODY, "GET /api/health/checks/reached-target-cluster-size", public=True),
     *routes(ADMINISTRATORS, "POST /api/auth/explain-token"),
     Row(EVERYBODY, "POST /api/whoami/access", {"checks": [["read", "queue", "any"]]}),

@@ -66,6 +66,6 @@ request_handler api_log_get, api_log_levels_get, api_log_levels_put, api_log_rot
     api_this_node_get;
 request_handler api_events_list, api_node_log;
 request_handler api_audit_list, api_event_exchange_get, api_event_exchange_put, api_event_exchange_delete;
-request_handler page_index_get, page_file_get, page_login_callback_get;
+request_handler page_index_get, page_file_get, page_login_callback_get, manual_file_get;
 
 #endif

@@ -1,9 +1,12 @@
 // The banner: one line with the worst problem, which unfolds into the list of all problems.
 import {h, put} from "./dom.js";
 
-const item = ({level, text, href}) => h("li", {className: level}, text, " ", href && h("a", {href}, "Details"));
+const manualLink = section => h("a", {href: `manual/${section}`, target: "_blank"}, "Manual");
 
-/** Shows `problems`, each {level, text, href}, worst first. An unfolded banner stays unfolded. */
+const item = ({level, text, href, manual}) =>
+    h("li", {className: level}, text, " ", href && h("a", {href}, "Details"), " ", manual && manualLink(manual));
+
+/** Shows `problems`, each {level, text, href, manual}, worst first. An unfolded banner stays unfolded. */
 export function showBanner(problems) {
     const banner = document.getElementById("banner");
     const content = JSON.stringify(problems);
@@ -21,6 +24,7 @@ export function showBanner(problems) {
                     {},
                     h("span", {className: "worst"}, worst.text),
                     worst.href && h("a", {href: worst.href}, "Details"),
+                    worst.manual && manualLink(worst.manual),
                     others.length > 0 && h("span", {className: "more"}, `+${others.length} more`),
                 ),
                 others.length > 0 && h("ul", {}, others.map(item)),

@@ -12,6 +12,11 @@ const LEVELS = ["bad", "warn", "note"];
 
 const nodeHref = node => `#/node/${encodeURIComponent(node.name)}`;
 
+/** Gives the problems the section of the manual that explains them. */
+const explained = (problems, manual) => problems.map(problem => ({...problem, manual}));
+
+const LINK_STATUS = "operate/links.html#status-and-lag";
+
 function ofNode(node) {
     const href = nodeHref(node);
     if (!node.running) return [];
@@ -22,30 +27,34 @@ function ofNode(node) {
             level: "bad",
             text: `Disk alarm on ${node.name} (${bytes(node.disk_free)} free). ${effect}`,
             href,
+            manual: "operate/damage.html#full-disk",
         });
     if (node.mem_alarm)
         found.push({
             level: "bad",
             text: `Memory alarm on ${node.name} (${bytes(node.mem_used)} used). ${effect}`,
             href,
+            manual: "operate/monitoring.html#resource-alarms",
         });
-    found.push(...integrityTroubles(node, href));
+    found.push(...explained(integrityTroubles(node, href), "operate/damage.html#damaged-files"));
     if (node.being_drained)
-        found.push({level: "warn", text: `Node ${node.name} is drained for maintenance.`, href});
+        found.push({level: "warn", text: `Node ${node.name} is drained for maintenance.`, href, manual: "operate/membership.html#drain-a-node"});
     return found;
 }
 
 /** Nodes that are down are one problem, together with what follows from it: a lost quorum or less redundancy. */
 function ofAvailability(nodes, {degraded, warnings = []}, leaderlessText) {
     const down = nodes.filter(node => !node.running);
-    const queues = leaderlessText ? [{level: "bad", text: leaderlessText, href: "#/queues"}] : [];
-    if (!down.length) return [...warnings.map(text => ({level: degraded ? "bad" : "warn", text})), ...queues];
+    const queues = leaderlessText ? [{level: "bad", text: leaderlessText, href: "#/queues", manual: "operate/recovery.html"}] : [];
+    const redundancy = nodes.some(node => node.witness) ? "operate/witness.html#degraded-mode" : "concepts.html#failover";
+    if (!down.length) return [...warnings.map(text => ({level: degraded ? "bad" : "warn", text, manual: redundancy})), ...queues];
     const names = down.map(node => node.name).join(", ");
     const cause = down.length > 1 ? `Nodes ${names} are down.` : `Node ${names} is down.`;
     const problem = (...texts) => ({level: "bad", text: texts.join(" "), href: down.length > 1 ? "#/overview" : nodeHref(down[0])});
-    if (down.length * 2 >= nodes.length) return [problem("The cluster has lost its quorum and cannot confirm messages.", cause)];
+    if (down.length * 2 >= nodes.length)
+        return explained([problem("The cluster has lost its quorum and cannot confirm messages.", cause)], "operate/recovery.html#lost-majority");
     const isInWarning = down.every(node => node.witness) && warnings.length > 0;
-    return [isInWarning ? problem(...warnings) : problem(cause, ...warnings), ...queues];
+    return [...explained([isInWarning ? problem(...warnings) : problem(cause, ...warnings)], redundancy), ...queues];
 }
 
 function ofCatchingUp(node) {
@@ -84,22 +93,29 @@ export async function troubles() {
         archiveStatus(),
         tryGet("cluster/members", {}),
     ]);
-    const found = [...ofAvailability(nodes, cluster, health), ...siteTroubles(site), ...archiveTroubles(archive), ...nodes.flatMap(ofNode)];
-    found.push(...(cluster.catching_up ?? []).map(ofCatchingUp));
+    const found = [
+        ...ofAvailability(nodes, cluster, health),
+        ...explained(siteTroubles(site), "operate/disaster-recovery.html#monitor-the-pair"),
+        ...explained(archiveTroubles(archive), "operate/archive.html#monitor-and-verify"),
+        ...nodes.flatMap(ofNode),
+        ...explained((cluster.catching_up ?? []).map(ofCatchingUp), "operate/upgrade.html#rolling-restart"),
+    ];
     for (const shovel of shovels)
         if (shovel.state === "terminated" || shovel.reason)
             found.push({
                 level: "warn",
                 text: `Shovel ${shovel.name} is not running${typeof shovel.lag_messages === "number" ? `; its backlog is about ${about(shovel.lag_messages)} messages` : ""}.`,
                 href: "#/links",
+                manual: LINK_STATUS,
             });
-    found.push(...ofUpstreams(federation));
+    found.push(...explained(ofUpstreams(federation), LINK_STATUS));
     for (const link of [...shovels, ...federation])
         if (link.undeliverable)
             found.push({
                 level: "warn",
                 text: `${link.upstream ? `Federation link to ${link.upstream}` : `Shovel ${link.name}`} cannot deliver ${count(link.undeliverable)} of its messages.`,
                 href: "#/links",
+                manual: "operate/links.html#undeliverable-messages",
             });
     for (const one of downstreams)
         if (one.status !== "running")
@@ -107,6 +123,7 @@ export async function troubles() {
                 level: "warn",
                 text: `Downstream cluster ${one.downstream} is not consuming from exchange ${one.exchange}; its backlog is about ${about(one.messages)} messages.`,
                 href: "#/links",
+                manual: LINK_STATUS,
             });
     return {found: distinctWorstFirst(found), complete: nodes.length > 0};
 }
