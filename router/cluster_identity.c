@@ -47,6 +47,14 @@ uint64_t cluster_home_id(const struct topology *t)
     return hash_slice(slice_str(identity.id)) | 1;
 }
 
+/* The home ID still follows from the cluster's first identity. */
+bool cluster_identity_is_inherited(const struct topology *t)
+{
+    struct cluster_identity identity;
+    cluster_identity_read(t, "", &identity);
+    return cluster_home_id(t) != (hash_slice(slice_str(identity.id)) | 1);
+}
+
 void registry_cluster_name(const struct topology *t, const char *configured, char to[REGISTRY_CLUSTER_NAME_SIZE])
 {
     struct cluster_identity identity;

@@ -38,6 +38,9 @@ void cluster_identity_read(const struct topology *t, const char *configured_name
  * when the cluster takes over another cluster's state (router/site.h). */
 uint64_t cluster_home_id(const struct topology *t);
 
+/* Says whether the identity has come from a backup or a primary. */
+bool cluster_identity_is_inherited(const struct topology *t);
+
 /* Creates the identity. Called while the command that raises the feature level is applied, before the level changes. */
 void cluster_identity_create(struct topology *t);
 

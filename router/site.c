@@ -6,6 +6,7 @@
 #include "router/members_internal.h"
 #include "router/policy.h"
 #include "router/recreation_internal.h"
+#include "router/shovel_sources.h"
 
 enum {
     FLAG_HAS_STANDBY = 1,
@@ -204,13 +205,11 @@ bool registry_item_has_prefix(const struct registry_item *item, struct slice pre
     return item->name.size >= prefix.size && !memcmp(item->name.data, prefix.data, prefix.size);
 }
 
-/* These notes of the shovels and federation links name the other cluster's nodes, or would make this cluster delete a
- * remote queue that the other one still needs. The links write them again. */
+/* These notes of the shovels and federation links name the other cluster's nodes. The links write them again. */
 static void forget_link_notes(struct topology *t)
 {
     static const char *const prefixes[] = {INTERNAL_STATE_PREFIX "static-shovels.",
-                                           INTERNAL_STATE_PREFIX "link-marker.",
-                                           INTERNAL_STATE_PREFIX "shovel-source."};
+                                           INTERNAL_STATE_PREFIX "link-marker."};
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
         registry_remove_where(t, REGISTRY_GLOBAL_PARAMETER, registry_item_has_prefix, slice_str(prefixes[i]));
 }
@@ -230,6 +229,7 @@ void topology_take_over(struct topology *t, const struct topology *local, uint64
     keep_lost_queues(t, &site);
     *t->site = site;
     remove_queues(t, true);
+    shovel_sources_take_over(t, local);
     forget_link_notes(t);
     t->index = t->policy_index = index;
     policy_changed(t);

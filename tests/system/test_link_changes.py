@@ -2,6 +2,7 @@
 
 import pytest
 
+import backup_kit
 import kit
 import places
 from http_api import Api
@@ -212,6 +213,48 @@ def test_restored_static_shovel_from_an_exchange():
 
 
 @pytest.mark.extended
+def test_queue_from_before_a_restore():
+    """The queue that a static shovel declared in the empty cluster is deleted, even while the links are off"""
+    with prepared_site(1) as source, prepared_site(1) as original, prepared_site(1) as copy:
+        for site in original, copy:
+            configure_shovel(site.first, src_uri=uri_of(source.first), src_exchange="amq.direct", src_exchange_key="a")
+        for site in source, original, copy:
+            site.start()
+            site.wait_healthy()
+        queue = wait_state(original.api, "s", "running")["src_exchange_queue"]
+        assert wait_state(copy.api, "s", "running")["src_exchange_queue"] != queue
+        original.ctl("backup", original.made.dir / "backup")
+        kit.terminate(original.first)
+        copy.ctl("restore", original.made.dir / "backup")
+        publish(source.first, "a", b"meanwhile")
+        copy.ctl("restore", "resume")
+        kit.wait_for("the original's queue alone", lambda: [one["name"] for one in source.api.get("/queues")] == [queue])
+        copy.ctl("restore", "resume", "--links")
+        wait_for_bodies(copy.first, "out", [b"meanwhile"])
+
+
+@pytest.mark.extended
+def test_queue_of_a_shovel_that_the_backup_lacks():
+    """A static shovel that only the new cluster has continues with its queue after the restore"""
+    with prepared_site(1) as source, prepared_site(1) as copy:
+        path = configure_shovel(copy.first, src_uri=uri_of(source.first), src_exchange="amq.direct", src_exchange_key="a")
+        for site in source, copy:
+            site.start()
+            site.wait_healthy()
+        queue = wait_state(copy.api, "s", "running")["src_exchange_queue"]
+        source.ctl("backup", source.made.dir / "backup")
+        copy.ctl("restore", source.made.dir / "backup")
+        publish(source.first, "a", b"meanwhile")
+        copy.ctl("restore", "resume", "--links")
+        wait_for_bodies(copy.first, "out", [b"meanwhile"])
+        assert [one["name"] for one in source.api.get("/queues")] == [queue]
+        kit.terminate(copy.first)
+        path.unlink()
+        copy.start()
+        kit.wait_for("the queue to be deleted", lambda: not shovel_queues(source.first))
+
+
+@pytest.mark.extended
 def test_backlog_after_several_recoveries():
     """The backlog of a stream leaves out all gaps in its offsets, over both protocols"""
     with kit.cluster(nodes=1, settings={"cluster.groups": 1}) as made:
@@ -325,16 +368,19 @@ def test_password_of_a_static_shovel():
         kit.start(made, node)
         wait_state(Api(node), "s", "running")
         kit.terminate(node)
-        files = [one for one in (node.dir / "data").rglob("*") if one.is_file() and one.name != "reserve"]
-        assert any(b"shovel-source" in one.read_bytes() for one in files), "the record is not readable"
-        assert not [one for one in files if b"guest:guest" in one.read_bytes()]
+        assert files_with(node.dir / "data", b"shovel-source"), "the record is not readable"
+        assert not files_with(node.dir / "data", b"guest:guest")
         path.unlink()
         kit.start(made, node)
         kit.wait_for("the queue to be deleted", lambda: not shovel_queues(node))
 
 
+def files_with(folder, text):
+    return [one for one in folder.rglob("*") if one.is_file() and one.name != "reserve" and text in one.read_bytes()]
+
+
 def test_cleanup_without_a_secret():
-    """A node that cannot encrypt the password still removes the bindings and the queue of a static shovel"""
+    """A node without a secret keeps the password out of its data and backups, and still removes bindings and the queue"""
     settings = {"cluster.secret_file": '""', "cluster.listen": '""'}
     with places.prepared_cluster(nodes=1, binary=kit.binary(), settings=settings) as made, kit.explained(made):
         node = made.nodes[0]
@@ -342,7 +388,35 @@ def test_cleanup_without_a_secret():
             path = configure_shovel(node, src_uri=uri_of(node), src_exchange="amq.direct", src_exchange_key=key)
             kit.start(made, node)
             kit.wait_for("this binding alone", lambda: keys_bound(node) == [key])
+            backup_kit.back_up(node, made.dir / "backup")
             kit.terminate(node)
+        for folder in node.dir / "data", made.dir / "backup":
+            assert files_with(folder, b"shovel-source"), "the record is not readable"
+            assert not files_with(folder, b"guest:guest")
+        key_file = node.dir / "data" / "link-key"
+        assert key_file.stat().st_mode & 0o777 == 0o600
+        assert not files_with(made.dir / "backup", key_file.read_bytes().split()[0])
         path.unlink()
+        kit.start(made, node)
+        kit.wait_for("the queue to be deleted", lambda: not shovel_queues(node))
+
+
+@pytest.mark.extended
+def test_cleanup_after_a_secret_is_added():
+    """The records move to the new key, so the node's own key is no longer needed"""
+    settings = {"cluster.secret_file": '""', "cluster.listen": '""'}
+    with places.prepared_cluster(nodes=1, binary=kit.binary(), settings=settings) as made, kit.explained(made):
+        node = made.nodes[0]
+        path = configure_shovel(node, src_uri=uri_of(node), src_exchange="amq.direct")
+        kit.start(made, node)
+        wait_state(Api(node), "s", "running")
+        kit.terminate(node)
+        made.settings = made.settings | {"config_entry_decoder.passphrase": "open sesame"}
+        configure_shovel(node, src_uri=uri_of(node) + "/missing", src_exchange="amq.direct")
+        kit.start(made, node)
+        wait_state(Api(node), "s", "terminated")
+        kit.terminate(node)
+        path.unlink()
+        (node.dir / "data" / "link-key").unlink()
         kit.start(made, node)
         kit.wait_for("the queue to be deleted", lambda: not shovel_queues(node))

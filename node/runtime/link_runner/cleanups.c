@@ -6,13 +6,14 @@
 #include "node/system/logger/logger.h"
 #include "router/json.h"
 
-static bool record_source(struct runner *r, const struct plan_item *shovel)
+/* Moves `changes`. */
+static bool store_records(struct runner *r, json_t *changes)
 {
-    json_t *missing = sources_missing(&r->sources, shovel), *record;
+    json_t *record;
     const char *name;
     bool stored = true;
-    json_object_foreach(missing, name, record) stored = stored && look_store(r, name, json_string_value(record));
-    json_decref(missing);
+    json_object_foreach(changes, name, record) stored = stored && look_store(r, name, json_string_value(record));
+    json_decref(changes);
     return stored;
 }
 
@@ -22,15 +23,18 @@ static bool record_sources(struct runner *r, const struct plan *plan, uint64_t n
     for (size_t i = 0; i < plan->count; i++) {
         const struct plan_item *item = &plan->items[i];
         if (!item->queue || item->hold || plan_owner(item, nodes & item->nodes) != r->settings->node) continue;
-        if (!record_source(r, item)) return false;
+        if (!store_records(r, sources_missing(&r->sources, item))) return false;
     }
     return true;
 }
 
 void cleanups_record_sources(struct runner *r, uint64_t nodes)
 {
-    if (r->sources_stale && nodes) /* After a failure it is tried again at the next poll. */
-        r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes);
+    if (!r->sources_stale || !nodes) return;
+    bool is_first_node = __builtin_ctzll(nodes) == r->settings->node;
+    /* After a failure it is tried again at the next poll. */
+    r->sources_stale = !record_sources(r, &r->fixed, nodes) || !record_sources(r, &r->dynamic, nodes) ||
+                       (is_first_node && !store_records(r, sources_reseal(&r->sources)));
 }
 
 void cleanups_note(void *self, const struct worker *w, bool bad, const char *state, const char *reason)
@@ -73,7 +77,7 @@ static bool waits_for_consumer(const struct runner *r, const struct plan_item *t
 static bool waits_for_new_binding(const struct runner *r, const struct plan_item *task)
 {
     const struct plan_item *planned = shovel_of(r, task);
-    if (!planned || !planned->queue) return false;
+    if (!planned || !planned->queue || sources_task_is_abandoned(task)) return false;
     const struct worker *w = worker_of(r, planned);
     return !w || !worker_source(w)->ready;
 }

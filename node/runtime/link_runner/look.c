@@ -42,6 +42,13 @@ static void mark_held_links(struct plan *p, const char *reason)
         p->items[i].hold = reason && restored_links_is_remote(slice_str(p->items[i].text)) ? reason : NULL;
 }
 
+/* No other cluster uses an abandoned queue, and it would grow for as long as a test copy's links are off. */
+static void release_abandoned(struct plan *tasks)
+{
+    for (size_t i = 0; i < tasks->count; i++)
+        if (sources_task_is_abandoned(&tasks->items[i])) tasks->items[i].hold = NULL;
+}
+
 static void make_plans(struct runner *r, const struct topology *t)
 {
     cluster_identity_read(t, r->settings->session.cluster_name, &r->cluster);
@@ -64,6 +71,7 @@ static void make_plans(struct runner *r, const struct topology *t)
     sources_plan_cleanups(&r->sources, PLAN_STATIC_SHOVEL, &r->fixed, &r->cleanup_tasks);
     static_shovels_spare(t, &r->cleanup_tasks);
     mark_held_links(&r->cleanup_tasks, hold);
+    if (r->remote_links != REMOTE_LINKS_OFF) release_abandoned(&r->cleanup_tasks);
     r->bindings_stale = r->sources_stale = true;
 }
 

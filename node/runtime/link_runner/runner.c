@@ -8,6 +8,7 @@
 #include "base/memory_budget.h"
 #include "base/moments.h"
 #include "node/runtime/link_runner/block_file.h"
+#include "node/runtime/link_runner/key_file.h"
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/shard/audit.h"
 #include "node/sites/links/shovel/definition.h"
@@ -339,6 +340,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->remote_links = restored_links_parse_setting(config->remote_links);
     uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
                   slice_str(config->decoder_passphrase));
+    key_file_load(&r->sources.seal, r->settings, r->fixed.count > 0);
     r->replicas = mem_zalloc(r->settings->placement.group_count * sizeof *r->replicas);
     r->thread = loop_thread_open();
     r->worker_host = (struct worker_host){.loop = loop_thread_loop(r->thread),

@@ -6,13 +6,12 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/sites/links/shovel/progress.h"
-#include "router/internal_state.h"
 #include "router/json.h"
 #include "router/members.h"
-
-#define RECORD_PREFIX INTERNAL_STATE_PREFIX "shovel-source."
+#include "router/shovel_sources.h"
 
 enum { NAME_IN_QUEUE_MAX = 200 /* A longer name of a shovel is left out of its queue's name. */ };
+enum { RECORD_NAME_SIZE = sizeof SHOVEL_SOURCES_PREFIX + 16 };
 
 static char *text_of(const json_t *value)
 {
@@ -26,7 +25,7 @@ void sources_read(struct sources *s, const struct topology *t)
     s->records = json_object();
     s->seals = s->seal.keys.count && topology_level(t) >= LEVEL_OF_VERSION_1_1;
     for (uint64_t cursor = 0; (item = registry_next(t, REGISTRY_GLOBAL_PARAMETER, &cursor));) {
-        if (!internal_state_name_begins(item->name, RECORD_PREFIX)) continue;
+        if (!internal_state_name_begins(item->name, SHOVEL_SOURCES_PREFIX)) continue;
         json_t *record = json_of(item->value, NULL);
         if (uri_seal_decrypt(&s->seal, record))
             json_object_setn(s->records, (const char *)item->name.data, item->name.size, record);
@@ -92,22 +91,23 @@ void sources_name_queues(struct plan *p, const char *cluster_id)
     }
 }
 
+static bool name_record(const struct sources *s, const json_t *record, char name[static RECORD_NAME_SIZE])
+{
+    char *text = text_of(record);
+    if (!text) return false;
+    uint64_t hash = is_sealed(s, record) ? hash_bytes(text, strlen(text), s->seal.seed) : hash_slice(slice_str(text));
+    snprintf(name, RECORD_NAME_SIZE, SHOVEL_SOURCES_PREFIX "%016llx", (unsigned long long)hash);
+    free(text);
+    return true;
+}
+
 static void add_if_missing(const struct sources *s, const json_t *record, json_t *missing)
 {
-    char plain[sizeof RECORD_PREFIX + 16], sealed[sizeof plain], *text = text_of(record);
-    if (!text) return;
-    snprintf(plain, sizeof plain, RECORD_PREFIX "%016llx", (unsigned long long)hash_slice(slice_str(text)));
-    snprintf(sealed, sizeof sealed, RECORD_PREFIX "%016llx",
-             (unsigned long long)hash_bytes(text, strlen(text), s->seal.seed));
+    char name[RECORD_NAME_SIZE];
+    if (!name_record(s, record, name) || json_equal(record, json_object_get(s->records, name))) return;
+    char *text = stored_text_of(s, record);
+    json_object_set_new(missing, name, json_string(text));
     free(text);
-    const char *name = is_sealed(s, record) ? sealed : plain;
-    if (!json_equal(record, json_object_get(s->records, name))) {
-        text = stored_text_of(s, record);
-        json_object_set_new(missing, name, json_string(text));
-        free(text);
-    } else if (name == sealed && json_object_get(s->records, plain)) {
-        json_object_set_new(missing, plain, json_null());
-    }
 }
 
 /* Each address has records of its own, because the addresses of a list may lead to different brokers. */
@@ -139,6 +139,22 @@ json_t *sources_missing(const struct sources *s, const struct plan_item *shovel)
     if (*progress.queues[0]) add_records_of_queue(s, shovel, progress.queues[0], d.src_bindings, missing);
     shovel_definition_close(&d);
     return missing;
+}
+
+/* A record's name is a hash under the key that has sealed it, so any other name shows that it needs the present key. */
+json_t *sources_reseal(const struct sources *s)
+{
+    const char *item_name;
+    json_t *record;
+    json_t *changes = json_object();
+    json_object_foreach(s->records, item_name, record)
+    {
+        char name[RECORD_NAME_SIZE];
+        if (!is_sealed(s, record) || !name_record(s, record, name) || !strcmp(name, item_name)) continue;
+        add_if_missing(s, record, changes);
+        json_object_set_new(changes, item_name, json_null());
+    }
+    return changes;
 }
 
 /* --- what is left over --- */
@@ -219,7 +235,8 @@ void sources_plan_cleanups(const struct sources *s, enum plan_kind kind, const s
     json_object_foreach(s->records, item_name, record)
     {
         if (json_is_true(json_object_get(record, "static")) != (kind == PLAN_STATIC_SHOVEL)) continue;
-        const struct plan_item *shovel = shovel_of(record, kind, shovels);
+        bool is_abandoned = json_object_get(record, SHOVEL_SOURCES_ABANDONED) != NULL;
+        const struct plan_item *shovel = is_abandoned ? NULL : shovel_of(record, kind, shovels);
         enum binding_state state = shovel ? binding_state_of(record, shovel) : BINDING_OUTDATED;
         if (state == BINDING_NEEDED) continue;
         json_t *task = shovel ? json_deep_copy(record) : without_binding(record);
@@ -251,6 +268,11 @@ bool sources_task_deletes(const struct plan_item *task)
 bool sources_task_follows_move(const struct plan_item *task)
 {
     return task_has(task, "moved");
+}
+
+bool sources_task_is_abandoned(const struct plan_item *task)
+{
+    return task_has(task, SHOVEL_SOURCES_ABANDONED);
 }
 
 /* After an unbind the queue is still there, so one record of its address must remain. */

@@ -28,8 +28,12 @@ void sources_close(struct sources *s);
 void sources_name_queues(struct plan *p, const char *cluster_id);
 
 /* Returns a new object with the records that `shovel` needs and that are not stored, by item name. Each is the text to
- * store, or null if the item is to be cleared. */
+ * store. */
 json_t *sources_missing(const struct sources *s, const struct plan_item *shovel);
+
+/* The same for the records of static shovels that are not encrypted with the first key. The items must be stored in order.
+ * Those that are null are to be cleared. */
+json_t *sources_reseal(const struct sources *s);
 
 /* Adds a task to `tasks` for each record of one kind of shovel that is outdated. `shovels` has all shovels of that kind.
  * A task has the kind and the names of its shovel, and the record's item name as its `entry`. */
@@ -41,6 +45,9 @@ bool sources_task_deletes(const struct plan_item *task);
 
 /* Says whether a task removes a binding only because the shovel has another address now. */
 bool sources_task_follows_move(const struct plan_item *task);
+
+/* Says whether a task deletes a queue that the cluster had declared before a restore or a promotion changed its ID. */
+bool sources_task_is_abandoned(const struct plan_item *task);
 
 /* Returns the new value of the record whose task has finished, as a text to free(), or NULL if it is to be cleared. */
 char *sources_after_cleanup(const struct sources *s, const struct plan_item *task);

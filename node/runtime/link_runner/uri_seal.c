@@ -11,7 +11,7 @@ enum { ITERATIONS = 1000 /* the default of config_entry_decoder */ };
 
 static const char purpose[] = "warren shovel source";
 
-static void add_key(struct uri_seal *seal, struct slice secret)
+void uri_seal_add_key(struct uri_seal *seal, struct slice secret)
 {
     uint8_t derived[SEAL_KEY_SIZE + sizeof seal->seed];
     if (!secret.size) return;
@@ -26,8 +26,8 @@ static void add_key(struct uri_seal *seal, struct slice secret)
 void uri_seal_init(struct uri_seal *seal, struct slice secret, struct slice passphrase)
 {
     *seal = (struct uri_seal){0};
-    add_key(seal, secret);
-    add_key(seal, passphrase);
+    uri_seal_add_key(seal, secret);
+    uri_seal_add_key(seal, passphrase);
 }
 
 void uri_seal_encrypt(const struct uri_seal *seal, json_t *record)

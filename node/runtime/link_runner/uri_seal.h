@@ -10,12 +10,14 @@
 #include "node/sites/archive/objects/seal.h"
 
 struct uri_seal {
-    struct seal_keys keys; /* none if the node has no secret */
+    struct seal_keys keys; /* none only if the node has no static shovel */
     uint64_t seed;         /* for hashes of URIs, which would otherwise let a reader test passwords */
 };
 
 /* Derives keys from the cluster secret and the passphrase of the configuration. Either may be empty. */
 void uri_seal_init(struct uri_seal *seal, struct slice secret, struct slice passphrase);
+/* Derives a further key, unless `secret` is empty. The first key encrypts, and all decrypt. */
+void uri_seal_add_key(struct uri_seal *seal, struct slice secret);
 /* Replaces the member "uri" of `record` by "sealed-uri". Requires a key. */
 void uri_seal_encrypt(const struct uri_seal *seal, json_t *record);
 /* Undoes that, if `record` has "sealed-uri". Returns false if no key fits. */

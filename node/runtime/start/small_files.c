@@ -29,6 +29,7 @@ static const struct small_file {
     {"members", "", checked_file_is_intact, checked_file_has_valid_checksum},
     {"floors", "", checked_file_is_intact, checked_file_has_valid_checksum},
     {"joining", "", checked_file_is_intact, checked_file_has_valid_checksum},
+    {"link-key", "", checked_file_is_intact, checked_file_has_valid_checksum},
     {"shards", "", checked_file_is_intact, checked_file_has_valid_checksum},
     {"reached-*", "", checked_file_is_intact, checked_file_has_valid_checksum},
     {"shard-*", "/replicas", checked_file_is_intact, checked_file_has_valid_checksum},

@@ -1,6 +1,5 @@
 #include "node/sites/links/bridge/restored_links.h"
 
-#include "base/hash.h"
 #include "node/sites/links/client/uri.h"
 #include "router/cluster_identity.h"
 #include "router/link_owner.h"
@@ -12,18 +11,10 @@ enum remote_links restored_links_parse_setting(const char *value)
     return strcmp(value, "after_restore") == 0 ? REMOTE_LINKS_AFTER_RESTORE : REMOTE_LINKS_ON;
 }
 
-/* A backup or a primary brings its cluster ID along, while the home ID still follows from the cluster's first one. */
-static bool was_filled_from_another_cluster(const struct topology *t)
-{
-    struct cluster_identity identity;
-    cluster_identity_read(t, "", &identity);
-    return cluster_home_id(t) != (hash_slice(slice_str(identity.id)) | 1);
-}
-
 const char *restored_links_hold_reason(const struct topology *t, enum remote_links setting)
 {
     if (setting == REMOTE_LINKS_OFF) return "links to other brokers are off, because this node has links.remote = off";
-    if (setting == REMOTE_LINKS_AFTER_RESTORE && !was_filled_from_another_cluster(t))
+    if (setting == REMOTE_LINKS_AFTER_RESTORE && !cluster_identity_is_inherited(t))
         return "links to other brokers wait for the restore of a complete backup; to start them without one, remove "
                "links.remote from the configuration and restart the nodes";
     if (!internal_state_find(t, RESTORED_LINKS_ITEM)) return NULL;

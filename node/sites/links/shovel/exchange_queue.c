@@ -125,6 +125,7 @@ static void take_poll(struct exchange_queue *q, const struct amqp_queue_declare_
 void exchange_queue_begin(struct exchange_queue *q, struct client *source)
 {
     q->refused = *q->durable_name && *q->given_names[0];
+    q->hides_given_name = false;
     q->tried = 0;
     q->empty_polls = 0;
     if (q->refused) declare(q, source, STEP_LOOK_GIVEN);
@@ -145,8 +146,10 @@ static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct cl
                                              const struct client_event *e)
 {
     uint16_t reply_code = e->reply_code;
-    if (q->step == STEP_LOOK_GIVEN && reply_code == AMQP_NOT_FOUND) {
+    if (q->step == STEP_LOOK_GIVEN && (reply_code == AMQP_NOT_FOUND || reply_code == AMQP_ACCESS_REFUSED)) {
         if (is_only_unavailable(e->text)) return EXCHANGE_QUEUE_FAILED;
+        if (reply_code == AMQP_ACCESS_REFUSED && !strncmp(q->given_names[q->tried], "amq.", strlen("amq.")))
+            q->hides_given_name = true;
         q->refused = ++q->tried < PROGRESS_QUEUES_MAX && *q->given_names[q->tried];
         declare(q, source, q->refused ? STEP_LOOK_GIVEN : STEP_LOOK);
         return EXCHANGE_QUEUE_BUSY;
@@ -157,6 +160,8 @@ static enum exchange_queue_result on_refusal(struct exchange_queue *q, struct cl
     }
     if (reply_code != AMQP_ACCESS_REFUSED || !is_durable(q) || q->refused || q->step > STEP_BIND_NEW)
         return EXCHANGE_QUEUE_FAILED;
+    /* The shovel could not find another server-named queue again, and would leave one behind at each connection. */
+    if (q->hides_given_name) return EXCHANGE_QUEUE_FAILED;
     if (q->step == STEP_BIND_NEW) { /* It was never bound, so it is empty. */
         struct amqp_method m = amqp_method_of(AMQP_QUEUE_DELETE);
         m.queue_delete.queue = buf_slice(&q->name);

@@ -25,6 +25,7 @@ struct exchange_queue {
     struct buf name;    /* of the queue in use */
     uint8_t step;
     bool refused;                           /* The source did not permit `durable_name`. */
+    bool hides_given_name;                  /* It did not permit a look at a server-named queue. */
     bool may_save_name;                     /* The shovel can save `given_names`. */
     char given_names[PROGRESS_QUEUES_MAX][AMQP_SHORTSTR_MAX + 1]; /* as `queues` in struct shovel_progress */
     uint8_t tried; /* the index of the given name that was looked up last */

@@ -346,6 +346,9 @@ const char *shovel_exchange_queue(const struct shovel *s)
 
 const char *shovel_warning(const struct shovel *s)
 {
+    if (s->exchange_queue.hides_given_name)
+        return "the source refused a passive declaration of the shovel's earlier server-named queue, which keeps growing "
+               "if it is there; give the shovel's user its permissions on '^amq[.]gen', or delete that queue";
     if (!s->exchange_queue.refused || shovel_exchange_queue(s)) return NULL;
     return "the source refused the shovel's durable queue, so messages are lost while the shovel is not connected; "
            "give its user configure, write and read permission on queues that match '^shovel: '";

@@ -168,6 +168,29 @@ static void a_server_named_queue_is_not_replaced_while_its_node_is_down(void **s
     close_scene(&s);
 }
 
+static void a_source_may_refuse_the_server_named_queue_of_another_source(void **state)
+{
+    (void)state;
+    struct scene s;
+    struct exchange_queue q;
+    open_scene(&s, "{\"src-uri\":\"amqp://\",\"src-exchange\":\"amq.direct\",\"dest-uri\":\"amqp://\"}");
+    start_scene(&s);
+    struct client *source = s.bridge->ends[BRIDGE_SOURCE].client;
+    exchange_queue_init(&q, shovel_definition(s.shovel), "shovel: s1");
+    q.may_save_name = true;
+    snprintf(q.given_names[0], sizeof q.given_names[0], "amq.gen-1");
+    exchange_queue_begin(&q, source);
+    struct client_event refusal = {.kind = CLIENT_EVENT_CHANNEL_CLOSED, .reply_code = AMQP_ACCESS_REFUSED};
+    assert_int_equal(exchange_queue_event(&q, source, &refusal, 0), EXCHANGE_QUEUE_BUSY);
+    assert_string_equal(exchange_queue_durable_name(&q), "shovel: s1");
+    /* If it refuses that name too, the shovel asks for no further queue, and keeps the way to its backlog. */
+    assert_int_equal(exchange_queue_event(&q, source, &refusal, 0), EXCHANGE_QUEUE_FAILED);
+    exchange_queue_begin(&q, source);
+    assert_string_equal(exchange_queue_durable_name(&q), "amq.gen-1");
+    exchange_queue_close(&q);
+    close_scene(&s);
+}
+
 static void declarations_come_first(void **state)
 {
     (void)state;
@@ -471,6 +494,7 @@ int main(void)
         cmocka_unit_test(predeclared_queues_are_not_declared),
         cmocka_unit_test(an_exchange_is_consumed_through_a_queue_of_its_own),
         cmocka_unit_test(a_server_named_queue_is_not_replaced_while_its_node_is_down),
+        cmocka_unit_test(a_source_may_refuse_the_server_named_queue_of_another_source),
         cmocka_unit_test(declarations_come_first),
         cmocka_unit_test(a_blocked_destination_stops_the_source),
         cmocka_unit_test(a_destination_that_stays_blocked_is_waited_for),
