@@ -18,8 +18,8 @@ DRAINED_LOOK = 3.0   # seconds in which a node that was started might do what it
 class Load:
     """Publishes to all queues from one node that stays, with confirms, until told to stop."""
 
-    def __init__(self, node):
-        self.connection = kit.connect(node)
+    def __init__(self, node, **options):
+        self.connection = kit.connect(node, **options)
         for queue in QUEUES:
             kit.declare(self.connection, queue)
         self.books, self.sent, self.longest = kit.Publisher(self.connection), 0, 0.0

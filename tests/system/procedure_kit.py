@@ -1,0 +1,88 @@
+"""Publishers with confirms and consumers that keep working while a test carries out a procedure of the manual."""
+
+import contextlib
+import threading
+
+import kit
+from test_membership import QUEUES, Load
+from test_recover import on
+
+CONSUMED, BACKLOGS = QUEUES[:4], QUEUES[4:]
+
+
+class Consumer:
+    """Receives and acknowledges the messages of some queues until it is stopped."""
+
+    def __init__(self, place, queues, **options):
+        self.connection = kit.connect(place, **options)
+        self.connection.call(1, "basic.qos", prefetch_count=100)
+        for queue in queues:
+            self.connection.call(1, "basic.consume", queue=queue)
+        self.bodies, self.stopping, self.trouble = [], threading.Event(), None
+        self.thread = threading.Thread(target=self._run)
+        self.thread.start()
+
+    def _run(self):
+        try:
+            while not self.stopping.is_set():
+                if event := self.connection.poll(0.1):
+                    assert event.name == "basic.deliver", f"the consumer got {event.name} {event.fields}"
+                    self.bodies.append(event.body)
+                    self.connection.ack(1, event.fields["delivery_tag"])
+        except BaseException as trouble:    # close() raises it.
+            self.trouble = trouble
+
+    def wait_for(self, bodies):
+        kit.wait_for(f"{len(bodies)} deliveries", lambda: self.trouble or set(bodies) <= set(self.bodies), 2 * kit.PATIENCE, 0.2)
+
+    def close(self):
+        self.stopping.set()
+        self.thread.join()
+        self.connection.close()
+        if self.trouble:
+            raise self.trouble
+
+
+def sent_to(queue, bodies):
+    return [body for body in bodies if body.startswith(queue.encode() + b" ")]
+
+
+def wait_for_more_confirms(load):
+    wanted = len(load.books.confirmed) + 5 * len(QUEUES)
+    kit.wait_for("further confirms", lambda: load.trouble or len(load.books.confirmed) >= wanted)
+
+
+@contextlib.contextmanager
+def traffic(place, backlogs=BACKLOGS, reader=None, **options):
+    """Publishes to all queues through `place`, and consumes from half of them. No client may be refused or disconnected.
+
+    At the end, it reads `backlogs` through `reader`. Every confirmed message must have arrived once, and in order.
+    """
+    load = Load(place, **options)
+    with contextlib.ExitStack() as stack:
+        try:
+            consumer = stack.enter_context(contextlib.closing(Consumer(place, CONSUMED, **options)))
+            wait_for_more_confirms(load)
+            yield load
+            wait_for_more_confirms(load)
+        finally:
+            load.stop()
+        consumer.wait_for([body for queue in CONSUMED for body in sent_to(queue, load.books.confirmed)])
+    for queue in CONSUMED:
+        assert sent_to(queue, consumer.bodies) == sent_to(queue, load.books.confirmed), f"the deliveries from {queue}"
+    with kit.connected(reader or place, **options) as connection:
+        for queue in backlogs:
+            wanted = sent_to(queue, load.books.confirmed)
+            assert kit.bodies_of(kit.consume(connection, queue, len(wanted))) == wanted, f"the backlog of {queue}"
+            assert kit.get(connection, queue) is None, f"{queue} has more than was published"
+
+
+def in_turn(cluster, procedure, nodes=None):
+    """Calls `procedure(node, other)` for each node, with traffic on the other one."""
+    kit.wait_for_saved_members(cluster)
+    for node in nodes or cluster.nodes:
+        other = kit.others(cluster, node)[0]
+        with traffic(other, reader=None if node.is_witness else node):
+            procedure(node, other)
+            cluster.wait_ready(kit.PATIENCE)
+            on(other, "await_settled")
