@@ -67,7 +67,7 @@ static void ignore_event(void *arg)
 static void dial(struct connection *c)
 {
     struct world *w = c->s->w;
-    struct sim_node *n = w->nodes[1 + random_below(c->s->random, w->node_count)];
+    struct sim_node *n = w->nodes[c->only_node ? c->only_node : 1 + random_below(c->s->random, w->node_count)];
     c->retry_ms = swarm_soon_ms(c->s, RECONNECT_MS);
     if (!node_site_serves(n) || n->stop_at_ms || !node_group(n, 0) || (n->generation && !node_serves(n))) return;
     c->node = n->id;

@@ -39,6 +39,7 @@ struct connection {
     unsigned vhost;
     const struct connection_handlers *handlers;
     void *owner;
+    uint8_t only_node; /* set by the owner; 0: any */
     bool speaks_stomp; /* through `gateway`; the owner sets it before the first tick */
     struct stomp_gateway gateway;
     bool may_speak_amqp10; /* set by the owner */

@@ -67,6 +67,7 @@ bool forced_recovery_inject(struct swarm *s, struct sim_node *survivor)
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
     /* A majority that returned could confirm messages in its old history (docs/operate/recovery.md). */
     const struct sim_node *returning = s->plan.lost_node_returns ? swarm_any_node(s) : NULL;
+    if (returning == survivor) returning = w->nodes[1 + (survivor->id % w->node_count)];
     for (uint8_t id = 1; id <= w->node_count; id++) {
         struct sim_node *n = w->nodes[id];
         if (n == survivor || n->removed) continue;

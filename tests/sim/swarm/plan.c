@@ -355,6 +355,22 @@ void plan_draw_administration(struct plan *plan)
     faults[FAULT_JOIN] = random_percent(&random, 70);
 }
 
+void plan_draw_recoveries(struct plan *plan, bool adds_some)
+{
+    struct random random = {random_u64(&(struct random){plan->seed ^ 0x14dd})};
+    bool *is_forced = &plan->faults[FAULT_FORCED_RECOVERY];
+    bool may_be_forced = plan->nodes > 1 && !plan->faults[FAULT_BIT_FLIP] && !plan->forbids_degraded;
+    plan->snapshots = *is_forced && !plan->copies && plan->seed % 5 != 0;
+    if (adds_some && !*is_forced && may_be_forced && random_percent(&random, 15)) {
+        *is_forced = true;
+        /* The survivor needs a replica of every group. */
+        plan->replicas = plan->nodes;
+        plan->faults[FAULT_REPLICA_MOVE] = false;
+        for (unsigned q = 0; q < plan->queue_count; q++) plan->queues[q].replicas = 0;
+    }
+    plan->lost_node_returns = *is_forced && !plan->snapshots;
+}
+
 void plan_draw_discards(struct plan *plan)
 {
     static const enum fault copying[] = {FAULT_BIT_FLIP, FAULT_WIPE,  FAULT_REPLICA_MOVE, FAULT_SETTINGS,

@@ -197,6 +197,8 @@ void plan_draw_zones(struct plan *plan, unsigned percent);
 void plan_draw_address_changes(struct plan *plan);
 /* Adds edited configuration files, changes of the members and forced recoveries to some plans. */
 void plan_draw_administration(struct plan *plan);
+/* Chooses the variant of a forced recovery, and gives further plans one after which a lost node returns. */
+void plan_draw_recoveries(struct plan *plan, bool adds_some);
 /* Adds discards to some plans that have no other fault which needs a replica to be copied. Call it last. */
 void plan_draw_discards(struct plan *plan);
 /* Adds transactions, and exclusive and non-durable queues, to some plans. Their checks assume a single cluster. */

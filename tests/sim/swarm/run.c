@@ -11,6 +11,7 @@
 #include "tests/sim/swarm/quota.h"
 #include "tests/sim/swarm/retry_loop.h"
 #include "tests/sim/swarm/scenarios.h"
+#include "tests/sim/swarm/service.h"
 #include "tests/sim/swarm/swarm.h"
 
 enum {
@@ -161,8 +162,7 @@ static void draw_plan(struct plan *plan, const struct sim_options *options)
     if (!options->wipes && !options->scenario) plan_draw_fair_keys(plan);
     if (!options->wipes && !options->scenario) plan_draw_selectors(plan);
     plan->copies = plan->nodes > 1 && options->seed % 11 < (plan->faults[FAULT_WIPE] ? 7 : 3);
-    plan->snapshots = plan->faults[FAULT_FORCED_RECOVERY] && !plan->copies && options->seed % 5 != 0;
-    plan->lost_node_returns = plan->faults[FAULT_FORCED_RECOVERY] && !plan->snapshots;
+    plan_draw_recoveries(plan, !options->wipes && !options->scenario);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_discards(plan);
     if (!options->wipes && !options->scenario) plan_draw_limits(plan);
     if (!options->wipes && !options->scenario && !options->mqtt && !options->witness) plan_draw_quota(plan);
@@ -206,6 +206,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (health_replica_lags(s)) finish_phase(s, PHASE_DRAIN);
     finish_phase(s, PHASE_READ);
     if (!w->failed) judge(s, &tally, &finding);
+    bool was_changed = s->address_changes + s->snapshot_restores + s->returned_nodes > 0;
+    if (!w->failed && was_changed) service_check(s, tick);
     if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed && options->seed % OVERLOAD_EVERY == 0 && !s->plan.disk_spare_bytes && !options->scenario)
         overload = overload_run(s, tick);
@@ -223,7 +225,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (passed && s->plan.disk_spare_bytes)
         snprintf(text + strlen(text), text_size - strlen(text), "; %u disk alarms", (unsigned)w->alarms);
     if (passed) overload_summarize(overload, text, text_size);
-    if (passed && s->address_changes + s->snapshot_restores + s->returned_nodes)
+    if (passed && was_changed)
         snprintf(text + strlen(text), text_size - strlen(text),
                  "; %u address changes, %u snapshot restores, %u lost nodes returned", s->address_changes,
                  s->snapshot_restores, s->returned_nodes);
