@@ -159,6 +159,36 @@ void tokens_end_save(struct tokens *t, bool is_durable)
     pthread_mutex_unlock(&t->lock);
 }
 
+uint64_t tokens_saving_service(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    uint64_t members = t->unchecked_saving;
+    pthread_mutex_unlock(&t->lock);
+    return members;
+}
+
+void tokens_note_saved_service(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    t->unchecked_saved = t->unchecked_saving;
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool tokens_have_saved_service(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    bool is_saved = t->unchecked_saved == t->unchecked_saving;
+    pthread_mutex_unlock(&t->lock);
+    return is_saved;
+}
+
+/* The previous process may have died before its sync, so the record does not count as saved. */
+void tokens_load_service(struct tokens *t, uint64_t members)
+{
+    CHECK(t->stage == TOKEN_NONE);
+    t->unchecked |= members;
+}
+
 void tokens_request_save(struct tokens *t)
 {
     pthread_mutex_lock(&t->lock);

@@ -119,6 +119,14 @@ void tokens_note_leaders(struct tokens *t, bool all_groups_are_led);
 bool tokens_begin_save(struct tokens *t, struct buf *bytes);
 /* A new token is reported only after a save that `is_durable`. */
 void tokens_end_save(struct tokens *t, bool is_durable);
+/* Returns the record of tokens_note_service() in the running save, as a node bitmap. */
+uint64_t tokens_saving_service(struct tokens *t);
+/* Notes that this record is durable, even if the rest of the save fails. */
+void tokens_note_saved_service(struct tokens *t);
+/* Returns whether the record of the last save is durable. */
+bool tokens_have_saved_service(struct tokens *t);
+/* Adds a record that was saved by itself. Call it while the node starts, after tokens_load(). */
+void tokens_load_service(struct tokens *t, uint64_t members);
 /* Makes the state count as changed. */
 void tokens_request_save(struct tokens *t);
 

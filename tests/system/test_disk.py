@@ -256,6 +256,28 @@ def test_large_equal_disks_fill_together():
     fill_and_drain(600, 30, 100000, {})
 
 
+@pytest.mark.extended
+@pytest.mark.limit(240)
+def test_start_on_a_full_disk_without_a_member():
+    """A node has neither free space nor a reserve, and another is down. Consumers continue"""
+    with kit.cluster(settings={**SMALL, "disk_free_limit.absolute": "8MiB"}) as cluster:
+        first, full, _ = cluster.nodes
+        with kit.connected(first) as connection:
+            kit.declare(connection, "found")
+            kit.publish(connection, "found", wanted(10))
+        kit.terminate(*cluster.nodes)
+        (full.dir / "data/reserve").unlink(missing_ok=True)
+        with small_disk(full, "64m"):
+            occupy(full)
+            first.start()
+            full.start()
+            cluster.wait_ready(kit.PATIENCE, [1, 2])
+            with kit.connected(first) as consumer:
+                assert kit.bodies_of(kit.consume(consumer, "found", 10)) == wanted(10)
+            assert any((full.dir / "data/tokens.served").read_bytes()[:8]), "the record of the absent member"
+            assert "tokens_not_written" not in kit.read_log(full)
+
+
 @pytest.mark.limit(240)
 def test_start_on_full_disks():
     """All nodes start on disks without a free byte: publishers wait, consumers drain and make room"""

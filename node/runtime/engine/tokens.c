@@ -22,14 +22,15 @@ void engine_seal_token(struct engine *e)
 static void write_file(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
-    e->tokens.code = token_file_write(e->params.fs, e->params.data_dir, buf_slice(&e->tokens.file), &e->tokens.err);
+    struct slice bytes = buf_slice(&e->tokens.file);
+    e->tokens.code = token_file_write(e->params.tokens, e->params.fs, e->params.data_dir, bytes, &e->tokens.err);
 }
 
 static void on_written(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
     tokens_end_save(e->params.tokens, !e->tokens.code);
-    if (e->tokens.code && e->tokens.holds_acks && !e->tokens.has_logged) {
+    if (!tokens_have_saved_service(e->params.tokens) && e->tokens.holds_acks && !e->tokens.has_logged) {
         e->tokens.has_logged = true;
         engine_note(e, LOG_ERROR,
                     "node tokens_not_written error=\"%s\" action=\"this node acknowledges no writes until it can write "
