@@ -13,7 +13,6 @@ enum {
     WRITE_SIZE = 1 << 20,      /* bytes of one write */
     MANIFEST_LARGE = 256 << 10 /* among small blocks it would leave a hole when it goes, and a new one comes each second */
 };
-static const char segment_magic[4] = "WSEG";
 
 enum item_kind { ITEM_HELD, ITEM_MOVE };
 
@@ -49,7 +48,7 @@ struct checkpoint {
     struct buf runs, unsynced;                          /* the same of runs; numbers of those to be synced */
     struct fiber *fiber;
     struct manifest head;
-    bool cold;
+    bool cold, stamps_segments;
     bool writes_copy, deletes_copy; /* of the manifest */
     uint64_t reserved_bytes; /* of store_disk.compacting_bytes */
     uint64_t merged_bytes;
@@ -151,6 +150,7 @@ struct checkpoint *store_checkpoint_begin(struct store *store, uint64_t index, u
     CHECK(!store->running);
     struct checkpoint *c = mem_zalloc(sizeof *c);
     c->store = store;
+    c->stamps_segments = store->stamps_segments;
     c->unshared = c->last = &c->common;
     buf_put_slice(&c->configuration, configuration);
     size_t last = store->manifest.machine.size;
@@ -325,14 +325,6 @@ struct location checkpoint_add_raw(struct checkpoint *c, struct slice bytes)
 
 /* --- writing, on the executor --- */
 
-void segment_put_header(struct buf *b, uint32_t id)
-{
-    buf_put(b, segment_magic, sizeof segment_magic);
-    buf_put_le32(b, 1); /* format version */
-    buf_put_le32(b, id);
-    buf_put_le32(b, 0);
-}
-
 void segment_put_record_header(struct buf *b, struct location where, struct slice content)
 {
     CHECK(where.size == content.size);
@@ -373,8 +365,17 @@ static int begin_segment(struct checkpoint *c, const struct segment *s)
     int how = FS_CREATE | FS_TRUNCATE | FS_BULK | (c->cold && !s->stays_cached ? FS_COLD : 0);
     if (!code) code = c->store->params.fs->open(c->store->params.fs, path, how, &c->out, &c->err);
     c->written = 0;
-    segment_put_header(&c->pending, s->id);
+    segment_put_header(&c->pending, s->id, c->stamps_segments ? s->identity : 0);
     return code;
+}
+
+static struct manifest_segment source_named(const struct checkpoint *c, uint32_t id)
+{
+    for (size_t i = 0;; i++) {
+        CHECK(i < c->sources.count);
+        const struct segment *s = *(struct segment **)pile_at(&c->sources, i);
+        if (s->id == id) return segment_named(s);
+    }
 }
 
 /* An evacuated content, read through a handle of the writer's own. */
@@ -390,6 +391,8 @@ static int read_moved(struct checkpoint *c, const struct item *item, struct buf 
         int code = fs->open(fs, path, FS_READ_ONLY, &c->from_file, &c->err);
         if (code) return code;
         c->from_segment = item->from.segment;
+        code = segment_check_stamp(fs, c->from_file, path, source_named(c, c->from_segment), &c->err);
+        if (code) return code;
     }
     size_t size = RECORD_HEADER_SIZE + item->from.size, got = 0;
     buf_clear(bytes);

@@ -98,7 +98,8 @@ struct location delta_fetch(struct delta *d, struct location remote)
     struct excerpt *e = map_u64_get(&d->excerpts_by_source, remote.segment);
     if (!e) {
         uint32_t id = d->store->next_segment++;
-        e = excerpt_create(remote.segment, segment_find(d->remote, remote.segment)->size, id);
+        e = excerpt_create(remote.segment, segment_find(d->remote, remote.segment)->size, id,
+                           segment_new_identity(d->store), d->store->stamps_segments);
         map_u64_set(&d->excerpts_by_source, remote.segment, e);
         map_u64_set(&d->excerpts_by_id, id, e);
     }
@@ -128,7 +129,7 @@ static uint32_t list_segments(struct delta *d, struct buf *out)
         all[count++] = (struct manifest_segment){s->id, s->size, s->identity};
     }
     for (size_t at = 0; (e = map_u64_next(&d->excerpts_by_id, &at, &id));)
-        all[count++] = (struct manifest_segment){(uint32_t)id, excerpt_size(e), segment_new_identity(d->store)};
+        all[count++] = (struct manifest_segment){(uint32_t)id, excerpt_size(e), excerpt_identity(e)};
     qsort(all, count, sizeof *all, by_id);
     for (uint32_t i = 0; i < count; i++) manifest_put_segment(out, d->head.version, all[i]);
     mem_free(all);

@@ -54,7 +54,7 @@ struct location delta_add(struct delta *d, struct slice content)
     CHECK(content.size < WRITE_BYTES);
     if (!d->open) {
         d->open = segment_add(store, store->lineage, store->next_segment++, SEGMENT_HEADER_SIZE, 0);
-        segment_put_header(&d->unwritten, d->open->id);
+        segment_put_header(&d->unwritten, d->open->id, store->stamps_segments ? d->open->identity : 0);
         CHECK(delta_keep(d, d->open->id));
     }
     struct location where = {d->open->id, d->open->size + RECORD_HEADER_SIZE, (uint32_t)content.size};

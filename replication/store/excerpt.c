@@ -22,13 +22,14 @@ struct excerpt {
     struct map_u64 unordered; /* the start of any other record in the source -> its item of `extents` */
     struct buf incomplete;    /* what has arrived from `converted` on */
     uint32_t converted;
+    uint64_t identity;
 };
 
-struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id)
+struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id, uint64_t identity, bool is_stamped)
 {
     struct excerpt *e = mem_alloc(sizeof *e);
-    *e = (struct excerpt){source, source_size, id, SEGMENT_HEADER_SIZE};
-    segment_put_header(&e->incomplete, id);
+    *e = (struct excerpt){source, source_size, id, SEGMENT_HEADER_SIZE, .identity = identity};
+    segment_put_header(&e->incomplete, id, is_stamped ? identity : 0);
     return e;
 }
 
@@ -49,6 +50,11 @@ uint32_t excerpt_source(const struct excerpt *e)
 uint32_t excerpt_size(const struct excerpt *e)
 {
     return e->size;
+}
+
+uint64_t excerpt_identity(const struct excerpt *e)
+{
+    return e->identity;
 }
 
 static struct extent *last_of(const struct pile *extents)

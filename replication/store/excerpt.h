@@ -11,14 +11,15 @@
 
 struct excerpt;
 
-/* `source` is the other replica's segment, and `id` the new one. */
-struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id);
+/* `source` is the other replica's segment, and `id` the new one, which gets a stamp (stamp.h) if `is_stamped`. */
+struct excerpt *excerpt_create(uint32_t source, uint32_t source_size, uint32_t id, uint64_t identity, bool is_stamped);
 void excerpt_destroy(struct excerpt *e);
 
 /* Adds a record unless the excerpt has it already, and returns its new location. */
 struct location excerpt_add(struct excerpt *e, struct location remote);
 uint32_t excerpt_source(const struct excerpt *e);
-uint32_t excerpt_size(const struct excerpt *e); /* of the new file */
+uint32_t excerpt_size(const struct excerpt *e);     /* of the new file */
+uint64_t excerpt_identity(const struct excerpt *e); /* likewise */
 
 /* Returns the range of the source that belongs at `offset`, which lies between the new file's header and its end. */
 struct transfer_range excerpt_range(const struct excerpt *e, uint32_t offset);

@@ -121,6 +121,7 @@ int file_scan_segment(struct fs *fs, struct manifest_segment segment, struct sca
     struct scan s;
     uint8_t header[SEGMENT_HEADER_SIZE];
     scan_open(&s, fs, file, segment.size);
+    if (!has_failed(&s)) segment_check_stamp(fs, s.file, "the file", segment, &file->err);
     if (!scan_copy(&s, header, sizeof header)) damaged_at(&s, 0);
     while (!has_failed(&s) && s.at < s.size) {
         uint64_t offset = s.at;

@@ -160,6 +160,19 @@ static int open_file(struct items_job *j, const char *path, struct file **file)
     return (int)j->err.code;
 }
 
+/* Another segment under this name counts as a missing file. */
+static int open_segment(struct items_job *j, const char *path, const struct segment *s)
+{
+    struct fs *fs = j->store->params.fs;
+    int code = open_file(j, path, &j->data);
+    if (code || !j->data || !segment_check_stamp(fs, j->data, path, segment_named(s), NULL)) return code;
+    fs->close(j->data);
+    j->data = NULL;
+    if (!j->writes) return 0;
+    code = fs->unlink(fs, path, &j->err);
+    return code ? code : open_file(j, path, &j->data);
+}
+
 static int open_files(struct items_job *j, const struct place *place)
 {
     char data_path[STORE_PATH_MAX], index_path[RUN_PATH_MAX];
@@ -169,7 +182,7 @@ static int open_files(struct items_job *j, const struct place *place)
     j->open = wanted;
     if (place->segment) {
         segment_path(j->store, place->segment, data_path);
-        return open_file(j, data_path, &j->data);
+        return open_segment(j, data_path, place->segment);
     }
     run_paths(j->store, place->extent.number, data_path, index_path);
     int code = open_file(j, data_path, &j->data);

@@ -104,14 +104,27 @@ static bool describe_record(const struct file_check *check, const uint8_t *heade
     return true;
 }
 
+static enum file_check_result step_segment(struct file_check *check, uint32_t bytes_max)
+{
+    struct manifest_segment named = {.size = (uint32_t)check->end, .identity = ((struct store_check *)check)->identity};
+    struct file *file;
+    enum file_check_result result = file_check_open(check, check->path, &file);
+    if (result != FILE_CHECK_MORE) return result;
+    bool is_first = check->at == SEGMENT_HEADER_SIZE;
+    if (is_first && segment_check_stamp(check->fs, file, check->path, named, &check->err)) result = FILE_CHECK_DAMAGED;
+    else result = file_check_records_in(check, file, bytes_max);
+    check->fs->close(file);
+    return result;
+}
+
 static struct file_check *check_segment(const struct store *store, const struct segment *s)
 {
     struct file_check *check = check_create(store, sizeof(struct store_check), s->key, s->identity);
     segment_path(store, s, check->path);
-    check->step = file_check_records;
+    check->step = step_segment;
     check->describe = describe_record;
     check->header_size = RECORD_HEADER_SIZE;
-    check->at = SEGMENT_HEADER_SIZE; /* Nothing reads the header. */
+    check->at = SEGMENT_HEADER_SIZE;
     check->end = s->size;
     return check;
 }

@@ -114,3 +114,20 @@ void manifest_find_short_files(struct fs *fs, const char *directory, const struc
         if (is_short(fs, path, run.size) && !has_deletion_flag(fs, index_path, run.number)) found(arg, path, run.size);
     }
 }
+
+void manifest_find_wrong_segments(struct fs *fs, const char *directory, const struct manifest *m,
+                                  void (*found)(void *arg, const char *path), void *arg)
+{
+    struct store view = {.prefix = ""};
+    char path[STORE_PATH_MAX];
+    snprintf(view.directory, sizeof view.directory, "%s", directory);
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        struct manifest_segment s = manifest_segment(m, i);
+        struct file *file;
+        segment_path(&view, &(struct segment){.key = (uint64_t)m->lineage << 32 | s.id, .id = s.id}, path);
+        if (fs->open(fs, path, FS_READ_ONLY, &file, NULL)) continue;
+        int code = segment_check_stamp(fs, file, path, s, NULL);
+        fs->close(file);
+        if (code) found(arg, path);
+    }
+}

@@ -25,4 +25,8 @@ bool manifest_correct(struct fs *fs, const char *directory, bool is_sole);
 void manifest_find_short_files(struct fs *fs, const char *directory, const struct manifest *m,
                                void (*found)(void *arg, const char *path, uint64_t size), void *arg);
 
+/* Calls `found` for each segment whose name belongs to another segment's file (stamp.h). */
+void manifest_find_wrong_segments(struct fs *fs, const char *directory, const struct manifest *m,
+                                  void (*found)(void *arg, const char *path), void *arg);
+
 #endif

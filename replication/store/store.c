@@ -148,12 +148,23 @@ void segments_drop_spare(struct store *store)
 
 int segment_open(struct store *store, struct segment *s, struct err *err)
 {
-    s->read = true;
-    if (s->file) return 0;
-    if (!store->params.fs) return (int)err_set(err, ERR_NOT_FOUND, "segment %u is on another node", s->id);
+    struct fs *fs = store->params.fs;
+    struct file *file = s->file;
+    if (file && !s->damaged) { /* An operator may overwrite a damaged file while it is open. */
+        s->read = true;
+        return 0;
+    }
+    if (!fs) return (int)err_set(err, ERR_NOT_FOUND, "segment %u is on another node", s->id);
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
-    return store->params.fs->open(store->params.fs, path, FS_READ_ONLY | FS_BULK, &s->file, err);
+    int code = file ? 0 : fs->open(fs, path, FS_READ_ONLY | FS_BULK, &file, err);
+    if (code) return code;
+    code = segment_check_stamp(fs, file, path, segment_named(s), err);
+    if (code && !s->file) fs->close(file);
+    if (code) return code;
+    s->file = file;
+    s->read = true;
+    return 0;
 }
 
 void store_shrink(struct store *store)

@@ -10,6 +10,7 @@
 #include "replication/store/damage.h"
 #include "replication/store/manifest.h"
 #include "replication/store/run_internal.h"
+#include "replication/store/stamp.h"
 #include "replication/store/store.h"
 
 enum {
@@ -103,6 +104,7 @@ struct store {
     uint64_t identities;       /* given out since the store was opened */
     uint64_t disk, live_run_bytes;
     uint64_t holder, holders;  /* sharing.h: the one that is being restored or 0, and how many there have been */
+    bool stamps_segments;      /* See stamp.h. */
     bool cramped;              /* the last checkpoint found no room on the disk */
     bool in_doubt;             /* a failed checkpoint has left a manifest that a restart may find */
     bool counts_closed;        /* the machine goes, its messages stay */
@@ -122,6 +124,11 @@ struct store {
     struct damage damage;
     struct buf installing; /* a manifest that is durable already and waits for store_install() */
 };
+
+static inline struct manifest_segment segment_named(const struct segment *s)
+{
+    return (struct manifest_segment){s->id, s->size, s->identity};
+}
 
 /* store.c */
 void segment_path(const struct store *store, const struct segment *s, char path[static STORE_PATH_MAX]);
@@ -152,7 +159,6 @@ bool segment_has_idle_waste(const struct segment *s);
 /* checkpoint.c: what the checkpoint names of runs is written, or will not be. */
 void store_checkpoint_go(struct checkpoint *c);
 void store_checkpoint_fail(struct checkpoint *c, const struct err *err);
-void segment_put_header(struct buf *b, uint32_t id);
 void segment_put_record_header(struct buf *b, struct location where, struct slice content);
 
 /* damage.c: `mark` is the `damaged` field of a segment or a run. */
@@ -160,7 +166,7 @@ void damage_mark(struct store *store, enum file_damage *mark, const struct err *
 void damage_clear(struct store *store, enum file_damage *mark);
 void damage_end_checkpoint(struct store *store); /* It is durable. */
 
-/* verify.c. Returns ERR_CORRUPT if a record fails its checksum. Uses only the key, the ID and the size of `s`. */
+/* verify.c. Returns ERR_CORRUPT if a record fails its checksum. Uses only the key and segment_named() of `s`. */
 int segment_verify(const struct store *store, const struct segment *s, struct err *err);
 
 /* read.c */

@@ -268,6 +268,7 @@ int transfer_sink_open(struct transfer_sink **out, struct store *store, struct s
     for (uint32_t i = 0; i < m.segment_count; i++) {
         struct manifest_segment s = manifest_segment(&m, i);
         sink->files[i].segment = (struct segment){.key = (uint64_t)m.lineage << 32 | s.id, .id = s.id, .size = s.size};
+        sink->files[i].segment.identity = s.identity;
         struct segment *same = segment_find_identical(store, s);
         if (!same) continue;
         same->users++;
@@ -666,6 +667,7 @@ void store_install(struct store *store)
     store_forget_counts(store);
     store->lineage = m.lineage;
     store->next_segment = m.next_segment;
+    if (m.version >= MANIFEST_VERSION_IDENTITIES) store_name_identities(store); /* Stamps must keep their identities. */
     CHECK(manifest_adopt(store, &store->installing, NULL));
     runs_unname(store);
     segments_drop_unused(store);

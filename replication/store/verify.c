@@ -38,9 +38,11 @@ int segment_verify(const struct store *store, const struct segment *s, struct er
     segment_path(store, s, path);
     int code = fs->open(fs, path, FS_READ_ONLY | FS_BULK, &file, err);
     if (code) return code;
-    uint32_t at = SEGMENT_HEADER_SIZE;
-    while (!code && at < s->size) code = verify_record(fs, file, s, &at, &content, err);
-    if (code == ERR_CORRUPT) err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, at);
+    code = segment_check_stamp(fs, file, path, segment_named(s), err);
+    for (uint32_t at = SEGMENT_HEADER_SIZE; !code && at < s->size;) {
+        code = verify_record(fs, file, s, &at, &content, err);
+        if (code == ERR_CORRUPT) err_set(err, ERR_CORRUPT, "%s: the record at offset %u is damaged", path, at);
+    }
     fs->close(file);
     buf_close(&content);
     return code;

@@ -69,12 +69,20 @@ static void pad(void *arg, const char *path, uint64_t size)
     s->fs->close(file);
 }
 
+static void remove_wrong_segment(void *arg, const char *path)
+{
+    struct salvage *s = arg;
+    if (salvage_move_aside(s, path)) s->failure = *s->err;
+    if (!*s->aside) salvage_note_file(s, "padded", path); /* A dry run does not find it missing afterwards. */
+}
+
 int salvage_segments(struct salvage *s, uint32_t group)
 {
     const struct salvaged_group *g = &s->groups[group];
     int code = g->has_lost_checkpoint ? salvage_move_aside(s, g->directory) : 0;
     if (!code) code = fs_make_folders(s->fs, g->directory, s->err);
     if (code) return code;
+    manifest_find_wrong_segments(s->fs, g->directory, &g->manifest, remove_wrong_segment, s);
     manifest_find_short_files(s->fs, g->directory, &g->manifest, pad, s);
     *s->err = s->failure;
     return s->err->code ? (int)s->err->code : s->fs->sync_dir(s->fs, g->directory, s->err);
