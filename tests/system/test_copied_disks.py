@@ -118,6 +118,23 @@ def test_a_clone_of_an_idle_member_joins_as_a_further_one():
         assert received(original) == SENT
 
 
+def test_a_copy_on_another_server_does_not_replace_a_stopped_member():
+    """It has the member's whole configuration, and even claims the member's address"""
+    with kit.cluster(settings=SMALL) as cluster:
+        original = cluster.nodes[2]
+        wait_for_tokens(cluster)
+        clone = cluster.add_node()
+        restore(clone, snapshot(original))
+        publish(original)
+        kit.terminate(original)
+        own = dict(line.split(" = ", 1) for line in (original.dir / "warren.conf").read_text().splitlines()
+                   if line.startswith(("node.", "cluster.peers.")))
+        start_with(clone, own | {"cluster.join": None, "cluster.advertised_address": f"{original.host}:{original.link_port}"})
+        wait_for_reason(clone, "a copy replaces node 3 only if the members reach it")
+        kit.start(cluster, original)
+        assert cluster.member_id(original) == 3
+
+
 @contextlib.contextmanager
 def on_other_servers(cluster):
     """Gives the stopped nodes new addresses. Nobody may dial the old ones."""

@@ -98,6 +98,14 @@ static bool can_replace(struct answer *a, uint8_t former)
                    "other nodes, or see docs/operate/recovery.md",
                    group, former);
     }
+    /* A test copy has the member's configuration, so the address that it claims proves nothing. If the cluster itself has
+     * moved, it has no address to dial. */
+    if (a->request.is_stray && !a->reply.roster.of[former].has_moved)
+        return say(a, ADMISSION_WAIT,
+                   "a copy replaces node %u only if the members reach it at that node's address. A test copy needs "
+                   "its own cluster.peers and secret. To move node %u to this server, stop this process and run "
+                   "warrend --reset-only",
+                   former, former);
     /* A node on another host may have been started by mistake while the member restarts. */
     if (*m->address && strcmp(m->address, a->request.address) != 0 &&
         a->request.waited_ms < cluster_setting_number(a->t, SETTING_NODE_TIMEOUT, a->b->params.node_timeout_ms))

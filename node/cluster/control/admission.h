@@ -19,6 +19,7 @@ struct admission_request {
     bool commits;   /* Otherwise the request changes nothing. */
     bool is_listed; /* The node is number `node` in its list of founders, under `address`. */
     bool has_run;   /* It has data that it cannot use. */
+    bool is_stray;  /* That data is an older copy, and no member has dialled the node. */
     bool is_witness;
     uint8_t node; /* the ID that its configuration asks for, or 0 */
     uint16_t level;

@@ -4,7 +4,7 @@
 #include "node/cluster/control/admission.h"
 
 enum { VERSION = 1, VERSION_OF_WITNESS = 2 /* of a request, so that older versions do not admit a witness */ };
-enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4, FLAG_FOUNDERS = 0x80 };
+enum { FLAG_COMMITS = 1, FLAG_LISTED = 2, FLAG_HAS_RUN = 4, FLAG_STRAY = 64, FLAG_FOUNDERS = 0x80 };
 
 static void read_data_id(struct reader *r, uint8_t data_id[static MEMBER_DATA_ID_SIZE])
 {
@@ -24,7 +24,8 @@ void admission_request_encode(const struct admission_request *request, struct bu
 {
     buf_put_u8(bytes, request->is_witness ? VERSION_OF_WITNESS : VERSION);
     buf_put_u8(bytes, (request->commits ? FLAG_COMMITS : 0) | (request->is_listed ? FLAG_LISTED : 0) |
-                          (request->has_run ? FLAG_HAS_RUN : 0) | (request->founders ? FLAG_FOUNDERS : 0));
+                          (request->has_run ? FLAG_HAS_RUN : 0) | (request->is_stray ? FLAG_STRAY : 0) |
+                          (request->founders ? FLAG_FOUNDERS : 0));
     buf_put_u8(bytes, request->node);
     buf_put_le16(bytes, request->level);
     buf_put_le32(bytes, request->group_count);
@@ -48,6 +49,7 @@ bool admission_request_decode(struct slice bytes, const char *address, struct ad
     request->commits = flags & FLAG_COMMITS;
     request->is_listed = flags & FLAG_LISTED;
     request->has_run = flags & FLAG_HAS_RUN;
+    request->is_stray = flags & FLAG_STRAY;
     request->is_witness = version == VERSION_OF_WITNESS;
     request->node = reader_u8(&r);
     request->level = reader_le16(&r);

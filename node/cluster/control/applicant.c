@@ -82,6 +82,7 @@ void applicant_add_contact(struct applicant *a, const char *address, bool is_mem
 {
     struct contact *c = add_contact(a, address, false);
     if (c) c->has_cluster |= is_member;
+    if (is_member) a->params.request.is_stray = false;
 }
 
 const char *applicant_contact(const struct applicant *a, unsigned index)

@@ -42,7 +42,7 @@ enum applicant_decision {
 struct applicant *applicant_create(const struct applicant_params *params, uint64_t now_ms);
 void applicant_destroy(struct applicant *a);
 
-/* Adds an address to ask from the next round on. With `is_member`, a cluster is known to be there. */
+/* Adds an address to ask from the next round on. With `is_member`, a member has dialled this node from there. */
 void applicant_add_contact(struct applicant *a, const char *address, bool is_member);
 const char *applicant_contact(const struct applicant *a, unsigned index);
 /* Returns this node's number in the list of founders, or 0 if it has none or has not found itself yet. */

@@ -104,6 +104,7 @@ static struct applicant *create_applicant(const struct join_params *p, const str
                                       .own_address = s->cluster_address,
                                       .ordered_address = joining->address};
     params.request.has_run = has_run;
+    params.request.is_stray = has_run && copied_data_check(s, NULL);
     params.request.replicas = (uint8_t)s->placement.replicas;
     params.request.seed = digest_of_seed(s);
     params.request.is_witness = s->witness;
