@@ -1,13 +1,20 @@
 """Snapshots of all disks from different moments give a working cluster again."""
 
 import contextlib
+import subprocess
+import sys
 import uuid
 
 import pytest
 
 import kit
+import places
 import witness_kit
 from test_copied_disks import SENT, SMALL, publish, received, restore, snapshot, wait_for_tokens
+from test_recover import findings, on
+
+sys.path.insert(0, str(places.ROOT / "ha"))
+from ctl.recovery import recover_findings
 
 SETTINGS = SMALL | {"shards": 1}
 QUEUES = [f"queue-{number}" for number in range(5)]
@@ -92,6 +99,68 @@ def test_nodes_that_are_reverted_in_turn_lose_nothing():
             revert(node, "node admitted")
             wait_until_whole(cluster)
         assert received(cluster.nodes[2]) == SENT
+
+
+@pytest.mark.limit(400)
+@pytest.mark.parametrize("moment", [pytest.param("ready", marks=pytest.mark.extended), pytest.param("admitted", marks=pytest.mark.long),
+                                    pytest.param("each_admitted", marks=pytest.mark.long)])
+def test_nodes_that_are_reverted_too_quickly_resume(moment):
+    """The replaced nodes have few of their replicas, or not even the meta group, when the others are reverted"""
+    with kit.cluster(settings=SETTINGS | {"cluster.groups": 8}) as cluster:
+        first, second, third = cluster.nodes
+        fill(first, SENT)
+        copy_in_turn(cluster)
+        kit.kill(first)
+        revert(first, "node admitted")
+        if moment != "admitted":
+            kit.wait_for("the first node serves", first.is_ready)
+        if moment == "each_admitted":
+            kit.kill(second)
+            revert(second, "node data_unusable")
+            cluster.wait_ready(3 * kit.PATIENCE)
+            kit.kill(third)
+            revert(third, "node started")
+        else:
+            kit.kill(second, third)
+            revert(third, "node started")
+            revert(second, "node data_unusable")
+        wait_until_whole(cluster)
+        fill(first, [b"new"])
+        for queue in QUEUES:
+            with kit.connected(first) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
+
+
+def test_recover_explains_a_node_that_has_no_meta_group_yet():
+    """Such a node knows no members and no Raft groups"""
+    found = recover_findings.of_cluster({"members": [], "groups": []}, {"messages": [], "replicas": []})
+    assert [finding.kind for finding in found] == ["joining"]
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_a_single_copy_with_an_only_replica_waits_for_the_operator():
+    """The first advice is to put the current disk back, and the last one saves the copy's messages"""
+    with cluster_of(3, False) as cluster:
+        with kit.connected(cluster.nodes[0]) as connection:
+            kit.declare(connection, "kept", arguments={"x-quorum-initial-group-size": 1})
+            kit.publish(connection, "kept", SENT)
+        wait_until_whole(cluster)
+        node = cluster.leader("kept")
+        other, group = kit.others(cluster, node)[0], str(kit.queue_facts(node, "kept")["group"])
+        take_outdated_copy(cluster, node)
+        kit.kill(node)
+        revert(node, "node data_unusable")
+        kit.wait_for("the advice", lambda: "--salvage" in str(findings(other).get("lost_group")))
+        kit.wait_for("the first advice", lambda: "Put the current disk" in findings(other)["lost_group"]["options"][0]["action"])
+        on(other, "recover", "continue-without", node.name, "--force")
+        on(other, "recover", "recreate", group, "--force")
+        cluster.wait_ready(3 * kit.PATIENCE)
+        subprocess.run([kit.binary(), "--config", node.dir / "warren.conf", "--salvage", "damaged-1"], check=True)
+        export = cluster.dir / "export"
+        export.write_bytes(subprocess.check_output([kit.binary(), "--export-replica", node.dir / "data/damaged-1/groups" / group]))
+        on(other, "import_messages", export)
+        assert received(other) == SENT
 
 
 @pytest.mark.extended

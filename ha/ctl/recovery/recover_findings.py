@@ -112,13 +112,18 @@ def start_option(plan: Json) -> list[Option]:
     found = [member.get("found") for member in absent_members(plan)]
     then = "Then run this command again." if any(found) else "The cluster then recovers by itself."
     if names := names_found(plan, None):
-        options.append(Option(f"Start or reconnect {names}. {then}", "nothing"))
+        options.append(Option(f"Start or reconnect {names}. {then} If a node is running already, for example at a new address, its "
+                              "/health/ready says what to correct.", "nothing"))
     if names := names_found(plan, "unconnected"):
         options.append(Option(f"A node is running at the address of {names}, but has no peer connection. Correct what the log events "
                               f"`link refused` and `link refused_by` report. {then}", "nothing"))
     if len(found) > 1 and set(found) == {"older_copy"} and groups_in(plan, "no_majority", "lost"):
         options.append(Option("Wait for a minute. All members are present, so each Raft group continues from its newest replica, unless "
                               "that is damaged.", "what none of the disks has"))
+    elif found == ["older_copy"] and groups_in(plan, "lost"):
+        options.append(Option(f"Put the current disk of {names_found(plan, 'older_copy')} back, if you still have it. Otherwise wait for "
+                              "a minute: a Raft group whose other nodes have all been replaced continues from the copy.",
+                              "without the current disk, what has changed since the copy"))
     return options
 
 
@@ -193,10 +198,10 @@ def lost_groups(plan: Json) -> list[Finding]:
                       recover_command("recreate", *(group["group"] for group in groups)))
     removal = [continue_option(plan)] if absent_members(plan) and not groups_in(plan, "no_majority") else []
     options = [*start_option(plan), *removal, recreate]
-    if names := names_found(plan, "unusable"):
+    if names := names_found(plan, "unusable", "older_copy", "used_copy"):
         options.append(Option(f"After recreate, get the intact messages back from the old files of {names} with `warrend --salvage "
                               "damaged-N`; see docs/reference/damage.md#a-queue-with-one-replica-in-a-cluster.",
-                              "the messages in the damaged parts"))
+                              "the messages in the damaged parts, or those that are newer than the copy"))
     return [Finding("lost_group", f"No reachable node has a usable replica of {numbers_of(groups)}.{describe_waiting(plan)}",
                     options, queues_of(groups))]
 
@@ -286,6 +291,9 @@ def damaged_data(plan: Json, found: Json) -> list[Finding]:
 
 def of_cluster(plan: Json, damaged: Json) -> list[Finding]:
     """Returns all problems, the most urgent first. `plan` is the reply of GET /api/cluster/recovery."""
+    if not plan["groups"]:
+        return [Finding("joining", "This node is joining its cluster, and has not received the members and definitions yet.",
+                        [Option("Run this command on another node, or again in a minute.", "nothing")])]
     if any(group["group"] == 0 for group in groups_in(plan, "lost")):
         return [lost_definitions(plan)]
     if names_found(plan, "other_cluster") and any(group["group"] == 0 for group in groups_in(plan, "no_majority")):

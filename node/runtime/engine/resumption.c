@@ -17,6 +17,7 @@ void statement_encode(const struct statement *s, struct buf *bytes)
     buf_put_le64(bytes, s->process);
     buf_put_le64(bytes, s->data);
     buf_put_le64(bytes, s->connected);
+    buf_put_le64(bytes, s->removed);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) buf_put_varint(bytes, s->members[node]);
     buf_put_le32(bytes, s->group_count);
     for (const struct statement_group *g = s->groups; g < s->groups + s->group_count; g++) {
@@ -43,6 +44,7 @@ void statement_decode(struct statement *s, struct reader *r)
     s->process = reader_le64(r);
     s->data = reader_le64(r);
     s->connected = reader_le64(r);
+    s->removed = reader_le64(r);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) s->members[node] = reader_varint(r);
     s->group_count = reader_le32(r);
     bool is_known_state = s->state >= STATEMENT_RUNNING && s->state <= STATEMENT_UNUSABLE;
@@ -62,10 +64,12 @@ void statement_decode(struct statement *s, struct reader *r)
 
 /* --- the decision --- */
 
-/* The statements of all members. The other fields are node bitmaps. */
+/* The statements of all members. The integers are node bitmaps. */
 struct assembly {
     struct statement *const *of;
     uint64_t members, outdated, resumed, witnesses;
+    uint64_t removed;     /* They will not vote again, although copies can still list them as voters. */
+    bool has_single_copy; /* One copy among current disks may be a mistake that the operator can still correct. */
 };
 
 static uint64_t bit_of(unsigned node)
@@ -95,15 +99,58 @@ static const struct statement *find_newest(const struct assembly *a, uint64_t no
     return newest;
 }
 
+/* Returns the absent members of `newest` whose removal `s` has seen, if `s` has joined too recently for `newest` to know it.
+ * Returns 0 while a member that `s` knows is absent, because that one may have a newer meta group. */
+static uint64_t predecessors_of(const struct assembly *a, const struct statement *newest, const struct statement *s)
+{
+    uint64_t absent = 0;
+    if (newest->members[s->node] || newest->removed & bit_of(s->node)) return 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        if (a->of[node]) continue;
+        if (s->members[node]) return 0;
+        if (newest->members[node]) absent |= bit_of(node);
+    }
+    return absent & s->removed;
+}
+
+bool resumption_is_forgotten(struct statement *const all[static MEMBERS_MAX], uint8_t self)
+{
+    struct assembly a = {.of = all};
+    const struct statement *newest = find_newest(&a, UINT64_MAX, 0);
+    bool has_copy = false;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
+        if (!all[node]) continue;
+        if (all[node]->groups[0].is_led) return false; /* The members are about to learn of this node. */
+        has_copy |= all[node]->state == STATEMENT_OUTDATED;
+    }
+    return has_copy && newest && predecessors_of(&a, newest, all[self]);
+}
+
+/* Returns true if an outdated node has all that is left of a group, because the other voters have been replaced. */
+static bool copy_has_last_replica(const struct assembly *a, uint32_t group_count)
+{
+    for (uint32_t group = 0; group < group_count; group++) {
+        const struct statement *newest = find_newest(a, a->members & ~a->witnesses, group);
+        if (!newest || newest->state != STATEMENT_OUTDATED) continue;
+        uint64_t others = newest->groups[group].position.voters & ~bit_of(newest->node);
+        if (others && !(others & ~a->removed)) return true;
+    }
+    return false;
+}
+
 /* Returns false if a member is missing, or if only an operator may decide. */
 static bool assemble(struct assembly *a, const struct statement *own)
 {
     const struct statement *newest = find_newest(a, UINT64_MAX, 0);
     if (!newest) return false;
+    a->removed = newest->removed;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (a->of[node] && a->of[node]->state == STATEMENT_OUTDATED)
+            a->removed |= predecessors_of(a, newest, a->of[node]);
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct statement *s = a->of[node];
         uint64_t data = newest->members[node];
-        if (!data) continue;
+        if (!data || a->removed & bit_of(node)) continue;
         if (!s || s->group_count != own->group_count || (data != s->data && data != STATEMENT_ANY_DATA)) return false;
         if (s->state == STATEMENT_OUTDATED && s->has_served) return false; /* Two histories may have confirms. */
         a->members |= bit_of(node);
@@ -115,6 +162,8 @@ static bool assemble(struct assembly *a, const struct statement *own)
     uint64_t running = a->members & ~a->outdated;
     for (unsigned node = 1; node < MEMBERS_MAX; node++)
         if (running & bit_of(node) && running & ~bit_of(node) & ~a->of[node]->connected) return false;
+    a->has_single_copy = __builtin_popcountll(a->outdated) == 1 && !a->resumed && a->removed == newest->removed &&
+                         !copy_has_last_replica(a, own->group_count);
     return a->members & bit_of(own->node);
 }
 
@@ -143,12 +192,12 @@ static uint64_t choose(const struct assembly *a, uint32_t group)
         if (g->is_led) return 0;
         if (a->resumed & bit_of(node) && !g->position.index) excluded |= bit_of(node); /* It has retired its replica. */
     }
-    bool has_hidden_copy = witness_exposes_copy(a, voters & ~excluded, group);
+    bool has_hidden_copy = witness_exposes_copy(a, voters & ~excluded & ~a->removed, group);
     if (has_hidden_copy) excluded |= a->witnesses;
-    bool has_majority = 2 * __builtin_popcountll(voters & ~excluded) > __builtin_popcountll(voters);
-    if (has_majority || !voters || voters & ~a->members) return 0;
-    /* One copy among current disks may be a mistake that the operator can still correct. */
-    bool is_single_copy = a->outdated == bit_of(newest->node) && !a->resumed && !has_hidden_copy;
+    bool has_majority = 2 * __builtin_popcountll(voters & ~excluded & ~a->removed) > __builtin_popcountll(voters);
+    if (has_majority || !voters || voters & ~a->members & ~a->removed) return 0;
+    if (!((voters | bit_of(newest->node)) & excluded)) return 0; /* Removals alone have cost the majority. */
+    bool is_single_copy = a->has_single_copy && a->outdated == bit_of(newest->node) && !has_hidden_copy;
     return is_single_copy ? 0 : newest->process;
 }
 

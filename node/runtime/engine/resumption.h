@@ -45,6 +45,7 @@ struct statement {
     uint64_t process;              /* random, and not 0 */
     uint64_t data;                 /* the hash of its data ID */
     uint64_t connected;            /* node bitmap */
+    uint64_t removed;              /* node bitmap of the former members */
     uint64_t members[MEMBERS_MAX]; /* by node ID: `data` of each member, and 0 for the other IDs */
     uint32_t group_count;          /* 0 if the node has not described its replicas */
     struct statement_group groups[SITE_GROUPS_MAX];
@@ -67,6 +68,10 @@ struct resumption_step {
  * Returns true if `self` is chosen, and then fills `steps`, which has an item for each group. From then on the node must not
  * change its choices until it has carried out the steps. */
 bool resumption_decide(struct statement *const all[static MEMBERS_MAX], uint8_t self, struct resumption_step *steps);
+
+/* Returns true if the members have gone back to copies from before node `self` replaced one of them, and it has no newer meta
+ * group to offer. It must then become outdated, which lets them continue without the member that it has replaced. */
+bool resumption_is_forgotten(struct statement *const all[static MEMBERS_MAX], uint8_t self);
 
 /* Fills the groups of `s` from the files. Fails if a WAL or a list of replicas cannot be read. */
 int resumption_read_replicas(const struct layout_change *data, const struct layout *layout, struct statement *s,

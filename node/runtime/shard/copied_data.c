@@ -215,16 +215,20 @@ void copied_data_note_members(struct shard *s)
     tokens_set_members(s->settings->tokens, members);
 }
 
+bool copied_data_restart_outdated(struct node *node)
+{
+    char path[LAYOUT_PATH_MAX];
+    marker_path(node_settings(node), path);
+    if (fs_write_file(fs_posix(), path, slice_str(""), NULL)) return false;
+    node_request_restart(node, &(struct node_restart){.mode = NODE_START_NORMAL});
+    return true;
+}
+
 /* The engines ignore their peers already. The marker keeps the next start from trying a peer that knows less. */
 void copied_data_turn(struct shard *s)
 {
-    char path[LAYOUT_PATH_MAX];
     if (!tokens_are_outdated(s->settings->tokens) || shard_now_ms(s) < s->mark_outdated_at_ms) return;
-    s->mark_outdated_at_ms = shard_now_ms(s) + MARK_AGAIN_MS;
-    marker_path(s->settings, path);
-    if (fs_write_file(fs_posix(), path, slice_str(""), NULL)) return;
-    s->mark_outdated_at_ms = UINT64_MAX;
-    node_request_restart(s->node, &(struct node_restart){.mode = NODE_START_NORMAL});
+    s->mark_outdated_at_ms = copied_data_restart_outdated(s->node) ? UINT64_MAX : shard_now_ms(s) + MARK_AGAIN_MS;
 }
 
 /* --- data of a single node --- */

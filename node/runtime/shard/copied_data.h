@@ -45,6 +45,8 @@ int copied_data_force(const struct node_settings *s, struct err *err);
 
 /* Passes the roster's members to the tokens. Call it on shard 0, at the start and then every second. */
 void copied_data_note_members(struct shard *s);
+/* Records that the data is outdated, and restarts the node. Returns false if it cannot write the record. Thread: any. */
+bool copied_data_restart_outdated(struct node *node);
 /* Call it in each turn of shard 0. If the node has turned out to be outdated, it records that and restarts the node. */
 void copied_data_turn(struct shard *s);
 

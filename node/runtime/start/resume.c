@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "node/runtime/engine/token_file.h"
+#include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/member_files.h"
 #include "node/runtime/shard/shard_internal.h"
@@ -21,12 +22,14 @@ static void describe_node(struct statement *own, const struct node_settings *s, 
     own->has_served = tokens_have_served_unchecked(tokens);
     own->has_resumed = tokens_have_resumed(tokens);
     own->cluster = roster->cluster;
+    own->removed = 0;
     own->data = hash_slice(slice_of(s->data_id, sizeof s->data_id));
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         const struct roster_entry *m = &roster->of[node];
         uint64_t data =
             roster_has_data_id(m) ? hash_slice(slice_of(m->data_id, sizeof m->data_id)) : STATEMENT_ANY_DATA;
         own->members[node] = m->known && !m->removed ? data : 0;
+        if (m->removed && node != s->node) own->removed |= UINT64_C(1) << node;
     }
     own->members[s->node] = own->data;
 }
@@ -36,20 +39,32 @@ static bool describes_same_cluster(const struct statement *own, const struct sta
     return other && other->group_count && (!own->cluster || !other->cluster || own->cluster == other->cluster);
 }
 
-/* Returns true if this node is chosen. While two processes claim one node ID, it chooses nobody. */
-static bool decide(struct statement *own, const struct member_poll *poll, struct resumption_step *steps)
+/* Sorts the statements into `all` by node ID. Returns false if two processes claim one node ID. */
+static bool collect(struct statement *own, const struct member_poll *poll, struct statement *all[static MEMBERS_MAX])
 {
-    struct statement *all[MEMBERS_MAX] = {0};
     all[own->node] = own;
     for (unsigned i = 0; i < poll->count; i++) {
         struct statement *other = poll->calls[i].statement;
         if (!describes_same_cluster(own, other)) continue;
         if (!all[other->node]) all[other->node] = other;
-        if (all[other->node]->process == other->process) continue;
-        for (uint32_t group = 0; group < own->group_count; group++) own->groups[group].choice = 0;
-        return false;
+        if (all[other->node]->process != other->process) return false;
     }
-    return resumption_decide(all, own->node, steps);
+    return true;
+}
+
+/* Returns true if this node is chosen. */
+static bool decide(struct statement *own, const struct member_poll *poll, struct resumption_step *steps)
+{
+    struct statement *all[MEMBERS_MAX] = {0};
+    if (collect(own, poll, all)) return resumption_decide(all, own->node, steps);
+    for (uint32_t group = 0; group < own->group_count; group++) own->groups[group].choice = 0;
+    return false;
+}
+
+static bool is_forgotten(struct statement *own, const struct member_poll *poll)
+{
+    struct statement *all[MEMBERS_MAX] = {0};
+    return collect(own, poll, all) && resumption_is_forgotten(all, own->node);
 }
 
 static void announce_choice(const struct node_settings *s)
@@ -81,7 +96,8 @@ static void look_at_members(struct shard *s, void *arg)
     describe_node(r->own, s->settings, &s->roster, s->settings->tokens);
     r->own->connected = 0;
     for (unsigned node = 1; s->links && !s->links_closed && node < MEMBERS_MAX; node++) {
-        if (node == r->own->node || !r->own->members[node]) continue;
+        /* A resumed copy learns of the later members only when the meta group has a leader again. */
+        if (node == r->own->node || (!r->own->members[node] && !link_up(s->links, node))) continue;
         member_poll_add(&r->poll, link_peer_address(s->links, node));
         if (link_up(s->links, node)) r->own->connected |= UINT64_C(1) << node;
         else member_poll_add(&r->poll, s->roster.of[node].address);
@@ -141,6 +157,7 @@ static void run_round(struct node *node, struct statement *own, bool is_refused)
     for (uint16_t id = 0; id < s->shard_count; id++) shard_call_any(node_shard(node, id), look_at_replicas, own);
     for (unsigned i = 0; i < r->poll.count; i++) update_tokens(s->tokens, own, &r->poll.calls[i]);
     if (decide(own, &r->poll, r->steps) && !tokens_are_outdated(s->tokens)) restart_forced(node, r);
+    else if (is_forgotten(own, &r->poll)) copied_data_restart_outdated(node);
     member_poll_clear(&r->poll);
     mem_free(r);
 }

@@ -142,6 +142,69 @@ static void a_single_copy_does_not_continue_even_an_only_replica(void **state)
     assert_int_equal(settle(b), 0);
 }
 
+/* Node 3 has replaced node 5, which the copies still list, and has received only the meta group. */
+static void replace_a_voter(struct bench *b)
+{
+    for (unsigned node = 1; node < NODES; node++) {
+        b->of[node].members[3] = 0;
+        b->of[node].members[5] = 15;
+        for (unsigned group = 0; group < GROUPS; group++)
+            b->of[node].groups[group].position.voters = 1 << 1 | 1 << 2 | 1 << 5;
+    }
+    b->of[3].removed = 1 << 5;
+    b->of[3].groups[1].position = (struct group_position){0};
+}
+
+static void a_replaced_voter_is_not_awaited_but_an_unknown_one_is(void **state)
+{
+    struct bench *b = *state;
+    replace_a_voter(b);
+    assert_false(resumption_is_forgotten(b->all, 3));
+    assert_int_equal(settle(b), 1 << 2 | 1 << 3);
+    assert_true(b->steps[2][1].forces && b->steps[3][0].forces);
+    b->of[3].removed = 0;
+    assert_int_equal(settle(b), 1 << 3);
+}
+
+static void a_single_copy_continues_once_all_other_voters_are_replaced(void **state)
+{
+    struct bench *b = *state;
+    replace_a_voter(b);
+    b->of[1].state = STATEMENT_RUNNING;
+    b->of[1].connected = b->of[3].connected = 1 << 1 | 1 << 3;
+    assert_int_equal(settle(b), 0);
+    b->of[1].groups[1].position = (struct group_position){0};
+    b->of[2].groups[1].position.voters = 1 << 2 | 1 << 4 | 1 << 5;
+    b->of[3].removed |= 1 << 4;
+    assert_int_equal(settle(b), 1 << 2);
+}
+
+static void removals_alone_force_nothing(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].removed = 1 << 5;
+    b->of[3].groups[1].position.voters = 1 << 3 | 1 << 5;
+    assert_int_equal(settle(b), 1 << 3);
+    assert_false(b->steps[3][1].forces);
+}
+
+static void a_new_member_without_the_meta_group_yields_to_the_copies(void **state)
+{
+    struct bench *b = *state;
+    replace_a_voter(b);
+    b->of[3].groups[0].position = (struct group_position){0};
+    assert_int_equal(settle(b), 0);
+    assert_true(resumption_is_forgotten(b->all, 3));
+    b->of[3].groups[0].is_led = true;
+    assert_false(resumption_is_forgotten(b->all, 3));
+    b->of[3].groups[0].is_led = false;
+    b->of[3].state = STATEMENT_OUTDATED;
+    assert_int_equal(settle(b), 1 << 2);
+    b->of[3].members[4] = 14; /* It is absent, and may have newer data. */
+    assert_false(resumption_is_forgotten(b->all, 3));
+    assert_int_equal(settle(b), 0);
+}
+
 static void only_a_whole_statement_is_decoded(void **state)
 {
     struct bench *b = *state;
@@ -171,6 +234,10 @@ int main(void)
         BENCH_TEST(a_copy_that_has_served_needs_an_operator),
         BENCH_TEST(a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone),
         BENCH_TEST(a_single_copy_does_not_continue_even_an_only_replica),
+        BENCH_TEST(a_replaced_voter_is_not_awaited_but_an_unknown_one_is),
+        BENCH_TEST(a_single_copy_continues_once_all_other_voters_are_replaced),
+        BENCH_TEST(removals_alone_force_nothing),
+        BENCH_TEST(a_new_member_without_the_meta_group_yields_to_the_copies),
         BENCH_TEST(only_a_whole_statement_is_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
