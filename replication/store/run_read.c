@@ -1,4 +1,5 @@
 /* Reading a run: the line that is asked for, and its neighbours, proven by their sums. */
+#include "replication/store/run_small.h"
 #include "replication/store/store_internal.h"
 
 enum {
@@ -11,6 +12,8 @@ struct run_reading {
     struct job job;
     struct run *run;
     struct run_want want;
+    uint64_t bytes_max;
+    bool is_too_large;
     uint32_t lines; /* that are written */
     struct file *data, *index;
     char data_path[RUN_PATH_MAX], index_path[RUN_PATH_MAX];
@@ -145,6 +148,8 @@ static bool read_piece(struct run_reading *r, uint32_t at)
     for (uint64_t size = 0; taken < count && !(lines[taken].flags & RUN_DISCARDED); taken++) {
         size += (uint64_t)lines[taken].size + lines[taken].extra;
         if (taken && size > r->want.bytes) break;
+        r->is_too_large = size > r->bytes_max;
+        if (r->is_too_large) return true;
     }
     while (taken) {
         uint32_t intact = read_data(r, lines, taken);
@@ -185,16 +190,23 @@ static void on_read(struct job *job)
         damage_mark(store, &r->run->damaged, failed ? &r->err : &r->damage, failed);
     run_release(r->run);
     if (failed) blob_unref(r->piece);
-    r->ready(r->arg, piece, failed && wanted ? &r->err : NULL);
+    if (r->is_too_large) err_set(&r->err, ERR_BUSY, "%s: the range is too large for a small read", r->data_path);
+    r->ready(r->arg, piece, (failed && wanted) || r->is_too_large ? &r->err : NULL);
     mem_free(r);
 }
 
 void run_fetch(struct run *run, const struct run_want *want, run_fetch_cb ready, void *arg)
 {
+    run_fetch_small(run, want, UINT64_MAX, ready, arg);
+}
+
+void run_fetch_small(struct run *run, const struct run_want *want, uint64_t bytes_max, run_fetch_cb ready, void *arg)
+{
     struct run_reading *r = mem_zalloc(sizeof *r);
     *r = (struct run_reading){.job = {.run = run_reading, .done = on_read},
                               .run = run,
                               .want = *want,
+                              .bytes_max = bytes_max,
                               .lines = run->written_lines,
                               .ready = ready,
                               .arg = arg};

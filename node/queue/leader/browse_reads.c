@@ -20,8 +20,8 @@ static bool is_lost(const struct served_read *r, uint64_t place)
     return group_has_lost(r->host->group, CONTENT_QUEUED, r->request->browse.queue, position);
 }
 
-/* Leaves the ready messages that fit into one page. */
-static void shorten(const struct served_read *r, struct browsed_list *list)
+/* Leaves the ready messages that fit into one page, and returns their size. */
+static size_t shorten(const struct served_read *r, struct browsed_list *list)
 {
     size_t kept = 0, bytes = 0, i = 0;
     for (; i < list->count && kept < BROWSE_PAGE_MESSAGES && bytes < BROWSE_PAGE_BYTES; i++) {
@@ -32,6 +32,7 @@ static void shorten(const struct served_read *r, struct browsed_list *list)
     }
     if (i < list->count) list->next = list->items[i].position;
     list->count = kept;
+    return bytes;
 }
 
 static void add_message(struct page_reply *p, const struct browsed_message *message)
@@ -52,10 +53,15 @@ static void serve(struct served_read *r)
 {
     struct page_reply *p = (struct page_reply *)r;
     struct browsed_list list = {0};
-    if (!read_may_start(r, 0)) return;
+    if (!read_may_try(r)) return;
     queue_machine_browse(r->host->queues, r->request->browse.queue, r->request->browse.position, &list);
     if (list.unreadable) queue_machine_salvage_index(r->host->queues, r->request->browse.queue, list.next - 1);
-    shorten(r, &list);
+    size_t bytes = shorten(r, &list);
+    if (r->is_passing && bytes > READ_PASSING_BYTES) {
+        mem_free(list.items);
+        read_stop_passing(r);
+        return;
+    }
     if (list.count && queue_machine_doubts_page(r->host->queues, r->request->browse.queue, list.items[0].position)) {
         mem_free(list.items);
         read_drop(r); /* The reader asks again. */

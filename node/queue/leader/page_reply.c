@@ -75,7 +75,7 @@ void page_reply_send(struct page_reply *p)
 {
     if (!p->read_count) {
         finish(p);
-    } else if (read_may_start(&p->base, p->bytes.size)) {
+    } else if (p->base.is_passing || read_may_start(&p->base, p->bytes.size)) {
         p->base.running++;
         store_read_uncached(p->base.host->store, p->reads, p->read_count, on_read, p);
     } else {

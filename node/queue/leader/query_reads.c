@@ -6,7 +6,7 @@
 #include "node/queue/machine/promotion.h"
 #include "node/queue/mail/stream_mail.h"
 #include "replication/store/damage.h"
-#include "replication/store/run.h"
+#include "replication/store/run_small.h"
 
 enum {
     QUERY_KEPT_MS = 5000, /* A query that is still wanted has been repeated by then. */
@@ -22,6 +22,7 @@ struct query {
     uint64_t reads_until_ms;
     size_t next_item;
     uint64_t bytes, largest; /* Of all ranges in the reply, and of the largest. */
+    bool is_incomplete;      /* A range was too large to pass other reads. */
 };
 
 /* An item whose next range is on its way from the disk. */
@@ -38,7 +39,11 @@ static void read_on(struct query *q);
 static void finish(struct query *q)
 {
     struct mail *reply = q->reply;
-    if (reply->effects.count) {
+    if (q->base.is_passing && (q->is_incomplete || q->bytes > READ_PASSING_BYTES)) {
+        mail_destroy(reply);
+        *q = (struct query){.base = q->base, .reply = mail_create(MAIL_STREAM_RESULTS), .head = q->head};
+        read_stop_passing(&q->base);
+    } else if (reply->effects.count) {
         q->reply = NULL;
         read_reply(&q->base, reply);
     } else {
@@ -81,6 +86,7 @@ static void on_range(void *arg, struct part range, const struct err *err);
 
 static bool has_room(const struct query *q)
 {
+    if (q->is_incomplete) return false;
     return !q->reply->effects.count || (q->bytes < q->head.bytes && q->base.host->broker->now_ms < q->reads_until_ms);
 }
 
@@ -105,7 +111,8 @@ static void read_item(struct query *q, struct stream_query_item item, unsigned r
     struct item_read *r = mem_alloc(sizeof *r);
     *r = (struct item_read){.query = q, .item = item, .result = result, .ranges = ranges + 1};
     q->base.running++;
-    run_fetch(run, &want, on_range, r);
+    uint64_t passing_bytes = q->bytes < READ_PASSING_BYTES ? READ_PASSING_BYTES - q->bytes : 0;
+    run_fetch_small(run, &want, q->base.is_passing ? passing_bytes : UINT64_MAX, on_range, r);
 }
 
 static void add_range(struct query *q, struct item_read *r, const struct run_piece *piece)
@@ -141,7 +148,9 @@ static void add_gap(struct query *q, struct item_read *r)
 static void take_range(struct query *q, struct item_read *r, struct part range, const struct err *err)
 {
     struct run_piece piece;
-    if (!err && !range.blob) {
+    if (err && err->code == ERR_BUSY) {
+        q->is_incomplete = true;
+    } else if (!err && !range.blob) {
         add_gap(q, r);
     } else if (err || !run_piece_open(range, &piece)) {
         if (err) host_note_unreadable(q->base.host, r->item.stream, err);
@@ -208,7 +217,7 @@ static void serve(struct served_read *r)
     if (q->head.kind != STREAM_QUERY_READ && q->head.kind != STREAM_QUERY_FIND_TIME) {
         add_ends(q);
         finish(q);
-    } else if (read_may_start(r, 0)) {
+    } else if (read_may_try(r)) {
         q->next_item = 0;
         q->reads_until_ms = r->host->broker->now_ms + READING_MS;
         read_on(q);

@@ -4,7 +4,7 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/offset_gaps.h"
 #include "node/queue/machine/replay.h"
-#include "replication/store/run.h"
+#include "replication/store/run_small.h"
 
 enum {
     READ_KEPT_MS = 15000,
@@ -33,6 +33,7 @@ struct fetch {
     uint64_t end; /* of what the run has: nothing there is wanted if no piece comes */
     struct part piece;
     bool ready;
+    bool is_passing; /* It has begun out of turn, and reads only a small piece. */
     uint64_t since_ms;
     struct list reads;
 };
@@ -95,13 +96,26 @@ static void forget_large_pieces(struct broker *b, const struct fetch *kept)
     }
 }
 
+/* Who reads on has something to do meanwhile; who begins at a time has not. */
+static void await_turn(struct host *h, struct fetch *f)
+{
+    f->is_passing = false;
+    if (f->ms) list_prepend(&h->reads.queued, &f->turn);
+    else list_append(&h->reads.queued, &f->turn);
+    go_on(h);
+}
+
 static void on_fetched(void *arg, struct part piece, const struct err *err)
 {
     struct fetch *f = arg;
     struct host *h = f->host;
+    if (h && f->is_passing && err && err->code == ERR_BUSY) {
+        await_turn(h, f);
+        return;
+    }
     f->piece = piece;
     f->ready = true;
-    if (h) h->reads.running--;
+    if (h && !f->is_passing) h->reads.running--;
     if (!h) {
         fetch_free(f);
         return;
@@ -171,19 +185,21 @@ static void go_on(struct host *h)
     }
 }
 
-/* Who reads on has something to do meanwhile; who begins at a time has not. */
-static void begin_fetch(struct host *h, struct read *r)
+static void begin_fetch(struct host *h, struct read *r, struct run *run)
 {
     struct fetch *f = mem_zalloc(sizeof *f);
     *f = (struct fetch){.host = h, .queue = r->queue, .offset = r->offset, .ms = r->ms, .bytes = r->bytes};
     list_init(&f->reads);
+    list_init(&f->turn);
     list_prepend(&h->reads.fetches, &f->link);
     h->reads.fetch_count++;
     forget_pieces(h, PIECES_KEPT, UINT64_MAX);
     list_append(&f->reads, &r->base.link);
-    if (r->ms) list_prepend(&h->reads.queued, &f->turn);
-    else list_append(&h->reads.queued, &f->turn);
-    go_on(h);
+    f->is_passing = h->reads.running >= FETCHES_AT_ONCE && !r->ms && !r->is_large;
+    f->end = run_written(run);
+    struct run_want want = {.offset = f->offset, .bytes = f->bytes};
+    if (f->is_passing) run_fetch_small(run, &want, READ_PASSING_BYTES, on_fetched, f);
+    else await_turn(h, f);
 }
 
 static void serve(struct served_read *base)
@@ -206,7 +222,7 @@ static void serve(struct served_read *base)
     if (!run || run_written(run) <= r->offset || !read_has_room(base, r->is_large)) read_wait(base);
     else if (f && f->ready) give(h, f, r);
     else if (f) list_append(&f->reads, &r->base.link);
-    else begin_fetch(h, r);
+    else begin_fetch(h, r, run);
 }
 
 static bool open_read(struct served_read *base)

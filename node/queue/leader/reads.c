@@ -189,6 +189,24 @@ bool read_may_start(struct served_read *r, uint64_t bytes)
     return list == &all->local || list == &all->remote;
 }
 
+bool read_may_try(struct served_read *r)
+{
+    r->is_passing = false;
+    if (read_may_start(r, 0)) return true;
+    if (r->is_too_large_to_pass || !read_has_room(r, false)) return false;
+    r->is_passing = true;
+    move_to(&r->host->reads.local, r); /* That list has no turns. */
+    return true;
+}
+
+void read_stop_passing(struct served_read *r)
+{
+    CHECK(r->is_passing);
+    CHECK(!r->running);
+    r->is_too_large_to_pass = true;
+    read_serve(r);
+}
+
 void reads_start_queued(struct host *h)
 {
     while (!list_empty(&h->reads.queued_remote) && may_start_remote(h))

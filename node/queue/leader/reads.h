@@ -9,6 +9,8 @@
 
 #include "node/queue/leader/leader_internal.h"
 
+enum { READ_PASSING_BYTES = 64 << 10 }; /* A reply up to this size does not wait for the turns of other reads. */
+
 struct served_read {
     struct list link;  /* in one of the host's lists, or one of its kind */
     struct host *host; /* NULL: It has been dropped, and its last disk job frees it. */
@@ -17,6 +19,7 @@ struct served_read {
     unsigned running; /* disk jobs that refer to it */
     uint64_t until_ms;
     uint64_t reading_bytes;
+    bool is_passing, is_too_large_to_pass; /* See read_may_try(). */
 };
 
 struct read_kind {
@@ -42,6 +45,11 @@ void read_failed(struct served_read *r);
 bool read_has_room(const struct served_read *r, bool is_large);
 /* Asks to read about `bytes` from the disk, or an unknown amount if that is 0. After false, the read waits. */
 bool read_may_start(struct served_read *r, uint64_t bytes);
+/* Is like read_may_start() for an unknown amount. A read that would have to wait may instead try to pass the others, and
+ * then has `is_passing` set. It must call read_stop_passing() rather than read more than READ_PASSING_BYTES. */
+bool read_may_try(struct served_read *r);
+/* Serves the read again, in its turn. No disk job may refer to it. */
+void read_stop_passing(struct served_read *r);
 /* Starts the reads that have waited for others. Call it when a disk job has ended. */
 void reads_start_queued(struct host *h);
 /* Sends `reply`, which it takes over, and frees the read. */

@@ -66,12 +66,17 @@ static void serve(struct served_read *r)
 {
     struct page_reply *p = (struct page_reply *)r;
     struct retained_request request;
-    if (!read_may_start(r, 0)) return;
+    if (!read_may_try(r)) return;
     CHECK(retained_request_read(part_slice(r->request->part), &request));
     struct filling filling = {p, request.serial};
     fill(&filling, &request);
     if (filling.is_in_doubt) {
         read_drop(r); /* The reader asks again. */
+        return;
+    }
+    if (r->is_passing && p->bytes.size + filling.large_bytes > READ_PASSING_BYTES) {
+        page_reply_close(r);
+        read_stop_passing(r);
         return;
     }
     if (filling.large_bytes) {

@@ -6,7 +6,7 @@
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
-enum { STREAM = 3, OTHER_STREAM, GROUP = 1, TERM = 5, THIS_NODE = 1, OTHER_NODE, LARGE = 1 << 20 };
+enum { STREAM = 3, OTHER_STREAM, GROUP = 1, TERM = 5, THIS_NODE = 1, OTHER_NODE, LARGE = 1 << 20, READERS = 8 };
 
 struct fixture {
     struct bench *bench;
@@ -17,6 +17,7 @@ struct fixture {
     struct mail *sent;
     uint8_t client_node;
     uint64_t serial;
+    uint64_t replies[READERS], reply_count; /* their serial numbers */
 };
 
 static void on_send(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
@@ -197,6 +198,77 @@ static void a_read_does_not_skip_what_retention_has_deleted(void **state)
     assert_int_equal(result.first, 1);
 }
 
+static uint64_t large_replies_queued(void *self, uint8_t node)
+{
+    (void)self, (void)node;
+    return 100 * (uint64_t)LARGE;
+}
+
+static void append_large(struct fixture *f, uint64_t stream)
+{
+    struct buf entry = {0};
+    buf_put_be32(&entry, 2 * READ_PASSING_BYTES);
+    for (unsigned i = 0; i < 2 * READ_PASSING_BYTES; i++) buf_put_u8(&entry, 'x');
+    command_append_encode(begin(f->bench, 1), &(struct command_append){.queue = stream, .entries = buf_slice(&entry)});
+    end(f->bench, 1);
+    buf_close(&entry);
+    use_disk(f);
+}
+
+static void only_a_small_query_passes_large_replies(void **state)
+{
+    struct fixture *f = *state;
+    f->io.queued_total = large_replies_queued;
+    ask(f, STREAM_QUERY_READ, 0, LARGE);
+    use_disk(f);
+    assert_non_null(last_of(f, 2).range.blob);
+    append_large(f, OTHER_STREAM);
+    ask(f, STREAM_QUERY_READ, 0, LARGE);
+    use_disk(f);
+    reads_tick(&f->host);
+    use_disk(f);
+    assert_null(f->sent);
+    f->io.queued_total = NULL;
+    reads_tick(&f->host);
+    use_disk(f);
+    assert_int_equal(last_of(f, 2).reached, 2);
+}
+
+static void note_reader(void *self, uint8_t node, struct slice head, const struct part *parts, uint32_t count)
+{
+    struct fixture *f = self;
+    on_send(f, node, head, parts, count);
+    f->replies[f->reply_count++] = f->sent->serial;
+    mail_destroy(f->sent);
+    f->sent = NULL;
+}
+
+static void ask_for_range(struct fixture *f, uint64_t stream, uint64_t offset)
+{
+    struct mail *m = mail_create(MAIL_READ);
+    struct buf fields = {0};
+    buf_put_le64(&fields, stream);
+    buf_put_le64(&fields, 0);
+    buf_put_le32(&fields, 1);
+    mail_take_part(m, &fields);
+    m->serial = ++f->serial;
+    m->port = port_id(f->client_node, 1, (uint32_t)m->serial);
+    m->read.offset = offset;
+    host_read(&f->host, m);
+}
+
+static void a_small_range_passes_large_ones(void **state)
+{
+    struct fixture *f = *state;
+    f->io.send = note_reader;
+    for (unsigned i = 1; i < READERS; i++) append_large(f, OTHER_STREAM);
+    for (unsigned i = 1; i < READERS; i++) ask_for_range(f, OTHER_STREAM, i);
+    ask_for_range(f, STREAM, 0);
+    use_disk(f);
+    assert_int_equal(f->reply_count, READERS);
+    assert_int_equal(f->replies[2], READERS); /* Two were being read already. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +278,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_read_returns_one_batch_beyond_its_limit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_waits_for_the_write_and_takes_many_small_batches, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_does_not_skip_what_retention_has_deleted, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(only_a_small_query_passes_large_replies, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_small_range_passes_large_ones, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
