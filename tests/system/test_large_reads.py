@@ -124,13 +124,13 @@ def test_blocked_links(source):
 @pytest.mark.extended
 @pytest.mark.parametrize("has_file", [True, False])
 def test_message_beyond_the_memory_of_links(has_file):
-    """Shovels of both protocols move it, also if their temporary file cannot be created"""
+    """Shovels of both protocols move it, also if their temporary files cannot be created"""
     bodies = [NOISE[:size] for size in (MIB // 4, MIB // 4 + 1, MIB // 2)] + [NOISE * 17, b"last"]
     with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 128 * MIB}) as cluster:
         node = cluster.nodes[0]
         Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")  # The links keep their share.
         if not has_file:
-            (node.dir / "data/unread-links.tmp").mkdir()
+            (node.dir / "data/unread-links-1.tmp").mkdir()
         with kit.connected(node) as client:
             for queue in "first", "second", "third":
                 kit.declare(client, queue)
@@ -159,3 +159,54 @@ def test_converted_message(mib):
         assert message.body == NOISE * mib
         assert message.properties["headers"].items() >= {"own": "kept", "added": "new"}.items()
         assert kit.is_sanitized() or peak_memory(node) < 512
+
+
+@contextlib.contextmanager
+def blocked_shovel(mib):
+    """Yields a node whose links have 16 MiB, while a shovel holds a message for a full queue. Then awaits the message."""
+    with kit.cluster(nodes=1, settings={"shards": 1, "vm_memory_high_watermark.absolute": 128 * MIB}) as cluster:
+        node = cluster.nodes[0]
+        Tools(cluster).run("warrenctl", "set_vm_memory_high_watermark", "absolute", "4GB")
+        Api(node).put("/policies/%2F/full", {"pattern": "^out$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+        with kit.connected(node) as client:
+            for queue in "in", "out":
+                kit.declare(client, queue)
+            kit.publish(client, "in", [NOISE * mib])
+            set_shovel(Api(node), "s", ("amqp://", "in"), ("amqp://", "out"), reconnect_delay=1)
+            kit.wait_for("the shovel's first attempt", lambda: any(one.get("forwarded") for one in Api(node).get("/shovels")))
+            assert kit.metric(node, "warren_unread_files_bytes") == (mib - 16) * MIB
+            yield node
+            Api(node).delete("/policies/%2F/full")
+            assert kit.bodies_of(kit.consume(client, "out", 1, timeout=120)) == [NOISE * mib]
+            kit.wait_for("no temporary files", lambda: not kit.metric(node, "warren_unread_files_bytes"))
+
+
+@pytest.mark.extended
+def test_damaged_file_of_a_link():
+    """The shovel restarts, and its source delivers the message again"""
+    with blocked_shovel(17) as node:
+        with open(node.dir / "data/unread-links-2.tmp", "r+b") as file:
+            file.write(b"damage")
+        kit.wait_for("the warning", lambda: "node spill_unreadable" in kit.read_log(node))
+
+
+@pytest.mark.long
+def test_largest_messages_in_several_links():
+    """Shovels of both protocols and a publisher move the largest messages at once within the memory of a small node"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    body, count = NOISE * 127, 3
+    with kit.cluster(nodes=1, settings={"total_memory_available_override_value": 512 * MIB}) as small, kit.cluster(nodes=1) as large:
+        node, other = small.nodes[0], large.nodes[0]
+        uri = f"amqp://guest:guest@{other.host}:{other.amqp_port}"
+        with kit.connected(node) as client, kit.connected(other) as remote:
+            kit.declare(client, "own")
+            kit.declare(remote, "out")
+            for number in range(count):
+                kit.declare(remote, f"q{number}")
+                kit.publish(remote, f"q{number}", [body], timeout=120)
+            for number, (source, dest) in enumerate([("q0", "out"), ("q1", "/queues/out"), ("/queues/q2", "/queues/out")]):
+                set_shovel(Api(node), f"s{number}", (uri, source), (uri, dest))
+            kit.publish(client, "own", [body] * 2, window=1, timeout=120)
+            assert kit.bodies_of(kit.consume(remote, "out", count, timeout=120, prefetch=2)) == [body] * count
+        assert peak_memory(node) < 400  # The publisher alone takes about 300 MiB.

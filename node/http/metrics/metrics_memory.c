@@ -34,7 +34,7 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
     expose(&own, "memory_publishers_waiting", "gauge", "Connections that wait for memory to send a large message",
            client_budgets_waiting(budgets));
     expose(&own, "unread_files_bytes", "gauge",
-           "Disk space of the temporary files with messages that clients have not read",
+           "Disk space of the temporary files with messages that clients have not read, or that links hold",
            atomic_load(&client_budgets_unread(budgets)->bytes));
     expose_head(&own, "memory_refusals_total", "counter", "Objects that were refused for lack of memory, by kind");
     for (unsigned kind = 0; kind < OBJECT_KINDS; kind++)

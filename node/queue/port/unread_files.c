@@ -4,9 +4,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
-#include <sys/uio.h>
 
-#include "base/crc32.h"
 #include "base/u64.h"
 #include "node/queue/client/output_spill.h"
 #include "node/queue/client/protocol.h"
@@ -15,9 +13,7 @@
 #include "node/queue/port/read_budget.h"
 
 enum {
-    BLOCK_BYTES = 16 << 10, /* for each checksum */
     COMPARED_BYTES = 256 << 10,
-    DISK_PART = 4, /* The files take at most this part of the spare space. */
     WARNING_MS = 60000,
     CONNECTION_FORCED = 320,
 };
@@ -55,43 +51,24 @@ struct write_job {
 
 static const char *path_of(const struct output_file *f, char path[static PATH_MAX])
 {
-    snprintf(path, PATH_MAX, "%s/" UNREAD_FILE_PREFIX "%u-%" PRIu64 ".tmp", f->files->params.directory, f->files->shard,
-             f->number);
+    snprintf(path, PATH_MAX, "%s/" UNREAD_FILE_PREFIX "%u-%" PRIu64 ".tmp", f->files->params.space.directory,
+             f->files->shard, f->number);
     return path;
-}
-
-static size_t blocks_of(size_t bytes)
-{
-    return (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
 }
 
 static int read_blocks(const struct output_file *f, size_t offset, uint8_t *data, size_t size, struct err *err)
 {
-    struct fs *fs = f->files->params.fs;
-    struct file *file;
     char path[PATH_MAX];
-    size_t got = 0;
-    CHECK(offset % BLOCK_BYTES == 0);
     CHECK(offset + size <= f->size);
-    int code = fs->open(fs, path_of(f, path), FS_READ_ONLY, &file, err);
-    if (code) return code;
-    code = fs->pread(file, data, size, offset, &got, err);
-    fs->close(file);
-    if (!code && got < size) return err_set(err, ERR_CORRUPT, "read %s: the file is too short", path);
-    for (size_t at = 0; at < size && !code; at += BLOCK_BYTES)
-        if (crc32_add(0, data + at, u64_min(size - at, BLOCK_BYTES)) != f->checksums[(offset + at) / BLOCK_BYTES])
-            code = err_set(err, ERR_CORRUPT, "read %s: wrong checksum at offset %zu", path, offset + at);
-    return code;
+    return temporary_file_read(&f->files->params.space, path_of(f, path), f->checksums, offset, data, size, err);
 }
 
 static void run_removal(struct job *job)
 {
     const struct output_file *f = (struct output_file *)job;
-    struct fs *fs = f->files->params.fs;
     char path[PATH_MAX];
-    if (!f->is_written) return;
-    fs->unlink(fs, path_of(f, path), NULL);
-    atomic_fetch_sub(&f->files->params.totals->bytes, f->size);
+    if (f->is_written) temporary_file_delete(&f->files->params.space, path_of(f, path), f->size);
+    temporary_space_release(&f->files->params.space, f->size);
 }
 
 /* --- on the executor's thread --- */
@@ -111,17 +88,8 @@ static bool has_bytes(const struct output_file *f, struct slice bytes)
 /* Without the sync, a failed write would go unnoticed until the body had left the memory. */
 static bool fill(struct output_file *f, struct slice bytes, struct err *err)
 {
-    struct fs *fs = f->files->params.fs;
-    struct iovec all = {(void *)bytes.data, bytes.size};
-    struct file *file;
     char path[PATH_MAX];
-    if (fs->open(fs, path_of(f, path), FS_CREATE | FS_TRUNCATE | FS_BULK, &file, err)) return false;
-    for (size_t at = 0; at < bytes.size; at += BLOCK_BYTES)
-        f->checksums[at / BLOCK_BYTES] = crc32_add(0, bytes.data + at, u64_min(bytes.size - at, BLOCK_BYTES));
-    f->is_written = !fs->pwritev(file, &all, 1, 0, err) && !fs->sync(file, err);
-    fs->close(file);
-    if (f->is_written) atomic_fetch_add(&f->files->params.totals->bytes, f->size);
-    else fs->unlink(fs, path, NULL);
+    f->is_written = !temporary_file_write(&f->files->params.space, path_of(f, path), bytes, true, f->checksums, err);
     return f->is_written;
 }
 
@@ -190,17 +158,22 @@ static void on_written(struct job *job)
     mem_free(w);
 }
 
+static bool reserve(struct unread_files *files, uint64_t bytes)
+{
+    if (!files->params.broker || !temporary_space_reserve(&files->params.space, bytes)) return false;
+    if (disk_credit_charge_local(files->params.broker, bytes)) return true;
+    temporary_space_release(&files->params.space, bytes);
+    return false;
+}
+
 static bool write_file(struct output_spill *spill, struct output_pool *pool, struct slice bytes, uint64_t key)
 {
     struct unread_files *files = (struct unread_files *)spill;
-    const struct unread_totals *totals = files->params.totals;
-    if (!files->params.broker ||
-        atomic_load(&totals->bytes) + bytes.size > atomic_load(&totals->spare_bytes) / DISK_PART ||
-        !disk_credit_charge_local(files->params.broker, bytes.size)) {
+    if (!reserve(files, bytes.size)) {
         warn(files, "too little free disk space");
         return false;
     }
-    struct output_file *f = mem_alloc(sizeof *f + blocks_of(bytes.size) * sizeof f->checksums[0]);
+    struct output_file *f = mem_alloc(sizeof *f + temporary_file_checksum_count(bytes.size) * sizeof f->checksums[0]);
     *f = (struct output_file){{run_removal, on_removed}, files, ++files->last_number, key, bytes.size, .references = 1};
     files->count++;
     struct write_job *w = mem_alloc(sizeof *w);
@@ -212,8 +185,8 @@ static bool write_file(struct output_spill *spill, struct output_pool *pool, str
 
 static const uint8_t *read_file(const struct output_file *f, size_t offset, size_t size, uint8_t **buffer)
 {
-    size_t from = offset - offset % BLOCK_BYTES;
-    size_t to = u64_min(blocks_of(offset + size) * BLOCK_BYTES, f->size);
+    size_t from = offset - offset % TEMPORARY_CHECKED_BYTES;
+    size_t to = u64_min(temporary_file_checksum_count(offset + size) * TEMPORARY_CHECKED_BYTES, f->size);
     struct broker *b = f->files->params.broker;
     struct err err;
     *buffer = mem_alloc(to - from);
@@ -237,7 +210,7 @@ static bool may_lose_messages(const struct session *s)
 void unread_files_tick(struct unread_files *files)
 {
     struct broker *b = files->params.broker;
-    if (!files->count || !atomic_load(&files->params.totals->keeps_alarm)) files->alarm_since_ms = 0;
+    if (!files->count || !atomic_load(&files->params.space.totals->keeps_alarm)) files->alarm_since_ms = 0;
     else if (!files->alarm_since_ms) files->alarm_since_ms = b->now_ms;
     if (!files->alarm_since_ms || b->now_ms < files->alarm_since_ms + UNREAD_ALARM_MS) return;
     LIST_FOR_SAFE(&b->ports->connections, link) {
@@ -261,7 +234,7 @@ void unread_files_delete_old(struct fs *fs, const char *directory)
         const char *name = (const char *)names.data + at;
         at += strlen(name) + 1;
         snprintf(path, sizeof path, "%s/%s", directory, name);
-        if (!fnmatch(UNREAD_FILE_PREFIX "[0-9]*.tmp", name, 0)) fs->unlink(fs, path, NULL);
+        if (!fnmatch(UNREAD_FILE_PREFIX "*-[0-9]*.tmp", name, 0)) fs->unlink(fs, path, NULL);
     }
     buf_close(&names);
 }

@@ -1,40 +1,19 @@
 /* The temporary files for the bodies that a shard's clients do not read (node/queue/client/output_spill.h).
  *
- * A file holds only the body. Its checksums stay in memory, because no later process reads it. It is open only while it
- * is written or read, so the files take no descriptors from the clients.
- *
  * Thread: the shard's. The executor writes and deletes the files. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNREAD_FILES_H
 #define WARREN_NODE_QUEUE_PORT_UNREAD_FILES_H
 
-#include <stdatomic.h>
-
+#include "node/queue/port/temporary_file.h"
 #include "replication/sys/executor.h"
-#include "replication/sys/fs.h"
-
-#define UNREAD_FILE_PREFIX "unread-"
-
-/* How long the files may keep a disk alarm on before their connections are closed. The second time is for connections
- * whose messages would not return to their queues. */
-enum { UNREAD_ALARM_MS = 10000, UNREAD_ALARM_NO_ACK_MS = 60000 };
 
 struct broker;
 struct unread_files;
 
-/* One for the node. Any thread. */
-struct unread_totals {
-    atomic_ullong bytes; /* of the files that have been written */
-    /* The node sets these whenever it measures its disk. */
-    atomic_ullong spare_bytes; /* that would be free above the limit without the files; 0 close to an alarm */
-    atomic_bool keeps_alarm;   /* Its disk alarm would end without the files. */
-};
-
 struct unread_files_params {
     struct broker *broker;
-    struct fs *fs;
     struct executor *executor;
-    const char *directory;
-    struct unread_totals *totals;
+    struct temporary_space space;
 };
 
 /* Deletes the files of an earlier process. It blocks, and ignores errors. */

@@ -297,7 +297,6 @@ static void on_look(void *self)
     uint64_t now_ms = loop_now_ms(r->worker_host.loop), nodes = look_around(r);
     uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
     r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
-    r->budget.store->bytes_max = r->budget.bytes_max;
     block_file_tick(r->budget.store);
     r->worker_host.budget = &r->budget;
     stop_others(r, nodes);

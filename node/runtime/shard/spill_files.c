@@ -20,13 +20,18 @@ static void submit(struct executor *starter, struct job *job)
     executor_submit(files->thread, job);
 }
 
+struct temporary_space spill_files_space(struct node *n)
+{
+    struct unread_totals *totals = client_budgets_unread(node_client_budgets(n));
+    return (struct temporary_space){fs_posix(), node_settings(n)->data_dir, totals};
+}
+
 struct spill_files *spill_files_open(struct shard *s)
 {
     struct spill_files *files = mem_alloc(sizeof *files);
     *files = (struct spill_files){.starter = {submit}, .shard = s};
-    files->unread = unread_files_open(
-        &(struct unread_files_params){shard_broker(s), fs_posix(), &files->starter, s->settings->data_dir,
-                                      client_budgets_unread(node_client_budgets(s->node))});
+    files->unread =
+        unread_files_open(&(struct unread_files_params){shard_broker(s), &files->starter, spill_files_space(s->node)});
     return files;
 }
 

@@ -8,8 +8,10 @@
 #include "node/runtime/shard/audit.h"
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/link_hold.h"
+#include "node/runtime/shard/spill_files.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
+#include "tests/sim/links/files.h"
 #include "tests/sim/links/run.h"
 
 enum { POWER_CUT_PERCENT = 25 /* of the crashes; the peers of its sockets then hear nothing */ };
@@ -32,6 +34,7 @@ struct node {
     struct sim_node *sim;
     struct node_settings settings;
     struct shard shards[SIM_SHARDS_MAX];
+    struct link_files *files;
     struct runner *runner; /* NULL: it has been closed */
     /* Timers run on a stack of their own, because node_change() blocks the links' thread while the shards go on. */
     struct fiber *fiber;
@@ -78,9 +81,15 @@ void loop_thread_wake_any(struct loop_thread *t)
     t->wake_wanted = true;
 }
 
+/* It returns when the process ends, after host_close_links() has waited for the connections to say goodbye. */
 void loop_thread_close(struct loop_thread *t)
 {
-    (void)t; /* host_close_links() waits until the connections have said goodbye. */
+    struct node *n = (struct node *)t;
+    while (!n->is_dead) {
+        loop_run_timers(&t->loop);
+        if (!n->is_dead) fiber_pause(n->fiber);
+    }
+    loop_finish(&t->loop);
 }
 
 /* Only runner_drain() sleeps, on the main thread, and the links' thread runs meanwhile. */
@@ -101,8 +110,9 @@ static void run_thread(struct fiber *fiber, void *arg)
     while (n->runner || !n->is_dead) {
         if (n->runner && (n->is_dead || n->is_stopping)) {
             if (!n->is_dead) runner_drain(n->runner);
-            runner_close(n->runner);
+            struct runner *runner = n->runner;
             n->runner = NULL;
+            runner_close(runner);
         }
         if (n->is_dead) continue;
         loop_run_timers(&n->thread.loop);
@@ -123,6 +133,8 @@ static void start(struct site *s, struct sim_node *sim)
                                          .placement = sim->w->placement,
                                          .password_rules.hashing = "rabbit_password_hashing_sha256",
                                          .session = sim->w->session};
+    n->settings.memory_limit = s->run->scenario.watermark_bytes;
+    n->files = link_files_create(s);
     for (uint16_t i = 0; i < sim->shard_count; i++) n->shards[i] = (struct shard){n, i};
     loop_init(&n->thread.loop, (struct address){(uint8_t)s->id, sim->id}, s->run->now_ms);
     snprintf(config->cluster_name, sizeof config->cluster_name, "%s", s->name);
@@ -138,6 +150,7 @@ static void tick(struct node *n)
     struct uv_loop_s *loop = &n->thread.loop;
     loop->now_ms = n->site->run->now_ms;
     loop->wall_ms = node_clock_ms(n->sim);
+    link_files_tick(n->files);
     loop_enter(loop);
     bool has_work = loop->next_timer_ms <= loop->now_ms || (n->runner && n->is_stopping);
     if (n->is_blocked ? !n->result : has_work) fiber_resume(n->fiber, 1);
@@ -178,8 +191,8 @@ void host_node_gone(struct site *s, uint8_t id)
     loop_enter(&n->thread.loop);
     fiber_resume(n->fiber, 1);
     fiber_destroy(n->fiber);
-    loop_finish(&n->thread.loop);
     loop_enter(NULL);
+    link_files_destroy(n->files);
     s->nodes[id] = NULL;
     mem_free(n);
 }
@@ -222,11 +235,9 @@ uint64_t node_uptime_ms(const struct node *n)
     return n->thread.loop.now_ms;
 }
 
-/* The links' temporary file would be on the real disk, so a simulated node reports that it has no space for one. */
-uint64_t node_limit_any(const struct node *n, enum node_limit which)
+struct temporary_space spill_files_space(struct node *n)
 {
-    (void)n;
-    return which == NODE_LIMIT_DISK_NEAR;
+    return link_files_space(n->files);
 }
 
 static void on_changed(void *arg, const struct broker_changed *changed)

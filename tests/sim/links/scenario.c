@@ -315,6 +315,20 @@ static void draw_migration_keys(struct drawing *d)
     }
 }
 
+/* Links keep an eighth of the watermark in memory, which is here at most two blocks. */
+static void draw_files(struct drawing *d)
+{
+    struct scenario *s = d->s;
+    if (s->has_undeliverable || s->wan_crawls || s->sources[0].flood || chance(d, 80)) return;
+    s->has_files = true;
+    s->watermark_bytes = ONE_OF(d, 1, 1, 1 << 20, 4 << 20);
+    s->bad_read_percent = ONE_OF(d, 0, 15, 40);
+    s->large_bytes = ONE_OF(d, 256 << 10, 300 << 10, 600 << 10);
+    s->large_max = 4;
+    s->wan_bytes_per_ms = ONE_OF(d, 1000, 10000);
+    for (unsigned i = 0; i < s->source_count; i++) s->sources[i].large_percent = 10;
+}
+
 void scenario_draw(struct scenario *s, uint64_t seed)
 {
     struct drawing drawing = {.s = s, .random = {random_u64(&(struct random){seed})}}, *d = &drawing;
@@ -354,4 +368,5 @@ void scenario_draw(struct scenario *s, uint64_t seed)
         s->clock_skews_ms[site] = DRAW(&d->random, 0, 0, -CLOCK_SKEW_MS, CLOCK_SKEW_MS);
     }
     draw_migration_keys(d);
+    draw_files(d);
 }

@@ -83,6 +83,8 @@ struct scenario {
     unsigned body_bytes, large_bytes, large_max; /* `large_max` messages of a publisher may be large */
     bool has_undeliverable;                      /* some queue refuses the large messages */
     bool wan_crawls;                             /* one large message takes longer than any timeout of a link */
+    bool has_files;                              /* the large messages need blocks, and those need temporary files */
+    unsigned watermark_bytes, bad_read_percent;  /* of the nodes, or 0; of the reads of these files */
     unsigned wan_delay_ms, wan_bytes_per_ms, socket_buffer_bytes;
     bool faults[LINK_FAULT_COUNT];
     unsigned fault_gap_ms;

@@ -92,6 +92,8 @@ void scenario_print(const struct scenario *s, FILE *out)
     for (unsigned site = 0; site < s->site_count; site++) print_cluster(&s->clusters[site], site, out);
     fprintf(out, "  wan: delay=%u bytes-per-ms=%u socket-buffer=%u body=%u large=%u", s->wan_delay_ms,
             s->wan_bytes_per_ms, s->socket_buffer_bytes, s->body_bytes, s->large_bytes);
+    print_number(out, "files-watermark", s->watermark_bytes);
+    print_number(out, "bad-read-percent", s->bad_read_percent);
     print_flag(out, "same-cluster-names", s->same_names);
     fprintf(out, " faults:");
     for (enum link_fault fault = 0; fault < LINK_FAULT_COUNT; fault++)

@@ -36,7 +36,7 @@ void pressure_files_close(struct pressure *p)
     unread_files_close(f->unread);
     while (jobs_pending(f->executor)) jobs_step(f->executor);
     read_budget_pool(engine_broker(p->shard->engine))->spill = NULL;
-    if (disk_name(f->disk, FILES, 0) || atomic_load(&f->totals.bytes))
+    if (disk_name(f->disk, FILES, 0) || atomic_load(&f->totals.bytes) || atomic_load(&f->totals.reserved_bytes))
         world_fail(p->s->w, "temporary files remain after their connections have closed");
     jobs_destroy(f->executor);
     disk_destroy(f->disk);
@@ -136,7 +136,7 @@ void pressure_run_files(struct pressure *p)
 
     struct broker *b = engine_broker(p->shard->engine);
     struct pressure_files f = {.totals.spare_bytes = UINT64_MAX, .disk = disk_create(), .executor = jobs_create()};
-    f.unread = unread_files_open(&(struct unread_files_params){b, disk_fs(f.disk), f.executor, "", &f.totals});
+    f.unread = unread_files_open(&(struct unread_files_params){b, f.executor, {disk_fs(f.disk), "", &f.totals}});
     p->files = &f;
     delivery_budget_set_bytes(b, BUDGET_BYTES);
     read_budget_set_bounds(b, 0, BUDGET_BYTES);

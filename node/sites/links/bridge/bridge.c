@@ -6,8 +6,6 @@
 #include "node/formats/message/table.h"
 #include "node/sites/links/bridge/bridge_internal.h"
 
-enum { STORE_RETRY_MS = 100 };
-
 /* A client's events arrive with its end, so that one callback serves both. */
 static void on_source(void *self, const struct client_event *e);
 static void on_dest(void *self, const struct client_event *e);
@@ -170,9 +168,12 @@ static void update_time(struct bridge *l, enum bridge_side side)
 
 static void on_source(void *self, const struct client_event *e)
 {
-    update_time(self, BRIDGE_SOURCE);
-    if (e->channel == BRIDGE_LOOK_CHANNEL || e->kind == CLIENT_EVENT_AVAILABLE) bridge_look_event(self, e);
-    else if (!bridge_source_event(self, e)) on_event(self, BRIDGE_SOURCE, e);
+    struct bridge *l = self;
+    update_time(l, BRIDGE_SOURCE);
+    l->delivered_blocks = e->blocks;
+    if (e->channel == BRIDGE_LOOK_CHANNEL || e->kind == CLIENT_EVENT_AVAILABLE) bridge_look_event(l, e);
+    else if (!bridge_source_event(l, e)) on_event(l, BRIDGE_SOURCE, e);
+    l->delivered_blocks = NULL;
 }
 
 static void on_dest(void *self, const struct client_event *e)
@@ -197,6 +198,7 @@ static bool has_closed(const struct bridge *l, enum bridge_side side)
  * for a message that makes the destination close its connection needs the held messages, too. */
 static bool source_stays(const struct bridge *l)
 {
+    if (l->drops_messages) return false;
     if (!l->source_fine || l->reconnect_ms == BRIDGE_NEVER || !l->ends[BRIDGE_SOURCE].client) return false;
     if (l->taking) return (l->source_counts_returns || l->rejected) && l->ack_mode == RELAY_ON_CONFIRM;
     return has_closed(l, BRIDGE_DEST);
@@ -213,6 +215,7 @@ static void begin_wait(struct bridge *l)
     l->failed = l->rejected = false;
     if (!l->taking) l->wake_ms = UINT64_MAX;
     if (l->reconnect_ms == BRIDGE_NEVER) {
+        l->drops_messages = true;
         set_state(l, BRIDGE_FINISHED);
         return;
     }
@@ -239,6 +242,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
         if (l->ends[side].client) client_tick(l->ends[side].client, now_ms);
     if (l->state == BRIDGE_STARTING && now_ms >= l->setup_ms + BRIDGE_SETUP_MS)
         bridge_fail(l, "setup timed out: no progress for %d s", BRIDGE_SETUP_MS / 1000);
+    bridge_check_store(l);
     attach_source(l);
     if (bridge_is_running(l)) bridge_steer_dest(l);
     if (bridge_is_running(l)) {
@@ -249,7 +253,9 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     if (bridge_may_forward(l)) bridge_steer_source(l);
     if (l->state == BRIDGE_FINISHED) disconnect_all(l);
     else if (l->failed) begin_wait(l);
-    if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms) {
+    if (l->drops_messages) relay_forget_source(&l->relay, false);
+    l->drops_messages = false;
+    if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms && bridge_may_start(l)) {
         if (!l->restart_at_ms) { /* an operator has restarted the link */
             disconnect_all(l);
             relay_forget_source(&l->relay, false);
@@ -269,9 +275,7 @@ uint64_t bridge_deadline_ms(const struct bridge *l)
         if (l->ends[side].client) at = u64_min(at, client_deadline_ms(l->ends[side].client));
     at = u64_min(at, bridge_look_deadline_ms(l));
     if (l->draining) return at;
-    const struct client *source = l->ends[BRIDGE_SOURCE].client;
-    if (source && client_is_paused(source) && client_is_receiving_blocks(source))
-        at = u64_min(at, l->now_ms + STORE_RETRY_MS);
+    at = u64_min(at, bridge_store_deadline_ms(l));
     at = u64_min(at, subscription_deadline_ms(&l->subscription));
     if (l->taking && l->rate && !l->rate_left) at = u64_min(at, l->rate_at_ms + 1000);
     if (l->state == BRIDGE_WAITING) return u64_min(at, l->restart_at_ms);

@@ -80,6 +80,9 @@ struct bridge {
     bool may_be_stream;         /* The type has set up `stream`. */
     bool refused_offset;        /* The source has refused x-stream-offset. */
     struct stream_fingerprint delivered; /* of the delivery in hand */
+    struct block_queue *delivered_blocks; /* likewise: the rest of its body, or NULL */
+    uint64_t missing_space;              /* The link starts again only when its files have this much space. */
+    bool drops_messages;                 /* The present failure returns all held messages to the source. */
     bool renews_keys;                    /* Dead letters get a new deduplication key (retry_key.h). */
     bool exchange_varies;       /* Each message names its own exchange at the destination. */
     bool rejected;              /* The present failure of the destination was caused by a message. */
@@ -136,7 +139,7 @@ void bridge_cancel(struct bridge *l);
 bool bridge_may_forward(const struct bridge *l);
 /* So many messages wait at the source, besides those on the way. */
 void bridge_looked(struct bridge *l, uint64_t waiting);
-/* Publishes to the destination and keeps book. */
+/* Publishes to the destination and keeps book. The blocks of the delivery in hand, if any, follow `body`. */
 void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_method *publish, struct slice properties,
                     struct slice body);
 void bridge_drop(struct bridge *l, uint64_t delivery_tag);

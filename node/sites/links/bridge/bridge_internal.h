@@ -1,4 +1,4 @@
-/* Shared by bridge.c (connections and states), bridge_messages.c and bridge_backlog.c. */
+/* Shared by bridge.c (connections and states), bridge_messages.c, bridge_store.c and bridge_backlog.c. */
 #ifndef WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 #define WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 
@@ -21,6 +21,18 @@ void bridge_steer_source(struct bridge *l);
 void bridge_steer_dest(struct bridge *l);
 /* The source's connection has ended, and the held messages return to its queue. */
 void bridge_forget_source(struct bridge *l);
+
+/* --- bridge_store.c --- */
+
+/* Returns true if the source must not be read, because there is neither memory nor disk space for its message. */
+bool bridge_awaits_store(const struct bridge *l);
+/* Returns true, and fails the link, if the blocks of the delivery in hand have been unreadable. */
+bool bridge_has_lost_delivery(struct bridge *l);
+/* Fails the link if it has to give up its blocks. Call it in each turn. */
+void bridge_check_store(struct bridge *l);
+/* Returns false, and postpones the start, if the message that stopped the link would still not fit. */
+bool bridge_may_start(struct bridge *l);
+uint64_t bridge_store_deadline_ms(const struct bridge *l); /* UINT64_MAX: never */
 
 /* --- bridge_backlog.c --- */
 

@@ -95,21 +95,6 @@ static bool source_must_wait(const struct bridge *l)
     return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || dest_is_full;
 }
 
-/* Without memory or disk space, one large message at a time gets through. */
-static bool awaits_store(const struct bridge *l)
-{
-    struct block_store *store = bridge_store(l);
-    if (!store) return false;
-    if (!block_store_is_full(store)) {
-        store->borrower = NULL;
-        return false;
-    }
-    bool is_busy = l->relay.held || !bridge_is_running(l) || client_is_full(dest_of(l));
-    bool is_receiving = client_is_receiving_blocks(source_of(l));
-    if (!is_busy && (!store->borrower || store->borrower == l)) store->borrower = is_receiving ? l : NULL;
-    return is_receiving && (is_busy || store->borrower != l);
-}
-
 /* The source is read only while the link has room for its messages, and no faster than the rate allows. */
 void bridge_steer_source(struct bridge *l)
 {
@@ -121,7 +106,7 @@ void bridge_steer_source(struct bridge *l)
         relay_settle(&l->relay, source_of(l), BRIDGE_CHANNEL);
     if (!l->draining && client_is_amqp10(source_of(l))) steer_credit(l);
     else if (!l->draining) steer_consumer(l);
-    client_pause(source_of(l), awaits_store(l) || source_must_wait(l));
+    client_pause(source_of(l), bridge_awaits_store(l) || source_must_wait(l));
 }
 
 bool bridge_stream_offset(const struct bridge *l, uint64_t *offset)
@@ -169,8 +154,9 @@ static bool confirm_stream(struct bridge *l, struct slice identity)
 /* Returns false if the link's type must not get the delivery. */
 static bool check_delivery(struct bridge *l, const struct client_event *e)
 {
-    l->delivered = client_is_amqp10(source_of(l)) ? stream_source_fingerprint_amqp10(&l->stream, e->body)
-                                                  : stream_source_fingerprint(&l->stream, e->properties, e->body);
+    l->delivered = client_is_amqp10(source_of(l)) ? stream_source_fingerprint_amqp10(&l->stream, e)
+                                                  : stream_source_fingerprint(&l->stream, e);
+    if (bridge_has_lost_delivery(l)) return false;
     if (!bridge_may_forward(l)) return true;
     enum stream_delivery kind = stream_source_check(&l->stream, l->delivered);
     if (kind == STREAM_DELIVERY_REPEATED) /* Until it is acknowledged, it stands for the position of the next one. */
@@ -219,14 +205,14 @@ void bridge_forward(struct bridge *l, uint64_t delivery_tag, const struct amqp_m
                     struct slice body)
 {
     struct buf renewed = {0};
+    if (bridge_has_lost_delivery(l)) return;
     if (l->renews_keys && retry_key_renew(&renewed, properties)) properties = buf_slice(&renewed);
-    struct held_message *m = held_message_create_in(bridge_store(l), &publish->basic_publish, properties, body);
+    struct held_message *m = held_message_create(&publish->basic_publish, properties, body);
+    if (l->delivered_blocks) held_message_add_blocks(m, l->delivered_blocks);
     buf_close(&renewed);
     relay_hold(&l->relay, take_delivery(l, delivery_tag), m);
-    /* Sending copies a very large body once more, so it waits for the link's turn, when the caller's copies are freed. */
-    bool should_wait = l->draining || body.size >= RELAY_BYTES_MAX;
     /* A message that needs no ack cannot return to the source, so it is always sent at once. */
-    if (bridge_is_running(l) && (!should_wait || l->ack_mode == RELAY_NO_ACK))
+    if (bridge_is_running(l) && (!l->draining || l->ack_mode == RELAY_NO_ACK))
         relay_send(&l->relay, dest_of(l), BRIDGE_CHANNEL, l->now_ms);
     if (l->rate_left) l->rate_left--;
     if (source_must_wait(l)) client_pause(source_of(l), true);
@@ -239,6 +225,7 @@ void bridge_drop(struct bridge *l, uint64_t delivery_tag)
 
 void bridge_set_aside(struct bridge *l, uint64_t delivery_tag, const char *reason)
 {
+    if (bridge_has_lost_delivery(l)) return;
     undeliverable_add(&l->relay.undeliverable, take_delivery(l, delivery_tag), NULL, reason, l->now_ms);
 }
 

@@ -33,21 +33,20 @@ struct held_message *held_message_create(const struct amqp_basic_publish *publis
     m->exchange = slice_copy_to(&at, publish->exchange);
     m->routing_key = slice_copy_to(&at, publish->routing_key);
     m->properties = slice_copy_to(&at, properties);
-    m->body = slice_copy_to(&at, body);
+    m->body = m->start = slice_copy_to(&at, body);
     inspect(m);
     return m;
 }
 
-struct held_message *held_message_create_in(struct block_store *store, const struct amqp_basic_publish *publish,
-                                            struct slice properties, struct slice body)
+void held_message_add_blocks(struct held_message *m, struct block_queue *blocks)
 {
-    if (body.size <= LINK_BLOCK_BYTES) return held_message_create(publish, properties, body);
-    struct held_message *m = held_message_create(publish, properties, slice_str(""));
-    block_queue_put(&m->blocks, store, body);
-    m->body = (struct slice){NULL, body.size};
-    m->size += body.size;
+    CHECK(!m->blocks.size);
+    CHECK(!blocks->is_unreadable);
+    m->blocks = *blocks;
+    *blocks = (struct block_queue){0};
+    m->body = (struct slice){NULL, m->start.size + m->blocks.size};
+    m->size += m->blocks.size;
     inspect(m);
-    return m;
 }
 
 void held_message_destroy(struct held_message *m)
@@ -73,10 +72,12 @@ static void hide_sequence_in_map(uint8_t *body, struct slice items)
             memcpy(body + (key.bytes.data - body), hidden, key.bytes.size);
 }
 
-static void hide_sequence_in_body(const struct held_message *m, uint8_t *body)
+/* The start of a large AMQP 1.0 message ends with its last section before the body, or inside the data section. */
+static void hide_sequence_in_body(struct held_message *m)
 {
+    uint8_t *body = m->bytes + (m->start.data - m->bytes);
     struct amqp10_message sections;
-    if (m->properties.size || !amqp10_message_read(slice_of(body, m->body.size), &sections)) return;
+    if (m->properties.size || (!amqp10_message_read(m->start, &sections) && !m->blocks.size)) return;
     hide_sequence_in_map(body, sections.message_annotations);
     hide_sequence_in_map(body, sections.application_properties);
 }
@@ -86,19 +87,12 @@ uint64_t held_message_publish(const struct held_message *m, struct client *dest,
     struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
     publish.basic_publish =
         (struct amqp_basic_publish){.exchange = m->exchange, .routing_key = m->routing_key, .mandatory = m->mandatory};
-    if (!m->blocks.size) return client_publish(dest, channel, &publish, m->properties, m->body);
-    struct buf body = {0};
-    block_queue_copy(&m->blocks, &body);
-    if (m->hides_sequence) hide_sequence_in_body(m, body.data);
-    uint64_t number = client_publish(dest, channel, &publish, m->properties, buf_slice(&body));
-    buf_close(&body);
-    return number;
+    return client_publish_blocks(dest, channel, &publish, m->properties, m->start, &m->blocks);
 }
 
 void held_message_hide_sequence(struct held_message *m)
 {
-    m->hides_sequence = true;
-    if (m->body.data) hide_sequence_in_body(m, m->bytes + (m->body.data - m->bytes));
+    hide_sequence_in_body(m);
     struct amqp_properties_brief brief;
     struct slice key;
     struct amqp_value value;

@@ -13,17 +13,17 @@ struct held_message {
     /* A hash of what a destination may object to: the exchange, the user ID and the approximate size. */
     uint64_t shape;
     struct slice exchange, routing_key, properties, body; /* They point into `bytes`. AMQP 1.0 has only a body. */
-    struct block_queue blocks;                            /* If a large body is here, `body` has only its size. */
-    bool hides_sequence;
+    /* A large body consists of `start` and `blocks`, and `body` has only its size. Otherwise `start` is the body. */
+    struct slice start;
+    struct block_queue blocks;
     uint8_t bytes[];
 };
 
 /* Copies all arguments. */
 struct held_message *held_message_create(const struct amqp_basic_publish *publish, struct slice properties,
                                          struct slice body);
-/* The same, but keeps a large body in `store`, which may be NULL. */
-struct held_message *held_message_create_in(struct block_store *store, const struct amqp_basic_publish *publish,
-                                            struct slice properties, struct slice body);
+/* Moves `blocks` to the end of the body. Call it at most once. */
+void held_message_add_blocks(struct held_message *m, struct block_queue *blocks);
 void held_message_destroy(struct held_message *m); /* Accepts NULL. */
 
 /* Publishes the message and returns the result of client_publish(). */

@@ -145,3 +145,12 @@ bool relay_is_full(const struct relay *r)
     return r->held_bytes + (r->next - r->first) * sizeof *r->entries >= RELAY_BYTES_MAX ||
            r->undeliverable.count >= UNDELIVERABLE_MAX;
 }
+
+bool relay_holds_files(const struct relay *r)
+{
+    for (uint64_t place = r->first; place < r->next; place++) {
+        const struct held_message *m = relay_entry(r, place)->message;
+        if (m && m->blocks.file_bytes) return true;
+    }
+    return undeliverable_holds_files(&r->undeliverable);
+}

@@ -144,6 +144,7 @@ bool relay_check_stall(struct relay *r, const struct client *dest, uint64_t now_
 
 uint64_t relay_pending(const struct relay *r); /* unacknowledged deliveries, without the undeliverable ones */
 bool relay_is_full(const struct relay *r);
+bool relay_holds_files(const struct relay *r); /* for its held or its undeliverable messages */
 bool relay_is_refused(const struct relay *r);
 /* Returns true if the oldest message may be too large for the destination, and the relay needs later messages to compare
  * it with, even if they exceed the prefetch count. */

@@ -6,6 +6,9 @@
 #include "base/reader.h"
 #include "node/formats/amqp/link_extension.h"
 #include "node/formats/amqp10/operand.h"
+#include "node/sites/links/bridge/amqp10_outline.h"
+#include "node/sites/links/client/block_reader.h"
+#include "node/sites/links/client/client.h"
 #include "node/queue/machine/fork_point.h"
 #include "node/queue/machine/restart_id.h"
 #include "node/sites/links/bridge/headers.h"
@@ -110,34 +113,68 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     else if (s->starts_next || !end) stream_source_advance(s, end);
 }
 
-/* The hash leaves out headers, which brokers and consumer arguments change. It fits into a JSON integer. */
-static struct stream_fingerprint fingerprint_of(int64_t offset, struct slice body, struct slice id, uint64_t time)
+/* The bytes that a fingerprint covers. */
+struct hashed_body {
+    struct slice bytes;
+    struct block_queue *blocks; /* If they are not NULL, it is `size` bytes of these from `at` on. */
+    uint64_t at, size;
+};
+
+static uint64_t hash_body(struct hashed_body body, uint64_t seed)
 {
-    uint64_t hash = id.size ? hash_bytes(id.data, id.size, time) : time;
-    if (body.size) hash = hash_bytes(body.data, body.size, hash);
+    struct block_reader r;
+    if (!body.blocks || !body.size) return body.bytes.size ? hash_bytes(body.bytes.data, body.bytes.size, seed) : seed;
+    struct hash_stream *hash = hash_stream_create_seeded(seed);
+    block_reader_open(&r, body.blocks);
+    block_reader_pass(&r, body.at, NULL, NULL, NULL);
+    for (struct slice part; (part = block_reader_next(&r, body.size)).size; body.size -= part.size)
+        hash_stream_add(hash, part.data, part.size);
+    block_reader_close(&r);
+    return hash_stream_finish(hash);
+}
+
+/* The hash leaves out headers, which brokers and consumer arguments change. It fits into a JSON integer. */
+static struct stream_fingerprint fingerprint_of(int64_t offset, struct hashed_body body, struct slice id, uint64_t time)
+{
+    uint64_t hash = hash_body(body, id.size ? hash_bytes(id.data, id.size, time) : time);
     return (struct stream_fingerprint){(uint64_t)offset + 1, hash_u64(hash) >> 1};
 }
 
-struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, struct slice properties,
-                                                    struct slice body)
+struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, const struct client_event *e)
 {
     struct amqp_properties p = {0};
     int64_t offset;
-    if (s->kind == STREAM_NO || amqp_properties_decode(properties, &p) ||
+    if (s->kind == STREAM_NO || amqp_properties_decode(e->properties, &p) ||
         !amqp_table_find_integer(headers_of(&p), OFFSET, &offset) || offset < 0)
         return (struct stream_fingerprint){0};
+    struct hashed_body body = {e->body, e->blocks, 0, e->blocks ? e->blocks->size : 0};
     return fingerprint_of(offset, body, p.message_id, p.timestamp);
 }
 
-struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, struct slice message)
+static struct stream_fingerprint fingerprint_of_sections(struct slice message, struct hashed_body body)
 {
     struct amqp10_message m;
     struct operand offset;
-    if (s->kind == STREAM_NO || !amqp10_message_read(message, &m)) return (struct stream_fingerprint){0};
+    if (!amqp10_message_read(message, &m)) return (struct stream_fingerprint){0};
     operand_find(m.message_annotations, slice_str(OFFSET), &offset);
     if (offset.kind != OPERAND_INTEGER || offset.integer < 0 || offset.integer >= INT64_MAX)
         return (struct stream_fingerprint){0};
-    return fingerprint_of((int64_t)offset.integer, m.body, m.properties, 0);
+    body.bytes = m.body;
+    return fingerprint_of((int64_t)offset.integer, body, m.properties, 0);
+}
+
+struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, const struct client_event *e)
+{
+    struct stream_fingerprint result = {0};
+    struct amqp10_outline outline = {0};
+    if (s->kind == STREAM_NO) return result;
+    if (!e->blocks) return fingerprint_of_sections(e->body, (struct hashed_body){0});
+    if (!amqp10_outline_read(&outline, e->blocks)) {
+        struct hashed_body body = {.blocks = e->blocks, .at = outline.head_size, .size = outline.body_size};
+        result = fingerprint_of_sections(buf_slice(&outline.message), body);
+    }
+    buf_close(&outline.message);
+    return result;
 }
 
 /* An ordinary queue can hold two copies of a stream's message, and none of them may be dropped as a repetition. */

@@ -18,6 +18,8 @@ enum stream_kind {
     STREAM_CERTAIN, /* The consumer's arguments or the broker say so. */
 };
 
+struct client_event;
+
 /* Identifies a message of a stream. If the source later has another message there, it has gone back in time. */
 struct stream_fingerprint {
     uint64_t next_offset; /* the message's offset plus one; 0: there is none */
@@ -61,10 +63,10 @@ void stream_source_init(struct stream_source *s, struct slice arguments);
 void stream_source_rule_out(struct stream_source *s);
 /* Takes the queue name in the reply to AMQP_LINK_STREAM_END (node/formats/amqp/link_extension.h). */
 void stream_source_looked(struct stream_source *s, struct slice reply);
-/* Returns a delivery's fingerprint, which is zero if it has no offset. */
-struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, struct slice properties,
-                                                    struct slice body);
-struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, struct slice message);
+/* Returns a delivery's fingerprint, which is zero if it has no offset. It is meaningless if the delivery's blocks are
+ * unreadable afterwards. */
+struct stream_fingerprint stream_source_fingerprint(const struct stream_source *s, const struct client_event *e);
+struct stream_fingerprint stream_source_fingerprint_amqp10(const struct stream_source *s, const struct client_event *e);
 /* Returns the offset to consume from, given `has_next`. On a new connection it includes the newest message taken. */
 uint64_t stream_source_start(const struct stream_source *s);
 /* Compares a delivery with what the link has read before. Call it once for each delivery. */

@@ -135,6 +135,13 @@ void undeliverable_forget_dest(struct undeliverable *u)
     u->in_flight = false;
 }
 
+bool undeliverable_holds_files(const struct undeliverable *u)
+{
+    for (const struct undeliverable_item *item = u->first; item; item = item->next)
+        if (item->message && item->message->blocks.file_bytes) return true;
+    return false;
+}
+
 uint64_t undeliverable_next_offset(const struct undeliverable *u)
 {
     uint64_t lowest = 0;

@@ -56,6 +56,8 @@ bool undeliverable_event(struct undeliverable *u, const struct client_event *e, 
 /* The destination's connection has ended. */
 void undeliverable_forget_dest(struct undeliverable *u);
 
+/* Returns true if some of its copies are in temporary files. */
+bool undeliverable_holds_files(const struct undeliverable *u);
 /* The lowest `next_offset` of the messages; 0: none has one. */
 uint64_t undeliverable_next_offset(const struct undeliverable *u);
 /* When undeliverable_retry() has to be called; UINT64_MAX: never. */

@@ -196,7 +196,7 @@ static void put_close(struct client *c, struct slice error)
 
 void client10_finish_close(struct client *c)
 {
-    if (client10_is_blocked(c)) return;
+    if (client10_has_unsent(c)) return;
     client10_put(c, &(struct amqp10_performative){.code = AMQP10_END});
     c->amqp10->end_sent = true;
 }

@@ -88,6 +88,7 @@ void client10_link_frame(struct client *c, const struct amqp10_frame *frame);
 
 /* amqp10_transfer.c */
 void client10_send_waiting(struct client *c);
+bool client10_has_unsent(const struct client *c); /* A published message is not wholly in the output yet. */
 void client10_on_transfer(struct client *c, struct client10_link *link, const struct amqp10_frame *frame);
 void client10_on_disposition(struct client *c, const struct amqp10_disposition *disposition);
 /* Outcomes that still arrive for the transfers of `channel` are ignored. */

@@ -53,23 +53,23 @@ static size_t send_frames(struct client *c, struct client10_link *link, struct s
                                                 slice_of(bytes.data + sent, bytes.size - sent), c->frame_max);
         sent += size;
         link->partial_sent += size;
-        if (link->partial_sent > LINK_BLOCK_BYTES) block_queue_absorb(&c->unsent, c->store, &c->output);
         a->next_outgoing_id++;
         a->remote_window--;
     }
     return sent;
 }
 
-uint64_t client10_publish(struct client *c, uint16_t channel, struct slice message)
+uint64_t client10_publish(struct client *c, uint16_t channel, struct slice start, const struct block_queue *rest)
 {
     struct client10_link *link = &c->amqp10->links[channel - 1];
     CHECK(!link->has_partial);
-    CHECK(message.size > 0);
+    CHECK(start.size + rest->size > 0);
     link->published++;
     link->partial_sent = 0;
-    size_t sent = send_frames(c, link, message);
-    link->has_partial = sent < message.size;
-    if (link->has_partial) block_queue_put(&link->blocks, c->store, slice_of(message.data + sent, message.size - sent));
+    block_queue_share(&link->blocks, rest, 0);
+    size_t sent = send_frames(c, link, start);
+    if (sent < start.size) buf_put(&link->partial, start.data + sent, start.size - sent);
+    link->has_partial = link->partial.size || link->blocks.size;
     return c->amqp10->settled ? 0 : link->published;
 }
 
@@ -77,9 +77,12 @@ void client10_send_waiting(struct client *c)
 {
     for (struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++) {
         if (c->amqp10->receives || !link->has_partial) continue;
-        while (link->has_partial && may_send(c, link)) {
-            if (link->blocks.size && link->partial.size <= c->frame_max)
-                block_queue_take(&link->blocks, &link->partial);
+        while (link->has_partial && may_send(c, link) && c->output.size < LINK_BLOCK_BYTES) {
+            bool needs_block = link->blocks.size && link->partial.size <= c->frame_max;
+            if (needs_block && !block_queue_take(&link->blocks, &link->partial)) {
+                client_lose_blocks(c);
+                return;
+            }
             buf_consume(&link->partial, send_frames(c, link, buf_slice(&link->partial)));
             link->has_partial = link->partial.size || link->blocks.size;
         }
@@ -87,17 +90,38 @@ void client10_send_waiting(struct client *c)
     }
 }
 
-bool client10_is_blocked(const struct client *c)
+void client10_continue(struct client *c)
+{
+    if (c->phase == CLIENT_PHASE_OVER || !client10_has_unsent(c)) return;
+    client10_send_waiting(c);
+    if (c->phase == CLIENT_PHASE_CLOSE_OK) client10_finish_close(c);
+}
+
+bool client10_has_unsent(const struct client *c)
 {
     for (size_t i = 0; i < CLIENT10_LINKS; i++)
         if (!c->amqp10->receives && c->amqp10->links[i].has_partial) return true;
     return false;
 }
 
+bool client10_is_blocked(const struct client *c)
+{
+    for (const struct client10_link *link = c->amqp10->links; link < c->amqp10->links + CLIENT10_LINKS; link++)
+        if (!c->amqp10->receives && link->has_partial && !may_send(c, link)) return true;
+    return false;
+}
+
 bool client10_is_full(const struct client *c)
 {
     const struct client10 *a = c->amqp10;
-    return !a->receives && (!a->remote_window || !a->links[0].credit || client10_is_blocked(c));
+    return !a->receives && (!a->remote_window || !a->links[0].credit || client10_has_unsent(c));
+}
+
+bool client10_holds_files(const struct client *c)
+{
+    for (size_t i = 0; i < CLIENT10_LINKS; i++)
+        if (c->amqp10->links[i].blocks.file_bytes) return true;
+    return false;
 }
 
 uint64_t client_message_max(const struct client *c)
@@ -168,14 +192,15 @@ static bool take_delivery_id(struct client10 *a, struct amqp10_optional id)
     return true;
 }
 
-static void deliver(struct client *c, struct client10_link *link, struct slice message)
+static void deliver(struct client *c, struct client10_link *link, struct slice message, struct block_queue *blocks)
 {
     struct amqp_method m = amqp_method_of(AMQP_BASIC_DELIVER);
     m.basic_deliver.delivery_tag = c->amqp10->last_tag;
     c->event(c->self, &(struct client_event){.kind = CLIENT_EVENT_DELIVERED,
                                              .channel = client10_channel_of(c, link),
                                              .method = &m,
-                                             .body = link->foreign_format ? slice_of(NULL, 0) : message});
+                                             .body = link->foreign_format ? slice_of(NULL, 0) : message,
+                                             .blocks = blocks->size && !link->foreign_format ? blocks : NULL});
 }
 
 void client10_on_transfer(struct client *c, struct client10_link *link, const struct amqp10_frame *frame)
@@ -203,11 +228,12 @@ void client10_on_transfer(struct client *c, struct client10_link *link, const st
     link->has_partial = transfer->more && !transfer->aborted;
     if (!is_whole) buf_put_slice(&link->partial, frame->payload);
     if (link->has_partial) {
-        block_queue_absorb(&link->blocks, c->store, &link->partial);
+        client_keep_blocks(c, &link->blocks, &link->partial);
         return;
     }
-    if (!is_whole) block_queue_join(&link->blocks, &link->partial);
-    if (!transfer->aborted) deliver(c, link, is_whole ? frame->payload : buf_slice(&link->partial));
+    struct block_queue blocks = client_finish_blocks(c, &link->blocks, &link->partial);
+    if (!transfer->aborted) deliver(c, link, is_whole ? frame->payload : buf_slice(&link->partial), &blocks);
+    block_queue_close(&blocks);
     buf_close(&link->partial);
 }
 

@@ -3,12 +3,19 @@
 #include "base/mem.h"
 #include "base/u64.h"
 
+enum { HEADER_COPIES = 4 };
+
 struct link_block {
-    struct link_block *next;
     struct block_store *store;
-    uint32_t size, slot;
-    bool is_in_file;
+    struct block_file *file; /* NULL: It is in `bytes`. */
+    uint32_t size, references;
     uint8_t bytes[];
+};
+
+struct block_entry {
+    struct block_entry *next;
+    struct link_block *block;
+    uint16_t label;
 };
 
 bool block_store_is_full(const struct block_store *store)
@@ -16,29 +23,55 @@ bool block_store_is_full(const struct block_store *store)
     return store->bytes >= store->bytes_max && !store->can_write;
 }
 
+uint64_t block_store_headers_max(const struct block_store *store)
+{
+    return store->message_max / HEADER_COPIES;
+}
+
 static struct link_block *create_block(struct block_store *store, struct slice bytes)
 {
-    uint32_t slot = 0;
-    bool is_in_file =
-        store && store->bytes >= store->bytes_max && store->can_write && store->write(store, bytes, &slot);
-    struct link_block *block = mem_alloc(sizeof *block + (is_in_file ? 0 : bytes.size));
-    *block = (struct link_block){.store = store, .size = (uint32_t)bytes.size, .slot = slot, .is_in_file = is_in_file};
-    if (is_in_file) return block;
+    bool needs_file = store && store->bytes >= store->bytes_max && store->can_write;
+    struct block_file *file = needs_file ? store->write(store, bytes) : NULL;
+    struct link_block *block = mem_alloc(sizeof *block + (file ? 0 : bytes.size));
+    *block = (struct link_block){.store = store, .file = file, .size = (uint32_t)bytes.size};
+    if (file) {
+        store->file_count++;
+        return block;
+    }
     memcpy(block->bytes, bytes.data, bytes.size);
     if (store) store->bytes += bytes.size;
     return block;
 }
 
+static void release_block(struct link_block *block)
+{
+    struct block_store *store = block->store;
+    if (--block->references) return;
+    if (block->file) {
+        store->remove(store, block->file, block->size);
+        store->file_count--;
+    } else if (store) {
+        store->bytes -= block->size;
+    }
+    mem_free(block);
+}
+
+static void append(struct block_queue *q, struct link_block *block, uint16_t label)
+{
+    struct block_entry *entry = mem_alloc(sizeof *entry);
+    *entry = (struct block_entry){.block = block, .label = label};
+    block->references++;
+    if (q->first) q->last->next = entry;
+    else q->first = entry;
+    q->last = entry;
+    q->size += block->size;
+    if (block->file) q->file_bytes += block->size;
+}
+
 void block_queue_put(struct block_queue *q, struct block_store *store, struct slice bytes)
 {
-    for (size_t at = 0; at < bytes.size; at += LINK_BLOCK_BYTES) {
-        struct link_block *block =
-            create_block(store, slice_of(bytes.data + at, u64_min(bytes.size - at, LINK_BLOCK_BYTES)));
-        if (q->first) q->last->next = block;
-        else q->first = block;
-        q->last = block;
-    }
-    q->size += bytes.size;
+    for (size_t at = 0; at < bytes.size; at += LINK_BLOCK_BYTES)
+        append(q, create_block(store, slice_of(bytes.data + at, u64_min(bytes.size - at, LINK_BLOCK_BYTES))), 0);
 }
 
 void block_queue_absorb(struct block_queue *q, struct block_store *store, struct buf *tail)
@@ -49,49 +82,53 @@ void block_queue_absorb(struct block_queue *q, struct block_store *store, struct
     buf_consume(tail, size);
 }
 
-static void copy_block(const struct link_block *block, struct buf *to)
+void block_queue_share(struct block_queue *q, const struct block_queue *from, uint16_t label)
 {
-    uint8_t *end = buf_reserve(to, block->size);
-    if (block->is_in_file) block->store->read(block->store, block->slot, end, block->size);
-    else memcpy(end, block->bytes, block->size);
-    to->size += block->size;
-}
-
-static void remove_first(struct block_queue *q)
-{
-    struct link_block *block = q->first;
-    if (block->is_in_file) block->store->remove(block->store, block->slot);
-    else if (block->store) block->store->bytes -= block->size;
-    q->first = block->next;
-    q->size -= block->size;
-    mem_free(block);
-}
-
-void block_queue_take(struct block_queue *q, struct buf *to)
-{
-    CHECK(q->first);
-    copy_block(q->first, to);
-    remove_first(q);
-}
-
-void block_queue_join(struct block_queue *q, struct buf *tail)
-{
-    struct buf whole = {0};
-    if (!q->first) return;
-    buf_reserve(&whole, q->size + tail->size);
-    while (q->first) block_queue_take(q, &whole);
-    buf_put_slice(&whole, buf_slice(tail));
-    buf_close(tail);
-    *tail = whole;
-}
-
-void block_queue_copy(const struct block_queue *q, struct buf *to)
-{
-    buf_reserve(to, q->size);
-    for (const struct link_block *block = q->first; block; block = block->next) copy_block(block, to);
+    for (const struct block_entry *entry = from->first; entry; entry = entry->next) append(q, entry->block, label);
 }
 
 void block_queue_close(struct block_queue *q)
 {
-    while (q->first) remove_first(q);
+    while (q->first) block_queue_pass(q, NULL);
+    q->is_unreadable = false;
+}
+
+size_t block_queue_first_size(const struct block_queue *q)
+{
+    return q->first->block->size;
+}
+
+uint16_t block_queue_first_label(const struct block_queue *q)
+{
+    return q->first->label;
+}
+
+struct block_store *block_queue_store(const struct block_queue *q)
+{
+    return q->first->block->store;
+}
+
+bool block_queue_take(struct block_queue *q, struct buf *to)
+{
+    CHECK(q->first);
+    const struct link_block *block = q->first->block;
+    uint8_t *end = buf_reserve(to, block->size);
+    bool is_read = !block->file || block->store->read(block->store, block->file, end, block->size);
+    if (!block->file) memcpy(end, block->bytes, block->size);
+    if (is_read) to->size += block->size;
+    else q->is_unreadable = true;
+    block_queue_pass(q, NULL);
+    return is_read;
+}
+
+void block_queue_pass(struct block_queue *q, struct block_queue *to)
+{
+    struct block_entry *entry = q->first;
+    struct link_block *block = entry->block;
+    if (to) append(to, block, 0);
+    q->first = entry->next;
+    q->size -= block->size;
+    if (block->file) q->file_bytes -= block->size;
+    release_block(block);
+    mem_free(entry);
 }

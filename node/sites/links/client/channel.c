@@ -1,5 +1,4 @@
 /* Channels: requests and their answers, content in, publishes out. */
-#include "base/u64.h"
 #include "node/access/auth/undecided.h"
 #include "node/sites/links/client/client_internal.h"
 
@@ -111,26 +110,23 @@ void client_send(struct client *c, uint16_t channel, const struct amqp_method *m
     client_put(c, channel, m);
 }
 
-static void put_large_body(struct client *c, uint16_t channel, struct slice body)
-{
-    for (struct reader r = reader_of(body); reader_left(&r);) {
-        struct slice payload = reader_bytes(&r, u64_min(reader_left(&r), c->frame_max - AMQP_FRAME_OVERHEAD));
-        amqp_body_put(&c->output, channel, payload, c->frame_max);
-        block_queue_absorb(&c->unsent, c->store, &c->output);
-    }
-}
-
 uint64_t client_publish(struct client *c, uint16_t channel, const struct amqp_method *publish, struct slice properties,
                         struct slice body)
 {
+    return client_publish_blocks(c, channel, publish, properties, body, &(struct block_queue){0});
+}
+
+uint64_t client_publish_blocks(struct client *c, uint16_t channel, const struct amqp_method *publish,
+                               struct slice properties, struct slice start, const struct block_queue *rest)
+{
     CHECK(amqp_method_number(publish) == AMQP_BASIC_PUBLISH);
     if (!client_channel_is_open(c, channel)) return 0;
-    if (c->amqp10) return client10_publish(c, channel, body);
+    if (c->amqp10) return client10_publish(c, channel, start, rest);
     struct client_channel *ch = client_channel_find(c, channel);
     client_put(c, channel, publish);
-    amqp_header_put(&c->output, channel, body.size, properties);
-    if (body.size > LINK_BLOCK_BYTES) put_large_body(c, channel, body);
-    else amqp_body_put(&c->output, channel, body, c->frame_max);
+    amqp_header_put(&c->output, channel, start.size + rest->size, properties);
+    amqp_body_put(&c->output, channel, start, c->frame_max);
+    if (rest->size) client_put_blocks(c, channel, rest);
     if (client_unsent_bytes(c) >= CLIENT_OUTPUT_HIGH) c->was_full = true;
     return ch->confirms ? ++ch->published : 0;
 }
@@ -169,10 +165,11 @@ static bool take_request(struct client_channel *ch, unsigned answer, uint64_t *t
     return true;
 }
 
-static void content_complete(struct client *c, uint16_t channel, struct client_channel *ch, struct slice body)
+static void content_complete(struct client *c, uint16_t channel, struct client_channel *ch, struct slice body,
+                             struct block_queue *blocks)
 {
     struct amqp_method m;
-    struct client_event e = {.channel = channel, .method = &m, .body = body};
+    struct client_event e = {.channel = channel, .method = &m, .body = body, .blocks = blocks};
     CHECK(amqp_method_decode(buf_slice(&ch->head), &m) == 0);
     e.properties = buf_slice(&ch->properties);
     ch->content = CLIENT_CONTENT_NONE;
@@ -312,7 +309,7 @@ void client_channel_header(struct client *c, uint16_t channel, struct slice payl
     buf_clear(&ch->body);
     ch->body_size = h.body_size;
     ch->content = CLIENT_CONTENT_BODY;
-    if (!h.body_size) content_complete(c, channel, ch, (struct slice){NULL, 0});
+    if (!h.body_size) content_complete(c, channel, ch, (struct slice){NULL, 0}, NULL);
 }
 
 void client_channel_body(struct client *c, uint16_t channel, struct slice payload)
@@ -326,18 +323,19 @@ void client_channel_body(struct client *c, uint16_t channel, struct slice payloa
         return;
     }
     if (payload.size == ch->body_size) { /* the usual case: no copy */
-        content_complete(c, channel, ch, payload);
+        content_complete(c, channel, ch, payload, NULL);
         return;
     }
     buf_put_slice(&ch->body, payload);
     if (received < ch->body_size) {
-        block_queue_absorb(&ch->body_start, c->store, &ch->body);
+        client_keep_blocks(c, &ch->body_start, &ch->body);
         return;
     }
-    block_queue_join(&ch->body_start, &ch->body);
+    struct block_queue blocks = client_finish_blocks(c, &ch->body_start, &ch->body);
     struct buf body = ch->body;
     ch->body = (struct buf){0};
-    content_complete(c, channel, ch, buf_slice(&body));
+    content_complete(c, channel, ch, buf_slice(&body), blocks.size ? &blocks : NULL);
+    block_queue_close(&blocks);
     ch = client_channel_find(c, channel);
     if (ch && body.capacity <= LINK_BLOCK_BYTES) ch->body = body;
     else buf_close(&body);

@@ -17,6 +17,8 @@
 #include "node/formats/amqp/method.h"
 #include "node/sites/links/client/uri.h"
 
+struct block_queue;
+struct block_store;
 struct client;
 
 enum {
@@ -78,6 +80,7 @@ struct client_event {
     uint64_t token;
     const struct amqp_method *method;
     struct slice properties, body;
+    struct block_queue *blocks; /* In place of a large body, if the client has a store. They may be changed or moved. */
     uint64_t number; /* of the publish */
     bool multiple, ok;
     uint16_t reply_code;
@@ -145,6 +148,20 @@ uint64_t client_publish(struct client *c, uint16_t channel, const struct amqp_me
                         struct slice body);
 void client_ack(struct client *c, uint16_t channel, uint64_t delivery_tag, bool multiple);
 void client_nack(struct client *c, uint16_t channel, uint64_t delivery_tag, bool requeue);
+
+/* --- large messages (block_queue.h) --- */
+/* Lets the client receive large messages as blocks of `store`, which must outlive it, or may be NULL. */
+void client_use_store(struct client *c, struct block_store *store);
+/* Is like client_publish() for a body that consists of `start` and then `rest`, whose blocks the client shares. If one
+ * of them turns out to be unreadable, the connection ends before the message is complete. */
+uint64_t client_publish_blocks(struct client *c, uint16_t channel, const struct amqp_method *publish,
+                               struct slice properties, struct slice start, const struct block_queue *rest);
+bool client_is_receiving_blocks(const struct client *c); /* It has blocks of a message that is still arriving. */
+bool client_holds_files(const struct client *c);         /* Some of its blocks are in files. */
+bool client_has_lost_blocks(const struct client *c);     /* It has closed because a block was unreadable. */
+/* If it has closed because a message did not fit, returns the least space in files that the message needs, or
+ * UINT64_MAX if no space would help. Otherwise returns 0. */
+uint64_t client_missing_space(const struct client *c);
 
 /* --- AMQP 1.0 only --- */
 bool client_is_amqp10(const struct client *c);

@@ -72,6 +72,8 @@ struct client {
     struct buf sending;        /* These three go to the server in this order. Only large messages use the first two. */
     struct block_queue unsent;
     struct buf output;
+    bool has_lost_blocks;
+    uint64_t missing_space; /* See client_missing_space(). */
     struct buf server_properties;
     struct client_channel **channels; /* by number; NULL: not open */
     size_t channel_capacity;
@@ -89,6 +91,18 @@ void client_fail(struct client *c, uint16_t reply_code, const char *format, ...)
 void client_connection_method(struct client *c, const struct amqp_method *m);
 void client_on_running(struct client *c);
 void client_on_over(struct client *c, uint16_t reply_code, struct slice text);
+
+/* large_message.c */
+/* Returns false, and fails the connection, if headers of this size do not fit. */
+bool client_admit_headers(struct client *c, uint64_t size);
+/* Moves the whole blocks of an unfinished message from `tail` to `blocks`. Fails the connection if they do not fit. */
+void client_keep_blocks(struct client *c, struct block_queue *blocks, struct buf *tail);
+/* Moves a finished message out of `blocks` and `tail`. One that has no blocks stays in `tail`. */
+struct block_queue client_finish_blocks(struct client *c, struct block_queue *blocks, struct buf *tail);
+/* Sends `body` in body frames, behind the present output. */
+void client_put_blocks(struct client *c, uint16_t channel, const struct block_queue *body);
+/* Ends the connection after a block of its output was unreadable. */
+void client_lose_blocks(struct client *c);
 
 /* handshake.c */
 void client_put_sasl_response(struct buf *b, const struct client *c, const char *mechanism);
@@ -111,10 +125,12 @@ void client10_close(struct client *c, uint16_t reply_code, const char *text);
 void client10_attach(struct client *c, uint16_t channel, uint64_t token);
 bool client10_has_link(const struct client *c, uint16_t channel);
 /* Keeps a copy of what it cannot send yet. The client is then full, and nothing more may be published. */
-uint64_t client10_publish(struct client *c, uint16_t channel, struct slice message);
+uint64_t client10_publish(struct client *c, uint16_t channel, struct slice start, const struct block_queue *rest);
+void client10_continue(struct client *c);         /* Refills the output with more of a large message. */
 bool client10_is_blocked(const struct client *c); /* A published message waits for credit or for the window. */
 bool client10_is_full(const struct client *c);    /* The next one would have to wait. */
 bool client10_is_receiving_blocks(const struct client *c);
+bool client10_holds_files(const struct client *c);
 void client10_accept(struct client *c, uint64_t tag, bool multiple);
 
 #endif

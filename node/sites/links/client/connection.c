@@ -107,7 +107,7 @@ static bool begin_oversized(struct client *c, struct slice input)
     reader_be16(&r);
     uint32_t size = reader_be32(&r);
     if (type != AMQP_FRAME_HEADER || size > CLIENT_HEADER_MAX || c->phase < CLIENT_PHASE_RUNNING) return false;
-    c->oversized_size = (size_t)size + AMQP_FRAME_OVERHEAD;
+    if (client_admit_headers(c, size)) c->oversized_size = (size_t)size + AMQP_FRAME_OVERHEAD;
     return true;
 }
 
@@ -160,27 +160,6 @@ size_t client_input(struct client *c, const uint8_t *data, size_t size, uint64_t
     c->in_input = false;
     c->unused = size - used;
     return c->phase == CLIENT_PHASE_OVER ? size : used;
-}
-
-struct buf *client_output(struct client *c)
-{
-    if (!c->sending.size && c->unsent.size) block_queue_take(&c->unsent, &c->sending);
-    if (c->sending.size) return &c->sending;
-    if (c->sending.capacity) buf_close(&c->sending);
-    return &c->output;
-}
-
-void client_use_store(struct client *c, struct block_store *store)
-{
-    c->store = store;
-}
-
-bool client_is_receiving_blocks(const struct client *c)
-{
-    if (c->amqp10) return client10_is_receiving_blocks(c);
-    for (size_t i = 0; i < c->channel_capacity; i++)
-        if (c->channels[i] && c->channels[i]->body_start.size) return true;
-    return false;
 }
 
 void client_written(struct client *c, uint64_t now_ms)

@@ -522,7 +522,7 @@ static void forward(struct shovel *s, const struct client_event *e)
      * before the confirm comes. */
     m.basic_publish.mandatory = d->dest_queue && *d->dest_queue && s->bridge.ack_mode == RELAY_ON_CONFIRM;
     bridge_forward(&s->bridge, tag, &m, message.properties, message.body);
-    if (e->body.size > LINK_BLOCK_BYTES) shovel_translation_close(&s->translation);
+    if (e->blocks || e->body.size > LINK_BLOCK_BYTES) shovel_translation_close(&s->translation);
 }
 
 static void on_event(struct bridge *l, enum bridge_side side, const struct client_event *e)

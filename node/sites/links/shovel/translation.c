@@ -1,10 +1,10 @@
 #include "node/sites/links/shovel/translation.h"
 
 #include "node/formats/amqp10/operand.h"
-#include "node/sites/links/client/block_queue.h"
+#include "node/sites/links/bridge/amqp10_outline.h"
 #include "node/sites/links/shovel/properties.h"
 
-static const char not_amqp10[] = "it is not a valid AMQP 1.0 message";
+static const char not_amqp10[] = AMQP10_INVALID_REASON;
 
 /* Returns the number of this transfer, or 0 if the message has no CC keys. */
 static int64_t count_transfer(struct slice annotations)
@@ -14,15 +14,6 @@ static int64_t count_transfer(struct slice annotations)
     operand_find(annotations, slice_str(CC_TRANSFERS), &value);
     if (value.kind != OPERAND_INTEGER || value.integer < 0) return 1;
     return (value.integer < CC_TRANSFERS_MAX ? (int64_t)value.integer : CC_TRANSFERS_MAX) + 1;
-}
-
-static void replace_start(struct buf *b, size_t size, struct slice start)
-{
-    size_t rest = b->size - size;
-    if (start.size > size) buf_reserve(b, start.size - size);
-    memmove(b->data + start.size, b->data + size, rest);
-    if (start.size) memcpy(b->data, start.data, start.size);
-    b->size = start.size + rest;
 }
 
 static const char *edit(struct shovel_translation *t, const struct shovel_definition *d, uint64_t wall_ms,
@@ -38,13 +29,6 @@ static const char *edit(struct shovel_translation *t, const struct shovel_defini
     if (stamps.transfers > CC_TRANSFERS_MAX)
         return "its x-cc annotation keeps leading it back to a shovel; consume the message at the source";
     buf_clear(&t->edited);
-    if (!d->src_address && sections.body.size > LINK_BLOCK_BYTES) { /* It is in `converted`, and is not copied again. */
-        struct slice head = slice_of(bytes.data, (size_t)(sections.body.data - bytes.data));
-        shovel_edits_apply(&t->edited, head, &sections, &d->edits, stamps);
-        replace_start(&t->converted, head.size, buf_slice(&t->edited));
-        *message = (struct amqp10_content){.body = buf_slice(&t->converted)};
-        return NULL;
-    }
     shovel_edits_apply(&t->edited, bytes, &sections, &d->edits, stamps);
     *message = (struct amqp10_content){.body = buf_slice(&t->edited)};
     return t->edited.size ? NULL : not_amqp10;
@@ -60,7 +44,7 @@ static const char *route(const struct shovel_definition *d, struct amqp10_conten
     return NULL;
 }
 
-const char *shovel_translate(struct shovel_translation *t, const struct shovel_definition *d, struct slice forward_info,
+static const char *translate(struct shovel_translation *t, const struct shovel_definition *d, struct slice forward_info,
                              uint64_t wall_ms, const struct client_event *delivery, struct amqp10_content *message)
 {
     const struct amqp_basic_deliver *from = &delivery->method->basic_deliver;
@@ -80,9 +64,50 @@ const char *shovel_translate(struct shovel_translation *t, const struct shovel_d
     return edit(t, d, wall_ms, buf_slice(&t->converted), message);
 }
 
+/* Returns what stands in for a large AMQP 0-9-1 body. The conversion leaves a body as it is only if that consists of
+ * AMQP 1.0 sections. */
+static struct slice stand_in_for(struct block_queue *body)
+{
+    struct amqp10_outline outline = {0};
+    bool is_encoded = !amqp10_outline_read(&outline, body) && outline.body_size == body->size;
+    buf_close(&outline.message);
+    return amqp10_outline_empty_body(is_encoded ? outline.body_section : 0);
+}
+
+/* A message with blocks is translated with an empty body, whose place the blocks then take. */
+const char *shovel_translate(struct shovel_translation *t, const struct shovel_definition *d, struct slice forward_info,
+                             uint64_t wall_ms, const struct client_event *delivery, struct amqp10_content *message)
+{
+    struct block_queue *blocks = delivery->blocks;
+    if (!blocks || (!d->src_address && !d->dest_address))
+        return translate(t, d, forward_info, wall_ms, delivery, message);
+
+    struct client_event small = *delivery;
+    struct amqp10_outline outline = {0};
+    const char *obstacle = d->src_address ? amqp10_outline_read(&outline, blocks) : NULL;
+    buf_close(&t->outline);
+    t->outline = outline.message;
+    small.body = d->src_address ? buf_slice(&t->outline) : stand_in_for(blocks);
+    if (!obstacle) obstacle = translate(t, d, forward_info, wall_ms, &small, message);
+    if (obstacle) return obstacle;
+    if (!d->dest_address) {
+        amqp10_outline_keep_content(&outline, blocks);
+        message->body = slice_str("");
+        return NULL;
+    }
+    struct amqp10_message sections;
+    if (!amqp10_message_read(message->body, &sections)) return not_amqp10;
+    t->edited.size -= sections.body.size;
+    if (d->src_address) amqp10_outline_remove_head(&outline, blocks);
+    else if (sections.body_section == AMQP10_DATA) amqp10_outline_put_data_start(&t->edited, (uint32_t)blocks->size);
+    message->body = buf_slice(&t->edited);
+    return NULL;
+}
+
 void shovel_translation_close(struct shovel_translation *t)
 {
     buf_close(&t->properties);
     buf_close(&t->converted);
     buf_close(&t->edited);
+    buf_close(&t->outline);
 }

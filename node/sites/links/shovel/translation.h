@@ -8,11 +8,12 @@
 #include "node/sites/links/shovel/definition.h"
 
 struct shovel_translation {
-    struct buf properties, converted, edited;
+    struct buf properties, converted, edited, outline;
 };
 
 /* Fills `message` with the arguments of client_publish(). They borrow from `delivery`, `definition` and `translation`.
- * `forward_info` is the table for x-shovelled, or empty.
+ * `forward_info` is the table for x-shovelled, or empty. If the delivery has blocks, they are changed into what follows
+ * the message's `body`.
  *
  * Returns NULL, or a constant text that says why the message cannot be forwarded. */
 const char *shovel_translate(struct shovel_translation *translation, const struct shovel_definition *definition,
