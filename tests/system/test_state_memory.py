@@ -1,6 +1,8 @@
 """Replicated state that could outgrow the memory of a node."""
 
 import contextlib
+import struct
+import time
 
 import pytest
 
@@ -49,3 +51,29 @@ def test_annotated_dead_letters():
                 connection.call(1, "queue.delete", queue="dead")
             reject_until(count, lambda: False)
             kit.wait_for("all dead letters but the deleted one", lambda: kit.queue_facts(node, "spare").get("messages") == count - 1)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("step", [1, 8000], ids=["singly", "as_a_range"])
+def test_annotated_returns(step):
+    """Messages that return with more annotations than the node has memory for stay in their queues"""
+    count, queues = 8000, ["a", "b", "c", "d"]
+    with kit.cluster(1, settings=SMALL_NODE) as cluster, kit.connected(cluster.nodes[0], heartbeat=0) as connection:
+        node = cluster.nodes[0]
+        later = codec.Encoded(struct.pack(">BQ", 0x83, int(time.time() + 3600) * 1000))
+        outcome = Described(codec.MODIFIED, [False, False, {symbol("x-cause"): "c" * 8000, symbol("x-opt-delivery-time"): later}])
+        for queue in queues:
+            kit.declare(connection, queue)
+            for _ in range(count):
+                connection.publish(1, "", queue, b"m")
+            kit.declare(connection, queue, passive=True)
+        for queue in queues:
+            with contextlib.closing(Receiver(node.host, node.amqp_port, queue_address(queue))) as receiver:
+                receiver.grant(count)
+                kit.wait_for("deliveries", lambda: receiver.poll(0.05) or len(receiver.messages) == count, interval=0)
+                for first in range(0, count, step):
+                    receiver.write(codec.frame(codec.DISPOSITION, [True, first, first + step - 1, True, outcome]))
+                kit.wait_for("the returns", lambda: kit.queue_facts(node, queue).get("messages_unacknowledged") == 0)
+        assert [kit.queue_facts(node, queue)["messages"] for queue in queues] == [count] * len(queues)
+        assert "node annotations_limited" in kit.read_log(node)
+        assert "alarm set" not in kit.read_log(node)

@@ -17,6 +17,8 @@ enum {
     LIMIT_IDLE_PRODUCERS = 1 << 26, /* A new Kafka producer replaces those that no longer retry. */
     LIMIT_NEW_PRODUCERS = 1 << 27,  /* If there are none, it is refused beyond the assured numbers. */
     LIMIT_PENDING = 1 << 28,        /* A source of forwarded messages waits while it has PENDING_ASSURED. */
+    LIMIT_ANNOTATIONS = 1 << 29,    /* The annotations of a queue grow only up to ANNOTATIONS_ASSURED_BYTES. */
+    LIMIT_ALL_ANNOTATIONS = 1 << 30, /* They do not grow at all, not even those of a rejected message. */
 };
 
 /* These are replicated behaviour. */
@@ -25,6 +27,7 @@ enum {
     STREAM_PRODUCERS_ASSURED = 16,
     VHOST_PRODUCERS_ASSURED = 256,
     PENDING_ASSURED = 64,
+    ANNOTATIONS_ASSURED_BYTES = 64 << 10,
 };
 
 /* Returns whether a port has set this bit. */
@@ -33,6 +36,9 @@ bool queue_machine_has_limit(const struct queue_machine *m, uint32_t bit);
  * copies in manifests. Replicas may differ in the second. */
 uint64_t queue_machine_producer_bytes(const struct queue_machine *m);
 uint64_t queue_machine_unspilled_bytes(const struct queue_machine *m);
+/* The same for the annotations of queued messages, and for the part of the unspilled bytes that is mainly annotations. */
+uint64_t queue_machine_annotation_bytes(const struct queue_machine *m);
+uint64_t queue_machine_pending_annotation_bytes(const struct queue_machine *m);
 
 /* Returns the number of open half messages. */
 uint64_t queue_machine_open_halves(const struct queue_machine *m);

@@ -10,6 +10,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/read_counts.h"
+#include "node/queue/port/unacked_budget.h"
 #include "replication/group/generation.h"
 #include "replication/sys/bulk_memory.h"
 #include "router/federation.h"
@@ -394,7 +395,9 @@ static void backend_modify(void *self, struct backend_channel *c, uint32_t group
 {
     (void)self;
     struct port *p = channel_port(c, group);
-    command_modify_encode(port_write(p), modify);
+    struct command_modify admitted = *modify;
+    if (!unacked_budget_admits_annotations(c->connection, group)) admitted.annotations.size = 0;
+    command_modify_encode(port_write(p), &admitted);
     p->last_settlement = p->last_number;
     port_written(p);
 }

@@ -14,6 +14,8 @@ enum {
     UNACKED_PER_HALF = 4,     /* A half message takes twice the memory, and all of them get half as much. */
     SHORTAGE_MS = 1000,       /* The strict limits last at least this long. */
     FAR_FACTOR = 4,           /* times the whole node's share; see struct state_share */
+    RESERVE_PART = 4,         /* of the annotations' share: for queues that have few, and for rejections */
+    LOG_AGAIN_MS = 10000,
     WATERMARK_MIN = 64 << 20, /* An operator sets a lower one to block publishers, and consumers must continue. */
 };
 
@@ -33,6 +35,29 @@ void unacked_budget_set_watermark(struct broker *b, uint64_t watermark)
     if (watermark && watermark < WATERMARK_MIN) return;
     budget->producers.bytes_max = memory_budget_bytes(watermark, MEMORY_PRODUCERS, b->params.shard_count);
     budget->pending.bytes_max = memory_budget_bytes(watermark, MEMORY_PENDING, b->params.shard_count);
+    budget->annotations.bytes_max = memory_budget_bytes(watermark, MEMORY_ANNOTATIONS, b->params.shard_count);
+    budget->all_annotations.bytes_max = budget->annotations.bytes_max + (budget->annotations.bytes_max / RESERVE_PART);
+}
+
+static void log_omitted_annotations(struct broker *b, uint32_t group)
+{
+    broker_note(b, 1,
+                "node annotations_limited group=%u action=\"the annotations of the outcome modified exceed their "
+                "share of memory, so new ones are omitted; consume or purge the annotated messages\"",
+                group);
+}
+
+bool unacked_budget_admits_annotations(const struct broker_connection *c, uint32_t group)
+{
+    struct broker *b = c->broker;
+    struct unacked_budget *budget = unacked_budget_of(b);
+    uint64_t node_bytes = budget->annotations.bytes_max * b->params.shard_count;
+    if (!node_bytes || c->unanswered_bytes <= BROKER_CONNECTION_BYTES_MAX || b->ports->sent_bytes <= node_bytes)
+        return true;
+    if (b->now_ms < budget->log_at_ms) return false;
+    budget->log_at_ms = b->now_ms + LOG_AGAIN_MS;
+    log_omitted_annotations(b, group);
+    return false;
 }
 
 static bool exceeds(uint64_t bytes, uint64_t bound, bool has_exceeded)
@@ -58,9 +83,38 @@ static uint32_t state_limits(const struct broker *b, const struct queue_machine 
 {
     const struct unacked_budget *budget = unacked_budget_of(b);
     uint64_t producers = queue_machine_producer_bytes(m);
+    uint64_t annotations = queue_machine_annotation_bytes(m);
+    uint64_t all_annotations = annotations + queue_machine_pending_annotation_bytes(m);
     return (producers && budget->producers.is_exceeded ? LIMIT_IDLE_PRODUCERS : 0) |
            (is_limited(b, &budget->producers, producers, is_short) ? LIMIT_NEW_PRODUCERS : 0) |
-           (is_limited(b, &budget->pending, queue_machine_unspilled_bytes(m), is_short) ? LIMIT_PENDING : 0);
+           (is_limited(b, &budget->pending, queue_machine_unspilled_bytes(m), is_short) ? LIMIT_PENDING : 0) |
+           (is_limited(b, &budget->annotations, annotations, is_short) ? LIMIT_ANNOTATIONS : 0) |
+           (is_limited(b, &budget->all_annotations, all_annotations, is_short) ? LIMIT_ALL_ANNOTATIONS : 0);
+}
+
+/* Returns whether any share is exceeded. */
+static bool update_shares(struct broker *b, uint32_t group_count,
+                          struct queue_machine *(*machine_of)(struct broker *b, uint32_t group))
+{
+    struct unacked_budget *budget = unacked_budget_of(b);
+    uint64_t producers = 0;
+    uint64_t pending = 0;
+    uint64_t annotations = 0;
+    uint64_t pending_annotations = 0;
+    for (uint32_t group = 1; group < group_count; group++) {
+        const struct queue_machine *m = machine_of(b, group);
+        if (!m) continue;
+        producers += queue_machine_producer_bytes(m);
+        pending += queue_machine_unspilled_bytes(m);
+        annotations += queue_machine_annotation_bytes(m);
+        pending_annotations += queue_machine_pending_annotation_bytes(m);
+    }
+    update_share(b, &budget->producers, producers);
+    update_share(b, &budget->pending, pending);
+    update_share(b, &budget->annotations, annotations);
+    update_share(b, &budget->all_annotations, annotations + pending_annotations);
+    return budget->producers.is_exceeded || budget->pending.is_exceeded || budget->annotations.is_exceeded ||
+           budget->all_annotations.is_exceeded;
 }
 
 static uint64_t unacked_in(const struct queue_machine *m)
@@ -96,6 +150,7 @@ static void log_new_limits(struct broker *b, uint32_t group, uint32_t added)
                     "node forwarding_limited group=%u action=\"messages that wait to be forwarded exceed their share "
                     "of memory, so their sources wait; drain the full queues, or add the missing bindings\"",
                     group);
+    if (added & (LIMIT_ANNOTATIONS | LIMIT_ALL_ANNOTATIONS)) log_omitted_annotations(b, group);
 }
 
 /* A group forgets the ports of an old epoch, and all ports when it is recreated. */
@@ -122,22 +177,17 @@ void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(s
     budget->check_at_ms = b->now_ms + CHECK_INTERVAL_MS;
     uint64_t total = 0;
     uint64_t halves = 0;
-    uint64_t producers = 0;
-    uint64_t pending = 0;
     bool can_limit = topology_level(t) >= LEVEL_OF_VERSION_1_1 && site_runs_queues(topology_site(t));
     for (uint32_t group = 1; can_limit && group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         total += unacked_in(m);
         halves += m ? queue_machine_open_halves(m) : 0;
-        producers += m ? queue_machine_producer_bytes(m) : 0;
-        pending += m ? queue_machine_unspilled_bytes(m) : 0;
     }
-    update_share(b, &budget->producers, producers);
-    update_share(b, &budget->pending, pending);
+    bool has_much_state = update_shares(b, can_limit ? b->params.group_count : 0, machine_of);
     bool is_exceeded = total > budget->messages_max;
     bool is_tight = total > budget->messages_max - (budget->messages_max / RELIEF_PART);
     bool has_many_halves = halves > budget->messages_max / UNACKED_PER_HALF;
-    if (is_exceeded || has_many_halves || budget->producers.is_exceeded || budget->pending.is_exceeded) {
+    if (is_exceeded || has_many_halves || has_much_state) {
         if (!budget->ports) budget->ports = mem_zalloc(b->params.group_count * sizeof *budget->ports);
         if (budget->is_memory_short && budget->is_memory_short(budget->arg))
             budget->short_until_ms = b->now_ms + SHORTAGE_MS;

@@ -7,7 +7,8 @@
  * Prefetch counts, gets and half messages are limited only when the node is really short of memory, because applications
  * may depend on them (node/queue/machine/strict_limit.h).
  *
- * The same ports limit Kafka's producers, and the sources of pending messages that cannot be spilled to disk.
+ * The same ports limit Kafka's producers, the sources of pending messages that cannot be spilled to disk, and the
+ * annotations that consumers add. Annotations are omitted, because only deliveries could free their memory.
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
@@ -17,6 +18,7 @@
 #include <stdint.h>
 
 struct broker;
+struct broker_connection;
 struct queue_machine;
 
 enum { UNACKED_ASSURED = 256 }; /* messages that each channel may always hold in each group */
@@ -31,17 +33,22 @@ struct unacked_budget {
     uint64_t messages_max;
     uint32_t assured;
     struct state_share producers, pending;
+    struct state_share annotations;     /* of queued messages */
+    struct state_share all_annotations; /* with those of pending messages; somewhat larger */
     uint64_t check_at_ms;
     bool (*is_memory_short)(void *arg); /* may be NULL */
     void *arg;
-    uint64_t short_until_ms;
+    uint64_t short_until_ms, log_at_ms;
     struct limiting_port *ports; /* by group; NULL until it is needed */
 };
 
 /* Returns the shard's budget, which the delivery budget owns. */
 struct unacked_budget *unacked_budget_of(const struct broker *b);
-/* Derives the shares of producers and pending messages. */
+/* Derives the shares of producers, pending messages and annotations. */
 void unacked_budget_set_watermark(struct broker *b, uint64_t watermark);
+/* Returns false, and logs that, if the connection's next outcome must go without annotations. One frame can settle
+ * thousands of deliveries, each with its own copy, so flow control cannot bound them. */
+bool unacked_budget_admits_annotations(const struct broker_connection *c, uint32_t group);
 /* Frees its memory. The ports are freed with all others. */
 void unacked_budget_close(struct unacked_budget *budget);
 /* Call it in each turn. `machine_of` returns NULL for a group that has no replica on this shard. */

@@ -38,6 +38,7 @@ static bool check_repetitions(const struct history *h, const struct delivery *d,
 /* When a consumer receives a message again, its own outcome has been applied. */
 static bool check_annotation(const struct history *h, const struct delivery *d, struct finding *finding)
 {
+    if (plan_has_small_steps(h->plan)) return true; /* Its nodes have almost no memory for annotations. */
     for (const struct delivery *later = d->message->deliveries; d->is_modified && later; later = later->next)
         if (later->subscription == d->subscription && later->sequence > d->sequence && !later->is_annotated &&
             entered_once(h, later))

@@ -281,6 +281,11 @@ uint64_t queue_machine_unspilled_bytes(const struct queue_machine *m)
     return ((s->routed_floor + s->retries_floor) * MESSAGE_BYTES) + (items * ITEM_BYTES) + s->charged_bytes;
 }
 
+uint64_t queue_machine_pending_annotation_bytes(const struct queue_machine *m)
+{
+    return m->forwarding->spill.charged_bytes;
+}
+
 uint32_t forwarding_source_limit(const struct queue_machine *m)
 {
     return queue_machine_has_limit(m, LIMIT_PENDING) ? PENDING_ASSURED : UINT32_MAX;

@@ -3,12 +3,14 @@
 #include "base/fiber.h"
 #include "node/queue/machine/annotations.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/strict_limit.h"
 
 enum { COST_MESSAGE = 200 }; /* ns, for the fiber */
 
 struct annotated {
     struct map_u64 by_place; /* dedup_place() -> struct blob; never empty */
     uint64_t bytes;
+    uint64_t *group_bytes; /* queues_state.annotation_bytes */
 };
 
 /* --- The command --- */
@@ -68,25 +70,56 @@ static void merge(struct buf *out, struct slice earlier, struct slice added)
     buf_put_slice(out, added);
 }
 
+/* The durable manifest and the next one are in memory too. */
+static uint64_t memory_of(uint64_t bytes, uint64_t messages)
+{
+    enum { COPIES = 3, MESSAGE_BYTES = 200 };
+    return (COPIES * bytes) + (MESSAGE_BYTES * messages);
+}
+
+uint64_t queue_machine_annotation_bytes(const struct queue_machine *m)
+{
+    return m->queueing->annotation_bytes;
+}
+
 /* Takes over the reference. */
-static void keep(struct queue *q, uint64_t place, struct blob *annotations)
+static void keep(struct queue *q, uint64_t place, struct blob *annotations, uint64_t *group_bytes)
 {
     blob_unref(annotations_take(q, place));
     if (!q->annotated) q->annotated = mem_zalloc(sizeof *q->annotated);
     map_u64_set(&q->annotated->by_place, place, annotations);
     q->annotated->bytes += annotations->size;
+    q->annotated->group_bytes = group_bytes;
+    *group_bytes += memory_of(annotations->size, 1);
 }
 
-void annotations_add(struct queue *q, uint64_t place, struct slice annotations)
+/* A rejected message leaves its queue at once, and LIMIT_PENDING makes the source of too many of them wait. */
+static uint64_t queue_bytes_max(const struct queue_machine *m, uint8_t outcome)
+{
+    if (queue_machine_has_limit(m, LIMIT_ALL_ANNOTATIONS)) return 0;
+    bool is_limited = queue_machine_has_limit(m, LIMIT_ANNOTATIONS) && outcome != SETTLE_REJECT;
+    return is_limited ? ANNOTATIONS_ASSURED_BYTES : ANNOTATIONS_QUEUE_BYTES_MAX;
+}
+
+void annotations_add(struct queue_machine *m, struct queue *q, uint64_t place, const struct command_modify *c)
 {
     struct slice earlier = annotations_at(q, place);
     struct buf merged = {0};
-    CHECK(annotations.size);
-    merge(&merged, earlier, annotations);
-    struct slice result = annotations_are_valid(buf_slice(&merged)) ? buf_slice(&merged) : annotations;
+    CHECK(c->annotations.size);
+    merge(&merged, earlier, c->annotations);
+    struct slice result = annotations_are_valid(buf_slice(&merged)) ? buf_slice(&merged) : c->annotations;
     uint64_t others = q->annotated ? q->annotated->bytes - earlier.size : 0;
-    if (others + result.size <= ANNOTATIONS_QUEUE_BYTES_MAX) keep(q, place, blob_copy(result.data, result.size));
+    if (result.size <= earlier.size || others + result.size <= queue_bytes_max(m, c->outcome))
+        keep(q, place, blob_copy(result.data, result.size), &m->queueing->annotation_bytes);
     buf_close(&merged);
+}
+
+void annotations_move(struct queue *from, struct queue *to, uint64_t place)
+{
+    if (!from->annotated) return;
+    uint64_t *group_bytes = from->annotated->group_bytes;
+    struct blob *annotations = annotations_take(from, place);
+    if (annotations) keep(to, place, annotations, group_bytes);
 }
 
 struct slice annotations_at(const struct queue *q, uint64_t place)
@@ -101,6 +134,7 @@ struct blob *annotations_take(struct queue *q, uint64_t place)
     if (!found) return NULL;
     CHECK(q->annotated->bytes >= found->size);
     q->annotated->bytes -= found->size;
+    *q->annotated->group_bytes -= memory_of(found->size, 1);
     if (!q->annotated->by_place.count) annotations_close(q);
     return found;
 }
@@ -109,6 +143,9 @@ void annotations_close(struct queue *q)
 {
     struct blob *each;
     if (!q->annotated) return;
+    uint64_t memory = memory_of(q->annotated->bytes, q->annotated->by_place.count);
+    CHECK(*q->annotated->group_bytes >= memory);
+    *q->annotated->group_bytes -= memory;
     for (size_t at = 0; (each = map_u64_next(&q->annotated->by_place, &at, NULL));) blob_unref(each);
     map_u64_close(&q->annotated->by_place);
     mem_free(q->annotated);
@@ -177,7 +214,7 @@ void annotations_restore(struct queue_machine *m, struct reader *r)
             uint64_t place = reader_le64(r);
             if (!was_delivered(m, m->order[i], place)) reader_fail(r);
             struct blob *annotations = annotations_read(r);
-            if (annotations) keep(m->order[i], place, annotations);
+            if (annotations) keep(m->order[i], place, annotations, &m->queueing->annotation_bytes);
         }
     }
 }

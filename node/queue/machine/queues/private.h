@@ -179,6 +179,7 @@ struct queues_state {
     uint64_t remnants_created;
     uint64_t unacked;       /* of all ports */
     uint64_t retries;       /* the sum of all queues' `delayed_count` */
+    uint64_t annotation_bytes; /* see queue_machine_annotation_bytes() */
     uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
     uint32_t limit_flags;   /* of all those requests (strict_limit.h) */
     bool has_had_windows;   /* If not, there is no need to look for small ones. */
@@ -213,7 +214,9 @@ static inline void lease_start(struct queue *q, uint64_t at_ms)
 }
 
 /* --- annotations.c --- */
-void annotations_add(struct queue *q, uint64_t place, struct slice annotations);
+struct command_modify;
+void annotations_add(struct queue_machine *m, struct queue *q, uint64_t place, const struct command_modify *c);
+void annotations_move(struct queue *from, struct queue *to, uint64_t place); /* No limit applies. */
 struct slice annotations_at(const struct queue *q, uint64_t place); /* Empty if the message has none. */
 struct blob *annotations_take(struct queue *q, uint64_t place);     /* The caller gets the reference; may be NULL. */
 void annotations_close(struct queue *q);

@@ -102,8 +102,7 @@ static void move_attachments(struct queue *q, struct queue *remnant, uint8_t lev
     if (p->paged_out || (!q->dedup && !q->annotated)) return;
     for (uint64_t number = p->number * PAGE_SLOTS; number < (p->number + 1) * PAGE_SLOTS; number++) {
         if (!level_slot(p->level, number, NULL)) continue;
-        struct slice annotations = annotations_at(q, dedup_place(level, number));
-        if (annotations.size) annotations_add(remnant, dedup_place(level, number), annotations);
+        annotations_move(q, remnant, dedup_place(level, number));
         queue_forget(q, level, number);
     }
 }

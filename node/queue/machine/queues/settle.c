@@ -236,7 +236,7 @@ void settle_modified(struct queue_machine *m, struct machine_port *port, const s
         MACHINE_VERSION_ACCOUNTING); /* Only then does a manifest have a place for the annotations of a dead letter. */
     for (uint64_t dseq = c.first - 1; c.annotations.size && (item = unacked_next(port, &dseq)) && dseq <= c.last;) {
         struct queue *q = queue_find(m, item->queue);
-        if (q) annotations_add(q, dedup_place(item->level, item->number), c.annotations);
+        if (q) annotations_add(m, q, dedup_place(item->level, item->number), &c);
     }
     m->queueing->deliver_at_ms = c.deliver_at_ms;
     settle_and_deliver(m, port, (struct command_settle){c.outcome, c.first, c.last}, effects);

@@ -2,6 +2,8 @@
 #include "node/queue/machine/annotations.h"
 
 #include "node/queue/machine/move.h"
+#include "node/queue/machine/strict_limit.h"
+#include "node/queue/machine/window.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static void modify(struct bench *b, uint8_t outcome, uint64_t dseq, const char *annotations, uint64_t deliver_at_ms)
@@ -131,7 +133,53 @@ static void they_go_with_a_purge_and_with_the_queue(void **state)
     get(b, 1, 1);
     remove_queue(b, 1, 0);
     modify(b, SETTLE_RELEASE, 3, "\1k\1v", 0);
+    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
     restart(b);
+}
+
+static void set_limit(struct bench *b, uint32_t bits)
+{
+    command_unacked_limit_encode(begin(b, 3), bits);
+    end(b, 3);
+}
+
+static void a_limit_leaves_a_queue_its_assured_bytes_and_its_rejections(void **state)
+{
+    enum { VALUE_BYTES = 100, FITTING = ANNOTATIONS_ASSURED_BYTES / (VALUE_BYTES + 3) };
+    struct bench *b = *state;
+    char annotation[VALUE_BYTES + 4];
+    snprintf(annotation, sizeof annotation, "\1k%c%*s", VALUE_BYTES, VALUE_BYTES, "");
+    b->unchecked = true;
+    consume_one(b, with_dead_letters());
+    set_limit(b, LIMIT_ANNOTATIONS);
+    for (uint64_t dseq = 1; dseq <= FITTING; dseq++) {
+        modify(b, SETTLE_RELEASE, dseq, annotation, b->now_ms + 1000);
+        publish(b, 1, "a");
+    }
+    uint64_t bytes = queue_machine_annotation_bytes(b->queues);
+    assert_true(bytes > (uint64_t)FITTING * VALUE_BYTES);
+    restart(b);
+    modify(b, SETTLE_RELEASE, FITTING + 1, annotation, 0);
+    is_delivered_with(b, "", 0);
+    modify(b, SETTLE_REJECT, FITTING + 2, annotation, 0);
+    leaves_with(b, annotation);
+    assert_int_equal(queue_machine_annotation_bytes(b->queues), bytes);
+    ask_queue(b, 1, COMMAND_PURGE, 1);
+    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
+}
+
+static void the_strict_limit_only_lets_them_be_replaced(void **state)
+{
+    struct bench *b = *state;
+    consume_one(b, with_dead_letters());
+    modify(b, SETTLE_RELEASE, 1, "\1k\1v", 0);
+    set_limit(b, LIMIT_ALL_ANNOTATIONS);
+    modify(b, SETTLE_RELEASE, 2, "\1k\1w", 0);
+    is_delivered_with(b, "\1k\1w", 0);
+    modify(b, SETTLE_REJECT, 3, "\1l\1x", 0);
+    leaves_with(b, "\1k\1w");
+    assert_int_equal(queue_machine_annotation_bytes(b->queues), 0);
+    assert_true(queue_machine_pending_annotation_bytes(b->queues) > 0);
 }
 
 static void a_delivery_time_takes_the_place_of_the_delayed_retry(void **state)
@@ -164,6 +212,8 @@ int main(void)
         BENCH_TEST(a_dead_letter_keeps_them_over_a_restart),
         BENCH_TEST(a_moved_message_keeps_them),
         BENCH_TEST(they_go_with_a_purge_and_with_the_queue),
+        BENCH_TEST(a_limit_leaves_a_queue_its_assured_bytes_and_its_rejections),
+        BENCH_TEST(the_strict_limit_only_lets_them_be_replaced),
         BENCH_TEST(a_delivery_time_takes_the_place_of_the_delayed_retry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
