@@ -21,6 +21,7 @@
 #include "node/http/stats/exchange_stats.h"
 #include "node/http/stats/flows.h"
 #include "node/http/stats/history.h"
+#include "node/http/stats/legacy_stats.h"
 #include "node/http/stats/memory_survey.h"
 #include "node/http/stats/peer_history.h"
 #include "node/http/stats/stream_reads.h"
@@ -48,6 +49,9 @@ bool question_list(struct http *h, struct slice question, struct sink sink)
     else if (slice_is(word, "downstreams")) downstreams_here(h, sink);
     else if (slice_is(word, "stream readers")) stream_readers_here(h, sink);
     else if (slice_is(word, "stream publishers")) stream_publishers_here(h, sink);
+    else if (slice_is(word, EXCHANGE_STATS_QUESTION)) stat_rows_reply(h, exchange_stats_here, &view, rest, sink);
+    else if (slice_is(word, STREAM_READS_QUESTION)) stat_rows_reply(h, stream_reads_here, &view, rest, sink);
+    else if (slice_is(word, FLOWS_QUESTION)) stat_rows_reply(h, flows_here, &view, rest, sink);
     else return false;
     return true;
 }
@@ -59,12 +63,11 @@ json_t *question_answer(struct http *h, struct slice question)
     if (slice_is(word, "sessions")) return sessions_here(h, rest);
     if (slice_is(word, "node")) return node_here(h, &view);
     if (slice_is(word, "memory")) return memory_survey_of_question(h, rest);
-    if (slice_is(word, "exchanges")) return exchange_stats_here(h, &view);
+    if (slice_is(word, "exchanges")) return legacy_stats_exchanges(h, &view);
     if (slice_is(word, "reset attempts")) {
         if (slice_is(rest, node_settings(h->params.node)->name)) node_attempts_reset(h);
         return json_true();
     }
-    if (slice_is(word, "flows")) return flows_here(h, &view);
     if (slice_is(word, "holders")) return holders_of_question(h, rest);
     if (slice_is(word, "owners")) return owners_here(h, rest);
     if (slice_is(word, "definitions")) return boot_state(h);
@@ -115,11 +118,11 @@ json_t *question_answer(struct http *h, struct slice question)
         json_decref(asked);
         return answer;
     }
-    if (slice_is(word, "log readers")) return log_readers_here(h);
+    if (slice_is(word, "log readers")) return legacy_stats_stream_readers(h);
     if (slice_is(word, "log ends")) return log_ends_here(h, rest);
     if (slice_is(word, "log names")) return log_names_here(h, rest);
     if (slice_is(word, "log offset")) return log_offset_set_here(h, rest);
-    if (slice_is(word, "stream reads")) return stream_reads_here(h, &view);
+    if (slice_is(word, "stream reads")) return legacy_stats_stream_reads(h, &view);
     if (slice_is(word, "fork marks")) return fork_marks_here(h);
     if (slice_is(word, "restart")) {
         struct slice kind = next_line(&rest), vhost = next_line(&rest), name = next_line(&rest);

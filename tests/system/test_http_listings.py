@@ -1,6 +1,9 @@
 """Listings that are long enough to be compressed, streamed and made to wait for each other."""
 
+import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 import kit
 from http_api import Api
@@ -44,6 +47,42 @@ def test_long_listing_from_other_nodes():
         api = Api(cluster.nodes[1])
         wanted = [{"name": name, "here": True} for name in NAMES]
         kit.wait_for("every queue is shown by a node that has it", lambda: api.get("/queues?columns=name,here") == wanted)
+
+
+@pytest.mark.extended
+def test_statistics_of_many_exchanges():
+    """Simultaneous listings, details and scrapes have the sums of all nodes when these are too large to go without a permit"""
+    exchanges = [f"{number:04}/% =".ljust(250, "x") for number in range(1800)]
+    with kit.cluster(nodes=2, settings={**SMALL_NODE, "management.rates_mode": "detailed"}) as cluster, \
+            kit.connected(cluster.nodes[0], heartbeat=0) as first, kit.connected(cluster.nodes[1], heartbeat=0) as second:
+        kit.declare(first, "all")
+        first.call(1, "queue.bind", queue="all", exchange="amq.fanout")
+        for name in exchanges:
+            first.send(1, "exchange.declare", exchange=name, type="fanout", nowait=True)
+            first.send(1, "exchange.bind", source=name, destination="amq.fanout", nowait=True)
+        for connection in first, second:
+            connection.call(1, "queue.declare", queue="all", passive=True, timeout=120)
+            connection.call(2, "channel.open")   # A channel counts for 1,024 exchanges.
+            for at, name in enumerate(exchanges):
+                connection.publish(1 + at % 2, name, "", b"")
+            connection.call(1, "queue.declare", queue="all", passive=True, timeout=120)
+        api = Api(cluster.nodes[0])
+        listed = api.get("/exchanges/%2F?columns=name&name=0007")[0]["name"]
+
+        def is_complete(agent):
+            if agent == 0:
+                return [x["message_stats"]["publish_in"] for x in api.get("/exchanges") if "message_stats" in x] == [2] * len(exchanges)
+            if agent == 1:
+                incoming = api.get("/queues/%2F/all?columns=incoming.stats.publish")
+                return incoming == {"incoming": [{"stats": {"publish": 2}}] * len(exchanges)}
+            if agent == 2:
+                exchange = api.get("/exchanges/%2F/" + urllib.parse.quote(listed, safe=""))
+                return (exchange["message_stats"]["publish_in"], len(exchange["incoming"]), len(exchange["outgoing"])) == (2, 2, 1)
+            metrics = cluster.nodes[0].get("/metrics/detailed?family=queue_exchange_metrics")[1]
+            return metrics.count(b'{queue_vhost="/",queue="all"') == len(exchanges)
+
+        with ThreadPoolExecutor(4) as agents:
+            assert all(agents.map(lambda agent: kit.wait_for(f"reply {agent}", lambda: is_complete(agent)), range(4)))
 
 
 def test_many_users():

@@ -6,6 +6,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/listing.h"
 #include "node/http/state/items.h"
 #include "node/http/state/peers.h"
@@ -52,6 +53,7 @@ static struct slice query_text(struct request *r, const char *name)
 void api_audit_list(struct request *r, struct answer *a)
 {
     const char *after = request_query(r, "after");
+    if (!http_budget_acquire(r)) return;
     json_int_t after_ms = after ? strtoll(after, NULL, 10) : 0;
     json_t *all = listing_sort(peers_list(r->http->peers, audit_here(r->http), "audit"), "at,node,number");
     json_t *shown = json_array(), *entry;
@@ -66,7 +68,11 @@ void api_audit_list(struct request *r, struct answer *a)
     listing_keep(shown, NULL, "action", query_text(r, "action"));
     listing_keep(shown, "object", "vhost", query_text(r, "vhost"));
     listing_keep(shown, "object", "name", query_text(r, "name"));
-    answer_json(a, shown);
+    struct rows *rows = rows_create(SIZE_MAX, false);
+    json_array_foreach(shown, i, entry) rows_add(rows, (struct slice){0}, entry);
+    json_decref(shown);
+    rows_finish(rows, 0, SIZE_MAX, (struct slice){0}, (struct slice){0});
+    rows_send(&rows, 1, r->http->budget, a);
 }
 
 /* --- the event exchange --- */

@@ -273,16 +273,6 @@ void api_channels_of_connection(struct request *r, struct answer *a)
     answer_list(r, "connection_details", "name", r->captures[0], a);
 }
 
-/* The channel as rows name it; borrowed; NULL: none does. */
-static json_t *details_of(const json_t *channel, const json_t *flows)
-{
-    for (size_t i = 0; i < json_array_size(flows); i++) {
-        json_t *details = json_object_get(json_array_get(flows, i), "channel_details");
-        if (details && json_equal(json_object_get(details, "name"), json_object_get(channel, "name"))) return details;
-    }
-    return NULL;
-}
-
 void api_channel_get(struct request *r, struct answer *a)
 {
     json_t *found = json_array();
@@ -291,24 +281,19 @@ void api_channel_get(struct request *r, struct answer *a)
     if (!one) {
         answer_not_found(a);
     } else {
-        json_t *consumers = json_array();
-        each_consumer(r, "channel_details", "name", r->captures[0], sink_of_array(consumers));
-        json_t *flows = flows_everywhere(r), *self = details_of(one, flows);
-        json_put(one, "publishes", flows_of(flows, "channel_details", self, "exchange"));
-        json_put(one, "deliveries", flows_of(flows, "channel_details", self, "queue"));
-        json_decref(flows);
-        json_put(one, "consumer_details", consumers);
-        answer_json(a, columns_of(one, request_query(r, "columns")));
+        struct nested_list lists[] = {{r, "consumer_details"}, {r, "publishes"}, {r, "deliveries"}};
+        each_consumer(r, "channel_details", "name", r->captures[0], nested_list_sink(&lists[0]));
+        flows_everywhere(r, (struct stat_scope){.kind = slice_str(FLOW_CHANNEL), .name = r->captures[0]},
+                         (struct nested_list *[]){&lists[1], &lists[2]});
+        nested_lists_answer(r, one, lists, sizeof lists / sizeof *lists, a);
     }
     json_decref(found);
 }
 
-json_t *consumers_of_queue(struct request *r, struct slice vhost, struct slice name)
+void consumers_of_queue(struct request *r, struct slice vhost, struct slice name, struct sink sink)
 {
-    json_t *found = json_array();
-    struct selection in_vhost = {"queue", "vhost", vhost, .next = sink_of_array(found)};
+    struct selection in_vhost = {"queue", "vhost", vhost, .next = sink};
     each_consumer(r, "queue", "name", name, selection_sink(&in_vhost));
-    return found;
 }
 
 static void add_seen_consumers(void *self, json_t *batch)

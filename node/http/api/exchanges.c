@@ -88,16 +88,21 @@ void api_exchanges_list(struct request *r, struct answer *a)
         listing_close(&listing);
         return;
     }
-    json_t *stats = listing_uses(&listing, "message") ? exchange_stats_everywhere(r) : NULL;
-    struct sink sink = listing_sink(&listing);
+    struct stat_scope scope = {.vhost = w.vhost};
+    struct stat_table *stats = listing_uses(&listing, "message") ? exchange_stats_everywhere(r, scope) : NULL;
     listing_begin(&listing, "vhost,name");
     do {
         w.array = json_array();
         shard_call_any(node_shard(r->http->params.node, 0), list_slice, &w);
-        exchange_stats_put(stats, caller_filter(r, w.array));
-        sink.add(sink.self, w.array);
+        caller_filter(r, w.array);
+        for (size_t i = 0; i < json_array_size(w.array); i++) {
+            json_t *exchange = json_copy(json_array_get(w.array, i)); /* so that its statistics are freed at once */
+            exchange_stats_put(stats, exchange);
+            listing_add(&listing, exchange);
+        }
+        json_decref(w.array);
     } while (w.more);
-    json_decref(stats);
+    stat_table_destroy(stats);
     listing_finish(&listing, listing.count, w.total, a);
 }
 
@@ -127,18 +132,13 @@ void api_exchange_get(struct request *r, struct answer *a)
 {
     json_t *found = find_or_answer(r, find, a);
     if (!found) return;
-    json_t *array = json_array();
-    json_array_append(array, found);
-    json_t *stats = exchange_stats_everywhere(r);
-    exchange_stats_put(stats, array);
-    json_decref(stats);
-    json_decref(array);
-    json_t *flows = flows_everywhere(r), *self = columns_of(found, "name,vhost");
-    json_put(found, "incoming", flows_of(flows, "exchange", self, "channel_details"));
-    json_put(found, "outgoing", flows_of(flows, "exchange", self, "queue"));
-    json_decref(self);
-    json_decref(flows);
-    answer_json(a, columns_of(found, request_query(r, "columns")));
+    struct stat_scope scope = {slice_str(FLOW_EXCHANGE), r->captures[0], exchange_name_of(r->captures[1])};
+    struct nested_list lists[] = {{r, "incoming"}, {r, "outgoing"}};
+    struct stat_table *stats = exchange_stats_everywhere(r, scope);
+    exchange_stats_put(stats, found);
+    stat_table_destroy(stats);
+    flows_everywhere(r, scope, (struct nested_list *[]){&lists[0], &lists[1]});
+    nested_lists_answer(r, found, lists, sizeof lists / sizeof *lists, a);
     json_decref(found);
 }
 

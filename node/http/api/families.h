@@ -59,7 +59,6 @@ void message_put_payload(json_t *message, struct slice payload, bool as_base64);
 json_t *queue_move_here(struct http *h, const json_t *question);
 void queue_move(struct request *r, struct answer *a);
 /* log_readers.c: {node, queues: {id: [readers, lowest next offset]}}; and {id: next offset} of logs with a replica here. */
-json_t *log_readers_here(struct http *h);
 json_t *log_ends_here(struct http *h, struct slice ids);
 /* log_names.c, of a log led here; NULL: it is not. {offsets, writers}, each {name: number}; and true when the offset is set. */
 json_t *log_names_here(struct http *h, struct slice id);
@@ -105,7 +104,7 @@ void connections_each_seen(struct request *r, const char *member, struct slice t
 /* Closes a listed connection on whichever node has it. Only its user or an administrator may; for anyone else, it
  * answers 401 and returns false. */
 bool connection_close_anywhere(struct request *r, const json_t *connection, struct answer *a);
-json_t *consumers_of_queue(struct request *r, struct slice vhost, struct slice name);
+void consumers_of_queue(struct request *r, struct slice vhost, struct slice name, struct sink sink);
 
 /* --- answers that several families give --- */
 /* A health check's outcome; `details` moves, NULL: none. */

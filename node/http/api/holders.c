@@ -115,8 +115,18 @@ static void add_channel(json_t *holder, const json_t *queue, const json_t *consu
         if (has_same(holder, consumer, "consumer_id"))
             json_object_set(holder, "consumer_tag", json_object_get(consumer, "consumer_tag"));
     }
-    json_object_del(holder, "port_id");
-    json_object_del(holder, "consumer_id");
+}
+
+struct naming {
+    const json_t *holders, *queue;
+};
+
+static void add_channels(void *self, json_t *consumers)
+{
+    const struct naming *n = self;
+    for (size_t i = 0; i < json_array_size(n->holders); i++)
+        add_channel(json_array_get(n->holders, i), n->queue, consumers);
+    json_decref(consumers);
 }
 
 void holders_put(struct request *r, json_t *queue)
@@ -124,12 +134,14 @@ void holders_put(struct request *r, json_t *queue)
     json_t *reply = holders_anywhere(r->http, r->captures[0], r->captures[1]);
     json_t *holders = json_object_get(reply, "holders");
     if (json_array_size(holders)) {
-        json_t *consumers = json_array();
-        struct selection of_queue = {"queue", "name", r->captures[1], .next = sink_of_array(consumers)};
+        struct naming naming = {holders, queue};
+        struct selection of_queue = {"queue", "name", r->captures[1], .next = {add_channels, &naming}};
         consumers_here(r->http, selection_sink(&of_queue));
         peers_each(r, "consumers", (struct slice){0}, selection_sink(&of_queue));
-        for (size_t i = 0; i < json_array_size(holders); i++) add_channel(json_array_get(holders, i), queue, consumers);
-        json_decref(consumers);
+    }
+    for (size_t i = 0; i < json_array_size(holders); i++) {
+        json_object_del(json_array_get(holders, i), "port_id");
+        json_object_del(json_array_get(holders, i), "consumer_id");
     }
     if (holders) {
         json_object_set(queue, "holders", holders);

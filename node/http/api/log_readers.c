@@ -23,59 +23,39 @@ static uint64_t take_number(json_t *o, const char *name)
 
 /* --- queues --- */
 
-json_t *log_readers_here(struct http *h)
+static void put_readers(json_t *queue, const json_t *row)
 {
-    struct log_uses uses;
-    json_t *queues = json_object(), *o = json_object();
-    char id[24];
-    log_uses_open(&uses, h);
-    for (size_t i = 0; i < uses.count; i++) {
-        const struct log_use *use = &uses.items[i];
-        snprintf(id, sizeof id, "%llu", (unsigned long long)use->queue);
-        json_put(queues, id, json_pack("[I, I]", (json_int_t)use->readers, (json_int_t)use->next));
-    }
-    log_uses_close(&uses);
-    json_put(o, "node", json_string(node_settings(h->params.node)->name));
-    json_put(o, "queues", queues);
-    return o;
-}
-
-static void put_readers(json_t *queue, const json_t *nodes)
-{
-    json_t *readers = json_object();
+    json_t *readers = json_object_get(row, "readers"), *value;
     uint64_t count = 0, end = (uint64_t)json_integer_value(json_object_get(queue, "next_offset")), lowest = end;
-    char id[24];
-    snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(queue, LOG_ID));
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i), *use = json_object_get(json_object_get(node, "queues"), id);
-        const char *name = json_string_value(json_object_get(node, "node"));
-        if (!use || !name) continue;
-        uint64_t next = (uint64_t)json_integer_value(json_array_get(use, 1));
-        json_put(readers, name, json_incref(json_array_get(use, 0)));
-        count += (uint64_t)json_integer_value(json_array_get(use, 0));
+    const char *node;
+    json_object_foreach(readers, node, value)
+    {
+        uint64_t next = (uint64_t)json_integer_value(json_object_get(json_object_get(row, "next"), node));
+        count += (uint64_t)json_integer_value(value);
         if (next < lowest) lowest = next;
     }
-    json_put(queue, "readers", readers);
+    json_put(queue, "readers", readers ? json_incref(readers) : json_object());
     json_put(queue, "consumers", json_number(count));
     json_put(queue, "max_offset_lag", json_number(log_lag(json_object_get(queue, "offset_gaps"), lowest, end)));
 }
 
 void log_readers_put(struct request *r, struct log_readers *readers, json_t *queue)
 {
+    char id[24];
     if (!json_object_get(queue, LOG_ID)) return;
-    if (!readers->nodes) {
-        readers->nodes = peers_ask(r->http->peers, "log readers");
-        json_array_append_new(readers->nodes, log_readers_here(r->http));
-        readers->reads = stream_reads_everywhere(r);
-    }
-    stream_reads_add_to_stream(queue, (uint64_t)json_integer_value(json_object_get(queue, LOG_ID)), readers->reads);
-    put_readers(queue, readers->nodes);
+    struct stat_scope scope = {.kind = slice_str(READS_OF_STREAM), .name = buf_slice(&readers->ids)};
+    if (!readers->table) readers->table = stream_reads_everywhere(r, scope);
+    snprintf(id, sizeof id, "%llu", (unsigned long long)take_number(queue, LOG_ID));
+    stream_reads_add(readers->table, READS_OF_STREAM, slice_str(id), queue);
+    json_t *row = stat_table_get(readers->table, slice_str(READERS_OF_STREAM), slice_str(id));
+    put_readers(queue, row);
+    json_decref(row);
 }
 
 void log_readers_close(struct log_readers *readers)
 {
-    json_decref(readers->reads);
-    json_decref(readers->nodes);
+    stat_table_destroy(readers->table);
+    buf_close(&readers->ids);
 }
 
 /* --- consumers --- */

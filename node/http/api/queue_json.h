@@ -22,7 +22,8 @@ void owner_put(json_t *queue, const json_t *found);
 
 /* What the nodes have said about the readers of streams. It starts zeroed, and is filled for the first stream. */
 struct log_readers {
-    json_t *nodes, *reads;
+    struct buf ids; /* of the queues that will be shown; without data: any */
+    struct stat_table *table;
 };
 /* log_readers.c: gives a stream the number of its readers on all nodes, and the lag of the slowest. */
 void log_readers_put(struct request *r, struct log_readers *readers, json_t *queue);

@@ -106,6 +106,8 @@ static void remote_open(struct remote *m, struct request *r, const struct index_
             buf_printf(&ids, "%llu ", (unsigned long long)entries[i].id);
     }
     *m = (struct remote){.queues = rows_create(SIZE_MAX, false), .numbers = json_object()};
+    for (size_t i = 0; count <= SMALL_QUEUES_MAX && i < count; i++)
+        buf_printf(&m->readers.ids, "%llu ", (unsigned long long)entries[i].id);
     if (absent > SMALL_QUEUES_MAX) buf_clear(&ids);
     if (absent) peers_each(r, "queues", buf_slice(&ids), (struct sink){keep_remote, m});
     m->owners = owners_find(r, owners, owned);

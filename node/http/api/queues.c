@@ -45,39 +45,45 @@ bool queue_answer(struct request *r, struct answer *a)
     return found != NULL;
 }
 
-/* Moves the consumers, and says what the queue has in common with them. */
-static void put_consumers(json_t *o, json_t *consumers)
+struct queue_consumers {
+    json_t *queue;
+    struct sink next;
+    uint64_t active;
+};
+
+/* Notes what the queue has in common with its consumers. */
+static void add_consumers(void *self, json_t *batch)
 {
-    uint64_t active = 0;
-    for (size_t i = 0; i < json_array_size(consumers); i++) {
-        const json_t *consumer = json_array_get(consumers, i);
+    struct queue_consumers *c = self;
+    for (size_t i = 0; i < json_array_size(batch); i++) {
+        const json_t *consumer = json_array_get(batch, i);
         json_t *tag = json_object_get(consumer, "consumer_tag");
-        active += json_is_true(json_object_get(consumer, "active"));
+        c->active += json_is_true(json_object_get(consumer, "active"));
         if (slice_is(slice_json(json_object_get(consumer, "activity_status")), "single_active"))
-            json_object_set(o, "single_active_consumer_tag", tag);
-        if (json_is_true(json_object_get(consumer, "exclusive"))) json_object_set(o, "exclusive_consumer_tag", tag);
+            json_object_set(c->queue, "single_active_consumer_tag", tag);
+        if (json_is_true(json_object_get(consumer, "exclusive")))
+            json_object_set(c->queue, "exclusive_consumer_tag", tag);
     }
-    json_put(o, "active_consumers", json_number(active));
-    json_put(o, "consumer_details", consumers);
+    c->next.add(c->next.self, batch);
 }
 
 void api_queue_get(struct request *r, struct answer *a)
 {
     json_t *found = find_or_answer(r, find_complete, a);
     if (!found) return;
+    struct nested_list lists[] = {{r, "consumer_details"}, {r, "incoming"}, {r, "deliveries"}};
     if (r->view.stats) {
-        put_consumers(found, consumers_of_queue(r, r->captures[0], r->captures[1]));
-        json_t *flows = flows_everywhere(r), *self = columns_of(found, "name,vhost");
-        json_put(found, "incoming", flows_of(flows, "queue", self, "exchange"));
-        json_put(found, "deliveries", flows_of(flows, "queue", self, "channel_details"));
-        json_decref(self);
-        json_decref(flows);
+        struct queue_consumers consumers = {found, nested_list_sink(&lists[0])};
+        consumers_of_queue(r, r->captures[0], r->captures[1], (struct sink){add_consumers, &consumers});
+        json_put(found, "active_consumers", json_number(consumers.active));
+        flows_everywhere(r, (struct stat_scope){slice_str(FLOW_QUEUE), r->captures[0], r->captures[1]},
+                         (struct nested_list *[]){&lists[2], &lists[1]});
     }
     if (json_object_get(found, FAIR_KEYS_MEMBER) &&
         !operation_check_permission(r, r->captures[0], AUTH_READ, RESOURCE_QUEUE, r->captures[1], &(struct refusal){0}))
         json_object_del(found, FAIR_KEYS_MEMBER);
     if (request_flag(r, "holders")) holders_put(r, found);
-    answer_json(a, columns_of(found, request_query(r, "columns")));
+    nested_lists_answer(r, found, lists, r->view.stats ? sizeof lists / sizeof *lists : 0, a);
     json_decref(found);
 }
 

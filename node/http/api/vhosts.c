@@ -133,9 +133,10 @@ static void put_counts(json_t *o, struct request *r, const struct queue_sums *qu
 }
 
 /* The other nodes are asked only if there are streams. Returns NULL otherwise. */
-static json_t *find_stream_reads(struct request *r, const struct queue_sums *queues)
+static struct stat_table *find_stream_reads(struct request *r, const struct queue_sums *queues)
 {
-    return queues->has_streams ? stream_reads_everywhere(r) : NULL;
+    struct stat_scope scope = {.kind = slice_str(READS_OF_VHOST), .vhost = r->captures[0]};
+    return queues->has_streams ? stream_reads_everywhere(r, scope) : NULL;
 }
 
 static void put_quota(struct shard *s, void *vhost)
@@ -151,7 +152,7 @@ static void set_missing(json_t *o, const char *name, json_t *value)
 }
 
 /* Moves the item as stored; what RabbitMQ's tools look for is always there. */
-static json_t *show(struct request *r, json_t *o, const struct queue_sums *queues, const json_t *stream_reads)
+static json_t *show(struct request *r, json_t *o, const struct queue_sums *queues, struct stat_table *stream_reads)
 {
     static const char *const described[] = {"description", "tags", "default_queue_type"};
     struct members members;
@@ -171,7 +172,7 @@ static json_t *show(struct request *r, json_t *o, const struct queue_sums *queue
     json_put(o, "cluster_state", state);
     put_counts(o, r, queues);
     shard_call_any(node_shard(r->http->params.node, 0), put_quota, o);
-    stream_reads_add_to_vhost(o, slice_json(json_object_get(o, "name")), stream_reads);
+    stream_reads_add(stream_reads, READS_OF_VHOST, slice_json(json_object_get(o, "name")), o);
     return o;
 }
 
@@ -179,7 +180,7 @@ struct vhost_listing {
     struct request *request;
     struct listing listing;
     struct queue_sums queues;
-    json_t *stream_reads;
+    struct stat_table *stream_reads;
 };
 
 static void add_vhosts(void *arg, json_t *batch)
@@ -204,7 +205,7 @@ void api_vhosts_list(struct request *r, struct answer *a)
     listing_begin(&v.listing, "name");
     items_each(r->http, name_of((struct slice){0}), (struct sink){add_vhosts, &v});
     listing_finish(&v.listing, v.listing.count, v.listing.total, a);
-    json_decref(v.stream_reads);
+    stat_table_destroy(v.stream_reads);
     queue_sums_close(&v.queues);
 }
 
@@ -216,9 +217,9 @@ void api_vhost_get(struct request *r, struct answer *a)
     if (!o) o = json_object();
     json_put(o, "name", json_slice(r->captures[0]));
     queue_sums_open(&queues, r, r->captures[0]);
-    json_t *reads = find_stream_reads(r, &queues);
+    struct stat_table *reads = find_stream_reads(r, &queues);
     show(r, o, &queues, reads);
-    json_decref(reads);
+    stat_table_destroy(reads);
     answer_json(a, columns_of(o, request_query(r, "columns")));
     queue_sums_close(&queues);
     json_decref(o);

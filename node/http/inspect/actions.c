@@ -70,6 +70,7 @@ struct action {
     json_t *source;   /* the queue; borrowed */
     json_t *messages; /* to take, each with the index of its row in `results` */
     json_t *results;
+    struct answer *answer;
 };
 
 struct target {
@@ -112,12 +113,12 @@ static json_t *read_message(const struct action *action, json_t *id, uint64_t po
                              "request", "id", id, "truncate", 0);
     json_set_u64(task, "from", position);
     json_set_u64(task, "end", position + 1);
-    json_t *reply = leader_run(action->request->http, task);
+    json_t *reply = leader_run(action->request->http, task, action->answer);
     json_decref(task);
     return reply;
 }
 
-/* Adds the message's row to the results. Returns false if the queue has no leader. */
+/* Adds the message's row to the results. Returns false if it has answered the request. */
 static bool prepare(struct action *action, json_t *id)
 {
     struct place place;
@@ -165,7 +166,8 @@ static bool take(const struct action *action)
     size_t count = json_array_size(action->messages), done = 0;
     if (!count) return true;
     json_t *task = json_pack("{s:s, s:O, s:O}", "work", "take", "source", action->source, "messages", action->messages);
-    json_t *reply = leader_run(action->request->http, task), *results = json_object_get(reply, "results");
+    json_t *reply = leader_run(action->request->http, task, action->answer);
+    json_t *results = json_object_get(reply, "results");
     bool is_known = json_array_size(results) == count;
     for (size_t i = 0; is_known && i < count; i++) {
         json_t *row = json_array_get(action->results, json_get_u64(json_array_get(action->messages, i), "row"));
@@ -198,7 +200,7 @@ static bool check_request(struct request *r, struct slice name, const json_t *id
 
 void api_messages_act(struct request *r, struct answer *a)
 {
-    struct action action = {r, body_text(r, "action", "")};
+    struct action action = {r, body_text(r, "action", ""), .answer = a};
     const json_t *ids = json_object_get(r->body, "ids");
     if (!check_request(r, action.name, ids, a) || !source_list_open(&action.sources, r, false, a)) return;
     action.messages = json_array();
@@ -207,7 +209,7 @@ void api_messages_act(struct request *r, struct answer *a)
     for (size_t i = 0; has_leader && i < json_array_size(ids); i++)
         has_leader = prepare(&action, json_array_get(ids, i));
     if (has_leader && take(&action)) answer_json(a, json_pack("{s:O}", "results", action.results));
-    else answer_no_leader(a);
+    else if (has_leader) answer_no_leader(a);
     json_decref(action.messages);
     json_decref(action.results);
     source_list_close(&action.sources);

@@ -88,8 +88,8 @@ json_t *walk_sources(struct request *r, const struct source_list *sources, json_
 
 /* --- leader.c --- */
 
-/* Returns NULL if the source has no leader. */
-json_t *leader_run(struct http *h, const json_t *task);
+/* Returns NULL, and has answered the request, if the source has no leader or the task has not got its turn. */
+json_t *leader_run(struct http *h, const json_t *task, struct answer *a);
 /* Adds the caller's `vhosts` to the task, which it moves, and passes one reply from each Raft group that can hold sessions
  * or consumer groups to `take`, which borrows it. A node may leave groups out when its answer is large. The task is then
  * repeated, with an array `done` that is true at the number of each group that has replied. Returns false if a reply is

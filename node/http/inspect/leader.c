@@ -51,13 +51,14 @@ static void find_leadership(struct shard *s, void *arg)
 }
 
 /* Runs a task that loads messages of the group of `source`. The wait counts towards its time, so a long line moves fast. */
-static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *source)
+static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *source, bool *is_busy)
 {
     struct load_budget *budget = http_budget_loads(h->budget, LOAD_SCAN);
     struct leadership l = {(uint32_t)json_get_u64(source, "group")};
     uint64_t until_ms = node_uptime_ms(h->params.node) + json_get_u64(task, "ms");
     shard_call_any(shard_of_source(h, source), find_leadership, &l);
-    if (!l.is_here || !load_budget_reserve(budget, SCAN_BYTES)) return NULL;
+    *is_busy = l.is_here && !load_budget_reserve(budget, SCAN_BYTES);
+    if (!l.is_here || *is_busy) return NULL;
     json_t *rest = json_deep_copy(task);
     json_set_u64(rest, "ms", until_ms - u64_min(until_ms, node_uptime_ms(h->params.node)));
     json_t *reply = run_here(h, rest);
@@ -67,14 +68,20 @@ static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *sou
 }
 
 /* The tasks of other nodes need no reservation, because one thread runs them all. */
-json_t *leader_run(struct http *h, const json_t *task)
+json_t *leader_run(struct http *h, const json_t *task, struct answer *a)
 {
     struct slice work = text_at(task, "work");
     json_t *reply;
-    if (slice_is(work, "search")) reply = run_in_turn(h, task, json_object_get(task, "source"));
-    else if (slice_is(work, "mqtt retained")) reply = run_in_turn(h, task, task);
+    bool is_busy = false;
+    if (slice_is(work, "search")) reply = run_in_turn(h, task, json_object_get(task, "source"), &is_busy);
+    else if (slice_is(work, "mqtt retained")) reply = run_in_turn(h, task, task, &is_busy);
     else reply = run_here(h, task);
-    return reply ? reply : ask_other_nodes(h, "inspect", task);
+    if (!reply && !is_busy) reply = ask_other_nodes(h, "inspect", task);
+    if (is_busy)
+        answer_error(a, 503, "service_unavailable",
+                     "other requests that browse or search messages are using this node's memory for reads; try again");
+    else if (!reply) answer_no_leader(a);
+    return reply;
 }
 
 static json_t *visible_vhosts(struct request *r)

@@ -142,14 +142,13 @@ static json_t *read_page(struct request *r, struct scope *scope, struct slice af
     json_set_u64(task, "vhost_id", scope->vhost_id);
     json_set_u64(task, "group", scope->group);
     json_set_u64(task, "count", count);
-    json_t *reply = leader_run(r->http, task);
+    json_t *reply = leader_run(r->http, task, a);
     while (json_object_get(reply, "after") && !json_array_size(json_object_get(reply, "items"))) {
         json_object_set(task, "after", json_object_get(reply, "after"));
         json_decref(reply);
-        reply = leader_run(r->http, task);
+        reply = leader_run(r->http, task, a);
     }
     json_decref(task);
-    if (!reply) answer_no_leader(a);
     return reply;
 }
 

@@ -121,13 +121,12 @@ static bool scan_source(struct walk *w, json_t *source, struct place range, uint
     json_set_u64(w->task, "end", range.number);
     json_set_u64(w->task, "ms", ms);
     json_set_u64(w->task, "count", w->count - json_array_size(w->found));
-    json_t *reply =
-        range.position < range.number ? leader_run(w->request->http, w->task) : json_pack("{s:i}", "next", -1);
+    json_t *reply = range.position < range.number ? leader_run(w->request->http, w->task, w->answer)
+                                                  : json_pack("{s:i}", "next", -1);
     const char *refusal = json_string_value(json_object_get(reply, "refusal"));
     bool is_done = reply && !refusal;
     if (is_done) take_reply(w, source, reply, range.number);
     else if (refusal) answer_bad(w->answer, "%s", refusal);
-    else answer_no_leader(w->answer);
     json_decref(reply);
     return is_done;
 }

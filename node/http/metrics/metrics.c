@@ -4,6 +4,8 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "base/u64.h"
+#include "node/http/request/budget.h"
 #include "node/http/request/request.h"
 #include "node/http/stats/totals.h"
 #include "replication/sys/clock.h"
@@ -128,17 +130,42 @@ bool scrape_figure(struct scrape *s, struct exposition *e, const void *figures, 
 
 /* --- the body, part by part --- */
 
-static bool scrape_next(void *self, struct buf *out)
+static void drop_text(struct scrape *s)
 {
-    struct scrape *s = self;
-    struct exposition e = {out, s->kind == SCRAPE_DETAILED ? "rabbitmq_detailed_" : "rabbitmq_"};
-    size_t before = out->size;
-    while (*s->parts && out->size - before < STREAM_BLOCK) {
+    if (s->charged_bytes) {
+        buf_close(&s->text);
+        http_budget_refund(s->http->budget, s->charged_bytes);
+    }
+    buf_clear(&s->text);
+    s->text_sent = s->charged_bytes = 0;
+}
+
+static bool scrape_has_failed(void *self)
+{
+    return ((const struct scrape *)self)->request.permit == PERMIT_REFUSED;
+}
+
+static void make_text(struct scrape *s)
+{
+    struct exposition e = {&s->text, s->kind == SCRAPE_DETAILED ? "rabbitmq_detailed_" : "rabbitmq_"};
+    drop_text(s);
+    while (*s->parts && s->text.size < STREAM_BLOCK && !scrape_has_failed(s)) {
         if ((*s->parts)(s, &e)) continue;
         s->at = (struct scrape_at){0};
         s->parts++;
     }
-    return *s->parts != NULL;
+    if (s->text.size > HTTP_SMALL_BYTES_MAX) http_budget_charge(s->http->budget, s->charged_bytes = s->text.size);
+    http_budget_release(&s->request);
+}
+
+static bool scrape_next(void *self, struct buf *out)
+{
+    struct scrape *s = self;
+    if (s->text_sent == s->text.size) make_text(s);
+    size_t size = u64_min(s->text.size - s->text_sent, STREAM_BLOCK);
+    if (size) buf_put(out, s->text.data + s->text_sent, size);
+    s->text_sent += size;
+    return !scrape_has_failed(s) && (*s->parts || s->text_sent < s->text.size);
 }
 
 static void scrape_close(void *self, bool gzip, uint64_t made, uint64_t sent)
@@ -146,6 +173,8 @@ static void scrape_close(void *self, bool gzip, uint64_t made, uint64_t sent)
     struct scrape *s = self;
     if (!*s->parts)
         telemetry_note(s->http->telemetry, s->kind, gzip, clock_read_ns(CLOCK_MONOTONIC) - s->begun_ns, made, sent);
+    drop_text(s);
+    buf_close(&s->text);
     mem_free(s->families);
     mem_free(s->vhosts);
     mem_free(s->queue);
@@ -156,12 +185,14 @@ static struct scrape *begin(struct request *r, struct answer *a, enum scrape_kin
 {
     struct scrape *s = mem_zalloc(sizeof *s);
     s->http = r->http;
+    s->request = (struct request){.http = r->http, .method = HTTP_GET, .local = r->local};
     s->kind = kind;
     s->parts = parts;
     s->begun_ns = clock_read_ns(CLOCK_MONOTONIC);
     totals_gather(r->http, &s->totals);
     a->content_type = "text/plain; version=0.0.4";
-    a->stream = (struct stream_source){.self = s, .next = scrape_next, .close = scrape_close};
+    a->stream =
+        (struct stream_source){.self = s, .next = scrape_next, .close = scrape_close, .has_failed = scrape_has_failed};
     return s;
 }
 

@@ -55,6 +55,9 @@ struct scrape {
         uint64_t cursor, channel, sum;
     } at;
     uint64_t begun_ns;
+    struct request request; /* A part that needs much memory at once takes its permit (budget.h) for that call. */
+    struct buf text;        /* of the last call */
+    size_t text_sent, charged_bytes;
 };
 /* Is any of these families wanted? */
 bool scrape_has(const struct scrape *s, const char *families);

@@ -1,10 +1,8 @@
 /* Figures of exchanges, and of exchanges with the queues that got messages from them: what clients of this node did,
  * since it started. Counted by connections, so they are added up once for each scrape. */
-#include "base/map.h"
-#include "base/mem.h"
 #include "node/http/metrics/metrics.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/stats.h"
+#include "node/http/stats/tallies.h"
 #include "node/http/stats/totals.h"
 
 struct exchange_figure {
@@ -36,31 +34,20 @@ static const struct exchange_figure figures[] = {
 };
 enum { FIGURES = sizeof figures / sizeof figures[0] };
 
-/* An exchange, or an exchange and a queue: the labels are the key. */
-struct tally {
-    struct session_exchange_counts counts;
-    uint64_t routed;
-    struct slice labels; /* owned */
-};
-
-struct tallies {
-    struct map_str by_labels; /* struct tally */
-    bool pairs;
+/* The detail of a tally is its labels: those of an exchange, or of an exchange and a queue. */
+struct gathering {
+    struct tallies tallies;
+    const struct exchange_figure *figure;
     const struct scrape *scrape;
     struct buf labels;
 };
 
-static struct tally *tally_of(struct tallies *t)
+static void count(struct gathering *t, uint64_t value)
 {
-    struct tally *one = map_str_get(&t->by_labels, buf_slice(&t->labels));
-    if (one) return one;
-    one = mem_zalloc(sizeof *one);
-    one->labels = slice_of(mem_strndup((const char *)t->labels.data, t->labels.size), t->labels.size);
-    map_str_set(&t->by_labels, one->labels, one);
-    return one;
+    tallies_add(&t->tallies, "", buf_slice(&t->labels), &(struct stats){.values[STAT_PUBLISH] = value});
 }
 
-static void begin_labels(struct tallies *t, const char *name, struct slice value)
+static void begin_labels(struct gathering *t, const char *name, struct slice value)
 {
     buf_clear(&t->labels);
     buf_put_u8(&t->labels, '{');
@@ -68,7 +55,7 @@ static void begin_labels(struct tallies *t, const char *name, struct slice value
     buf_put_u8(&t->labels, ',');
 }
 
-static void add_pairs(struct tallies *t, const struct topology *topology, struct slice vhost,
+static void add_pairs(struct gathering *t, const struct topology *topology, struct slice vhost,
                       const struct session_exchange_info *info)
 {
     for (size_t i = 0; i < info->routed_count; i++) {
@@ -81,29 +68,27 @@ static void add_pairs(struct tallies *t, const struct topology *topology, struct
         buf_put_u8(&t->labels, ',');
         label_put(&t->labels, "exchange", info->name);
         buf_put_u8(&t->labels, '}');
-        tally_of(t)->routed += info->routed[i].count;
+        count(t, info->routed[i].count);
     }
 }
 
-static void add(struct tallies *t, const struct topology *topology, struct slice vhost,
+static void add(struct gathering *t, const struct topology *topology, struct slice vhost,
                 const struct session_exchange_info *info)
 {
     if (!scrape_has_vhost(t->scrape, vhost)) return;
-    if (t->pairs) {
+    if (!t->figure->place) {
         add_pairs(t, topology, vhost, info);
         return;
     }
     begin_labels(t, "vhost", vhost);
     label_put(&t->labels, "exchange", info->name);
     buf_put_u8(&t->labels, '}');
-    struct tally *one = tally_of(t);
-    for (size_t i = 0; i < sizeof info->counts / sizeof(uint64_t); i++)
-        ((uint64_t *)&one->counts)[i] += ((const uint64_t *)&info->counts)[i];
+    count(t, ((const uint64_t *)&info->counts)[t->figure->place - 1]);
 }
 
 static void look_at_open(struct shard *s, const struct shard_connection_info *c, void *arg)
 {
-    struct tallies *t = arg;
+    struct gathering *t = arg;
     struct session_exchange_info info;
     for (uint64_t at = 0; session_next_exchange(c->handle, &at, &info);)
         add(t, broker_topology(shard_broker(s)), c->session.vhost, &info);
@@ -111,31 +96,27 @@ static void look_at_open(struct shard *s, const struct shard_connection_info *c,
 
 static void look_at_closed(struct shard *s, void *arg)
 {
-    struct tallies *t = arg;
+    struct gathering *t = arg;
     struct slice vhost;
     struct session_exchange_info info;
     for (size_t at = 0; shard_next_closed_exchange(s, &at, &vhost, &info);)
         add(t, broker_topology(shard_broker(s)), vhost, &info);
 }
 
-static void gather(struct scrape *s, struct tallies *t)
+static void gather(void *arg)
 {
-    each_connection(s->http, HTTP_SLICE / 4, look_at_open, look_at_closed, t);
+    struct gathering *t = arg;
+    each_connection(t->scrape->http, HTTP_SLICE / 4, look_at_open, look_at_closed, t);
 }
 
 static void put_all(struct scrape *s, struct exposition *e, const struct exchange_figure *f)
 {
-    struct tallies t = {.scrape = s, .pairs = !f->place};
-    size_t at = 0;
-    struct tally *one;
-    gather(s, &t);
-    while ((one = map_str_next(&t.by_labels, &at, NULL))) {
-        expose_count(e, f->figure.name, one->labels,
-                     f->place ? ((const uint64_t *)&one->counts)[f->place - 1] : one->routed);
-        mem_free((void *)one->labels.data);
-        mem_free(one);
-    }
-    map_str_close(&t.by_labels);
+    struct gathering t = {{&s->request, STAT_PUBLISH, 1}, f, s};
+    struct tally one;
+    tallies_gather(&t.tallies, gather, &t);
+    for (size_t at = 0; tallies_next(&t.tallies, &at, &one);)
+        expose_count(e, f->figure.name, one.detail, one.stats.values[STAT_PUBLISH]);
+    tallies_close(&t.tallies);
     buf_close(&t.labels);
 }
 

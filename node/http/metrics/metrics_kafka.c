@@ -2,6 +2,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/kafka_survey.h"
 #include "node/http/metrics/metrics.h"
+#include "node/http/request/budget.h"
 
 enum kafka_figure { MEMBERS, GENERATION, TOPIC_LAG, PARTITION_LAG, PARTITION_OFFSET, FIGURES };
 
@@ -47,16 +48,39 @@ static void put_group(struct exposition *e, enum kafka_figure figure, const json
     }
 }
 
-static json_t *led_groups(struct http *h, bool has_partitions)
+/* Surveys some Raft groups that are not `done` in the task. Returns their consumer groups, or NULL if none is left. */
+static json_t *next_groups(struct http *h, json_t *task)
 {
-    json_t *task = json_pack("{s:b}", "details", has_partitions);
-    json_t *replies = kafka_survey_here(h, task), *groups = json_array();
-    for (size_t i = 0; i < json_array_size(replies); i++)
-        json_array_extend(groups, json_object_get(json_array_get(replies, i), "items"));
-    kafka_survey_complete(h, groups);
+    json_t *replies = kafka_survey_here(h, task), *groups = json_array_size(replies) ? json_array() : NULL;
+    for (size_t i = 0; i < json_array_size(replies); i++) {
+        const json_t *reply = json_array_get(replies, i);
+        size_t group = (size_t)json_integer_value(json_object_get(reply, "group"));
+        json_array_set_new(json_object_get(task, "done"), group, json_true());
+        json_array_extend(groups, json_object_get(reply, "items"));
+    }
+    if (groups) kafka_survey_complete(h, groups);
     json_decref(replies);
-    json_decref(task);
     return groups;
+}
+
+/* The lines of a figure must stand together, so each figure collects its own. */
+static void put_lines(struct scrape *s, const char *prefix, struct buf *lines, size_t count)
+{
+    json_t *done = json_array(), *task = json_pack("{s:b, s:o}", "details", count == FIGURES, "done", done), *groups;
+    for (uint32_t i = 0; i < node_settings(s->http->params.node)->placement.group_count; i++)
+        json_array_append_new(done, json_false());
+    for (bool fits = true; fits && (groups = next_groups(s->http, task)); json_decref(groups)) {
+        size_t bytes = 0;
+        for (size_t figure = 0; figure < count; bytes += lines[figure++].size) {
+            for (size_t i = 0; i < json_array_size(groups) && scrape_has(s, figures[figure].families); i++) {
+                const json_t *group = json_array_get(groups, i);
+                if (scrape_has_vhost(s, slice_json(json_object_get(group, "vhost"))))
+                    put_group(&(struct exposition){&lines[figure], prefix}, (enum kafka_figure)figure, group);
+            }
+        }
+        fits = bytes <= HTTP_SMALL_BYTES_MAX || http_budget_acquire(&s->request);
+    }
+    json_decref(task);
 }
 
 bool scrape_kafka(struct scrape *s, struct exposition *e)
@@ -64,16 +88,13 @@ bool scrape_kafka(struct scrape *s, struct exposition *e)
     struct exposition own = {e->out, s->kind == SCRAPE_DETAILED ? "warren_detailed_" : "warren_"};
     bool has_partitions = s->kind != SCRAPE_SUMS && scrape_has(s, figures[PARTITION_LAG].families);
     if (!has_partitions && !scrape_has(s, figures[MEMBERS].families)) return false;
-    json_t *groups = led_groups(s->http, has_partitions);
+    struct buf lines[FIGURES] = {0};
     size_t count = has_partitions ? FIGURES : PARTITION_LAG;
+    put_lines(s, own.prefix, lines, count);
     while (scrape_figure(s, &own, figures, sizeof *figures, count)) {
-        for (size_t i = 0; i < json_array_size(groups); i++) {
-            const json_t *group = json_array_get(groups, i);
-            if (scrape_has_vhost(s, slice_json(json_object_get(group, "vhost"))))
-                put_group(&own, (enum kafka_figure)s->at.figure, group);
-        }
+        buf_put_slice(own.out, buf_slice(&lines[s->at.figure]));
+        buf_close(&lines[s->at.figure]);
         s->at = (struct scrape_at){.figure = s->at.figure + 1};
     }
-    json_decref(groups);
     return false;
 }

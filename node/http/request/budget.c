@@ -102,11 +102,13 @@ bool http_budget_acquire(struct request *r)
     return r->permit == PERMIT_HELD;
 }
 
+/* Requests run on many threads, and the allocator would keep the freed memory of each for that thread alone. */
 void http_budget_release(struct request *r)
 {
     struct http_budget *b = r->http->budget;
     if (r->permit != PERMIT_HELD) return;
     r->permit = PERMIT_NONE;
+    mem_trim_own_arena();
     pthread_mutex_lock(&b->lock);
     b->free_permits++;
     pthread_cond_broadcast(&b->changed);
@@ -122,6 +124,7 @@ void http_budget_charge(struct http_budget *b, size_t bytes)
 
 void http_budget_refund(struct http_budget *b, size_t bytes)
 {
+    if (bytes > HTTP_SMALL_BYTES_MAX) mem_trim_own_arena();
     pthread_mutex_lock(&b->lock);
     CHECK(b->unsent_bytes >= bytes);
     b->unsent_bytes -= bytes;

@@ -51,6 +51,8 @@ static ssize_t read_some(void *arg, uint64_t position, char *to, size_t max)
     while (!out->size && !s->ended) {
         size_t before = s->plain.size;
         s->ended = !s->source.next(s->source.self, &s->plain);
+        if (s->ended && s->source.has_failed && s->source.has_failed(s->source.self))
+            return MHD_CONTENT_READER_END_WITH_ERROR;
         s->made += s->plain.size - before;
         if (s->gzip) pack(s);
     }

@@ -20,6 +20,7 @@ struct stream_source {
     /* Bytes of the body that were made, and that went out. */
     void (*close)(void *self, bool gzip, uint64_t made, uint64_t sent);
     uint64_t size; /* If it is not 0, the body has this Content-Length and is not compressed. */
+    bool (*has_failed)(void *self); /* May be NULL. If it is true at the end, the connection breaks instead. */
 };
 
 bool stream_takes_gzip(const char *accept_encoding); /* NULL: the header was not there */

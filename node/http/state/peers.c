@@ -21,6 +21,9 @@ struct asking {
     struct list link;
     uint64_t id;
     unsigned waiting; /* nodes that have not answered */
+    struct request *request; /* whose permit large answers need, or NULL */
+    size_t bytes;
+    bool lacks_permit;
     struct from {
         bool asked, done;
         struct buf bytes;
@@ -75,7 +78,8 @@ static void wait_for_all(struct peers *p, const struct asking *asking, unsigned 
 {
     struct timespec until = wait_end(timeout_ms);
     int code = 0;
-    while (asking->waiting && code != ETIMEDOUT) code = pthread_cond_timedwait(&p->changed, &p->lock, &until);
+    while (asking->waiting && !asking->lacks_permit && code != ETIMEDOUT)
+        code = pthread_cond_timedwait(&p->changed, &p->lock, &until);
 }
 
 json_t *peers_ask(struct peers *p, const char *question)
@@ -83,9 +87,10 @@ json_t *peers_ask(struct peers *p, const char *question)
     return peers_ask_within(p, question, PEERS_PATIENCE_MS);
 }
 
-static struct asking *ask(struct peers *p, const char *question, unsigned timeout_ms)
+static struct asking *ask(struct peers *p, struct request *r, const char *question, unsigned timeout_ms)
 {
     struct asking *asking = mem_zalloc(sizeof *asking);
+    asking->request = r;
     struct ask_call call = {p, asking, slice_str(question)};
     pthread_mutex_lock(&p->lock);
     asking->id = ++p->last_id;
@@ -102,7 +107,7 @@ static struct asking *ask(struct peers *p, const char *question, unsigned timeou
 json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout_ms)
 {
     json_t *answers = json_array();
-    struct asking *asking = ask(p, question, timeout_ms);
+    struct asking *asking = ask(p, NULL, question, timeout_ms);
     for (unsigned i = 0; i < NODE_IDS; i++) {
         struct from *from = &asking->nodes[i];
         json_t *answer =
@@ -139,18 +144,11 @@ json_t *peers_ask_view(struct request *r, const char *question)
     return answers;
 }
 
-json_t *peers_list_view(struct request *r, json_t *own, const char *question)
-{
-    return joined(own, peers_ask_view(r, question));
-}
-
 /* Returns false, and drops the answers, if they are large and the request has no permit for them. */
 static bool try_each(struct request *r, const char *question, struct sink sink)
 {
-    struct asking *asking = ask(r->http->peers, question, PEERS_PATIENCE_MS);
-    size_t bytes = 0;
-    for (unsigned i = 0; i < NODE_IDS; i++) bytes += asking->nodes[i].bytes.size;
-    bool fits = bytes <= HTTP_SMALL_BYTES_MAX || http_budget_try_acquire(r);
+    struct asking *asking = ask(r->http->peers, r, question, PEERS_PATIENCE_MS);
+    bool fits = !asking->lacks_permit;
     for (unsigned i = 0; i < NODE_IDS; i++) {
         if (fits && asking->nodes[i].done) sink_add_text(buf_slice(&asking->nodes[i].bytes), sink);
         buf_close(&asking->nodes[i].bytes);
@@ -190,7 +188,10 @@ static void on_answered(void *self, uint8_t node, uint64_t id, bool last, struct
         struct asking *asking = LIST_ITEM(link, struct asking, link);
         struct from *from = &asking->nodes[node & (NODE_IDS - 1)];
         if (asking->id != id || !from->asked) continue;
-        bool fits = from->bytes.size + part.size <= PEERS_ANSWER_MAX;
+        asking->bytes += part.size;
+        if (asking->request && asking->bytes > HTTP_SMALL_BYTES_MAX && !http_budget_try_acquire(asking->request))
+            asking->lacks_permit = true;
+        bool fits = !asking->lacks_permit && from->bytes.size + part.size <= PEERS_ANSWER_MAX;
         if (fits) buf_put_slice(&from->bytes, part);
         if (last || !fits) done_with(p, asking, from, fits);
         break;

@@ -33,9 +33,8 @@ json_t *peers_ask_within(struct peers *p, const char *question, unsigned timeout
 /* The same for questions whose answer is a list: this node's own list and all others', as one. Moves `own`. */
 json_t *peers_list(struct peers *p, json_t *own, const char *question);
 
-/* The same, and the request's view goes along. */
+/* Like peers_ask(), and the request's view goes along. */
 json_t *peers_ask_view(struct request *r, const char *question);
-json_t *peers_list_view(struct request *r, json_t *own, const char *question);
 
 /* Passes the lists of all other nodes to `sink`. The request's view goes along, and then `detail` unless it is empty.
  * Large answers wait for the memory budget. */

@@ -150,47 +150,15 @@ static void look_at_queues(struct shard *s, void *arg)
         if (has_figures(&q)) look_at_queue(w, s, &q);
 }
 
-static void look_at_exchanges(struct http *h, struct looks *l)
+static void look_at_tallies(struct http *h, struct looks *l, struct tallies (*count)(const struct stat_query *query))
 {
-    json_t *sums = exchange_counts_here(h), *names, *counts;
-    const char *vhost, *name;
-    json_object_foreach(sums, vhost, names)
-    {
-        json_object_foreach(names, name, counts)
-        {
-            struct look *look = add(l, "exchange %s/%s", vhost, name);
-            look->stats.values[STAT_PUBLISH_IN] = (uint64_t)json_integer_value(json_array_get(counts, 0));
-            look->stats.values[STAT_PUBLISH_OUT] = (uint64_t)json_integer_value(json_array_get(counts, 1));
-        }
+    struct tallies tallies = count(&(struct stat_query){.http = h});
+    struct tally tally;
+    for (size_t cursor = 0; tallies_next(&tallies, &cursor, &tally);) {
+        add(l, "%s", tally.key)->stats = tally.stats;
+        if (l->count >= HTTP_SLICE) hand_over(l);
     }
-    json_decref(sums);
-}
-
-static void look_at_flows(struct http *h, struct looks *l)
-{
-    json_t *rows = flow_counts_here(h), *row;
-    const char *key;
-    json_object_foreach(rows, key, row)
-    {
-        const json_t *counts = json_object_get(row, "stats");
-        struct look *look = add(l, "%s", key);
-        for (unsigned k = 0; k < STAT_MESSAGE_KINDS; k++)
-            look->stats.values[k] = (uint64_t)json_integer_value(json_object_get(counts, stat_names[k]));
-    }
-    json_decref(rows);
-}
-
-static void look_at_stream_reads(struct http *h, struct looks *l)
-{
-    json_t *sums = stream_read_counts_here(h), *counts;
-    const char *key;
-    json_object_foreach(sums, key, counts)
-    {
-        struct look *look = add(l, "%s", key);
-        for (unsigned k = 0; k < STAT_MESSAGE_KINDS; k++)
-            look->stats.values[k] = (uint64_t)json_integer_value(json_object_get(counts, stat_names[k]));
-    }
-    json_decref(sums);
+    tallies_close(&tallies);
 }
 
 static void look_at_process(struct stats *node, const struct node_settings *settings)
@@ -250,9 +218,9 @@ void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg)
     shard_call_any(node_shard(h->params.node, 0), learn_last_queue, l);
     look_at_shards(h, &w);
     look_at_groups(h, &w);
-    look_at_exchanges(h, l);
-    look_at_flows(h, l);
-    look_at_stream_reads(h, l);
+    look_at_tallies(h, l, exchange_counts_here);
+    look_at_tallies(h, l, flow_counts_here);
+    look_at_tallies(h, l, stream_read_counts_here);
     look_at_process(&w.node, node_settings(h->params.node));
     move_vhosts(&w);
     w.node.values[STAT_READY] = l->ready;

@@ -1,39 +1,61 @@
 #include "node/http/stats/stream_reads.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "base/mem.h"
 #include "node/formats/json/json_amqp.h"
-#include "node/http/state/peers.h"
+#include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
-#include "node/http/stats/stats.h"
+#include "node/http/stats/legacy_stats.h"
 #include "node/queue/port/read_counts.h"
 
-enum { KEY_SIZE = 32 + TOPOLOGY_NAME_MAX };
+enum { KEY_SIZE = 32 + TOPOLOGY_NAME_MAX, ID_SIZE = 24 };
 
-static const char *stream_key(char key[KEY_SIZE], uint64_t id)
+struct gathering {
+    const struct stat_query *query;
+    struct map_u64 ids; /* the set that the scope names */
+    struct tallies tallies;
+    struct buf names;
+};
+
+static void gathering_open(struct gathering *g, const struct stat_query *query)
 {
-    snprintf(key, KEY_SIZE, "reads of stream %llu", (unsigned long long)id);
-    return key;
+    *g = (struct gathering){query, .tallies = {query->request, STAT_DELIVER, STAT_DELIVER_GET + 1 - STAT_DELIVER}};
+    char *text = mem_slice_dup(query->scope.name);
+    uint64_t id;
+    for (char *at = text; (id = strtoull(at, &at, 10));) map_u64_set(&g->ids, id, g);
+    mem_free(text);
 }
 
-static const char *vhost_key(char key[KEY_SIZE], struct slice name)
+static bool wants_kind(const struct stat_query *query, const char *kind)
 {
-    snprintf(key, KEY_SIZE, "reads of vhost %.*s", SLICE_ARG(name));
-    return key;
+    return stat_scope_selects(query->scope.kind, slice_str(kind));
 }
 
-static void add(json_t *sums, const char *key, const json_t *counts)
+static bool wants_stream(const struct gathering *g, uint64_t id)
 {
-    if (!json_object_get(sums, key)) json_put(sums, key, json_object());
-    json_sum(json_object_get(sums, key), counts);
+    return wants_kind(g->query, READS_OF_STREAM) && (!g->query->scope.name.data || map_u64_get(&g->ids, id));
 }
 
-static void count_shard(struct shard *s, void *sums)
+/* --- counters --- */
+
+static void add(struct gathering *g, const char *kind, struct slice name, const struct stats *stats)
 {
-    static const enum stat_kind kinds[] = {STAT_DELIVER, STAT_DELIVER_NO_ACK, STAT_DELIVER_GET, STAT_ACK};
+    char key[KEY_SIZE];
+    snprintf(key, sizeof key, "reads of %s %.*s", kind, SLICE_ARG(name));
+    buf_clear(&g->names);
+    buf_put_counted(&g->names, slice_str(kind));
+    buf_put_counted(&g->names, name);
+    tallies_add(&g->tallies, key, buf_slice(&g->names), stats);
+}
+
+static void count_shard(struct shard *s, void *arg)
+{
+    struct gathering *g = arg;
     struct broker *b = shard_broker(s);
     const struct backend_reads *reads;
-    char key[KEY_SIZE];
     uint64_t id;
     for (size_t cursor = 0; (reads = read_counts_next(b, &cursor, &id));) {
         const struct queue_record *stream = topology_queue_by_id(broker_topology(b), id);
@@ -42,56 +64,89 @@ static void count_shard(struct shard *s, void *sums)
         stats_of_channel_queue(&stats, &(struct session_queue_counts){.deliver = reads->deliver,
                                                                       .deliver_no_ack = reads->deliver_no_ack,
                                                                       .ack = reads->ack});
-        json_t *counts = json_object();
-        for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) json_put_stat(counts, kinds[i], &stats);
-        add(sums, stream_key(key, id), counts);
-        add(sums, vhost_key(key, stream->vhost), counts);
-        json_decref(counts);
+        if (wants_kind(g->query, READS_OF_VHOST) && stat_scope_selects(g->query->scope.vhost, stream->vhost))
+            add(g, READS_OF_VHOST, stream->vhost, &stats);
+        if (!wants_stream(g, id)) continue;
+        char text[ID_SIZE];
+        snprintf(text, sizeof text, "%" PRIu64, id);
+        add(g, READS_OF_STREAM, slice_str(text), &stats);
     }
 }
 
-json_t *stream_read_counts_here(struct http *h)
+static void gather(void *arg)
 {
-    json_t *sums = json_object();
-    for (uint16_t i = 0; i < node_settings(h->params.node)->shard_count; i++)
-        shard_call_any(node_shard(h->params.node, i), count_shard, sums);
-    return sums;
+    struct gathering *g = arg;
+    each_shard(g->query->http, count_shard, g);
 }
 
-json_t *stream_reads_here(struct http *h, const struct view *v)
+struct tallies stream_read_counts_here(const struct stat_query *query)
 {
-    json_t *sums = stream_read_counts_here(h), *counts;
-    const char *key;
-    json_object_foreach(sums, key, counts) sampler_details(h->sampler, key, v, RANGE_MSG_RATES, counts);
-    return sums;
+    struct gathering g;
+    gathering_open(&g, query);
+    tallies_gather(&g.tallies, gather, &g);
+    map_u64_close(&g.ids);
+    buf_close(&g.names);
+    return g.tallies;
 }
 
-json_t *stream_reads_everywhere(struct request *r)
+/* --- rows --- */
+
+void stream_readers_put(struct sink sink, const char *id, const char *node, uint64_t readers, uint64_t next)
 {
-    json_t *nodes = peers_ask_view(r, "stream reads");
-    json_array_append_new(nodes, stream_reads_here(r->http, &r->view));
-    return nodes;
+    json_t *stats = json_pack("{s:{s:o}, s:{s:o}}", "readers", node, json_number(readers), "next", node, json_number(next));
+    stat_row_put(sink, slice_str(READERS_OF_STREAM), slice_str(id), stats);
 }
 
-static void add_to(json_t *o, const char *key, const json_t *nodes)
+static void put_readers(const struct stat_query *query, struct sink sink)
 {
-    for (size_t i = 0; i < json_array_size(nodes) && json_object_get(o, "message_stats"); i++) {
-        const json_t *counts = json_object_get(json_array_get(nodes, i), key);
-        if (!counts) continue;
-        json_t *sum = json_copy(json_object_get(o, "message_stats")); /* Idle queues share one object. */
-        json_sum(sum, counts);
-        json_put(o, "message_stats", sum);
+    struct gathering g;
+    struct log_uses uses;
+    gathering_open(&g, query);
+    log_uses_open(&uses, query->http);
+    for (size_t i = 0; i < uses.count; i++) {
+        const struct log_use *use = &uses.items[i];
+        char id[ID_SIZE];
+        if (!wants_stream(&g, use->queue)) continue;
+        snprintf(id, sizeof id, "%" PRIu64, use->queue);
+        stream_readers_put(sink, id, node_settings(query->http->params.node)->name, use->readers, use->next);
     }
+    log_uses_close(&uses);
+    map_u64_close(&g.ids);
 }
 
-void stream_reads_add_to_stream(json_t *queue, uint64_t id, const json_t *nodes)
+void stream_reads_here(const struct stat_query *query, struct sink sink)
 {
-    char key[KEY_SIZE];
-    add_to(queue, stream_key(key, id), nodes);
+    static const enum stat_kind kinds[] = {STAT_DELIVER, STAT_DELIVER_NO_ACK, STAT_DELIVER_GET, STAT_ACK};
+    struct tallies tallies = stream_read_counts_here(query);
+    struct tally tally;
+    for (size_t cursor = 0; tallies_next(&tallies, &cursor, &tally);) {
+        struct reader names = reader_of(tally.detail);
+        struct slice kind = reader_counted(&names);
+        json_t *stats = json_object();
+        for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) json_put_stat(stats, kinds[i], &tally.stats);
+        sampler_details(query->http->sampler, tally.key, query->view, RANGE_MSG_RATES, stats);
+        stat_row_put(sink, kind, reader_counted(&names), stats);
+    }
+    tallies_close(&tallies);
+    if (wants_kind(query, READS_OF_STREAM)) put_readers(query, sink);
 }
 
-void stream_reads_add_to_vhost(json_t *vhost, struct slice name, const json_t *nodes)
+struct stat_table *stream_reads_everywhere(struct request *r, struct stat_scope scope)
 {
-    char key[KEY_SIZE];
-    add_to(vhost, vhost_key(key, name), nodes);
+    struct stat_table *table = stat_table_create(r);
+    bool is_legacy = legacy_stats_apply(r->http);
+    stat_rows_each(r, stream_reads_here, is_legacy ? NULL : STREAM_READS_QUESTION, scope, stat_table_sink(table));
+    if (is_legacy) legacy_stats_ask_streams(r, stat_table_sink(table));
+    return table;
+}
+
+void stream_reads_add(struct stat_table *table, const char *kind, struct slice name, json_t *object)
+{
+    json_t *own = json_object_get(object, "message_stats");
+    json_t *reads = own ? stat_table_get(table, slice_str(kind), name) : NULL;
+    if (!reads) return;
+    json_t *sum = json_copy(own); /* Idle queues share one object. */
+    json_sum(sum, reads);
+    json_put(object, "message_stats", sum);
+    json_decref(reads);
 }

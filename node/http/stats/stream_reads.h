@@ -1,23 +1,30 @@
-/* Delivery and ack counters of streams, with their rates. Each node counts for its own clients (node/queue/port/read_counts.h),
- * so the message_stats of a stream and of a vhost are completed with the sum over all nodes.
+/* The readers of streams, and their delivery and ack counters. Each node counts for its own clients
+ * (node/queue/port/read_counts.h), so a stream and a vhost are completed with the sum over all nodes.
  *
- * Thread: a request's, or the sampler's. Every function returns a new reference. */
+ * Thread: a request's, the sampler's, or the one for peers. */
 #ifndef WARREN_NODE_HTTP_STATS_STREAM_READS_H
 #define WARREN_NODE_HTTP_STATS_STREAM_READS_H
 
-#include "node/http/request/request.h"
+#include "node/http/stats/stat_table.h"
+#include "node/http/stats/tallies.h"
 
-/* Returns this node's counters without rates, by their sampler keys: "reads of stream ID" and "reads of vhost NAME". */
-json_t *stream_read_counts_here(struct http *h);
+#define STREAM_READS_QUESTION "stream rows"
 
-/* Returns the same with the rates and samples that the view asks for. */
-json_t *stream_reads_here(struct http *h, const struct view *v);
+/* The first string of a row, and the kind of a scope. The name of a scope for streams is a list of their IDs. */
+#define READS_OF_STREAM "stream" /* The second string is its ID. */
+#define READS_OF_VHOST "vhost"   /* The second string is its name. */
+/* A scope for streams also selects these rows. They have the stream's ID, and the objects `readers` and `next` with the
+ * number of readers on each node and the lowest offset that they want. */
+#define READERS_OF_STREAM "readers"
 
-/* Returns an array with stream_reads_here() of every node that answers. */
-json_t *stream_reads_everywhere(struct request *r);
-
-/* Add the counters in `nodes`, from stream_reads_everywhere(), to the object's message_stats if it has any. */
-void stream_reads_add_to_stream(json_t *queue, uint64_t id, const json_t *nodes);
-void stream_reads_add_to_vhost(json_t *vhost, struct slice name, const json_t *nodes);
+/* Returns this node's counters. The caller closes them. */
+struct tallies stream_read_counts_here(const struct stat_query *query);
+stat_source stream_reads_here;
+/* Returns a new table with the rows of all nodes that reply. */
+struct stat_table *stream_reads_everywhere(struct request *r, struct stat_scope scope);
+/* Adds the counters of a row of that table, which may be NULL, to the object's message_stats if it has any. */
+void stream_reads_add(struct stat_table *table, const char *kind, struct slice name, json_t *object);
+/* Passes a row of READERS_OF_STREAM to `sink`. */
+void stream_readers_put(struct sink sink, const char *id, const char *node, uint64_t readers, uint64_t next);
 
 #endif
