@@ -257,6 +257,62 @@ def test_a_burst_of_copies_waits(source: str) -> None:
             assert kit.bodies_of(kit.consume(connection, queue, len(BURST))) == BURST
 
 
+@pytest.mark.parametrize("kind", ("x-delayed-message", "x-recent-history"))
+def test_a_burst_of_copies_for_exchanges_waits(kind: str) -> None:
+    """Dead letters that many exchanges store stop near twice the quota, and none is lost"""
+    with fanning_out() as (node, connection):
+        connection.call(1, "exchange.declare", exchange="dead", type="fanout")
+        for name in COPIES:
+            connection.call(1, "exchange.declare", exchange=name, type=kind,
+                            arguments={"x-delayed-type": "fanout", "x-recent-history-length": len(BURST)})
+            connection.call(1, "exchange.bind", source="dead", destination=name)
+        kit.declare(connection, "sink", arguments={"x-max-length": 0})
+        connection.call(1, "queue.bind", queue="sink", exchange=COPIES[0])
+        kit.declare(connection, "work", arguments={"x-dead-letter-exchange": "dead"})
+        kit.publish(connection, "work", BURST, headers={"x-delay": 3_600_000})
+        Api(node).put("/policies/%2F/empty", {"pattern": "^work$", "definition": {"max-length": 0}})
+        kit.wait_for("the first copies", lambda: quota(node)["used_bytes"] > 2 * 10**6)
+        assert quota(node)["used_bytes"] < 5 * 10**6
+        set_quota(node, 10**9)
+        kit.wait_for("all copies", lambda: quota(node)["used_bytes"] >= len(COPIES) * len(BURST) * len(BURST[0]))
+
+
+@pytest.mark.parametrize("version", ("0-9-1", "1.0"))
+def test_open_transactions_wait_at_their_commit(version: str) -> None:
+    """Transactions that are committed together stop near twice the quota, and complete when there is room"""
+    bodies = [BODY] * 15
+
+    def open_transaction() -> typing.Callable[[], typing.Any]:
+        if version == "1.0":
+            client = Amqp10(node)
+            client.TARGET = Described(client.TARGET.code, [f"/queues/{COPIES[0]}"])
+            transaction = client.control(client.DECLARE).field(0)
+            for body in bodies:
+                client.publish(body, Described(client.TRANSACTIONAL_STATE, [transaction]))
+            client.control(client.DECLARE)
+            return lambda: client.control(client.DISCHARGE, transaction)
+        publisher = stack.enter_context(kit.connected(node))
+        publisher.call(1, "tx.select")
+        for body in bodies:
+            publisher.publish(1, "", COPIES[0], body)
+        publisher.call(1, "tx.select")
+        return lambda: publisher.call(1, "tx.commit")
+
+    with fanning_out() as (node, connection), contextlib.ExitStack() as stack:
+        commits = [open_transaction() for _ in range(12)]
+        with concurrent.futures.ThreadPoolExecutor(len(commits)) as pool:
+            results = [pool.submit(commit) for commit in commits]
+            kit.wait_for("twice the quota", lambda: quota(node)["used_bytes"] > 2 * 10**6)
+            kit.wait_for("each commit has ended or is blocked", lambda: sum(result.done() for result in results) +
+                         [c["state"] for c in Api(node).get("/connections")].count("blocked") >= len(results))
+            stored = ready(connection, COPIES[0])
+            Api(node).delete(LIMIT)
+            for result in results:
+                result.result()
+        assert stored * len(BODY) < 4 * 10**6
+        assert ready(connection, COPIES[0]) == len(commits) * len(bodies)
+
+
 def test_a_transaction_cannot_multiply_beyond_it() -> None:
     """A commit whose copies exceed the quota fails and stores nothing, and a smaller one succeeds"""
     def commit(bodies: list[bytes]) -> None:

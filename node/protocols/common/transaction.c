@@ -10,8 +10,17 @@ void transaction_init(struct transaction *t, struct publisher *publisher, size_t
     list_init(&t->messages);
 }
 
+static void settle_quota(struct transaction *t)
+{
+    if (!t->quota_bytes) return;
+    const struct backend *backend = t->publisher->principal->backend;
+    backend->settle_commit(backend->self, t->quota_bytes);
+    t->quota_bytes = 0;
+}
+
 void transaction_close(struct transaction *t)
 {
+    settle_quota(t);
     while (t->message_count) transaction_drop_message(t);
     *t->total_bytes -= t->bytes;
     if (t->account) object_account_release_transaction(t->account, t->bytes);
@@ -110,5 +119,6 @@ enum transaction_step transaction_commit(struct transaction *t, uint64_t now_ms)
         publish_await_settlements(t->publisher, now_ms);
     }
     if (confirms_outstanding(confirms)) return TRANSACTION_WAIT;
+    settle_quota(t);
     return t->failure ? TRANSACTION_FAILED : TRANSACTION_COMMITTED;
 }

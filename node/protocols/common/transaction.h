@@ -42,6 +42,8 @@ struct transaction {
     struct map_u64 consumers; /* The set of those whose messages it removes from their queues. */
     char *failure;            /* Why it cannot commit, or NULL. */
     uint64_t first_tag;       /* Of its publishes; 0 before the commit. */
+    uint64_t routed_bytes, largest_bytes; /* of all its messages and of one, in all their queues (transaction_quota.h) */
+    uint64_t quota_bytes;                 /* that its commit has reserved */
     bool removes, has_settled, has_synced, is_refused;
     bool lacks_memory; /* transaction_reserve() has failed for the sake of the node. */
 };

@@ -3,27 +3,36 @@
 #include "node/queue/machine/usage.h"
 #include "router/vhost_quota.h"
 
-enum { UNCHECKED_BYTES = 1 << 20 };
+enum { ASSURED_BYTES = 1 << 20 }; /* that a commit may have under any quota */
 
-void transaction_copies_add(struct transaction_copies *c, const struct outgoing *message)
+void transaction_count_message(struct transaction *t, const struct outgoing *message)
 {
     const struct content *content = &message->publish.content;
     uint64_t targets = message->route->count + message->route->store_count;
-    if (targets < 2) return;
-    uint64_t bytes = (targets - 1) * (content->body.size + content->properties.size + QUEUED_INDEX_BYTES);
-    c->bytes += bytes;
-    if (bytes > c->largest_bytes) c->largest_bytes = bytes;
+    uint64_t bytes = targets * (content->body.size + content->properties.size + QUEUED_INDEX_BYTES);
+    t->routed_bytes += bytes;
+    if (bytes > t->largest_bytes) t->largest_bytes = bytes;
 }
 
-void transaction_check_quota(struct transaction *t, const struct transaction_copies *c, const char *alarm)
+/* The largest message is as free as outside a transaction. */
+static bool exceeds_quota(const struct transaction *t)
 {
     const struct principal *p = t->publisher->principal;
-    uint64_t bytes = c->bytes - c->largest_bytes;
-    if (bytes <= UNCHECKED_BYTES) return;
+    uint64_t bytes = t->routed_bytes - t->largest_bytes;
+    if (bytes <= ASSURED_BYTES) return false;
     int64_t quota = vhost_quota(access_topology(p), access_vhost(p));
-    if (quota >= 0 && bytes > (uint64_t)quota)
+    return quota >= 0 && bytes > (uint64_t)quota;
+}
+
+bool transaction_admit_commit(struct transaction *t, const char *alarm)
+{
+    const struct backend *backend = t->publisher->principal->backend;
+    if (exceeds_quota(t))
         transaction_fail(t, "the transaction's messages, counted in each of their queues, exceed the vhost's storage "
                             "quota; commit more often, or raise " VHOST_QUOTA_LIMIT);
-    else if (vhost_quota_is_far_above(alarm))
-        transaction_fail(t, VHOST_QUOTA_FAR_ABOVE "; drain its queues, and repeat the transaction");
+    if (t->failure || !t->routed_bytes || t->quota_bytes) return true;
+    if (vhost_quota_is_far_above(alarm)) return false;
+    if (!backend->reserve_commit) return true;
+    if (backend->reserve_commit(backend->self, t->routed_bytes)) t->quota_bytes = t->routed_bytes;
+    return t->quota_bytes;
 }

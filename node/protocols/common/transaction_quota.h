@@ -1,5 +1,5 @@
-/* Refuses a commit whose copies would take its vhost far beyond the storage quota. Such a commit must not wait halfway:
- * its acknowledgements, which may be what frees the storage, come after its messages.
+/* Charges a commit to its vhost's storage quota before it begins. It must not wait halfway: its acknowledgements, which
+ * may be what frees the storage, come after its messages.
  *
  * Thread: the session's. */
 #ifndef WARREN_NODE_PROTOCOL_TRANSACTION_QUOTA_H
@@ -7,16 +7,12 @@
 
 #include "node/protocols/common/transaction.h"
 
-/* The bytes that routing adds to those that the client has sent. It begins zeroed. */
-struct transaction_copies {
-    uint64_t bytes;
-    uint64_t largest_bytes; /* of one message, which is as free as outside a transaction */
-};
-
 /* Counts a routed message of the transaction. */
-void transaction_copies_add(struct transaction_copies *c, const struct outgoing *message);
+void transaction_count_message(struct transaction *t, const struct outgoing *message);
 
-/* Fails the transaction if the copies do not fit. Call it before the commit begins. `alarm` is the connection's. */
-void transaction_check_quota(struct transaction *t, const struct transaction_copies *c, const char *alarm);
+/* Returns true if the commit can begin. It has then reserved its bytes, or has been failed because it exceeds the whole
+ * quota. Otherwise, call it again when the connection's input continues. `alarm` is the connection's. If that says that
+ * the vhost is far above its quota, the caller must block the connection. */
+bool transaction_admit_commit(struct transaction *t, const char *alarm);
 
 #endif

@@ -123,6 +123,11 @@ struct backend {
     unsigned (*publish)(void *self, struct backend_channel *c, const struct route *route, const struct publish *message,
                         uint64_t tag);
 
+    /* Reserves the bytes of a commit in the vhost's storage quota, until settle_commit(). If they have to wait, pauses the
+     * session's input for a moment and returns false. NULL: there are no quotas. */
+    bool (*reserve_commit)(void *self, uint64_t bytes);
+    void (*settle_commit)(void *self, uint64_t bytes);
+
     /* As blob_create(), for a large body that is gathered frame by frame. NULL: that one does. */
     struct blob *(*large_blob)(void *self, size_t size);
 

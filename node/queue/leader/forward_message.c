@@ -11,6 +11,7 @@
 #include "node/queue/machine/mqtt_command.h"
 #include "node/queue/machine/outage.h"
 #include "node/queue/machine/pending_kind.h"
+#include "node/queue/machine/usage.h"
 #include "node/queue/port/quota.h"
 #include "router/route_limit.h"
 #include "router/route_unbound.h"
@@ -242,6 +243,18 @@ static bool evades_quota(const struct broker *b, const struct forward_message *m
            amqp_table_find(brief.headers, "x-death", &deaths);
 }
 
+/* Charges the copies that exchanges will store. Their lanes serve all vhosts, so a message cannot wait there. One copy is
+ * never held back, so that the consumers of the message's queues can always free the storage. */
+static bool charge_stores(struct broker *b, const struct forward_message *m, const struct route *route)
+{
+    if (!route->store_count || route->count + route->store_count < 2) return true;
+    if (route->store_count > 1 && may_wait(m) && !quota_admits_burst(b, m->death.vhost)) return false;
+    uint64_t bytes = route->store_count * (m->stored.size + QUEUED_INDEX_BYTES);
+    quota_reserve_copies(b, m->death.vhost, bytes);
+    quota_settle_copies(b, m->death.vhost, bytes);
+    return true;
+}
+
 enum forward_way forward_message_route(struct forward_message *m, struct host *h, struct route *route,
                                        enum removal_reason *reason)
 {
@@ -267,7 +280,7 @@ enum forward_way forward_message_route(struct forward_message *m, struct host *h
     if (route_goes_nowhere(route)) /* An exchange's history is no destination: later messages displace it. */
         return waits_for_route(t, m) ? FORWARD_WAY_LATER : found_or(route, REMOVED_UNROUTABLE, reason);
     if (dead) leave_out_cycles(t, &m->death, route);
-    if (evades_quota(h->broker, m, route)) return FORWARD_WAY_LATER;
+    if (evades_quota(h->broker, m, route) || !charge_stores(h->broker, m, route)) return FORWARD_WAY_LATER;
     return found_or(route, REMOVED_CYCLE, reason);
 }
 

@@ -674,6 +674,8 @@ static void backend_fill(struct backend *backend, struct broker_connection *c)
         .orderly = backend_orderly,
         .leave = backend_leave,
         .publish = backend_publish,
+        .reserve_commit = quota_reserve_commit,
+        .settle_commit = quota_settle_commit,
         .moves = backend_moves,
         .settle = backend_settle,
         .modify = backend_modify,

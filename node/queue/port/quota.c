@@ -240,16 +240,25 @@ static void follow_limits(struct broker *b, struct quotas *q)
         buf_clear(&q->reports[group].bytes);
 }
 
-/* --- Forwarded copies --- */
+/* --- Forwarded copies and commits --- */
+
+static uint64_t room_with_burst(const struct broker *b, const struct vhost_usage *v, uint64_t burst_bytes)
+{
+    if (!v || v->usage.limit_bytes < 0) return UINT64_MAX;
+    uint64_t ceiling = far_above_bytes(&v->usage), used = v->usage.used_bytes;
+    uint64_t share = ceiling > used ? (ceiling - used) / b->ports->quotas->shard_count + burst_bytes : 0;
+    uint64_t unmeasured = v->copies_in_flight + v->copies[0] + v->copies[1];
+    return share > unmeasured ? share - unmeasured : 0;
+}
 
 uint64_t quota_room_for_copies(const struct broker *b, struct slice vhost)
 {
-    const struct vhost_usage *v = find_vhost(b, vhost);
-    if (!v || v->usage.limit_bytes < 0) return UINT64_MAX;
-    uint64_t ceiling = far_above_bytes(&v->usage), used = v->usage.used_bytes;
-    uint64_t share = ceiling > used ? (ceiling - used) / b->ports->quotas->shard_count : 0;
-    uint64_t unmeasured = v->copies_in_flight + v->copies[0] + v->copies[1];
-    return share > unmeasured ? share - unmeasured : 0;
+    return room_with_burst(b, find_vhost(b, vhost), 0);
+}
+
+bool quota_admits_burst(const struct broker *b, struct slice vhost)
+{
+    return room_with_burst(b, find_vhost(b, vhost), BURST_BYTES) > 0;
 }
 
 void quota_reserve_copies(struct broker *b, struct slice vhost, uint64_t bytes)
@@ -265,6 +274,21 @@ void quota_settle_copies(struct broker *b, struct slice vhost, uint64_t bytes)
     if (bytes > v->copies_in_flight) bytes = v->copies_in_flight; /* The vhost has been deleted and created again. */
     v->copies_in_flight -= bytes;
     v->copies[0] += bytes;
+}
+
+bool quota_reserve_commit(void *connection, uint64_t bytes)
+{
+    struct broker_connection *c = connection;
+    bool is_admitted = quota_admits_burst(c->broker, buf_slice(&c->vhost));
+    if (is_admitted) quota_reserve_copies(c->broker, buf_slice(&c->vhost), bytes);
+    else pause_until(c, c->broker->now_ms + MEASURE_MS);
+    return is_admitted;
+}
+
+void quota_settle_commit(void *connection, uint64_t bytes)
+{
+    struct broker_connection *c = connection;
+    quota_settle_copies(c->broker, buf_slice(&c->vhost), bytes);
 }
 
 /* Only a measurement ends a period, so that neither a pause nor slow measuring releases the copies early. */

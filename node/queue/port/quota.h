@@ -47,6 +47,12 @@ uint64_t quota_room_for_copies(const struct broker *b, struct slice vhost);
 void quota_reserve_copies(struct broker *b, struct slice vhost, uint64_t bytes);
 /* The copies may have arrived. They still count until the next measurements must include them. */
 void quota_settle_copies(struct broker *b, struct slice vhost, uint64_t bytes);
+/* Returns false if the vhost is far above its quota, or if this shard has reserved a burst beyond that room. */
+bool quota_admits_burst(const struct broker *b, struct slice vhost);
+
+/* These implement backend.reserve_commit() and backend.settle_commit(). */
+bool quota_reserve_commit(void *connection, uint64_t bytes);
+void quota_settle_commit(void *connection, uint64_t bytes);
 
 /* Measures and reports when that is due. `machine_of` returns NULL for a group that is not on this shard. */
 void quota_turn(struct broker *b, struct queue_machine *(*machine_of)(struct broker *b, uint32_t group));

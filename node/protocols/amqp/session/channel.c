@@ -182,6 +182,7 @@ bool channel_frame(struct amqp_session *s, const struct amqp_frame *f)
         session_fail(s, AMQP_COMMAND_INVALID, "unimplemented method");
     else if (code) session_fail_method(s, f, (uint16_t)code);
     else if (amqp_method_number(&m) == AMQP_BASIC_PUBLISH) return channel_publish_begin(ch, &m);
+    else if (amqp_method_number(&m) == AMQP_TX_COMMIT && !channel_tx_may_commit(ch)) return false;
     else channel_method(ch, &m);
     return true;
 }

@@ -151,6 +151,7 @@ void channel_tx_consumer_timed_out(struct channel *ch, uint32_t consumer);
 /* The group has requeued the gets up to `last_dseq`, so no commit can acknowledge them. */
 void channel_tx_gets_timed_out(struct channel *ch, uint32_t group, uint64_t last_dseq);
 void channel_tx_select(struct channel *ch);
+bool channel_tx_may_commit(struct channel *ch); /* false: tx.commit has to wait for the storage quota */
 void channel_tx_commit(struct channel *ch);
 void channel_tx_rollback(struct channel *ch);
 void channel_tx_publish(struct channel *ch, const struct outgoing *m); /* copies; may fail the channel */

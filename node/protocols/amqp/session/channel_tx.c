@@ -4,6 +4,7 @@
 
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/protocols/common/transaction_quota.h"
+#include "router/vhost_quota.h"
 #include "node/queue/machine/transaction_command.h"
 
 void channel_tx_select(struct channel *ch)
@@ -31,7 +32,9 @@ void channel_tx_publish(struct channel *ch, const struct outgoing *m)
 {
     struct outgoing_copy *copy = transaction_add_message(&ch->tx.open, publish_copy(m, NULL));
     ch->tx.is_too_large = !copy;
-    if (channel_tx_fits(ch)) publish_copy(m, copy);
+    if (!channel_tx_fits(ch)) return;
+    publish_copy(m, copy);
+    transaction_count_message(&ch->tx.open, m);
 }
 
 static bool removes(uint8_t outcome)
@@ -92,20 +95,17 @@ void channel_tx_rollback(struct channel *ch)
     channel_send_empty(ch, AMQP_TX_ROLLBACK_OK);
 }
 
-static void check_quota(struct channel *ch)
+bool channel_tx_may_commit(struct channel *ch)
 {
-    struct transaction_copies copies = {0};
-    for (struct transaction_message *m = NULL; (m = transaction_next_message(&ch->tx.open, m));) {
-        const struct outgoing_copy *copy = (void *)m->bytes;
-        transaction_copies_add(&copies, &copy->message);
-    }
-    transaction_check_quota(&ch->tx.open, &copies, ch->session->conn.alarm);
+    const char *alarm = ch->session->conn.alarm;
+    if (!ch->tx.selected || transaction_admit_commit(&ch->tx.open, alarm)) return true;
+    if (vhost_quota_is_far_above(alarm)) session_blocked(ch->session);
+    return false;
 }
 
 void channel_tx_commit(struct channel *ch)
 {
     if (!is_selected(ch)) return;
-    check_quota(ch);
     channel_question_open(ch, QUESTION_TX_COMMIT, slice_of(NULL, 0), false);
     channel_tx_continue(ch);
 }

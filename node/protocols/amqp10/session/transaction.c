@@ -4,6 +4,7 @@
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/amqp10/session/sections.h"
 #include "node/protocols/common/transaction_quota.h"
+#include "router/vhost_quota.h"
 
 #define CONDITION_ROLLBACK "amqp:transaction:rollback"
 
@@ -15,7 +16,6 @@ struct amqp10_transaction {
     struct transaction held; /* A message is: u8 may be unroutable | short exchange | short routing key | payload */
     struct list deliveries;  /* struct amqp10_unsettled */
     struct transaction_message *checked; /* The last one that the commit has checked. */
-    struct transaction_copies copies;    /* of the checked ones */
     bool may_have_stored;
 };
 
@@ -143,7 +143,7 @@ static enum rule_result take_message(struct amqp10_transaction *t, const struct 
     if (result != RULE_DONE) return result == RULE_WAIT ? RULE_WAIT : RULE_DONE;
     const struct route *route = plan.message.route;
     if (route_goes_nowhere(route) && !may_be_unroutable) transaction_fail(&t->held, "a message no longer has a queue");
-    if (!publishes) transaction_copies_add(&t->copies, &plan.message);
+    if (!publishes) transaction_count_message(&t->held, &plan.message);
     if (publishes && !t->held.failure) {
         transaction_mark_message(&t->held, &plan.message);
         t->may_have_stored |= route->count + route->store_count > 1; /* One may store what another refuses. */
@@ -157,7 +157,10 @@ static enum amqp10_progress check_next_message(struct amqp10_connection *c, stru
 {
     struct transaction_message *m = transaction_next_message(&t->held, t->checked);
     if (!t->checked) check_arrivals(t);
-    if (!m) transaction_check_quota(&t->held, &t->copies, c->conn.alarm);
+    if (!m && !transaction_admit_commit(&t->held, c->conn.alarm)) {
+        if (vhost_quota_is_far_above(c->conn.alarm)) conn_blocks_publish(&c->conn);
+        return AMQP10_BLOCKED;
+    }
     if (!m || t->held.failure) return amqp10_go_to(c, COMMIT);
     if (take_message(t, m, false) == RULE_WAIT) return amqp10_wait(c);
     t->checked = m;

@@ -78,8 +78,10 @@ static void report_message(void *arg, const struct visited_message *message)
     }
     /* A copy for a new binding shares the history's bytes. It is charged when it is sent. */
     bool is_shared = message->pending && message->pending->kind == PENDING_HISTORY;
-    s->each(s->arg, vhost, source,
-            is_shared ? QUEUED_INDEX_BYTES : message->content.size + message->bytes.size + s->run_bytes);
+    uint64_t bytes = message->content.size + message->bytes.size + s->run_bytes;
+    /* Its copies for exchanges have been admitted, however long their Raft groups take. */
+    if (message->pending && message->pending->exchange_lanes > 1) bytes *= message->pending->exchange_lanes;
+    s->each(s->arg, vhost, source, is_shared ? QUEUED_INDEX_BYTES : bytes);
 }
 
 void queue_machine_other_usage(const struct queue_machine *m, usage_cb *each, void *arg)
