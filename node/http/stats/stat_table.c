@@ -18,8 +18,10 @@ bool stat_scope_selects(struct slice member, struct slice value)
 
 static void put_member(struct buf *lines, struct slice member)
 {
-    if (member.data) buf_put_u8(lines, '=');
-    hex_put_escaped(lines, member, " ");
+    if (member.data) {
+        buf_put_u8(lines, '=');
+        hex_put_escaped(lines, member, " ");
+    }
     buf_put_u8(lines, '\n');
 }
 
