@@ -1,5 +1,6 @@
 /* Applies the memory budget (base/memory_budget.h) to a shard, and frees memory with checkpoints. */
 #include "base/memory_budget.h"
+#include "node/queue/machine/lookahead_limit.h"
 #include "node/queue/machine/usage.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/fanout.h"
@@ -28,12 +29,29 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     delivery_budget_set_watermark(e->broker, bytes);
 }
 
+static uint64_t paged_in_bytes(struct engine *e, uint32_t group)
+{
+    return engine_group(e, group) && e->groups[group].queues ? queue_machine_paged_in_bytes(e->groups[group].queues) : 0;
+}
+
+/* Only a checkpoint pages out what message groups, fair keys and selectors have read from the middle of a backlog. */
+static void bound_paged_in(struct engine *e)
+{
+    uint32_t count = e->params.placement->group_count;
+    uint64_t total = 0;
+    for (uint32_t g = 1; g < count; g++) total += paged_in_bytes(e, g);
+    for (uint32_t g = 1; g < count && total > e->unsaved_max / 2; g++)
+        if (paged_in_bytes(e, g) >= total / count) group_request_checkpoint(engine_group(e, g));
+}
+
 /* Each group has its own threshold too, but all of them together can exceed the memory of a small node. */
 void engine_bound_unsaved(struct engine *e)
 {
     uint32_t count = e->params.placement->group_count;
     uint64_t total = log_unsaved_bytes(e->log);
-    if (!e->unsaved_max || total < e->unsaved_max || e->stopping) return;
+    if (!e->unsaved_max || e->stopping) return;
+    bound_paged_in(e);
+    if (total < e->unsaved_max) return;
     for (uint32_t g = 1; g < count; g++)
         if (engine_group(e, g) && e->groups[g].queues && queue_machine_has_unsaved(e->groups[g].queues) &&
             log_group_bytes(e->log, g) >= total / count)

@@ -105,6 +105,8 @@ enum machine_change {
     SINCE_COMPLETE_NOTICES = MACHINE_VERSION_1_1,
     /* Length limits and expiry work in steps, and pause while many dead letters are pending. */
     SINCE_PACED_REMOVALS = MACHINE_VERSION_1_1,
+    /* Message groups, fair keys and selectors look into a backlog in steps. */
+    SINCE_PACED_SKIPS = MACHINE_VERSION_1_1,
     /* Delayed messages, and pending ones whose targets are stuck, are sorted into runs. */
     SINCE_DELAYED_RUNS = MACHINE_VERSION_1_1,
     /* A message that pending downtime would expire is not delivered. */

@@ -65,6 +65,10 @@ struct queue_machine {
     uint64_t entry_index;                   /* of the entry that is being applied */
     uint64_t entry_selector_work;           /* what that entry has used of SELECTION_ENTRY_WORK */
     uint32_t entry_removals;                /* what it has used of REMOVAL_STEP */
+    uint32_t entry_skips;                   /* and of SKIPS_PER_ENTRY */
+    uint64_t entry_unacked;                 /* the group's unacknowledged messages when that entry began */
+    struct map_u64 lookaheads;              /* by ID: the queues that have looked into a long backlog */
+    uint64_t paged_in_bytes, checkpoint_unacked; /* See queue_machine_paged_in_bytes(). */
     struct pile pinned;                     /* the kept messages that the running checkpoint stores */
     uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */
     uint64_t saving_count, unsaved_count;   /* queued messages before that checkpoint, and all that none has stored */

@@ -5,6 +5,7 @@
 #include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/queues/queues.h"
 #include "node/queue/machine/streams/streams.h"
+#include "node/queue/machine/window.h"
 #include "replication/entry_rollback.h"
 
 /* It is not inlined, so that publishes and acks do not pay for its stack frame. */
@@ -65,7 +66,8 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     m->entry_index = entry->index;
     m->entry_selector_work = 0;
-    m->entry_removals = 0;
+    m->entry_removals = m->entry_skips = 0;
+    m->entry_unacked = queue_machine_unacked(m);
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);
     if (entry_follows_rollback(entry)) streams_note_rollback(m, entry->term != m->term);

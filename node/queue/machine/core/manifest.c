@@ -3,6 +3,7 @@
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/keys/keys.h"
 #include "node/queue/machine/usage.h"
+#include "node/queue/machine/window.h"
 #include "replication/store/sharing.h"
 
 static const struct state_block *block_at(enum block_id id)
@@ -27,7 +28,8 @@ void machine_checkpoint(void *self, struct checkpoint *c)
     struct buf *b = checkpoint_manifest(c);
     bool exists = true;
     CHECK(!m->pinned.count);
-    m->unsaved_weight = 0;
+    m->unsaved_weight = m->paged_in_bytes = 0;
+    m->checkpoint_unacked = queue_machine_unacked(m);
     m->saving_count = m->unsaved_count;
     buf_put_u8(b, m->version);
     for (enum block_id id = 0; id < BLOCK_COUNT; id++) {

@@ -2,6 +2,7 @@
 #include "node/queue/machine/core/largest.h"
 #include "node/queue/machine/core/private.h"
 #include "node/queue/machine/queues/queues.h"
+#include "node/queue/machine/window.h"
 
 /* So long after a fork, forwarded messages count as redelivered. All replicas must agree on it. */
 enum { FORK_FORWARDING_MS = 60000 };
@@ -69,7 +70,8 @@ static void change_cluster(struct queue_machine *m, const struct promotion *p)
 static void promote(struct queue_machine *m, const struct promotion *p)
 {
     CHECK(p->is_fork || !p->is_recovery);
-    m->entry_removals = 0;
+    m->entry_removals = m->entry_skips = 0;
+    m->entry_unacked = queue_machine_unacked(m);
     if (!p->is_recovery) change_cluster(m, p);
     if (p->is_fork)
         m->fork = (struct fork){.id = p->fork_id,

@@ -2,8 +2,7 @@
 #include <wchar.h>
 
 #include "node/queue/machine/queues/fair_parking.h"
-
-enum { PAGE_IN_WORK = 512 }; /* in deliveries; about 2,000 pages, or 100 MiB, then start a checkpoint */
+#include "node/queue/machine/queues/lookahead.h"
 
 _Static_assert(sizeof(wchar_t) == sizeof(uint32_t), "wmemchr() searches tags with vector instructions");
 
@@ -32,8 +31,7 @@ static bool page_in_for(struct queue_machine *m, const struct queue *q, struct p
     /* A lane that waits for a message group is searched repeatedly, so its pages are kept. */
     bool is_inner = range.end > (p->number + 1) * PAGE_SLOTS;
     if (is_inner && tag != TAG_EARLIER && !q->groups && !page_may_have_tag(p, m->store, tag)) return false;
-    page_in(p, m->store);
-    m->deliveries += PAGE_IN_WORK; /* Enough replay work starts a checkpoint, which pages it out again. */
+    lookahead_page_in(m, p);
     return true;
 }
 

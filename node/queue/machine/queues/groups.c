@@ -3,7 +3,7 @@
 #include "node/formats/message/properties.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/queues/fair_parking.h"
-#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/selection.h"
 #include "router/jms.h"
 
@@ -14,8 +14,7 @@ struct message_group {
     bool mixed;                /* several hold it, from before the queue had the setting: nobody gets more */
     struct group_owner *owner; /* NULL: nobody, or one that has gone */
     struct list link;          /* group_owner.held, groups.spare */
-    uint64_t *places;          /* heap: ready messages that were passed over, the first on top; some may have gone */
-    size_t count, capacity;
+    struct place_set places;   /* of ready messages that were passed over; some may have gone */
     struct fair_waiters waiters; /* With fair keys, these replace the places. */
     struct group_heap *heap;     /* where it stands by its first place; NULL: nowhere */
     size_t at;
@@ -27,7 +26,7 @@ struct getter {
     struct list link;
 };
 
-enum { PLACES_KEPT_MAX = 64 /* of a spare group's array */ };
+enum { TRIM_PLACES_MIN = 64 };
 
 /* --- keys --- */
 
@@ -66,31 +65,13 @@ uint64_t group_key_in(const struct queue_machine *m, const struct queue *q, cons
     return key ? key : 1;
 }
 
-/* --- places: the highest priority first, then as they came --- */
-
-static bool place_before(const void *a, const void *b)
-{
-    return *(const uint64_t *)a < *(const uint64_t *)b;
-}
-
-static const struct heap_order place_order = {sizeof(uint64_t), place_before, NULL};
-
-static void push_place(struct message_group *g, uint64_t place)
-{
-    g->places = heap_push(&place_order, g->places, &g->count, &g->capacity, &place);
-}
-
-static void pop_place(struct message_group *g)
-{
-    heap_remove(&place_order, g->places, &g->count, 0);
-}
-
 /* --- heaps of groups --- */
 
 static bool group_before(const void *a, const void *b)
 {
     const struct message_group *x = *(struct message_group *const *)a, *y = *(struct message_group *const *)b;
-    return x->count ? x->places[0] < y->places[0] : fair_wait_precedes(x->waiters.items[0], y->waiters.items[0]);
+    if (x->places.count) return place_set_first(&x->places) < place_set_first(&y->places);
+    return fair_wait_precedes(x->waiters.items[0], y->waiters.items[0]);
 }
 
 static void group_placed(void *item, size_t index)
@@ -123,7 +104,7 @@ static struct message_group *make(struct groups *gs, uint64_t key)
         g = LIST_ITEM(gs->spare.next, struct message_group, link);
         list_remove(&g->link);
         gs->spare_count--;
-        *g = (struct message_group){.places = g->places, .capacity = g->capacity};
+        *g = (struct message_group){.places = g->places};
     }
     g->key = key;
     list_init(&g->link);
@@ -142,7 +123,7 @@ static struct message_group *find_or_make(struct groups *gs, uint64_t key)
 
 static void destroy(struct message_group *g)
 {
-    mem_free(g->places);
+    place_set_close(&g->places);
     mem_free(g);
 }
 
@@ -155,14 +136,14 @@ static bool is_free(const struct message_group *g)
 static void file(struct groups *gs, struct message_group *g)
 {
     struct group_heap *right = is_free(g) ? &gs->free : g->owner && !g->delayed ? &g->owner->waiting : NULL;
-    if (!g->count && !g->waiters.count) right = NULL;
+    if (!g->places.count && !g->waiters.count) right = NULL;
     if (g->heap != right) leave_heap(g);
     if (right && g->heap) heap_update(&group_order, right->items, right->count, g->at);
     else if (right) join_heap(right, g);
-    if (!g->key || g->count || g->waiters.count || !is_free(g)) return;
+    if (!g->key || g->places.count || g->waiters.count || !is_free(g)) return;
     map_u64_remove(&gs->by_key, g->key);
     list_remove(&g->link);
-    if (gs->spare_count == GROUPS_SPARE_MAX || g->capacity > PLACES_KEPT_MAX) {
+    if (gs->spare_count == GROUPS_SPARE_MAX) {
         destroy(g);
         return;
     }
@@ -174,7 +155,7 @@ struct fair_waiters *groups_waiters(struct queue *q, uint64_t key)
 {
     struct message_group *g = map_u64_get(&q->groups->by_key, key);
     CHECK(g);
-    CHECK(!g->count);
+    CHECK(!g->places.count);
     return &g->waiters;
 }
 
@@ -385,11 +366,60 @@ void groups_back(struct queue *q, uint8_t level, uint64_t number, bool was_delay
     if (!passed && !(key && was_delayed)) return;
     struct message_group *g = find_or_make(gs, key);
     if (key) g->delayed -= was_delayed;
-    if (passed) push_place(g, move_place(level, number));
+    if (passed) place_set_add(&g->places, &gs->skipped, move_place(level, number));
     file(gs, g);
 }
 
+/* --- memory --- */
+
+uint64_t groups_bytes(const struct queue *q)
+{
+    const struct groups *gs = q->groups;
+    /* Arrays grow by doubling. */
+    return (2 * gs->skipped.windows * sizeof(struct place_window)) +
+           ((gs->by_key.count + gs->spare_count) * sizeof(struct message_group));
+}
+
+static bool is_ready(void *queue, uint64_t place)
+{
+    struct level *l = ((struct queue *)queue)->levels[move_place_priority(place)];
+    return lookahead_state_of(l, move_place_number(place)) == SLOT_READY;
+}
+
+void groups_trim(struct queue *q)
+{
+    struct groups *gs = q->groups;
+    uint64_t allowed = TRIM_PLACES_MIN + gs->by_key.count; /* The work is then proportional to what is freed. */
+    for (unsigned i = 0; i < q->level_count && gs->skipped.places > allowed; i++)
+        if (q->levels[i]) allowed += 2 * q->levels[i]->passed;
+    if (gs->skipped.places <= allowed) return;
+    size_t count = 0;
+    struct message_group *g, **all = mem_alloc((gs->by_key.count + 1) * sizeof(struct message_group *));
+    all[count++] = gs->loose;
+    for (size_t at = 0; (g = map_u64_next(&gs->by_key, &at, &(uint64_t){0}));)
+        if (g->places.count) all[count++] = g;
+    for (size_t i = 0; i < count; i++) {
+        place_set_filter(&all[i]->places, &gs->skipped, is_ready, q);
+        file(gs, all[i]);
+    }
+    mem_free(all);
+}
+
 /* --- the next message --- */
+
+static void remember(struct groups *gs, uint64_t key, uint64_t place)
+{
+    struct message_group *g = find_or_make(gs, key);
+    bool is_first = !g->places.count || place < place_set_first(&g->places);
+    place_set_add(&g->places, &gs->skipped, place);
+    if (is_first) file(gs, g);
+}
+
+static void forget_first(struct groups *gs, struct message_group *g)
+{
+    place_set_pop(&g->places, &gs->skipped);
+    file(gs, g);
+}
 
 /* After a restore: what was passed over. */
 static void index_passed(struct queue_machine *m, struct queue *q)
@@ -397,29 +427,22 @@ static void index_passed(struct queue_machine *m, struct queue *q)
     struct groups *gs = q->groups;
     for (unsigned i = 0; i < q->level_count && !gs->indexed; i++) {
         struct level *l = q->levels[i];
-        struct slot *slot;
-        if (l) l->passed = 0;
-        for (uint64_t at = 0; l && at < l->scanned && level_seek(l, m->store, &at, &slot) && at < l->scanned; at++) {
-            struct message_group *g = find_or_make(gs, level_key(l, at));
-            push_place(g, move_place((uint8_t)i, at));
-            file(gs, g);
-            l->passed++;
-        }
+        if (!l) continue;
+        struct key_cursor cursor = {.level = l};
+        for (l->passed = 0; key_cursor_seek(&cursor, m->store, l->scanned); cursor.number++, l->passed++)
+            remember(gs, cursor.key, move_place(i, cursor.number));
+        key_cursor_close(&cursor);
     }
     gs->indexed = true;
 }
 
 /* The group on top of a heap; what has left meanwhile (it expired, say) is forgotten. */
-static struct message_group *first_of(struct queue_machine *m, struct queue *q, const struct group_heap *h,
-                                      struct slot **slot)
+static struct message_group *first_of(struct queue *q, const struct group_heap *h)
 {
     while (h->count) {
         struct message_group *g = h->items[0];
-        uint64_t place = g->places[0];
-        *slot = level_slot(q->levels[move_place_priority(place)], move_place_number(place), m->store);
-        if (*slot && (*slot)->state == SLOT_READY) return g;
-        pop_place(g);
-        file(q->groups, g);
+        if (is_ready(q, place_set_first(&g->places))) return g;
+        forget_first(q->groups, g);
     }
     return NULL;
 }
@@ -462,30 +485,29 @@ struct search {
     bool gets;
     struct message_group *group; /* the best so far; NULL: none */
     struct group_choice *choice;
+    struct lookahead_attempt attempt;
 };
 
-static void consider(struct queue_machine *m, struct queue *q, struct search *s, const struct group_heap *h,
-                     struct consumer *consumer)
+static void consider(struct queue *q, struct search *s, const struct group_heap *h, struct consumer *consumer)
 {
-    struct slot *slot;
     if (q->fair) {
         if (h->count && (!s->group || group_before(h->items, &s->group))) s->group = h->items[0];
         return;
     }
-    struct message_group *g = first_of(m, q, h, &slot);
-    if (!g || (s->group && s->group->places[0] < g->places[0])) return;
+    struct message_group *g = first_of(q, h);
+    if (!g || (s->group && group_before(&s->group, &g))) return;
+    uint64_t place = place_set_first(&g->places);
     s->group = g;
-    *s->choice =
-        (struct group_choice){consumer, slot, move_place_number(g->places[0]), move_place_priority(g->places[0])};
+    *s->choice = (struct group_choice){consumer, NULL, move_place_number(place), move_place_priority(place)};
 }
 
-static void consider_passed(struct queue_machine *m, struct queue *q, struct search *s)
+static void consider_passed(struct queue *q, struct search *s)
 {
-    consider(m, q, s, &s->groups->free, NULL);
-    if (s->getter) consider(m, q, s, &s->getter->waiting, NULL);
+    consider(q, s, &s->groups->free, NULL);
+    if (s->getter) consider(q, s, &s->getter->waiting, NULL);
     LIST_FOR(&q->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
-        if (!s->gets && c->groups.waiting.count && takes_any(c)) consider(m, q, s, &c->groups.waiting, c);
+        if (!s->gets && c->groups.waiting.count && takes_any(c)) consider(q, s, &c->groups.waiting, c);
     }
 }
 
@@ -507,29 +529,57 @@ bool groups_may_deliver(const struct queue *q, uint64_t key)
     return may_have(&(struct search){.groups = q->groups}, key, &consumer);
 }
 
-/* Looks on from where it has looked to, but no further than `before`. */
-static bool look_on(struct queue_machine *m, struct queue *q, struct search *s, uint64_t before)
+enum look_result { LOOK_NOTHING, LOOK_FOUND, LOOK_POSTPONED };
+
+static enum look_result look_in_level(struct queue_machine *m, struct queue *q, struct search *s, uint8_t level,
+                                      struct key_cursor *cursor)
 {
-    struct slot *slot;
+    struct level *l = cursor->level;
     struct consumer *consumer;
-    for (unsigned i = q->level_count; i-- > 0;) {
-        struct level *l = q->levels[i];
-        if (!l || !l->ready) continue;
-        for (uint64_t at = l->scanned; l->passed < GROUPS_PASSED_MAX && move_place((uint8_t)i, at) < before; at++) {
-            if (!level_seek(l, m->store, &at, &slot) || move_place((uint8_t)i, at) >= before) break;
-            uint64_t key = level_key(l, at);
-            l->scanned = at + 1;
-            l->passed++;
-            if (may_have(s, key, &consumer)) {
-                *s->choice = (struct group_choice){consumer, slot, at, (uint8_t)i};
-                return true;
-            }
-            struct message_group *g = find_or_make(s->groups, key);
-            push_place(g, move_place((uint8_t)i, at));
-            file(s->groups, g);
+    while (l->passed < GROUPS_PASSED_MAX && l->passed < l->ready) {
+        if (lookahead_must_wait(m, q, l, &s->attempt)) return LOOK_POSTPONED;
+        cursor->number = l->scanned;
+        if (!key_cursor_seek(cursor, m->store, l->next)) break;
+        l->scanned = cursor->number + 1;
+        l->passed++;
+        if (may_have(s, cursor->key, &consumer)) {
+            *s->choice = (struct group_choice){consumer, NULL, cursor->number, level};
+            return LOOK_FOUND;
         }
+        remember(s->groups, cursor->key, move_place(level, cursor->number));
+        s->attempt.skipped++;
+        m->entry_skips++;
     }
-    return false;
+    return LOOK_NOTHING;
+}
+
+/* Looks on from where it has looked to, in the priorities above that of the best message that was passed over. If that is
+ * postponed, lower priorities wait too, because they could overtake a message of their own group. */
+static enum look_result look_on(struct queue_machine *m, struct queue *q, struct search *s)
+{
+    enum look_result result = LOOK_NOTHING;
+    unsigned lowest = s->group ? s->choice->level + 1U : 0;
+    for (unsigned i = q->level_count; i-- > lowest && result == LOOK_NOTHING;) {
+        if (!q->levels[i]) continue;
+        struct key_cursor cursor = {.level = q->levels[i]};
+        result = look_in_level(m, q, s, (uint8_t)i, &cursor);
+        key_cursor_close(&cursor);
+    }
+    return result;
+}
+
+static bool look_in_order(struct queue_machine *m, struct queue *q, struct search *s)
+{
+    consider_passed(q, s);
+    enum look_result result = look_on(m, q, s);
+    bool takes_passed = result == LOOK_NOTHING && s->group;
+    if (takes_passed) forget_first(q->groups, s->group);
+    if (s->attempt.skipped) lookahead_track(m, q);
+    if (!takes_passed && result != LOOK_FOUND) return false;
+    s->choice->slot = lookahead_slot(m, q->levels[s->choice->level], s->choice->number);
+    CHECK(s->choice->slot);
+    CHECK(s->choice->slot->state == SLOT_READY);
+    return true;
 }
 
 static bool is_deliverable(uint64_t group, struct consumer **consumer, void *search)
@@ -538,11 +588,11 @@ static bool is_deliverable(uint64_t group, struct consumer **consumer, void *sea
 }
 
 /* Of the parked lanes at a priority that could deliver now, only the first can have the turn. */
-static void unpark_first(struct queue_machine *m, struct queue *q, struct search *s, unsigned level)
+static void unpark_first(struct queue *q, struct search *s, unsigned level)
 {
     for (;;) {
         s->group = NULL;
-        consider_passed(m, q, s);
+        consider_passed(q, s);
         struct fair_lane *lane = s->group ? s->group->waiters.items[0]->lane : NULL;
         if (!lane || lane->level < level) return;
         fair_unpark(q, lane);
@@ -556,7 +606,7 @@ static bool look_in_lanes(struct queue_machine *m, struct queue *q, struct searc
     for (unsigned i = q->level_count; i-- > 0;) {
         *s->choice = (struct group_choice){.level = (uint8_t)i};
         if (!q->levels[i] || !q->levels[i]->ready) continue;
-        unpark_first(m, q, s, i);
+        unpark_first(q, s, i);
         if (fair_next(m, q, is_deliverable, s, s->choice)) return true;
     }
     return false;
@@ -569,24 +619,19 @@ bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *
     struct getter *getter = port ? find_getter(q->groups, port->base.id) : NULL;
     struct search s = {
         .groups = q->groups, .getter = getter ? &getter->owner : NULL, .gets = port != NULL, .choice = choice};
-    if (!q->fair) consider_passed(m, q, &s);
-    struct message_group *passed = s.group;
-    uint64_t place = passed ? passed->places[0] : UINT64_MAX;
-    if (!(q->fair ? look_in_lanes(m, q, &s) : look_on(m, q, &s, place))) {
-        if (!passed) return false;
-        pop_place(passed);
-        file(q->groups, passed);
-    }
+    s.attempt.is_awaited = s.gets;
+    if (!(q->fair ? look_in_lanes(m, q, &s) : look_in_order(m, q, &s))) return false;
     if (!port && !choice->consumer)
         choice->consumer = preferred(q, level_key(q->levels[choice->level], choice->number));
-    return true;
+    return !lookahead_holds_back(m, q, choice);
 }
 
 bool groups_forgot(struct queue_machine *m, struct queue *q)
 {
+    (void)m;
     CHECK(q->groups);
     struct group_choice choice;
     struct search s = {.groups = q->groups, .choice = &choice};
-    if (q->groups->indexed && !q->fair) consider_passed(m, q, &s);
+    if (q->groups->indexed && !q->fair) consider_passed(q, &s);
     return s.group != NULL;
 }

@@ -8,8 +8,9 @@
  * A message that waits for its next try holds its group, too. So nothing overtakes what comes back to its place.
  *
  * Who looks for the next message passes over those of groups that others hold. It does so once: level.scanned is how far
- * it has looked, and each group remembers its ready messages up to there by their places, 8 bytes each. What is held is
+ * it has looked, and each group remembers its ready messages up to there by their places (place_set.h). What is held is
  * known by the port's unacked deliveries; all but level.scanned and the keys of messages is found again after a restore.
+ * lookahead.h bounds the search.
  *
  * Thread: the machine's. Lifetime: groups_open() .. groups_close(), as long as the queue has the setting. */
 #ifndef WARREN_NODE_QUEUE_GROUPS_H
@@ -18,6 +19,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/slice.h"
+#include "node/queue/machine/queues/place_set.h"
 
 enum {
     GROUPS_PASSED_MAX = 1 << 20, /* ready messages of a priority that are passed over; then the queue waits for one */
@@ -46,6 +48,7 @@ struct group_owner {
 };
 
 struct groups {
+    struct place_totals skipped; /* Some of these messages may have left the queue. */
     struct map_u64 by_key;       /* that are held, or have messages that were passed over */
     struct message_group *loose; /* messages without the header: always free */
     struct group_heap free;
@@ -82,6 +85,11 @@ bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *
 bool groups_may_deliver(const struct queue *q, uint64_t key);
 /* Of those that were passed over one can go: machine_check() asks, after all that could have gone. */
 bool groups_forgot(struct queue_machine *m, struct queue *q);
+
+/* Estimates the memory of the groups and of their places. */
+uint64_t groups_bytes(const struct queue *q);
+/* Forgets the skipped messages that have left the queue, once they are the majority. It changes no later choice. */
+void groups_trim(struct queue *q);
 
 /* Events of a message with its key. */
 void groups_delivered(struct queue *q, struct machine_port *port, struct consumer *consumer, uint64_t key);

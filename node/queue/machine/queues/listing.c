@@ -31,6 +31,7 @@ static void fill(const struct queue_machine *m, const struct queue *q, struct qu
     s->held_bytes = sizeof *q + (q->ready + q->unacked + q->delayed_count) * sizeof(struct slot);
     for (unsigned i = 0; i < q->level_count; i++)
         if (q->levels[i]) add_level(q->levels[i], s);
+    if (q->groups) s->held_bytes += groups_bytes(q);
     queue_stream_add_stat(q, s);
 }
 

@@ -28,6 +28,16 @@ static void postpone(struct queue_machine *m, struct queue *q, uint8_t what, uin
     queue_trim_at(m, q, m->now_ms + delay_ms);
 }
 
+uint32_t pacing_scale(const struct queue_machine *m, uint32_t bound)
+{
+    return (uint32_t)((((uint64_t)bound * step_of(m)) + REMOVAL_STEP - 1) / REMOVAL_STEP);
+}
+
+void pacing_postpone_delivery(struct queue_machine *m, struct queue *q, uint64_t delay_ms)
+{
+    postpone(m, q, POSTPONED_DELIVERY, delay_ms);
+}
+
 /* --- removals --- */
 
 /* A queue without pending messages always has an allowance, so the stuck targets of other queues cannot stop it. The

@@ -22,6 +22,10 @@ enum { PACING_RETRY_MS = 1000 };
 /* The delayed retries that one run of the timers makes ready. All replicas must use the same value. */
 enum { PACING_DUE_RETRIES_MAX = 16384 };
 
+/* Returns a replicated bound, or at least 1, scaled down as the simulator has scaled the step of removals. */
+uint32_t pacing_scale(const struct queue_machine *m, uint32_t bound);
+/* Has the queue's timer make another delivery attempt after `delay_ms`, which must not be 0, or earlier. */
+void pacing_postpone_delivery(struct queue_machine *m, struct queue *q, uint64_t delay_ms);
 /* Returns how many more messages the queue's length limit and expiry may dead-letter now. */
 uint32_t pacing_allowance(const struct queue_machine *m, const struct queue *q);
 /* Returns whether the length limit may remove one message, and counts it. Otherwise postpones the trimming. */

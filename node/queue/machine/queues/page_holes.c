@@ -1,5 +1,5 @@
-/* Fair keys, selectors and TTLs take messages from the middle of a queue. The pages that they leave behind can still be
- * paged out (page.h). */
+/* Message groups, fair keys, selectors and TTLs take messages from the middle of a queue. The pages that they leave behind
+ * can still be paged out (page.h). */
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/queue/machine/queues/page.h"
@@ -17,7 +17,7 @@ void page_note_holes(struct page *p)
     CHECK(!p->paged_out);
     CHECK(p->live);
     if (p->index.segment || p->live == PAGE_SLOTS || p->ready != p->live) return;
-    if (first + PAGE_SLOTS > p->level->next || first < p->level->scanned) return;
+    if (first + PAGE_SLOTS > p->level->next) return;
     for (const struct slot *s = p->slots; s < p->slots + p->count; s++)
         if (s->state != SLOT_GONE && (s->redelivered || s->delivery_count)) return;
     for (int offset = 0; offset < PAGE_SLOTS; offset++)

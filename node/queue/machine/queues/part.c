@@ -1,4 +1,5 @@
 /* The queues part, as the core sees it. */
+#include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/notices.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
@@ -29,6 +30,7 @@ static void close_state(struct queue_machine *m)
     while (m->queue_count) queue_drop(m, m->order[m->queue_count - 1], NULL);
     port_table_close(&m->ports);
     map_u64_close(&m->queues);
+    map_u64_close(&m->lookaheads);
     mem_free((void *)m->order);
     m->order = NULL;
     m->order_capacity = 0;
@@ -57,9 +59,11 @@ static void restored(struct queue_machine *m)
 {
     CHECK(!m->queueing->changed_count);
     groups_find_held(m, NULL);
+    m->checkpoint_unacked = m->queueing->unacked;
     /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
+        if (q->groups || q->fair || q->selections) lookahead_track(m, q);
         if ((q->postponed & POSTPONED_DELIVERY) || unacked_limit_stops_new(m, q)) continue;
         if (q->ready && !q->groups && !q->selections && next_consumer(q)) capacity_block(m, q, true);
     }

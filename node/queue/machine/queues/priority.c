@@ -1,6 +1,6 @@
 /* The priority at which a message is stored, and the priority that is delivered next. */
 #include "node/formats/message/properties.h"
-#include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/lookahead.h"
 
 enum {
     NORMAL_PRIORITY = 4, /* the default of AMQP 1.0 and JMS */
@@ -51,7 +51,8 @@ static inline bool find_oldest(struct queue_machine *m, struct queue *q, struct 
 
 bool priority_next(struct queue_machine *m, struct queue *q, struct group_choice *next)
 {
-    return find_oldest(m, q, next) && (!q->fair || fair_next(m, q, NULL, NULL, next));
+    if (!find_oldest(m, q, next)) return false;
+    return !q->fair || (fair_next(m, q, NULL, NULL, next) && !lookahead_holds_back(m, q, next));
 }
 
 void priority_note_delivery(struct queue *q, const struct slot *slot)

@@ -97,6 +97,7 @@ void queue_drop(struct queue_machine *m, struct queue *q, struct effects *effect
         mem_free(q->levels[i]);
     }
     mem_free(q->levels);
+    map_u64_remove(&m->lookaheads, q->id);
     groups_close(q);
     fair_close(q);
     m->queueing->retries -= q->delayed_count;

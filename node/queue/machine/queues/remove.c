@@ -48,6 +48,7 @@ struct stored queue_take(struct queue *q, uint8_t level, uint64_t number, struct
     queue_forget(q, level, number);
     struct stored content = level_take(l, number, slot);
     level_trim(l);
+    if (q->groups) groups_trim(q);
     return content;
 }
 

@@ -1,6 +1,8 @@
 #include "node/queue/machine/queues/selection.h"
 
-enum { COMPACT_MIN = 16 /* matches */, PAGE_IN_WORK = 512 /* in deliveries */ };
+#include "node/queue/machine/queues/lookahead.h"
+
+enum { COMPACT_MIN = 16 /* matches */ };
 
 struct selection *selection_open(struct queue *q, struct slice text)
 {
@@ -135,31 +137,24 @@ void selection_request_scan(struct queue_machine *m, struct selection *s, struct
 }
 
 /* It reads no index, and gives the same answer whether or not the page is in memory. */
-static enum slot_state state_of(struct queue_machine *m, struct level *l, uint64_t number)
-{
-    const struct page *p = level_page(l, number);
-    if (p && p->paged_out) return page_is_hole(p, number) ? SLOT_GONE : SLOT_READY;
-    const struct slot *slot = level_slot(l, number, m->store);
-    return slot ? slot->state : SLOT_GONE;
-}
-
-static void compact(struct queue_machine *m, struct level *l, struct matches *matches)
+static void compact(struct level *l, struct matches *matches)
 {
     size_t first = matches->first;
     matches->kept = 0;
     for (size_t i = 0; i < matches->count; i++) {
-        if (state_of(m, l, matches->numbers[i]) != SLOT_GONE) matches->numbers[matches->kept++] = matches->numbers[i];
+        if (lookahead_state_of(l, matches->numbers[i]) != SLOT_GONE)
+            matches->numbers[matches->kept++] = matches->numbers[i];
         else matches->first -= i < first;
     }
     matches->count = matches->kept;
     CHECK(matches->first <= matches->count);
 }
 
-void selection_add(struct queue_machine *m, struct selection *s, uint8_t level, const uint64_t *numbers, size_t count)
+void selection_add(struct selection *s, uint8_t level, const uint64_t *numbers, size_t count)
 {
     struct matches *matches = selection_level(s, level);
     if (!count) return;
-    if (matches->count >= 2 * matches->kept + COMPACT_MIN) compact(m, s->queue->levels[level], matches);
+    if (matches->count >= 2 * matches->kept + COMPACT_MIN) compact(s->queue->levels[level], matches);
     size_t at = count_below(matches, numbers[0]);
     CHECK(at >= matches->first);
     CHECK(at == matches->count || matches->numbers[at] > numbers[count - 1]);
@@ -200,7 +195,7 @@ void selections_note_arrival(struct queue_machine *m, struct queue *q, uint8_t l
         bool is_tested = try_spend(m, &allowance, selector_work(s->selector, &message));
         if (is_tested && !selector_matches(s->selector, &message)) continue;
         struct matches *matches = selection_level(s, level);
-        if (is_tested && matches->count - matches->first < window_of(m)) selection_add(m, s, level, &number, 1);
+        if (is_tested && matches->count - matches->first < window_of(m)) selection_add(s, level, &number, 1);
         else extend_gap(matches, number);
         selection_request_scan(m, s, matches);
         if (!is_tested && matches->wants_scan) selection_set_behind(m, s, true);
@@ -228,11 +223,9 @@ static bool next_at_level(struct queue_machine *m, struct consumer *c, uint8_t l
     size_t end = count_before_gap(matches), passed = 0;
     for (size_t at = matches->first; at < end && passed < SELECTION_LOOKAHEAD; at++) {
         uint64_t number = matches->numbers[at];
-        bool is_ready = state_of(m, l, number) == SLOT_READY;
+        bool is_ready = lookahead_state_of(l, number) == SLOT_READY;
         if (is_ready) {
-            /* Enough replay work starts a checkpoint, which pages it out again. */
-            if (level_page(l, number)->paged_out) m->deliveries += PAGE_IN_WORK;
-            *next = (struct group_choice){c, level_slot(l, number, m->store), number, level};
+            *next = (struct group_choice){c, lookahead_slot(m, l, number), number, level};
             if (c->queue->groups && !groups_allow(c, level_key(l, number))) {
                 passed++;
                 continue;
@@ -273,7 +266,7 @@ bool selections_next(struct queue_machine *m, struct queue *q, struct group_choi
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (c->selection) {
             if (!has_candidates(c->selection)) continue;
-            if (consumer_can_take(c) && next_match(m, c, next)) return true;
+            if (consumer_can_take(c) && next_match(m, c, next)) return !lookahead_holds_back(m, q, next);
             is_idle = false;
         } else if (!has_asked_groups && consumer_can_take(c)) {
             next->consumer = c;

@@ -93,7 +93,7 @@ bool selection_covers(const struct selection *s, uint8_t level, uint64_t number)
 /* Asks for a scan if the priority has a gap and room for more matches. */
 void selection_request_scan(struct queue_machine *m, struct selection *s, struct matches *matches);
 /* Records `count` rising numbers. No known match may lie between them. */
-void selection_add(struct queue_machine *m, struct selection *s, uint8_t level, const uint64_t *numbers, size_t count);
+void selection_add(struct selection *s, uint8_t level, const uint64_t *numbers, size_t count);
 
 /* Tests a message that has just been appended. */
 void selections_note_arrival(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t number,

@@ -143,7 +143,7 @@ bool queue_machine_finish_scan(struct queue_machine *m, const struct selector_sc
 
 /* Reads the distances between the matches, of which the last leads to the end of the scan. Returns false, and changes
  * nothing, if they are malformed or do not cover the start of the gap. */
-static bool narrow_gap(struct queue_machine *m, struct selection *s, uint8_t level, struct reader *r)
+static bool narrow_gap(struct selection *s, uint8_t level, struct reader *r)
 {
     struct matches *matches = &s->levels[level];
     uint64_t numbers[SCAN_MESSAGES_MAX], at = reader_varint(r);
@@ -155,7 +155,7 @@ static bool narrow_gap(struct queue_machine *m, struct selection *s, uint8_t lev
         if (at >= matches->gap) numbers[count++] = at;
     }
     if (at <= matches->gap) return false;
-    selection_add(m, s, level, numbers, count);
+    selection_add(s, level, numbers, count);
     matches->gap = at < matches->gap_end ? at : matches->gap_end;
     matches->wants_scan = false;
     return true;
@@ -170,7 +170,7 @@ void selections_apply(struct queue_machine *m, const struct command *command, st
     uint8_t level = reader_u8(&r);
     struct selection *s = !r.failed && q && q->selections ? map_str_get(&q->selections->by_text, text) : NULL;
     m->queueing->scans_applied++;
-    if (!s || level >= s->level_count || !narrow_gap(m, s, level, &r)) return;
+    if (!s || level >= s->level_count || !narrow_gap(s, level, &r)) return;
     list_remove(&s->scan_link);
     for (unsigned i = 0; i < s->level_count; i++) selection_request_scan(m, s, &s->levels[i]);
     queue_mark_changed(m, q);

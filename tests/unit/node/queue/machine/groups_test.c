@@ -1,7 +1,9 @@
 /* Message groups: one value, one consumer at a time, in order. */
 #include <time.h>
 
+#include "node/queue/machine/lookahead_limit.h"
 #include "node/queue/machine/queues/groups.h"
+#include "node/queue/machine/window.h"
 #include "tests/unit/node/queue/machine/bench.h"
 
 static struct queue_settings grouped(void)
@@ -199,6 +201,167 @@ static void a_slow_value_costs_the_others_nothing(void **state)
     counts(b, 1, HELD - 1, 2);
 }
 
+enum { BACKLOG = 100 * 1024, LIMITING_PORT = 7 };
+
+/* The consumer of port 1 holds the group "busy". Its backlog is paged out, and has `others` behind every 1,024 messages. */
+static void fill_busy(struct bench *b, const char *others, struct queue_settings settings)
+{
+    configure(b, 1, settings);
+    attach(b, 1, 1, 1, 1);
+    b->unchecked = true;
+    for (unsigned i = 0; i < BACKLOG / 1024; i++) {
+        put_many(b, 1, "busy", 1024);
+        publish_grouped(b, others);
+    }
+    b->unchecked = false;
+    checkpoint(b);
+}
+
+static void request_limit(struct bench *b, uint32_t limit)
+{
+    command_unacked_limit_encode(begin(b, LIMITING_PORT), limit);
+    end(b, LIMITING_PORT);
+}
+
+static void skipped_messages_stay_out_of_memory_also_after_a_restart(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "", grouped());
+    uint64_t bytes_max = stat_of(b, 1).held_bytes + BACKLOG;
+    publish_grouped(b, "b1");
+    attach(b, 2, 1, 1, 0);
+    hears(b, "2:ok 0 0; 2:deliver c1 #1 b1");
+    assert_in_range(stat_of(b, 1).held_bytes, 0, bytes_max);
+    restart(b);
+    publish_grouped(b, "b2");
+    hears(b, "2:deliver c1 #2 b2");
+    assert_in_range(stat_of(b, 1).held_bytes, 0, bytes_max);
+}
+
+static void a_checkpoint_pages_out_what_deliveries_from_the_middle_have_read(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "b1", grouped());
+    uint64_t bytes_max = stat_of(b, 1).held_bytes + BACKLOG;
+    attach(b, 2, 1, 1, 0);
+    counts(b, 1, BACKLOG - 1, 101);
+    assert_true(queue_machine_paged_in_bytes(b->queues) > 40 * BACKLOG);
+    assert_true(queue_machine_lookahead_bytes(b->queues) > 40 * BACKLOG);
+    settle(b, 2, SETTLE_ACK, 1, 100);
+    request_limit(b, 1000); /* Pages with holes need a newer feature level. */
+    checkpoint(b);
+    assert_int_equal(queue_machine_paged_in_bytes(b->queues), 0);
+    assert_in_range(queue_machine_lookahead_bytes(b->queues), 0, 4 * BACKLOG);
+    assert_in_range(stat_of(b, 1).held_bytes, 0, bytes_max);
+    restart(b);
+    publish_grouped(b, "b2");
+    hears(b, "2:deliver c1 #101 b2");
+}
+
+static void a_limit_spares_other_queues_and_the_search_continues_in_steps(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "", grouped());
+    publish_grouped(b, "b1");
+    configure(b, 2, grouped());
+    attach(b, 3, 2, 1, 1);
+    put_many(b, 2, "busy", 10);
+    put_many(b, 2, "other", 1);
+    request_limit(b, LIMIT_LOOKAHEAD);
+    attach(b, 2, 1, 1, 0);
+    command_attach_encode(begin(b, LIMITING_PORT), &(struct command_attach){.queue = 2, .consumer = 1});
+    end(b, LIMITING_PORT);
+    counts(b, 2, 9, 2);
+    close_port(b, LIMITING_PORT);
+    counts(b, 1, BACKLOG, 1);
+    restart(b);
+    pass(b, 1);
+    hears(b, "2:deliver c1 #1 b1");
+}
+
+static void a_get_is_not_answered_with_empty_because_of_the_step(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "", grouped());
+    publish_grouped(b, "b1");
+    request_limit(b, 1000); /* This raises the feature level. */
+    get(b, 2, 1);
+    counts(b, 1, BACKLOG - 1, 2);
+}
+
+static void a_limit_stops_the_search_and_keeps_the_order_of_priorities(void **state)
+{
+    struct bench *b = *state;
+    struct queue_settings s = grouped();
+    s.max_priority = 1;
+    configure(b, 1, s);
+    attach(b, 1, 1, 1, 1);
+    b->unchecked = true;
+    for (unsigned i = 0; i < LOOKAHEAD_ASSURED + 1; i++)
+        publish_message(b, 0, 1, (struct message){.body = "m", .group = "busy", .priority = 1});
+    b->unchecked = false;
+    publish_grouped(b, "b2");
+    publish_message(b, 0, 1, (struct message){.body = "b1", .group = "b", .priority = 1});
+    request_limit(b, LIMIT_LOOKAHEAD);
+    attach(b, 2, 1, 1, 0);
+    hears(b, "2:ok 0 0");
+    restart(b);
+    pass(b, 5000);
+    hears(b, "");
+    close_port(b, LIMITING_PORT);
+    hears(b, "2:deliver c1 #1 b1; 2:deliver c1 #2 b2");
+}
+
+/* `consumer` wants the 100 messages of "b", each of which keeps another page in memory. */
+static void expect_steps_and_limit(struct bench *b, const struct command_attach *consumer, uint64_t unacked_max)
+{
+    request_limit(b, LIMIT_LOOKAHEAD);
+    attach_as(b, 2, consumer);
+    pass(b, 5000);
+    uint64_t unacked = stat_of(b, 1).unacked;
+    assert_in_range(unacked, 1, LOOKAHEAD_UNACKED_ASSURED + 2);
+    restart(b);
+    close_port(b, LIMITING_PORT);
+    assert_in_range(stat_of(b, 1).unacked, unacked + 1, unacked + 40);
+    for (unsigned i = 0; i < 20; i++) pass(b, 1);
+    assert_int_equal(stat_of(b, 1).unacked, unacked_max);
+}
+
+static void deliveries_from_the_middle_come_in_steps_and_stop_at_a_limit(void **state)
+{
+    fill_busy(*state, "b1", grouped());
+    expect_steps_and_limit(*state, &(struct command_attach){.queue = 1, .consumer = 1}, 101);
+}
+
+static void fair_keys_have_the_same_bounds(void **state)
+{
+    struct queue_settings s = plain_settings();
+    s.fair_key = slice_str("g");
+    fill_busy(*state, "b1", s);
+    expect_steps_and_limit(*state, &(struct command_attach){.queue = 1, .consumer = 1, .prefetch = 200}, 201);
+}
+
+static void selectors_have_the_same_bounds(void **state)
+{
+    struct command_attach consumer = {.queue = 1, .consumer = 1, .prefetch = 1, .selector = slice_str("g = 'b'")};
+    request_limit(*state, 1000); /* This raises the feature level. */
+    declare(*state, 1);
+    attach_as(*state, 3, &consumer); /* Its selection notes the matches as they arrive. */
+    fill_busy(*state, "b1", plain_settings());
+    consumer.prefetch = 0;
+    expect_steps_and_limit(*state, &consumer, 101);
+}
+
+static void a_purge_frees_the_places_of_a_group_that_stays_busy(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "", grouped());
+    attach(b, 2, 1, 1, 0);
+    assert_true(queue_machine_lookahead_bytes(b->queues) > BACKLOG / 4);
+    ask_queue(b, 2, COMMAND_PURGE, 1);
+    assert_in_range(queue_machine_lookahead_bytes(b->queues), 0, 1024);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +375,15 @@ int main(void)
         BENCH_TEST(a_restored_queue_knows_who_holds_what),
         BENCH_TEST(values_of_any_type_hold_together),
         BENCH_TEST(a_slow_value_costs_the_others_nothing),
+        BENCH_TEST(skipped_messages_stay_out_of_memory_also_after_a_restart),
+        BENCH_TEST(a_checkpoint_pages_out_what_deliveries_from_the_middle_have_read),
+        BENCH_TEST(a_limit_spares_other_queues_and_the_search_continues_in_steps),
+        BENCH_TEST(a_get_is_not_answered_with_empty_because_of_the_step),
+        BENCH_TEST(a_limit_stops_the_search_and_keeps_the_order_of_priorities),
+        BENCH_TEST(deliveries_from_the_middle_come_in_steps_and_stop_at_a_limit),
+        BENCH_TEST(fair_keys_have_the_same_bounds),
+        BENCH_TEST(selectors_have_the_same_bounds),
+        BENCH_TEST(a_purge_frees_the_places_of_a_group_that_stays_busy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
