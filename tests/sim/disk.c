@@ -366,11 +366,28 @@ static int do_unlink(struct fs *fs, const char *path, struct err *err)
     return 0;
 }
 
-/* The contents of a folder are durable under their new names at once. */
+static void settle_names(struct disk *d, const char *path)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < d->change_count; i++) {
+        struct change c = d->changes[i];
+        if (!lies_in(c.path, path)) {
+            d->changes[kept++] = c;
+            continue;
+        }
+        set_name(&d->durable, c.path, c.inode);
+        inode_unref(c.inode);
+    }
+    d->change_count = kept;
+}
+
+/* The contents of a folder are durable under their new names at once. Those of an earlier folder of that name cannot
+ * return into it. */
 static void move_contents(struct disk *d, const char *from, const char *to)
 {
     char prefix[NAME_SIZE];
     size_t size = (size_t)snprintf(prefix, sizeof prefix, "%s/", from);
+    settle_names(d, to);
     for (size_t at; (at = place_of(&d->now, prefix)) < d->now.count && !strncmp(d->now.items[at].path, prefix, size);) {
         struct name old = d->now.items[at];
         char path[NAME_SIZE];
@@ -405,20 +422,9 @@ static int do_link(struct fs *fs, const char *from, const char *to, struct err *
 
 static int do_sync_dir(struct fs *fs, const char *path, struct err *err)
 {
-    before_change(disk_of(fs));
-    struct disk *d = disk_of(fs);
-    size_t kept = 0;
     (void)err;
-    for (size_t i = 0; i < d->change_count; i++) {
-        struct change c = d->changes[i];
-        if (!lies_in(c.path, path)) {
-            d->changes[kept++] = c;
-            continue;
-        }
-        set_name(&d->durable, c.path, c.inode);
-        inode_unref(c.inode);
-    }
-    d->change_count = kept;
+    before_change(disk_of(fs));
+    settle_names(disk_of(fs), path);
     return 0;
 }
 

@@ -14,12 +14,14 @@ from http_api import Api
 from mqtt_kit import PERSISTENT, logged_in, mqtt_cluster, will_for
 from test_damaged_files import FILES, SMALL, STREAM, checkpoint, containing, damage, messages, read_all
 from test_disk import flip_bit
+from test_half_messages import open_halves
 from test_recover import contents_of, findings, on
 from test_stream_protocol import settings as stream_settings
 
 LOGS = "shard-*/log/*.wal"
 BODIES = messages(20, size=2000)
 SECTOR = 512
+ROLLBACK = b"\3\0\5guest\15lost-rollback"  # the verb, the flags, the user and the ID in the command
 
 
 @contextlib.contextmanager
@@ -180,6 +182,72 @@ def test_keys_that_were_used_again():
         assert read_all(node, "late", 1) == [b"delayed"]
         for queue in "own", "once":
             check_holds(node, queue, [b"first", b"second"])
+
+
+def test_dead_letters_and_half_messages():
+    """Behind a lost entry, a dead letter is in one queue, and only a commit that is known to have succeeded counts"""
+    def half(verb, name, body=b"", **headers):
+        kit.publish(connection, "stream", [body], headers={f"x-half-{verb}": name, **headers})
+
+    def dead_letters(**arguments):
+        return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", **arguments}
+
+    with single_node(**{"checkpoint.log_bytes": "64MiB"}) as (cluster, node, data):
+        fill(node, "work", [b"same"] * 3, arguments=dead_letters())
+        fill(node, "short", [b"fits"], arguments=dead_letters(**{"x-max-length": 1, "x-overflow": "reject-publish-dlx"}))
+        fill(node, "dead", [])
+        fill(node, "stream", [], arguments={**STREAM, "x-max-length-bytes": 1_000_000})
+        with kit.connected(node) as connection:
+            for name in "lost-rollback", "committed":
+                half("message", name, name.encode())
+            half("rollback", "lost-rollback")
+            half("commit", "committed")
+            half("message", "abandoned", b"abandoned", **{"x-half-check-after": 100, "x-half-checks": 1})
+            kit.wait_for("the abandonment", lambda: not open_halves(cluster))
+            for name in "lost-rollback", "abandoned":
+                with pytest.raises(AssertionError, match="nacked"):
+                    half("commit", name)
+            tag = kit.get(connection, "work", no_ack=False).fields["delivery_tag"]
+            connection.send(1, "basic.reject", delivery_tag=tag, requeue=False)
+            with pytest.raises(AssertionError, match="nacked"):
+                kit.publish(connection, "short", [b"refused"])
+        kit.wait_for("the dead letters", lambda: kit.queue_facts(node, "dead")["messages"] == 2 and not any(
+            kit.queue_facts(node, queue)["messages_dlx"] for queue in ("work", "short")))
+        assert read_all(node, "stream", 1) == [b"committed"]
+        kit.terminate(node)
+        zero(node, ROLLBACK, 8)
+        assert [one["id"] for one in salvage(node)["undecided"]] == ["lost-rollback", "abandoned"]
+        kit.start(cluster, node)
+        for queue, bodies in ("work", [b"same"] * 2), ("short", [b"fits"]), ("dead", [b"same", b"refused"]):
+            check_holds(node, queue, bodies)
+        assert read_all(node, "stream", 2) == [b"committed"] * 2, "the forwarded message, and that of the repeated commit"
+        with kit.connected(node) as connection:
+            half("rollback", "lost-rollback")
+            half("commit", "abandoned")
+        assert not open_halves(cluster)
+
+
+@pytest.mark.extended
+def test_wrong_segment():
+    """A node does not start with another segment under a segment's name, and a salvage moves that file aside"""
+    with single_node() as (cluster, node, data):
+        def stamps_segments():
+            fill(node, "traffic")
+            return any(path.read_bytes().startswith(b"WSEG\2") for path in data.glob(FILES["queue"]))
+
+        kit.wait_for("the node stamps its segments", stamps_segments)
+        for queue in "first", "other":
+            fill(node, queue, messages(5, size=2000, prefix=queue.encode()))
+            with kit.connected(node) as connection:
+                checkpoint(cluster, connection)
+        kit.terminate(node)
+        (first,), (other,) = (containing(node, FILES["queue"], text) for text in (b"first 00000", b"other 00000"))
+        first.write_bytes(other.read_bytes()[:16] + first.read_bytes()[16:])  # Only the header tells such files apart.
+        assert "recover salvage" in findings(node)["damaged_data"]["options"][0]["command"]
+        assert salvage(node)["padded"] == [str(first.relative_to(data))]
+        assert containing(node, "damaged-1/" + FILES["queue"], b"first 00000")
+        kit.start(cluster, node)
+        check_holds(node, "other", messages(5, size=2000, prefix=b"other"))
 
 
 @pytest.mark.extended

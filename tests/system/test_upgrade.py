@@ -10,13 +10,16 @@ import kit
 import mqtt_kit
 import mqtt_state
 import places
+import stream_client
 from cluster import Cluster
 from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
 from http_api import Api
 from test_backup_tools import DATA, depth
+from test_salvage import fill, salvage, zero
 from test_standby import Site, pair, prepared_site, wait_caught_up
+from test_stream_protocol import settings as stream_settings
 from test_timelines import publish, restore, running_site, undone
 
 sys.path[:0] = [str(places.ROOT / "tests" / "releases")]
@@ -252,6 +255,35 @@ def test_disks_from_before_the_upgrade_keep_a_newer_backup() -> None:
             site.made.binary = binary_of(last_release.COMMIT)
         site.wait_healthy()
         assert "not in this cluster's history" in site.ctl("backup", folder, code=DATA)
+
+
+def test_salvage_of_data_from_version_1_0() -> None:
+    """A stream keeps its stored offset, and does not give the lost message's offset to a later one"""
+    base, listeners = stream_settings()
+    with places.prepared_cluster(nodes=1, binary=binary_of("d3352f2d"), settings=listeners) as cluster, kit.explained(cluster):
+        node = cluster.nodes[0]
+
+        def is_stored() -> bool:
+            request = stream_client.text("worker") + stream_client.text("events")
+            return bool(client.ask_plainly(stream_client.QUERY_OFFSET, request).endswith(b"\0\1"))
+
+        kit.start(cluster, node)
+        kit.wait_for("the feature level", lambda: Api(node)("GET", "/whoami").status == 200 and level_of(cluster) == 13)
+        fill(node, "events", [b"a", b"b", b"the lost message", b"later"], arguments={"x-queue-type": "stream"})
+        with contextlib.closing(stream_client.Client("127.0.0.1", base + 1, timeout=60)) as client:
+            client.store_offset("events", "worker", 1)
+            kit.wait_for("the offset is stored", is_stored)
+        kit.terminate(node)
+        zero(node, b"the lost message", 8)
+        cluster.binary = str(kit.binary())
+        salvage(node)
+        kit.start(cluster, node)
+        with contextlib.closing(stream_client.Client("127.0.0.1", base + 1, timeout=60)) as client:
+            assert is_stored()
+        with kit.connected(node) as connection:
+            connection.call(1, "basic.qos", prefetch_count=1)
+            connection.call(1, "basic.consume", queue="events", arguments={"x-stream-offset": 3})
+            assert connection.poll(kit.PATIENCE).body == b"later"
 
 
 def test_an_upgrade_starts_no_retention() -> None:

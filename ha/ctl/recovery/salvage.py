@@ -91,6 +91,9 @@ def run(node_arguments: list[str]) -> tuple[str, Json]:
     lines = [f"The data in {report['data_dir']} is usable again. Start the node.", f"Lost: {_losses(report)}"]
     if os.path.isdir(report["originals"]):
         lines.append(f"The damaged files are in {report['originals']}.")
+    if report["undecided"]:
+        lines.append(f"The log does not prove the commits of {len(report['undecided'])} half messages, so they stay open. "
+                     "Answer their status checks, or commit them again; warrenctl list_half_messages lists them.")
     if report["exports"]:
         lines.append("Some queues have lost their names. Once the node runs, this puts their messages into queues named unknown-ID:")
         lines += [f"  warrenctl import_messages {path}" for path in report["exports"]]

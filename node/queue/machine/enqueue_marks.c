@@ -1,5 +1,6 @@
 /* What a few messages bring along besides content: deduplication, a producer's sequence, exchanges that keep them. */
 #include "node/queue/machine/command.h"
+#include "node/queue/machine/half_salvage.h"
 
 enum { MARK_KEY = 1, MARK_WINDOW = 2, MARK_PRODUCER = 4, MARK_STORES = 8, MARK_HALF = 16, MARK_ENTRY = 32 };
 enum { HALF_HAS_CHECK_QUEUE = 1, HALF_HAS_DEAD_LETTER_EXCHANGE = 2, HALF_TELLS = 4 };
@@ -37,7 +38,7 @@ static void put_half(struct buf *b, const struct enqueue_half *h)
                             (h->tell ? HALF_TELLS : 0)));
     buf_put_counted(b, h->user);
     buf_put_counted(b, h->id);
-    if (h->verb != HALF_KEEP) return;
+    if (!half_verb_opens(h->verb)) return;
     if (h->check_queue.data) buf_put_counted(b, h->check_queue);
     if (h->dead_letter_exchange.data) buf_put_counted(b, h->dead_letter_exchange);
     buf_put_varint(b, h->check_after_ms);
@@ -92,8 +93,8 @@ static void read_half(struct reader *r, struct enqueue_half *h)
     h->tell = which & HALF_TELLS;
     h->user = read_name(r);
     h->id = read_name(r);
-    if (h->verb < HALF_KEEP || h->verb > HALF_WAIT || !h->id.size) reader_fail(r);
-    if (h->verb != HALF_KEEP) return;
+    if (h->verb < HALF_KEEP || h->verb > HALF_REOPEN || !h->id.size) reader_fail(r);
+    if (!half_verb_opens(h->verb)) return;
     if (which & HALF_HAS_CHECK_QUEUE) h->check_queue = read_name(r);
     if (which & HALF_HAS_DEAD_LETTER_EXCHANGE) h->dead_letter_exchange = read_name(r);
     h->check_after_ms = reader_varint(r);

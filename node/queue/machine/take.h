@@ -9,6 +9,9 @@
 
 enum { TAKE_MESSAGES_MAX = 100, TAKE_OUTCOMES_KEPT = 32 };
 
+/* The target with which a salvage deletes a message whose dead letter has arrived. From feature level 14 on. */
+#define TAKE_DEAD_LETTERED UINT64_MAX
+
 /* COMMAND_TAKE, from the system. */
 struct command_take {
     uint64_t request; /* a random number other than 0, by which the leader finds the outcome */

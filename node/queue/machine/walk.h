@@ -20,6 +20,7 @@ struct walked_message {
     struct location where;
     uint64_t expires_ms; /* in the group's elapsed time; 0: never */
     uint32_t body_bytes;
+    struct slice resident; /* the content if it is in memory, where it may be before it has a location */
 };
 typedef int walk_message_cb(void *arg, const struct walked_message *message, struct err *err);
 
@@ -40,8 +41,9 @@ struct walked_record {
     struct slice targets;         /* le64 targets of lanes (forward_command.h); empty if they are not decided yet */
     uint64_t due_wall_ms;         /* of a postponed message */
     struct location where;
-    struct slice bytes; /* instead of `where`, if the manifest itself has the message */
-    uint64_t owner;     /* the ID of its exchange or vhost */
+    struct slice bytes;    /* instead of `where`, if the manifest itself has the message */
+    uint64_t owner;        /* the ID of its exchange or vhost */
+    struct slice resident; /* as in struct walked_message */
 };
 typedef int walk_record_cb(void *arg, const struct walked_record *record, struct err *err);
 

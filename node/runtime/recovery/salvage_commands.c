@@ -12,7 +12,7 @@
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/topology_sync.h"
 #include "node/queue/port/port.h"
-#include "node/runtime/recovery/salvage_internal.h"
+#include "node/runtime/recovery/salvage_evidence.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
 
@@ -69,7 +69,7 @@ struct filtering {
     struct buf *chunks;
 };
 
-static void finish_chunk(struct chunk_writer *w, struct buf *chunks)
+void salvage_finish_chunk(struct chunk_writer *w, struct buf *chunks)
 {
     if (!chunk_writer_empty(w)) {
         struct blob *blob = chunk_writer_finish(w, 0);
@@ -85,10 +85,25 @@ static void copy_command(struct chunk_writer *w, const struct command *c)
     buf_put_slice(&w->bytes, c->payload);
 }
 
+/* The sender that wanted to be told the outcome has had its answer, and this one may differ. */
+static void filter_half(const struct filtering *f, struct chunk_writer *w, struct command_enqueue *c)
+{
+    struct content content;
+    if (!content_decode(c->content, &content)) return;
+    c->marks.half.verb = salvage_choose_half_verb(f->salvage, c);
+    c->marks.half.tell = false;
+    if (c->marks.half.verb)
+        command_enqueue_marked_encode(w, 0, c->flags, c->priority, c->ttl_ms, NULL, 0, &c->marks, &content);
+}
+
 static void filter_enqueue(const struct filtering *f, struct chunk_writer *w, const struct command *c)
 {
     struct command_enqueue enqueue;
     if (!command_enqueue_decode(c->payload, &enqueue)) return;
+    if ((enqueue.flags & ENQUEUE_MARKED) && enqueue.marks.half.verb) {
+        filter_half(f, w, &enqueue);
+        return;
+    }
     if (!salvage_prepare_publish(f->salvage, f->origin, &enqueue, w)) return;
     /* One of its queues may have been deleted since, which must not keep the message from the others. */
     uint8_t flags = enqueue.flags & (uint8_t)~ENQUEUE_WHOLE;
@@ -173,7 +188,7 @@ static void filter_chunk(void *arg, struct slice chunk)
         else filter_queue_command(f, &w, &c);
     }
     if (needs_port && !chunk_writer_empty(&w)) command_close_encode(&w, false);
-    finish_chunk(&w, f->chunks);
+    salvage_finish_chunk(&w, f->chunks);
 }
 
 void salvage_filter_entry(struct salvage *s, uint32_t group, size_t at, enum salvage_filter filter,
@@ -234,14 +249,21 @@ void salvage_find_unnamed(struct salvage *s, uint32_t group)
 
 /* --- the settings behind the gap --- */
 
+bool salvage_is_at_version_1_1(const struct salvage *s)
+{
+    return topology_level(s->topology) >= LEVEL_OF_VERSION_1;
+}
+
 /* Messages that had been consumed stay now, and must not take the place or the key of those that had not. The group's
  * leader restores the real settings. */
 static void configure_open(struct chunk_writer *w, struct command_configure c, uint64_t topology_index)
 {
     c.topology_index = topology_index;
     c.settings.publishes_paused = false;
+    /* Even a stream refuses forwarded messages while it is suspended and has a limit. */
+    c.settings.max_length = c.settings.max_length_bytes = -1;
     if (!c.settings.is_log) {
-        c.settings.max_length = c.settings.max_length_bytes = c.settings.expires_ms = -1;
+        c.settings.expires_ms = -1;
         c.settings.deduplicates = false;
         c.settings.deliveries_paused = true;
     }
@@ -260,7 +282,7 @@ void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct 
                                 .links = true,
                                 .repair = true,
                                 .version_1 = topology_level(s->topology) >= LEVEL_OF_VERSION_1,
-                                .version_1_1 = topology_level(s->topology) >= LEVEL_OF_VERSION_1_1};
+                                .version_1_1 = salvage_is_at_version_1_1(s)};
     chunk_writer_begin(&w, 0, 0, 0);
     command_sync_encode(&w, &sync);
     for (uint64_t cursor = 0; (queue = topology_next_queue(s->topology, &cursor));)
@@ -268,5 +290,5 @@ void salvage_encode_preparation(const struct salvage *s, uint32_t group, struct 
             configure_open(&w, configure, sync.topology_index);
     for (size_t at = 0; (unnamed = map_u64_next(&s->groups[group].unnamed, &at, NULL));)
         configure_open(&w, *unnamed, sync.topology_index);
-    finish_chunk(&w, chunks);
+    salvage_finish_chunk(&w, chunks);
 }

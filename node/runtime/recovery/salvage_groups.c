@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "node/queue/machine/queue_machine.h"
 #include "node/runtime/recovery/salvage_internal.h"
 #include "replication/cluster/reached.h"
 #include "replication/group/generation.h"
@@ -127,17 +128,34 @@ void salvage_init(struct salvage *s)
 {
     s->groups = mem_zalloc(s->group_count * sizeof *s->groups);
     s->remains = mem_zalloc(s->group_count * sizeof *s->remains);
-    s->report =
-        json_pack("{s:o, s:o, s:[], s:[], s:[], s:[]}", "data_dir", json_slice(slice_str(s->settings->data_dir)),
-                  "originals", json_slice(slice_str(s->aside)), "replaced", "padded", "groups", "unnamed_in");
+    s->report = json_pack("{s:o, s:o, s:[], s:[], s:[], s:[], s:[]}", "data_dir",
+                          json_slice(slice_str(s->settings->data_dir)), "originals", json_slice(slice_str(s->aside)),
+                          "replaced", "padded", "groups", "unnamed_in", "undecided");
+}
+
+void salvage_free_map(struct map_u64 *map)
+{
+    void *value;
+    for (size_t at = 0; (value = map_u64_next(map, &at, NULL));) mem_free(value);
+    map_u64_close(map);
+}
+
+int salvage_open_store(struct salvage *s, uint32_t group, struct store **store, struct err *err)
+{
+    struct store_params params = {.fs = s->read_only,
+                                  .executor = &s->executor,
+                                  .read_executor = &s->executor,
+                                  .directory = s->groups[group].directory,
+                                  .is_from_level_5 = queue_manifest_is_from_level_5,
+                                  .has_no_source = true};
+    return store_open(store, &params, err);
 }
 
 void salvage_close(struct salvage *s)
 {
     for (uint32_t id = 0; id < s->group_count; id++) {
-        void *configure;
-        for (size_t at = 0; (configure = map_u64_next(&s->groups[id].unnamed, &at, NULL));) mem_free(configure);
-        map_u64_close(&s->groups[id].unnamed);
+        salvage_free_map(&s->groups[id].unnamed);
+        salvage_free_map(&s->groups[id].forwarded);
         buf_close(&s->groups[id].manifest_bytes);
         log_remains_close(&s->remains[id]);
     }

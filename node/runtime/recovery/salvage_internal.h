@@ -12,14 +12,18 @@
 #include "replication/store/manifest.h"
 #include "router/topology.h"
 
+struct evidence;
+struct queue_bounds;
+
 struct salvaged_group {
     char directory[LAYOUT_PATH_MAX];
     struct buf manifest_bytes;
     struct manifest manifest; /* zero if there is none */
     bool has_lost_checkpoint;
     struct replica replica;
-    struct map_u64 taken;   /* salvage_mqtt.c: the last number that each target has taken from the group */
-    struct map_u64 unnamed; /* struct command_configure, by the IDs of queues whose declarations are lost */
+    struct map_u64 taken;     /* salvage_mqtt.c: the last number that each target has taken from the group */
+    struct map_u64 forwarded; /* salvage_evidence.c: what the logs of its targets have, by number */
+    struct map_u64 unnamed;   /* struct command_configure, by the IDs of queues whose declarations are lost */
 };
 
 struct salvage {
@@ -37,7 +41,9 @@ struct salvage {
     bool has_lost_definitions; /* Even a queue that no log mentions may have lost its name. */
     bool is_resumed;           /* These two come from an interrupted salvage. */
     uint64_t recovery_id;
-    struct map_u64 arrivals; /* salvage_mqtt.c */
+    struct map_u64 arrivals;           /* salvage_mqtt.c */
+    struct evidence *evidence;         /* while a queue group is continued behind its gap */
+    const struct queue_bounds *bounds; /* Only the simulator has its own. */
     json_t *report;
     struct err *err;
     struct err failure; /* from a callback */
@@ -49,6 +55,10 @@ struct salvage {
 void salvage_init(struct salvage *s);
 /* Frees all that the salvage has collected. */
 void salvage_close(struct salvage *s);
+/* Frees the values of a map, and empties it. */
+void salvage_free_map(struct map_u64 *map);
+/* Opens a group's checkpoint so that no file changes. */
+int salvage_open_store(struct salvage *s, uint32_t group, struct store **store, struct err *err);
 /* Reads the manifests, the lists of replicas and the remains of the logs, and notes which are damaged. */
 int salvage_examine_groups(struct salvage *s);
 /* Repairs the segments and logs. Except in a dry run, it sets the topology. */
@@ -85,10 +95,14 @@ int salvage_log(struct salvage *s, uint16_t shard);
 /* Sets the topology from the meta group's checkpoint and `log`. */
 int salvage_load_topology(struct salvage *s, struct log *log);
 
-/* --- salvage_commands.c; pure --- */
+/* --- salvage_commands.c --- */
 
 enum salvage_filter { SALVAGE_DEFINITIONS, SALVAGE_SESSIONS, SALVAGE_MESSAGES, SALVAGE_MESSAGES_AND_OFFSETS };
 
+/* Returns whether the groups with a gap continue at feature level 14. A single node reaches it at its next start anyway. */
+bool salvage_is_at_version_1_1(const struct salvage *s);
+/* Appends the chunk unless it is empty, and closes `w`. */
+void salvage_finish_chunk(struct chunk_writer *w, struct buf *chunks);
 /* Fills the group's `unnamed` from its remains. */
 void salvage_find_unnamed(struct salvage *s, uint32_t group);
 /* Appends a chunk that creates the group's queues, and makes them accept everything and deliver nothing. */
@@ -108,8 +122,10 @@ struct publish_origin {
     uint64_t wall_ms; /* of its entry */
 };
 
-/* Notes which MQTT messages have been forwarded to which targets. It needs the old logs. */
+/* Notes which messages have been forwarded to which targets. It needs the old logs. */
 int salvage_find_arrivals(struct salvage *s);
+/* Returns whether the group's log records that `target` has taken its forwarded message `number`. */
+bool salvage_target_has_taken(const struct salvage *s, uint32_t group, uint64_t target, uint64_t number);
 /* Frees these notes. */
 void salvage_forget_arrivals(struct salvage *s);
 /* Prepares `w` for a publish that may need an MQTT session. Returns false if the publish is to be left out,

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "node/runtime/recovery/salvage_internal.h"
+#include "node/runtime/recovery/salvage_evidence.h"
 #include "node/sites/standby/offline.h"
 #include "node/sites/standby/recovery.h"
 #include "node/sites/standby/site_entry.h"
@@ -24,21 +24,10 @@ struct rewrite {
     struct buf fragments; /* of a large chunk */
 };
 
-static int open_store(struct salvage *s, uint32_t group, struct store **store)
-{
-    struct store_params params = {.fs = s->read_only,
-                                  .executor = &s->executor,
-                                  .read_executor = &s->executor,
-                                  .directory = s->groups[group].directory,
-                                  .is_from_level_5 = queue_manifest_is_from_level_5,
-                                  .has_no_source = true};
-    return store_open(store, &params, s->err);
-}
-
 int salvage_load_topology(struct salvage *s, struct log *log)
 {
     struct store *store;
-    int code = open_store(s, 0, &store);
+    int code = salvage_open_store(s, 0, &store, s->err);
     if (code) return code;
     if (s->topology) topology_destroy(s->topology);
     *s->err = (struct err){0};
@@ -148,6 +137,12 @@ static int continue_meta_group(struct rewrite *w)
 
 /* --- queue groups --- */
 
+static void append_unless_empty(struct rewrite *w, struct buf *entry)
+{
+    if (entry->size > ENTRY_HEADER_SIZE) append(w, ENTRY_COMMAND, entry);
+    else buf_close(entry);
+}
+
 /* Makes one pass over the entries behind the gap. */
 static void append_filtered(struct rewrite *w, enum salvage_filter filter, uint64_t time_ms, uint64_t wall_ms)
 {
@@ -156,8 +151,7 @@ static void append_filtered(struct rewrite *w, enum salvage_filter filter, uint6
     while (w->next < w->remains->count) {
         struct buf entry = begin_command(time_ms, wall_ms);
         filter_next_entry(w, filter, &entry);
-        if (entry.size > ENTRY_HEADER_SIZE) append(w, ENTRY_COMMAND, &entry);
-        else buf_close(&entry);
+        append_unless_empty(w, &entry);
     }
     w->next = first;
 }
@@ -174,6 +168,7 @@ static void continue_queue_group(struct rewrite *w)
         if (entry_time_ms(e, &time_ms) && time_ms >= last_ms) last_ms = time_ms + 1;
         if (entry_wall(e).ms) wall_ms = entry_wall(e).ms + 1;
     }
+    evidence_collect(w->salvage, w->group, w->next, w->log);
     struct buf entry = begin_command(0, 0);
     salvage_encode_preparation(w->salvage, w->group, &entry);
     append(w, ENTRY_COMMAND, &entry);
@@ -183,8 +178,12 @@ static void continue_queue_group(struct rewrite *w)
     recovery_entry_encode(w->salvage->recovery_id ^ 2, &entry);
     append(w, ENTRY_COMMAND, &entry);
     /* At older feature levels, a stream gives the old offsets to later messages. */
-    bool has_offset_gaps = topology_level(w->salvage->topology) >= LEVEL_OF_VERSION_1_1;
+    bool has_offset_gaps = salvage_is_at_version_1_1(w->salvage);
     append_filtered(w, has_offset_gaps ? SALVAGE_MESSAGES_AND_OFFSETS : SALVAGE_MESSAGES, last_ms, wall_ms);
+    entry = begin_command(last_ms, wall_ms);
+    salvage_encode_dead_letter_removal(w->salvage, w->group, w->log, &entry);
+    append_unless_empty(w, &entry);
+    evidence_close(w->salvage);
 }
 
 static int rewrite_group(struct salvage *s, struct log *log, uint32_t id)
@@ -199,7 +198,7 @@ static int rewrite_group(struct salvage *s, struct log *log, uint32_t id)
     int code = id ? 0 : continue_meta_group(&w);
     if (id && w.next < w.remains->count) continue_queue_group(&w);
     buf_close(&w.fragments);
-    if (!code) code = open_store(s, id, &store);
+    if (!code) code = salvage_open_store(s, id, &store, s->err);
     if (code) return code;
     group_force_alone(log, store, id, s->settings->node, &w.index);
     recovery_entry_append(log, id, s->recovery_id);

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "node/queue/machine/forward_command.h"
 #include "node/queue/machine/mqtt_command.h"
-#include "node/runtime/recovery/salvage_internal.h"
+#include "node/runtime/recovery/salvage_evidence.h"
 
 enum { NUMBERS_PER_MS_BITS = 16 /* The numbers of forwarded messages follow the wall clock. */ };
 
@@ -50,7 +50,9 @@ static void note_forward(void *arg, const struct command *c)
     struct command one;
     if (c->type != COMMAND_FORWARD || !command_forward_decode(c->payload, &forward)) return;
     for (struct reader batch = reader_of(forward.batch); forward_batch_next(&batch, &one);) {
-        uint64_t message = command_enqueue_decode(one.payload, &enqueue) ? fingerprint(&enqueue, &details) : 0;
+        if (!command_enqueue_decode(one.payload, &enqueue)) continue;
+        evidence_note_forward(arg, forward.source & FORWARD_GROUP_MASK, one.number, enqueue.content);
+        uint64_t message = fingerprint(&enqueue, &details);
         for (struct reader targets = reader_of(forward.targets); message && reader_left(&targets);)
             note_arrival(arg, key_of(message, reader_le64(&targets)), one.number);
     }
@@ -96,21 +98,23 @@ void salvage_forget_arrivals(struct salvage *s)
         mem_free(a);
     }
     map_u64_close(&s->arrivals);
-    for (uint32_t id = 0; id < s->group_count; id++) {
-        void *number;
-        for (size_t at = 0; (number = map_u64_next(&s->groups[id].taken, &at, NULL));) mem_free(number);
-        map_u64_close(&s->groups[id].taken);
-    }
+    for (uint32_t id = 0; id < s->group_count; id++) salvage_free_map(&s->groups[id].taken);
+}
+
+bool salvage_target_has_taken(const struct salvage *s, uint32_t group, uint64_t target, uint64_t number)
+{
+    const uint64_t *taken = map_u64_get(&s->groups[group].taken, key_of(0, target));
+    return taken && number <= *taken;
 }
 
 /* Uses up the first arrival that is not older than the publish. */
 static bool has_arrived(struct salvage *s, struct publish_origin origin, uint64_t message, uint64_t target)
 {
     struct arrivals *a = map_u64_get(&s->arrivals, key_of(message, target));
-    const uint64_t *taken = map_u64_get(&s->groups[origin.group].taken, key_of(0, target));
-    while (a && taken && a->matched < a->count) {
+    while (a && a->matched < a->count) {
         uint64_t number = a->numbers[a->matched++];
-        if (number >> NUMBERS_PER_MS_BITS >= origin.wall_ms) return number <= *taken;
+        if (number >> NUMBERS_PER_MS_BITS >= origin.wall_ms)
+            return salvage_target_has_taken(s, origin.group, target, number);
     }
     return false;
 }

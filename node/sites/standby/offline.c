@@ -133,6 +133,18 @@ int offline_write_checkpoint(struct machine machine, struct store *store, const 
     return (int)err->code;
 }
 
+int offline_replay_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
+                          struct err *err)
+{
+    struct site_machine site;
+    struct store_manifest manifest;
+    site_machine_init_queues(&site, queues, events_of(&site));
+    int code = restore(site_machine_as_machine(&site), store, &manifest, err);
+    if (!code) code = group_replay(site_machine_as_machine(&site), log, group, &manifest, err);
+    site_machine_close(&site);
+    return code;
+}
+
 int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
                         struct err *err)
 {

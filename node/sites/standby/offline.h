@@ -16,6 +16,10 @@ struct fs offline_read_only_fs(void);
 struct topology *offline_load_topology(uint32_t group_count, uint32_t spare_count, struct log *log,
                                        const struct store *store, struct err *err);
 
+/* Fills the new machine `queues`, in which the messages of the log stay in memory. The store must run its jobs inline. */
+int offline_replay_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,
+                          struct err *err);
+
 /* Fills the new machine `queues`, and writes a checkpoint, so that `store` has every message. The store must be a copy,
  * and run its jobs inline. `log` may be NULL. */
 int offline_load_queues(struct queue_machine *queues, uint32_t group, struct log *log, struct store *store,

@@ -200,6 +200,12 @@ void publisher_race_delete(struct publisher *p, unsigned queue)
     p->race_ms = swarm_soon_ms(p->s, (uint64_t)DRAW(p->s->random, 1, 2, 8));
 }
 
+void publisher_decide_again(struct publisher *p, struct message *m)
+{
+    CHECK(p->connection.vhost == p->s->plan.queues[m->key].vhost);
+    add_pending(&p->decisions, m, 0);
+}
+
 static void declare_and_publish(struct publisher *p)
 {
     if (!p->connection.speaks_stomp && !p->connection.speaks_amqp10)

@@ -32,6 +32,7 @@ static struct walked_record describe(const struct queue_machine *m, const struct
                                    .exchange = message->exchange,
                                    .user = message->user,
                                    .where = message->content.where};
+    if (message->content.blob) record.resident = part_slice(stored_part(&message->content));
     if (!d) return record;
     record.reason = d->kind;
     record.source = d->source;

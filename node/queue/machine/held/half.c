@@ -4,6 +4,7 @@
 #include "base/heap.h"
 #include "node/queue/machine/forwarding/forwarding.h"
 #include "node/queue/machine/half_owner.h"
+#include "node/queue/machine/half_salvage.h"
 #include "node/queue/machine/held/private.h"
 #include "node/queue/machine/strict_limit.h"
 
@@ -234,6 +235,13 @@ static struct slice present(struct slice name) /* an empty one, too, has an addr
     return name.data ? name : slice_str("");
 }
 
+static bool is_at_limit(const struct queue_machine *m)
+{
+    size_t count = m->held->halves.count;
+    return forwarding_limits_halves(m) || count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX) ||
+           (count >= HALVES_ASSURED && queue_machine_limits_halves(m));
+}
+
 static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_id, const struct enqueue_half *wish,
                       const struct stored *content, const struct content *parsed)
 {
@@ -241,9 +249,7 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     uint64_t likeness = likeness_of(parsed);
     const struct half *known = map_str_get(&all->open, key);
     if (known) return known->likeness == likeness;
-    if (outcomes_find(m, key).outcome != HALF_UNKNOWN || forwarding_limits_halves(m)) return false;
-    if (all->count >= bound_or(m->bounds.half_open, HALF_OPEN_MAX)) return false;
-    if (all->count >= HALVES_ASSURED && queue_machine_limits_halves(m)) return false;
+    if (outcomes_find(m, key).outcome != HALF_UNKNOWN || (wish->verb == HALF_KEEP && is_at_limit(m))) return false;
     struct half *h = half_make(&(struct half_names){key, present(parsed->exchange), present(parsed->routing_key),
                                                     wish->check_queue, wish->dead_letter_exchange});
     h->serial = ++all->serial;
@@ -261,12 +267,20 @@ static bool open_half(struct queue_machine *m, struct slice key, uint64_t vhost_
     return true;
 }
 
+static void await_decision(struct half *h)
+{
+    if (!h->names.check_queue.data && h->names.dead_letter_exchange.data) return;
+    h->checks = HALF_CHECKS_MAX;
+    if (!h->names.check_queue.data) h->check_after_ms = COMMAND_TIME_MS_MAX;
+}
+
 static uint8_t answer(struct queue_machine *m, struct slice key, uint8_t verb, struct effects *effects)
 {
     CHECK(verb != HALF_KEEP);
     struct half *h = map_str_get(&m->held->halves.open, key);
     if (!h) return outcomes_find(m, key).outcome;
-    if (verb == HALF_WAIT) {
+    if (verb == HALF_DOUBT) await_decision(h);
+    if (verb == HALF_WAIT || verb == HALF_DOUBT) {
         /* The last check is answered, but not with an outcome, so another one has to follow. */
         disregard_last_check(&m->held->halves, h);
         if (machine_has(m, SINCE_REPEATED_CHECKS) && h->asked && h->asked >= h->checks) h->asked--;
@@ -337,7 +351,7 @@ bool half_take(struct queue_machine *m, const struct command_enqueue *c, const s
     find_key(m, &c->marks, &store, &key);
     if (!claim_key(m, buf_slice(&key), store.owner)) {
         done = false;
-    } else if (wish->verb == HALF_KEEP) {
+    } else if (half_verb_opens(wish->verb)) {
         done = open_half(m, buf_slice(&key), store.owner, wish, content, parsed);
     } else {
         uint8_t outcome = answer(m, buf_slice(&key), wish->verb, effects);

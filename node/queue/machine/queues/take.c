@@ -37,7 +37,11 @@ static enum take_result take(struct queue_machine *m, struct queue *q, struct ta
     if (slot->state == SLOT_UNACKED) return TAKE_UNACKED;
     if (slot->state == SLOT_DELAYED) retry_between(m, q, level, number, number + 1);
     CHECK(slot->state == SLOT_READY);
-    if (wanted.target) {
+    if (wanted.target == TAKE_DEAD_LETTERED) {
+        message_remove(m, q, queue_take(q, level, number, slot), REMOVED_DEAD_LETTERED);
+        struct trace_record record = {TRACE_REMOVED, REMOVED_DEAD_LETTERED, .position = trace_position(level, number)};
+        if (q->parts.trace) trace_add(m, q->parts.trace, record);
+    } else if (wanted.target) {
         move_message(m, q, wanted.place, slot, wanted.target, effects);
     } else {
         message_remove(m, q, queue_take(q, level, number, slot), REMOVED_PURGED);

@@ -27,6 +27,7 @@ static int walk_slots(const struct queue_walk *w, const struct page *p, struct e
                                          .where = slot->content.where,
                                          .expires_ms = slot->expires_ms,
                                          .body_bytes = slot->content.body};
+        if (slot->content.blob) message.resident = part_slice(stored_part(&slot->content));
         code = w->visit(w->arg, &message, err);
     }
     return code;
@@ -84,7 +85,8 @@ static int visit_if_owed(void *arg, const struct walked_message *message, struct
                                    .reason = is_excess ? DEAD_MAXLEN : DEAD_EXPIRED,
                                    .number = UINT64_MAX,
                                    .source = w->left.source,
-                                   .where = message->where};
+                                   .where = message->where,
+                                   .resident = message->resident};
     return w->visit(w->arg, &record, err);
 }
 
