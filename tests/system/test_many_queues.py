@@ -8,6 +8,7 @@ import time
 import pytest
 
 import kit
+from test_large_messages import peak_memory
 
 IDLE_SECONDS = 4.0
 IDLE_CPU = 0.03          # of a core
@@ -176,6 +177,27 @@ def test_deep_backlog():
 def test_twenty_thousand_queues():
     """20,000 mirrored queues: declared in under a minute over one connection, idle CPU under 3 %, restart in seconds"""
     many_queues(20_000, declare_limit=60, restart_limit=20)
+
+
+@pytest.mark.long
+@pytest.mark.limit(900)
+def test_backlogs_in_many_queues():
+    """2,000 queues of a node with 512 MiB collect 3,000 messages each without an alarm, and have them after a kill"""
+    queues, bodies = [f"subscriber-{n}" for n in range(2000)], kit.numbered(3000)
+    with kit.cluster(nodes=1, settings={"total_memory_available_override_value": "512MiB"}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as connection:
+            for queue in queues:
+                kit.declare(connection, queue)
+                connection.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+            kit.publish(connection, "", bodies, exchange="amq.fanout", timeout=600)
+        assert peak_memory(node) < kit.mebibytes(256)
+        kit.kill(node)
+        kit.start(cluster, node)
+        with kit.connected(node) as connection:
+            assert kit.bodies_of(kit.consume(connection, queues[-1], len(bodies))) == bodies
+        assert peak_memory(node) < kit.mebibytes(256)
+        assert "alarm set" not in kit.read_log(node)
 
 
 def some_in_each(count, each, resident_mib, start_limit):

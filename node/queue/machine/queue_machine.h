@@ -31,6 +31,8 @@ struct queue_bounds {
     uint32_t group_refusals;    /* PORT_REFUSED_KEPT_OF_GROUP; at least twice forward_window */
     uint32_t trace_block_bytes; /* TRACE_BLOCK_BYTES */
     uint32_t span_pages;        /* SPAN_PAGES */
+    uint32_t packing_slots;     /* PACKING_SLOTS_MIN */
+    uint32_t packing_backlogs;  /* PACKING_BACKLOGS_MIN */
     uint32_t resident_keys;     /* SHARED_RESIDENT_KEYS */
     uint32_t key_split_bytes;   /* SPLIT_BYTES */
     uint32_t selector_matches;  /* SELECTION_MATCHES_MAX */

@@ -157,6 +157,7 @@ struct engine {
     uint64_t work_left; /* struct group_params */
     bool saves_room;
     uint64_t memory_watermark, unsaved_max; /* memory.c; 0: no bound */
+    uint64_t slots_check_at_ms; /* memory.c */
     struct store_disk disk;
     uint64_t transfer_waits_until_ms;
     bool idle;                                   /* idle.c */

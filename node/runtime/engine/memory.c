@@ -29,19 +29,24 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     delivery_budget_set_watermark(e->broker, bytes);
 }
 
-static uint64_t paged_in_bytes(struct engine *e, uint32_t group)
+static uint64_t slot_bytes(struct engine *e, uint32_t group)
 {
-    return engine_group(e, group) && e->groups[group].queues ? queue_machine_paged_in_bytes(e->groups[group].queues) : 0;
+    const struct queue_machine *m = engine_group(e, group) ? e->groups[group].queues : NULL;
+    return m ? queue_machine_paged_in_bytes(m) + queue_machine_unsaved_index_bytes(m) : 0;
 }
 
-/* Only a checkpoint pages out what message groups, fair keys and selectors have read from the middle of a backlog. */
-static void bound_paged_in(struct engine *e)
+/* Only a checkpoint frees the slots of new messages, and those that message groups, fair keys and selectors have read from
+ * the middle of a backlog. The WAL does not show them: a message for thousands of queues is small there. With the work of
+ * its checkpoint, a slot takes twice its size. */
+static void bound_slots(struct engine *e)
 {
+    enum { CHECK_EVERY_MS = 5 };
     uint32_t count = e->params.placement->group_count;
     uint64_t total = 0;
-    for (uint32_t g = 1; g < count; g++) total += paged_in_bytes(e, g);
+    e->slots_check_at_ms = e->now_ms + CHECK_EVERY_MS;
+    for (uint32_t g = 1; g < count; g++) total += slot_bytes(e, g);
     for (uint32_t g = 1; g < count && total > e->unsaved_max / 2; g++)
-        if (paged_in_bytes(e, g) >= total / count) group_request_checkpoint(engine_group(e, g));
+        if (slot_bytes(e, g) >= total / count) group_request_checkpoint(engine_group(e, g));
 }
 
 /* Each group has its own threshold too, but all of them together can exceed the memory of a small node. */
@@ -50,7 +55,7 @@ void engine_bound_unsaved(struct engine *e)
     uint32_t count = e->params.placement->group_count;
     uint64_t total = log_unsaved_bytes(e->log);
     if (!e->unsaved_max || e->stopping) return;
-    bound_paged_in(e);
+    if (e->now_ms >= e->slots_check_at_ms) bound_slots(e);
     if (total < e->unsaved_max) return;
     for (uint32_t g = 1; g < count; g++)
         if (engine_group(e, g) && e->groups[g].queues && queue_machine_has_unsaved(e->groups[g].queues) &&

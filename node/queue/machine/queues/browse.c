@@ -18,13 +18,16 @@ static void list_page(struct queue_machine *m, struct level *l, uint64_t from, s
         return;
     }
     if (p->paged_out) page_read_ahead(p, m->store);
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
     for (uint64_t place = from; place < list->next; place++) {
         uint64_t number = move_place_number(place);
         struct browsed_message message = {.position = place, .redelivered = number < l->redelivered_below};
-        const struct slot *slot = p->paged_out ? NULL : level_slot(l, number, m->store);
+        size_t at = number % PAGE_SLOTS - p->base;
+        const struct slot *slot = at < p->count ? &slots[at] : NULL;
         if (page_is_hole(p, number)) continue;
         if (p->paged_out) browsed_list_add(list, message, &(struct stored){.where = locations[number % PAGE_SLOTS]});
-        if (!slot) continue;
+        if (!slot || slot->state == SLOT_GONE) continue;
         message.state = states[slot->state];
         message.redelivered |= slot->redelivered;
         message.delivery_count = slot->delivery_count;

@@ -5,15 +5,17 @@
 
 struct tally {
     uint64_t ready, unacked, delayed, ready_bytes, unacked_bytes, delayed_bytes, expiring;
-    uint64_t memory, memory_ready, memory_bytes, slots_out;
+    uint64_t memory, memory_ready, memory_bytes, slots_out, slots_packed;
 };
 
 static bool check_slots(const struct page *p, struct tally *t, uint64_t *ready, uint64_t *live, struct err *err)
 {
     CHECK(!p->paged_out);
     uint16_t expiring = 0;
-    for (uint16_t i = 0; p->slots && i < p->count; i++) {
-        const struct slot *s = &p->slots[i];
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count; i++) {
+        const struct slot *s = &slots[i];
         if (s->state == SLOT_GONE) continue;
         *live += 1;
         if (!s->content.blob && !s->content.where.segment)
@@ -46,7 +48,7 @@ static bool check_page(const struct page *p, struct tally *t, struct err *err)
     if (p->span && p->span->first_page == p->number && !page_span_is_current(p))
         return err_set(err, ERR_INVALID, "a page has changed, but its span has not"), false;
     if (p->paged_out) {
-        if (p->slots || p->ready != p->live || !p->holes != (p->live == PAGE_SLOTS) || !p->index.segment)
+        if (p->slots || p->blocks || p->ready != p->live || !p->holes != (p->live == PAGE_SLOTS) || !p->index.segment)
             return err_set(err, ERR_INVALID, "a page's slots do not match its paged-out state"), false;
         t->slots_out += p->live;
         t->ready += p->ready;
@@ -56,6 +58,7 @@ static bool check_page(const struct page *p, struct tally *t, struct err *err)
     }
     if (!check_slots(p, t, &ready, &live, err)) return false;
     t->expiring += p->expiring;
+    t->slots_packed += p->packed;
     if (ready != p->ready || live != p->live)
         return err_set(err, ERR_INVALID, "a page counts %u ready messages of %u, but has %llu of %llu", p->ready,
                        p->live, (unsigned long long)ready, (unsigned long long)live),
@@ -72,9 +75,11 @@ static bool check_memory(const struct queue *q, const struct tally *t, struct er
         counted.memory_ready += q->levels[i]->memory_ready;
         counted.memory_bytes += q->levels[i]->memory_bytes;
         counted.slots_out += q->levels[i]->slots_out;
+        counted.slots_packed += q->levels[i]->slots_packed;
     }
     if (counted.memory == t->memory && counted.memory_ready == t->memory_ready &&
-        counted.memory_bytes == t->memory_bytes && counted.slots_out == t->slots_out)
+        counted.memory_bytes == t->memory_bytes && counted.slots_out == t->slots_out &&
+        counted.slots_packed == t->slots_packed)
         return true;
     return err_set(err, ERR_INVALID,
                    "queue %llu counts %llu message contents (%llu bytes) in memory, but has %llu (%llu bytes)",
@@ -93,9 +98,7 @@ static bool check_groups(const struct queue *q, struct err *err)
         uint64_t passed = 0;
         for (uint64_t n = l ? l->first_page * PAGE_SLOTS : 0; l && n < l->scanned; n++) {
             const struct page *p = level_page(l, n);
-            bool there = p && p->slots && n % PAGE_SLOTS >= p->base && n % PAGE_SLOTS < (uint32_t)p->base + p->count;
-            if (p && p->paged_out) passed += !page_is_hole(p, n);
-            else passed += there && p->slots[n % PAGE_SLOTS - p->base].state == SLOT_READY;
+            passed += p && page_slot_state(p, n) == SLOT_READY;
         }
         if (l && passed != l->passed)
             return err_set(err, ERR_INVALID, "queue %llu has skipped %llu messages, but counts %llu",
@@ -168,7 +171,7 @@ static bool is_there(struct queue *q, unsigned level, uint64_t number)
 {
     struct level *l = level < q->level_count ? q->levels[level] : NULL;
     const struct page *p = l ? level_page(l, number) : NULL;
-    return p && (p->paged_out ? !page_is_hole(p, number) : level_slot(l, number, NULL) != NULL);
+    return p && page_slot_state(p, number) != SLOT_GONE;
 }
 
 static bool has_place(void *queue, uint64_t place)

@@ -3,11 +3,13 @@
 #include "base/fiber.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
 #include "node/queue/machine/queues/notices.h"
+#include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/slot_codec.h"
 
 /* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
 enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1500, COST_PORT = 1000, COST_ITEM = 100 };
-enum { COST_SPAN = 500 };
+enum { COST_SPAN = 500, COST_PACKED_SLOT = 50 };
 
 enum {
     PAGE_HEAD_WINDOW = 4,      /* pages at the head of a level that stay in memory */
@@ -29,27 +31,30 @@ static struct location place_content(struct queue_machine *m, struct checkpoint 
 static bool page_evacuating(const struct queue_machine *m, const struct page *p)
 {
     bool evacuating = p->index.segment && store_evacuating(m->store, p->index.segment);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX && p->segments[i].segment; i++)
+    for (unsigned i = 0; i < p->segment_count && p->segments[i].segment; i++)
         evacuating |= store_evacuating(m->store, p->segments[i].segment);
     return evacuating;
 }
 
-/* Fills `places`, by slot, unless the page is paged out and stays so. */
+/* Fills `places`, by slot, unless the page is paged out and stays so. A page with blocks leaves its slots in `view`. */
 static void place_page(struct queue_machine *m, struct checkpoint *c, struct queue *q, struct page *p, bool may_go_out,
-                       struct location places[static PAGE_SLOTS])
+                       struct slot_view *view, struct location places[static PAGE_SLOTS])
 {
     struct err damage;
     if (p->paged_out && (!page_evacuating(m, p) || !page_try_in(p, m->store, &damage))) return;
     CHECK(!p->pending);
-    for (uint16_t i = 0; p->slots && i < p->count; i++) {
+    may_go_out = may_go_out && p->ready == p->live && (p->number + 1) * PAGE_SLOTS <= p->level->next;
+    if (may_go_out) page_unpack(p);
+    const struct slot *slots = page_view(p, view);
+    for (uint16_t i = 0; i < p->count; i++) {
         struct pinned_slot owner = {.page = p, .offset = (uint16_t)(p->base + i)};
-        if (p->slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &p->slots[i], owner);
+        if (slots[i].state != SLOT_GONE) places[i] = place_content(m, c, &slots[i], owner);
     }
     q->counts.written += p->pending;
     fiber_worked(checkpoint_fiber(c), COST_PAGE + p->count * COST_SLOT + p->pending * COST_CONTENT);
     if (may_go_out && machine_has(m, SINCE_PAGE_HOLES)) page_note_holes(p);
     if (!may_go_out || !page_may_go_out(p)) return;
-    page_write_index(p, places, c, m->store);
+    page_write_index(p, places, machine_has(m, SINCE_COMPACT_PAGES), c, m->store);
     if (!p->index.segment) return;
     p->pending++;
     m->queueing->indexed = mem_grow(m->queueing->indexed, &m->queueing->indexed_capacity,
@@ -59,52 +64,47 @@ static void place_page(struct queue_machine *m, struct checkpoint *c, struct que
 
 /* --- state --- */
 
-static enum page_kind kind_of(const struct page *p)
+static enum page_kind kind_of(const struct queue_machine *m, const struct page *p)
 {
-    if (!p->index.segment) return PAGE_SLOTTED;
+    if (!p->index.segment) return p->level->packs && machine_has(m, SINCE_COMPACT_PAGES) ? PAGE_SLOTTED_COMPACT : PAGE_SLOTTED;
+    if (p->segment_count > PAGE_FEW_SEGMENTS) return PAGE_INDEXED_WIDE;
     if (p->tagged || p->holes) return PAGE_INDEXED_ANY;
     return p->keyed ? PAGE_INDEXED_KEYED : PAGE_INDEXED;
 }
 
-static void encode_page(struct buf *b, const struct page *p, uint64_t number, const struct location *places)
+static void encode_page(const struct queue_machine *m, struct buf *b, const struct page *p, uint64_t number,
+                        const struct slot_view *view, const struct location *places)
 {
     CHECK(p->live);
     CHECK(p->number == number);
     buf_put_varint(b, number);
-    enum page_kind kind = kind_of(p);
+    enum page_kind kind = kind_of(m, p);
     buf_put_u8(b, (uint8_t)kind);
     buf_put_le64(b, p->earliest_ms);
-    if (kind == PAGE_INDEXED_ANY) {
+    if (kind == PAGE_INDEXED_ANY || kind == PAGE_INDEXED_WIDE) {
         buf_put_u8(b, page_columns(p));
         page_encode_holes(p, b);
     }
-    if (kind != PAGE_SLOTTED) {
+    if (p->index.segment) {
         location_encode(b, p->index);
         buf_put_varint(b, p->expiring);
         buf_put_varint(b, p->bytes);
-        for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+        if (kind == PAGE_INDEXED_WIDE) buf_put_varint(b, p->segment_count);
+        for (unsigned i = 0; i < p->segment_count; i++) {
             buf_put_le32(b, p->segments[i].segment);
             buf_put_le32(b, p->segments[i].bytes);
         }
         return;
     }
+    struct slot_codec codec = {.is_compact = kind == PAGE_SLOTTED_COMPACT};
+    const struct slot *slots = p->blocks ? &view->slots[p->base] : p->slots;
     buf_put_varint(b, p->live);
     for (uint16_t i = 0; i < p->count; i++) {
-        const struct slot *s = &p->slots[i];
-        if (s->state == SLOT_GONE) continue;
-        uint64_t key = p->keys ? p->keys[p->base + i] : 0;
-        uint32_t tag = p->tags ? p->tags[p->base + i] : 0;
-        buf_put_varint(b, (uint64_t)p->base + i);
-        buf_put_u8(b, (uint8_t)((s->state == SLOT_UNACKED ? SLOT_FLAG_UNACKED : 0) |
-                                (s->state == SLOT_DELAYED ? SLOT_FLAG_DELAYED : 0) |
-                                (s->redelivered ? SLOT_FLAG_REDELIVERED : 0) | (s->expires_ms ? SLOT_FLAG_EXPIRES : 0) |
-                                (key ? SLOT_FLAG_KEYED : 0) | (tag ? SLOT_FLAG_TAGGED : 0)));
-        buf_put_varint(b, s->delivery_count);
-        if (s->expires_ms) buf_put_varint(b, s->expires_ms);
-        if (key) buf_put_le64(b, key);
-        if (tag) buf_put_le32(b, tag);
-        buf_put_varint(b, s->content.body);
-        location_encode(b, places[i]);
+        unsigned offset = p->base + i;
+        if (slots[i].state == SLOT_GONE) continue;
+        struct listed_slot message = {offset, slots[i], p->keys ? p->keys[offset] : 0, p->tags ? p->tags[offset] : 0};
+        message.slot.content.where = places[i];
+        slot_codec_encode(&codec, &message, b);
     }
 }
 
@@ -150,7 +150,8 @@ static void encode_level(struct queue_machine *m, struct checkpoint *c, struct q
     CHECK(l->scanned <= l->next);
     struct fiber *f = c ? checkpoint_fiber(c) : NULL;
     struct location places[PAGE_SLOTS];
-    uint64_t window = l->front / PAGE_SLOTS + PAGE_HEAD_WINDOW;
+    struct slot_view view;
+    uint64_t window = l->front / PAGE_SLOTS + (l->packs ? 0 : PAGE_HEAD_WINDOW);
     buf_put_varint(b, l->next);
     buf_put_varint(b, count_live_pages(l));
     for (uint64_t i = l->first_page; i < l->first_page + l->page_count; i++) {
@@ -161,10 +162,12 @@ static void encode_level(struct queue_machine *m, struct checkpoint *c, struct q
             i += in_span - 1;
             continue;
         }
-        if (c) place_page(m, c, q, p, i > window, places);
+        if (c) place_page(m, c, q, p, i > window || (l->packs && !p->touched), &view, places);
+        else page_unpack(p);
         for (uint16_t s = 0; !c && s < p->count; s++) places[s] = p->slots[s].content.where;
-        encode_page(b, p, i, places);
-        fiber_worked(f, COST_PAGE + p->count * COST_SLOT);
+        encode_page(m, b, p, i, &view, places);
+        packing_apply(m, p);
+        fiber_worked(f, COST_PAGE + p->count * (p->blocks ? COST_PACKED_SLOT : COST_SLOT));
     }
 }
 
@@ -283,12 +286,23 @@ static void encode_port(struct buf *b, const struct machine_port *p, struct fibe
     }
 }
 
+static void decide_packing(struct queue_machine *m)
+{
+    uint64_t backlogs = 0;
+    for (size_t i = 0; i < m->queue_count; i++)
+        for (unsigned l = 0; l < m->order[i]->level_count; l++) backlogs += packing_is_backlog(m, m->order[i]->levels[l]);
+    for (size_t i = 0; i < m->queue_count; i++)
+        for (unsigned l = 0; l < m->order[i]->level_count; l++)
+            if (m->order[i]->levels[l]) m->order[i]->levels[l]->packs = packing_is_needed(m, backlogs);
+}
+
 void queues_encode(struct queue_machine *m, struct checkpoint *c)
 {
     struct buf *b = checkpoint_manifest(c);
     struct fiber *f = checkpoint_fiber(c);
     CHECK(!m->queueing->pinned.count);
     CHECK(!m->queueing->indexed_count);
+    decide_packing(m);
     port_table_encode(&m->ports, b);
     buf_put_varint(b, m->ports.ports.count);
     LIST_FOR(&m->ports.order, link) {

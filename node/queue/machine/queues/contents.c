@@ -22,7 +22,7 @@ static uint64_t number_of(uint64_t place)
 static bool page_uses(const struct page *p, uint32_t segment)
 {
     CHECK(p->paged_out);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
+    for (unsigned i = 0; i < p->segment_count; i++)
         if (p->segments[i].segment == segment) return true;
     return p->index.segment == segment;
 }

@@ -19,8 +19,10 @@ static void digest_page(struct buf *b, const struct page *p, uint64_t number, bo
     buf_put_le64(b, p->earliest_ms);
     bool is_complete = (number + 1) * PAGE_SLOTS <= p->level->next;
     bool may_be_out = p->live == PAGE_SLOTS || (may_have_holes && is_complete && p->ready == p->live);
-    for (uint16_t i = 0; p->slots && i < p->count; i++) {
-        const struct slot *s = &p->slots[i];
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count; i++) {
+        const struct slot *s = &slots[i];
         bool plain = s->state == SLOT_READY && !s->redelivered && !s->delivery_count;
         if (s->state == SLOT_GONE || (plain && may_be_out)) continue;
         buf_put_varint(b, (uint64_t)p->base + i);
@@ -78,7 +80,7 @@ static void digest_queue(const struct queue_machine *m, struct buf *b, const str
         for (uint64_t n = l->first_page; n < l->first_page + l->page_count; n++) {
             const struct page *p = level_page(l, n * PAGE_SLOTS);
             digest_page(b, p, n, machine_has(m, SINCE_PAGE_HOLES));
-            fiber_worked(f, COST_PAGE + (p && p->slots ? p->count * COST_SLOT : 0));
+            fiber_worked(f, COST_PAGE + (p ? p->count * COST_SLOT : 0));
         }
     }
     LIST_FOR(&q->consumers, link) {

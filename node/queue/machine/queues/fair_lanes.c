@@ -147,9 +147,11 @@ static void count_page(struct fair_lane *lane, const struct page *p)
     lane->ready += p->ready;
     lane->away += (uint64_t)(p->live - p->ready);
     if (p->paged_out) lane->ready_bytes += p->bytes;
-    for (uint16_t i = 0; p->slots && i < p->count; i++) {
-        if (p->slots[i].state == SLOT_READY) lane->ready_bytes += p->slots[i].content.body;
-        lane->unacked += p->slots[i].state == SLOT_UNACKED;
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count; i++) {
+        if (slots[i].state == SLOT_READY) lane->ready_bytes += slots[i].content.body;
+        lane->unacked += slots[i].state == SLOT_UNACKED;
     }
 }
 

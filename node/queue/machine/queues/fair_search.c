@@ -7,7 +7,7 @@
 _Static_assert(sizeof(wchar_t) == sizeof(uint32_t), "wmemchr() searches tags with vector instructions");
 
 /* Moves `*offset` to the lane's first ready message below `end` in a page whose slots are in memory. */
-static struct slot *search_page(const struct page *p, uint32_t tag, size_t *offset, size_t end)
+static struct slot *search_page(struct page *p, uint32_t tag, size_t *offset, size_t end)
 {
     const wchar_t *tags = (const wchar_t *)p->tags;
     if (end > (size_t)p->base + p->count) end = (size_t)p->base + p->count;
@@ -18,7 +18,8 @@ static struct slot *search_page(const struct page *p, uint32_t tag, size_t *offs
             at = (size_t)(found - tags);
         }
         *offset = at;
-        if (p->slots[at - p->base].state == SLOT_READY) return &p->slots[at - p->base];
+        struct slot *slot = page_slot(p, at);
+        if (slot && slot->state == SLOT_READY) return slot;
     }
     return NULL;
 }

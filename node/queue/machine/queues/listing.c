@@ -10,6 +10,7 @@ static void add_level(const struct level *l, struct queue_stat *s)
     s->memory_bytes += l->memory_bytes;
     s->held_bytes += sizeof *l + l->memory_bytes + l->page_count * (sizeof(struct page) + sizeof(struct page *));
     s->held_bytes -= l->slots_out * sizeof(struct slot); /* all slots are added below */
+    s->held_bytes -= l->slots_packed * (sizeof(struct slot) - PAGE_PACKED_SLOT_BYTES);
 }
 
 static void fill(const struct queue_machine *m, const struct queue *q, struct queue_stat *s)

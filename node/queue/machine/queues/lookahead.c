@@ -70,9 +70,7 @@ void key_cursor_close(struct key_cursor *cursor)
 enum slot_state lookahead_state_of(struct level *l, uint64_t number)
 {
     const struct page *p = level_page(l, number);
-    if (p && p->paged_out) return page_is_hole(p, number) ? SLOT_GONE : SLOT_READY;
-    const struct slot *slot = level_slot(l, number, NULL);
-    return slot ? slot->state : SLOT_GONE;
+    return p ? page_slot_state(p, number) : SLOT_GONE;
 }
 
 void lookahead_page_in(struct queue_machine *m, struct page *p)

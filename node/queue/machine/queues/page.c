@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "node/queue/machine/queues/page_blocks.h"
 
 void level_init(struct level *l)
 {
@@ -15,6 +16,7 @@ static inline struct page **at(const struct level *l, size_t i)
 
 void page_free_slots(struct page *p)
 {
+    if (p->blocks) page_free_blocks(p);
     mem_free(p->slots);
     mem_free(p->keys);
     if (p->tags) mem_free(p->tags);
@@ -27,6 +29,7 @@ void page_free_slots(struct page *p)
 static void free_page(struct page *p)
 {
     page_free_slots(p);
+    if (p->segments != p->few_segments) mem_free(p->segments);
     mem_free(p);
 }
 
@@ -69,6 +72,8 @@ static void add_page(struct level *l)
 {
     struct page *p = mem_zalloc(sizeof *p);
     p->earliest_ms = UINT64_MAX;
+    p->segments = p->few_segments;
+    p->segment_count = PAGE_FEW_SEGMENTS;
     add_place(l, p);
     p->level = l;
     p->number = l->first_page + l->page_count - 1;
@@ -84,9 +89,15 @@ struct page *level_page(const struct level *l, uint64_t number)
 static inline struct slot *slot_in(struct page *p, uint64_t number)
 {
     uint32_t offset = number % PAGE_SLOTS;
-    if (!p->slots || offset < p->base || offset >= (uint32_t)p->base + p->count) return NULL;
+    if (!p->slots) return p->blocks ? page_block_slot(p, offset) : NULL;
+    if (offset < p->base || offset >= (uint32_t)p->base + p->count) return NULL;
     struct slot *s = &p->slots[offset - p->base];
     return s->state == SLOT_GONE ? NULL : s;
+}
+
+struct slot *page_slot(struct page *p, uint64_t number)
+{
+    return slot_in(p, number);
 }
 
 struct slot *level_slot(struct level *l, uint64_t number, struct store *store)
@@ -95,6 +106,21 @@ struct slot *level_slot(struct level *l, uint64_t number, struct store *store)
     if (!p) return NULL;
     if (p->paged_out) page_in(p, store);
     return slot_in(p, number);
+}
+
+static inline struct slot *append_plain(struct page *p, uint16_t offset)
+{
+    if (!p->live && !p->pending) { /* a shallow queue costs a few slots, wherever in the page it is */
+        p->base = offset;
+        p->count = 0;
+    }
+    if (p->count == p->capacity) {
+        uint16_t capacity = p->capacity ? (uint16_t)(p->capacity * 2) : 4;
+        p->capacity = capacity > PAGE_SLOTS ? PAGE_SLOTS : capacity;
+        p->slots = mem_realloc(p->slots, p->capacity * sizeof *p->slots);
+    }
+    CHECK(offset == p->base + p->count);
+    return &p->slots[p->count++];
 }
 
 struct slot *level_append(struct level *l, uint64_t *number)
@@ -106,17 +132,7 @@ struct slot *level_append(struct level *l, uint64_t *number)
         p = level_page(l, l->next);
     }
     uint16_t offset = (uint16_t)(l->next % PAGE_SLOTS);
-    if (!p->live && !p->pending) { /* a shallow queue costs a few slots, wherever in the page it is */
-        p->base = offset;
-        p->count = 0;
-    }
-    if (p->count == p->capacity) {
-        uint16_t capacity = p->capacity ? (uint16_t)(p->capacity * 2) : 4;
-        p->capacity = capacity > PAGE_SLOTS ? PAGE_SLOTS : capacity;
-        p->slots = mem_realloc(p->slots, p->capacity * sizeof *p->slots);
-    }
-    CHECK(offset == p->base + p->count);
-    struct slot *s = &p->slots[p->count++];
+    struct slot *s = p->blocks ? page_block_append(p, offset) : append_plain(p, offset);
     *s = (struct slot){.state = SLOT_READY};
     p->ready++;
     p->live++;
@@ -207,8 +223,8 @@ const struct slot *level_peek(const struct level *l)
     while (l->ready && number < l->next) {
         struct page *p = level_page(l, number);
         if (p && p->paged_out) return NULL;
-        const struct slot *s = p && p->ready ? slot_in(p, number) : NULL;
-        if (s && s->state == SLOT_READY) return s;
+        if (p && p->ready && page_slot_state(p, number) == SLOT_READY)
+            return p->blocks ? page_block_peek(p, number % PAGE_SLOTS) : slot_in(p, number);
         number = p && p->ready ? number + 1 : (number / PAGE_SLOTS + 1) * PAGE_SLOTS;
     }
     return NULL;
@@ -262,6 +278,7 @@ struct stored level_take(struct level *l, uint64_t number, struct slot *slot)
     slot->content.blob = NULL;
     slot->content.where = (struct location){0};
     if (slot->expires_ms && --p->expiring == 0) level_expiry_move(l, p, UINT64_MAX);
+    if (p->blocks) page_block_remove(p, number % PAGE_SLOTS);
     if (--p->live || p->pending) return content;
     page_free_slots(p);
     bool full = (number / PAGE_SLOTS + 1) * PAGE_SLOTS <= l->next;
@@ -281,8 +298,10 @@ uint64_t page_body_bytes(const struct page *p)
 {
     if (p->paged_out) return p->bytes;
     CHECK(p->ready == PAGE_SLOTS);
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
     uint64_t bytes = 0;
-    for (uint16_t i = 0; i < p->count; i++) bytes += p->slots[i].content.body;
+    for (uint16_t i = 0; i < p->count; i++) bytes += slots[i].content.body;
     return bytes;
 }
 
@@ -331,6 +350,7 @@ void level_close(struct level *l, struct store *store)
         if (!p) continue;
         if (p->paged_out) page_release_out(p, store);
         page_drop_index(p, store);
+        page_unpack(p);
         for (uint16_t s = 0; p->slots && s < p->count; s++) {
             if (p->slots[s].state != SLOT_GONE) stored_drop(&p->slots[s].content, store);
             p->slots[s].state = SLOT_GONE;
@@ -360,9 +380,13 @@ static void move_page(struct level *from, struct level *to, struct page *p)
     to->ready += p->ready;
     from->slots_out -= p->paged_out ? p->live : 0;
     to->slots_out += p->paged_out ? p->live : 0;
+    from->slots_packed -= p->packed;
+    to->slots_packed += p->packed;
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
     for (uint16_t i = 0; i < p->count; i++) {
-        level_memory_drop(from, &p->slots[i]);
-        if (p->slots[i].content.blob) level_memory_add(to, &p->slots[i]);
+        level_memory_drop(from, &slots[i]);
+        if (slots[i].content.blob) level_memory_add(to, &slots[i]);
     }
 }
 
@@ -416,6 +440,7 @@ void level_restore_end(struct level *l, uint64_t next)
     l->next = next;
     l->front = l->page_count ? l->first_page * PAGE_SLOTS : next;
     struct page *tail = level_page(l, next); /* it goes on where it stopped */
+    CHECK(!tail || !tail->blocks);
     uint16_t offset = (uint16_t)(next % PAGE_SLOTS);
     if (tail && tail->slots && offset > tail->base + tail->count) page_restore_slot(tail, (uint16_t)(offset - 1));
 }

@@ -1,7 +1,7 @@
 /* Pages: where messages are, by their number. A level of a queue is a run of pages of PAGE_SLOTS numbers each; a page
  * that is wholly ready, never delivered and stored in segments can be paged out to a few words, and is read back when
  * the head comes to it, or when a message of it expires. A page that has lost some messages can be paged out too, and
- * then remembers its holes.
+ * then remembers its holes. Pages that have to stay in memory can be packed (page_blocks.h).
  *
  * A level knows its pages with messages that expire in the order in which the first of them does (page_expiry.c). A
  * page's time is a lower bound, and part of the machine's state: it decides when the page is looked at.
@@ -18,12 +18,13 @@
 
 enum {
     PAGE_SLOTS = 1024,
-    PAGE_SEGMENTS_MAX = 4,
+    PAGE_FEW_SEGMENTS = 4,      /* A page whose contents lie in more is a wide page. */
     PAGE_INDEX_ITEM = 16,       /* bytes per slot of a paged-out index */
     PAGE_INDEX_ITEM_TIMED = 24, /* of one in which something expires */
     PAGE_INDEX_KEY = 8,         /* more, of one whose messages belong to groups */
     PAGE_INDEX_TAG = 4,         /* more, of one whose messages have tags */
     PAGE_INDEX_SIZE_MAX = PAGE_SLOTS * (PAGE_INDEX_ITEM_TIMED + PAGE_INDEX_KEY + PAGE_INDEX_TAG),
+    PAGE_PACKED_SLOT_BYTES = 4, /* by estimate (page_blocks.h) */
     LEVEL_PAGES_MAX = 1 << 26, /* between the oldest message and the newest; their places take 512 MiB */
 };
 
@@ -38,6 +39,16 @@ struct slot {
     bool seen;      /* machine_check()'s own: held by a port */
 };
 
+/* Space for copies of a page's slots. */
+struct slot_view {
+    struct slot slots[PAGE_SLOTS];
+};
+
+struct page_segment {
+    uint32_t segment;
+    uint32_t bytes;
+};
+
 struct page {
     uint64_t number;       /* its first slot's / PAGE_SLOTS */
     uint64_t earliest_ms;  /* nothing ready in it expires before; UINT64_MAX: nothing does, it is not in the heap */
@@ -48,9 +59,12 @@ struct page {
     bool tagged;           /* The same for `tags`. */
     uint32_t *tags;        /* by offset: lanes (fair.h); NULL: no message has one, or it is out */
     uint8_t *holes;        /* a bit for each offset that its index lacks; NULL: it has no index, or a full one */
-    struct slot *slots;    /* offsets base .. base + count - 1; NULL: nothing live, or paged out */
+    struct slot *slots;    /* offsets base .. base + count - 1; NULL: nothing live, paged out, or in blocks */
+    struct slot_block **blocks; /* page_blocks.h */
     uint16_t base, count, capacity;
     uint16_t ready, live;
+    uint16_t packed;        /* live slots in packed blocks */
+    uint16_t segment_count; /* at least PAGE_FEW_SEGMENTS; unused ones are 0 */
     bool paged_out;
     bool read_ahead;       /* it is out, and its index was asked for */
     bool touched;          /* something was delivered or removed: it stays in memory */
@@ -58,10 +72,8 @@ struct page {
     struct level *level;   /* NULL: orphan */
     uint32_t pending;      /* what a running checkpoint holds of it: contents, and its index */
     struct location index; /* of its slots' places, if written; segment 0: not */
-    struct {
-        uint32_t segment;
-        uint32_t bytes;
-    } segments[PAGE_SEGMENTS_MAX]; /* where its contents lie; filled when the index is written */
+    struct page_segment *segments; /* where its contents lie; filled when the index is written */
+    struct page_segment few_segments[PAGE_FEW_SEGMENTS]; /* `segments`, unless the page is wide */
     uint64_t bytes;                /* of the contents that are ready */
     struct page_span *span;        /* page_span.h; NULL if it is in none */
 };
@@ -84,19 +96,22 @@ struct level {
     size_t expiry_count, expiry_capacity;
     /* Messages whose content is in memory, those of them that are ready, their bytes; messages that are out. */
     uint64_t memory, memory_ready, memory_bytes, slots_out;
+    uint64_t slots_packed; /* messages in packed blocks */
+    bool packs;            /* A page that is read back is packed at once. */
 };
 
 void level_init(struct level *l);
 void level_close(struct level *l, struct store *store);                         /* releases what lies in segments */
 struct page *level_page(const struct level *l, uint64_t number);                /* NULL: gone */
 struct slot *level_slot(struct level *l, uint64_t number, struct store *store); /* NULL: gone; pages in */
+struct slot *page_slot(struct page *p, uint64_t number);                        /* NULL: gone or out */
 struct slot *level_append(struct level *l, uint64_t *number); /* a new slot, zeroed, READY and counted */
 /* True: the oldest message lies so far back that the level takes no more. */
 bool level_full(const struct level *l);
 /* The slot has a content in memory from here on, or has it no more (its blob is still there). */
 void level_memory_add(struct level *l, const struct slot *slot);
 void level_memory_drop(struct level *l, const struct slot *slot);
-/* The ready message with the lowest number, if its page is in memory; changes nothing. NULL: none, or out. */
+/* The ready message with the lowest number, if its slot is in memory; changes nothing. NULL: none, out or packed. */
 const struct slot *level_peek(const struct level *l);
 /* The ready message with the lowest number; false: none. */
 bool level_front(struct level *l, struct store *store, uint64_t *number, struct slot **slot);
@@ -124,6 +139,12 @@ uint64_t level_key(const struct level *l, uint64_t number);
 /* The same for its tag (fair.h). */
 void level_set_tag(struct level *l, uint64_t number, uint32_t tag);
 uint32_t level_tag(const struct level *l, uint64_t number);
+
+/* --- page_blocks.c --- */
+/* Returns the `count` slots of a page that is not out, for reading. Those of a page with blocks are copied to `view`. */
+const struct slot *page_view(const struct page *p, struct slot_view *view);
+/* Returns the state of the message with this number in any page. It neither reads nor changes the page. */
+enum slot_state page_slot_state(const struct page *p, uint64_t number);
 
 /* --- page_holes.c --- */
 /* Returns whether a page that is out lacks the message with this number or offset. */
@@ -166,8 +187,11 @@ bool page_locations(const struct page *p, struct store *store, struct location l
 bool page_decode_index(struct page *p, const struct store *store, const uint8_t *bytes);
 /* Keeps these slots in memory, and drops the index. */
 void page_note_in(struct page *p, struct store *store);
-/* Appends the index for these locations of the slots, and notes their segments. Returns false if those are too many. */
-bool page_encode_index(struct page *p, const struct location *places, struct buf *b);
+/* Appends the index for these locations of the plain slots, and notes their segments. Returns false if the page would be
+ * wide although that is not allowed. */
+bool page_encode_index(struct page *p, const struct location *places, bool may_be_wide, struct buf *b);
+/* Makes space for so many segments, and clears them. */
+void page_reset_segments(struct page *p, unsigned count);
 /* Reads the index of a page that is out. Returns false only if it is certain that no message has the tag. */
 bool page_may_have_tag(const struct page *p, struct store *store, uint32_t tag);
 /* For who takes pages in order: another thread fetches the next indexes from the disk, so that page_in() need not wait. */
@@ -176,7 +200,8 @@ void page_out(struct page *p);
 bool page_may_go_out(const struct page *p);
 /* Writes the index of a page that may go out into the checkpoint, if it has none. `places` has the location of
  * each slot's content in that checkpoint. */
-void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store);
+void page_write_index(struct page *p, const struct location *places, bool may_be_wide, struct checkpoint *c,
+                      struct store *store);
 uint32_t page_index_size(const struct page *p);
 /* Which optional columns its index has, as a number for manifests. An unknown number fails the reader. */
 uint8_t page_columns(const struct page *p);

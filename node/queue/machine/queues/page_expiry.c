@@ -6,6 +6,7 @@
 
 #include "base/heap.h"
 #include "base/u64.h"
+#include "node/queue/machine/queues/page_blocks.h"
 #include "node/queue/machine/queues/page_span.h"
 
 static bool before(const void *left, const void *right)
@@ -73,9 +74,12 @@ void level_expiry_back(struct level *l, uint64_t number)
     struct page *p = level_page(l, number * PAGE_SLOTS);
     uint64_t earliest_ms = UINT64_MAX;
     if (!p || !p->live) return;
-    for (uint16_t i = 0; p->slots && i < p->count; i++) {
-        const struct slot *s = &p->slots[i];
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count; i++) {
+        const struct slot *s = &slots[i];
         if (s->state == SLOT_READY && s->expires_ms && s->expires_ms < earliest_ms) earliest_ms = s->expires_ms;
     }
     level_expiry_move(l, p, earliest_ms);
+    if (p->blocks) page_pack(p); /* The search for expired messages has unpacked every block. */
 }

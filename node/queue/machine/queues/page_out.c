@@ -1,6 +1,7 @@
 /* Pages that leave memory and come back: which may, the index of places that is left of one, reading it back. */
 #include "base/check.h"
 #include "base/mem.h"
+#include "node/queue/machine/queues/page_blocks.h"
 #include "node/queue/machine/queues/page_salvage.h"
 #include "node/queue/machine/queues/page_span.h"
 #include "replication/store/damage.h"
@@ -10,32 +11,42 @@ enum { COLUMN_KEY = 1, COLUMN_TAG = 2 };
 
 bool page_may_go_out(const struct page *p)
 {
-    return !p->touched && !p->paged_out && p->slots && p->ready == p->live && (p->holes || p->live == PAGE_SLOTS);
+    return !p->touched && !p->paged_out && p->count && p->ready == p->live && (p->holes || p->live == PAGE_SLOTS);
 }
 
-static bool note_segments(struct page *p, const struct location *places)
+void page_reset_segments(struct page *p, unsigned count)
 {
+    CHECK(count <= PAGE_SLOTS);
+    if (p->segments != p->few_segments) mem_free(p->segments);
+    memset(p->few_segments, 0, sizeof p->few_segments);
+    p->segments = count > PAGE_FEW_SEGMENTS ? mem_zalloc(count * sizeof *p->segments) : p->few_segments;
+    p->segment_count = count > PAGE_FEW_SEGMENTS ? (uint16_t)count : PAGE_FEW_SEGMENTS;
+}
+
+static bool note_segments(struct page *p, const struct location *places, bool may_be_wide)
+{
+    struct page_segment found[PAGE_SLOTS];
+    unsigned count = 0;
     CHECK(p->holes || p->count == PAGE_SLOTS);
-    memset(p->segments, 0, sizeof p->segments);
+    CHECK(!p->blocks);
     p->bytes = 0;
     for (uint16_t i = 0; i < p->count; i++) {
         if (p->slots[i].state == SLOT_GONE) continue;
-        struct location w = places[i];
-        unsigned at_segment = 0;
-        while (at_segment < PAGE_SEGMENTS_MAX && p->segments[at_segment].segment &&
-               p->segments[at_segment].segment != w.segment)
-            at_segment++;
-        if (!w.segment || at_segment == PAGE_SEGMENTS_MAX) return false;
-        p->segments[at_segment].segment = w.segment;
-        p->segments[at_segment].bytes += w.size;
+        unsigned after = count;
+        while (after && found[after - 1].segment != places[i].segment) after--;
+        if (!places[i].segment || (!after && count == PAGE_FEW_SEGMENTS && !may_be_wide)) return false;
+        if (!after) found[(after = ++count) - 1] = (struct page_segment){places[i].segment};
+        found[after - 1].bytes += places[i].size;
         p->bytes += p->slots[i].content.body;
     }
+    page_reset_segments(p, count);
+    memcpy(p->segments, found, count * sizeof *found);
     return true;
 }
 
-bool page_encode_index(struct page *p, const struct location *places, struct buf *b)
+bool page_encode_index(struct page *p, const struct location *places, bool may_be_wide, struct buf *b)
 {
-    if (!note_segments(p, places)) return false;
+    if (!note_segments(p, places, may_be_wide)) return false;
     for (unsigned offset = 0; offset < PAGE_SLOTS; offset++) {
         static const uint8_t hole[PAGE_INDEX_SIZE_MAX / PAGE_SLOTS];
         if (page_is_hole(p, offset)) {
@@ -55,11 +66,12 @@ bool page_encode_index(struct page *p, const struct location *places, struct buf
     return true;
 }
 
-void page_write_index(struct page *p, const struct location *places, struct checkpoint *c, struct store *store)
+void page_write_index(struct page *p, const struct location *places, bool may_be_wide, struct checkpoint *c,
+                      struct store *store)
 {
     struct buf b = {0};
     if (p->index.segment || !page_may_go_out(p)) return;
-    if (!page_encode_index(p, places, &b)) {
+    if (!page_encode_index(p, places, may_be_wide, &b)) {
         page_drop_index(p, store);
         return;
     }
@@ -82,9 +94,11 @@ void page_out(struct page *p)
 {
     CHECK(page_may_go_out(p));
     CHECK(!p->orphan);
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
     for (uint16_t i = 0; i < p->count; i++) {
-        level_memory_drop(p->level, &p->slots[i]);
-        blob_unref(p->slots[i].content.blob);
+        level_memory_drop(p->level, &slots[i]);
+        blob_unref(slots[i].content.blob);
     }
     page_free_slots(p);
     p->paged_out = true;
@@ -109,6 +123,7 @@ void page_note_in(struct page *p, struct store *store)
     p->paged_out = p->read_ahead = false;
     p->level->slots_out -= p->live;
     page_drop_index(p, store);
+    if (p->level->packs) page_pack(p);
 }
 
 bool page_read_locations(const struct page *p, struct store *store, struct location locations[static PAGE_SLOTS])
@@ -131,8 +146,10 @@ bool page_locations(const struct page *p, struct store *store, struct location l
 {
     if (p->paged_out) return page_read_locations(p, store, locations);
     memset(locations, 0, PAGE_SLOTS * sizeof *locations);
-    for (uint16_t i = 0; p->slots && i < p->count; i++)
-        if (p->slots[i].state != SLOT_GONE) locations[p->base + i] = p->slots[i].content.where;
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count; i++)
+        if (slots[i].state != SLOT_GONE) locations[p->base + i] = slots[i].content.where;
     return true;
 }
 
@@ -249,6 +266,6 @@ void page_set_columns(struct page *p, uint64_t columns, struct reader *r)
 void page_release_out(struct page *p, struct store *store)
 {
     CHECK(p->paged_out);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
+    for (unsigned i = 0; i < p->segment_count; i++)
         if (p->segments[i].segment) store_release_bytes(store, p->segments[i].segment, p->segments[i].bytes);
 }

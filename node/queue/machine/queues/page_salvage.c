@@ -7,7 +7,7 @@
 
 /* What the page's totals leave for the slots that have not been identified. */
 struct rest {
-    uint32_t bytes[PAGE_SEGMENTS_MAX]; /* by the page's segments */
+    uint32_t bytes[PAGE_SLOTS]; /* by the page's segments */
     uint64_t body_bytes;
     uint32_t slots;
     bool has_read_error; /* It may pass, so it proves nothing about the slot. */
@@ -26,8 +26,8 @@ static bool identify(const struct page *p, struct slot *slot, struct store *stor
     struct location where = slot->content.where;
     struct content content;
     unsigned at = 0;
-    while (at < PAGE_SEGMENTS_MAX && p->segments[at].segment != where.segment) at++;
-    if (at == PAGE_SEGMENTS_MAX || !where.size || where.size > rest->bytes[at]) return false;
+    while (at < p->segment_count && p->segments[at].segment != where.segment) at++;
+    if (at == p->segment_count || !where.size || where.size > rest->bytes[at]) return false;
     if (!store_has(store, where) || is_taken(p, slot)) return false;
     uint8_t *data = buf_reserve(bytes, where.size);
     int code = store_read_now(store, where.segment, where.offset, data, where.size, NULL);
@@ -110,7 +110,7 @@ static struct record_range find_range(const struct page *p, unsigned at, struct 
     struct record_range known = known_range(p, p->segments[at].segment, all);
     struct record_range wide = known;
     struct record_range found = {all.first, all.first};
-    CHECK(at < PAGE_SEGMENTS_MAX);
+    CHECK(at < p->segment_count);
     while (wide.first > all.first && !may_be_index(wide.first - 1)) wide.first--;
     while (wide.end < all.end && !may_be_index(wide.end)) wide.end++;
     const struct record_range ranges[] = {known, {known.first, wide.end}, {wide.first, known.end}, wide};
@@ -156,7 +156,7 @@ static size_t adopt_range(struct page *p, struct store *store, struct rest *rest
 static void search_segments(struct page *p, struct store *store, struct rest *rest)
 {
     size_t next = 0;
-    for (unsigned at = 0; at < PAGE_SEGMENTS_MAX; at++) {
+    for (unsigned at = 0; at < p->segment_count; at++) {
         struct buf records = {0};
         if (!rest->bytes[at] || !store_scan_records(store, p->segments[at].segment, p->index, &records)) continue;
         CHECK(records.size);
@@ -173,7 +173,7 @@ static bool give_share(const struct page *p, struct slot *slot, const struct sto
 {
     uint64_t total = 0;
     unsigned segments = 0, at = 0;
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+    for (unsigned i = 0; i < p->segment_count; i++) {
         total += rest->bytes[i];
         segments += rest->bytes[i] > 0;
         if (rest->bytes[i]) at = i;
@@ -207,7 +207,7 @@ static bool salvage_slots(struct page *p, struct store *store, bool searches)
     struct rest rest = {.body_bytes = p->bytes, .slots = p->live};
     struct buf bytes = {0};
     CHECK(p->count == PAGE_SLOTS);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) rest.bytes[i] = p->segments[i].bytes;
+    for (unsigned i = 0; i < p->segment_count; i++) rest.bytes[i] = p->segments[i].bytes;
     for (unsigned i = 0; i < PAGE_SLOTS; i++) {
         if (page_is_hole(p, i) || identify(p, &p->slots[i], store, &rest, &bytes)) continue;
         p->slots[i] = (struct slot){.state = SLOT_READY};
@@ -218,7 +218,7 @@ static bool salvage_slots(struct page *p, struct store *store, bool searches)
     if (rest.has_read_error) return false;
     for (struct slot *slot = p->slots; slot < p->slots + PAGE_SLOTS; slot++)
         if (lacks_location(slot) && !give_share(p, slot, store, &rest)) return false;
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
+    for (unsigned i = 0; i < p->segment_count; i++)
         if (rest.bytes[i]) return false;
     if (rest.body_bytes) return false;
     recount_expiring(p);

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "node/queue/machine/queues/field_delta.h"
 
 /* The fields that change most often come first, so that the mask of changed fields usually takes one byte. */
 enum field { BODY_BYTES, EARLIEST_MS, EXPIRING, INDEX_GAP, INDEX_SEGMENT, SEGMENT_PAIRS, COLUMNS = SPAN_FIELDS - 1 };
@@ -10,7 +11,6 @@ enum field { BODY_BYTES, EARLIEST_MS, EXPIRING, INDEX_GAP, INDEX_SEGMENT, SEGMEN
 
 static void encode_page(struct buf *b, struct span_cursor *cursor, const struct page *p)
 {
-    uint64_t changed = 0;
     uint64_t fields[SPAN_FIELDS] = {
         [BODY_BYTES] = p->bytes,
         [EARLIEST_MS] = p->earliest_ms,
@@ -21,18 +21,13 @@ static void encode_page(struct buf *b, struct span_cursor *cursor, const struct 
         [COLUMNS] = page_columns(p),
     };
     CHECK(p->paged_out);
+    CHECK(p->segment_count == PAGE_FEW_SEGMENTS);
     CHECK(p->index.size == page_index_size(p));
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+    for (unsigned i = 0; i < PAGE_FEW_SEGMENTS; i++) {
         fields[SEGMENT_PAIRS + 2 * i] = p->segments[i].segment;
         fields[SEGMENT_PAIRS + 2 * i + 1] = p->segments[i].bytes;
     }
-    for (unsigned i = 0; i < SPAN_FIELDS; i++) changed |= (uint64_t)(fields[i] != cursor->fields[i]) << i;
-    buf_put_varint(b, changed);
-    for (unsigned i = 0; i < SPAN_FIELDS; i++) {
-        uint64_t difference = fields[i] - cursor->fields[i];
-        if (difference) buf_put_varint(b, difference << 1 ^ -(difference >> 63)); /* zigzag encoding */
-        cursor->fields[i] = fields[i];
-    }
+    field_delta_encode(b, cursor->fields, fields, SPAN_FIELDS);
     cursor->index_offset = p->index.offset;
 }
 
@@ -45,12 +40,8 @@ static uint32_t at_most(struct reader *r, uint64_t value, uint32_t max)
 uint64_t page_span_decode_next(struct reader *r, struct span_cursor *cursor, struct page *p)
 {
     uint64_t *fields = cursor->fields;
-    uint32_t changed = at_most(r, reader_varint(r), (1U << SPAN_FIELDS) - 1);
-    for (unsigned i = 0; i < SPAN_FIELDS; i++) {
-        uint64_t zigzag = changed >> i & 1 ? reader_varint(r) : 0;
-        fields[i] += zigzag >> 1 ^ -(zigzag & 1);
-    }
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+    field_delta_decode(r, fields, SPAN_FIELDS);
+    for (unsigned i = 0; i < PAGE_FEW_SEGMENTS; i++) {
         p->segments[i].segment = at_most(r, fields[SEGMENT_PAIRS + 2 * i], UINT32_MAX);
         p->segments[i].bytes = at_most(r, fields[SEGMENT_PAIRS + 2 * i + 1], UINT32_MAX);
     }
@@ -72,7 +63,7 @@ static struct page *page_after(const struct page *first, uint32_t distance)
 
 static void note_segment(struct page_span *span, uint32_t id)
 {
-    for (size_t back = 1; back <= span->segment_count && back <= PAGE_SEGMENTS_MAX + 1; back++)
+    for (size_t back = 1; back <= span->segment_count && back <= PAGE_FEW_SEGMENTS + 1; back++)
         if (span->segments[span->segment_count - back] == id) return;
     span->segments = mem_grow(span->segments, &span->segment_capacity, span->segment_count + 1, sizeof id);
     span->segments[span->segment_count++] = id;
@@ -84,7 +75,7 @@ void page_span_try_create(struct page *first, uint32_t count)
     CHECK(count);
     for (uint32_t i = 0; i < count; i++) {
         const struct page *p = page_after(first, i);
-        if (!p || !p->paged_out || p->holes || p->span) return;
+        if (!p || !p->paged_out || p->holes || p->span || p->segment_count > PAGE_FEW_SEGMENTS) return;
     }
     struct page_span *span = mem_alloc(sizeof *span);
     *span = (struct page_span){first->number, count};
@@ -93,7 +84,7 @@ void page_span_try_create(struct page *first, uint32_t count)
         p->span = span;
         encode_page(&span->encoded, &cursor, p);
         note_segment(span, p->index.segment);
-        for (unsigned s = 0; s < PAGE_SEGMENTS_MAX && p->segments[s].segment; s++)
+        for (unsigned s = 0; s < PAGE_FEW_SEGMENTS && p->segments[s].segment; s++)
             note_segment(span, p->segments[s].segment);
     }
 }

@@ -10,7 +10,7 @@
 
 #include "node/queue/machine/queues/page.h"
 
-enum { SPAN_PAGES = 256, SPAN_FIELDS = 6 + 2 * PAGE_SEGMENTS_MAX };
+enum { SPAN_PAGES = 256, SPAN_FIELDS = 6 + 2 * PAGE_FEW_SEGMENTS };
 
 struct page_span {
     uint64_t first_page;
@@ -26,7 +26,7 @@ struct span_cursor {
     uint32_t index_offset;
 };
 
-/* Makes a span of `count` pages from `first` on, if they are all paged out, without holes, and in no span. */
+/* Makes a span of `count` pages from `first` on, if they are all paged out, without holes, not wide, and in no span. */
 void page_span_try_create(struct page *first, uint32_t count);
 /* Frees the span of `p`, if it has one. */
 void page_span_dissolve(struct page *p);

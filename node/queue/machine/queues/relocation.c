@@ -4,6 +4,7 @@
  * the same messages therefore keeps its own index, and neither index is read. */
 #include "node/queue/machine/core/relocation.h"
 
+#include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
 
 enum { COST_PAGE = 300, COST_SLOTS = 3000, COST_SLOT = 150 }; /* ns */
@@ -29,11 +30,13 @@ static bool have_same_index(const struct page *a, const struct page *b)
 static bool reuse_index(struct queue_relocation *r, struct page *p, const struct page *own)
 {
     if (!r->level.is_compared || !own || !have_same_index(p, own)) return false;
+    if (own->segment_count > PAGE_FEW_SEGMENTS && !machine_has(r->remote, SINCE_COMPACT_PAGES)) return false;
     if (!delta_keep(r->delta, own->index.segment)) return false;
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++)
+    for (unsigned i = 0; i < own->segment_count; i++)
         if (own->segments[i].segment && !delta_keep(r->delta, own->segments[i].segment)) return false;
     p->index = own->index;
-    memcpy(p->segments, own->segments, sizeof p->segments);
+    page_reset_segments(p, own->segment_count);
+    memcpy(p->segments, own->segments, own->segment_count * sizeof *p->segments);
     return true;
 }
 
@@ -50,6 +53,7 @@ static void relocate_slots(struct queue_relocation *r, struct page *p, const str
 {
     struct location locations[PAGE_SLOTS];
     if (!own || !page_locations(own, r->own->store, locations)) memset(locations, 0, sizeof locations);
+    page_unpack(p);
     for (uint16_t i = 0; i < p->count; i++) {
         struct location *where = &p->slots[i].content.where;
         if (p->slots[i].state != SLOT_GONE) *where = relocate(r, *where, locations[p->base + i]);
@@ -68,7 +72,7 @@ static bool rewrite_index(struct queue_relocation *r, struct page *p, const stru
     relocate_slots(r, p, own);
     for (unsigned i = 0; i < PAGE_SLOTS; i++) places[i] = p->slots[i].content.where;
     buf_clear(index);
-    if (page_encode_index(p, places, index)) {
+    if (page_encode_index(p, places, machine_has(r->remote, SINCE_COMPACT_PAGES), index)) {
         p->index = delta_add(r->delta, buf_slice(index));
         page_free_slots(p);
     } else {
@@ -107,6 +111,7 @@ enum relocation_result queues_relocate(struct queue_relocation *r, const struct 
         return RELOCATION_ENDS;
     }
     if (p && !is_out) relocate_slots(r, p, own_page(own, p));
+    packing_apply(r->remote, p);
     if (is_out && !reuse_index(r, p, own_page(own, p))) {
         delta_request(r->delta, p->index);
         progress->awaited[progress->awaited_count++] = p;

@@ -101,7 +101,7 @@ static void move_attachments(struct queue *q, struct queue *remnant, uint8_t lev
     if (q->dedup && p->paged_out) dedup_range_gone(q->dedup, dedup_place(level, p->number * PAGE_SLOTS));
     if (p->paged_out || (!q->dedup && !q->annotated)) return;
     for (uint64_t number = p->number * PAGE_SLOTS; number < (p->number + 1) * PAGE_SLOTS; number++) {
-        if (!level_slot(p->level, number, NULL)) continue;
+        if (page_slot_state(p, number) == SLOT_GONE) continue;
         annotations_move(q, remnant, dedup_place(level, number));
         queue_forget(q, level, number);
     }
@@ -139,8 +139,10 @@ static uint64_t ready_bytes_of(const struct page *p)
 {
     if (p->paged_out) return p->bytes;
     uint64_t bytes = 0;
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
     for (uint16_t i = 0; i < p->count; i++)
-        if (p->slots[i].state == SLOT_READY) bytes += p->slots[i].content.body;
+        if (slots[i].state == SLOT_READY) bytes += slots[i].content.body;
     return bytes;
 }
 

@@ -2,7 +2,9 @@
 #include "node/queue/machine/core/relocation.h"
 #include "node/queue/machine/queues/checkpoint_codec.h"
 #include "node/queue/machine/queues/notices.h"
+#include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
+#include "node/queue/machine/queues/slot_codec.h"
 #include "replication/store/sharing.h"
 
 /* --- ports --- */
@@ -122,37 +124,31 @@ static void restore_counts(struct queue *q, struct level *l, struct page *p, con
 
 /* `end`: the page has no numbers from this offset on. */
 static void restore_slots(struct queue_machine *m, struct reader *r, struct queue *q, struct level *l, struct page *p,
-                          uint64_t end)
+                          uint64_t end, bool is_compact)
 {
     CHECK(end <= PAGE_SLOTS);
     CHECK(!p->live);
+    struct slot_codec codec = {.is_compact = is_compact};
     int last = -1;
     for (uint64_t live = reader_varint(r); live && !r->failed; live--) {
-        uint64_t offset = reader_varint(r);
-        uint8_t flags = reader_u8(r);
-        if (r->failed || offset >= end || (int)offset <= last) {
+        struct listed_slot message = slot_codec_decode(&codec, r);
+        const struct stored *content = &message.slot.content;
+        if (r->failed || message.offset >= end || (int)message.offset <= last || content->body > content->size ||
+            !store_has(m->store, content->where)) {
             reader_fail(r);
             return;
         }
-        last = (int)offset;
-        struct slot *s = page_restore_slot(p, (uint16_t)offset);
-        *s = (struct slot){.state = flags & SLOT_FLAG_UNACKED   ? SLOT_UNACKED
-                                    : flags & SLOT_FLAG_DELAYED ? SLOT_DELAYED
-                                                                : SLOT_READY,
-                           .redelivered = flags & SLOT_FLAG_REDELIVERED};
-        s->delivery_count = (uint32_t)reader_varint(r);
-        if (flags & SLOT_FLAG_EXPIRES) s->expires_ms = reader_varint(r);
-        if (flags & SLOT_FLAG_KEYED) level_set_key(l, p->number * PAGE_SLOTS + offset, reader_le64(r));
-        if (flags & SLOT_FLAG_TAGGED) level_set_tag(l, p->number * PAGE_SLOTS + offset, reader_le32(r));
-        s->content.body = (uint32_t)reader_varint(r);
-        s->content.where = restore_location(m, r);
-        s->content.size = s->content.where.size;
-        if (s->content.body > s->content.size) reader_fail(r);
+        last = (int)message.offset;
+        struct slot *s = page_restore_slot(p, (uint16_t)message.offset);
+        *s = message.slot;
+        store_retain(m->store, content->where);
+        if (message.key) level_set_key(l, p->number * PAGE_SLOTS + message.offset, message.key);
+        if (message.tag) level_set_tag(l, p->number * PAGE_SLOTS + message.offset, message.tag);
         restore_counts(q, l, p, s);
     }
 }
 
-static void decode_index(struct reader *r, struct page *p)
+static void decode_index(struct reader *r, struct page *p, bool is_wide)
 {
     CHECK(!p->index.segment);
     p->index = location_decode(r);
@@ -160,7 +156,10 @@ static void decode_index(struct reader *r, struct page *p)
     p->expiring = expiring <= PAGE_SLOTS ? (uint16_t)expiring : 0;
     if (expiring > PAGE_SLOTS || p->index.size != page_index_size(p)) reader_fail(r);
     p->bytes = reader_varint(r);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) {
+    uint64_t segments = is_wide ? reader_varint(r) : PAGE_FEW_SEGMENTS;
+    if (segments > PAGE_SLOTS || (is_wide && segments <= PAGE_FEW_SEGMENTS)) reader_fail(r);
+    if (!r->failed) page_reset_segments(p, (unsigned)segments);
+    for (unsigned i = 0; i < p->segment_count; i++) {
         p->segments[i].segment = reader_le32(r);
         p->segments[i].bytes = reader_le32(r);
     }
@@ -172,7 +171,7 @@ static void restore_paged_out(struct queue_machine *m, struct reader *r, struct 
     CHECK(!p->slots);
     if (p->expiring > messages || !store_has(m->store, p->index)) reader_fail(r);
     if (!r->failed) store_retain(m->store, p->index);
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX && !r->failed; i++)
+    for (unsigned i = 0; i < p->segment_count && !r->failed; i++)
         if (p->segments[i].segment) store_retain_bytes(m->store, p->segments[i].segment, p->segments[i].bytes);
     q->expiring += p->expiring;
     p->paged_out = true;
@@ -190,12 +189,13 @@ static void restore_page(struct queue_machine *m, struct reader *r, struct queue
     uint64_t left = next - p->number * PAGE_SLOTS, end = left < PAGE_SLOTS ? left : PAGE_SLOTS;
     level_expiry_move(p->level, p, reader_le64(r));
     p->keyed = kind == PAGE_INDEXED_KEYED;
-    if (kind == PAGE_SLOTTED) {
-        restore_slots(m, r, q, p->level, p, end);
-    } else if (kind <= PAGE_INDEXED_ANY && end == PAGE_SLOTS) {
-        if (kind == PAGE_INDEXED_ANY) page_set_columns(p, reader_u8(r), r);
-        uint16_t messages = kind == PAGE_INDEXED_ANY ? page_decode_holes(p, r) : PAGE_SLOTS;
-        decode_index(r, p);
+    bool is_known = kind <= (machine_has(m, SINCE_COMPACT_PAGES) ? PAGE_SLOTTED_COMPACT : PAGE_INDEXED_ANY);
+    if (is_known && (kind == PAGE_SLOTTED || kind == PAGE_SLOTTED_COMPACT)) {
+        restore_slots(m, r, q, p->level, p, end, kind == PAGE_SLOTTED_COMPACT);
+    } else if (is_known && end == PAGE_SLOTS) {
+        if (kind >= PAGE_INDEXED_ANY) page_set_columns(p, reader_u8(r), r);
+        uint16_t messages = kind >= PAGE_INDEXED_ANY ? page_decode_holes(p, r) : PAGE_SLOTS;
+        decode_index(r, p, kind == PAGE_INDEXED_WIDE);
         restore_paged_out(m, r, q, p->level, p, messages);
     } else {
         reader_fail(r);
@@ -237,6 +237,14 @@ static void restore_level(struct queue_machine *m, struct reader *r, struct queu
     level_restore_end(l, next);
 }
 
+/* The pages are packed as they are read, because all plain slots together might not fit into memory. */
+static void pack_level(const struct queue_machine *m, struct level *l, uint64_t *backlogs)
+{
+    *backlogs += packing_is_backlog(m, l);
+    l->packs = packing_is_needed(m, *backlogs);
+    for (size_t i = 0; l->packs && i < l->page_count; i++) packing_apply(m, level_page(l, (l->first_page + i) * PAGE_SLOTS));
+}
+
 static void restore_queue_consumers(struct queue_machine *m, struct reader *r, struct queue *q)
 {
     CHECK(!q->consumer_count);
@@ -276,7 +284,7 @@ static void restore_delayed(struct queue_machine *m, struct reader *r, struct qu
 }
 
 /* Queues stand in the order of their ids. */
-static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *last)
+static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *last, uint64_t *backlogs)
 {
     struct queue_settings settings;
     uint64_t id = reader_le64(r);
@@ -305,6 +313,7 @@ static void restore_queue(struct queue_machine *m, struct reader *r, uint64_t *l
         if (!reader_u8(r)) continue;
         const uint8_t *start = r->at;
         restore_level(m, r, q, queue_level(q, (uint8_t)i));
+        if (!r->failed) pack_level(m, q->levels[i], backlogs);
         relocation_note_piece(m, (struct located_piece){slice_of(start, (size_t)(r->at - start)), id, (uint8_t)i});
     }
     fair_restore(q, r);
@@ -322,8 +331,8 @@ void queues_restore(struct queue_machine *m, struct reader *r)
     CHECK(!m->ports.ports.count);
     if (!port_table_decode(&m->ports, r)) reader_fail(r);
     for (uint64_t n = reader_varint(r); n && !r->failed; n--) restore_port(m, r);
-    uint64_t last = 0, queues = reader_varint(r);
-    for (uint64_t n = queues; n && !r->failed; n--) restore_queue(m, r, &last);
+    uint64_t last = 0, backlogs = 0, queues = reader_varint(r);
+    for (uint64_t n = queues; n && !r->failed; n--) restore_queue(m, r, &last, &backlogs);
     if (queues != m->queue_count) reader_fail(r); /* consumers of queues that are not here */
     store_begin_holder(m->store); /* for all messages outside queues */
 }

@@ -113,8 +113,7 @@ static const char *find_fault(const struct matches *matches, const struct level 
         if (has_gap && number >= matches->gap && (number < matches->gap_end || i < matches->first))
             return "passed its gap";
         const struct page *p = i < matches->first ? level_page(l, number) : NULL;
-        size_t at = p ? number % PAGE_SLOTS - p->base : 0;
-        if (p && at < p->count && p->slots[at].state == SLOT_READY) return "passed a ready message";
+        if (p && !p->paged_out && page_slot_state(p, number) == SLOT_READY) return "passed a ready message";
     }
     return NULL;
 }
@@ -124,8 +123,10 @@ static bool has_missed_match(const struct queue *q, uint8_t level, const struct 
 {
     struct content content;
     struct selector_message message;
+    struct slot_view view;
+    const struct slot *slots = p ? page_view(p, &view) : NULL;
     for (unsigned i = 0; p && i < p->count; i++) {
-        const struct stored *stored = &p->slots[i].content;
+        const struct stored *stored = &slots[i].content;
         if (!stored->blob || !content_decode(part_slice(stored_part(stored)), &content)) continue;
         selector_message_init(&message, content.properties, content.envelope);
         LIST_FOR(&q->selections->all, link) {

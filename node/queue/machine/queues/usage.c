@@ -16,10 +16,13 @@ static void sample_slots(const struct page *p, uint64_t weight, struct sample *s
 {
     uint64_t seen = 0, bytes = 0;
     unsigned step = (p->live / SAMPLED_SLOTS) | 1U;
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    s->work += p->packed / SAMPLED_SLOTS;
     for (unsigned i = 0; i < p->count; i += step, s->work++) {
-        if (p->slots[i].state == SLOT_GONE) continue;
+        if (slots[i].state == SLOT_GONE) continue;
         seen++;
-        bytes += p->slots[i].content.size - p->slots[i].content.body;
+        bytes += slots[i].content.size - slots[i].content.body;
     }
     if (!seen) return;
     s->messages += weight * p->live;
@@ -29,7 +32,7 @@ static void sample_slots(const struct page *p, uint64_t weight, struct sample *s
 static void sample_index(const struct page *p, uint64_t weight, struct sample *s)
 {
     uint64_t bytes = 0;
-    for (unsigned i = 0; i < PAGE_SEGMENTS_MAX; i++) bytes += p->segments[i].bytes;
+    for (unsigned i = 0; i < p->segment_count; i++) bytes += p->segments[i].bytes;
     if (bytes <= p->bytes) return;
     s->messages += weight * p->live;
     s->bytes += weight * (bytes - p->bytes);
@@ -40,7 +43,7 @@ static void sample_level(const struct level *l, struct sample *s)
     size_t step = l->page_count / SAMPLED_PAGES + 1;
     for (size_t back = 1; back <= l->page_count; back += step, s->work++) {
         const struct page *p = level_page(l, (l->first_page + l->page_count - back) * PAGE_SLOTS);
-        if (p && p->slots) sample_slots(p, step, s);
+        if (p && p->count) sample_slots(p, step, s);
         else if (p && p->paged_out) sample_index(p, step, s);
     }
 }

@@ -17,8 +17,10 @@ static int walk_slots(const struct queue_walk *w, const struct page *p, struct e
     static const uint8_t states[] = {
         [SLOT_READY] = WALKED_READY, [SLOT_UNACKED] = WALKED_UNACKED, [SLOT_DELAYED] = WALKED_RETRY};
     int code = 0;
-    for (uint16_t i = 0; p->slots && i < p->count && !code; i++) {
-        const struct slot *slot = &p->slots[i];
+    struct slot_view view;
+    const struct slot *slots = page_view(p, &view);
+    for (uint16_t i = 0; i < p->count && !code; i++) {
+        const struct slot *slot = &slots[i];
         if (slot->state == SLOT_GONE) continue;
         struct walked_message message = {.priority = w->priority,
                                          .state = states[slot->state],

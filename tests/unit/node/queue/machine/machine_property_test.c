@@ -541,6 +541,7 @@ static void begin_checkpoint(struct run *r)
     r->checkpoint_digest = digest(b);
     r->checkpoint_will_fail = below(r, 4) == 0;
     r->checkpointing = true;
+    queue_machine_set_bounds(b->queues, &(struct queue_bounds){.packing_slots = 1, .packing_backlogs = r->checkpoints / 4 % 2});
     runs_turn(b->store, b->now_ms); /* what queues keep; a checkpoint would wait for it */
     bench_run_reads(b);
     checkpoint_begin(b);

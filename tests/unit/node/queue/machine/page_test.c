@@ -212,7 +212,7 @@ static void put_out(struct shelf *s)
         struct page *p = level_page(&s->level, n);
         struct location places[PAGE_SLOTS];
         for (uint16_t i = 0; i < p->count; i++) places[i] = p->slots[i].content.where;
-        page_write_index(p, places, c, s->store);
+        page_write_index(p, places, true, c, s->store);
     }
     store_checkpoint_run(s->store, c, on_done, NULL);
     while (jobs_pending(s->jobs)) jobs_step(s->jobs);
