@@ -105,16 +105,25 @@ void admission_release(struct port *p, const struct sent_chunk *chunk)
     try_again(p->broker);
 }
 
+/* Returns how much less memory the port's held copies take than their chunks would. */
+static uint64_t shared_bytes(const struct port *p)
+{
+    uint64_t bytes = 0;
+    LIST_FOR(&p->admission.held, link) {
+        const struct held_chunk *held = LIST_ITEM(link, struct held_chunk, link);
+        if (held->copy) bytes += held->bytes - fanout_copy_resident_bytes(held->copy);
+    }
+    return bytes;
+}
+
 uint64_t admission_resident_bytes(const struct broker_connection *c)
 {
     uint64_t bytes = c->unanswered_bytes;
-    if (bytes <= c->broker->ports->fanout.small_bytes) return bytes;
-    LIST_FOR(&c->broker->ports->awaiting_space, link) {
-        const struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (!p->channel || p->channel->connection != c) continue;
-        LIST_FOR(&p->admission.held, each) {
-            const struct held_chunk *held = LIST_ITEM(each, struct held_chunk, link);
-            if (held->copy) bytes -= held->bytes - fanout_copy_resident_bytes(held->copy);
+    if (list_empty(&c->broker->ports->awaiting_space)) return bytes;
+    LIST_FOR(&c->channels, link) {
+        for (uint32_t group = 1; group < c->broker->params.group_count; group++) {
+            const struct port *p = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), group);
+            if (p) bytes -= shared_bytes(p);
         }
     }
     return bytes;
@@ -204,10 +213,12 @@ static struct port *find_wait(const struct broker *b, bool (*matches)(const stru
 
 bool admission_holds_long(const struct broker_connection *c)
 {
-    if (c->unanswered_bytes <= LARGE_BYTES) return false;
-    LIST_FOR(&c->broker->ports->awaiting_space, link) {
-        const struct port *p = LIST_ITEM(link, struct port, admission.link);
-        if (p->channel && p->channel->connection == c && has_lacked_space(p, LONG_WAIT_MS)) return true;
+    if (c->unanswered_bytes <= LARGE_BYTES || list_empty(&c->broker->ports->awaiting_space)) return false;
+    LIST_FOR(&c->channels, link) {
+        for (uint32_t group = 1; group < c->broker->params.group_count; group++) {
+            const struct port *p = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), group);
+            if (p && first_held(p) && has_lacked_space(p, LONG_WAIT_MS)) return true;
+        }
     }
     return false;
 }

@@ -266,7 +266,7 @@ static void publish_share(void *arg, const struct publish *m, const struct publi
     if (flags & ENQUEUE_WITH_ACKS) flags |= flags_for_delay_with_acks(share->marks);
     if (c->link_ordered && c->connection->exemptions & EXEMPT_FROM_DROP_HEAD) flags |= ENQUEUE_NO_DROP_HEAD;
     if (share->marks && share->marks->key.data) key_order_before_publish(p);
-    if (!share->only && m->content.body.size > p->broker->ports->fanout.small_bytes) {
+    if (!share->only && fanout_takes_turns(p->broker, m->content.body.size)) {
         port_send_now(p);
         charge_share(p, m, share);
         admission_add_copy(p, fanout_copy_create(p, flags, m, share, &publishing->body));

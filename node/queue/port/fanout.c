@@ -6,11 +6,13 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/port/log_entry.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/uncommitted.h"
 
 enum {
     BYTES_MIN = 1 << 20,
     BYTES_MAX = 32 << 20, /* Copying more in one turn would delay the heartbeats. */
     SILENT_MS = 2000,
+    SHARED_BYTES_MIN = 1 << 10, /* A smaller body takes little more than the description of its copy. */
 };
 
 struct fanout_copy {
@@ -39,7 +41,8 @@ void fanout_close(struct broker *b)
 
 void fanout_set_watermark(struct broker *b, uint64_t watermark)
 {
-    uint64_t share = memory_budget_bytes(watermark, MEMORY_PUBLISHES, b->params.shard_count) / 4;
+    uint64_t budget = memory_budget_bytes(watermark, MEMORY_PUBLISHES, b->params.shard_count), share = budget / 4;
+    uncommitted_set_budget(b, budget);
     b->ports->fanout.bytes_max = share < BYTES_MIN ? BYTES_MIN : u64_min(share, BYTES_MAX);
 }
 
@@ -48,6 +51,12 @@ void fanout_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_ma
     CHECK(bytes_max);
     b->ports->fanout.small_bytes = small_bytes;
     b->ports->fanout.bytes_max = bytes_max;
+}
+
+bool fanout_takes_turns(const struct broker *b, uint64_t body_bytes)
+{
+    return body_bytes > b->ports->fanout.small_bytes ||
+           (body_bytes >= SHARED_BYTES_MIN && uncommitted_exceeds_budget(b));
 }
 
 /* A group that is unavailable holds up only its own copies. */

@@ -14,17 +14,20 @@ struct fanout_copy;
 struct port;
 
 struct fanout {
-    uint64_t small_bytes;  /* A body of up to this size is copied at once. */
+    uint64_t small_bytes;  /* A body of up to this size is normally copied at once. */
     uint64_t bytes_max;    /* of the copies in flight; the last one may exceed it */
     uint64_t *group_bytes; /* in flight to each Raft group */
 };
 
 void fanout_open(struct broker *b);
 void fanout_close(struct broker *b);
-/* Derives the bound from the node's memory watermark in bytes. 0 means that there is none. */
+/* Derives the bound and the budget of uncommitted.h from the node's memory watermark in bytes. 0: there is none. */
 void fanout_set_watermark(struct broker *b, uint64_t watermark);
 /* For simulations, whose messages are small: sets the first two members of the shard's struct fanout. */
 void fanout_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_max);
+/* Returns true if the copies of such a body take turns. Smaller ones do too while the shard exceeds its budget for
+ * uncommitted commands. */
+bool fanout_takes_turns(const struct broker *b, uint64_t body_bytes);
 /* Returns true if another copy may be sent to this group now. */
 bool fanout_has_room(const struct broker *b, uint32_t group);
 

@@ -167,6 +167,12 @@ static void write_close(struct port *p)
 
 /* --- writing --- */
 
+static void count_open_bytes(struct port *p, uint64_t bytes)
+{
+    p->broker->ports->open_bytes += bytes - p->open_bytes;
+    p->open_bytes = bytes;
+}
+
 static void finish_chunk(struct port *p);
 static void send_chunk(struct port *p, struct blob *blob);
 
@@ -202,6 +208,7 @@ void port_written(struct port *p)
 {
     if (p->kind == PORT_OF_META) return; /* The topology changes of one turn must take effect together. */
     uint64_t size = p->writer.bytes.size + port_batch_size(p), cost = p->admission.cost;
+    count_open_bytes(p, size);
     if (size >= BROKER_CHUNK_SIZE_MAX || (cost && cost + DISK_COST_WRITES * size >= p->broker->ports->chunk_cost_max))
         finish_chunk(p);
 }
@@ -248,9 +255,14 @@ static void say_hello(struct port *p)
 
 static void finish_chunk(struct port *p)
 {
+    enum { KEPT_BYTES = 512, SHARD_KEPT_BYTES = 4 << 20 }; /* The ports divide the second for their idle writers. */
     p->writer_open = p->patient = false;
     port_end_batch(p);
-    send_chunk(p, chunk_writer_finish(&p->writer, p->received));
+    struct blob *chunk = chunk_writer_finish(&p->writer, p->received);
+    if (chunk->size > KEPT_BYTES && chunk->size * (uint64_t)p->broker->ports->by_id.count > SHARD_KEPT_BYTES)
+        chunk_writer_close(&p->writer);
+    count_open_bytes(p, 0);
+    send_chunk(p, chunk);
 }
 
 void ports_trim(struct broker *b)

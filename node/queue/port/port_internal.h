@@ -94,6 +94,7 @@ struct port {
     uint64_t only_settles_up_to; /* Equals last_number while the open chunk has only settlements and receipts. */
     uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* of the contents of these */
     struct chunk_writer writer;
+    uint64_t open_bytes;      /* of the open chunk, as far as ports.open_bytes counts them */
     uint64_t settles_waiting; /* ... of so many deliveries */
     uint64_t acks_due_ms;     /* when the open chunk's deferred acks must be sent; 0: not deferred yet */
     struct log_batch *batch;  /* NULL until used; while it is open its number is last_number */
@@ -380,6 +381,8 @@ struct ports {
     uint64_t unanswered_bytes;       /* ... and of those whose clients are still here, */
     unsigned unanswered_connections; /* which are so many */
     uint64_t unanswered_max;         /* broker_bound_unanswered() */
+    uint64_t open_bytes;             /* of the chunks that are still being written */
+    uint64_t uncommitted_max;        /* uncommitted_set_budget(); 0: no bound */
     struct port *meta;
     uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;

@@ -5,7 +5,7 @@
 #include "node/queue/port/quota.h"
 #include "node/queue/port/uncommitted.h"
 
-enum { SENT_CAPACITY_MIN = 4 };
+enum { SENT_CAPACITY_MIN = 4, UNCOMMITTED_BYTES_MIN = 8 << 20 /* of a shard */ };
 
 void port_count_bytes(struct port *p, int64_t bytes)
 {
@@ -20,6 +20,27 @@ void port_count_bytes(struct port *p, int64_t bytes)
 uint64_t broker_connection_uncommitted_bytes(const struct broker_connection *c)
 {
     return c->unanswered_bytes;
+}
+
+void uncommitted_set_budget(struct broker *b, uint64_t bytes)
+{
+    b->ports->uncommitted_max = bytes > UNCOMMITTED_BYTES_MIN ? bytes : UNCOMMITTED_BYTES_MIN;
+}
+
+bool uncommitted_exceeds_budget(const struct broker *b)
+{
+    const struct ports *ports = b->ports;
+    return ports->uncommitted_max && ports->sent_bytes + ports->open_bytes > ports->uncommitted_max;
+}
+
+void uncommitted_finish_chunks(struct broker_connection *c)
+{
+    LIST_FOR(&c->channels, link) {
+        for (uint32_t group = 1; group < c->broker->params.group_count; group++) {
+            struct port *p = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), group);
+            if (p && !p->patient) port_send_now(p);
+        }
+    }
 }
 
 /* `c` has so many bytes more, or less, without an answer. */
@@ -66,6 +87,8 @@ void port_sent_applied(struct port *p, uint64_t number)
 
 void port_sent_close(struct port *p)
 {
+    p->broker->ports->open_bytes -= p->open_bytes;
+    p->open_bytes = 0;
     pace_forget(p);
     admission_close(p);
     for (size_t i = 0; i < p->sent_count; i++)

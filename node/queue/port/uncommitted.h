@@ -1,12 +1,20 @@
-/* The memory of a connection's commands that are not committed yet. Thread: the shard's. */
+/* The memory of the commands that are not committed yet. Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNCOMMITTED_H
 #define WARREN_NODE_QUEUE_PORT_UNCOMMITTED_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
+struct broker;
 struct broker_connection;
 
 /* Returns the bytes that the connection's ports keep until their Raft groups have applied them. */
 uint64_t broker_connection_uncommitted_bytes(const struct broker_connection *c);
+/* Sets the shard's budget, which has a minimum. Before the first call, there is none. */
+void uncommitted_set_budget(struct broker *b, uint64_t bytes);
+/* Returns true if the shard's commands exceed that budget, including those of the current turn. */
+bool uncommitted_exceeds_budget(const struct broker *b);
+/* Ends the connection's open chunks, so that they count for it before the end of the turn. */
+void uncommitted_finish_chunks(struct broker_connection *c);
 
 #endif

@@ -49,9 +49,12 @@ static void serve_and_unlock(struct input_pool *pool)
 {
     LIST_FOR_SAFE(&pool->waiters, link) {
         struct input_claim *claim = LIST_ITEM(link, struct input_claim, link);
-        if (!try_grant(pool, claim)) continue;
-        end_wait(pool, claim);
-        pool->wake(claim->wake_arg);
+        if (try_grant(pool, claim)) {
+            end_wait(pool, claim);
+            pool->wake(claim->wake_arg);
+        } else if (pool->keeps_order) {
+            break;
+        }
     }
     pthread_mutex_unlock(&pool->lock);
 }
@@ -69,7 +72,8 @@ bool input_pool_claim(struct input_pool *pool, struct input_claim *claim, uint64
     CHECK(bytes > claim->wanted_bytes);
     pthread_mutex_lock(&pool->lock);
     claim->wanted_bytes = bytes;
-    bool is_granted = try_grant(pool, claim);
+    bool may_pass = !pool->keeps_order || list_empty(&pool->waiters) || pool->overdraft == claim;
+    bool is_granted = may_pass && try_grant(pool, claim);
     if (!is_granted) {
         list_init(&claim->link);
         list_append(&pool->waiters, &claim->link);

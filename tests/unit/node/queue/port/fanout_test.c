@@ -169,6 +169,28 @@ static void a_copy_has_the_usual_encoding(void **state)
     buf_close(&originals);
 }
 
+static void small_bodies_take_turns_beyond_the_budget(void **state)
+{
+    enum { BODY = 20000, PORTS = 500 };
+    struct bench *b = *state;
+    static const uint8_t body[BODY];
+    struct port *p = NULL;
+    b->message.content.body = slice_of(body, BODY);
+    fanout_set_bounds(&b->broker, PACE_LARGE, 1);
+    fanout_set_watermark(&b->broker, 1);
+    assert_false(fanout_takes_turns(&b->broker, BODY));
+    for (unsigned i = 0; i < PORTS; i++) {
+        p = port_open(&b->broker, 1, PORT_OF_CHANNEL);
+        command_enqueue_marked_encode(port_write(p), 0, 0, 0, 0, &queue, 1, NULL, &b->message.content);
+        port_written(p);
+    }
+    assert_true(fanout_takes_turns(&b->broker, BODY)); /* No chunk has been finished yet. */
+    assert_false(fanout_takes_turns(&b->broker, 100));
+    port_send_now(p);
+    assert_true(fanout_takes_turns(&b->broker, BODY));
+    assert_int_equal(p->writer.bytes.capacity, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -177,6 +199,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_closed_channel_keeps_its_turn, setup, teardown),
         cmocka_unit_test_setup_teardown(turns_do_not_restart_a_wait_for_disk_space, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_that_follows_an_ack_takes_no_turn, setup, teardown),
+        cmocka_unit_test_setup_teardown(small_bodies_take_turns_beyond_the_budget, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_has_the_usual_encoding, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
