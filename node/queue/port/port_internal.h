@@ -383,6 +383,7 @@ struct ports {
     uint64_t unanswered_max;         /* broker_bound_unanswered() */
     uint64_t open_bytes;             /* of the chunks that are still being written */
     uint64_t uncommitted_max;        /* uncommitted_set_budget(); 0: no bound */
+    uint64_t reading_queries;        /* query_readers.c: those that wait for records */
     struct port *meta;
     uint32_t counter; /* of the last one that was opened */
     uint64_t token_counter;

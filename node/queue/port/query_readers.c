@@ -1,5 +1,6 @@
 /* The readers that ask about many streams at once (node/queue/client/stream_query.h). A channel has one for each group,
  * so each query replaces the one before at the replica. */
+#include "base/u64.h"
 #include "node/queue/client/output_pool.h"
 #include "node/queue/content/range_limit.h"
 #include "node/queue/mail/stream_mail.h"
@@ -14,13 +15,24 @@ struct query_reader {
     struct buf items;
     struct buf followed; /* the items of the last query that `is_consumer` */
     uint64_t followed_ms;
+    bool is_reading; /* It counts in ports.reading_queries. */
 };
+
+static void set_reading(struct query_reader *r, bool is_reading)
+{
+    r->base.channel->connection->broker->ports->reading_queries += (uint64_t)is_reading - r->is_reading;
+    r->is_reading = is_reading;
+}
 
 static struct mail *request(struct client_reader *base)
 {
-    struct mail *m = stream_mail_create(&((struct query_reader *)base)->query);
+    const struct query_reader *r = (const struct query_reader *)base;
+    const struct broker *b = base->channel->connection->broker;
+    struct stream_query query = r->query;
+    if (r->is_reading) query.bytes = (uint32_t)u64_min(query.bytes, read_budget_share(b, b->ports->reading_queries));
+    struct mail *m = stream_mail_create(&query);
     /* That term is at least the one of the leader which has applied the barrier. */
-    m->query.min_term = base->channel->connection->broker->leaders[base->group].term;
+    m->query.min_term = b->leaders[base->group].term;
     return m;
 }
 
@@ -28,16 +40,17 @@ static void reply(struct client_reader *base, const struct mail *m)
 {
     struct query_reader *r = (struct query_reader *)base;
     struct stream_result *results = mem_alloc((m->effects.count + 1) * sizeof *results);
-    uint64_t plain = 0, largest = 0; /* The query's own limit bounds all other ranges. */
+    uint64_t plain = 0, bytes = 0;
     for (size_t i = 0; i < m->effects.count; i++) {
         results[i] = stream_mail_result(m, i);
-        if (results[i].range.size > largest) largest = results[i].range.size;
+        bytes += results[i].range.size;
         if (r->query.kind == STREAM_QUERY_READ && plain < PLAIN_BYTES_MAX)
             plain += range_sub_batch_bytes(results[i].range);
     }
-    largest += plain;
-    base->claim.has_large_bodies = largest > OUTPUT_COPIED_MAX;
-    if (m->effects.count && reader_admit(base, largest)) {
+    bytes += plain;
+    base->claim.has_large_bodies = bytes > OUTPUT_COPIED_MAX;
+    if (m->effects.count && reader_admit(base, bytes)) {
+        set_reading(r, false);
         buf_close(&r->items);
         r->query.done(r->query.arg, base->group, results, m->effects.count);
     }
@@ -54,6 +67,7 @@ static void list(struct client_reader *base, reader_visit visit, void *arg)
 
 static void close_reader(struct client_reader *base)
 {
+    set_reading((struct query_reader *)base, false);
     buf_close(&((struct query_reader *)base)->items);
     buf_close(&((struct query_reader *)base)->followed);
 }
@@ -69,6 +83,7 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
     if (!query->count || r->items.size) read_claim_release(&r->base.claim);
     reader_withdraw(&r->base);
     buf_close(&r->items);
+    set_reading(r, query->count && query->kind == STREAM_QUERY_READ);
     if (!query->count) return;
     buf_put(&r->items, query->items, query->count * sizeof *query->items);
     r->query = *query;

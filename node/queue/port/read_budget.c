@@ -16,6 +16,8 @@ enum {
     WORKING_BYTES = 1 << 20,
     OUTPUT_PART = 8, /* of the budget, which the readers of small messages divide for their output */
     READER_BYTES_MIN = 16 << 10,
+    SHARE_BYTES_MIN = 64 << 10,
+    SMALL_PART_BYTES = SHARE_BYTES_MIN / 2, /* of a request, which has one for each Raft group */
     CONNECTION_FORCED = 320,
     REPLY_MS = 500, /* for a reply to reach the output */
 };
@@ -81,6 +83,14 @@ void read_budget_set_readers(struct broker *b, uint64_t channels)
 {
     uint64_t share = b->ports->read_budgets[GENERAL].bytes_max / OUTPUT_PART / (channels ? channels : 1);
     read_budget_pool(b)->reader_high_water = share > READER_BYTES_MIN ? share : READER_BYTES_MIN;
+}
+
+/* The other half is for the responses that clients are reading. */
+uint64_t read_budget_share(const struct broker *b, uint64_t reads)
+{
+    CHECK(reads);
+    uint64_t share = b->ports->read_budgets[GENERAL].bytes_max / 2 / reads;
+    return share > SHARE_BYTES_MIN ? share : SHARE_BYTES_MIN;
 }
 
 static uint64_t pooled_bytes_of(const struct session *s)
@@ -200,6 +210,7 @@ static const struct broker_connection *oldest_request(const struct read_budget *
 static bool is_counted(const struct read_claim *claim, const struct broker_connection *c, uint64_t bytes)
 {
     const struct read_budget *budget = budget_of(c, claim);
+    if (claim->is_part_of_request && bytes > SMALL_PART_BYTES) return true;
     return bytes > budget->small_bytes || (claim->has_large_bodies && pooled_bytes(budget) >= 2 * budget->bytes_max);
 }
 

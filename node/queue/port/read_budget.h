@@ -5,8 +5,8 @@
  * count once. While others need room, consumers drop their results, and unread bodies move to files. If that is not
  * possible, connections that do not read are closed.
  *
- * Reads of small messages never wait. The more readers there are, the less output each gets, and the oldest ranges are
- * dropped to make room for new ones.
+ * Consumers of small messages never wait. The more there are, the less output each gets, and the oldest ranges are
+ * dropped to make room for new ones. A Kafka request cannot drop its parts, so all but the smallest of them count.
  *
  * Retained MQTT messages have a budget of their own, because devices on slow networks hold them for minutes.
  *
@@ -53,6 +53,8 @@ void read_budget_forget(struct broker_connection *c);
 struct output_pool *read_budget_pool(const struct broker *b);
 /* Divides the output for small messages among so many channels. */
 void read_budget_set_readers(struct broker *b, uint64_t channels);
+/* Returns the bytes that each of so many simultaneous reads should ask for. */
+uint64_t read_budget_share(const struct broker *b, uint64_t reads);
 /* Returns true if the client has received more than a socket takes unread, and has no large body left to read. */
 bool read_budget_is_working(const struct broker_connection *c);
 

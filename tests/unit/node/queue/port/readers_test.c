@@ -8,7 +8,9 @@
 #include <cmocka.h>
 
 #include "node/queue/client/protocol.h"
+#include "node/queue/mail/stream_mail.h"
 #include "node/queue/port/port_internal.h"
+#include "node/queue/port/read_budget.h"
 #include "router/members.h"
 
 enum { GROUP = 1, QUEUE = 7, READER = 3, SELF = 1, OTHER = 2, SEEN_MAX = 8 };
@@ -25,6 +27,7 @@ struct bench {
     uint8_t posted[SEEN_MAX], sent[SEEN_MAX]; /* types of mail: for this node's groups, and on links */
     unsigned posted_count, sent_count;
     uint64_t port, serial; /* of the last question by mail */
+    struct stream_mail_head query; /* the last one */
 };
 
 static struct bench *bench_of(struct session *s)
@@ -71,6 +74,7 @@ static void take(struct broker *broker, struct mail *m)
     b->posted[b->posted_count++] = m->type;
     b->port = m->port;
     b->serial = m->serial;
+    if (m->type == MAIL_STREAM_QUERY) assert_true(stream_mail_read_head(m, &b->query));
     mail_destroy(m);
 }
 
@@ -225,11 +229,61 @@ static void a_reader_that_was_placed_too_late_hears_of_the_end(void **state)
     end(&b);
 }
 
+static void count_results(void *arg, uint32_t group, const struct stream_result *results, size_t count)
+{
+    (void)group, (void)results, (void)count;
+    ((struct bench *)arg)->replies++;
+}
+
+/* Each range is small, but together they fill the budget. */
+static void fetches_share_the_read_budget(void **state)
+{
+    enum { FETCHES = 2, BUDGET = 1 << 20, RANGES = 16 };
+    (void)state;
+    struct bench b;
+    struct backend_channel *channels[FETCHES];
+    struct mail *replies[FETCHES];
+    struct blob *range = blob_create(BUDGET / RANGES);
+    memset(range->data, 0, range->size);
+    begin(&b, SELF);
+    read_budget_set_bounds(&b.broker, BUDGET, BUDGET);
+    const struct backend *backend = broker_connection_backend(b.connection);
+    struct stream_query query = {.group = GROUP,
+                                 .kind = STREAM_QUERY_READ,
+                                 .bytes = 8 * BUDGET,
+                                 .items = &(struct stream_query_item){.stream = QUEUE},
+                                 .count = 1,
+                                 .done = count_results,
+                                 .arg = &b};
+    struct session other = {&protocol};
+    struct broker_connection *connections[FETCHES] = {b.connection, broker_connection_open(&b.broker)};
+    broker_connection_attach(connections[1], &other, NULL, NULL);
+    for (unsigned i = 0; i < FETCHES; i++) {
+        channels[i] = backend->channel_open(connections[i], 2);
+        backend->query_streams(connections[i], channels[i], &query);
+        ports_flush(&b.broker);
+        assert_int_equal(b.query.bytes, BUDGET / 2 / (i + 1));
+        replies[i] = mail_create(MAIL_STREAM_RESULTS);
+        replies[i]->port = b.port;
+        replies[i]->serial = b.serial;
+        for (unsigned j = 0; j < RANGES; j++)
+            stream_mail_add_result(replies[i], &(struct stream_result){.range = {range, 0, range->size}});
+    }
+    for (unsigned i = 0; i < FETCHES; i++) readers_mail(&b.broker, replies[i]);
+    assert_int_equal(b.replies, 1);
+    for (unsigned i = 0; i < FETCHES; i++) backend->channel_close(connections[i], channels[i]);
+    assert_int_equal(b.broker.ports->reading_queries, 0);
+    broker_connection_close(connections[1]);
+    blob_unref(range);
+    end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_says_where_a_reader_begins),
         cmocka_unit_test(a_no_is_for_the_group_to_say),
+        cmocka_unit_test(fetches_share_the_read_budget),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
         cmocka_unit_test(a_lost_answer_is_not_waited_for),
         cmocka_unit_test(a_leader_on_another_node_is_asked_by_mail),
