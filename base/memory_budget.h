@@ -19,6 +19,7 @@ enum memory_share {
     MEMORY_PRODUCERS = 6,     /* Kafka's idempotent producers */
     MEMORY_PENDING = 6,       /* forwarded messages that wait, and cannot be spilled to disk */
     MEMORY_ANNOTATIONS = 6,   /* what AMQP 1.0 consumers have added to queued messages */
+    MEMORY_LOOKAHEAD = 3,     /* what message groups, fair keys and selectors keep of the middle of backlogs */
     MEMORY_PEER = 8,          /* large deliveries and reads on their way to one other node */
     MEMORY_LINKS = 8,         /* messages that shovels and federation links hold */
     MEMORY_TRANSACTIONS = 16, /* Open transactions may exceed this until memory is short. */

@@ -1,6 +1,7 @@
 #include "node/queue/port/unacked_budget.h"
 
 #include "base/memory_budget.h"
+#include "node/queue/machine/lookahead_limit.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/window.h"
 #include "node/queue/port/port_internal.h"
@@ -35,6 +36,7 @@ void unacked_budget_set_watermark(struct broker *b, uint64_t watermark)
     if (watermark && watermark < WATERMARK_MIN) return;
     budget->producers.bytes_max = memory_budget_bytes(watermark, MEMORY_PRODUCERS, b->params.shard_count);
     budget->pending.bytes_max = memory_budget_bytes(watermark, MEMORY_PENDING, b->params.shard_count);
+    budget->lookahead.bytes_max = memory_budget_bytes(watermark, MEMORY_LOOKAHEAD, b->params.shard_count);
     budget->annotations.bytes_max = memory_budget_bytes(watermark, MEMORY_ANNOTATIONS, b->params.shard_count);
     budget->all_annotations.bytes_max = budget->annotations.bytes_max + (budget->annotations.bytes_max / RESERVE_PART);
 }
@@ -88,6 +90,7 @@ static uint32_t state_limits(const struct broker *b, const struct queue_machine 
     return (producers && budget->producers.is_exceeded ? LIMIT_IDLE_PRODUCERS : 0) |
            (is_limited(b, &budget->producers, producers, is_short) ? LIMIT_NEW_PRODUCERS : 0) |
            (is_limited(b, &budget->pending, queue_machine_unspilled_bytes(m), is_short) ? LIMIT_PENDING : 0) |
+           (is_limited(b, &budget->lookahead, queue_machine_lookahead_bytes(m), is_short) ? LIMIT_LOOKAHEAD : 0) |
            (is_limited(b, &budget->annotations, annotations, is_short) ? LIMIT_ANNOTATIONS : 0) |
            (is_limited(b, &budget->all_annotations, all_annotations, is_short) ? LIMIT_ALL_ANNOTATIONS : 0);
 }
@@ -99,6 +102,7 @@ static bool update_shares(struct broker *b, uint32_t group_count,
     struct unacked_budget *budget = unacked_budget_of(b);
     uint64_t producers = 0;
     uint64_t pending = 0;
+    uint64_t lookahead = 0;
     uint64_t annotations = 0;
     uint64_t pending_annotations = 0;
     for (uint32_t group = 1; group < group_count; group++) {
@@ -106,15 +110,17 @@ static bool update_shares(struct broker *b, uint32_t group_count,
         if (!m) continue;
         producers += queue_machine_producer_bytes(m);
         pending += queue_machine_unspilled_bytes(m);
+        lookahead += queue_machine_lookahead_bytes(m);
         annotations += queue_machine_annotation_bytes(m);
         pending_annotations += queue_machine_pending_annotation_bytes(m);
     }
     update_share(b, &budget->producers, producers);
     update_share(b, &budget->pending, pending);
+    update_share(b, &budget->lookahead, lookahead);
     update_share(b, &budget->annotations, annotations);
     update_share(b, &budget->all_annotations, annotations + pending_annotations);
     return budget->producers.is_exceeded || budget->pending.is_exceeded || budget->annotations.is_exceeded ||
-           budget->all_annotations.is_exceeded;
+           budget->all_annotations.is_exceeded || budget->lookahead.is_exceeded;
 }
 
 static uint64_t unacked_in(const struct queue_machine *m)
@@ -149,6 +155,12 @@ static void log_new_limits(struct broker *b, uint32_t group, uint32_t added)
         broker_note(b, 1,
                     "node forwarding_limited group=%u action=\"messages that wait to be forwarded exceed their share "
                     "of memory, so their sources wait; drain the full queues, or add the missing bindings\"",
+                    group);
+    if (added & LIMIT_LOOKAHEAD)
+        broker_note(b, 1,
+                    "node lookahead_limited group=%u action=\"message groups, fair keys and selectors exceed their "
+                    "share of memory, so queues with a long backlog look no further into it; acknowledge their "
+                    "messages, or lower the prefetch counts\"",
                     group);
     if (added & (LIMIT_ANNOTATIONS | LIMIT_ALL_ANNOTATIONS)) log_omitted_annotations(b, group);
 }

@@ -9,6 +9,7 @@
  *
  * The same ports limit Kafka's producers, the sources of pending messages that cannot be spilled to disk, and the
  * annotations that consumers add. Annotations are omitted, because only deliveries could free their memory.
+ * They also limit how far queues look into their backlogs (node/queue/machine/lookahead_limit.h).
  *
  * Thread: the shard's. */
 #ifndef WARREN_NODE_QUEUE_PORT_UNACKED_BUDGET_H
@@ -32,7 +33,7 @@ struct state_share {
 struct unacked_budget {
     uint64_t messages_max;
     uint32_t assured;
-    struct state_share producers, pending;
+    struct state_share producers, pending, lookahead;
     struct state_share annotations;     /* of queued messages */
     struct state_share all_annotations; /* with those of pending messages; somewhat larger */
     uint64_t check_at_ms;
@@ -44,7 +45,7 @@ struct unacked_budget {
 
 /* Returns the shard's budget, which the delivery budget owns. */
 struct unacked_budget *unacked_budget_of(const struct broker *b);
-/* Derives the shares of producers, pending messages and annotations. */
+/* Derives the shares of producers, pending messages, annotations and look-ahead. */
 void unacked_budget_set_watermark(struct broker *b, uint64_t watermark);
 /* Returns false, and logs that, if the connection's next outcome must go without annotations. One frame can settle
  * thousands of deliveries, each with its own copy, so flow control cannot bound them. */

@@ -20,6 +20,7 @@ void swarm_bound_broker(const struct swarm *s, struct broker *b)
         unacked_budget_of(b)->messages_max = 4;
         unacked_budget_of(b)->assured = 2;
         unacked_budget_of(b)->producers.bytes_max = unacked_budget_of(b)->pending.bytes_max = 256;
+        unacked_budget_of(b)->lookahead.bytes_max = 16;
         unacked_budget_of(b)->annotations.bytes_max = unacked_budget_of(b)->all_annotations.bytes_max = 32;
     }
 }
