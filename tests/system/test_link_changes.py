@@ -9,7 +9,7 @@ from http_api import Api
 from migrate_kit import STREAM
 from test_auth_http import Judge
 from test_exchange_shovels import keys_bound, publish, shovel_queues
-from test_link_delivery import add_vhost, bind_federated, federate, link, ready, set_shovel, shovel
+from test_link_delivery import add_vhost, bind_federated, link, ready, set_shovel, shovel
 from test_links import wait_state
 from test_standby import prepared_site, two_sites
 from test_timelines import force, undone
@@ -120,21 +120,45 @@ def test_server_named_queues_at_a_list_of_sources(node):
     wait_for_bodies(node, "out", [b"meanwhile"])
 
 
-def test_outranked_federation(node):
-    """A policy that outranks federation's leaves the backlog at the upstream, and stops its growth"""
+def test_edited_federation(node):
+    """A mistaken edit leaves the backlog at the upstream and stops its growth; only an empty queue is deleted"""
     api = Api(node)
     add_vhost(api, "far")
+    upstream = "/parameters/federation-upstream/far/up"
+    policy = {"pattern": "^fed", "definition": {"federation-upstream": "up"}}
+    mistakes = {
+        "outranked": ("/policies/far/rival", {"pattern": "^fed", "priority": 1, "definition": {"alternate-exchange": "other"}}),
+        "pattern": ("/policies/far/fed", {**policy, "pattern": "^typo"}),
+        "set": ("/policies/far/fed", {**policy, "definition": {"federation-upstream-set": "typo"}}),
+        "exchange": (upstream, {"value": {"uri": "amqp:///%2F", "exchange": "typo"}}),
+        "removed": ("/policies/far/fed", None)}
+    backlog = [name.encode() + number for name in mistakes for number in (b"1", b"2")]
+
+    def start_link():
+        api.put(upstream, {"value": {"uri": "amqp:///%2F", "prefetch-count": 2}}, expect=None)
+        api.put("/policies/far/fed", policy, expect=None)
+        kit.wait_for("the binding", lambda: api.get("/exchanges/%2F/fed/bindings/source"))
+        kit.wait_for("the link", lambda: link(api).get("status") == "running")
+
     api.put("/policies/far/full", {"pattern": "^bound$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
     with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
         bind_federated(there, here)
-        federate(api, "amqp:///%2F")
-        kit.wait_for("the link", lambda: link(api).get("status") == "running")
-        kit.publish(there, "", [b"backlog"], exchange="fed")
-    api.put("/policies/far/rival", {"pattern": "^fed", "priority": 1, "definition": {"alternate-exchange": "other"}})
-    kit.wait_for("the binding to be removed", lambda: not api.get("/exchanges/%2F/fed/bindings/source"))
-    api.delete("/policies/far/full")
-    api.delete("/policies/far/rival")
-    wait_for_bodies(node, "bound", [b"backlog"], "far")
+        for name, (path, value) in mistakes.items():
+            start_link()
+            kit.publish(there, "", [body for body in backlog if body.startswith(name.encode())], exchange="fed")
+            if value:
+                api.put(path, value, expect=None)
+            else:
+                api.delete(path)
+            kit.wait_for(f"the binding to be removed ({name})", lambda: not api.get("/exchanges/%2F/fed/bindings/source"))
+            if name == "outranked":
+                api.delete(path)
+        api.delete("/policies/far/full")
+        start_link()
+    wait_for_bodies(node, "bound", backlog, "far")
+    api.delete("/policies/far/fed")
+    kit.wait_for("the empty queue to be deleted",
+                 lambda: not any(queue["name"].startswith("federation: fed ") for queue in api.get("/queues/%2F")))
 
 
 @pytest.mark.parametrize("destination", [{"dest_exchange": "amq.fanout"},

@@ -183,23 +183,23 @@ bool look_catch_up(struct runner *r)
     return m.seen && usable_nodes(r);
 }
 
-struct ranking {
+struct deletion {
     const struct plan_item *link;
-    bool is_outranked;
+    bool is_deleted;
 };
 
-static void see_ranking(struct shard *s, void *arg)
+static void see_deletion(struct shard *s, void *arg)
 {
-    struct ranking *r = arg;
-    r->is_outranked = federation_is_outranked(broker_topology(shard_broker(s)), slice_str(r->link->vhost),
-                                              slice_str(r->link->name), r->link->upstream);
+    struct deletion *d = arg;
+    d->is_deleted = federation_is_deleted(broker_topology(shard_broker(s)), slice_str(d->link->vhost),
+                                          slice_str(d->link->name), d->link->upstream);
 }
 
-bool look_is_outranked(struct runner *r, const struct plan_item *link)
+bool look_is_deleted(struct runner *r, const struct plan_item *link)
 {
-    struct ranking ranking = {.link = link};
-    shard_call_any(node_shard(r->node, 0), see_ranking, &ranking);
-    return ranking.is_outranked;
+    struct deletion deletion = {.link = link};
+    shard_call_any(node_shard(r->node, 0), see_deletion, &deletion);
+    return deletion.is_deleted;
 }
 
 /* --- bindings --- */

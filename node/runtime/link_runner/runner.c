@@ -159,14 +159,13 @@ static void start_missing(struct runner *r, const struct plan *p, uint64_t nodes
     }
 }
 
-/* Its item in the plan; `same`: with the same text. */
-static const struct plan_item *find_item(const struct runner *r, const struct worker *w, bool same)
+/* Returns the worker's item in the plan, or NULL if that has changed or is gone. */
+static const struct plan_item *find_item(const struct runner *r, const struct worker *w)
 {
     const struct plan *const plans[] = {&r->fixed, &r->dynamic};
     for (size_t p = 0; p < 2; p++)
         for (size_t i = 0; i < plans[p]->count; i++)
-            if (same ? worker_is_unchanged(w, &plans[p]->items[i]) : worker_is(w, &plans[p]->items[i]))
-                return &plans[p]->items[i];
+            if (worker_is_unchanged(w, &plans[p]->items[i])) return &plans[p]->items[i];
     return NULL;
 }
 
@@ -176,7 +175,7 @@ static void stop_others(struct runner *r, uint64_t nodes)
     size_t kept = 0;
     for (size_t i = 0; i < r->worker_count; i++) {
         struct worker *w = r->workers[i];
-        const struct plan_item *item = find_item(r, w, true);
+        const struct plan_item *item = find_item(r, w);
         bool stays = item && is_ours(r, item, nodes) && !is_paused(item) && !worker_is_draining(w);
         if (stays || !worker_drain(w)) {
             r->workers[kept++] = w;
@@ -184,10 +183,10 @@ static void stop_others(struct runner *r, uint64_t nodes)
         }
         on_note(r, w, false, "stopped", NULL);
         r->queue_watch_stale = r->queue_watch_stale || worker_queue_link(w);
-        bool is_gone = nodes && !find_item(r, w, false) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w));
-        bool is_outranked = is_gone && worker_exchange_link(w) && look_is_outranked(r, worker_item(w));
-        if (is_outranked) exchange_link_unbind(worker_exchange_link(w));
-        worker_close(w, is_gone && !is_outranked);
+        bool leaves_queue = nodes && worker_exchange_link(w) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w));
+        bool is_deleted = leaves_queue && look_is_deleted(r, worker_item(w));
+        if (leaves_queue && !is_deleted) exchange_link_unbind(worker_exchange_link(w));
+        worker_close(w, is_deleted);
     }
     r->worker_count = kept;
 }

@@ -74,7 +74,7 @@ uint64_t look_around(struct runner *r);
 bool look_store(struct runner *r, const char *name, const char *value);
 /* Returns true if the plans now include every change that was committed before the call. Plans may be rebuilt. */
 bool look_catch_up(struct runner *r);
-bool look_is_outranked(struct runner *r, const struct plan_item *link); /* See federation_is_outranked(). */
+bool look_is_deleted(struct runner *r, const struct plan_item *link); /* See federation_is_deleted(). */
 void look_for_bindings(struct runner *r); /* tells exchange links, if there is news */
 
 /* queue_watch.c */

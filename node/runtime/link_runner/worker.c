@@ -242,10 +242,12 @@ bool worker_drain(struct worker *w)
     uint64_t now_ms = loop_now_ms(w->host->loop);
     if (!w->drain_until_ms) w->drain_until_ms = now_ms + WORKER_DRAIN_MS;
     bridge_drain(w->bridge);
+    bool is_consuming = w->exchange_link && !exchange_link_stop_consuming(w->exchange_link);
     worker_turn(w);
     enum shovel_save_need need = w->shovel ? shovel_save_need(w->shovel, now_ms) : SHOVEL_SAVE_NOTHING;
     if (need == SHOVEL_SAVE_PENDING) return false; /* The messages that it counts have to be acknowledged. */
-    return (bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) || now_ms >= w->drain_until_ms;
+    return (!is_consuming && bridge_is_drained(w->bridge) && need == SHOVEL_SAVE_NOTHING) ||
+           now_ms >= w->drain_until_ms;
 }
 
 bool worker_is_draining(const struct worker *w)

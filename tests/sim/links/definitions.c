@@ -205,11 +205,15 @@ unsigned definitions_of_link(const struct scenario *s, unsigned edge, struct lin
     define(&out[count++], "federation-upstream", name, upstream);
     if (r->is_in_set) define(&out[count++], "federation-upstream-set", name, set_value(s, r, name));
     const char *key = r->is_in_set ? "federation-upstream-set" : "federation-upstream";
-    define(&out[count++], NULL, name, policy_value(&s->places[r->to], key, name));
+    json_t *policy = policy_value(&s->places[r->to], key, name);
+    bool is_mistyped = changes.is_diverted && changes.mistake != POLICY_OUTRANKED;
+    if (is_mistyped && changes.mistake == POLICY_WRONG_PATTERN) set_text(policy, "pattern", "^typo$");
+    else if (is_mistyped) set_text(json_object_get(policy, "definition"), key, "typo");
+    define(&out[count++], NULL, name, policy);
     if (!changes.was_diverted) return count;
 
     json_t *rival = policy_value(&s->places[r->to], "alternate-exchange", "none");
-    json_object_set_new(rival, "priority", json_integer(changes.is_diverted ? 1 : -1));
+    json_object_set_new(rival, "priority", json_integer(changes.is_diverted && !is_mistyped ? 1 : -1));
     snprintf(name, sizeof name, "rival%u", edge);
     define(&out[count++], NULL, name, rival);
     return count;

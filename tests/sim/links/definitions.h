@@ -10,12 +10,15 @@ enum { DEFINITION_NAME_SIZE = 16, DEFINITIONS_PER_LINK = 4 };
 /* Declares the queues, streams, exchanges and bindings of the application's site. */
 void definitions_declare(struct application *a);
 
+enum policy_mistake { POLICY_OUTRANKED, POLICY_WRONG_PATTERN, POLICY_WRONG_UPSTREAM, POLICY_MISTAKES };
+
 /* What an operator has changed in a link. */
 struct link_changes {
     bool is_paused, is_removed;
-    /* A passing mistake: a shovel reads the wrong queue, or reaches its exchange by other addresses, or another policy
-     * outranks that of a federated exchange. */
+    /* A passing mistake: a shovel reads the wrong queue, or reaches its exchange by other addresses, or the policy
+     * of a federated exchange is outranked, or has a typo in its pattern or its upstream. */
     bool is_diverted, was_diverted;
+    enum policy_mistake mistake;
     bool starts_next; /* A shovel from a stream relies on its saved offset. */
     unsigned edits; /* each changes its prefetch count */
 };

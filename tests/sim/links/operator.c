@@ -243,6 +243,7 @@ void site_operator_divert(struct site_operator *o, unsigned edge, uint64_t until
     struct link_state *link = &o->links[edge];
     if (site_operator_is_changing(o, edge)) return;
     link->keeps_backlog = link->changes.is_diverted = link->changes.was_diverted = true;
+    link->changes.mistake = (enum policy_mistake)(until_ms % POLICY_MISTAKES);
     if (o->run->scenario.edges[edge].kind == EDGE_FEDERATION) hold_link(o, edge, true);
     else link->changes.starts_next |= has_saved_offset(o, edge);
     link->resume_ms = until_ms;

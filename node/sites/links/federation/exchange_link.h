@@ -30,8 +30,11 @@ void exchange_link_turn(struct exchange_link *l, uint64_t now_ms); /* in place o
 /* Federation ends here: what was made at the upstream is deleted, if it can be told and the upstream's parameter wants
  * it so. */
 void exchange_link_clean_up(struct exchange_link *l);
-/* The same, but the upstream queue stays with its backlog. It gets no further messages. */
+/* The same, but the upstream queue stays unless it is certainly empty. It gets no further messages. */
 void exchange_link_unbind(struct exchange_link *l);
+/* Cancels the consumer of a link that is ending. Call it again until it returns true: then no delivery is in flight, and
+ * exchange_link_unbind() can tell whether the queue is empty. */
+bool exchange_link_stop_consuming(struct exchange_link *l);
 
 /* The bindings from the downstream exchange, all of them: begin, each, end. What is new is bound, what is gone is
  * unbound. The link does not start before it was told once. */

@@ -27,6 +27,7 @@ enum {
 };
 enum { SUFFIX_CLAIM = 'C', SUFFIX_WATCH = 'W' }; /* The internal exchanges have A and B. */
 enum exchange_link_watch { WATCH_NONE, WATCH_DECLARED, WATCH_REFUSED }; /* exchange_link_probe.c */
+enum exchange_link_cancel { CANCEL_NONE, CANCEL_SENT, CANCEL_DONE };
 enum exchange_link_token {
     TOKEN_NONE,
     TOKEN_CONFIRM,
@@ -68,6 +69,7 @@ struct exchange_link {
     char suffix; /* of the internal exchange in use */
     bool bindings_told;
     uint8_t watch;        /* enum exchange_link_watch */
+    uint8_t cancel;       /* enum exchange_link_cancel, of the present connection */
     unsigned probes;      /* that are unanswered */
     size_t rebind_cursor; /* in `bindings` */
     struct map_str bindings; /* struct mirrored by its text */

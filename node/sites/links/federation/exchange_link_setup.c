@@ -56,6 +56,7 @@ void exchange_link_setup_begin(struct exchange_link *l)
     }
     l->again = false;
     l->watch = WATCH_NONE;
+    l->cancel = CANCEL_NONE;
     l->probes = 0;
     client_channel_open(exchange_link_upstream(l), CHANNEL_COMMANDS, TOKEN_NONE);
     exchange_link_count_bind_channels(l);
@@ -202,7 +203,28 @@ static void after_bind(struct exchange_link *l)
     bridge_ready(&l->bridge, BRIDGE_SOURCE);
 }
 
-static void clean_up(struct exchange_link *l, bool deletes_queue)
+/* --- the end --- */
+
+bool exchange_link_stop_consuming(struct exchange_link *l)
+{
+    if (!bridge_may_forward(&l->bridge)) return true;
+    if (l->cancel == CANCEL_NONE) {
+        l->cancel = CANCEL_SENT;
+        bridge_cancel(&l->bridge);
+    }
+    return l->cancel == CANCEL_DONE && !l->bridge.subscription.cancels;
+}
+
+/* A broker's if-empty condition overlooks unacknowledged messages, including those that are still in flight. */
+static bool may_hold_messages(const struct exchange_link *l)
+{
+    const struct bridge *b = &l->bridge;
+    if (!b->taking) return false;
+    return !bridge_may_forward(b) || l->cancel != CANCEL_DONE || b->subscription.cancels || relay_pending(&b->relay) ||
+           b->relay.undeliverable.count;
+}
+
+static void clean_up(struct exchange_link *l, bool keeps_backlog)
 {
     struct amqp_method m = amqp_method_of(AMQP_EXCHANGE_DELETE);
     const struct client *upstream = exchange_link_upstream(l);
@@ -210,20 +232,22 @@ static void clean_up(struct exchange_link *l, bool deletes_queue)
     if (l->step != STEP_DONE || !upstream_cleans_up(&l->federated.upstream)) return;
     m.exchange_delete.exchange = buf_slice(&l->internal);
     exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
+    exchange_link_delete_watch(l);
+    if (keeps_backlog && may_hold_messages(l)) return;
     m = amqp_method_of(AMQP_QUEUE_DELETE);
     m.queue_delete.queue = buf_slice(&l->queue);
-    if (deletes_queue) exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
-    exchange_link_delete_watch(l);
+    m.queue_delete.if_empty = m.queue_delete.if_unused = keeps_backlog;
+    exchange_link_send(l, CHANNEL_COMMANDS, &m, TOKEN_NONE);
 }
 
 void exchange_link_clean_up(struct exchange_link *l)
 {
-    clean_up(l, true);
+    clean_up(l, false);
 }
 
 void exchange_link_unbind(struct exchange_link *l)
 {
-    clean_up(l, false);
+    clean_up(l, true);
 }
 
 /* --- events --- */
@@ -263,6 +287,8 @@ static void on_answer(struct exchange_link *l, enum bridge_side side, const stru
         bridge_looked(&l->bridge, e->method->queue_declare_ok.message_count);
         break;
     case TOKEN_NONE:
+        if (l->cancel == CANCEL_SENT && amqp_method_number(e->method) == AMQP_BASIC_CANCEL_OK) l->cancel = CANCEL_DONE;
+        break;
     case TOKEN_INTERNAL:
         break;
     }

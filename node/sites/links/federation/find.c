@@ -4,7 +4,6 @@
 
 #include "node/sites/links/federation/federated.h"
 #include "router/json.h"
-#include "router/pattern.h"
 #include "router/policy.h"
 
 struct finder {
@@ -111,40 +110,8 @@ void federation_find(const struct topology *t, const char *cluster_name,
     find_queues(&f);
 }
 
-struct upstream_search {
-    const char *name;
-    bool found;
-};
-
-static void compare_upstream(void *arg, const char *upstream, const json_t *value, const json_t *overrides)
+bool federation_is_deleted(const struct topology *t, struct slice vhost, struct slice exchange, const char *upstream)
 {
-    struct upstream_search *search = arg;
-    (void)value, (void)overrides;
-    search->found = search->found || !strcmp(upstream, search->name);
-}
-
-static bool federates_exchange(const json_t *policy, struct slice name)
-{
-    struct slice target = json_text(policy, "apply-to");
-    return (!target.size || slice_is(target, "all") || slice_is(target, "exchanges")) &&
-           is_federation(json_object_get(policy, "definition")) &&
-           pattern_matches_once(json_text(policy, "pattern"), name);
-}
-
-bool federation_is_outranked(const struct topology *t, struct slice vhost, struct slice exchange, const char *upstream)
-{
-    const struct exchange *x = topology_exchange(t, vhost, exchange);
-    const struct registry_item *item;
-    struct upstream_search search = {.name = upstream};
-    struct policy_match in_force;
-    if (!x) return false;
-    policy_of_exchange(t, x, &in_force);
-    for (uint64_t cursor = 0; !search.found && (item = registry_next(t, REGISTRY_POLICY, &cursor));) {
-        if (item == in_force.policy || !slice_equal(item->vhost, vhost)) continue;
-        json_t *policy = json_of(item->value, NULL);
-        if (federates_exchange(policy, exchange))
-            upstream_find(t, vhost, json_object_get(policy, "definition"), compare_upstream, &search);
-        json_decref(policy);
-    }
-    return search.found;
+    return !topology_exchange(t, vhost, exchange) ||
+           !registry_find(t, REGISTRY_PARAMETER, vhost, slice_str("federation-upstream"), slice_str(upstream));
 }

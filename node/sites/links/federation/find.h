@@ -21,7 +21,8 @@ struct federation_link {
 void federation_find(const struct topology *t, const char *cluster_name,
                      void (*found)(void *arg, const struct federation_link *link), void *arg);
 
-/* Says whether a policy would federate the exchange with `upstream` if another policy did not take priority. */
-bool federation_is_outranked(const struct topology *t, struct slice vhost, struct slice exchange, const char *upstream);
+/* Says whether a link's exchange or upstream has been deleted. Any other end of a link may be a mistake in a policy or
+ * a set, which the operator will correct. */
+bool federation_is_deleted(const struct topology *t, struct slice vhost, struct slice exchange, const char *upstream);
 
 #endif

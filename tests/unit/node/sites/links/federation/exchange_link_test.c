@@ -268,6 +268,34 @@ static void what_was_made_is_deleted_when_federation_ends(void **state)
     close_scene(&s);
 }
 
+static bool queue_outlasts_edit(struct scene *s)
+{
+    exchange_link_unbind(s->link);
+    two_pump(&s->two);
+    const struct topology *t = s->two.brokers[BRIDGE_SOURCE].topology;
+    assert_null(topology_exchange(t, slice_str("/"), slice_str(QUEUE " A")));
+    bool exists = topology_queue(t, slice_str("/"), slice_str(QUEUE)) != NULL;
+    close_scene(s);
+    return exists;
+}
+
+static void an_edit_deletes_no_queue_with_unacknowledged_messages(void **state)
+{
+    (void)state;
+    enum { IDLE, CANCEL_UNANSWERED, DELIVERED, CASES };
+    for (int kind = 0; kind < CASES; kind++) {
+        struct scene s;
+        open_scene(&s, SIMPLE);
+        TELL(&s, "a");
+        bridge_drain(s.bridge);
+        if (kind == DELIVERED) two_deliver(&s.two, "unacknowledged");
+        assert_false(exchange_link_stop_consuming(s.link));
+        if (kind != CANCEL_UNANSWERED) two_pump(&s.two);
+        assert_int_equal(exchange_link_stop_consuming(s.link), kind != CANCEL_UNANSWERED);
+        assert_int_equal(queue_outlasts_edit(&s), kind != IDLE);
+    }
+}
+
 static void a_link_can_end_while_it_reconnects(void **state)
 {
     (void)state;
@@ -519,6 +547,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(everything_is_made_at_the_upstream),
         cmocka_unit_test(bindings_follow_those_here),
+        cmocka_unit_test(an_edit_deletes_no_queue_with_unacknowledged_messages),
         cmocka_unit_test(a_new_start_leaves_nothing_stale),
         cmocka_unit_test(a_start_that_was_cut_off_is_cleared_up),
         cmocka_unit_test(messages_come_with_the_mark_of_their_source),
