@@ -6,6 +6,7 @@
 #include "node/queue/port/port_internal.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/held_queue.h"
 #include "tests/sim/swarm/salvage.h"
 #include "tests/sim/swarm/swarm.h"
 
@@ -283,6 +284,11 @@ static void stream_after_force(const struct script *script)
     AWAIT(script, wipes_are_repaired(s->wipes) && inspector_find_leader(s, group));
 }
 
+static void held_queue(const struct script *script)
+{
+    held_queue_run(script->s, script->tick);
+}
+
 static void salvage(const struct script *script)
 {
     salvage_scenario_run(script->s, script->tick);
@@ -350,7 +356,8 @@ const struct scenario *scenario_find(const char *name)
         {"salvage", salvage, false, false},         {"new-witness", new_witness, true, false},
         {"last-leaver", last_leaver, false, false}, {"drained-pair", drained_pair, false, false},
         {"late-forget", late_forget, false, false}, {"stream-after-force", stream_after_force, true, false},
-        {"old-move", old_move, false, true},        {"rebuild-in-pieces", rebuild_in_pieces, true, false}};
+        {"old-move", old_move, false, true},        {"rebuild-in-pieces", rebuild_in_pieces, true, false},
+        {"held-queue", held_queue, false, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;

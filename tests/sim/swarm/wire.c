@@ -235,6 +235,13 @@ void wire_put_content(struct buf *out, uint16_t channel, struct slice body)
     amqp_body_put(out, channel, body, 4096);
 }
 
+void wire_put_expiring(struct buf *out, uint16_t channel, struct slice body, const char *expiration)
+{
+    struct amqp_properties properties = {.flags = AMQP_HAS_EXPIRATION, .expiration = slice_str(expiration)};
+    put_content_header(out, channel, &properties, body.size);
+    amqp_body_put(out, channel, body, 4096);
+}
+
 void wire_put_persistent(struct buf *out, uint16_t channel, struct slice body)
 {
     struct amqp_properties properties = {.flags = AMQP_HAS_DELIVERY_MODE, .delivery_mode = AMQP_DELIVERY_PERSISTENT};

@@ -1,5 +1,6 @@
 /* Hands each command of the queues part to its file, and applies the small ones. */
 #include "node/queue/machine/get_limit.h"
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
@@ -19,7 +20,7 @@ static bool next_for_get(struct queue_machine *m, struct queue *q, struct machin
                          struct effects *effects)
 {
     while (q->groups ? groups_next(m, q, port, next) : priority_next(m, q, next)) {
-        if (!next->slot->expires_ms) return true;
+        if (!next->slot->expires_ms || hold_spares(m, q, next)) return true;
         bool is_expired = next->slot->expires_ms <= m->now_ms;
         if (pacing_holds_back(m, q, next, is_expired)) return false;
         if (!is_expired) return true;

@@ -1,4 +1,5 @@
 /* Who gets the next message: prefetch, priorities, single active consumer, the port's window. */
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
@@ -138,6 +139,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
     q->counts.delivered_no_ack += consumer && (consumer->flags & ATTACH_NO_ACK);
     q->counts.redelivered += slot->redelivered;
     q->counts.read += !slot->content.blob;
+    if (queue_is_held(q)) hold_end_if_due(m, q);
     return dseq;
 }
 
@@ -165,7 +167,8 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
     if (!next_delivery(m, q, &next)) return false;
     uint64_t expires_ms = next.slot->expires_ms;
     bool is_expired = expires_ms && expires_ms < m->now_ms && !selection_excuses_expiry(&next, m->now_ms);
-    if (expires_ms && pacing_holds_back(m, q, &next, is_expired)) return false;
+    if (expires_ms && hold_spares(m, q, &next)) is_expired = false;
+    else if (expires_ms && pacing_holds_back(m, q, &next, is_expired)) return false;
     if (is_expired) {
         dead_letter(m, q, next.level, next.number, next.slot, DEAD_EXPIRED, effects);
         return true;

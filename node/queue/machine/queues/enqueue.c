@@ -4,6 +4,7 @@
 #include "node/queue/machine/held/held.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/port_id.h"
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
@@ -175,6 +176,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
                 bool windowed, struct effects *effects)
 {
     uint64_t number;
+    if (queue_is_held(q)) hold_end_if_due(m, q);
     struct level *l = queue_level(q, level_of(q, c));
     if (q->settings.rules) priority_note_arrival(q, level_of(q, c));
     struct slot *slot = level_append(l, &number);

@@ -6,6 +6,7 @@
 #include "base/u64.h"
 #include "node/queue/machine/mqtt/mqtt.h"
 #include "node/queue/machine/mqtt_command.h"
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/lookahead.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/pacing.h"
@@ -60,6 +61,7 @@ uint64_t timer_next(const struct queue *q)
     if (q->gate) at = least(at, gate_deadline_ms(q));
     if (q->suspended) return at;
     at = least(at, least(unused_until(q), queue_stream_deadline_ms(q)));
+    if (queue_is_held(q)) return least(at, q->hold.until_ms);
     if (q->postponed & POSTPONED_EXPIRY) return at;
     for (unsigned i = 0; q->expiring && i < q->level_count; i++) {
         uint64_t due_ms;
@@ -183,7 +185,8 @@ void timers_run(struct queue_machine *m, struct effects *effects)
             queue_mark_changed(m, q);
         consumers_time_out(m, q, effects);
         window_deliver_urgent(m, q, NULL, effects);
-        if (!q->suspended) expire_messages(m, q, &budget, effects);
+        if (queue_is_held(q)) hold_end_if_due(m, q);
+        if (!q->suspended && !queue_is_held(q)) expire_messages(m, q, &budget, effects);
         if (!q->suspended) expire_queue(m, q, effects);
         queue_stream_apply_retention(m, q);
         queue_update_timer(m, q);

@@ -1,5 +1,6 @@
 /* The rate is a token bucket in the group's elapsed time. A token is RATE_PERIOD_MS units of credit, so each millisecond
  * adds exactly `rate` units, and nothing is rounded. */
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/private.h"
 
 enum {
@@ -123,6 +124,7 @@ void queues_skip_downtime(struct queue_machine *m, uint64_t downtime_ms)
 {
     for (size_t i = 0; i < m->queue_count; i++) {
         struct gate *g = m->order[i]->gate;
+        hold_skip_downtime(m->order[i], downtime_ms);
         if (!g || !g->rate) continue;
         g->credited_ms += downtime_ms;
         plan_opening(g);

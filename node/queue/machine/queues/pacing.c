@@ -2,6 +2,7 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/outage.h"
+#include "node/queue/machine/queues/hold.h"
 #include "node/queue/machine/queues/owed.h"
 #include "node/queue/machine/queues/selection.h"
 
@@ -117,6 +118,7 @@ void queues_mark_outage(struct queue_machine *m)
     CHECK(machine_has(m, SINCE_DOWNTIME_HOLDS));
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
+        if (queue_is_held(q) && !m->clock.after_outage) continue; /* The hold needs the marks until it ends. */
         for (unsigned level = 0; level < q->level_count; level++) {
             struct level *l = q->levels[level];
             if (l) l->outage_next = m->clock.after_outage && q->expiring ? l->next : 0;
@@ -160,6 +162,7 @@ bool pacing_holds_back(struct queue_machine *m, struct queue *q, const struct gr
         if (admit(m, q, POSTPONED_DELIVERY, is_paused || pacing_lacks_memory(m, q))) return false;
     } else {
         if (!may_have_expired(m, q, next)) return false;
+        hold_extend(m, q, next);
         postpone(m, q, POSTPONED_DELIVERY, PACING_RETRY_MS);
     }
     pacing_undo_choice(q, next);
@@ -183,6 +186,8 @@ bool pacing_waits_for_targets(struct queue_machine *m, struct queue *q, const st
 
 /* --- the manifest --- */
 
+enum { FLAG_HELD = POSTPONED_ALL + 1 }; /* beside the bits of `queue.postponed` */
+
 static unsigned count_marks(const struct queue *q)
 {
     unsigned count = 0;
@@ -194,7 +199,8 @@ static unsigned count_marks(const struct queue *q)
 bool pacing_exists(const struct queue_machine *m)
 {
     for (size_t i = 0; i < m->queue_count; i++)
-        if (m->order[i]->postponed || m->order[i]->owed || count_marks(m->order[i])) return true;
+        if (m->order[i]->postponed || m->order[i]->owed || count_marks(m->order[i]) || queue_is_held(m->order[i]))
+            return true;
     return m->queueing->remnants_created;
 }
 
@@ -203,7 +209,8 @@ void pacing_encode(const struct queue_machine *m, struct buf *b, struct fiber *f
     buf_put_varint(b, m->queueing->remnants_created);
     for (size_t i = 0; i < m->queue_count; i++) {
         const struct queue *q = m->order[i];
-        buf_put_varint(b, q->postponed);
+        buf_put_varint(b, q->postponed | (queue_is_held(q) ? FLAG_HELD : 0));
+        if (queue_is_held(q)) hold_encode(q, b);
         buf_put_varint(b, count_marks(q));
         for (unsigned level = 0; level < q->level_count; level++) {
             if (!q->levels[level] || !q->levels[level]->outage_next) continue;
@@ -221,8 +228,9 @@ void pacing_restore(struct queue_machine *m, struct reader *r)
     for (size_t i = 0; i < m->queue_count && !r->failed; i++) {
         struct queue *q = m->order[i];
         uint64_t postponed = reader_varint(r);
-        if (postponed > POSTPONED_ALL) reader_fail(r);
-        q->postponed = (uint8_t)postponed;
+        if (postponed > (POSTPONED_ALL | FLAG_HELD)) reader_fail(r);
+        q->postponed = postponed & POSTPONED_ALL;
+        if (postponed & FLAG_HELD) hold_restore(q, r);
         for (uint64_t count = reader_varint(r); count && !r->failed; count--) {
             uint64_t level = reader_varint(r);
             uint64_t next = reader_varint(r);

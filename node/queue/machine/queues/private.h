@@ -52,6 +52,13 @@ struct priority_turns {
     uint8_t position;        /* in the cycle of three deliveries */
 };
 
+/* See hold.h. */
+struct queue_hold {
+    uint64_t since_ms;
+    uint64_t downtime_ms; /* that has been added to the elapsed time since then */
+    uint64_t until_ms;    /* 0: The queue is not held. */
+};
+
 struct queue {
     struct queue_parts parts;
     uint64_t id;
@@ -94,6 +101,7 @@ struct queue {
     uint8_t postponed;                /* See pacing.h. */
     bool ignores_small_windows;       /* only within window_deliver_urgent() */
     bool is_blocked_by_clients;       /* It is `blocked`, and larger windows would not help; not part of the state. */
+    struct queue_hold hold;
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
 };
 

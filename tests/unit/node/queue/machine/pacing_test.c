@@ -382,6 +382,69 @@ static void downtime_holds_neither_lasting_nor_new_messages(void **state)
     counts(b, QUEUE, 0, 3);
 }
 
+/* A consumer waits behind an expired message. The other three expire during that wait. */
+static struct bench *hold_three_live_messages(void **state, uint16_t prefetch)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    declare(b, QUEUE);
+    fill(b, QUEUE, 1, TTL_MS);
+    fill(b, QUEUE, 1, HOUR_MS + 3000);
+    outage(b);
+    fill(b, QUEUE, 1, 2000);
+    run_for(b, 1000);
+    attach(b, 1, QUEUE, 1, prefetch);
+    fill(b, QUEUE, 1, 100);
+    run_for(b, 10000);
+    restart(b);
+    counts(b, QUEUE, 4, 0);
+    return b;
+}
+
+static void a_hold_expires_no_message(void **state)
+{
+    struct bench *b = hold_three_live_messages(state, 3);
+    run_for(b, 9000);
+    counts(b, QUEUE, 0, 3);
+    fill(b, QUEUE, 1, 100); /* The consumer has caught up, so this TTL applies. */
+    run_for(b, 100);
+    counts(b, QUEUE, 0, 3);
+}
+
+static void a_hold_before_a_corrected_clock_expires_no_message(void **state)
+{
+    struct bench *b = hold_three_live_messages(state, 0);
+    b->wall.ms -= HOUR_MS;
+    run_for(b, 1000);
+    counts(b, QUEUE, 0, 4);
+}
+
+static void a_slow_consumer_gets_a_limited_time_to_catch_up(void **state)
+{
+    struct bench *b = hold_three_live_messages(state, 1);
+    run_for(b, 9000);
+    restart(b);
+    run_for(b, 19000);
+    settle(b, 1, SETTLE_ACK, 1, 1);
+    counts(b, QUEUE, 1, 1);
+    run_for(b, 5000);
+    counts(b, QUEUE, 0, 1);
+}
+
+static void a_hold_spares_what_was_alive_for_a_polling_consumer(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    declare(b, QUEUE);
+    fill(b, QUEUE, 1, TTL_MS);
+    outage(b);
+    fill(b, QUEUE, 1, 500);
+    fill(b, QUEUE, 1, 2000);
+    run_for(b, 1000);
+    get(b, 1, QUEUE);
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    get(b, 1, QUEUE);
+    counts(b, QUEUE, 0, 1);
+}
+
 static bool doubts_front(struct bench *b, uint64_t queue)
 {
     struct waiting_message front;
@@ -459,6 +522,10 @@ static void declarations_are_awaited_for_a_day_after_the_downtime(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        BENCH_TEST(a_hold_expires_no_message),
+        BENCH_TEST(a_hold_before_a_corrected_clock_expires_no_message),
+        BENCH_TEST(a_slow_consumer_gets_a_limited_time_to_catch_up),
+        BENCH_TEST(a_hold_spares_what_was_alive_for_a_polling_consumer),
         BENCH_TEST(browsers_and_moves_wait_for_the_clock),
         BENCH_TEST(the_restart_of_an_upgrade_holds_messages_too),
         BENCH_TEST(only_older_retained_messages_wait_for_the_clock),
