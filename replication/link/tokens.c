@@ -365,6 +365,18 @@ bool tokens_have_served_unchecked(struct tokens *t)
     return has_served;
 }
 
+void tokens_note_used_copy(struct tokens *t, uint8_t node)
+{
+    pthread_mutex_lock(&t->lock);
+    uint64_t bit = UINT64_C(1) << node;
+    if (t->members & t->accepted & bit) {
+        t->accepted &= ~bit;
+        t->unchecked |= bit;
+        save_at_once(t);
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
 void tokens_note_resumption(struct tokens *t)
 {
     pthread_mutex_lock(&t->lock);

@@ -88,6 +88,9 @@ bool tokens_await_service(const struct tokens *t);
 /* Returns true if this disk may have confirmed messages together with some members, and another has not accepted it since.
  * If it then turns out to be a copy, it has a history of its own. */
 bool tokens_have_served_unchecked(struct tokens *t);
+/* Records that `node` has served from an older copy. If this process has run with it before, this disk is no snapshot, and
+ * counts as having served without it. */
+void tokens_note_used_copy(struct tokens *t, uint8_t node);
 /* Records that the members have chosen this disk to continue. */
 void tokens_note_resumption(struct tokens *t);
 /* Returns true from then on, until all members have accepted one process of this node. */

@@ -450,7 +450,7 @@ def test_five_snapshots_from_different_moments_recover_by_force():
 @pytest.mark.long
 @pytest.mark.parametrize("kept", ["original", "restored"])
 def test_a_restored_majority_stops_for_newer_data_and_the_operator_chooses(kept):
-    """Both histories have confirmed messages, and neither is deleted before one is forced"""
+    """Both histories have confirmed messages, and the original has kept running, so it is no snapshot"""
     with kit.cluster(settings=SMALL) as cluster:
         *restored, original = cluster.nodes
         wait_for_tokens(cluster)
@@ -460,14 +460,15 @@ def test_a_restored_majority_stops_for_newer_data_and_the_operator_chooses(kept)
         kit.terminate(restored[0])
         publish(original)
         kit.start(cluster, restored[0])
-        kit.terminate(*cluster.nodes)
+        kit.terminate(*restored)
+        original.process.send(signal.SIGSTOP)
         for node, copy in zip(restored, copies):
             restore(node, copy)
         kit.start(cluster, *restored)
         with kit.connected(restored[0]) as connection:
             kit.declare(connection, "kept")
             kit.publish(connection, "kept", SENT[::-1])
-        original.start()
+        original.process.send(signal.SIGCONT)
         for node in restored:
             wait_until_outdated(node)
         if kept == "original":

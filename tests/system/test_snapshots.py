@@ -87,6 +87,40 @@ def test_staggered_copies_resume(servers, has_witness):
                 assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
 
 
+@pytest.mark.extended
+@pytest.mark.limit(400)
+def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
+    """They keep what they have confirmed meanwhile, and what only the latest copy has can be exported"""
+    with cluster_of(3, False) as cluster:
+        *older, latest = cluster.nodes
+        fill(latest, SENT)
+        wait_for_tokens(cluster)
+        kit.terminate(*older)
+        for node in older:
+            snapshot(node)
+        kit.start(cluster, *older)
+        wait_until_whole(cluster)
+        publish(latest)
+        group = kit.queue_facts(latest, "kept")["group"]
+        kit.terminate(latest)       # It saves what it has seen of the others.
+        kit.kill(*older)
+        for node in older:
+            restore(node, node.dir / "snapshot")
+        kit.start(cluster, *older)
+        fill(older[0], [b"meanwhile"])
+        latest.start()
+        kit.wait_for("the decision", lambda: any("node later_copy_overruled" in kit.read_log(node) for node in older))
+        wait_until_whole(cluster)
+        fill(latest, [b"new"])
+        for queue in QUEUES:
+            with kit.connected(latest) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 2)) == [*SENT, b"meanwhile", b"new"]
+        replica, = (latest.dir / "data/retired").glob(f"{group}-*")
+        assert replica.name in str(on(latest, "recover"))
+        export = subprocess.check_output([kit.binary(), "--export-replica", replica])
+        assert export.count(b'"kept"') >= len(SENT)
+
+
 @pytest.mark.long
 @pytest.mark.limit(400)
 def test_nodes_that_are_reverted_in_turn_lose_nothing():

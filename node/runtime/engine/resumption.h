@@ -3,7 +3,8 @@
  *
  * Outdated nodes do not vote, so a Raft group can be left without a majority although all members are present. Each member
  * then publishes a *statement*: how far its replicas go, and which process should continue each such group. A process that
- * all members have chosen forces its groups. node/runtime/shard/member_poll.h carries the statements.
+ * all members have chosen forces its groups. If a majority has already served from older copies, only those can be chosen.
+ * node/runtime/shard/member_poll.h carries the statements.
  *
  * Thread: any. Only the last two functions do I/O; they block, and need a stopped node. */
 #ifndef WARREN_NODE_ENGINE_RESUMPTION_H

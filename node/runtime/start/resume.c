@@ -129,6 +129,8 @@ static void update_tokens(struct tokens *tokens, const struct statement *own, co
     const struct statement *other = call->statement;
     if (!describes_same_cluster(own, other) || other->node == own->node) return;
     if (other->state == STATEMENT_OUTDATED) tokens_note_copy(tokens, other->node);
+    if (other->state == STATEMENT_OUTDATED && other->has_served && own->members[other->node] == other->data)
+        tokens_note_used_copy(tokens, other->node);
     if (other->has_resumed && own->members[other->node] == other->data) tokens_readmit(tokens, other->node);
     /* If all its peers were replaced since a copy was taken, no handshake gets far enough to tell the copy. */
     if (!own->members[other->node] && other->members[own->node] == own->data)
@@ -156,6 +158,7 @@ static void run_round(struct node *node, struct statement *own, bool is_refused)
     member_poll_run(&r->poll, s);
     for (uint16_t id = 0; id < s->shard_count; id++) shard_call_any(node_shard(node, id), look_at_replicas, own);
     for (unsigned i = 0; i < r->poll.count; i++) update_tokens(s->tokens, own, &r->poll.calls[i]);
+    own->has_served = tokens_have_served_unchecked(s->tokens);
     if (decide(own, &r->poll, r->steps) && !tokens_are_outdated(s->tokens)) restart_forced(node, r);
     else if (is_forgotten(own, &r->poll)) copied_data_restart_outdated(node);
     member_poll_clear(&r->poll);
@@ -243,6 +246,11 @@ int waiting_node_resume(struct waiting_node *w, struct err *err)
     uint32_t epoch = 0;
     CHECK(w->is_chosen);
     announce_choice(s);
+    if (tokens_have_served_unchecked(s->tokens))
+        logger_printf(s->logger, LOG_WARN, -1,
+                      "node later_copy_overruled action=\"a majority has served from older copies of its disks, and "
+                      "continues. The other nodes keep their later data, which can have confirmed messages; run "
+                      "warrenctl recover to see how to export them\"");
     for (uint32_t group = 0; group < data.group_count; group++)
         if (w->steps[group].forces) buf_printf(&groups, "%s%u", groups.size ? "," : "", group);
     buf_put_u8(&groups, 0);
