@@ -40,7 +40,7 @@ static uint64_t slot_bytes(struct engine *e, uint32_t group)
  * its checkpoint, a slot takes twice its size. */
 static void bound_slots(struct engine *e)
 {
-    enum { CHECK_EVERY_MS = 5 };
+    enum { CHECK_EVERY_MS = 50 };
     uint32_t count = e->params.placement->group_count;
     uint64_t total = 0;
     e->slots_check_at_ms = e->now_ms + CHECK_EVERY_MS;

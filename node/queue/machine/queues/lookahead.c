@@ -17,6 +17,7 @@ enum {
     USUAL_PAGES = 6,    /* Any queue can have its first five pages and its last one in memory. */
     KEYED_SLOT_BYTES = sizeof(struct slot) + sizeof(uint64_t),
     HELD_SLOT_BYTES = KEYED_SLOT_BYTES + 40, /* with its copies in manifests */
+    PACKED_SLOT_BYTES = PAGE_PACKED_SLOT_BYTES + sizeof(uint64_t) + 20,
 };
 
 /* --- reading keys --- */
@@ -169,7 +170,8 @@ void lookahead_track(struct queue_machine *m, struct queue *q)
 static uint64_t held_page_bytes(const struct level *l)
 {
     uint64_t slots = l->ready - l->slots_out - l->memory_ready;
-    return (slots - u64_min(slots, (uint64_t)USUAL_PAGES * PAGE_SLOTS)) * HELD_SLOT_BYTES;
+    slots -= u64_min(slots, (uint64_t)USUAL_PAGES * PAGE_SLOTS);
+    return (slots * HELD_SLOT_BYTES) - (u64_min(slots, l->slots_packed) * (HELD_SLOT_BYTES - PACKED_SLOT_BYTES));
 }
 
 uint64_t queue_machine_lookahead_bytes(const struct queue_machine *m)
