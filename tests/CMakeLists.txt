@@ -74,8 +74,3 @@ add_library(tsan_support OBJECT EXCLUDE_FROM_ALL lib/tsan_support.c)
 if(WARREN_SANITIZE STREQUAL thread)
     target_link_libraries(warrend tsan_support)
 endif()
-
-# The salvage's search for proof, and what the simulator expects of it.
-set(salvage_evidence dead_letters.c evidence.c fingerprint.c half.c)
-list(TRANSFORM salvage_evidence PREPEND ${PROJECT_SOURCE_DIR}/node/runtime/recovery/salvage_)
-target_sources(warren-sim PRIVATE sim/swarm/salvage_expectations.c ${salvage_evidence})

@@ -27,9 +27,9 @@ target_sources(warren-sim PRIVATE swarm/client_host.c ${PROJECT_SOURCE_DIR}/node
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.
-set(salvage_sources commands.c files.c groups.c log.c mqtt.c)
+set(salvage_sources commands.c dead_letters.c evidence.c files.c fingerprint.c groups.c half.c log.c mqtt.c)
 list(TRANSFORM salvage_sources PREPEND ${PROJECT_SOURCE_DIR}/node/runtime/recovery/salvage_)
-target_sources(warren-sim PRIVATE swarm/salvage.c ${salvage_sources})
+target_sources(warren-sim PRIVATE swarm/salvage.c swarm/salvage_expectations.c ${salvage_sources})
 target_link_libraries(warren-sim node_formats_json)
 
 file(GLOB pair_sim_sources CONFIGURE_DEPENDS pair/*.c)
