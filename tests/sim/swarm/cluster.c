@@ -99,7 +99,9 @@ static void create_cluster(struct swarm *s)
                                             .removal_step = plan_has_small_steps(plan) ? 2 : 0,
                                             .selector_matches = plan->bounds.table_size,
                                             .trace_block_bytes = plan->bounds.table_size * 200,
-                                            .group_refusals = 2 * plan->bounds.table_size};
+                                            .group_refusals = 2 * plan->bounds.table_size,
+                                            .packing_slots = plan->seed % 2,
+                                            .packing_backlogs = plan->seed % 2};
     w->agreement = agreement_create(w);
     net_open(w);
     for (uint8_t node = 1; node <= w->node_count; node++) {
