@@ -1,7 +1,7 @@
 # The HTTP API brings node/runtime/shard with it. The linker takes the first definition of a function, so those of api.c
 # and ../links replace the shipped ones.
 file(GLOB sources CONFIGURE_DEPENDS *.c)
-set(shared application.c host.c loop.c model.c scenario.c scenario_print.c server.c sites.c syscalls.c tcp.c)
+set(shared application.c files.c host.c loop.c model.c scenario.c scenario_print.c server.c sites.c syscalls.c tcp.c)
 list(TRANSFORM shared PREPEND ../links/)
 # Other simulators compile these files too. With two entries for one file, clang-tidy 14 misreads va_start.
 add_library(value_sim_shared OBJECT ${shared} ../mqtt/packets.c ../mqtt/socket.c ../mqtt/transcript.c ../swarm/socket.c)
