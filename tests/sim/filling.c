@@ -75,13 +75,40 @@ struct disk_offer filling_offer(void *shard)
     return disk_room_offer(&room, &n->disk_ceiling);
 }
 
+/* Returns whether a majority of the group's voters have a current replica with messages. */
+static bool has_current_majority(const struct world *w, uint32_t group)
+{
+    struct group_status status;
+    uint32_t voters = 0, current = 0;
+    if (!world_leader_of(w, group, &status)) return false;
+    for (uint32_t i = 0; i < status.member_count; i++) {
+        if (status.members[i].role != GROUP_VOTER) continue;
+        uint8_t node = world_node_of_member(w, status.members[i].node);
+        const struct group *replica = node ? node_group(w->nodes[node], group) : NULL;
+        voters++;
+        current += replica && !status.witness[i] && !group_awaits_copy(replica);
+    }
+    return current > voters / 2;
+}
+
+static bool rebuilds_for_majority(const struct sim_node *n)
+{
+    for (uint32_t group = 1; group < n->w->placement.group_count; group++) {
+        const struct engine *e = n->shards[group % n->shard_count].engine;
+        if (e->rebuilds[group].stage != REBUILD_NONE && !has_current_majority(n->w, group)) return true;
+    }
+    return false;
+}
+
 /* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
- * restart or a slow network until filling_resume_check(). */
+ * restart or a slow network until filling_resume_check(). Nor does it cover the second copy of a damaged replica, if no
+ * queue of its Raft group can be drained before that copy is complete. */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
     uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
-    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
+    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft || rebuilds_for_majority(n)))
+        return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
     world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,
