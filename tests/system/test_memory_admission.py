@@ -11,7 +11,6 @@ import kit
 import amqp
 from http_api import Api, name
 from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Mqtt, Stomp, Stream
-from test_large_messages import peak_memory
 from test_protocols import PausingSocket, for_each, serving, set_alarm, wait_for_messages
 from test_witness import ctl
 
@@ -174,28 +173,6 @@ def test_large_messages_wait(protocol):
     with crowded(protocol, 16, 3 * MIB) as (node, publishes, resume):
         protocol(node).publish(b"small")
         wait_for_messages(node, "target", 1 + finish(node, publishes, resume))
-
-
-@pytest.mark.parametrize("protocol", [Amqp091, *(pytest.param(other, marks=pytest.mark.long) for other in PROTOCOLS[1:])])
-def test_many_smaller_messages_wait(protocol):
-    """The same for messages that would fit into one read. Their shares take 32 MiB"""
-    with crowded(protocol, 200, 200000) as (node, publishes, resume):
-        protocol(node).publish(b"small")
-        wait_for_messages(node, "target", 1 + finish(node, publishes, resume))
-
-
-@pytest.mark.parametrize("size", [200000, pytest.param(900000, marks=pytest.mark.long)])
-def test_idle_publishers_keep_no_buffers(size):
-    """One connection after the other publishes a message, which no queue stores"""
-    if kit.is_sanitized():
-        pytest.skip("a sanitizer keeps freed memory")
-    with serving(Amqp091, heartbeat=0, **{"vm_memory_high_watermark.absolute": 128 * MIB}) as (_, node), contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(kit.connected(node, heartbeat=0)) for _ in range(250)]
-        before = peak_memory(node)
-        for connection in connections:
-            connection.publish(1, "", "nowhere", bytes(size))
-            connection.call(1, "basic.qos")
-        assert peak_memory(node) - before < 25
 
 
 def send_frame(connection, kind, channel, payload):

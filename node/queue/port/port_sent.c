@@ -33,16 +33,6 @@ bool uncommitted_exceeds_budget(const struct broker *b)
     return ports->uncommitted_max && ports->sent_bytes + ports->open_bytes > ports->uncommitted_max;
 }
 
-void uncommitted_finish_chunks(struct broker_connection *c)
-{
-    LIST_FOR(&c->channels, link) {
-        for (uint32_t group = 1; group < c->broker->params.group_count; group++) {
-            struct port *p = channel_port_or_null(LIST_ITEM(link, struct backend_channel, link), group);
-            if (p && !p->patient) port_send_now(p);
-        }
-    }
-}
-
 /* `c` has so many bytes more, or less, without an answer. */
 void connection_count_unanswered(struct broker_connection *c, int64_t bytes)
 {

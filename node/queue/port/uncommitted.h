@@ -14,7 +14,5 @@ uint64_t broker_connection_uncommitted_bytes(const struct broker_connection *c);
 void uncommitted_set_budget(struct broker *b, uint64_t bytes);
 /* Returns true if the shard's commands exceed that budget, including those of the current turn. */
 bool uncommitted_exceeds_budget(const struct broker *b);
-/* Ends the connection's open chunks, so that they count for it before the end of the turn. */
-void uncommitted_finish_chunks(struct broker_connection *c);
 
 #endif

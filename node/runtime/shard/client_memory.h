@@ -1,12 +1,9 @@
 /* Applies two memory budgets to a node's client connections: that of their objects (object_budget.h), and that of the
- * messages that they send (input_pool.h).
+ * large messages that they send (input_pool.h).
  *
  * A connection whose message has no reservation is not read. The reservation lasts until flow control bounds the
  * message. While others wait, a slow client moves to a pool that counts only what has arrived, and a client that has
  * stopped in the middle of its message is disconnected.
- *
- * A message that arrives in one read needs no reservation. So while a shard's input buffers or its uncommitted commands
- * exceed their budget, reads without a reservation shrink to a few kilobytes, and idle buffers are freed at once.
  *
  * Thread: the shard's, unless stated. */
 #ifndef WARREN_NODE_SHARD_CLIENT_MEMORY_H
@@ -23,9 +20,8 @@ struct client_memory {
     struct session *session;
     struct broker_connection *broker;
     struct object_account account;
-    struct reservation *reservation; /* NULL: no message is arriving in parts. */
+    struct reservation *reservation; /* NULL: no large message is arriving. */
     struct list active_link;
-    uint32_t buffered_bytes; /* An estimate of its input buffers, which keep their size after a message. */
     bool has_sent_large;
     bool interleaves; /* Several messages can arrive at once, and the session checks the size of each. */
 };
@@ -41,7 +37,7 @@ void client_budgets_set_watermark(struct client_budgets *b, uint64_t watermark);
 const struct object_totals *client_budgets_totals(const struct client_budgets *b);
 /* Returns the sums of its temporary files (node/queue/port/unread_files.h). Any thread. */
 struct unread_totals *client_budgets_unread(struct client_budgets *b);
-/* Returns the number of connections that wait to send a message. Any thread. */
+/* Returns the number of connections that wait to send a large message. Any thread. */
 unsigned client_budgets_waiting(const struct client_budgets *b);
 /* Returns the budget for the accounts of this shard. */
 struct object_budget *shard_object_budget(struct shard *s);
@@ -59,8 +55,6 @@ void client_memory_note_input(struct client_memory *m, size_t bytes);
 /* Updates the reservation, and returns false while the socket must not be read. The shard is woken when that changes.
  * Closes the session if its message could never fit. Do not call it from within the session. */
 bool client_memory_may_read(struct client_memory *m);
-/* Returns how many bytes the next read from the socket may bring. */
-size_t client_memory_read_size(const struct client_memory *m);
 /* Call it once a second on every shard. */
 void client_memory_second(struct shard *s);
 

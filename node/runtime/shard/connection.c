@@ -165,12 +165,6 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
     return used;
 }
 
-static size_t read_size(void *self)
-{
-    struct connection *c = self;
-    return c->ended ? NET_READ_SIZE : client_memory_read_size(&c->memory);
-}
-
 static void on_drained(void *self)
 {
     touch(self);
@@ -377,7 +371,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
 {
     static const struct net_socket_events events = {
         .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended,
-        .read_size = read_size, .hung_up = on_hung_up, .closed = on_closed};
+        .hung_up = on_hung_up, .closed = on_closed};
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
     c->shard = s;

@@ -49,12 +49,9 @@ static void serve_and_unlock(struct input_pool *pool)
 {
     LIST_FOR_SAFE(&pool->waiters, link) {
         struct input_claim *claim = LIST_ITEM(link, struct input_claim, link);
-        if (try_grant(pool, claim)) {
-            end_wait(pool, claim);
-            pool->wake(claim->wake_arg);
-        } else if (pool->keeps_order) {
-            break;
-        }
+        if (!try_grant(pool, claim)) continue;
+        end_wait(pool, claim);
+        pool->wake(claim->wake_arg);
     }
     pthread_mutex_unlock(&pool->lock);
 }
@@ -72,8 +69,7 @@ bool input_pool_claim(struct input_pool *pool, struct input_claim *claim, uint64
     CHECK(bytes > claim->wanted_bytes);
     pthread_mutex_lock(&pool->lock);
     claim->wanted_bytes = bytes;
-    bool may_pass = !pool->keeps_order || list_empty(&pool->waiters) || pool->overdraft == claim;
-    bool is_granted = may_pass && try_grant(pool, claim);
+    bool is_granted = try_grant(pool, claim);
     if (!is_granted) {
         list_init(&claim->link);
         list_append(&pool->waiters, &claim->link);

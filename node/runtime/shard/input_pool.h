@@ -28,7 +28,6 @@ struct input_claim {
 struct input_pool {
     pthread_mutex_t lock;
     void (*wake)(void *arg);
-    bool keeps_order; /* No claim overtakes one that waits. Set it before the first claim. */
     uint64_t limit_bytes, used_bytes;
     struct input_claim *overdraft;
     struct list waiters;

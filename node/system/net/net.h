@@ -67,8 +67,6 @@ struct net_socket_events {
     /* Bytes arrived: returns how many were used; the rest is kept and given again, in front of the next bytes or on
      * net_socket_poke(). */
     size_t (*data)(void *self, const uint8_t *data, size_t size);
-    /* Returns how many bytes the next read may bring, from 1 to NET_READ_SIZE. NULL: that many. */
-    size_t (*read_size)(void *self);
     /* All that was handed over was written (only after a net_socket_write() that could not finish at once). */
     void (*drained)(void *self);
     /* The peer closed, or the socket broke (err has the words; NULL: orderly end). Call net_socket_close() soon. */

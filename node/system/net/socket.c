@@ -17,7 +17,7 @@
 _Static_assert((int)NET_ADDRESS_MAX >= (int)SOCKET_TEXT_MAX, "a socket's name fits");
 
 static void on_ready(void *self, unsigned events);
-static void read_some(struct net_socket *s, size_t size_max);
+static void read_some(struct net_socket *s);
 static void keep(struct net_socket *s, const uint8_t *data, size_t size);
 static void end_errno(struct net_socket *s, int error, const char *what);
 
@@ -254,8 +254,8 @@ static void end_broken(struct net_socket *s, int error, const char *what)
     for (int reads = 0; s->events->hung_up && (s->hung_up || reads < READS_MAX); reads++) {
         if (!s->opened || s->closing || s->ended || !may_read(s)) break;
         uint64_t before = s->bytes_in;
-        if (s->tls) net_socket_tls_read(s, NET_READ_SIZE);
-        else read_some(s, NET_READ_SIZE);
+        if (s->tls) net_socket_tls_read(s);
+        else read_some(s);
         if (s->bytes_in == before) break;
     }
     if (!s->closing && !s->ended) end_errno(s, error, what);
@@ -280,19 +280,17 @@ static void on_ready(void *self, unsigned events)
         return;
     }
     if ((events & LOOP_READ) && !s->closing && may_read(s)) {
-        size_t size_max = s->events->read_size ? s->events->read_size(s->self) : NET_READ_SIZE;
-        CHECK(size_max && size_max <= NET_READ_SIZE);
-        if (s->tls) net_socket_tls_read(s, size_max);
-        else read_some(s, size_max);
+        if (s->tls) net_socket_tls_read(s);
+        else read_some(s);
     }
 }
 
-static void read_some(struct net_socket *s, size_t size_max)
+static void read_some(struct net_socket *s)
 {
     uint8_t buffer[NET_KEPT_MAX + NET_READ_SIZE];
     size_t size = s->kept.size, used = 0;
     if (size) memcpy(buffer, s->kept.data, size);
-    ssize_t got = recv(s->fd, buffer + size, size_max, 0);
+    ssize_t got = recv(s->fd, buffer + size, NET_READ_SIZE, 0);
     if (got <= 0) {
         if (got == 0 || (errno != EAGAIN && errno != EINTR)) end_errno(s, got == 0 ? 0 : errno, "read");
         return;

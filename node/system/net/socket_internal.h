@@ -55,7 +55,7 @@ bool net_socket_expects_proxy(const struct net_entrance *e, const struct sockadd
 /* socket_tls.c */
 void net_socket_tls_start(struct net_socket *s);
 void net_socket_tls_input(struct net_socket *s, const uint8_t *cipher, size_t size); /* may end the socket */
-void net_socket_tls_read(struct net_socket *s, size_t size_max);
+void net_socket_tls_read(struct net_socket *s);
 void net_socket_tls_write(struct net_socket *s);       /* what is encrypted, then s->out */
 bool net_socket_tls_waits(const struct net_socket *s); /* ciphertext waits for the kernel */
 void net_socket_tls_close(struct net_socket *s);

@@ -65,10 +65,10 @@ void net_socket_tls_input(struct net_socket *s, const uint8_t *cipher, size_t si
     }
 }
 
-void net_socket_tls_read(struct net_socket *s, size_t size_max)
+void net_socket_tls_read(struct net_socket *s)
 {
     uint8_t cipher[NET_TLS_READ_SIZE];
-    ssize_t got = recv(s->fd, cipher, size_max < sizeof cipher ? size_max : sizeof cipher, 0);
+    ssize_t got = recv(s->fd, cipher, sizeof cipher, 0);
     if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (got <= 0) {
         struct err err;

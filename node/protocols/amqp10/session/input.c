@@ -62,10 +62,7 @@ enum conn_step amqp10_step(struct conn *conn, struct fifo *input)
     if (c->handshake == AMQP10_AWAITS_SASL_HEADER || c->handshake == AMQP10_AWAITS_HEADER) return take_header(c);
     if (!r->begun) choose_request(c);
     bool is_frame = !r->detaching && !r->ending;
-    if (is_frame && !next_frame(c, &f)) {
-        if (!c->partial_bytes) conn_expect(conn, fifo_rest(input).size); /* It may be the first frame of a message. */
-        return CONN_NEEDS_INPUT;
-    }
+    if (is_frame && !next_frame(c, &f)) return CONN_NEEDS_INPUT;
     if (is_frame && !r->begun && conn_output_is_full(conn)) return CONN_WAITS;
     r->begun = true;
     enum amqp10_progress progress = is_frame       ? handle(c, &f)
@@ -77,7 +74,6 @@ enum conn_step amqp10_step(struct conn *conn, struct fifo *input)
     r->until_ms = 0;
     c->conn.received_frames += is_frame;
     if (is_frame) input->taken += f.size;
-    if (!c->partial_bytes) conn_expect(conn, 0);
     return CONN_ADVANCED;
 }
 

@@ -154,9 +154,7 @@ static enum conn_step take_frame(struct kafka_session *s, struct fifo *input)
         return CONN_ADVANCED;
     }
     if (!needs_login(key) && frame.size > KAFKA_LOGIN_REQUEST_MAX) return drop(s, "the login request is too large");
-    /* The requests of consumers must not wait for the memory of producers, which an alarm may have blocked. */
-    bool reserves = key == KAFKA_API_PRODUCE || frame.size > CONN_ALARM_BYTES_MAX;
-    conn_expect(&s->conn, result == KAFKA_FRAME_INCOMPLETE && reserves ? frame.size : 0);
+    conn_expect(&s->conn, result == KAFKA_FRAME_INCOMPLETE ? frame.size : 0);
     if (result == KAFKA_FRAME_INCOMPLETE) return CONN_NEEDS_INPUT;
     return may_begin(s, key) ? begin_request(s, key, frame, input) : CONN_WAITS;
 }
