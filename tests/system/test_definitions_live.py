@@ -104,6 +104,21 @@ def test_a_new_queue_is_complete_before_it_is_fed(padding):
         assert times["dead"] <= times["limit"] <= times["work"]
 
 
+@pytest.mark.parametrize("mistake", ({"definition": {"max-lenght": 1000}}, {"pattern": 7}))
+def test_a_skipped_policy_holds_back_the_others(node, mistake):
+    """A limit for all queues does not arrive without the policy that exempts one. Other vhosts get their policies"""
+    api = Api(node)
+    with kit.connected(node) as connection:
+        kit.declare(connection, "orders")
+        kit.publish(connection, "orders", kit.numbered(MESSAGES))
+        limit, exemption = policy("all", ".*", {"max-length": 5}), policy("orders", "^orders$", {"max-length": 1000}, 1)
+        reply = api.post("/definitions?skip_refused=true", {
+            "vhosts": [{"name": "new"}], "policies": [limit, {**exemption, **mistake}, {**limit, "vhost": "new"}]}, 400)
+        assert "policy all: not imported, because another policy of its vhost is invalid" in reply.json["reason"]
+        assert [(each["vhost"], each["name"]) for each in api.get("/policies")] == [("new", "all")]
+        assert kit.declare(connection, "orders", passive=True).fields["message_count"] == MESSAGES
+
+
 @pytest.mark.parametrize("padding", (0, 600))
 def test_nothing_feeds_a_skipped_queue(padding):
     """the policies, and only the shovels that would reach it, are left out"""

@@ -103,6 +103,7 @@ static void set(struct import *i, const char *what, struct item_name name, json_
         policy_batch_add(&i->policies, name, value);
         return;
     }
+    if (!i->rehearsal && is_policy) policy_batch_note_refused(&i->policies, name.vhost);
     /* An unchanged policy is not set again, so a value that an older version has stored does not block the import. */
     if (!ok || (is_policy && is_stored(i, name, value))) json_decref(value);
     else if (i->rehearsal) ok = rehearsal_set(i->rehearsal, name, value, &why);
@@ -434,7 +435,9 @@ static void import_entry(struct import *i, const struct section *part, const jso
         return;
     }
     const char *not_there = definitions_not_there(part->name, o);
-    if (!definitions_entry_is_sound(part->name, o, &why)) report(i, part->what, label_of(o), why.text);
+    bool is_sound = definitions_entry_is_sound(part->name, o, &why);
+    if (!is_sound && !i->rehearsal && part->import == import_policy) policy_batch_note_refused(&i->policies, vhost_of(i, o));
+    if (!is_sound) report(i, part->what, label_of(o), why.text);
     else if (not_there) leave_out(i, part, o, not_there);
     else part->import(i, o);
 }
@@ -489,9 +492,12 @@ static void apply_policies_early(struct import *i)
         .text = "timed out waiting for the cluster; check that a majority of the nodes is running"};
     struct http *h = i->request->http;
     if (!i->policies.count) return;
-    if (!node_confirm_topology(h->params.node)) policy_batch_refuse(&i->policies, &no_majority, told, i);
-    else if (!policy_batch_needs_bindings(&i->policies, h))
-        policy_batch_apply(&i->policies, i->request, i->held, told, i);
+    if (!node_confirm_topology(h->params.node)) {
+        policy_batch_refuse(&i->policies, &no_majority, told, i);
+        return;
+    }
+    policy_batch_hold_back(&i->policies, h, told, i);
+    if (!policy_batch_needs_bindings(&i->policies, h)) policy_batch_apply(&i->policies, i->request, i->held, told, i);
 }
 
 /* Postponed policies act on existing queues, whose messages can take existing bindings. Other imports avoid the export,

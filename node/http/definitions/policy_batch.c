@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "node/http/definitions/destinations.h"
+#include "node/http/definitions/rehearsal.h"
 #include "node/http/state/shards.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
@@ -91,25 +92,32 @@ static bool has_stored_limits(struct http *h, enum registry_kind kind, struct sl
     return found;
 }
 
+/* Returns true if the vhost has queues, and a new or stored policy can cost them messages. */
+static bool has_messages_at_risk(const struct policy_batch *b, struct http *h, struct slice vhost)
+{
+    struct queue_search search = {.vhost = vhost};
+    bool has_limits = false;
+    for (size_t i = 0; i < b->count; i++)
+        has_limits |= slice_equal(b->updates[i].name.vhost, vhost) && can_lose_messages(b->updates[i].value);
+    shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
+    return search.found && (has_limits || has_stored_limits(h, REGISTRY_POLICY, vhost) ||
+                            has_stored_limits(h, REGISTRY_OPERATOR_POLICY, vhost));
+}
+
 /* Checks the vhost of the update at `first`, unless an earlier update has the same vhost. */
 static bool splits_limits_of_vhost(const struct policy_batch *b, struct http *h, size_t first)
 {
-    struct queue_search search = {.vhost = b->updates[first].name.vhost};
+    struct slice vhost = b->updates[first].name.vhost;
     size_t changed = 0;
-    bool has_limits = false;
     for (size_t i = 0; i < b->count; i++) {
         const struct item_update *u = &b->updates[i];
-        if (!slice_equal(u->name.vhost, search.vhost)) continue;
+        if (!slice_equal(u->name.vhost, vhost)) continue;
         if (i < first) return false;
         json_t *stored = item_get(h, u->name);
         changed += !json_equal(stored, u->value);
-        has_limits |= can_lose_messages(u->value);
         json_decref(stored);
     }
-    if (changed <= POLICY_LEGACY_STEP_MAX) return false;
-    shard_call_any(node_shard(h->params.node, 0), search_queues, &search);
-    return search.found && (has_limits || has_stored_limits(h, REGISTRY_POLICY, search.vhost) ||
-                            has_stored_limits(h, REGISTRY_OPERATOR_POLICY, search.vhost));
+    return changed > POLICY_LEGACY_STEP_MAX && has_messages_at_risk(b, h, vhost);
 }
 
 bool policy_batch_splits_limits(const struct policy_batch *b, struct http *h, struct slice *vhost)
@@ -183,6 +191,57 @@ static void drop_unchanged(struct policy_batch *b, struct http *h, lanes_result 
     b->count = kept;
 }
 
+void policy_batch_note_refused(struct policy_batch *b, struct slice vhost)
+{
+    if (!vhost.data) return;
+    if (!b->refused_in) b->refused_in = json_object();
+    json_object_setn_new_nocheck(b->refused_in, (const char *)vhost.data, vhost.size, json_true());
+}
+
+/* Fills in `why` of the changed policies that are invalid. Each is cleared again, so the work stays linear. */
+static void find_invalid(struct policy_batch *b, struct http *h)
+{
+    struct rehearsal *dry_run = rehearsal_open(h);
+    for (struct item_update *u = b->updates; u < b->updates + b->count; u++) {
+        json_t *stored = item_get(h, u->name);
+        bool is_changed = !json_equal(stored, u->value);
+        json_decref(stored);
+        if (is_changed && !rehearsal_set(dry_run, u->name, json_incref(u->value), &u->why))
+            policy_batch_note_refused(b, u->name.vhost);
+        struct topology_command clear = registry_clear_command(u->name.kind, u->name.vhost, u->name.name, u->name.detail);
+        rehearsal_apply(dry_run, &clear);
+    }
+    rehearsal_close(dry_run);
+}
+
+static void refuse_vhost(struct policy_batch *b, struct slice vhost, lanes_result *result, void *arg)
+{
+    static const struct refusal held_back = {
+        .code = REFUSED_PRECONDITION,
+        .text = "not imported, because another policy of its vhost is invalid, and queues could lose messages without it"};
+    size_t kept = 0;
+    for (struct item_update *u = b->updates; u < b->updates + b->count; u++) {
+        if (!slice_equal(u->name.vhost, vhost)) {
+            b->updates[kept++] = *u;
+            continue;
+        }
+        result(arg, label_of(u), u->name.name, u->why.code ? &u->why : &held_back);
+        json_decref(u->value);
+    }
+    b->count = kept;
+}
+
+void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result *result, void *arg)
+{
+    find_invalid(b, h);
+    if (b->refused_in) drop_unchanged(b, h, result, arg);
+    for (void *at = json_object_iter(b->refused_in); at; at = json_object_iter_next(b->refused_in, at)) {
+        struct slice vhost = slice_of(json_object_iter_key(at), json_object_iter_key_len(at));
+        if (has_messages_at_risk(b, h, vhost)) refuse_vhost(b, vhost, result, arg);
+    }
+    for (size_t i = 0; i < b->count; i++) b->updates[i].why = (struct refusal){0};
+}
+
 void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_changes *held, lanes_result *result,
                         void *arg)
 {
@@ -198,6 +257,7 @@ void policy_batch_apply(struct policy_batch *b, struct request *r, struct held_c
         result(arg, label_of(u), u->name.name, u->why.code ? &u->why : NULL);
     }
     mem_free(b->updates);
+    json_decref(b->refused_in);
     *b = (struct policy_batch){0};
 }
 
@@ -211,5 +271,6 @@ void policy_batch_close(struct policy_batch *b)
 {
     for (size_t i = 0; i < b->count; i++) json_decref(b->updates[i].value);
     mem_free(b->updates);
+    json_decref(b->refused_in);
     *b = (struct policy_batch){0};
 }

@@ -15,10 +15,18 @@ enum { POLICY_LEGACY_STEP_MAX = 32 };
 struct policy_batch {
     struct item_update *updates;
     size_t count, capacity;
+    json_t *refused_in; /* The keys are the vhosts in which a policy was refused; NULL: there is none. */
 };
 
 /* Adds a policy, or replaces an earlier one of that name. Takes over `value`, and borrows the slices of `name`. */
 void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *value);
+
+/* Notes that a policy for this vhost was refused before it could be added. */
+void policy_batch_note_refused(struct policy_batch *b, struct slice vhost);
+
+/* An invalid policy may have been meant to exempt a queue from another one. So this reports and removes all changed
+ * policies of a vhost that has an invalid one, if its queues could lose messages through any policy. */
+void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result *result, void *arg);
 
 /* Returns true if the batch is for a vhost that has queues already, and a new policy, an existing policy or a queue of
  * that vhost names a destination. The batch must then wait until the import has completed those (destinations.h). */
