@@ -161,6 +161,34 @@ def test_edited_federation(node):
                  lambda: not any(queue["name"].startswith("federation: fed ") for queue in api.get("/queues/%2F")))
 
 
+def test_replaced_upstream(node):
+    """The backlog stays for another upstream that reaches the same broker under another name"""
+    api = Api(node)
+    add_vhost(api, "far")
+    api.put("/policies/far/full", {"pattern": "^bound$", "definition": {"max-length": 0, "overflow": "reject-publish"}})
+    backlog = kit.numbered(10)
+
+    def add_upstream(name, host):
+        api.put(f"/parameters/federation-upstream/far/{name}",
+                {"value": {"uri": f"amqp://guest:guest@{host}:{node.amqp_port}/%2F", "prefetch-count": 2, "reconnect-delay": 1}})
+
+    def links():
+        return {each["upstream"]: each["status"] for each in api.get("/federation-links")}
+
+    with kit.connected(node) as there, kit.connected(node, vhost="far") as here:
+        bind_federated(there, here)
+        add_upstream("old", "127.0.0.1")
+        api.put("/policies/far/fed", {"pattern": "^fed", "definition": {"federation-upstream-set": "all"}})
+        kit.wait_for("the old link", lambda: links() == {"old": "running"} and api.get("/exchanges/%2F/fed/bindings/source"))
+        kit.publish(there, "", backlog, exchange="fed")
+    add_upstream("new", "localhost")
+    kit.wait_for("the new link", lambda: "new" in links())
+    api.delete("/parameters/federation-upstream/far/old")
+    kit.wait_for("the new link alone", lambda: links() == {"new": "running"})
+    api.delete("/policies/far/full")
+    wait_for_bodies(node, "bound", backlog, "far")
+
+
 @pytest.mark.parametrize("destination", [{"dest_exchange": "amq.fanout"},
                                          {"dest_protocol": "amqp10", "dest_address": "/exchanges/amq.fanout"}], ids=["amqp091", "amqp10"])
 def test_neighbours_of_a_full_queue(destination):

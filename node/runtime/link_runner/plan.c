@@ -99,7 +99,8 @@ bool plan_same(const struct plan_item *a, const struct plan_item *b)
            !strcmp(a->upstream, b->upstream) && !strcmp(a->entry, b->entry);
 }
 
-bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link)
+static bool has_related_link(const struct plan *p, const struct plan_item *link,
+                             bool (*are_related)(const struct federated *a, const struct federated *b))
 {
     struct federated old, planned;
     struct err err;
@@ -109,11 +110,21 @@ bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *lin
         const struct plan_item *item = &p->items[i];
         if (item->kind != link->kind || strcmp(item->name, link->name) != 0) continue;
         if (federated_read(&planned, item->text, &err)) continue;
-        needed = federated_may_share_queue(&old, &planned);
+        needed = are_related(&old, &planned);
         federated_close(&planned);
     }
     federated_close(&old);
     return needed;
+}
+
+bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link)
+{
+    return has_related_link(p, link, federated_may_share_queue);
+}
+
+bool plan_may_need_backlog(const struct plan *p, const struct plan_item *link)
+{
+    return has_related_link(p, link, federated_link_same_exchanges);
 }
 
 uint64_t plan_item_hash(const struct plan_item *item)

@@ -47,6 +47,9 @@ bool plan_same(const struct plan_item *a, const struct plan_item *b);
 /* Says whether a link of the plan may use the upstream queue of `link`, which has ended. That is so when an upstream or
  * the entry of a set was only renamed or rewritten. */
 bool plan_needs_upstream_queue(const struct plan *p, const struct plan_item *link);
+/* Says whether a link of the plan would use that queue if its addresses led to the same broker, as those of a load
+ * balancer can. */
+bool plan_may_need_backlog(const struct plan *p, const struct plan_item *link);
 /* A hash of what plan_same() compares: the same on every node and after every restart. It is a part of the
  * names of queues at other brokers, and must never change. */
 uint64_t plan_item_hash(const struct plan_item *item);

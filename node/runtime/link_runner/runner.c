@@ -184,7 +184,8 @@ static void stop_others(struct runner *r, uint64_t nodes)
         on_note(r, w, false, "stopped", NULL);
         r->queue_watch_stale = r->queue_watch_stale || worker_queue_link(w);
         bool leaves_queue = nodes && worker_exchange_link(w) && !plan_needs_upstream_queue(&r->dynamic, worker_item(w));
-        bool is_deleted = leaves_queue && look_is_deleted(r, worker_item(w));
+        bool is_deleted = leaves_queue && !plan_may_need_backlog(&r->dynamic, worker_item(w)) &&
+                          look_is_deleted(r, worker_item(w));
         if (leaves_queue && !is_deleted) exchange_link_unbind(worker_exchange_link(w));
         worker_close(w, is_deleted);
     }

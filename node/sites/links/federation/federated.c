@@ -142,10 +142,15 @@ static bool have_address_in_common(const struct json_uris *a, const struct json_
     return false;
 }
 
+bool federated_link_same_exchanges(const struct federated *a, const struct federated *b)
+{
+    return !strcmp(a->vhost, b->vhost) && !strcmp(a->name, b->name) &&
+           slice_equal(federated_upstream_name(a), federated_upstream_name(b));
+}
+
 bool federated_may_share_queue(const struct federated *a, const struct federated *b)
 {
-    if (strcmp(a->vhost, b->vhost) != 0 || strcmp(a->name, b->name) != 0) return false;
-    if (!slice_equal(federated_upstream_name(a), federated_upstream_name(b))) return false;
+    if (!federated_link_same_exchanges(a, b)) return false;
     return !strcmp(a->upstream.name, b->upstream.name) || have_address_in_common(&a->upstream.uris, &b->upstream.uris);
 }
 
