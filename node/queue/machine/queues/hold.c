@@ -9,7 +9,8 @@ void hold_extend(const struct queue_machine *m, struct queue *q, const struct gr
     if (!queue_is_held(q)) hold->since_ms = m->now_ms;
     CHECK(hold->since_ms + hold->downtime_ms <= m->now_ms);
     uint64_t release_ms = u64_min(m->clock.confirm_at_ms, next->slot->expires_ms);
-    if (release_ms < m->now_ms) release_ms = m->now_ms;
+    /* A client that polls waits only for as long as it keeps polling. */
+    if (release_ms < m->now_ms || !q->consumer_count) release_ms = m->now_ms;
     uint64_t wait_ms = release_ms - hold->since_ms - hold->downtime_ms;
     uint64_t until_ms = release_ms + wait_ms + HOLD_MARGIN_MS;
     if (until_ms > hold->until_ms) hold->until_ms = until_ms;

@@ -439,10 +439,27 @@ static void a_hold_spares_what_was_alive_for_a_polling_consumer(void **state)
     fill(b, QUEUE, 1, 500);
     fill(b, QUEUE, 1, 2000);
     run_for(b, 1000);
-    get(b, 1, QUEUE);
-    run_for(b, CLOCK_CONFIRM_LONG_MS);
-    get(b, 1, QUEUE);
+    for (unsigned ms = 0; ms <= CLOCK_CONFIRM_LONG_MS; ms += 4000) {
+        get(b, 1, QUEUE);
+        run_for(b, 4000);
+    }
     counts(b, QUEUE, 0, 1);
+}
+
+static void one_get_spares_nothing_for_long(void **state)
+{
+    struct bench *b = at_version(state, MACHINE_VERSION_1_1);
+    declare(b, QUEUE);
+    fill(b, QUEUE, 1, TTL_MS);
+    outage(b);
+    get(b, 1, QUEUE);
+    fill(b, QUEUE, 1, 1000);
+    run_for(b, 6000);
+    counts(b, QUEUE, 1, 0);
+    run_for(b, CLOCK_CONFIRM_LONG_MS);
+    fill(b, QUEUE, 1, 1000);
+    run_for(b, 2000);
+    counts(b, QUEUE, 0, 0);
 }
 
 static bool doubts_front(struct bench *b, uint64_t queue)
@@ -523,6 +540,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BENCH_TEST(a_hold_expires_no_message),
+        BENCH_TEST(one_get_spares_nothing_for_long),
         BENCH_TEST(a_hold_before_a_corrected_clock_expires_no_message),
         BENCH_TEST(a_slow_consumer_gets_a_limited_time_to_catch_up),
         BENCH_TEST(a_hold_spares_what_was_alive_for_a_polling_consumer),
