@@ -29,8 +29,7 @@ static void run_read(struct job *job)
 {
     struct block *b = LIST_ITEM(job, struct block, job);
     size_t got = 0;
-    struct fs *fs = b->store->params.fs;
-    if (fs->pread(b->segment->file, b->bytes->data, b->wanted, b->offset, &got, &b->err)) return;
+    if (segment_pread(b->store, b->segment, b->bytes->data, b->wanted, b->offset, &got, &b->err)) return;
     b->whole = sound_bytes(b, (uint32_t)got);
 }
 
@@ -154,7 +153,7 @@ static struct block *start_read(struct store *store, struct segment *s, uint32_t
         err_set(err, ERR_CORRUPT, "segment %u: offset %u is beyond the end of the file", s->id, offset);
         return NULL;
     }
-    if (segment_open(store, s, err)) return NULL;
+    if (segment_open_for_job(store, s, err)) return NULL;
     shrink_cache(store);
     struct block *b = mem_zalloc(sizeof *b);
     b->store = store;
@@ -344,7 +343,7 @@ static void on_hinted(struct job *job)
 void store_read_hint(struct store *store, uint32_t segment, uint32_t offset, uint32_t size)
 {
     struct segment *s = segment_find(store, segment);
-    if (!s || offset < RECORD_HEADER_SIZE || segment_open(store, s, NULL)) return;
+    if (!s || offset < RECORD_HEADER_SIZE || segment_open_for_job(store, s, NULL)) return;
     struct hint *h = mem_alloc(sizeof *h);
     *h = (struct hint){{.run = run_hint, .done = on_hinted}, store, s, offset - RECORD_HEADER_SIZE, size + RECORD_HEADER_SIZE};
     store->reads++;

@@ -43,7 +43,7 @@ static void remove_tile(struct tiles *tiles, struct tile *t)
 static void run_read(struct job *job)
 {
     struct tile *t = LIST_ITEM(job, struct tile, job);
-    if (t->store->params.fs->pread(t->segment->file, t->bytes->data, t->bytes->size, (uint32_t)t->key, &t->size, NULL))
+    if (segment_pread(t->store, t->segment, t->bytes->data, t->bytes->size, (uint32_t)t->key, &t->size, NULL))
         t->size = 0;
 }
 
@@ -80,7 +80,7 @@ static bool make_room(struct tiles *tiles)
 static void start_read(struct store *store, struct segment *s, uint64_t key)
 {
     uint32_t offset = (uint32_t)key, size = TILE_BYTES + RECORD_BYTES_MAX;
-    if (offset >= s->size || !make_room(store->tiles) || segment_open(store, s, NULL)) return;
+    if (offset >= s->size || !make_room(store->tiles) || segment_open_for_job(store, s, NULL)) return;
     if (size > s->size - offset) size = s->size - offset;
     struct store_read_cache *cache = read_cache_of(store);
     if (cache->bytes_max && cache->tile_bytes + size > cache->bytes_max / 2) return;

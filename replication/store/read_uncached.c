@@ -27,12 +27,12 @@ bool content_is_intact(struct location where, struct part content, size_t size)
            reader_le64(&header) == record_checksum(where.segment, where.offset, part_slice(content));
 }
 
-static void read_range(struct fs *fs, struct range *range)
+static void read_range(const struct store *store, struct range *range)
 {
     uint32_t start = range->first->where.offset - RECORD_HEADER_SIZE;
     struct blob *bytes = blob_create(range->last->where.offset + range->last->where.size - start);
     size_t got = 0;
-    if (fs->pread(range->segment->file, bytes->data, bytes->size, start, &got, NULL)) got = 0;
+    if (segment_pread(store, range->segment, bytes->data, bytes->size, start, &got, NULL)) got = 0;
     for (struct store_read *read = range->first; read <= range->last; read++) {
         struct location where = read->where;
         struct part content = {bytes, where.offset - start, where.size};
@@ -47,7 +47,7 @@ static void run_reads(struct job *job)
 {
     struct uncached_job *j = LIST_ITEM(job, struct uncached_job, job);
     for (size_t i = 0; i < j->count; i++)
-        if (j->ranges[i].segment) read_range(j->store->params.fs, &j->ranges[i]);
+        if (j->ranges[i].segment) read_range(j->store, &j->ranges[i]);
 }
 
 static void report_damage(struct store *store, struct segment *s)
@@ -96,7 +96,7 @@ void store_read_uncached(struct store *store, struct store_read *reads, size_t c
             continue;
         }
         struct segment *s = store_has(store, read->where) ? segment_find(store, read->where.segment) : NULL;
-        if (s && segment_open(store, s, NULL)) s = NULL;
+        if (s && segment_open_for_job(store, s, NULL)) s = NULL;
         if (s) s->users++;
         j->ranges = mem_grow(j->ranges, &j->capacity, j->count + 1, sizeof *j->ranges);
         j->ranges[j->count++] = (struct range){s, read, read};

@@ -146,25 +146,43 @@ void segments_drop_spare(struct store *store)
     segments_drop_unused(store);
 }
 
-int segment_open(struct store *store, struct segment *s, struct err *err)
+int segment_open_for_job(struct store *store, struct segment *s, struct err *err)
 {
-    struct fs *fs = store->params.fs;
-    struct file *file = s->file;
-    if (file && !s->damaged) { /* An operator may overwrite a damaged file while it is open. */
-        s->read = true;
-        return 0;
+    s->read = true;
+    if (s->file && !s->users && !atomic_load(&s->is_checked)) { /* The right file may have taken its place. */
+        store->params.fs->close(s->file);
+        s->file = NULL;
     }
-    if (!fs) return (int)err_set(err, ERR_NOT_FOUND, "segment %u is on another node", s->id);
+    /* An operator may overwrite a damaged file while it is open. */
+    if (!s->file || s->damaged) atomic_store(&s->is_checked, false);
+    if (s->file) return 0;
+    if (!store->params.fs) return (int)err_set(err, ERR_NOT_FOUND, "segment %u is on another node", s->id);
     char path[STORE_PATH_MAX];
     segment_path(store, s, path);
-    int code = file ? 0 : fs->open(fs, path, FS_READ_ONLY | FS_BULK, &file, err);
-    if (code) return code;
-    code = segment_check_stamp(fs, file, path, segment_named(s), err);
-    if (code && !s->file) fs->close(file);
-    if (code) return code;
-    s->file = file;
-    s->read = true;
-    return 0;
+    return store->params.fs->open(store->params.fs, path, FS_READ_ONLY | FS_BULK, &s->file, err);
+}
+
+static int check_once(const struct store *store, struct segment *s, struct err *err)
+{
+    char path[STORE_PATH_MAX];
+    if (atomic_load(&s->is_checked)) return 0;
+    segment_path(store, s, path);
+    int code = segment_check_stamp(store->params.fs, s->file, path, segment_named(s), err);
+    atomic_store(&s->is_checked, !code);
+    return code;
+}
+
+int segment_pread(const struct store *store, struct segment *s, void *data, size_t size, uint64_t offset, size_t *got,
+                  struct err *err)
+{
+    int code = check_once(store, s, err);
+    return code ? code : store->params.fs->pread(s->file, data, size, offset, got, err);
+}
+
+int segment_open(struct store *store, struct segment *s, struct err *err)
+{
+    int code = segment_open_for_job(store, s, err);
+    return code ? code : check_once(store, s, err);
 }
 
 void store_shrink(struct store *store)

@@ -2,6 +2,8 @@
 #ifndef WARREN_REPLICATION_STORE_INTERNAL_H
 #define WARREN_REPLICATION_STORE_INTERNAL_H
 
+#include <stdatomic.h>
+
 #include "base/check.h"
 #include "base/list.h"
 #include "base/map.h"
@@ -50,6 +52,7 @@ struct segment {
     struct segment_sharing sharing;
     enum file_damage damaged;
     struct file *file; /* open for reading, or NULL */
+    atomic_bool is_checked; /* The open file has the right stamp. */
     bool read;         /* since the last store_shrink() */
 };
 
@@ -143,7 +146,13 @@ struct store *store_open_without_files(const struct manifest *m);
 void segment_drop_if_unused(struct store *store, struct segment *s);
 void segments_drop_unused(struct store *store);
 void segments_drop_spare(struct store *store);
-int segment_open(struct store *store, struct segment *s, struct err *err); /* for reading */
+/* Opens the file for reading, and checks its stamp, which can block. */
+int segment_open(struct store *store, struct segment *s, struct err *err);
+/* Opens it without reading anything, for a job that uses segment_pread(). */
+int segment_open_for_job(struct store *store, struct segment *s, struct err *err);
+/* Reads from the open file, after checking its stamp if that is still due. Thread: any, while `s` has a user. */
+int segment_pread(const struct store *store, struct segment *s, void *data, size_t size, uint64_t offset, size_t *got,
+                  struct err *err);
 /* Makes this the durable manifest of the object; the bytes are taken over. False: it cannot be read (they are kept). */
 bool manifest_adopt(struct store *store, struct buf *bytes, struct err *err);
 /* Any thread. Writes the manifest's file. *in_doubt: it failed after the new one got its name, so either may be there

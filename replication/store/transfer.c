@@ -101,8 +101,8 @@ static void run_read(struct job *job)
     size_t got = 0;
     if (r->of_run) read_run(r);
     if (!r->segment) return;
-    int code = r->source->store->params.fs->pread(r->segment->file, r->bytes->data, r->range.size, r->range.offset,
-                                                  &got, &r->err);
+    int code = segment_pread(r->source->store, r->segment, r->bytes->data, r->range.size, r->range.offset, &got,
+                             &r->err);
     if (!code && got != r->range.size)
         err_set(&r->err, ERR_CORRUPT, "segment %u is truncated at offset %zu", r->segment->id, r->range.offset + got);
 }
@@ -138,7 +138,7 @@ void transfer_source_read(struct transfer_source *s, struct transfer_range range
     } else if (range.segment) {
         r->segment = pinned_segment(s, range.segment);
         length = r->segment ? r->segment->size : 0;
-        if (r->segment) segment_open(s->store, r->segment, &r->err);
+        if (r->segment) segment_open_for_job(s->store, r->segment, &r->err);
     }
     bool inside = range.size <= TRANSFER_READ_SIZE && (uint64_t)range.offset + range.size <= length;
     if (!inside)
