@@ -65,7 +65,10 @@ def check_survival(nodes, clients, rounds):
         api, served, count = Api(cluster.nodes[0]), collections.Counter(), clients // len(PROTOCOLS)
         api.post("/definitions/%2F", DEFINITIONS, expect=204)
         publish(api, "bystander", "kept")
-        for first in range(0, rounds * count, count):
+        # The clients do not wait long for replies, so a slow machine can need more rounds until each protocol has had a message.
+        for first in range(0, (rounds + 3) * count, count):
+            if first >= rounds * count and set(served) == set(PROTOCOLS):
+                break
             served.update(asyncio.run(run_clients(ports, range(first, first + count))))
             print(f"clients that have received messages: {dict(served)}")
         for stop in kit.kill, kit.terminate:    # The first start replays the log, and the second reads a checkpoint.

@@ -347,6 +347,9 @@ def test_damage_to_the_only_copy():
         kit.terminate(second)
         cluster.wait_ready(kit.READY_TIMEOUT, [first.number])
         ctl(first, "forget_cluster_node", second.name)
+        # A change of the replicas makes the leader ask them again, so the message leaves the list for a moment.
+        wait_for_log(first, "group=1 member_remove")
+        ctl(first, "await_settled")
         row = kit.wait_for("the damaged message is listed", lambda: ctl(first, "list_damaged_messages", "--silent").split(), 60, 0.5)
         ctl(first, "discard_damaged_messages", row[0], "--force")
         assert run_warrend(second, "--reset-only").returncode == 0, "the reset"
