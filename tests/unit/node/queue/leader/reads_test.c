@@ -1,5 +1,6 @@
 /* Readers of logs at a replica: who is served when, and that nobody is forgotten. */
 #include "node/queue/leader/leader_internal.h"
+#include "node/queue/leader/reads.h"
 #include "node/queue/machine/log_command.h"
 #include "replication/store/run.h"
 #include "tests/unit/node/queue/machine/bench.h"
@@ -40,11 +41,12 @@ static struct queue_settings settings(int64_t age_ms)
     return s;
 }
 
+/* Smaller messages would be read without waiting for a turn. */
 static void append(struct place *p)
 {
     struct buf entry = {0};
-    buf_put_be32(&entry, 1);
-    buf_put_u8(&entry, 'x');
+    buf_put_be32(&entry, READ_PASSING_BYTES);
+    for (unsigned i = 0; i < READ_PASSING_BYTES; i++) buf_put_u8(&entry, 'x');
     command_append_encode(begin(p->bench, 1), &(struct command_append){.queue = LOG, .entries = buf_slice(&entry)});
     end(p->bench, 1);
     buf_close(&entry);
