@@ -106,16 +106,18 @@ def test_a_new_queue_is_complete_before_it_is_fed(padding):
 
 @pytest.mark.parametrize("mistake", ({"definition": {"max-lenght": 1000}}, {"pattern": 7}))
 def test_a_skipped_policy_holds_back_the_others(node, mistake):
-    """A limit for all queues does not arrive without the policy that exempts one. Other vhosts get their policies"""
+    """A limit for all queues does not arrive without the policy that exempts one. Dead-letter policies and other vhosts' do"""
     api = Api(node)
     with kit.connected(node) as connection:
         kit.declare(connection, "orders")
         kit.publish(connection, "orders", kit.numbered(MESSAGES))
         limit, exemption = policy("all", ".*", {"max-length": 5}), policy("orders", "^orders$", {"max-length": 1000}, 1)
         reply = api.post("/definitions?skip_refused=true", {
-            "vhosts": [{"name": "new"}], "policies": [limit, {**exemption, **mistake}, {**limit, "vhost": "new"}]}, 400)
+            "vhosts": [{"name": "new"}],
+            "policies": [limit, {**exemption, **mistake}, {**limit, "vhost": "new"},
+                         policy("retries", "^jobs$", {"message-ttl": 1000, "dead-letter-exchange": "amq.fanout"}, 1)]}, 400)
         assert "policy all: not imported, because another policy of its vhost is invalid" in reply.json["reason"]
-        assert [(each["vhost"], each["name"]) for each in api.get("/policies")] == [("new", "all")]
+        assert {(each["vhost"], each["name"]) for each in api.get("/policies")} == {("/", "retries"), ("new", "all")}
         assert kit.declare(connection, "orders", passive=True).fields["message_count"] == MESSAGES
 
 

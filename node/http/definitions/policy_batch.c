@@ -6,6 +6,7 @@
 #include "node/http/definitions/destinations.h"
 #include "node/http/definitions/rehearsal.h"
 #include "node/http/state/shards.h"
+#include "router/json.h"
 #include "router/members.h"
 #include "router/queue_arguments.h"
 
@@ -72,14 +73,26 @@ bool policy_batch_needs_bindings(const struct policy_batch *b, struct http *h)
     return search.found;
 }
 
-static bool can_lose_messages(const json_t *policy)
+static bool has_limit(const json_t *definition)
 {
     static const char *const keys[] = {"max-length", "max-length-bytes", "max-age", "message-ttl",
                                        "expires",    "delivery-limit",   "overflow"};
-    const json_t *definition = json_object_get(policy, "definition");
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
         if (json_object_get(definition, keys[i])) return true;
-    return destinations_are_named_by(definition);
+    return false;
+}
+
+static bool can_lose_messages(const json_t *policy)
+{
+    const json_t *definition = json_object_get(policy, "definition");
+    return has_limit(definition) || destinations_are_named_by(definition);
+}
+
+/* A policy with a destination must not be held back, because its queues would discard their dead letters. */
+static bool only_discards(const json_t *policy)
+{
+    const json_t *definition = json_object_get(policy, "definition");
+    return has_limit(definition) && !destinations_are_named_by(definition);
 }
 
 static bool has_stored_limits(struct http *h, enum registry_kind kind, struct slice vhost)
@@ -206,7 +219,8 @@ static void find_invalid(struct policy_batch *b, struct http *h)
         json_t *stored = item_get(h, u->name);
         bool is_changed = !json_equal(stored, u->value);
         json_decref(stored);
-        if (is_changed && !rehearsal_set(dry_run, u->name, json_incref(u->value), &u->why))
+        bool is_for_queues = !slice_is(json_text(u->value, "apply-to"), "exchanges");
+        if (is_changed && is_for_queues && !rehearsal_set(dry_run, u->name, json_incref(u->value), &u->why))
             policy_batch_note_refused(b, u->name.vhost);
         struct topology_command clear = registry_clear_command(u->name.kind, u->name.vhost, u->name.name, u->name.detail);
         rehearsal_apply(dry_run, &clear);
@@ -221,7 +235,7 @@ static void refuse_vhost(struct policy_batch *b, struct slice vhost, lanes_resul
         .text = "not imported, because another policy of its vhost is invalid, and queues could lose messages without it"};
     size_t kept = 0;
     for (struct item_update *u = b->updates; u < b->updates + b->count; u++) {
-        if (!slice_equal(u->name.vhost, vhost)) {
+        if (!slice_equal(u->name.vhost, vhost) || !only_discards(u->value)) {
             b->updates[kept++] = *u;
             continue;
         }

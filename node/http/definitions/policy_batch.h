@@ -24,8 +24,8 @@ void policy_batch_add(struct policy_batch *b, struct item_name name, json_t *val
 /* Notes that a policy for this vhost was refused before it could be added. */
 void policy_batch_note_refused(struct policy_batch *b, struct slice vhost);
 
-/* An invalid policy may have been meant to exempt a queue from another one. So this reports and removes all changed
- * policies of a vhost that has an invalid one, if its queues could lose messages through any policy. */
+/* An invalid policy may have been meant to exempt a queue from another one. So in a vhost that has queues and an
+ * invalid policy for queues, this reports and removes the changed policies that have a limit but no destination. */
 void policy_batch_hold_back(struct policy_batch *b, struct http *h, lanes_result *result, void *arg);
 
 /* Returns true if the batch is for a vhost that has queues already, and a new policy, an existing policy or a queue of
