@@ -107,8 +107,9 @@ def explained(made):
     try:
         yield
         for node in made.nodes:
-            cry = next((line for line in read_log(node).splitlines() if any(word in line for word in CRIES)), None)
-            assert cry is None, f"{node.name} has printed: {cry}"
+            lines = read_log(node).splitlines()
+            at = next((at for at, line in enumerate(lines) if any(word in line for word in CRIES)), None)
+            assert at is None, f"{node.name} has printed: " + "\n".join(lines[at:at + LOG_TAIL * 2])
     except Skip:
         raise
     except BaseException:
