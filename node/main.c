@@ -95,7 +95,7 @@ static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger 
     struct timespec look = {.tv_sec = look_ms / 1000, .tv_nsec = (long)(look_ms % 1000) * 1000000};
     const struct timespec soon = {.tv_nsec = READY_POLL_MS * 1000000};
     bool was_ready = false;
-    uint64_t next_poll_ms = 0;
+    struct resume_state resume = {0};
     for (;;) {
         siginfo_t signal;
         bool is_starting = !was_ready && node_uptime_ms(node) < READY_POLL_FOR_MS;
@@ -105,7 +105,7 @@ static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger 
             return false;
         }
         if (join_notice_removal(node, rejoins)) return true;
-        resume_while_running(node, &next_poll_ms);
+        resume_while_running(node, &resume);
         if (number == SIGHUP) reload(logger, security);
         else security_reload(security, false, logger);
         if (http) http_reload(http, number == SIGHUP);

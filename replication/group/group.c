@@ -202,6 +202,17 @@ void group_durable(struct group *g, uint64_t now_ms)
     send_held(g);
 }
 
+static bool yields_to_other_history(struct group *g, const struct core_message *m)
+{
+    const struct group_io *io = g->params.io;
+    if (!core_checkpoint_is_contradicted(g->core, m) || !io->other_history || !io->other_history(io->self)) return false;
+    note(g, 1,
+         "other_history node=%u action=\"that node leads from an older copy of its disk, and contradicts this replica. "
+         "This node keeps its data aside and joins again; see docs/reference/nodes.md#copies-of-a-disk\"",
+         m->peer);
+    return true;
+}
+
 void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blob, uint32_t offset, uint32_t size,
                    uint64_t now_ms)
 {
@@ -230,7 +241,7 @@ void group_receive(struct group *g, uint8_t from, uint8_t kind, struct blob *blo
         return;
     }
     m.peer = from;
-    if (change_intercepts(g, &m)) {
+    if (change_intercepts(g, &m) || yields_to_other_history(g, &m)) {
         message_close(&m);
         return;
     }

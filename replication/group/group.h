@@ -122,6 +122,9 @@ struct group_io {
      * group_params.rebuilds. If this is the stand-in, the owner calls staged_adopt() and opens the replica again. */
     void (*reopen)(void *self, uint32_t group);
     void (*no_good_copy)(void *self, uint32_t group); /* group_lost() has changed. May be NULL. */
+    /* The leader contradicts this replica's checkpoint, so one of them runs on a copy of a disk. Returns true if the node
+     * stops taking part in its cluster. May be NULL. */
+    bool (*other_history)(void *self);
     /* The next three are called only in a cluster with a witness. degraded() reports a change of group_status.degraded,
      * before any entry is committed with the witness's help. */
     void (*degraded)(void *self, uint32_t group, bool degraded);
@@ -145,6 +148,7 @@ struct group_params {
                                                        store are empty. None: a replica that the leader fills */
     uint32_t member_count;
     bool began;         /* this replica has been a voter before: when log and store are empty now, it is refused */
+    bool has_restarted; /* It is opened because its node starts (term_leap.h). */
     bool rebuilds;      /* It is a stand-in on a staged store, which only fetches a checkpoint (rebuild.c). */
     bool awaits_source; /* No peer could rebuild it, so it first offers them its copies (rebuild.c). */
     struct repair_counts *repair_counts; /* NULL: damage is only reported */

@@ -196,6 +196,7 @@ int group_open(struct group **out, const struct group_params *params, uint64_t n
         start.voted_for = 0;
         log_append_vote(params->log, params->id, start.term, 0);
     }
+    start.has_restarted = params->has_restarted && !empty;
     start.first_index = state.first_index;
     start.last_index = state.last_index;
     struct buf kept_conf = {0};

@@ -17,6 +17,7 @@ struct raft_core *core_open(const struct core_start *s, uint64_t now_ms)
     c->out = s->out;
     c->arg = s->arg;
     c->faults = s->faults;
+    c->must_leap = s->has_restarted;
     core_address_of(s->node, address);
     CHECK(raft_init(&c->raft, NULL, NULL, s->node, address) == 0);
     c->raft.tracer = NULL; /* it formats text into static buffers on every step */

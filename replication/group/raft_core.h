@@ -70,6 +70,7 @@ enum core_state { CORE_FOLLOWER, CORE_CANDIDATE, CORE_LEADER };
 struct core_start {
     uint32_t group; /* for error messages */
     uint8_t node;
+    bool has_restarted; /* See term_leap.h. */
     uint32_t election_timeout_ms, heartbeat_ms;
     uint32_t entries_in_flight_max;
     uint64_t seed;
@@ -90,6 +91,8 @@ struct raft_core *core_open(const struct core_start *start, uint64_t now_ms);
 void core_close(struct raft_core *c);
 
 void core_receive(struct raft_core *c, const struct core_message *m, uint64_t now_ms);
+/* Returns true if `m` comes from a current leader whose log has other entries than this replica's checkpoint. */
+bool core_checkpoint_is_contradicted(const struct raft_core *c, const struct core_message *m);
 void core_timeout(struct raft_core *c, uint64_t now_ms); /* if due */
 /* Ends the election timeout now. Does nothing on a leader, or on a candidate that has already won its pre-vote. */
 void core_start_pre_vote(struct raft_core *c, uint64_t now_ms);

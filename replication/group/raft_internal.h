@@ -22,6 +22,7 @@ struct raft_core {
     struct raft_entry *entries; /* of the step at hand */
     struct entry **received;    /* their sources, or NULL */
     size_t entry_count, entry_capacity;
+    bool must_leap;      /* It has known no leader since its node has started (term_leap.h). */
     bool stale_sender;   /* R1: the message at hand has an older term */
     uint8_t refused_by;  /* the message at hand is a refusal of entries by this member */
     bool refusal_heard;  /* the library has answered it */

@@ -185,6 +185,15 @@ static void repeat_refusal(struct raft_core *c, struct core_message m, uint64_t 
     receive_other(c, &m, now_ms);
 }
 
+/* Terms never decrease along a log, so a later term at a covered index belongs to another history. */
+bool core_checkpoint_is_contradicted(const struct raft_core *c, const struct core_message *m)
+{
+    uint64_t index = c->raft.trail.snapshot.index;
+    if (m->type != CORE_APPEND_ENTRIES || m->prev_index > index || m->term < raft_current_term(&c->raft)) return false;
+    uint64_t covered = index - m->prev_index < m->entry_count ? index - m->prev_index : m->entry_count;
+    return index && (covered ? m->entries[covered - 1]->term : m->prev_term) > c->raft.trail.snapshot.term;
+}
+
 void core_receive(struct raft_core *c, const struct core_message *m, uint64_t now_ms)
 {
     bool from_leader = m->type == CORE_APPEND_ENTRIES || m->type == CORE_INSTALL_SNAPSHOT;
@@ -201,6 +210,7 @@ void core_receive(struct raft_core *c, const struct core_message *m, uint64_t no
         c->leader = m->peer;
         c->leader_term = m->term;
         c->leader_heard_ms = now_ms;
+        c->must_leap = false;
     }
     c->refused_by = m->type == CORE_APPEND_ENTRIES_RESULT && m->rejected ? m->peer : 0;
     c->refusal_heard = false;

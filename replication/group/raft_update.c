@@ -2,7 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "replication/group/raft_internal.h"
+#include "replication/group/term_leap.h"
 
 void core_fatal(const char *what, struct raft_core *c, int code)
 {
@@ -142,6 +144,21 @@ static void carry_out(struct raft_core *c, const struct raft_update *u)
     if (u->flags & (RAFT_UPDATE_COMMIT_INDEX)) c->out->commit(c->arg, raft_commit_index(&c->raft));
 }
 
+/* Raises the term of an election that the library has just begun, before anybody learns of it. A pre-vote has succeeded by
+ * then, so no leader is disturbed. */
+static void leap_term(struct raft_core *c, const struct raft_update *u)
+{
+    if (c->raft.state == RAFT_LEADER) c->must_leap = false;
+    if (!(u->flags & (RAFT_UPDATE_MESSAGES))) return;
+    for (struct raft_message *m = u->messages.batch; m < u->messages.batch + u->messages.n; m++) {
+        if (m->type != RAFT_REQUEST_VOTE || m->request_vote.pre_vote) continue;
+        CHECK(u->flags & (RAFT_UPDATE_CURRENT_TERM));
+        uint64_t least = m->request_vote.last_log_term + TERM_LEAP;
+        if (c->raft.current_term < least) c->raft.current_term = least;
+        m->request_vote.term = c->raft.current_term;
+    }
+}
+
 int core_step(struct raft_core *c, struct raft_event *event, uint64_t now_ms)
 {
     struct raft_update update = {0};
@@ -150,6 +167,7 @@ int core_step(struct raft_core *c, struct raft_event *event, uint64_t now_ms)
     c->last_index = raft_last_index(&c->raft);
     c->deadline_ms = 0;
     int code = raft_step(&c->raft, event, &update);
+    if (code == 0 && c->must_leap) leap_term(c, &update);
     if (code == 0) carry_out(c, &update);
     c->deadline_ms = 0;
     return code;

@@ -137,8 +137,6 @@ bool tokens_begin_save(struct tokens *t, struct buf *bytes)
     CHECK(t->stage != TOKEN_SAVING);
     CHECK(has_changed || t->stage != TOKEN_UNSAVED);
     if (has_changed) tokens_encode(t, bytes);
-    t->unchecked_saving = t->unchecked;
-    t->unchecked_saved &= t->unchecked;
     if (t->stage == TOKEN_UNSAVED) t->stage = TOKEN_SAVING;
     t->has_changed = false;
     pthread_mutex_unlock(&t->lock);
@@ -149,7 +147,6 @@ void tokens_end_save(struct tokens *t, bool is_durable)
 {
     pthread_mutex_lock(&t->lock);
     t->has_changed |= !is_durable;
-    if (is_durable) t->unchecked_saved = t->unchecked_saving;
     if (t->stage == TOKEN_SAVING && is_durable) {
         t->current = t->list[t->count - 1];
         t->current.shard_count = t->shard_count;
@@ -157,36 +154,6 @@ void tokens_end_save(struct tokens *t, bool is_durable)
     }
     if (t->stage == TOKEN_SAVING) t->stage = is_durable ? TOKEN_SAVED : TOKEN_UNSAVED;
     pthread_mutex_unlock(&t->lock);
-}
-
-uint64_t tokens_saving_service(struct tokens *t)
-{
-    pthread_mutex_lock(&t->lock);
-    uint64_t members = t->unchecked_saving;
-    pthread_mutex_unlock(&t->lock);
-    return members;
-}
-
-void tokens_note_saved_service(struct tokens *t)
-{
-    pthread_mutex_lock(&t->lock);
-    t->unchecked_saved = t->unchecked_saving;
-    pthread_mutex_unlock(&t->lock);
-}
-
-bool tokens_have_saved_service(struct tokens *t)
-{
-    pthread_mutex_lock(&t->lock);
-    bool is_saved = t->unchecked_saved == t->unchecked_saving;
-    pthread_mutex_unlock(&t->lock);
-    return is_saved;
-}
-
-/* The previous process may have died before its sync, so the record does not count as saved. */
-void tokens_load_service(struct tokens *t, uint64_t members)
-{
-    CHECK(t->stage == TOKEN_NONE);
-    t->unchecked |= members;
 }
 
 void tokens_request_save(struct tokens *t)
@@ -292,10 +259,7 @@ enum token_verdict tokens_judge(struct tokens *t, uint8_t node, struct slice the
     if (verdict == TOKEN_ACCEPTED) {
         count_connection(t, p, &other);
         *process = other.process;
-        if (!t->accepted) t->awaits_service = true;
         t->accepted |= UINT64_C(1) << node;
-        t->has_changed |= (t->unchecked & t->accepted) != 0;
-        t->unchecked &= ~t->accepted;
         if (knows_recovery(t, &other)) t->overruled &= ~(UINT64_C(1) << node);
         t->events++;
     } else if (verdict == TOKEN_PEER_OUTDATED) {
@@ -333,48 +297,13 @@ bool tokens_are_outdated(const struct tokens *t)
 void tokens_set_members(struct tokens *t, uint64_t members)
 {
     pthread_mutex_lock(&t->lock);
-    uint64_t unmet = members & ~t->accepted;
-    bool has_resumed = t->has_resumed && (unmet || t->is_chosen);
-    if (t->unchecked & ~unmet || has_resumed != t->has_resumed) save_at_once(t);
     t->members = members;
-    t->unchecked &= unmet;
-    t->has_resumed = has_resumed;
     pthread_mutex_unlock(&t->lock);
 }
 
-void tokens_note_service(struct tokens *t)
+void tokens_note_other_history(struct tokens *t)
 {
-    pthread_mutex_lock(&t->lock);
-    uint64_t unmet = t->accepted ? t->members & ~t->accepted : 0;
-    if (unmet & ~t->unchecked) save_at_once(t);
-    t->unchecked |= unmet;
-    if (!(unmet & ~t->unchecked_saved)) t->awaits_service = false;
-    pthread_mutex_unlock(&t->lock);
-}
-
-bool tokens_await_service(const struct tokens *t)
-{
-    return t->awaits_service;
-}
-
-bool tokens_have_served_unchecked(struct tokens *t)
-{
-    pthread_mutex_lock(&t->lock);
-    bool has_served = t->unchecked != 0;
-    pthread_mutex_unlock(&t->lock);
-    return has_served;
-}
-
-void tokens_note_used_copy(struct tokens *t, uint8_t node)
-{
-    pthread_mutex_lock(&t->lock);
-    uint64_t bit = UINT64_C(1) << node;
-    if (t->members & t->accepted & bit) {
-        t->accepted &= ~bit;
-        t->unchecked |= bit;
-        save_at_once(t);
-    }
-    pthread_mutex_unlock(&t->lock);
+    t->is_outdated = true;
 }
 
 void tokens_note_resumption(struct tokens *t)
@@ -382,6 +311,16 @@ void tokens_note_resumption(struct tokens *t)
     pthread_mutex_lock(&t->lock);
     t->is_chosen = t->has_resumed = t->has_changed = true;
     enter_phase(t, CLUSTER_ROLLED_BACK);
+    pthread_mutex_unlock(&t->lock);
+}
+
+void tokens_end_resumption(struct tokens *t)
+{
+    pthread_mutex_lock(&t->lock);
+    if (t->has_resumed && !t->is_chosen && !(t->members & ~t->accepted)) {
+        t->has_resumed = false;
+        save_at_once(t);
+    }
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -443,6 +382,11 @@ void tokens_note_copy(struct tokens *t, uint8_t node)
 bool tokens_suspect_rollback(const struct tokens *t)
 {
     return t->phase == CLUSTER_ROLLED_BACK;
+}
+
+bool tokens_cluster_has_started(const struct tokens *t)
+{
+    return t->phase == CLUSTER_RUNNING;
 }
 
 /* The second call leaves the peers time to meet each other, and the leaders time to mark a rollback. */

@@ -80,20 +80,13 @@ void tokens_take_report(struct tokens *t, uint8_t node, struct slice report);
 
 /* Sets the bitmap of the other members. Call it before the first handshake, and then regularly. */
 void tokens_set_members(struct tokens *t, uint64_t members);
-/* Records that a Raft group has a leader. */
-void tokens_note_service(struct tokens *t);
-/* Returns true from the first accepted peer until tokens_note_service() finds its record saved or unnecessary. Meanwhile, a
- * replica that has a leader must not acknowledge entries. Takes no lock. */
-bool tokens_await_service(const struct tokens *t);
-/* Returns true if this disk may have confirmed messages together with some members, and another has not accepted it since.
- * If it then turns out to be a copy, it has a history of its own. */
-bool tokens_have_served_unchecked(struct tokens *t);
-/* Records that `node` has served from an older copy. If this process has run with it before, this disk is no snapshot, and
- * counts as having served without it. */
-void tokens_note_used_copy(struct tokens *t, uint8_t node);
+/* Makes this node outdated, because the cluster has continued from copies that contradict its data. Takes no lock. */
+void tokens_note_other_history(struct tokens *t);
 /* Records that the members have chosen this disk to continue. */
 void tokens_note_resumption(struct tokens *t);
-/* Returns true from then on, until all members have accepted one process of this node. */
+/* Deletes that record, if this is a later process and all members have accepted it. */
+void tokens_end_resumption(struct tokens *t);
+/* Returns true while that record exists. */
 bool tokens_have_resumed(struct tokens *t);
 /* Accepts `node` whatever it lacks, if it comes from a forced recovery that this node has not seen yet. */
 void tokens_readmit(struct tokens *t, uint8_t node);
@@ -115,6 +108,8 @@ void tokens_note_copy(struct tokens *t, uint8_t node);
 bool tokens_suspect_rollback(const struct tokens *t);
 /* Call it every second. The restart of the cluster is over once all members have met and all groups have leaders. */
 void tokens_note_leaders(struct tokens *t, bool all_groups_are_led);
+/* Returns true if that restart is over. Takes no lock. */
+bool tokens_cluster_has_started(const struct tokens *t);
 
 /* --- saving, one save at a time --- */
 
@@ -122,14 +117,6 @@ void tokens_note_leaders(struct tokens *t, bool all_groups_are_led);
 bool tokens_begin_save(struct tokens *t, struct buf *bytes);
 /* A new token is reported only after a save that `is_durable`. */
 void tokens_end_save(struct tokens *t, bool is_durable);
-/* Returns the record of tokens_note_service() in the running save, as a node bitmap. */
-uint64_t tokens_saving_service(struct tokens *t);
-/* Notes that this record is durable, even if the rest of the save fails. */
-void tokens_note_saved_service(struct tokens *t);
-/* Returns whether the record of the last save is durable. */
-bool tokens_have_saved_service(struct tokens *t);
-/* Adds a record that was saved by itself. Call it while the node starts, after tokens_load(). */
-void tokens_load_service(struct tokens *t, uint64_t members);
 /* Makes the state count as changed. */
 void tokens_request_save(struct tokens *t);
 

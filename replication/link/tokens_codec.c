@@ -51,8 +51,7 @@ void tokens_encode(const struct tokens *t, struct buf *bytes)
     uint8_t flags = (t->has_resumed ? HAS_RESUMED : 0) | (t->phase == CLUSTER_ROLLED_BACK ? IS_ROLLED_BACK : 0);
     size_t redundant_size = sizeof t->redundant;
     while (redundant_size && !t->redundant[redundant_size - 1]) redundant_size--;
-    if (t->unchecked || flags || redundant_size) { /* Version 1.0 ignores these fields. */
-        buf_put_le64(bytes, t->unchecked);
+    if (flags || redundant_size) { /* Version 1.0 ignores these fields. */
         buf_put_u8(bytes, flags);
         buf_put_counted(bytes, slice_of(t->redundant, redundant_size));
     }
@@ -75,7 +74,6 @@ static bool read_list(struct tokens *t, struct reader *r)
 static void read_resumption(struct tokens *t, struct reader *r)
 {
     CHECK(r->at);
-    t->unchecked = t->unchecked_saved = reader_le64(r);
     uint8_t flags = reader_u8(r);
     t->has_resumed = flags & HAS_RESUMED;
     if (flags & IS_ROLLED_BACK) t->phase = CLUSTER_ROLLED_BACK;

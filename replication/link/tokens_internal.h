@@ -49,9 +49,8 @@ struct tokens {
     pthread_mutex_t lock;
     atomic_uint events;
     atomic_bool is_outdated;
-    atomic_bool awaits_service; /* See tokens_await_service(). */
-    atomic_uint phase;          /* enum cluster_phase */
-    bool was_complete;          /* at the last tokens_note_leaders() in this phase */
+    atomic_uint phase; /* enum cluster_phase */
+    bool was_complete; /* at the last tokens_note_leaders() in this phase */
     struct random random;
     uint64_t holder, process;
     enum token_stage stage;
@@ -61,7 +60,6 @@ struct tokens {
     uint64_t accepted;   /* node bitmap: the peers that have accepted this process */
     uint64_t readmitted; /* node bitmap; see tokens_readmit() */
     uint64_t members;    /* node bitmap, without this node */
-    uint64_t unchecked_saving, unchecked_saved;
     /* These are stored, as are the marks in `peers`. */
     struct token_mark *list; /* oldest first, with consecutive numbers */
     size_t count, capacity;
@@ -70,7 +68,6 @@ struct tokens {
     struct token_location location;
     uint64_t recovery;  /* The upper half of all token values since the last forced recovery, or 0. */
     uint64_t overruled; /* node bitmap */
-    uint64_t unchecked; /* node bitmap: the members without whose acceptance this disk has served */
     bool has_resumed;
     uint8_t redundant[TOKEN_GROUPS_MAX / 8]; /* group bitmap */
     struct token_peer peers[LINK_NODES_MAX];

@@ -1,6 +1,7 @@
 """Publishers with confirms and consumers that keep working while a test carries out a procedure of the manual."""
 
 import contextlib
+import itertools
 import threading
 
 import kit
@@ -75,6 +76,41 @@ def traffic(place, backlogs=BACKLOGS, reader=None, **options):
             wanted = sent_to(queue, load.books.confirmed)
             assert kit.bodies_of(kit.consume(connection, queue, len(wanted))) == wanted, f"the backlog of {queue}"
             assert kit.get(connection, queue) is None, f"{queue} has more than was published"
+
+
+@contextlib.contextmanager
+def traffic_through_restarts(connected):
+    """Publishes through a proxy, and calls `connected()` again after every failure. No confirmed message may be lost."""
+    queue, confirmed, stopping, numbers = "through-restarts", set(), threading.Event(), itertools.count()
+
+    def publish():
+        while not stopping.wait(0.2):
+            with contextlib.suppress(OSError, kit.amqp.Closed, kit.amqp.ChannelClosed, kit.amqp.TimedOut), connected() as connection:
+                books = kit.Publisher(connection)
+                while not stopping.wait(0.05):
+                    books.send(queue, b"%d" % next(numbers))
+                    books.settle(0, kit.PATIENCE)
+                    confirmed.update(books.confirmed[-1:])
+
+    def wait_for_confirms():
+        before = len(confirmed)
+        kit.wait_for("further confirms", lambda: len(confirmed) > before + 5, 3 * kit.PATIENCE)
+
+    with connected() as connection:
+        kit.declare(connection, queue)
+    thread = threading.Thread(target=publish)
+    thread.start()
+    try:
+        wait_for_confirms()
+        yield
+        wait_for_confirms()
+    finally:
+        stopping.set()
+        thread.join()
+    with connected() as connection:
+        count = kit.declare(connection, queue).fields["message_count"]
+        assert confirmed <= set(kit.bodies_of(kit.consume(connection, queue, count)))
+        connection.call(1, "queue.delete", queue=queue)
 
 
 def in_turn(cluster, procedure, nodes=None):

@@ -15,6 +15,7 @@ import certificates
 import kit
 import podman_kit
 from podman_kit import IMAGE, RELEASED_IMAGE, last_release, podman, run
+from procedure_kit import traffic_through_restarts
 
 DEPLOY = kit.places.ROOT / "ha" / "deploy"
 SECRET = "a secret of the containers\n"
@@ -359,12 +360,13 @@ def test_compose():
                 kit.wait_for("HAProxy passes clients on", lambda: not kit.connect(("127.0.0.1", AMQP), **login).close(), interval=0.5)
                 fill("127.0.0.1", **login)
                 assert nodes[0].execute("warrenctl", "cluster_status").count("warren@warren3") > 1, "the cluster's status"
-                compose("kill")
-                compose("start")
-                check_messages()
-                compose("down", "--timeout=30")
-                compose("up", "--detach", "--no-build")
-                check_messages()
+                with traffic_through_restarts(lambda: kit.connected(("127.0.0.1", AMQP), **login)):
+                    compose("kill")
+                    compose("start")
+                    check_messages()
+                    compose("down", "--timeout=30")
+                    compose("up", "--detach", "--no-build")
+                    check_messages()
             finally:
                 service.terminate()
 

@@ -19,10 +19,14 @@ NO_PEERS = dict.fromkeys(f"cluster.peers.{number}" for number in (1, 2, 3))
 SENT = kit.numbered(50)
 
 
+def copy_data(node):
+    return shutil.copytree(node.dir / "data", node.dir / "snapshot", ignore=shutil.ignore_patterns("*.sock", "*.new", "reserve"))
+
+
 def snapshot(node):
     """Copies the node's data as of one moment, whether or not it runs."""
     node.process.send(signal.SIGSTOP)
-    copy = shutil.copytree(node.dir / "data", node.dir / "snapshot", ignore=shutil.ignore_patterns("*.sock", "*.new", "reserve"))
+    copy = copy_data(node)
     node.process.send(signal.SIGCONT)
     return copy
 

@@ -274,8 +274,6 @@ def test_start_on_a_full_disk_without_a_member():
             cluster.wait_ready(kit.PATIENCE, [1, 2])
             with kit.connected(first) as consumer:
                 assert kit.bodies_of(kit.consume(consumer, "found", 10)) == wanted(10)
-            assert any((full.dir / "data/tokens.served").read_bytes()[:8]), "the record of the absent member"
-            assert "tokens_not_written" not in kit.read_log(full)
 
 
 @pytest.mark.limit(240)

@@ -16,6 +16,7 @@ import kit
 import roots
 from certificates import Authority
 from ports import free_base_port
+from procedure_kit import traffic_through_restarts
 from test_package import package, source
 
 DEPLOY = pathlib.Path(__file__).resolve().parent.parent.parent / "ha/deploy"
@@ -180,8 +181,9 @@ def live(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path) -> None:
         operator = Operator(folder, rack, made)
         operator.secure()
         deploy(operator)
-        upgrade(operator, operator.role, with_version("98.0.0", made, folder))
-        replace(operator, operator.role, "c")
+        with traffic_through_restarts(lambda: operator.client(rack.servers[0], PROXY_PORT)):
+            upgrade(operator, operator.role, with_version("98.0.0", made, folder))
+            replace(operator, operator.role, "c")
         restore(operator)
         for server in rack.servers:
             server.lose_disk()
@@ -202,9 +204,10 @@ def live_by_script(folder: pathlib.Path, made: pathlib.Path, base: pathlib.Path)
         operator = Operator(folder, rack, made)
         must(operator.script("up"), changes=True)
         must(operator.script("up"), changes=False)
-        upgrade(operator, operator.script, with_version("98.0.0", made, folder))
-        replace(operator, operator.script, "c")
-        replace(operator, operator.script, "b")
+        with traffic_through_restarts(lambda: operator.client(rack.servers[0], PROXY_PORT)):
+            upgrade(operator, operator.script, with_version("98.0.0", made, folder))
+            replace(operator, operator.script, "c")
+            replace(operator, operator.script, "b")
         must(operator.script("save", "/var/backups/monday"), changes=True)
 
 

@@ -10,8 +10,9 @@ import pytest
 import kit
 import places
 import witness_kit
-from test_copied_disks import SENT, SMALL, publish, received, restore, snapshot, wait_for_tokens
+from test_copied_disks import SENT, SMALL, copy_data, publish, received, restore, snapshot, wait_for_tokens
 from test_recover import findings, on
+from test_removals import paused
 
 sys.path.insert(0, str(places.ROOT / "ha"))
 from ctl.recovery import recover_findings
@@ -109,7 +110,7 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
         kit.start(cluster, *older)
         fill(older[0], [b"meanwhile"])
         latest.start()
-        kit.wait_for("the decision", lambda: any("node later_copy_overruled" in kit.read_log(node) for node in older))
+        kit.wait_for("the decision", lambda: any("node resumes_from_copies" in kit.read_log(node) for node in older))
         wait_until_whole(cluster)
         fill(latest, [b"new"])
         for queue in QUEUES:
@@ -119,6 +120,104 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
         assert replica.name in str(on(latest, "recover"))
         export = subprocess.check_output([kit.binary(), "--export-replica", replica])
         assert export.count(b'"kept"') >= len(SENT)
+
+
+def read_manifests(node):
+    return {path.name: path.stat().st_mtime_ns for path in (node.dir / "data/groups/1").glob("manifest*")}
+
+
+def move_leaders(cluster, queue):
+    for node in cluster.nodes:
+        kit.lead(cluster, queue, node)
+
+
+@pytest.mark.limit(400)
+@pytest.mark.parametrize("later", [pytest.param("elections", marks=pytest.mark.extended), pytest.param("checkpoint", marks=pytest.mark.long)])
+def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(later):
+    """Its log has higher terms than theirs, or its checkpoint has entries that they have replaced"""
+    with kit.cluster(settings=SETTINGS | {"cluster.groups": 1, "checkpoint.log_bytes": "64KiB"}) as cluster:
+        *older, latest = cluster.nodes
+        fill(latest, SENT)
+        wait_until_whole(cluster)
+        wait_for_tokens(cluster)
+        tokens = (latest.dir / "data/tokens").read_bytes()
+        with paused(older[0]), paused(older[1]):
+            copies = [copy_data(node) for node in older]
+        move_leaders(cluster, QUEUES[0])
+        if later == "checkpoint":
+            manifests = read_manifests(latest)
+            kit.wait_for("a checkpoint", lambda: fill(latest, [bytes(100_000)]) or read_manifests(latest) != manifests)
+        fill(latest, [b"lost"])
+        kit.kill(*cluster.nodes)
+        (latest.dir / "data/tokens").write_bytes(tokens)
+        for node, copy in zip(older, copies):
+            restore(node, copy)
+        kit.start(cluster, *older)
+        fill(older[0], [b"meanwhile"])
+        kit.kill(older[0])
+        latest.start()
+        kit.wait_for("the two histories meet", lambda: latest.is_ready() and kit.has_all(latest, QUEUES[0])
+                     or "group=1 other_history" in kit.read_log(latest))
+        older[0].start()
+        wait_until_whole(cluster)
+        kit.lead(cluster, QUEUES[0], latest)
+        for queue in QUEUES:
+            with kit.connected(latest) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, b"meanwhile"]
+
+
+@pytest.mark.long
+@pytest.mark.limit(600)
+def test_three_older_copies_of_five_serve_before_the_later_ones_start():
+    """Some Raft groups continue from the copies that have served, and the others from the later ones"""
+    with cluster_of(5, False) as cluster:
+        older, later = cluster.nodes[:3], cluster.nodes[3:]
+        fill(older[0], SENT)
+        wait_for_tokens(cluster)
+        with paused(older[0]), paused(older[1]), paused(older[2]):
+            copies = [copy_data(node) for node in older]
+        wait_until_whole(cluster)
+        fill(later[0], [b"between"])
+        kit.terminate(*later)
+        served = [queue for queue in QUEUES if len({node.name for node in older} & set(kit.queue_facts(older[0], queue)["members"])) > 1]
+        assert 0 < len(served) < len(QUEUES)
+        kit.kill(*older)
+        for node, copy in zip(older, copies):
+            restore(node, copy)
+            node.start()
+        kit.wait_for("the copies accept clients", lambda: "node serves_clients" in kit.read_log(older[0]).rpartition("node starts ")[2])
+        with kit.connected(older[0]) as connection:
+            for queue in served:
+                kit.publish(connection, queue, [b"meanwhile"])
+        for node in later:
+            node.start()
+        kit.wait_for("the decision", lambda: any("node resumes_from_copies" in kit.read_log(node) for node in older))
+        wait_until_whole(cluster)
+        for queue in QUEUES:
+            with kit.connected(later[0]) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, b"meanwhile" if queue in served else b"between"]
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_a_witness_and_its_servers_are_reverted_in_turn():
+    """The first server is reverted while it fills the second one's replicas, so both are chosen for some Raft groups"""
+    with witness_kit.cluster(settings=SETTINGS | {"cluster.groups": 16}) as cluster:
+        first, second, witness = cluster.nodes
+        fill(first, SENT)
+        copy_in_turn(cluster)
+        for node in witness, second:
+            wait_until_whole(cluster)
+            kit.kill(node)
+            revert(node, "node admitted")
+        kit.wait_for("a replica is being filled", lambda: "replica opened group=3 " in kit.read_log(second).rpartition("node admitted")[2])
+        kit.kill(first)
+        revert(first, "node data_unusable")
+        wait_until_whole(cluster)
+        fill(first, [b"new"])
+        for queue in QUEUES:
+            with kit.connected(second) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT)))[:len(SENT)] == SENT
 
 
 @pytest.mark.long
@@ -259,24 +358,3 @@ def test_offsets_jump_if_one_copy_is_recognised_after_an_outage():
         kit.start(cluster, third)
         assert append_to_stream(third) > 2 ** 32
         assert not list(cluster.dir.glob("*/data/audit")), "a node was forced"
-
-
-@pytest.mark.extended
-@pytest.mark.limit(400)
-def test_a_majority_serves_only_after_it_has_recorded_that():
-    """It may run on copies, whose confirmed messages the absent member would otherwise replace"""
-    with cluster_of(3, False) as cluster:
-        first, second, third = cluster.nodes
-        wait_for_tokens(cluster)
-        for node in cluster.nodes:
-            kit.terminate(node)
-        obstacle = second.dir / "data/tokens.new"
-        obstacle.mkdir()
-        logged = {node: len(kit.read_log(node)) for node in (first, second)}
-        first.start()
-        second.start()
-        kit.wait_for("the write fails", lambda: "node tokens_not_written" in kit.read_log(second))
-        assert not any("group leads " in kit.read_log(node)[size:] for node, size in logged.items()), "an entry was committed"
-        obstacle.rmdir()
-        cluster.wait_ready(kit.PATIENCE, [1, 2])
-        publish(first)

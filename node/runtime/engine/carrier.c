@@ -382,6 +382,7 @@ void carrier_open(struct engine *e)
         .broken = group_io_broken,
         .reopen = group_io_reopen,
         .no_good_copy = group_io_no_good_copy,
+        .other_history = engine_tokens_other_history,
         .degraded = engine_witness_degraded,
         .lacks_copies = engine_witness_lacks_copies,
         .meta_contact_ms = engine_witness_meta_contact_ms,

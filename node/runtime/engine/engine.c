@@ -50,8 +50,10 @@ static void on_no_room(void *arg, const struct err *err)
 static void on_durable(void *arg)
 {
     struct engine *e = arg;
+    uint64_t now = e->io->now_ms(e->io->self);
     reached_durable(&e->reached);
-    engine_report_durable(e);
+    for (uint32_t g = 0; g < e->params.placement->group_count; g++)
+        if (!e->rests_until_ms[g]) group_durable(e->groups[g].group, now);
 }
 
 static int open_log(struct engine *e, struct err *err)
@@ -148,7 +150,9 @@ int engine_open(struct engine *e, struct err *err)
     engine_witness_open(e);
     int code = open_log(e, err);
     if (!code) open_standby(e);
+    e->is_starting = true;
     if (!code) code = replicas_open(e, err);
+    e->is_starting = false;
     if (!code) scrub_open(e);
     if (!code) e->clock_skew = clock_skew_open(e);
     return code;

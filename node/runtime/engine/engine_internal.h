@@ -100,13 +100,11 @@ struct engine_tokens {
     uint64_t position, report_at_ms;
     uint32_t events; /* as of the last turn */
     struct buf report;
-    bool holds_acks; /* The replicas do not learn what is durable. */
     /* Only shard 0 saves. */
     struct job job;
     struct buf file;
     int code;
-    struct err err;
-    bool save_is_due, is_saving, has_logged;
+    bool save_is_due, is_saving;
 };
 
 struct engine {
@@ -124,6 +122,7 @@ struct engine {
     struct engine_stall stall;
     struct engine_witness witness;
     struct engine_tokens tokens;
+    bool is_starting; /* The replicas are being opened for the first time. */
     struct compare_counts compare_counts;
     atomic_bool scrubbing; /* A pass is running. The other shards read this. */
     struct scrub *scrub;   /* NULL: the shard does not scrub */
@@ -180,8 +179,7 @@ void leaders_resign(struct engine *e,
 /* tokens.c */
 void engine_tokens_begin_turn(struct engine *e);
 void engine_tokens_second(struct engine *e);
-/* Tells the replicas how far the WAL is durable, unless the node must first record that it serves. */
-void engine_report_durable(struct engine *e);
+bool engine_tokens_other_history(void *self); /* for group_io */
 void engine_tokens_turn(struct engine *e); /* just before the links are written */
 void engine_tokens_close(struct engine *e);
 

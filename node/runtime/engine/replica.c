@@ -146,6 +146,7 @@ static int open_group(struct engine *e, uint32_t id, struct err *err)
     struct group_params params = {
         .id = id,
         .node = e->params.node,
+        .has_restarted = e->is_starting,
         .rebuilds = is_stand_in(e, id),
         .awaits_source = e->rebuilds[id].awaits_source,
         .repair_counts = &e->rebuilds[id].counts,

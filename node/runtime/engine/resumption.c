@@ -2,9 +2,9 @@
 #include "node/runtime/engine/resumption.h"
 
 #include "base/check.h"
-#include "replication/group/forced_term.h"
+#include "replication/group/term_leap.h"
 
-enum { IS_WITNESS = 1, HAS_SERVED = 2, HAS_RESUMED = 4 };
+enum { IS_WITNESS = 1, HAS_KEPT_RUNNING = 2, HAS_RESUMED = 4 };
 enum { IS_DAMAGED = 1, IS_LED = 2, IS_REDUNDANT = 4 };
 
 void statement_encode(const struct statement *s, struct buf *bytes)
@@ -12,7 +12,7 @@ void statement_encode(const struct statement *s, struct buf *bytes)
     CHECK(s->group_count <= SITE_GROUPS_MAX);
     buf_put_u8(bytes, s->state);
     buf_put_u8(bytes, s->node);
-    buf_put_u8(bytes, (s->is_witness ? IS_WITNESS : 0) | (s->has_served ? HAS_SERVED : 0) |
+    buf_put_u8(bytes, (s->is_witness ? IS_WITNESS : 0) | (s->has_kept_running ? HAS_KEPT_RUNNING : 0) |
                           (s->has_resumed ? HAS_RESUMED : 0));
     buf_put_le64(bytes, s->cluster);
     buf_put_le64(bytes, s->process);
@@ -39,7 +39,7 @@ void statement_decode(struct statement *s, struct reader *r)
     s->node = reader_u8(r);
     uint8_t flags = reader_u8(r);
     s->is_witness = flags & IS_WITNESS;
-    s->has_served = flags & HAS_SERVED;
+    s->has_kept_running = flags & HAS_KEPT_RUNNING;
     s->has_resumed = flags & HAS_RESUMED;
     s->cluster = reader_le64(r);
     s->process = reader_le64(r);
@@ -69,7 +69,6 @@ void statement_decode(struct statement *s, struct reader *r)
 struct assembly {
     struct statement *const *of;
     uint64_t members, outdated, resumed, witnesses;
-    uint64_t used;        /* Outdated nodes that have served. They may have confirms that no other node has. */
     uint64_t removed;     /* They will not vote again, although copies can still list them as voters. */
     bool has_single_copy; /* One copy among current disks may be a mistake that the operator can still correct. */
 };
@@ -147,47 +146,20 @@ static bool is_ahead(const struct statement *a, const struct statement *b, uint3
     return x.term != y.term ? x.term > y.term : x.index > y.index;
 }
 
-/* Returns a lower bound for the term in which `s` would force the group, or 0 if it cannot. */
-static uint64_t least_forced_term(const struct statement *s, uint32_t group)
+/* Returns true if copies have elected a leader behind the back of a node that is no snapshot. Both sides can then have
+ * confirmed messages that the operator needs. */
+static bool has_two_live_histories(const struct assembly *a, uint32_t group_count)
 {
-    return forced_term_after(s->groups[group].position.term, 0);
-}
-
-/* Returns the used copy that has all that the group had committed before the first snapshot, and all that the used copies have
- * committed since. Returns NULL if there may be none, or if forcing it would not retire the other replicas. */
-static const struct statement *find_used_copy(const struct assembly *a, uint32_t group)
-{
-    const struct statement *newest = find_newest(a, a->used & ~a->witnesses, group);
-    const struct statement *witness = find_newest(a, a->used & a->witnesses, group);
-    if (!newest || newest->groups[group].is_damaged || (witness && is_ahead(witness, newest, group))) return NULL;
-    if (find_newest(a, a->resumed & ~a->outdated, group)) return NULL;
-    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        const struct statement_group *g = a->members & bit_of(node) ? &a->of[node]->groups[group] : NULL;
-        if (g && (g->is_led || !forced_term_replaces(least_forced_term(newest, group), g->position.term))) return NULL;
+    uint64_t live = 0;
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        if (a->members & bit_of(node) && a->of[node]->has_kept_running) live |= bit_of(node);
+    for (uint32_t group = 0; group < group_count; group++) {
+        const struct statement *copy = find_newest(a, a->outdated, group);
+        const struct statement *current = find_newest(a, live, group);
+        if (copy && current && term_has_leapt(copy->groups[group].position.term, current->groups[group].position.term))
+            return true;
     }
-    /* Half of the voters overlap with every majority. Those that have resumed have already yielded to this copy. */
-    uint64_t voters = newest->groups[group].position.voters;
-    return 2 * __builtin_popcountll(voters & (a->used | a->resumed)) >= __builtin_popcountll(voters) ? newest : NULL;
-}
-
-/* Returns true if the used copies are a majority, nobody else has served, and they can continue all their groups. */
-static bool used_copies_prevail(const struct assembly *a, const struct statement *own)
-{
-    if (a->resumed & ~a->outdated) return true; /* One of them has acted, and the others must follow. */
-    if (2 * __builtin_popcountll(a->used) <= __builtin_popcountll(a->members)) return false;
-    for (unsigned node = 1; node < MEMBERS_MAX; node++) {
-        const struct statement *s = a->of[node];
-        if (!(a->members & bit_of(node))) continue;
-        if (!(a->used & bit_of(node)) && (s->has_served || s->has_resumed)) return false;
-        for (unsigned other = 1; other < MEMBERS_MAX; other++)
-            if (!s->members[other] != !(a->members & bit_of(other))) return false;
-    }
-    for (uint32_t group = 0; group < own->group_count; group++) {
-        const struct statement *newest = find_newest(a, a->members, group);
-        bool is_theirs = find_newest(a, a->used, group) || (newest && newest->groups[group].position.voters & a->used);
-        if (is_theirs && !find_used_copy(a, group)) return false;
-    }
-    return true;
+    return false;
 }
 
 /* Returns false if a member is missing, or if only an operator may decide. */
@@ -205,7 +177,6 @@ static bool assemble(struct assembly *a, const struct statement *own)
         if (!data || a->removed & bit_of(node)) continue;
         if (!s || s->group_count != own->group_count || (data != s->data && data != STATEMENT_ANY_DATA)) return false;
         a->members |= bit_of(node);
-        if (s->state == STATEMENT_OUTDATED && s->has_served) a->used |= bit_of(node);
         if (s->state != STATEMENT_RUNNING) a->outdated |= bit_of(node);
         if (s->has_resumed) a->resumed |= bit_of(node);
         if (s->is_witness) a->witnesses |= bit_of(node);
@@ -216,7 +187,7 @@ static bool assemble(struct assembly *a, const struct statement *own)
         if (running & bit_of(node) && running & ~bit_of(node) & ~a->of[node]->connected) return false;
     a->has_single_copy = __builtin_popcountll(a->outdated) == 1 && !a->resumed && a->removed == newest->removed &&
                          !copy_has_last_replica(a, own->group_count);
-    return a->members & bit_of(own->node) && (!a->used || used_copies_prevail(a, own));
+    return a->members & bit_of(own->node) && !has_two_live_histories(a, own->group_count);
 }
 
 /* Returns true if the witness among `voters` refuses all the others, although the servers have committed its entries by
@@ -231,8 +202,7 @@ static bool witness_exposes_copy(const struct assembly *a, uint64_t voters, uint
 /* Returns the process that should continue the group, or 0 if none has to or none may. */
 static uint64_t choose(const struct assembly *a, uint32_t group)
 {
-    const struct statement *newest =
-        a->used ? find_used_copy(a, group) : find_newest(a, a->members & ~a->witnesses, group);
+    const struct statement *newest = find_newest(a, a->members & ~a->witnesses, group);
     if (!newest || newest->groups[group].is_damaged) return 0;
     uint64_t voters = newest->groups[group].position.voters;
     uint64_t excluded = a->outdated;
@@ -261,9 +231,6 @@ static bool is_unanimous(const struct assembly *a, uint32_t group, uint64_t proc
 /* An outdated node has forgotten votes and acknowledgements, so it takes part in the other groups as an emptied replica. */
 static struct group_floor floor_of(const struct assembly *a, const struct statement *own, uint32_t group)
 {
-    /* Until the used copy is forced, this node must not elect a later snapshot, whose log can look newer. */
-    const struct statement *used = own->groups[group].choice ? find_used_copy(a, group) : NULL;
-    if (used) return (struct group_floor){.term = least_forced_term(used, group), .index = 1};
     uint64_t servers = a->members & ~a->witnesses;
     const struct statement *s = own->groups[group].choice ? NULL : find_newest(a, servers & ~a->outdated, group);
     if (!s) s = find_newest(a, servers, group);

@@ -3,7 +3,8 @@
  *
  * Outdated nodes do not vote, so a Raft group can be left without a majority although all members are present. Each member
  * then publishes a *statement*: how far its replicas go, and which process should continue each such group. A process that
- * all members have chosen forces its groups. If a majority has already served from older copies, only those can be chosen.
+ * all members have chosen forces its groups. Older copies that have already served have the newest logs
+ * (replication/group/term_leap.h).
  * node/runtime/shard/member_poll.h carries the statements.
  *
  * Thread: any. Only the last two functions do I/O; they block, and need a stopped node. */
@@ -40,8 +41,8 @@ struct statement_group {
 struct statement {
     uint8_t state, node;
     bool is_witness;
-    bool has_served;               /* without having been checked by all members; see tokens_note_service() */
-    bool has_resumed;              /* It was chosen, and has not met all members since. */
+    bool has_kept_running;         /* It is no snapshot; see tokens_cluster_has_started(). */
+    bool has_resumed;              /* It was chosen, and the members may still be choosing for other groups. */
     uint64_t cluster;              /* as in the roster; 0 if it is not known */
     uint64_t process;              /* random, and not 0 */
     uint64_t data;                 /* the hash of its data ID */

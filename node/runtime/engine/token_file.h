@@ -1,5 +1,4 @@
-/* The file `tokens`, which stores the state of replication/link/tokens.h. A full disk cannot take a new one, so the only
- * record that acknowledgements wait for then goes into `tokens.served`, which is overwritten in place.
+/* The file `tokens`, which stores the state of replication/link/tokens.h.
  *
  * Thread: any, while no shard runs. All functions block. */
 #ifndef WARREN_NODE_ENGINE_TOKEN_FILE_H
@@ -15,7 +14,7 @@ int token_file_load(struct tokens *t, struct fs *fs, const char *data_dir, struc
 int token_file_save(struct tokens *t, struct fs *fs, const char *data_dir, struct err *err);
 
 /* Writes the bytes of tokens_begin_save(). An executor may call it while the shards run. */
-int token_file_write(struct tokens *t, struct fs *fs, const char *data_dir, struct slice bytes, struct err *err);
+int token_file_write(struct fs *fs, const char *data_dir, struct slice bytes, struct err *err);
 
 /* Reads the WALs, seals the last token and saves it. This must succeed before layout_change(), because new WALs count
  * their positions from the start. */

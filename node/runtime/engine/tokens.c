@@ -23,20 +23,13 @@ static void write_file(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
     struct slice bytes = buf_slice(&e->tokens.file);
-    e->tokens.code = token_file_write(e->params.tokens, e->params.fs, e->params.data_dir, bytes, &e->tokens.err);
+    e->tokens.code = token_file_write(e->params.fs, e->params.data_dir, bytes, NULL);
 }
 
 static void on_written(struct job *job)
 {
     struct engine *e = LIST_ITEM(job, struct engine, tokens.job);
     tokens_end_save(e->params.tokens, !e->tokens.code);
-    if (!tokens_have_saved_service(e->params.tokens) && e->tokens.holds_acks && !e->tokens.has_logged) {
-        e->tokens.has_logged = true;
-        engine_note(e, LOG_ERROR,
-                    "node tokens_not_written error=\"%s\" action=\"this node acknowledges no writes until it can write "
-                    "the file or has met all members; check the disk\"",
-                    e->tokens.err.text);
-    }
     e->tokens.file.size = 0;
     e->tokens.is_saving = false;
 }
@@ -70,37 +63,15 @@ static void send_reports(struct engine *e, bool is_urgent)
     }
 }
 
-static bool any_replica_has_leader(const struct engine *e)
+bool engine_tokens_other_history(void *self)
 {
-    struct group_status status = {0};
-    for (uint32_t group = 0; !status.leader && group < e->params.placement->group_count; group++)
-        if (engine_group(e, group)) group_status(engine_group(e, group), &status);
-    return status.leader != 0;
-}
-
-/* A confirm must not precede the record that this disk has served. After a crash, the members would take the disk for an
- * unused copy, and replace its history. */
-static bool must_hold_acks(struct engine *e)
-{
-    struct tokens *tokens = e->params.tokens;
-    if (!tokens || !tokens_await_service(tokens)) return false;
-    if (!e->tokens.holds_acks && !any_replica_has_leader(e)) return false;
-    tokens_note_service(tokens);
-    return tokens_await_service(tokens);
-}
-
-void engine_report_durable(struct engine *e)
-{
-    uint64_t now_ms = e->io->now_ms(e->io->self);
-    e->tokens.holds_acks = must_hold_acks(e);
-    for (uint32_t group = 0; !e->tokens.holds_acks && group < e->params.placement->group_count; group++)
-        if (!e->rests_until_ms[group]) group_durable(e->groups[group].group, now_ms);
+    struct engine *e = self;
+    if (e->params.tokens) tokens_note_other_history(e->params.tokens);
+    return e->params.tokens != NULL;
 }
 
 void engine_tokens_begin_turn(struct engine *e)
 {
-    if (e->tokens.holds_acks) engine_report_durable(e);
-    else e->tokens.holds_acks = must_hold_acks(e);
     if (!e->params.tokens || !tokens_suspect_rollback(e->params.tokens)) return;
     for (uint32_t group = 1; group < e->params.placement->group_count; group++)
         if (engine_group(e, group)) group_note_rollback(engine_group(e, group));
@@ -114,7 +85,6 @@ void engine_tokens_second(struct engine *e)
     for (uint32_t group = 1; all_are_led && group < e->params.placement->group_count; group++)
         all_are_led = !topology_group_queues(e->topology, group) || broker_leader(e->broker, group);
     tokens_note_leaders(e->params.tokens, all_are_led && broker_topology_is_caught_up(e->broker));
-    if (any_replica_has_leader(e)) tokens_note_service(e->params.tokens);
 }
 
 void engine_tokens_turn(struct engine *e)

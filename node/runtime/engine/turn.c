@@ -18,7 +18,6 @@ enum {
     TURN_ROUNDS_MAX = 4, /* what sessions ask while answering goes out in the same turn, up to so many times */
     LOG_SHRINK_MS = 10000,
     OVERFLOW_LOOK_MS = 1,        /* between two tries to push mail into a sibling's full ring */
-    HELD_ACKS_POLL_MS = 5,       /* Shard 0 saves the tokens, and does not wake the others. */
     LOG_RETRY_MS = 100,          /* what found no room on the disk is tried again */
     LOG_FILES_SAVING = 2,        /* that a log should have, while room is to be saved */
     EARLY_CHECKPOINT_PART = 32,  /* of checkpoint_log_bytes, while this node's disk is short */
@@ -258,7 +257,6 @@ uint64_t engine_deadline_ms(const struct engine *e)
     uint64_t at = e->second_at_ms;
     if (log_waits_for_room(e->log) && e->log_retry_at_ms < at) at = e->log_retry_at_ms;
     if (e->overflow_count && e->now_ms + OVERFLOW_LOOK_MS < at) at = e->now_ms + OVERFLOW_LOOK_MS;
-    if (e->tokens.holds_acks && e->now_ms + HELD_ACKS_POLL_MS < at) at = e->now_ms + HELD_ACKS_POLL_MS;
     if (bulk_memory_deadline_ms(&e->bulk_memory) < at) at = bulk_memory_deadline_ms(&e->bulk_memory);
     if (disk_watch_deadline_ms(&e->stall.watch) < at) at = disk_watch_deadline_ms(&e->stall.watch);
     if (scrub_deadline_ms(e) < at) at = scrub_deadline_ms(e);

@@ -4,6 +4,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/runtime/shard/member_poll.h"
 #include "node/runtime/shard/shard_internal.h"
+#include "replication/group/term_leap.h"
 
 enum { ADDRESSES_PER_MEMBER = 2 };
 
@@ -11,6 +12,7 @@ struct probe {
     json_t *members[MEMBERS_MAX]; /* by node ID: the unreachable ones */
     const struct member_call *calls[MEMBERS_MAX][ADDRESSES_PER_MEMBER];
     uint64_t cluster;
+    uint64_t meta_term; /* of this node's last entry */
     struct member_poll poll;
 };
 
@@ -19,6 +21,8 @@ static void collect_addresses(struct shard *s, void *arg)
 {
     struct probe *p = arg;
     p->cluster = s->roster.cluster;
+    if (engine_group(s->engine, 0))
+        p->meta_term = group_position_of(engine_log(s->engine), engine_store(s->engine, 0), 0).term;
     for (unsigned node = 1; s->links && !s->links_closed && node < MEMBERS_MAX; node++) {
         if (!p->members[node]) continue;
         p->calls[node][0] = member_poll_add(&p->poll, link_peer_address(s->links, node));
@@ -26,10 +30,11 @@ static void collect_addresses(struct shard *s, void *arg)
     }
 }
 
-static const char *name_of(const struct statement *found, uint64_t cluster)
+static const char *name_of(const struct statement *found, const struct probe *p)
 {
-    if (cluster && found->cluster && cluster != found->cluster) return "other_cluster";
-    if (found->state == STATEMENT_OUTDATED) return found->has_served ? "used_copy" : "older_copy";
+    if (p->cluster && found->cluster && p->cluster != found->cluster) return "other_cluster";
+    if (found->state == STATEMENT_OUTDATED)
+        return p->meta_term && term_has_leapt(found->groups[0].position.term, p->meta_term) ? "used_copy" : "older_copy";
     if (found->state == STATEMENT_RUNNING) return "unconnected";
     return found->state == STATEMENT_EMPTY ? "empty" : "unusable";
 }
@@ -49,7 +54,7 @@ void probe_unreachable_members(struct node *n, json_t *members)
         for (unsigned i = 0; i < ADDRESSES_PER_MEMBER; i++) {
             const struct member_call *call = p->calls[node][i];
             if (call && call->statement)
-                json_put(p->members[node], "found", json_string(name_of(call->statement, p->cluster)));
+                json_put(p->members[node], "found", json_string(name_of(call->statement, p)));
         }
     }
     member_poll_clear(&p->poll);

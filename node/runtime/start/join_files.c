@@ -112,7 +112,7 @@ static bool is_node_data(const char *name)
 {
     static const char *const patterns[] = {"identity", "epoch*",  "members",   "floors",  "removed",  "shards",
                                            "agent",    "scrub-*", "reached-*", "shard-*", "groups",   "stomp",
-                                           "ldap",     "oauth2",  "mqtt",      "tokens",  "outdated", "tokens.served"};
+                                           "ldap",     "oauth2",  "mqtt",      "tokens",  "outdated"};
     for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
         if (!fnmatch(patterns[i], name, 0)) return true;
     return false;

@@ -12,14 +12,14 @@
 #include "node/runtime/start/join_rounds.h"
 #include "node/sites/standby/offline.h"
 
-enum { POLL_GAP_MS = 500 };
+enum { POLL_GAP_MS = 500, QUIET_ROUNDS = 20 /* long enough for a node to notice that a leader is gone */ };
 
 static void describe_node(struct statement *own, const struct node_settings *s, const struct roster *roster,
                           struct tokens *tokens)
 {
     own->node = s->node;
     own->is_witness = s->witness;
-    own->has_served = tokens_have_served_unchecked(tokens);
+    own->has_kept_running = tokens_cluster_has_started(tokens);
     own->has_resumed = tokens_have_resumed(tokens);
     own->cluster = roster->cluster;
     own->removed = 0;
@@ -71,7 +71,8 @@ static void announce_choice(const struct node_settings *s)
 {
     logger_printf(s->logger, LOG_WARN, -1,
                   "node resumes_from_copies action=\"all members are present, but too many have older copies of their "
-                  "disks. This node restarts, and continues the Raft groups of which it has the newest data; see "
+                  "disks. This node restarts, and continues the Raft groups of which it has the newest data. If the "
+                  "older copies have served, warrenctl recover shows how to export what only the others had; see "
                   "docs/reference/nodes.md#copies-of-a-disk\"");
 }
 
@@ -129,8 +130,6 @@ static void update_tokens(struct tokens *tokens, const struct statement *own, co
     const struct statement *other = call->statement;
     if (!describes_same_cluster(own, other) || other->node == own->node) return;
     if (other->state == STATEMENT_OUTDATED) tokens_note_copy(tokens, other->node);
-    if (other->state == STATEMENT_OUTDATED && other->has_served && own->members[other->node] == other->data)
-        tokens_note_used_copy(tokens, other->node);
     if (other->has_resumed && own->members[other->node] == other->data) tokens_readmit(tokens, other->node);
     /* If all its peers were replaced since a copy was taken, no handshake gets far enough to tell the copy. */
     if (!own->members[other->node] && other->members[own->node] == own->data)
@@ -147,40 +146,59 @@ static void restart_forced(struct node *node, const struct round *r)
     announce_choice(node_settings(node));
 }
 
-static void run_round(struct node *node, struct statement *own, bool is_refused)
+static void run_round(struct node *node, struct statement *own, bool needs_choices)
 {
     const struct node_settings *s = node_settings(node);
     struct round *r = mem_zalloc(sizeof *r);
     r->own = own;
     r->poll.node = s->node;
-    r->poll.needs_choices = is_refused;
+    r->poll.needs_choices = needs_choices;
     shard_call_any(node_shard(node, 0), look_at_members, r);
     member_poll_run(&r->poll, s);
     for (uint16_t id = 0; id < s->shard_count; id++) shard_call_any(node_shard(node, id), look_at_replicas, own);
     for (unsigned i = 0; i < r->poll.count; i++) update_tokens(s->tokens, own, &r->poll.calls[i]);
-    own->has_served = tokens_have_served_unchecked(s->tokens);
     if (decide(own, &r->poll, r->steps) && !tokens_are_outdated(s->tokens)) restart_forced(node, r);
     else if (is_forgotten(own, &r->poll)) copied_data_restart_outdated(node);
     member_poll_clear(&r->poll);
     mem_free(r);
 }
 
-void resume_while_running(struct node *node, uint64_t *next_ms)
+static bool has_choice(const struct statement *own)
 {
+    for (uint32_t group = 0; group < own->group_count; group++)
+        if (own->groups[group].choice) return true;
+    return false;
+}
+
+/* Another chosen node can miss its turn while this one restarts, and no refusal would make the members choose again. */
+static void watch_resumption(struct resume_state *state, const struct statement *own, struct tokens *tokens)
+{
+    bool is_quiet = !has_choice(own);
+    for (unsigned node = 1; node < MEMBERS_MAX; node++)
+        is_quiet &= node == own->node || !own->members[node] || own->connected >> node & 1;
+    state->quiet_rounds = is_quiet ? state->quiet_rounds + 1 : 0;
+    if (state->quiet_rounds >= QUIET_ROUNDS) tokens_end_resumption(tokens);
+}
+
+void resume_while_running(struct node *node, struct resume_state *state)
+{
+    const struct node_settings *s = node_settings(node);
     struct statement_board *board = node_statement_board(node);
     bool is_refused = false;
-    if (!node_settings(node)->cluster_listen || node_stopping_any(node) || join_now_ms() < *next_ms) return;
+    if (!s->cluster_listen || node_stopping_any(node) || join_now_ms() < state->next_ms) return;
     shard_call_any(node_shard(node, 0), look_for_refusal, &is_refused);
+    bool needs_choices = is_refused || tokens_have_resumed(s->tokens);
     struct statement *own = statement_board_read(board);
-    if (is_refused || statement_board_is_needed(board)) {
-        run_round(node, own, is_refused);
+    if (needs_choices || statement_board_is_needed(board)) {
+        run_round(node, own, needs_choices);
+        watch_resumption(state, own, s->tokens);
     } else {
         memset(own->groups, 0, own->group_count * sizeof *own->groups);
         own->group_count = 0;
     }
     statement_board_publish(board, own);
     mem_free(own);
-    *next_ms = join_now_ms() + POLL_GAP_MS;
+    state->next_ms = join_now_ms() + POLL_GAP_MS;
 }
 
 /* --- a node that waits to join --- */
@@ -246,11 +264,6 @@ int waiting_node_resume(struct waiting_node *w, struct err *err)
     uint32_t epoch = 0;
     CHECK(w->is_chosen);
     announce_choice(s);
-    if (tokens_have_served_unchecked(s->tokens))
-        logger_printf(s->logger, LOG_WARN, -1,
-                      "node later_copy_overruled action=\"a majority has served from older copies of its disks, and "
-                      "continues. The other nodes keep their later data, which can have confirmed messages; run "
-                      "warrenctl recover to see how to export them\"");
     for (uint32_t group = 0; group < data.group_count; group++)
         if (w->steps[group].forces) buf_printf(&groups, "%s%u", groups.size ? "," : "", group);
     buf_put_u8(&groups, 0);

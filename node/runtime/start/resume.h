@@ -7,9 +7,14 @@
 
 #include "node/runtime/shard/member_poll.h"
 
-/* Polls the members if one of them refuses this node or needs its choices, and requests a restart if the node is chosen. Call
- * it regularly, with the same `next_ms`, which is 0 at first. */
-void resume_while_running(struct node *node, uint64_t *next_ms);
+struct resume_state {
+    uint64_t next_ms;
+    unsigned quiet_rounds; /* in a row, with all members connected and nothing to choose */
+};
+
+/* Polls the members if one of them refuses this node or needs its choices, or if the node has just resumed. Requests a restart
+ * if the node is chosen. Call it regularly, with the same `state`, which is all zero at first. */
+void resume_while_running(struct node *node, struct resume_state *state);
 
 /* A node that waits to join. Only an outdated one polls the others; the rest merely say why they wait. */
 struct waiting_node {

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "replication/group/raft_core.h"
+#include "replication/group/term_leap.h"
 
 enum { NODE = 1, PEER = 2, THIRD = 3, MESSAGES_MAX = 64, APPENDS_MAX = 64, LOG_MAX = 256 };
 
@@ -79,6 +80,7 @@ struct history {
     uint64_t snapshot_index; /* 0: none */
     uint64_t first_index, last_index;
     uint64_t entry_term;
+    bool has_restarted;
 };
 
 static void start(struct bench *b, struct history h)
@@ -88,6 +90,7 @@ static void start(struct bench *b, struct history h)
     for (uint64_t i = 0; i < LOG_MAX; i++) b->terms[i] = i == 1 ? 1 : h.entry_term;
     b->now_ms = 1000;
     struct core_start s = {.node = NODE,
+                           .has_restarted = h.has_restarted,
                            .election_timeout_ms = 500,
                            .heartbeat_ms = 100,
                            .entries_in_flight_max = 64,
@@ -658,6 +661,57 @@ static void a_successor_is_asked_to_take_over_once_it_has_all_entries(void **sta
     end(&without);
 }
 
+/* Returns the term of the election that follows a timeout and a successful pre-vote. */
+static uint64_t begin_election(struct bench *b)
+{
+    uint64_t term = core_term(b->core);
+    b->now_ms += 10000;
+    core_timeout(b->core, b->now_ms);
+    assert_int_equal(core_term(b->core), term);
+    receive(b, (struct core_message){.type = CORE_REQUEST_VOTE_RESULT, .version = 2, .peer = PEER, .term = term + 1,
+                                     .granted = true, .pre_vote = true});
+    assert_int_equal(b->message_count, 2);
+    for (unsigned i = 0; i < b->message_count; i++) assert_int_equal(b->messages[i].term, core_term(b->core));
+    return core_term(b->core);
+}
+
+static void elections_leap_once_until_a_leader_is_known(void **state)
+{
+    (void)state;
+    struct history history = {.term = 4, .first_index = 1, .last_index = 5, .entry_term = 3, .has_restarted = true};
+    struct bench first = {0};
+    struct bench follower = {0};
+    start(&first, history);
+    assert_int_equal(begin_election(&first), 3 + TERM_LEAP);
+    assert_int_equal(begin_election(&first), 4 + TERM_LEAP);
+    start(&follower, history);
+    receive(&follower, (struct core_message){.type = CORE_APPEND_ENTRIES, .peer = PEER, .term = 4});
+    assert_int_equal(begin_election(&follower), 5);
+    end(&first);
+    end(&follower);
+}
+
+static void a_later_term_at_a_covered_index_contradicts_the_checkpoint(void **state)
+{
+    (void)state;
+    struct bench b = {0};
+    start(&b, (struct history){.term = 5, .snapshot_index = 20, .first_index = 21, .last_index = 20, .entry_term = 3});
+    struct entry *entries[] = {entry(ENTRY_COMMAND, 20, 3, slice_str("old")), entry(ENTRY_COMMAND, 21, 4, slice_str("new"))};
+    struct core_message m = {.type = CORE_APPEND_ENTRIES, .term = 5, .prev_index = 19, .prev_term = 3, .entries = entries,
+                             .entry_count = 2};
+    assert_false(core_checkpoint_is_contradicted(b.core, &m));
+    m.prev_index = 18;
+    assert_true(core_checkpoint_is_contradicted(b.core, &m));
+    m.term = 4; /* A deposed leader can have entries that were never committed. */
+    assert_false(core_checkpoint_is_contradicted(b.core, &m));
+    m = (struct core_message){.type = CORE_APPEND_ENTRIES, .term = 5, .prev_index = 20, .prev_term = 4};
+    assert_true(core_checkpoint_is_contradicted(b.core, &m));
+    m.prev_index = 21;
+    assert_false(core_checkpoint_is_contradicted(b.core, &m));
+    for (unsigned i = 0; i < 2; i++) entry_unref(entries[i]);
+    end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -680,6 +734,8 @@ int main(void)
         cmocka_unit_test(a_member_whose_word_of_its_checkpoint_was_lost_is_asked),
         cmocka_unit_test(a_checkpoint_of_the_first_entry_is_offered),
         cmocka_unit_test(a_successor_is_asked_to_take_over_once_it_has_all_entries),
+        cmocka_unit_test(elections_leap_once_until_a_leader_is_known),
+        cmocka_unit_test(a_later_term_at_a_covered_index_contradicts_the_checkpoint),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -299,49 +299,6 @@ static void all_damage_to_the_file_is_noticed(void **state)
     assert_true(tokens_are_intact(buf_slice(file)));
 }
 
-static void service_without_a_member_is_remembered_until_that_accepts_the_disk(void **state)
-{
-    struct bench *b = *state;
-    struct buf lost = {0};
-    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
-    assert_false(tokens_have_served_unchecked(b->a.t));
-    tokens_note_service(b->a.t);
-    assert_true(tokens_begin_save(b->a.t, &lost));
-    tokens_end_save(b->a.t, false);
-    buf_close(&lost);
-    tokens_note_service(b->a.t);
-    assert_true(tokens_await_service(b->a.t));
-    save(&b->a);
-    tokens_note_service(b->a.t);
-    assert_false(tokens_await_service(b->a.t));
-    restart(b, &b->a);
-    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
-    assert_true(tokens_have_served_unchecked(b->a.t));
-    meet(&b->a, &b->c);
-    assert_false(tokens_have_served_unchecked(b->a.t));
-}
-
-static void a_node_that_ran_beside_a_used_copy_remembers_that_it_has_served(void **state)
-{
-    struct bench *b = *state;
-    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
-    tokens_note_used_copy(b->a.t, 3);
-    assert_false(tokens_have_served_unchecked(b->a.t));
-    tokens_note_used_copy(b->a.t, 2);
-    tokens_set_members(b->a.t, 1 << 2 | 1 << 3);
-    save(&b->a);
-    restart(b, &b->a);
-    assert_true(tokens_have_served_unchecked(b->a.t));
-}
-
-static void service_with_all_members_waits_for_no_save(void **state)
-{
-    struct bench *b = *state;
-    tokens_set_members(b->a.t, 1 << 2);
-    tokens_note_service(b->a.t);
-    assert_false(tokens_await_service(b->a.t));
-}
-
 static void a_copy_after_a_restart_of_all_nodes_is_a_rollback(void **state)
 {
     struct bench *b = *state;
@@ -418,9 +375,6 @@ int main(void)
         BENCH_TEST(a_copy_of_a_forced_node_yields_to_a_later_member),
         BENCH_TEST(forced_survivors_accept_each_other_and_convince_the_rest),
         BENCH_TEST(a_mark_from_before_the_recovery_does_not_come_back),
-        BENCH_TEST(service_without_a_member_is_remembered_until_that_accepts_the_disk),
-        BENCH_TEST(a_node_that_ran_beside_a_used_copy_remembers_that_it_has_served),
-        BENCH_TEST(service_with_all_members_waits_for_no_save),
         BENCH_TEST(a_copy_after_a_restart_of_all_nodes_is_a_rollback),
         BENCH_TEST(a_copy_in_a_running_cluster_is_no_rollback),
         BENCH_TEST(a_witness_remembers_which_groups_are_redundant),

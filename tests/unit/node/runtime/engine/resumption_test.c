@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "replication/group/forced_term.h"
+#include "replication/group/term_leap.h"
 
 enum { NODES = 3, GROUPS = 2, ALL_NODES = 0xe };
 
@@ -116,19 +117,13 @@ static void every_member_must_be_present_with_its_own_data(void **state)
     assert_int_equal(settle(b), 0);
 }
 
-static void a_copy_that_has_served_needs_an_operator(void **state)
-{
-    struct bench *b = *state;
-    b->of[1].has_served = true;
-    assert_int_equal(settle(b), 0);
-}
-
-/* Nodes 1 and 2 have started first. Each is ahead of the other in one group, but node 3 has the highest terms. */
+/* Nodes 1 and 2 have started first. Each is ahead of the other in one group. Node 3 has had elections since their copies. */
 static void serve_from_the_older_copies(struct bench *b)
 {
-    b->of[1].has_served = b->of[2].has_served = true;
+    for (unsigned node = 1; node <= NODES; node++)
+        for (unsigned group = 0; group < GROUPS; group++)
+            b->of[node].groups[group].position.term = node == NODES ? 9 : 2 + TERM_LEAP;
     b->of[1].groups[0].position.index = 60;
-    b->of[3].groups[0].position.term = b->of[3].groups[1].position.term = 9;
 }
 
 static void a_majority_that_has_served_continues_one_node_after_the_other(void **state)
@@ -137,9 +132,9 @@ static void a_majority_that_has_served_continues_one_node_after_the_other(void *
     serve_from_the_older_copies(b);
     assert_int_equal(settle(b), 1 << 1 | 1 << 2);
     assert_true(b->steps[1][0].forces && b->steps[2][1].forces);
-    assert_in_range(b->steps[1][1].floor.term, 10, forced_term_after(2, 2));
+    assert_int_equal(b->steps[1][1].floor.term, 2 + TERM_LEAP);
     b->of[1].state = STATEMENT_RUNNING;
-    b->of[1].has_resumed = b->of[3].has_served = true;
+    b->of[1].has_resumed = true;
     b->of[1].connected = b->of[3].connected = 1 << 1 | 1 << 3;
     b->of[1].groups[0].position = (struct group_position){forced_term_after(2, 1), 61, 1 << 1};
     b->of[1].groups[1].position = (struct group_position){0};
@@ -148,38 +143,21 @@ static void a_majority_that_has_served_continues_one_node_after_the_other(void *
     assert_false(b->steps[2][0].forces);
 }
 
-static void two_sides_that_have_served_need_an_operator(void **state)
+static void a_group_that_the_copies_have_not_served_continues_from_the_latest_one(void **state)
 {
     struct bench *b = *state;
     serve_from_the_older_copies(b);
-    b->of[3].has_served = true;
-    assert_int_equal(settle(b), 0);
-    b->of[3].has_served = false;
-    b->of[3].has_resumed = true;
-    assert_int_equal(settle(b), 0);
+    b->of[1].groups[1].position.term = b->of[2].groups[1].position.term = 2;
+    assert_int_equal(settle(b), 1 << 1 | 1 << 3);
+    assert_true(b->steps[1][0].forces && b->steps[3][1].forces);
 }
 
-static void used_copies_overrule_no_recovery_or_change_of_members(void **state)
+static void copies_that_have_served_beside_a_running_node_need_an_operator(void **state)
 {
     struct bench *b = *state;
+    b->of[3].has_kept_running = true;
+    assert_int_equal(settle(b), 1 << 3);
     serve_from_the_older_copies(b);
-    b->of[3].groups[1].position.term = forced_term_after(2, 3);
-    assert_int_equal(settle(b), 0);
-    b->of[3].groups[1].position.term = 2;
-    b->of[1].members[4] = 14;
-    assert_int_equal(settle(b), 0);
-}
-
-static void used_copies_that_may_lack_an_old_commit_need_an_operator(void **state)
-{
-    struct bench *b = *state;
-    serve_from_the_older_copies(b);
-    b->of[2].is_witness = true;
-    assert_int_equal(settle(b), 0);
-    b->of[1].groups[1].position = b->of[2].groups[1].position;
-    assert_int_equal(settle(b), 1 << 1);
-    b->of[1].groups[1].position.voters = 1 << 1 | 1 << 3 | 1 << 5;
-    b->of[3].removed = 1 << 5;
     assert_int_equal(settle(b), 0);
 }
 
@@ -292,11 +270,9 @@ int main(void)
         BENCH_TEST(a_single_copy_does_not_let_a_server_overrule_the_witness),
         BENCH_TEST(a_server_that_lacks_redundant_entries_of_the_witness_is_a_copy),
         BENCH_TEST(every_member_must_be_present_with_its_own_data),
-        BENCH_TEST(a_copy_that_has_served_needs_an_operator),
         BENCH_TEST(a_majority_that_has_served_continues_one_node_after_the_other),
-        BENCH_TEST(two_sides_that_have_served_need_an_operator),
-        BENCH_TEST(used_copies_overrule_no_recovery_or_change_of_members),
-        BENCH_TEST(used_copies_that_may_lack_an_old_commit_need_an_operator),
+        BENCH_TEST(a_group_that_the_copies_have_not_served_continues_from_the_latest_one),
+        BENCH_TEST(copies_that_have_served_beside_a_running_node_need_an_operator),
         BENCH_TEST(a_group_with_a_leader_or_a_damaged_newest_replica_is_left_alone),
         BENCH_TEST(a_single_copy_does_not_continue_even_an_only_replica),
         BENCH_TEST(a_replaced_voter_is_not_awaited_but_an_unknown_one_is),
