@@ -1,8 +1,8 @@
 """Builds the files of a release from a clean checkout, on Debian 12 or 13.
 
   package   warren_VERSION+TIME.COMMIT_ARCH.deb, for Debian 12 and 13
-  archive   warren-VERSION-linux-ARCH.tar.gz, for any distribution with glibc 2.34 or later
-  image     warren-VERSION-image-ARCH.tar, an OCI archive; it needs root, and is built only for this machine's architecture
+  archive   warren-VERSION-linux-ARCH.tar.gz, the tarball for any distribution with glibc 2.34 or later
+  image     warren-VERSION-image-ARCH.tar, an OCI image file; it needs root, and is built only for this machine's architecture
   chart     warren-VERSION.tgz, for Helm
 
 The bill of materials warren-VERSION.cdx.json and the checksums in SHA256SUMS cover the files that this run has built.
@@ -77,7 +77,7 @@ def make_programs(options: argparse.Namespace, version: str, architecture: str) 
         say("making the package")
         made.append(Artifact(package.make(libraries, folder, options.output), linked))
     if "archive" in options.parts:
-        say("making the archive")
+        say("making the tarball")
         target = options.output / f"warren-{version}-linux-{architecture}.tar.gz"
         made.append(Artifact(target, [bill.library(libraries, each) for each in archive.make(libraries, folder, target)]))
     if "image" in options.parts and not libraries.emulator:

@@ -1,4 +1,4 @@
-"""The relocatable archive: the program, the tools, the manual, and every library except glibc and the C++ runtime."""
+"""The tarball: the program, the tools, the manual, and every library except glibc and the C++ runtime."""
 
 import pathlib
 import shutil
@@ -14,7 +14,7 @@ SYSTEM_LIBRARIES = ("libstdc++.so.6", "libgcc_s.so.1")
 USUAL_PLACE = "/opt/warren"
 OPENSSL_MODULES = ("ossl-modules/legacy.so",)   # An operator may activate it for private keys with old ciphers.
 OPENSSL_CONFIGURATION = "# warrend reads this file instead of the machine's, which is meant for another build of OpenSSL.\n"
-NOTICES = """This folder has the licence notices of the libraries in this archive. /usr/share/common-licenses, which they refer to, is the
+NOTICES = """This folder has the licence notices of the libraries in this tarball. /usr/share/common-licenses, which they refer to, is the
 folder common-licenses here. The libraries are unchanged files of these packages of Debian 12. On Debian, the command
 "apt-get source NAME=VERSION" downloads their source code.
 
@@ -22,14 +22,14 @@ folder common-licenses here. The libraries are unchanged files of these packages
 
 
 def make(sysroot: Sysroot, build: pathlib.Path, target: pathlib.Path) -> list[Package]:
-    """Writes the archive of the program in `build`, and returns the packages whose code it contains."""
+    """Writes the tarball of the program in `build`, and returns the packages whose code it contains."""
     with tempfile.TemporaryDirectory() as scratch:
         top = install(build, pathlib.Path(scratch))
         program = top / "bin" / "warrend"
         libraries = add_libraries(sysroot, program, top / "lib" / "warren")
         for path in (program, *libraries):
             if (needed := elf.needed_glibc(path)) > GLIBC:
-                raise ReleaseError(f"{path.name} needs glibc {needed[0]}.{needed[1]}, but the archive must run with {GLIBC[0]}.{GLIBC[1]}")
+                raise ReleaseError(f"{path.name} needs glibc {needed[0]}.{needed[1]}, but the tarball must run with {GLIBC[0]}.{GLIBC[1]}")
         # Unlike RUNPATH, RPATH also applies to what the libraries need, so that these can stay as Debian has built them.
         run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/warren", program)
         packages = {package.name: package for package in [*sysroot.static_packages(), *map(sysroot.package_of, libraries)]}
