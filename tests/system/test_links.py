@@ -282,3 +282,20 @@ def test_silent_cut():
         for node, queue in ((south, "q"), (north, "out")):
             with kit.connected(node) as connection:
                 assert len(set(kit.bodies_of(kit.consume(connection, queue, count, timeout=100)))) == count, f"{queue} has not all"
+
+
+def test_restart_under_load():
+    """a shovel that is restarted and paused while it moves messages repeats none"""
+    with kit.cluster(nodes=1) as made, kit.connected(made.nodes[0]) as connection:
+        api, path, sent = Api(made.nodes[0]), "/parameters/shovel/%2F/s", kit.numbered(5000)
+        slow = {"src-prefetch-count": 2}
+        kit.declare(connection, "in")
+        kit.publish(connection, "in", sent)
+        api.put(path, shovel(**slow))
+        for starts in range(1, 4):
+            kit.wait_for("a start", lambda wanted=starts: kit.read_log(made.nodes[0]).count("state=running") >= wanted)
+            api.delete("/shovels/vhost/%2F/s/restart")
+        api.put(path, shovel(paused=True, **slow), expect=204)
+        kit.wait_for("paused", lambda: state(api, "s") is None)
+        api.put(path, shovel(), expect=204)
+        assert kit.bodies_of(kit.consume(connection, "out", len(sent))) == sent, "what was moved"

@@ -36,7 +36,7 @@ static void end_save(struct runner *r, struct worker *w, enum shovel_save_result
 {
     shovel_save_end(worker_shovel(w), result, loop_now_ms(r->worker_host.loop));
     if (result == SHOVEL_SAVED || result == SHOVEL_SAVE_FAILED) worker_turn(w);
-    else worker_drain(w); /* It is started again with what is stored, if it still exists. */
+    else worker_drain(w, WORKER_DRAIN_MS); /* It is started again with what is stored, if it still exists. */
 }
 
 /* Without a majority, the save would only keep its worker from stopping for the publish timeout. */

@@ -176,8 +176,9 @@ static void stop_others(struct runner *r, uint64_t nodes)
     for (size_t i = 0; i < r->worker_count; i++) {
         struct worker *w = r->workers[i];
         const struct plan_item *item = find_item(r, w);
-        bool stays = item && is_ours(r, item, nodes) && !is_paused(item) && !worker_is_draining(w);
-        if (stays || !worker_drain(w)) {
+        bool moves = !is_ours(r, item ? item : worker_item(w), nodes);
+        bool stays = item && !moves && !is_paused(item) && !worker_is_draining(w);
+        if (stays || !worker_drain(w, moves ? WORKER_DRAIN_MS : BRIDGE_DRAIN_MS)) {
             r->workers[kept++] = w;
             continue;
         }
@@ -202,7 +203,8 @@ static void delete_done(struct runner *r)
         struct topology_command c = registry_clear_command(REGISTRY_PARAMETER, slice_str(item->vhost),
                                                            slice_str("shovel"), slice_str(item->name));
         if (node_change(r->node, &c, &result)) continue; /* it is tried again at the next look */
-        worker_drain(r->workers[i]); /* A new shovel of the same name must not be taken for this one. */
+        /* A new shovel of the same name must not be taken for this one. */
+        worker_drain(r->workers[i], WORKER_DRAIN_MS);
         struct audit_event *e = audit_event_create("parameter.cleared", NULL, true);
         audit_event_put(e, "vhost", c.vhost);
         audit_event_put(e, "component", c.name);

@@ -237,10 +237,10 @@ struct worker *worker_open(const struct plan_item *item, const struct worker_hos
     return w;
 }
 
-bool worker_drain(struct worker *w)
+bool worker_drain(struct worker *w, uint64_t timeout_ms)
 {
     uint64_t now_ms = loop_now_ms(w->host->loop);
-    if (!w->drain_until_ms) w->drain_until_ms = now_ms + WORKER_DRAIN_MS;
+    if (!w->drain_until_ms || w->drain_until_ms > now_ms + timeout_ms) w->drain_until_ms = now_ms + timeout_ms;
     bridge_drain(w->bridge);
     bool is_consuming = w->exchange_link && !exchange_link_stop_consuming(w->exchange_link);
     worker_turn(w);
@@ -317,7 +317,8 @@ bool worker_has_finished(const struct worker *w)
 
 void worker_restart(struct worker *w, const char *why)
 {
-    bridge_restart(w->bridge, why);
+    worker_turn(w);
+    bridge_restart_gracefully(w->bridge, why);
     worker_turn(w);
 }
 

@@ -15,7 +15,7 @@
 
 struct worker;
 
-enum { WORKER_DRAIN_MS = 1000 /* for outstanding confirms; less than RUNNER_SETTLE_MS */ };
+enum { WORKER_DRAIN_MS = 1000 /* for confirms, if another node takes over; less than RUNNER_SETTLE_MS */ };
 
 struct worker_host {
     struct uv_loop_s *loop;
@@ -38,8 +38,8 @@ struct worker_host {
 /* NULL: the item's text is no sound definition; `err` says why. `host` is borrowed. */
 struct worker *worker_open(const struct plan_item *item, const struct worker_host *host, struct err *err);
 /* Stops forwarding, which cannot be undone. Call it again until it returns true: then worker_close() repeats no
- * message, or WORKER_DRAIN_MS have passed. It is false in any case while a shovel's progress is being saved. */
-bool worker_drain(struct worker *w);
+ * message, or a call's timeout has passed. It is false in any case while a shovel's progress is being saved. */
+bool worker_drain(struct worker *w, uint64_t timeout_ms);
 bool worker_is_draining(const struct worker *w);
 /* `gone`: there is no such link any more, so what it made elsewhere may go. */
 void worker_close(struct worker *w, bool gone);
@@ -57,7 +57,7 @@ void worker_spare_source(struct worker *cleanup, const struct worker *shovel);
 struct exchange_link *worker_exchange_link(const struct worker *w); /* NULL: it is none */
 struct queue_link *worker_queue_link(const struct worker *w);       /* NULL: it is none */
 void worker_turn(struct worker *w);                                 /* after it was told something */
-void worker_restart(struct worker *w, const char *why);
+void worker_restart(struct worker *w, const char *why);             /* as bridge_restart_gracefully() */
 
 /* --- the owner (router/link_owner.h) --- */
 /* What owners.c remembers of the owner's permissions at the source. */

@@ -209,12 +209,13 @@ static void begin_wait(struct bridge *l)
     bool stays = source_stays(l);
     if (l->source_fine && l->relay.in_flight) relay_failed(&l->relay);
     for (int side = 0; side < BRIDGE_SIDES; side++) /* only the end that failed moves on: all pairs are tried in time */
-        if (has_closed(l, (enum bridge_side)side)) l->ends[side].uri_at++;
+        if (has_closed(l, (enum bridge_side)side) && l->restart_step != RESTART_CLOSING) l->ends[side].uri_at++;
+    l->restart_step = RESTART_NONE;
     disconnect(l, BRIDGE_DEST);
     if (!stays) disconnect(l, BRIDGE_SOURCE);
     l->failed = l->rejected = false;
     if (!l->taking) l->wake_ms = UINT64_MAX;
-    if (l->reconnect_ms == BRIDGE_NEVER) {
+    if (l->reconnect_ms == BRIDGE_NEVER && l->restart_at_ms) {
         l->drops_messages = true;
         set_state(l, BRIDGE_FINISHED);
         return;
@@ -252,7 +253,7 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
     bridge_look(l);
     if (bridge_may_forward(l)) bridge_steer_source(l);
     if (l->state == BRIDGE_FINISHED) disconnect_all(l);
-    else if (l->failed) begin_wait(l);
+    else if (!bridge_restart_waits(l) && l->failed) begin_wait(l);
     if (l->drops_messages) relay_forget_source(&l->relay, false);
     l->drops_messages = false;
     if (l->state == BRIDGE_WAITING && now_ms >= l->restart_at_ms && bridge_may_start(l)) {
@@ -268,12 +269,14 @@ void bridge_turn(struct bridge *l, uint64_t now_ms)
 
 uint64_t bridge_deadline_ms(const struct bridge *l)
 {
-    if (l->failed) return l->now_ms;
     if (l->state == BRIDGE_FINISHED) return UINT64_MAX;
+    if (l->restart_step == RESTART_CLOSING) return client_deadline_ms(l->ends[BRIDGE_SOURCE].client);
+    if (l->failed) return l->now_ms;
     uint64_t at = l->wake_ms;
     for (int side = 0; side < BRIDGE_SIDES; side++)
         if (l->ends[side].client) at = u64_min(at, client_deadline_ms(l->ends[side].client));
     at = u64_min(at, bridge_look_deadline_ms(l));
+    if (l->restart_step == RESTART_DRAINING) at = u64_min(at, l->drain_until_ms);
     if (l->draining) return at;
     at = u64_min(at, bridge_store_deadline_ms(l));
     at = u64_min(at, subscription_deadline_ms(&l->subscription));

@@ -25,6 +25,7 @@
 
 enum bridge_side { BRIDGE_SOURCE, BRIDGE_DEST };
 enum { BRIDGE_SETUP_MS = 300000 /* without a reply while the link is being set up, until it starts again */ };
+enum { BRIDGE_DRAIN_MS = 5000 /* for outstanding confirms before a restart */ };
 enum {
     BRIDGE_SIDES = 2,
     BRIDGE_CHANNEL = 1,       /* the one that messages travel on, at both ends */
@@ -32,6 +33,7 @@ enum {
     BRIDGE_LOOK_CHANNEL = 7,  /* for looks at the source's queue: RabbitMQ's consume-ok may come after a later answer */
 };
 enum bridge_state { BRIDGE_STARTING, BRIDGE_RUNNING, BRIDGE_FLOW, BRIDGE_WAITING, BRIDGE_FINISHED };
+enum bridge_restart_step { RESTART_NONE, RESTART_DRAINING, RESTART_CLOSING };
 
 struct bridge;
 
@@ -87,6 +89,9 @@ struct bridge {
     bool exchange_varies;       /* Each message names its own exchange at the destination. */
     bool rejected;              /* The present failure of the destination was caused by a message. */
     bool draining;              /* See bridge_drain(). */
+    uint8_t restart_step;       /* enum bridge_restart_step */
+    const char *restart_reason; /* borrowed */
+    uint64_t drain_until_ms;    /* the end of RESTART_DRAINING */
     uint8_t state;              /* enum bridge_state */
     uint8_t ack_mode;           /* enum relay_ack_mode */
     bool failed;                /* The next turn disconnects. */
@@ -119,7 +124,10 @@ void bridge_close(struct bridge *l); /* disconnects; nothing is told any more */
 
 void bridge_turn(struct bridge *l, uint64_t now_ms);
 uint64_t bridge_deadline_ms(const struct bridge *l);
-void bridge_restart(struct bridge *l, const char *why); /* asked by a person: at once */
+void bridge_restart(struct bridge *l, const char *why); /* at once, so messages in flight can be repeated */
+/* Restarts the link without repeating a message, unless the destination takes more than BRIDGE_DRAIN_MS to confirm.
+ * Call it right after a turn, which has set the time. `why` must outlive the link. */
+void bridge_restart_gracefully(struct bridge *l, const char *why);
 
 /* Prepares the link's end: it sends nothing more, but still acknowledges what the destination confirms. Closing the link
  * once bridge_is_drained() repeats no message. */

@@ -1,4 +1,4 @@
-/* Shared by bridge.c (connections and states), bridge_messages.c, bridge_store.c and bridge_backlog.c. */
+/* Shared by bridge.c (connections and states) and the other bridge_*.c files. */
 #ifndef WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 #define WARREN_NODE_LINKS_BRIDGE_BRIDGE_INTERNAL_H
 
@@ -21,6 +21,11 @@ void bridge_steer_source(struct bridge *l);
 void bridge_steer_dest(struct bridge *l);
 /* The source's connection has ended, and the held messages return to its queue. */
 void bridge_forget_source(struct bridge *l);
+
+/* --- bridge_restart.c --- */
+
+/* Continues a graceful restart. Returns true while the failed link must keep its connections. Call it in each turn. */
+bool bridge_restart_waits(struct bridge *l);
 
 /* --- bridge_store.c --- */
 

@@ -304,6 +304,7 @@ bool bridge_dest_event(struct bridge *l, const struct client_event *e)
 void bridge_drain(struct bridge *l)
 {
     l->draining = true;
+    if (l->restart_step == RESTART_DRAINING) l->restart_step = RESTART_NONE;
 }
 
 bool bridge_is_drained(const struct bridge *l)

@@ -410,6 +410,62 @@ static void draining_waits_for_confirms_and_sends_nothing_more(void **state)
     close_scene(&s);
 }
 
+static void a_restart_waits_for_confirms_and_for_the_source_to_close(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    deliver_letters(&s, "a");
+    bridge_restart_gracefully(s.bridge, "asked for");
+    deliver_letters(&s, "b");
+    two_wait(&s.two, BRIDGE_DRAIN_MS - 1);
+    assert_int_equal(s.two.connects[BRIDGE_DEST], 1);
+    s.two.brokers[BRIDGE_SOURCE].lingers = true;
+    answer(&s, 1, "+");
+    dest_got(&s, "a");
+    source_got(&s, "1..1 ack");
+    assert_int_equal(s.two.connects[BRIDGE_SOURCE], 1);
+    assert_true(bridge_deadline_ms(s.bridge) > s.two.now_ms);
+    session_parted(s.two.brokers[BRIDGE_SOURCE].session, BRIDGE_CHANNEL);
+    session_parted(s.two.brokers[BRIDGE_SOURCE].session, BRIDGE_LOOK_CHANNEL);
+    session_parted(s.two.brokers[BRIDGE_SOURCE].session, 0);
+    two_pump(&s.two);
+    assert_int_equal(s.two.connects[BRIDGE_SOURCE], 2);
+    assert_true(bridge_is_running(s.bridge));
+    assert_false(s.bridge->draining);
+    close_scene(&s);
+}
+
+static void a_restart_gives_up_on_a_silent_destination(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, "{" URIS ",\"src-queue\":\"in\",\"dest-queue\":\"out\",\"reconnect-delay\":0}");
+    start_scene(&s);
+    deliver_letters(&s, "a");
+    bridge_restart_gracefully(s.bridge, "asked for");
+    two_wait(&s.two, BRIDGE_DRAIN_MS);
+    assert_int_equal(s.two.connects[BRIDGE_DEST], 2);
+    assert_true(bridge_is_running(s.bridge));
+    close_scene(&s);
+}
+
+static void a_stop_cancels_a_restart(void **state)
+{
+    (void)state;
+    struct scene s;
+    open_scene(&s, SIMPLE);
+    start_scene(&s);
+    deliver_letters(&s, "a");
+    bridge_restart_gracefully(s.bridge, "asked for");
+    bridge_drain(s.bridge);
+    answer(&s, 1, "+");
+    assert_true(bridge_is_drained(s.bridge) && s.bridge->draining);
+    assert_int_equal(s.two.connects[BRIDGE_DEST], 1);
+    close_scene(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -430,6 +486,9 @@ int main(void)
         cmocka_unit_test(a_fork_of_the_source_rewinds_to_the_shared_history),
         cmocka_unit_test(the_start_is_fixed_before_the_first_delivery),
         cmocka_unit_test(draining_waits_for_confirms_and_sends_nothing_more),
+        cmocka_unit_test(a_restart_waits_for_confirms_and_for_the_source_to_close),
+        cmocka_unit_test(a_restart_gives_up_on_a_silent_destination),
+        cmocka_unit_test(a_stop_cancels_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
