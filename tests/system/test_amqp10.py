@@ -37,7 +37,7 @@ def test_proton():
         Api(cluster.nodes[0]).put("/permissions/%2F/subscriber", {"configure": "^$", "write": ":mine:", "read": r":mine:|^amq\.topic$"})
         for case in ("messages", "credit", "outcomes", "addresses", "dynamic", "management", "streams", "transactions",
                      "unroutable_in_transactions", "jms_destinations", "durable_subscriptions", "shared_subscriptions",
-                     "subscription_permissions", "orderly_close"):
+                     "subscription_permissions", "orderly_close", "described_bodies"):
             done = subprocess.run(["/usr/bin/python3", str(CLIENTS / "proton_cases.py"), str(cluster.nodes[0].amqp_port), case],
                                   capture_output=True, text=True, check=False)
             if done.returncode:

@@ -77,6 +77,7 @@ bool amqp10_message_read(struct slice bytes, struct amqp10_message *m)
         struct slice whole = slice_of(at, (size_t)(r.at - at));
         bool again = section == last && (section == AMQP10_DATA || section == AMQP10_SEQUENCE);
         if (!section || (section <= last && !again)) return false;
+        if (v.described_twice && section != AMQP10_ONE_VALUE) return false;
         bool is_body = section >= AMQP10_DATA && section <= AMQP10_ONE_VALUE;
         if (v.type >= AMQP10_LIST && !is_body && !amqp10_is_valid(whole)) return false;
         if (!take_section(m, section, &v, whole)) return false;

@@ -53,7 +53,7 @@ static bool read_field(uint8_t kind, const struct amqp10_value *v, struct slice 
 static uint8_t read_composite(struct reader *r, const struct amqp10_composite *types, void *fields)
 {
     struct amqp10_value list, v;
-    if (!amqp10_next(r, &list) || !list.described || list.type != AMQP10_LIST) return 0;
+    if (!amqp10_next(r, &list) || !list.described || list.described_twice || list.type != AMQP10_LIST) return 0;
     const struct amqp10_composite *type = types;
     while (type->code && (list.symbol.data ? !slice_is(list.symbol, type->symbol) : list.descriptor != type->code))
         type++;

@@ -221,18 +221,28 @@ static bool read_descriptor(struct reader *r, struct amqp10_value *v)
     return true;
 }
 
+/* A descriptor is followed by any constructor, also by a described one (AMQP 1.0, 1.2). `v` gets the outermost. */
+static uint8_t read_constructor(struct reader *r, struct amqp10_value *v)
+{
+    struct amqp10_value inner;
+    uint8_t code = reader_u8(r);
+    v->described = v->described_twice = false;
+    v->descriptor = 0;
+    v->symbol = slice_of(NULL, 0);
+    for (unsigned depth = 0; code == CODE_DESCRIBED && depth < AMQP10_DEPTH_MAX; depth++) {
+        if (!read_descriptor(r, depth ? &inner : v)) break;
+        v->described_twice = depth > 0;
+        code = reader_u8(r);
+    }
+    if (code == CODE_DESCRIBED) reader_fail(r);
+    return code;
+}
+
 bool amqp10_next(struct reader *r, struct amqp10_value *v)
 {
     if (!reader_left(r)) return false;
-    v->described = false;
-    v->descriptor = 0;
-    v->symbol = slice_of(NULL, 0);
-    uint8_t code = reader_u8(r);
-    if (code == CODE_DESCRIBED) {
-        if (!read_descriptor(r, v)) return false;
-        code = reader_u8(r);
-    }
-    return read_value(r, code, v);
+    uint8_t code = read_constructor(r, v);
+    return !r->failed && read_value(r, code, v);
 }
 
 static bool takes_no_bytes(uint8_t code)
@@ -246,8 +256,7 @@ bool amqp10_array_open(const struct amqp10_value *array, struct amqp10_array *a)
     CHECK(array->type == AMQP10_ARRAY);
     a->items = reader_of(array->bytes);
     a->left = array->count;
-    a->code = reader_u8(&a->items);
-    if (a->code == CODE_DESCRIBED && read_descriptor(&a->items, &described)) a->code = reader_u8(&a->items);
+    a->code = read_constructor(&a->items, &described);
     return !a->items.failed && (!takes_no_bytes(a->code) || a->left <= AMQP10_EMPTY_ITEMS_MAX);
 }
 
@@ -255,7 +264,7 @@ bool amqp10_array_next(struct amqp10_array *a, struct amqp10_value *v)
 {
     if (!a->left) return false;
     a->left--;
-    v->described = false;
+    v->described = v->described_twice = false;
     return read_value(&a->items, a->code, v);
 }
 

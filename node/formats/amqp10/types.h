@@ -48,6 +48,7 @@ enum amqp10_type {
 struct amqp10_value {
     uint8_t type;        /* enum amqp10_type */
     bool described;      /* a descriptor stood before it: a number, or a symbol */
+    bool described_twice; /* The value behind that descriptor is a described one itself. */
     uint64_t descriptor; /* when it is a number */
     struct slice symbol; /* when it is a symbol */
     uint32_t count;      /* LIST, ARRAY: items; MAP: keys and values */

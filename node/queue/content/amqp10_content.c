@@ -52,7 +52,7 @@ static bool read_text(struct slice body, struct slice headers, const char *which
     if (strcmp(which, "all") != 0 && (!is_jms || strcmp(which, "jms") != 0)) return false;
     if (!amqp10_next(&r, &v) || reader_left(&r) || amqp10_section_of(&v) != AMQP10_ONE_VALUE) return false;
     *text = v.type == AMQP10_STRING ? v.bytes : slice_str("");
-    return v.type == AMQP10_STRING || (is_jms && v.type == AMQP10_NULL);
+    return !v.described_twice && (v.type == AMQP10_STRING || (is_jms && v.type == AMQP10_NULL));
 }
 
 bool content_unwrap_text(struct content *content, const char *which, struct buf *properties)

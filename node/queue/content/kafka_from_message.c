@@ -114,7 +114,8 @@ static bool unwrap_value(struct slice *body)
     struct reader r = reader_of(*body);
     struct amqp10_value v;
     if (!amqp10_next(&r, &v) || reader_left(&r) || amqp10_section_of(&v) != AMQP10_ONE_VALUE) return false;
-    if (v.type != AMQP10_STRING && v.type != AMQP10_BINARY && v.type != AMQP10_NULL) return false;
+    if (v.described_twice || (v.type != AMQP10_STRING && v.type != AMQP10_BINARY && v.type != AMQP10_NULL))
+        return false;
     *body = v.type == AMQP10_NULL ? (struct slice){0} : not_null(v.bytes);
     return true;
 }

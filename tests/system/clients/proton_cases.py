@@ -102,6 +102,16 @@ def case_messages(c, m):
     equal(Management(BlockingConnection(f"127.0.0.1:{sys.argv[1]}", timeout=60, allowed_mechs="ANONYMOUS")).count(queue), 0)
 
 
+def case_described_bodies(c, m):
+    sent = [Described(symbol("example:text"), "hello"), Described(ulong(1000), [1, Described(ulong(1), Described(ulong(2), None))])]
+    for address in m.queue("described"), m.queue("described-stream", x_queue_type="stream"):
+        receiver = receiver_of(c, address)
+        receiver.link.flow(len(sent))
+        m.count(address)
+        send(c, address, *sent)
+        equal([receiver.receive().body for _ in sent], sent)
+
+
 def case_credit(c, m):
     queue = m.queue("credit")
     send(c, queue, *range(5))

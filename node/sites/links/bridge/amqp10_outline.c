@@ -34,6 +34,8 @@ static struct section peek_section(struct block_reader *blocks)
     else described.symbol = name.bytes;
     struct section s = {.kind = amqp10_section_of(&described)};
     uint8_t code = reader_u8(&r);
+    for (unsigned depth = 1; s.kind == AMQP10_ONE_VALUE && code == DESCRIBED && depth < AMQP10_DEPTH_MAX; depth++)
+        code = amqp10_next(&r, &name) ? reader_u8(&r) : DESCRIBED;
     s.content_size = read_content_size(&r, code);
     s.start_size = start.size - reader_left(&r);
     if (r.failed || s.start_size + s.content_size > block_reader_left(blocks)) return (struct section){0};

@@ -61,6 +61,24 @@ static void a_message_has_the_bytes_of_the_standard(void **state)
     done(&t);
 }
 
+static void a_value_section_may_hold_a_described_value(void **state)
+{
+    (void)state;
+    struct amqp10_message m;
+    struct buf deep = {0};
+    struct slice body = BYTES("\0\x53\x77\0\xa3\1t\xa1\2hi");
+    assert_true(amqp10_message_read(body, &m));
+    assert_int_equal(m.body_section, AMQP10_ONE_VALUE);
+    assert_int_equal(m.body.size, body.size);
+    assert_true(amqp10_message_read(BYTES("\0\x53\x77\xc0\x08\1\0\x53\1\0\x53\2\x40"), &m));
+    assert_false(amqp10_message_read(BYTES("\0\x53\x77\0\xa3\1t"), &m));
+    assert_false(amqp10_message_read(BYTES("\0\x53\x75\0\xa3\1t\xa0\2hi"), &m));
+    for (unsigned depth = 0; depth <= AMQP10_DEPTH_MAX; depth++) amqp10_put_descriptor(&deep, AMQP10_ONE_VALUE);
+    amqp10_put_null(&deep);
+    assert_false(amqp10_message_read(buf_slice(&deep), &m));
+    buf_close(&deep);
+}
+
 static void a_binary_property_of_a_stream_client_is_read_as_text(void **state)
 {
     (void)state;
@@ -291,6 +309,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_has_the_bytes_of_the_standard),
         cmocka_unit_test(what_has_a_place_comes_back),
+        cmocka_unit_test(a_value_section_may_hold_a_described_value),
         cmocka_unit_test(a_binary_property_of_a_stream_client_is_read_as_text),
         cmocka_unit_test(the_dead_letter_history_is_converted_both_ways),
         cmocka_unit_test(what_has_no_place_is_told),
