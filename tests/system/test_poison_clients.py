@@ -14,7 +14,8 @@ from stomp_kit import stomp_cluster
 from test_poison_values import publish, take
 from test_stream_protocol import settings
 
-REPLY_WAIT_S = 0.5  # Many frames have no reply.
+REPLY_WAIT_S = 0.5  # Many frames have no reply. This only paces the clients.
+CLOSING_FRAMES = 2  # at the end of each client's frames
 DEAD_LETTERS = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "plain"}
 QUEUES = {"bystander": {}, "plain": {"x-message-group": "group"}, "stream": {"x-queue-type": "stream"},
           "retried": {"x-delayed-retry-type": "all", "x-delayed-retry-min": 200, "x-delivery-limit": 2, **DEAD_LETTERS},
@@ -29,31 +30,54 @@ DEFINITIONS = {
     "policies": [{"name": "p", "pattern": "plain|retried|short", "definition": {"replay-age": "1h", "trace-key": "routing_key"}}]}
 
 
-async def converse(port, frames, all_connected):
-    """Returns whether the client has received a message."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", port)
-    has_message = False
-    await all_connected.wait()
-    with contextlib.closing(writer), contextlib.suppress(ConnectionError):
-        for frame in frames:
-            writer.write(frame)
-            with contextlib.suppress(TimeoutError):
-                has_message |= BODY in await asyncio.wait_for(reader.read(1 << 20), REPLY_WAIT_S)
-            if reader.at_eof():
-                break
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(kit.seconds(3)):
-                while data := await reader.read(1 << 20):
-                    has_message |= BODY in data
-    return has_message
+class Round:
+    """The clients keep their subscriptions until each protocol has had a message, however long that takes them."""
+
+    def __init__(self, count):
+        self.all_connected = asyncio.Barrier(count)
+        self.served, self.all_served = collections.Counter(), asyncio.Event()
+
+    async def read(self, protocol, reader, replied):
+        tail, has_message = b"", False
+        with contextlib.suppress(ConnectionError):
+            while data := await reader.read(1 << 20):
+                replied.set()
+                if not has_message and BODY in tail + data:
+                    has_message = True
+                    self.served[protocol] += 1
+                tail = (tail + data)[-len(BODY):]
+                if set(self.served) == set(PROTOCOLS):
+                    self.all_served.set()
+        replied.set()
+
+    async def converse(self, protocol, port, frames):
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        replied = asyncio.Event()
+        await self.all_connected.wait()
+        reading = asyncio.create_task(self.read(protocol, reader, replied))
+        with contextlib.closing(writer):
+            for number, frame in enumerate(frames):
+                if number == len(frames) - CLOSING_FRAMES:
+                    await wait_at_most(self.all_served.wait(), kit.seconds(kit.PATIENCE))
+                if reading.done():
+                    break
+                replied.clear()
+                writer.write(frame)
+                await wait_at_most(replied.wait(), REPLY_WAIT_S)
+            await wait_at_most(reading, kit.seconds(3))
+
+
+async def wait_at_most(awaitable, seconds):
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(awaitable, seconds)
 
 
 async def run_clients(ports, seeds):
-    """Runs a client of each protocol for each seed. Returns the protocols of those that have received a message."""
+    """Runs a client of each protocol for each seed. Returns how many of each protocol have received a message."""
     clients = [(name, ports[seed % len(ports)][name], list(draw(Values(seed)))) for seed in seeds for name, draw in PROTOCOLS.items()]
-    all_connected = asyncio.Barrier(len(clients))
-    results = await asyncio.gather(*(converse(port, frames, all_connected) for _, port, frames in clients))
-    return [client[0] for client, has_message in zip(clients, results) if has_message]
+    current = Round(len(clients))
+    await asyncio.gather(*(current.converse(*client) for client in clients))
+    return current.served
 
 
 def check_survival(nodes, clients, rounds):
@@ -62,20 +86,18 @@ def check_survival(nodes, clients, rounds):
         mqtt_kit.add_addresses(cluster)
         ports = [{"mqtt": node.mqtt[1], "stomp": node.stomp[1], "amqp10": node.amqp_port, "stream": stream_base + node.number,
                   "http": node.http_port} for node in cluster.nodes]
-        api, served, count = Api(cluster.nodes[0]), collections.Counter(), clients // len(PROTOCOLS)
+        api, count = Api(cluster.nodes[0]), clients // len(PROTOCOLS)
         api.post("/definitions/%2F", DEFINITIONS, expect=204)
         publish(api, "bystander", "kept")
-        # The clients do not wait long for replies, so a slow machine can need more rounds until each protocol has had a message.
-        for first in range(0, (rounds + 3) * count, count):
-            if first >= rounds * count and set(served) == set(PROTOCOLS):
-                break
-            served.update(asyncio.run(run_clients(ports, range(first, first + count))))
+        publish(api, "stream", BODY.decode())   # An HTTP request finds only what was stored before it.
+        for first in range(0, rounds * count, count):
+            served = asyncio.run(run_clients(ports, range(first, first + count)))
             print(f"clients that have received messages: {dict(served)}")
+            assert set(served) == set(PROTOCOLS)
         for stop in kit.kill, kit.terminate:    # The first start replays the log, and the second reads a checkpoint.
             stop(*cluster.nodes)
             kit.start(cluster, *cluster.nodes)
         assert take(api, "bystander")[0]["payload"] == "kept"
-        assert set(served) == set(PROTOCOLS)
 
 
 def test_one_node():
