@@ -1,4 +1,7 @@
 /* Creates the cluster that a plan describes. The link simulator (../links) has several of them. */
+#include <stdlib.h>
+
+#include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/fanout.h"
 #include "node/queue/port/read_budget.h"
@@ -52,9 +55,34 @@ void swarm_group_params(const struct swarm *s, struct group_params *params)
     params->unsynced_bytes = s->plan.seed % 4 == 1 ? 8 * (uint64_t)params->piece_bytes : 0;
 }
 
+/* Only plans with small steps have so little memory for annotations that a limit is justified. */
+static void note_annotation_limit(struct swarm *s, const struct sim_node *n, uint32_t group, bool applies)
+{
+    for (unsigned queue = 0; plan_has_small_steps(&s->plan) && queue < s->plan.queue_count; queue++) {
+        struct slice vhost = slice_str(plan_vhost_name(s->plan.queues[queue].vhost));
+        const struct queue_record *record = topology_queue(node_topology(n), vhost, slice_str(plan_queue_name(queue)));
+        struct event **event = &s->annotation_limits[queue];
+        if (!record || record->group != group) continue;
+        if (applies && !*event) *event = history_begin(&s->history, EVENT_ANNOTATION_LIMIT, queue);
+        if (applies || !*event) continue;
+        history_end(&s->history, *event);
+        *event = NULL;
+    }
+}
+
+void swarm_note_annotation_limit(struct swarm *s, const struct sim_group *g)
+{
+    const struct queue_machine *m = g->id ? node_queues(g->node, g->id) : NULL;
+    if (m) note_annotation_limit(s, g->node, g->id, queue_machine_has_limit(m, LIMIT_ALL_ANNOTATIONS));
+}
+
 /* Replicas never differ, and nobody finds damage unless bits have flipped. */
 void swarm_note(struct swarm *s, uint8_t node, const char *line)
 {
+    static const char limited[] = "annotations_limited group=";
+    const char *request = strstr(line, limited); /* One entry can hold both this request and its end. */
+    if (request)
+        note_annotation_limit(s, s->w->nodes[node], (uint32_t)strtoul(request + strlen(limited), NULL, 10), true);
     witness_note_line(s, s->w->nodes[node], line);
     if (!s->w->site_hooks) catch_up_note(&s->catch_ups, s->w->nodes[node], line);
     for (uint8_t id = 1; id <= s->w->node_count && strstr(line, "forwarding_overdraws"); id++)

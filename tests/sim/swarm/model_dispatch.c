@@ -2,6 +2,7 @@
  * prefetch 1 a delivery proves the previous ack (docs/internals/decisions/0036-deliveries-wait-for-acks.md).
  *
  * Only messages that have entered their queue exactly once are judged. */
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/selectors.h"
 
@@ -38,10 +39,11 @@ static bool check_repetitions(const struct history *h, const struct delivery *d,
 /* When a consumer receives a message again, its own outcome has been applied. */
 static bool check_annotation(const struct history *h, const struct delivery *d, struct finding *finding)
 {
-    if (plan_has_small_steps(h->plan)) return true; /* Its nodes have almost no memory for annotations. */
     for (const struct delivery *later = d->message->deliveries; d->is_modified && later; later = later->next)
         if (later->subscription == d->subscription && later->sequence > d->sequence && !later->is_annotated &&
-            entered_once(h, later))
+            entered_once(h, later) &&
+            !exception_if("annotation-omitted",
+                          history_has(h, EVENT_ANNOTATION_LIMIT, d->queue, d->settled_ms, later->at_ms)))
             return model_report(finding, d->message, "message %u lost the annotation of its consumer", d->message->id);
     return true;
 }
