@@ -154,6 +154,21 @@ static void on_written(void *arg, const struct err *err)
     incoming_turn(g);
 }
 
+static void on_rebuild_planned(void *arg, const struct err *err)
+{
+    struct group *g = arg;
+    if (transfer_sink_is_verifying(installs(g)->in.sink))
+        note(g, 1, "rebuild_replaces_files from=%u", installs(g)->in.node);
+    on_written(g, err);
+}
+
+/* Only a leader says whether the group needs the replica. A stand-in that hears one asks it again soon. */
+static bool is_dispensable(struct group *g)
+{
+    bool hears_leader = g->params.rebuilds && g->hint_leader && g->now_ms < g->heard_ms + 2 * (uint64_t)GROUP_IDLE_MS;
+    return installs(g)->in.is_dispensable || (hears_leader && g->hint_leader != installs(g)->in.node);
+}
+
 static void write_next(struct group *g)
 {
     struct incoming *in = &installs(g)->in;
@@ -192,7 +207,8 @@ static void open_sink(struct group *g, struct slice manifest)
     if (in->delta) transfer_sink_use_delta(in->sink, in->delta);
     /* A new replica is not worth blocking all publishers. An existing one frees its old files, and its vote may be needed. */
     if (!g->applied && !g->member_count && !g->params.rebuilds && g->params.id) transfer_sink_avoid_alarm(in->sink);
-    else if (in->is_dispensable) transfer_sink_bound_overdraft(in->sink);
+    else if (is_dispensable(g)) transfer_sink_bound_overdraft(in->sink);
+    if (g->params.rebuilds) transfer_sink_plan_rebuild(in->sink, on_rebuild_planned, g);
     uint64_t kept = transfer_sink_kept_bytes(in->sink);
     if (kept) note(g, 2, "transfer_continues from=%u bytes_here=%llu", in->node, (unsigned long long)kept);
     in->stage = FETCHING_SEGMENTS;

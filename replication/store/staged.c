@@ -80,13 +80,17 @@ static int move_into_place(const struct folder *f, struct err *err)
     return code ? code : f->fs->sync_dir(f->fs, f->directory, err);
 }
 
+static bool is_old_file(const char *name)
+{
+    return !strncmp(name, "seg-", 4) || !strncmp(name, "run-", 4) || !strcmp(name, MANIFEST_COPY_NAME);
+}
+
 /* Opening the store would delete them too, but on the shard's thread. */
 static int remove_old_files(const struct folder *f, struct err *err)
 {
     int code = f->has_manifest ? remove_durably(f, manifest, err) : 0;
     for (const char *name = NULL; !code && (name = next_name(f, name));)
-        if (!strncmp(name, "seg-", 4) || !strncmp(name, "run-", 4) || !strcmp(name, MANIFEST_COPY_NAME))
-            code = remove_file(f, name, err);
+        if (is_old_file(name)) code = remove_file(f, name, err);
     return code;
 }
 
@@ -97,6 +101,38 @@ int staged_adopt(struct fs *fs, const char *directory, bool *replaced, struct er
     *replaced = !code && f.has_staged_manifest;
     if (*replaced) code = remove_old_files(&f, err);
     if (!code) code = *replaced ? move_into_place(&f, err) : discard(&f, err);
+    buf_close(&f.names);
+    return code;
+}
+
+static uint64_t size_of(const struct folder *f, const char *name)
+{
+    char path[STAGED_PATH_MAX];
+    struct file *file;
+    uint64_t bytes = 0;
+    snprintf(path, sizeof path, "%s/%s", f->directory, name);
+    if (f->fs->open(f->fs, path, FS_READ_ONLY, &file, NULL)) return 0;
+    f->fs->size(file, &bytes, NULL);
+    f->fs->close(file);
+    return bytes;
+}
+
+uint64_t staged_old_bytes(struct fs *fs, const char *directory)
+{
+    struct folder f = {.fs = fs, .directory = directory};
+    int code = fs->list(fs, directory, on_name, &f, NULL);
+    uint64_t bytes = f.has_manifest ? size_of(&f, manifest) : 0;
+    for (const char *name = NULL; (name = next_name(&f, name));)
+        if (is_old_file(name)) bytes += size_of(&f, name);
+    buf_close(&f.names);
+    return code ? 0 : bytes;
+}
+
+int staged_remove_old(struct fs *fs, const char *directory, struct err *err)
+{
+    struct folder f = {.fs = fs, .directory = directory};
+    int code = fs->list(fs, directory, on_name, &f, err);
+    if (!code) code = remove_old_files(&f, err);
     buf_close(&f.names);
     return code;
 }

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <sys/uio.h>
 
+#include "base/u64.h"
 #include "replication/store/delta.h"
 #include "replication/store/excerpt.h"
+#include "replication/store/staged.h"
 #include "replication/store/store_internal.h"
 
 /* --- source --- */
@@ -215,6 +217,7 @@ struct incoming {
     struct run_position
         own;      /* of a run: the part that this replica wrote itself, for which the source is not to blame */
     bool dropped; /* of a run: what comes of it is only counted */
+    bool is_deleted; /* It was fetched only to verify it. */
 };
 
 struct transfer_sink {
@@ -235,6 +238,8 @@ struct transfer_sink {
     bool is_delta;
     uint64_t kept_bytes, received_bytes;
     bool avoids_alarm, bounds_overdraft;
+    bool rebuilds, is_verifying; /* see transfer_sink_plan_rebuild() */
+    bool must_verify;            /* the result of run_plan_rebuild() */
     uint64_t reserved_bytes; /* that the running write must leave free */
     bool in_doubt;    /* not finished, but the manifest may be the one that a restart finds, or a run is lost */
     struct buf bytes; /* being written */
@@ -411,11 +416,21 @@ void transfer_sink_bound_overdraft(struct transfer_sink *sink)
 static uint64_t bytes_to_leave_free(const struct transfer_sink *sink)
 {
     enum {
-        OVERDRAFT_MAX = 48 << 20
-    }; /* More than publishers get, so that an equal disk holds what the leader's does. */
+        OVERDRAFT_MAX = 48 << 20, /* More than publishers get, so that an equal disk holds what the leader's does. */
+        KEPT_MAX = 32 << 20,      /* for the other Raft groups of a node that rebuilds a replica */
+    };
     uint64_t limit = sink->store->params.disk ? sink->store->params.disk->free_limit : 0, overdraft = limit / 8 * 3;
     if (sink->avoids_alarm) return limit;
-    return sink->bounds_overdraft ? limit - (overdraft < OVERDRAFT_MAX ? overdraft : OVERDRAFT_MAX) : 0;
+    if (sink->bounds_overdraft) return limit - u64_min(overdraft, OVERDRAFT_MAX);
+    return sink->rebuilds ? u64_min(limit / 4, KEPT_MAX) : 0;
+}
+
+static uint64_t bytes_to_write(const struct transfer_sink *sink, uint32_t end_file)
+{
+    uint64_t bytes = 0;
+    for (const struct incoming *in = sink->files + sink->at_file; in < sink->files + end_file; in++)
+        if (!in->dropped) bytes += in->segment.size - in->written;
+    return bytes;
 }
 
 /* Each write checks this, because the transfers of other Raft groups use the same disk. */
@@ -423,13 +438,28 @@ static int check_space(struct transfer_sink *sink)
 {
     struct fs *fs = sink->store->params.fs;
     uint64_t free_bytes, needed = sink->reserved_bytes;
-    for (const struct incoming *in = sink->files + sink->at_file; in < sink->files + sink->file_count; in++)
-        if (!in->dropped) needed += in->segment.size - in->written;
+    needed += bytes_to_write(sink, sink->is_verifying ? sink->at_file + 1 : sink->file_count);
     if (!fs->free_bytes) return 0;
     if (fs->free_bytes(fs, sink->store->directory, &free_bytes, NULL) || free_bytes >= needed) return 0;
     return (int)err_set(&sink->err, ERR_NO_SPACE,
                         "the rest of the replica needs %llu KiB of free disk space, but only %llu KiB are free",
                         (unsigned long long)(needed >> 10), (unsigned long long)(free_bytes >> 10));
+}
+
+static void delete_file(struct transfer_sink *sink, struct incoming *in)
+{
+    char path[STORE_PATH_MAX];
+    path_of(sink, in, path);
+    in->is_deleted = true;
+    fs_unlink_bulk(sink->store->params.fs, path, &sink->err);
+}
+
+/* A run's index is verified together with its data, which follows it. */
+static void delete_verified(struct transfer_sink *sink, struct incoming *in)
+{
+    if (is_of_run(in) && (in->segment.id & 1) != RUN_FILE_DATA) return;
+    delete_file(sink, in);
+    if (is_of_run(in) && !sink->err.code) delete_file(sink, in - 1);
 }
 
 static void run_write(struct job *job)
@@ -459,6 +489,44 @@ static void run_write(struct job *job)
     }
     fs->close(in->file);
     in->file = NULL;
+    if (sink->is_verifying && !sink->err.code) delete_verified(sink, in);
+}
+
+static void run_plan_rebuild(struct job *job)
+{
+    struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
+    struct fs *fs = sink->store->params.fs;
+    uint64_t free_bytes, needed = sink->reserved_bytes + bytes_to_write(sink, sink->file_count);
+    if (!fs->free_bytes || fs->free_bytes(fs, sink->store->directory, &free_bytes, NULL)) return;
+    if (free_bytes >= needed || sink->at_file == sink->file_count) return;
+    sink->must_verify = free_bytes + staged_old_bytes(fs, sink->store->directory) >= needed;
+}
+
+static void run_remove_old(struct job *job)
+{
+    struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
+    staged_remove_old(sink->store->params.fs, sink->store->directory, &sink->err);
+}
+
+static void forget_deleted(struct transfer_sink *sink)
+{
+    for (struct incoming *in = sink->files; in < sink->files + sink->file_count; in++) {
+        if (in->is_deleted) in->written = 0;
+        in->is_deleted = false;
+    }
+}
+
+static void submit(struct transfer_sink *sink, void (*run)(struct job *), transfer_sink_cb done, void *arg);
+
+static void begin_second_pass(struct transfer_sink *sink)
+{
+    CHECK(sink->store->params.staged);
+    sink->is_verifying = sink->must_verify = false;
+    forget_deleted(sink);
+    sink->at_file = 0;
+    sink->received_bytes = 0;
+    transfer_sink_rewind(sink);
+    submit(sink, run_remove_old, sink->done, sink->arg);
 }
 
 static void run_skip(struct job *job)
@@ -481,7 +549,9 @@ static void on_done(struct job *job)
     const struct incoming *in = &sink->files[sink->at_file];
     if (in->dropped && in->written == in->segment.size) run_file_dropped(sink->store, &sink->head, in->segment.id);
     skip_written(sink);
-    sink->done(sink->arg, sink->err.code ? &sink->err : NULL);
+    sink->is_verifying = sink->must_verify;
+    if (sink->is_verifying && sink->at_file == sink->file_count && !sink->err.code) begin_second_pass(sink);
+    else sink->done(sink->arg, sink->err.code ? &sink->err : NULL);
 }
 
 static void run_barrier(struct job *job)
@@ -506,6 +576,19 @@ static void submit(struct transfer_sink *sink, void (*run)(struct job *), transf
     sink->barrier = (struct job){.run = run_barrier, .done = on_barrier};
     if (sink->store->runs.departures) executor_submit(sink->store->params.run_executor, &sink->barrier);
     else executor_submit(sink->store->params.executor, &sink->job);
+}
+
+void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb done, void *arg)
+{
+    CHECK(sink->store->params.staged);
+    sink->rebuilds = true;
+    sink->reserved_bytes = bytes_to_leave_free(sink);
+    submit(sink, run_plan_rebuild, done, arg);
+}
+
+bool transfer_sink_is_verifying(const struct transfer_sink *sink)
+{
+    return sink->is_verifying;
 }
 
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
@@ -623,6 +706,7 @@ void transfer_sink_close(struct transfer_sink *sink)
     CHECK(!sink->busy);
     struct store *store = sink->store;
     const struct manifest *head = &sink->head; /* borrows from the bytes, wherever they go */
+    forget_deleted(sink);
     if (sink->finished) {
         buf_close(&store->installing);
         store->installing = sink->manifest;

@@ -65,6 +65,11 @@ void transfer_sink_rewind(struct transfer_sink *sink);
 typedef void (*transfer_sink_cb)(void *arg, const struct err *err);
 void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range, struct slice bytes,
                          transfer_sink_cb done, void *arg);
+/* For a staged store (staged.h); call it before the first write. If the checkpoint fits on the disk only in place of the
+ * replica's old files, the sink asks for every file twice. It first verifies and deletes each one, and deletes the old
+ * files only when all were intact. The transfer also leaves a quarter of the disk's `free_limit` free. */
+void transfer_sink_plan_rebuild(struct transfer_sink *sink, transfer_sink_cb done, void *arg);
+bool transfer_sink_is_verifying(const struct transfer_sink *sink); /* It is in the first of these two passes. */
 /* After a write has failed: the file that arrived damaged, as in struct transfer_range; 0 for any other failure. */
 uint32_t transfer_sink_rejected_file(const struct transfer_sink *sink);
 bool transfer_sink_complete(const struct transfer_sink *sink); /* every byte is written */

@@ -20,7 +20,7 @@ target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_
     node_protocols_kafka_session)
 
 add_executable(warren-sim main.c bug_search.c swarm/greedy_client.c swarm/overload.c swarm/quota.c swarm/run.c swarm/scenarios.c)
-target_sources(warren-sim PRIVATE swarm/held_queue.c)
+target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c)
 target_sources(warren-sim PRIVATE swarm/pressure.c swarm/pressure_files.c swarm/pressure_limits.c swarm/service.c)
 target_sources(warren-sim PRIVATE swarm/client_host.c ${PROJECT_SOURCE_DIR}/node/runtime/shard/client_memory.c
     ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_pool.c)
@@ -99,7 +99,7 @@ foreach(trap lost-answers old-disk old-term)
     sim_seeds(trap-${trap} 1 4 15 warren-sim --run 20000 --trap ${trap})
 endforeach()
 foreach(scenario rebuild-in-pieces late-queue late-half-message new-witness last-leaver drained-pair old-move late-forget
-        stream-after-force held-queue)
+        stream-after-force held-queue full-rebuild)
     sim_seeds(${scenario} 1 3 20 warren-sim --swarm --scenario ${scenario} --run 1000)
 endforeach()
 sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)

@@ -101,14 +101,14 @@ static bool rebuilds_for_majority(const struct sim_node *n)
 }
 
 /* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
- * restart or a slow network until filling_resume_check(). Nor does it cover the second copy of a damaged replica, if no
- * queue of its Raft group can be drained before that copy is complete. */
+ * restart or a slow network until filling_resume_check(). The second bound applies to the copy of a damaged replica, if
+ * no queue of its Raft group can be drained before that copy is complete. */
 static void check_overdraft(struct sim_node *n, const struct disk_room *room)
 {
     const char *name;
+    n->has_disk_loan |= rebuilds_for_majority(n);
     uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
-    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft || rebuilds_for_majority(n)))
-        return;
+    if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
     world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,

@@ -6,6 +6,7 @@
 #include "node/queue/port/port_internal.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/swarm/admin.h"
+#include "tests/sim/swarm/full_rebuild.h"
 #include "tests/sim/swarm/held_queue.h"
 #include "tests/sim/swarm/salvage.h"
 #include "tests/sim/swarm/swarm.h"
@@ -289,6 +290,11 @@ static void held_queue(const struct script *script)
     held_queue_run(script->s, script->tick);
 }
 
+static void full_rebuild(const struct script *script)
+{
+    full_rebuild_run(script->s, script->tick);
+}
+
 static void salvage(const struct script *script)
 {
     salvage_scenario_run(script->s, script->tick);
@@ -357,7 +363,7 @@ const struct scenario *scenario_find(const char *name)
         {"last-leaver", last_leaver, false, false}, {"drained-pair", drained_pair, false, false},
         {"late-forget", late_forget, false, false}, {"stream-after-force", stream_after_force, true, false},
         {"old-move", old_move, false, true},        {"rebuild-in-pieces", rebuild_in_pieces, true, false},
-        {"held-queue", held_queue, false, false}};
+        {"held-queue", held_queue, false, false},   {"full-rebuild", full_rebuild, true, false}};
     for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++)
         if (!strcmp(scenarios[i].name, name)) return &scenarios[i];
     return NULL;
@@ -380,6 +386,7 @@ void scenario_adjust_plan(const struct scenario *scenario, struct plan *plan)
     plan->forbids_degraded = plan->copies = false;
     plan->replace_failed_after_ms = scenario->has_old_data ? 0 : REPLACE_FAILED_AFTER_MS;
     if (scenario->run == rebuild_in_pieces) plan_pair_with_pieces(plan);
+    if (scenario->run == full_rebuild) full_rebuild_adjust_plan(plan);
 }
 
 void scenario_run(const struct scenario *scenario, struct swarm *s, void (*tick)(struct swarm *s))

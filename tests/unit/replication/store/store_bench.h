@@ -33,6 +33,7 @@ struct store_bench {
     struct buf text;  /* of the last fetch */
 
     bool (*is_from_level_5)(struct slice machine); /* for the next opening */
+    bool is_staged;                                /* likewise */
 };
 
 static inline void on_told(void *arg, const struct err *err)
@@ -48,10 +49,11 @@ static inline int bench_try_open(struct store_bench *b, struct err *err)
                                   .run_executor = b->runs,
                                   .directory = BENCH_FOLDER,
                                   .is_from_level_5 = b->is_from_level_5,
+                                  .staged = b->is_staged,
                                   .failed = on_told,
                                   .arg = b};
     int code = store_open(&b->store, &params, err);
-    if (code || !(code = store_remove_orphans(b->store, err))) return code;
+    if (code || b->is_staged || !(code = store_remove_orphans(b->store, err))) return code;
     store_close(b->store);
     b->store = NULL;
     return code;

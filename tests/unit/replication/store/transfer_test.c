@@ -162,6 +162,77 @@ static void what_a_replica_asks_for_says_how_far_it_is(void **state)
     assert_int_equal(transfer_source_done_percent(p->source, manifest), 0);
 }
 
+static const char old_segment[] = BENCH_FOLDER "/seg-old";
+
+static int get_free_bytes(struct fs *fs, const char *path, uint64_t *bytes, struct err *err)
+{
+    struct fs *inner = disk_fs(((struct counting_fs *)fs->self)->disk);
+    return inner->free_bytes(inner, path, bytes, err);
+}
+
+/* Gives the receiver an old file of that size and so much free space, and begins a rebuild. */
+static void begin_rebuild(struct pair *p, size_t old_bytes, uint64_t free_bytes)
+{
+    uint8_t *bytes = mem_zalloc(old_bytes);
+    store_close(p->to->store);
+    assert_int_equal(fs_write_file(&p->to->files.fs, old_segment, slice_of(bytes, old_bytes), NULL), 0);
+    mem_free(bytes);
+    p->to->is_staged = true;
+    p->to->files.fs.free_bytes = get_free_bytes;
+    bench_open(p->to);
+    disk_leave_room(p->to->files.disk, free_bytes);
+    open_sink(p);
+    transfer_sink_plan_rebuild(p->sink, on_written, p);
+    run_jobs(p->to);
+}
+
+static uint64_t checkpoint_bytes(const struct pair *p)
+{
+    return store_disk_bytes(p->from->store);
+}
+
+static void a_rebuild_that_fits_keeps_the_old_files(void **state)
+{
+    struct pair *p = *state;
+    begin_rebuild(p, TRANSFER_READ_SIZE, 2 * checkpoint_bytes(p));
+    carry_all(p);
+    finish_transfer(p);
+    assert_true(disk_file_size(p->to->files.disk, old_segment));
+}
+
+static void a_rebuild_that_would_not_fit_anyway_keeps_the_old_files(void **state)
+{
+    struct pair *p = *state;
+    begin_rebuild(p, 1, checkpoint_bytes(p) / 2);
+    assert_false(transfer_sink_is_verifying(p->sink));
+}
+
+static void a_rebuild_that_lacks_space_replaces_the_old_files(void **state)
+{
+    struct pair *p = *state;
+    begin_rebuild(p, TRANSFER_READ_SIZE, checkpoint_bytes(p) - 1);
+    assert_true(transfer_sink_is_verifying(p->sink));
+    carry_all(p);
+    finish_transfer(p);
+    assert_int_equal(p->err.code, 0);
+    assert_int_equal(disk_file_size(p->to->files.disk, old_segment), 0);
+}
+
+static void a_rebuild_from_a_damaged_source_keeps_the_old_files(void **state)
+{
+    struct pair *p = *state;
+    struct transfer_range range;
+    struct location last = p->where[COUNT - 1];
+    begin_rebuild(p, TRANSFER_READ_SIZE, checkpoint_bytes(p) - 1);
+    while (!p->err.code && transfer_sink_next(p->sink, &range)) {
+        struct blob *bytes = read_range(p, range);
+        bytes->data[bytes->size - 1] ^= range.segment == last.segment;
+        assert_true(write_range(p, range, bytes));
+    }
+    assert_int_equal(p->err.code, ERR_CORRUPT);
+    assert_true(disk_file_size(p->to->files.disk, old_segment));
+}
+
 static void a_store_without_a_checkpoint_has_nothing_to_send(void **state)
 {
     struct pair *p = *state;
@@ -558,6 +629,10 @@ int main(void)
         TRANSFER_TEST(a_damaged_manifest_is_refused),
         TRANSFER_TEST(damage_on_the_sources_disk_does_not_spread),
         TRANSFER_TEST(a_full_disk_is_told),
+        TRANSFER_TEST(a_rebuild_that_fits_keeps_the_old_files),
+        TRANSFER_TEST(a_rebuild_that_would_not_fit_anyway_keeps_the_old_files),
+        TRANSFER_TEST(a_rebuild_that_lacks_space_replaces_the_old_files),
+        TRANSFER_TEST(a_rebuild_from_a_damaged_source_keeps_the_old_files),
         cmocka_unit_test(a_finish_that_fails_leaves_a_store_that_opens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
