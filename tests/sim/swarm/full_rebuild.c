@@ -142,7 +142,8 @@ void full_rebuild_run(struct swarm *s, void (*tick)(struct swarm *s))
         else if (r.connection.ready && !r.is_waiting) send_request(&r);
         connection_tick(&r.connection);
         tick(s);
-        if (ms == STALL_MS) world_fail(s->w, "the Raft group of a replica that fills its disk stalls in step %u", r.step);
+        if (ms == STALL_MS)
+            world_fail(s->w, "the Raft group of a replica that fills its disk stalls in step %u", r.step);
     }
     connection_close(&r.connection);
 }
