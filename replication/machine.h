@@ -51,6 +51,10 @@ struct machine_ops {
     /* Replaces the whole state by a manifest's machine part; the store already holds its segments. */
     int (*restore)(void *machine, struct slice manifest, struct err *err);
 
+    /* Derives a bounded part of what restore() has left out, and returns false if nothing was left. Once it has returned
+     * true, nothing is applied until it has returned false. Without it, apply() derives what it needs. May be NULL. */
+    bool (*prepare)(void *machine);
+
     uint64_t (*digest)(void *machine); /* of the logical state; equal on all replicas at an index */
     /* The same value. It may take long, and tells the fiber what it has done. While that pauses nothing is applied, but a
      * checkpoint may begin or end. NULL: digest() is quick. */

@@ -80,6 +80,15 @@ static bool machine_is_held(struct group *g)
     return g->apply_waits;
 }
 
+/* One step takes the rest of this group's turn, so that the shard serves its other groups and clients in between. */
+static bool machine_prepares(struct group *g)
+{
+    const struct machine *m = &g->params.machine;
+    if (!m->ops->prepare || !m->ops->prepare(m->self)) return false;
+    g->applied_bytes = GROUP_APPLY_BYTES_PER_TURN;
+    return true;
+}
+
 void apply_committed(struct group *g)
 {
     struct err err;
@@ -89,7 +98,8 @@ void apply_committed(struct group *g)
     while (!machine_is_held(g) && g->applied < g->commit && g->applied < core_last_index(g->core) &&
            !core_installing(g->core)) {
         if (g->dropped || g->damage.is_broken) return;
-        if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g)) {
+        if (g->applied_bytes >= GROUP_APPLY_BYTES_PER_TURN || runs_behind(g->params.store) || waits_for_checkpoint(g) ||
+            machine_prepares(g)) {
             g->apply_waits = true;
             return;
         }

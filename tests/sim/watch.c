@@ -125,6 +125,12 @@ static uint64_t watched_consumed_bytes(void *self)
     return g->inner.ops->consumed_bytes ? g->inner.ops->consumed_bytes(g->inner.self) : 0;
 }
 
+static bool watched_prepare(void *self)
+{
+    struct machine inner = ((struct sim_group *)self)->inner;
+    return inner.ops->prepare && inner.ops->prepare(inner.self);
+}
+
 static uint64_t watched_small_bytes(void *self)
 {
     struct sim_group *g = self;
@@ -166,6 +172,7 @@ static const struct machine_ops watched = {.apply = watched_apply,
                                            .unknown = watched_unknown,
                                            .time_ms = watched_time,
                                            .uses_wall_clock = watched_uses_wall_clock,
+                                           .prepare = watched_prepare,
                                            .small_bytes = watched_small_bytes,
                                            .consumed_bytes = watched_consumed_bytes,
                                            .shares_history = watched_shares_history,

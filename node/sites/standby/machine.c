@@ -334,6 +334,11 @@ static uint64_t small_bytes(void *self)
     return inner_of(self).ops->small_bytes(inner_of(self).self);
 }
 
+static bool prepare(void *self)
+{
+    return inner_of(self).ops->prepare && inner_of(self).ops->prepare(inner_of(self).self);
+}
+
 static bool has_readers(void *self)
 {
     return inner_of(self).ops->has_readers(inner_of(self).self);
@@ -357,6 +362,7 @@ struct machine site_machine_as_machine(struct site_machine *m)
 {
     static const struct machine_ops meta_ops = {COMMON_OPS};
     static const struct machine_ops queue_ops = {COMMON_OPS,
+                                                 .prepare = prepare,
                                                  .time_ms = time_ms,
                                                  .uses_wall_clock = uses_wall_clock,
                                                  .replay_work = replay_work,

@@ -152,6 +152,11 @@ static uint64_t machine_consumed_bytes(void *self)
     return ((struct queue_machine *)self)->consumed_bytes;
 }
 
+static bool machine_prepare(void *self)
+{
+    return queues_prepare(self);
+}
+
 static bool machine_has_readers(void *self)
 {
     return streams_count(self);
@@ -163,6 +168,7 @@ struct machine queue_machine_as_machine(struct queue_machine *m)
                                            .checkpoint = machine_checkpoint,
                                            .checkpoint_done = machine_checkpoint_done,
                                            .restore = machine_restore,
+                                           .prepare = machine_prepare,
                                            .digest = machine_digest,
                                            .digest_slowly = machine_digest_slowly,
                                            .check = machine_check,

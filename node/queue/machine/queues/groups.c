@@ -1,5 +1,6 @@
 #include "base/field_table.h"
 #include "base/hash.h"
+#include "base/u64.h"
 #include "node/formats/message/properties.h"
 #include "node/queue/machine/move.h"
 #include "node/queue/machine/queues/fair_parking.h"
@@ -421,19 +422,34 @@ static void forget_first(struct groups *gs, struct message_group *g)
     file(gs, g);
 }
 
-/* After a restore: what was passed over. */
-static void index_passed(struct queue_machine *m, struct queue *q)
+/* Continues up to the end of one page. Returns the work in keys. */
+static int64_t index_page(struct queue_machine *m, struct groups *gs, struct level *l)
+{
+    struct key_cursor cursor = {.level = l, .number = gs->index_number};
+    uint64_t end = u64_min((cursor.number | (PAGE_SLOTS - 1)) + 1, l->scanned), before = l->passed;
+    for (; key_cursor_seek(&cursor, m->store, end); cursor.number++, l->passed++)
+        remember(gs, cursor.key, move_place(gs->index_level, cursor.number));
+    key_cursor_close(&cursor);
+    gs->index_number = end;
+    return l->passed > before ? PAGE_SLOTS : 1;
+}
+
+bool groups_index(struct queue_machine *m, struct queue *q, int64_t *allowance)
 {
     struct groups *gs = q->groups;
-    for (unsigned i = 0; i < q->level_count && !gs->indexed; i++) {
-        struct level *l = q->levels[i];
-        if (!l) continue;
-        struct key_cursor cursor = {.level = l};
-        for (l->passed = 0; key_cursor_seek(&cursor, m->store, l->scanned); cursor.number++, l->passed++)
-            remember(gs, cursor.key, move_place(i, cursor.number));
-        key_cursor_close(&cursor);
+    for (; !gs->indexed && gs->index_level < q->level_count; gs->index_level++, gs->index_number = 0) {
+        struct level *l = q->levels[gs->index_level];
+        if (l && !gs->index_number) {
+            l->passed = 0;
+            gs->index_number = l->first_page * PAGE_SLOTS;
+        }
+        while (l && gs->index_number < l->scanned) {
+            if (*allowance <= 0) return false;
+            *allowance -= index_page(m, gs, l);
+        }
     }
     gs->indexed = true;
+    return true;
 }
 
 /* The group on top of a heap; what has left meanwhile (it expired, say) is forgotten. */
@@ -615,7 +631,7 @@ static bool look_in_lanes(struct queue_machine *m, struct queue *q, struct searc
 bool groups_next(struct queue_machine *m, struct queue *q, struct machine_port *port, struct group_choice *choice)
 {
     if (!q->ready) return false;
-    index_passed(m, q);
+    if (!q->groups->indexed) groups_index(m, q, &(int64_t){INT64_MAX}); /* Offline tools do not prepare a machine. */
     struct getter *getter = port ? find_getter(q->groups, port->base.id) : NULL;
     struct search s = {
         .groups = q->groups, .getter = getter ? &getter->owner : NULL, .gets = port != NULL, .choice = choice};

@@ -24,6 +24,7 @@
 enum {
     GROUPS_PASSED_MAX = 1 << 20, /* ready messages of a priority that are passed over; then the queue waits for one */
     GROUPS_SPARE_MAX = 1024,     /* structs kept for the next group */
+    GROUPS_INDEX_STEP = 16384,   /* keys that one step of a restored machine's preparation reads */
 };
 
 struct content;
@@ -54,7 +55,9 @@ struct groups {
     struct group_heap free;
     struct list getters, spare;
     size_t spare_count;
-    bool indexed; /* what was passed over is known; after a restore it is looked for when it is needed */
+    bool indexed;         /* what was passed over is known; after a restore, groups_index() looks for it */
+    unsigned index_level; /* It continues at this priority and number. */
+    uint64_t index_number;
 };
 
 /* The value of the header as a number; 0: the message has none. */
@@ -68,6 +71,9 @@ void groups_close(struct queue *q);
  * far looked at as they were. */
 void groups_find_held(struct queue_machine *m, struct queue *only);
 void groups_rescan(struct queue_machine *m, struct queue *q);
+/* Finds the messages that a restored queue had skipped, and subtracts the keys that it reads from `allowance`. Returns
+ * false if that has run out first. The queue must not change until a later call has returned true. */
+bool groups_index(struct queue_machine *m, struct queue *q, int64_t *allowance);
 
 void group_owner_init(struct group_owner *o, struct consumer *consumer);
 void group_owner_leave(struct group_owner *o); /* what it holds nobody gets until it is settled */

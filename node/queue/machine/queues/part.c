@@ -59,6 +59,7 @@ static void restored(struct queue_machine *m)
 {
     CHECK(!m->queueing->changed_count);
     groups_find_held(m, NULL);
+    m->queueing->unprepared = m->queue_count;
     m->checkpoint_unacked = m->queueing->unacked;
     /* A queue that has missed a delivery (SINCE_TAKEOVER_DELIVERS) is still blocked on the replicas that kept running. */
     for (size_t i = 0; i < m->queue_count; i++) {
@@ -67,6 +68,18 @@ static void restored(struct queue_machine *m)
         if ((q->postponed & POSTPONED_DELIVERY) || unacked_limit_stops_new(m, q)) continue;
         if (q->ready && !q->groups && !q->selections && next_consumer(q)) capacity_block(m, q, true);
     }
+}
+
+bool queues_prepare(struct queue_machine *m)
+{
+    size_t *left = &m->queueing->unprepared;
+    if (!*left) return false;
+    if (*left > m->queue_count) *left = m->queue_count;
+    for (int64_t allowance = GROUPS_INDEX_STEP; *left; --*left) {
+        struct queue *q = m->order[*left - 1];
+        if (q->groups && !groups_index(m, q, &allowance)) return true;
+    }
+    return false;
 }
 
 static void add_metrics(const struct queue_machine *m, struct queue_machine_figures *figures)

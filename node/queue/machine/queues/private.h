@@ -179,6 +179,7 @@ struct queues_state {
     struct pile pinned;     /* struct pinned_slot */
     struct page **indexed;  /* pages whose index the running checkpoint writes */
     size_t indexed_count, indexed_capacity;
+    size_t unprepared; /* After a restore, queues_prepare() has yet to visit so many of the first queues. */
     struct take_outcome take_outcomes[TAKE_OUTCOMES_KEPT];
     size_t take_count;
     struct list scans; /* struct selection: those that wait for the leader */

@@ -124,6 +124,8 @@ void queues_close_node_ports(struct queue_machine *m);
 enum machine_listing queues_list_contents(struct queue_machine *m, uint32_t segment, struct content_name *cursor,
                                           struct buf *items);
 void queues_find_contents(struct queue_machine *m, struct content_item *items, size_t count);
+/* Does the work of `prepare` in struct machine_ops. */
+bool queues_prepare(struct queue_machine *m);
 /* Returns false and fills `err` if a queue has missed a delivery. */
 bool queues_check_progress(struct queue_machine *m, struct err *err);
 /* Calls off the deletion of queues whose x-expires period has run out during the outage of an upgrade. */

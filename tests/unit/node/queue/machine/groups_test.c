@@ -238,6 +238,25 @@ static void skipped_messages_stay_out_of_memory_also_after_a_restart(void **stat
     assert_in_range(stat_of(b, 1).held_bytes, 0, bytes_max);
 }
 
+static void a_restored_machine_finds_its_skipped_messages_in_steps(void **state)
+{
+    struct bench *b = *state;
+    fill_busy(b, "", grouped());
+    attach(b, 2, 1, 1, 0);
+    uint64_t bytes = queue_machine_lookahead_bytes(b->queues);
+    restart(b);
+    uint64_t before = digest(b);
+    unsigned steps = 1;
+    while (b->machine.ops->prepare(b->machine.self)) steps++;
+    assert_int_equal(steps, (BACKLOG + GROUPS_INDEX_STEP - 1) / GROUPS_INDEX_STEP);
+    assert_int_equal(digest(b), before);
+    assert_in_range(queue_machine_lookahead_bytes(b->queues), bytes / 2, bytes);
+    publish_grouped(b, "b1");
+    hears(b, "2:deliver c1 #1 b1");
+    ack(b, 1, 1);
+    assert_true(stat_of(b, 1).ready < BACKLOG - 1);
+}
+
 static void a_checkpoint_pages_out_what_deliveries_from_the_middle_have_read(void **state)
 {
     struct bench *b = *state;
@@ -376,6 +395,7 @@ int main(void)
         BENCH_TEST(values_of_any_type_hold_together),
         BENCH_TEST(a_slow_value_costs_the_others_nothing),
         BENCH_TEST(skipped_messages_stay_out_of_memory_also_after_a_restart),
+        BENCH_TEST(a_restored_machine_finds_its_skipped_messages_in_steps),
         BENCH_TEST(a_checkpoint_pages_out_what_deliveries_from_the_middle_have_read),
         BENCH_TEST(a_limit_spares_other_queues_and_the_search_continues_in_steps),
         BENCH_TEST(a_get_is_not_answered_with_empty_because_of_the_step),
