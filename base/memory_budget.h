@@ -9,6 +9,7 @@ enum memory_share {
     MEMORY_OBJECTS = 44,      /* connections, channels, consumers, queues, exchanges and bindings */
     MEMORY_INPUT = 12,        /* large messages that are still arriving */
     MEMORY_UPLOADS = 12,      /* what has arrived of the large messages of slow clients */
+    MEMORY_TURNS = 6,         /* smaller messages that are arriving or uncommitted, in each of two lanes */
     MEMORY_UNSAVED = 16,      /* messages that no checkpoint has written yet */
     MEMORY_PUBLISHES = 8,     /* messages that are not committed yet */
     MEMORY_DELIVERIES = 6,    /* With the buffers of the output, a delivery takes up to three times its size. */
@@ -23,6 +24,7 @@ enum memory_share {
     MEMORY_PEER = 8,          /* large deliveries and reads on their way to one other node */
     MEMORY_LINKS = 8,         /* messages that shovels and federation links hold */
     MEMORY_TRANSACTIONS = 16, /* Open transactions may exceed this until memory is short. */
+    MEMORY_RATES = 4,         /* the detailed rates between channels, exchanges and queues */
     MEMORY_HTTP = 8,          /* listings and exports that have not been sent yet */
 };
 

@@ -23,7 +23,7 @@ add_executable(warren-sim main.c bug_search.c swarm/greedy_client.c swarm/overlo
 target_sources(warren-sim PRIVATE swarm/full_rebuild.c swarm/held_queue.c)
 target_sources(warren-sim PRIVATE swarm/pressure.c swarm/pressure_files.c swarm/pressure_limits.c swarm/service.c)
 target_sources(warren-sim PRIVATE swarm/client_host.c ${PROJECT_SOURCE_DIR}/node/runtime/shard/client_memory.c
-    ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_pool.c)
+    ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_pool.c ${PROJECT_SOURCE_DIR}/node/runtime/shard/input_turns.c)
 target_link_libraries(warren-sim sim_swarm sim_cluster)
 
 # The shipped salvage, without its parts that need node/runtime/shard.

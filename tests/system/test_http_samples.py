@@ -150,3 +150,21 @@ def test_detailed_rates():
         assert api.get("/exchanges/%2F/amq.default")["message_stats"]["publish_in"] == 1, "of the exchange"
         churn = api.get("/overview")["churn_rates"]
         assert (churn["connection_created"], churn["channel_created"]) == (0, 0), "connections of the API"
+
+
+def test_detailed_rates_stay_within_their_budget():
+    """Beyond the budget, a pair of a channel and a queue has its counters, but no rate"""
+    settings = {"management.rates_mode": "detailed", "vm_memory_high_watermark.absolute": 1 << 20}     # about 100 pairs
+    with kit.cluster(nodes=1, settings=settings) as cluster, kit.connected(cluster.nodes[0]) as consumer:
+        kit.declare(consumer, "q")
+        for channel in range(2, 302):
+            consumer.open_channel(channel)
+            consumer.call(channel, "basic.get", "basic.get-empty", queue="q")
+        kit.wait_for("the warning", lambda: "http rates_omitted" in kit.read_log(cluster.nodes[0]))
+
+        def count_rates():
+            pairs = [pair["stats"] for pair in Api(cluster.nodes[0]).get("/queues/%2F/q")["deliveries"]]
+            assert [pair["get_empty"] for pair in pairs] == [1] * 300
+            return sum("get_empty_details" in pair for pair in pairs)
+
+        kit.wait_for("only some pairs have rates", lambda: 0 < count_rates() < 150)

@@ -11,6 +11,7 @@ import kit
 import amqp
 from http_api import Api, name
 from protocol_clients import PROTOCOLS, Amqp091, Amqp10, Mqtt, Stomp, Stream
+from test_large_messages import peak_memory
 from test_protocols import PausingSocket, for_each, serving, set_alarm, wait_for_messages
 from test_witness import ctl
 
@@ -173,6 +174,40 @@ def test_large_messages_wait(protocol):
     with crowded(protocol, 16, 3 * MIB) as (node, publishes, resume):
         protocol(node).publish(b"small")
         wait_for_messages(node, "target", 1 + finish(node, publishes, resume))
+
+
+@pytest.mark.parametrize("protocol", [Amqp091, *(pytest.param(other, marks=pytest.mark.long) for other in (Stomp, Mqtt, Stream))])
+def test_smaller_messages_stay_in_the_kernel(protocol):
+    """A crowd pauses before the end of 46 MiB of messages. Another publisher passes it, and all are stored in the end"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    count, size, resume = 200, 240000, threading.Event()
+    settings = {"vm_memory_high_watermark.absolute": 192 * MIB, "heartbeat": 0}
+    with concurrent.futures.ThreadPoolExecutor(count) as pool, serving(protocol, **settings) as (_, node):
+        try:
+            clients, before = [protocol(node) for _ in range(count)], peak_memory(node)
+            publishes = [start_and_pause(pool, client, size, resume) for client in clients]
+            kit.wait_for("the messages arrive", lambda: peak_memory(node) - before > 3)
+            for _ in range(3):
+                protocol(node).publish(bytes(size))
+            assert peak_memory(node) - before < 30
+        finally:
+            resume.set()
+        assert finish(node, publishes, resume) == count
+        wait_for_messages(node, "target", count + 3)
+
+
+def test_idle_publishers_keep_no_buffers():
+    """One connection after the other publishes a message, which no queue stores"""
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    with serving(Amqp091, heartbeat=0, **{"vm_memory_high_watermark.absolute": 128 * MIB}) as (_, node), contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(kit.connected(node, heartbeat=0)) for _ in range(200)]
+        before = peak_memory(node)
+        for connection in connections:
+            connection.publish(1, "", "nowhere", bytes(200000))
+            connection.call(1, "basic.qos")
+        assert peak_memory(node) - before < 20
 
 
 def send_frame(connection, kind, channel, payload):

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/memory_budget.h"
 #include "config/config.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/request/rows.h"
@@ -10,6 +11,7 @@
 #include "node/http/state/shards.h"
 
 enum { KEY_SIZE = 1024, CHANNEL_NAME_SIZE = 160 };
+enum { RATE_FACTOR = 3 }; /* With its series in the sampler, a flow takes so many times the size of its tally. */
 
 static bool are_wanted(const struct http *h)
 {
@@ -137,6 +139,8 @@ static void gather(void *arg)
 struct tallies flow_counts_here(const struct stat_query *query)
 {
     struct gathering g = {query, {query->request, STAT_PUBLISH, STAT_MESSAGE_KINDS}};
+    uint64_t watermark = node_settings(query->http->params.node)->memory_limit;
+    if (!query->view && !query->request) g.tallies.bytes_max = memory_budget_bytes(watermark, MEMORY_RATES, RATE_FACTOR);
     if (are_wanted(query->http)) tallies_gather(&g.tallies, gather, &g);
     buf_close(&g.text);
     return g.tallies;

@@ -14,7 +14,8 @@
 #define FLOW_EXCHANGE "exchange"
 #define FLOW_QUEUE "queue"
 
-/* Returns this node's counters, which the caller closes. Without a view, they have no details. */
+/* Returns this node's counters, which the caller closes. Without a view, they are the sampler's: they have
+ * no details, and are limited so that their rates fit MEMORY_RATES. */
 struct tallies flow_counts_here(const struct stat_query *query);
 /* Its rows are objects with two ends and their `stats`. */
 stat_source flows_here;

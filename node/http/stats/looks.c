@@ -150,7 +150,8 @@ static void look_at_queues(struct shard *s, void *arg)
         if (has_figures(&q)) look_at_queue(w, s, &q);
 }
 
-static void look_at_tallies(struct http *h, struct looks *l, struct tallies (*count)(const struct stat_query *query))
+/* Returns true if some were left out. */
+static bool look_at_tallies(struct http *h, struct looks *l, struct tallies (*count)(const struct stat_query *query))
 {
     struct tallies tallies = count(&(struct stat_query){.http = h});
     struct tally tally;
@@ -158,7 +159,9 @@ static void look_at_tallies(struct http *h, struct looks *l, struct tallies (*co
         add(l, "%s", tally.key)->stats = tally.stats;
         if (l->count >= HTTP_SLICE) hand_over(l);
     }
+    bool is_full = tallies.is_full;
     tallies_close(&tallies);
+    return is_full;
 }
 
 static void look_at_process(struct stats *node, const struct node_settings *settings)
@@ -219,7 +222,7 @@ void looks_take(struct looks *l, struct http *h, looks_book *book, void *arg)
     look_at_shards(h, &w);
     look_at_groups(h, &w);
     look_at_tallies(h, l, exchange_counts_here);
-    look_at_tallies(h, l, flow_counts_here);
+    l->omits_flows = look_at_tallies(h, l, flow_counts_here);
     look_at_tallies(h, l, stream_read_counts_here);
     look_at_process(&w.node, node_settings(h->params.node));
     move_vhosts(&w);

@@ -38,6 +38,7 @@ struct sampler {
     pthread_mutex_t lock;
     pthread_cond_t stop;
     bool stopping, running;
+    bool omits_flows; /* in the last round; guarded by `lock` */
     struct samples_policy global, basic, detailed;
     struct map_str series; /* guarded by `lock`, with what is in it */
     uint64_t round, looked_at_ms, kept, taken_over;
@@ -210,7 +211,12 @@ static void round_of_looks(struct sampler *s)
     struct round r = {s, s->looked_at_ms ? (double)(now - s->looked_at_ms) / 1000 : 0, clock_read_ms(CLOCK_REALTIME)};
     s->looked_at_ms = now;
     looks_take(&s->looks, s->http, book_slice, &r);
+    if (s->looks.omits_flows && !s->omits_flows)
+        logger_printf(node_settings(s->http->params.node)->logger, LOG_WARN, -1,
+                      "http rates_omitted action=\"some detailed rates do not fit the memory budget; set "
+                      "management.rates_mode = basic, or give the node more memory\"");
     pthread_mutex_lock(&s->lock);
+    s->omits_flows = s->looks.omits_flows;
     book_unseen(s, r.at_ms);
     s->last_look_ms = r.at_ms;
     births_note(&s->queues, s->looks.last_queue_id, r.at_ms);
@@ -338,7 +344,8 @@ void sampler_details(struct sampler *s, const char *key, const struct view *v, e
     struct series *series = map_str_get(&s->series, slice_str(key));
     if (series && wanted->incr_s && !series->samples) want_samples(s, series);
     if (series && wanted->incr_s) series->asked = s->round;
-    for (unsigned k = 0; k < STAT_KINDS; k++) {
+    bool is_unknown = !series && s->omits_flows && f == family_of("flow ");
+    for (unsigned k = 0; k < STAT_KINDS && !is_unknown; k++) {
         if (!(f->kinds >> k & 1) || !json_object_get(o, stat_names[k])) continue;
         double rate = series ? series->columns[column_of(f, k)].rate : 0;
         json_t *details = rate == 0 && !wanted->incr_s ? json_incref(s->no_rate) : rate_json(rate);

@@ -107,6 +107,7 @@ typedef void looks_book(void *arg, const struct look *items, size_t count); /* b
 struct looks {
     uint64_t last_queue_id; /* the highest that was ever given */
     bool queues_still;      /* nothing has happened to any since the round before: queues and vhosts were left out */
+    bool omits_flows;       /* Not all of them fit their memory budget (flows.h). */
     /* looks.c's own */
     looks_book *book;
     void *arg;

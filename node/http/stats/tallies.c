@@ -16,6 +16,8 @@ void tallies_gather(struct tallies *t, void (*gather)(void *arg), void *arg)
 
 static uint64_t *create_tally(struct tallies *t)
 {
+    t->is_full = t->bytes_max && t->bytes >= t->bytes_max;
+    if (t->is_full) return NULL;
     size_t bytes = (t->width * sizeof(uint64_t)) + t->identity.size;
     t->bytes += bytes + (2 * sizeof(struct map_str_slot));
     t->lacks_permit = t->bytes > HTTP_SMALL_BYTES_MAX && t->request && !http_budget_try_acquire(t->request);
@@ -55,5 +57,5 @@ void tallies_close(struct tallies *t)
     map_str_close(&t->by_identity);
     buf_close(&t->identity);
     t->bytes = 0;
-    t->lacks_permit = false;
+    t->lacks_permit = t->is_full = false;
 }

@@ -8,15 +8,16 @@
 #include "node/http/request/request.h"
 #include "node/http/stats/stats.h"
 
-/* Set the first three members, and zero the others. */
+/* Set the first three or four members, and zero the others. */
 struct tallies {
     struct request *request; /* NULL on the node's own threads, which are few and need no permit */
     enum stat_kind first;    /* of the `width` kinds that are summed */
     unsigned width;
+    size_t bytes_max; /* Beyond it, further objects are left out, and `is_full` is set. 0: no limit. */
     struct map_str by_identity;
     struct buf identity;
     size_t bytes;
-    bool lacks_permit;
+    bool lacks_permit, is_full;
 };
 
 struct tally {

@@ -7,10 +7,18 @@
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/runtime/engine/engine_internal.h"
+#include "node/runtime/engine/unsaved_budget.h"
 
 enum { UNSAVED_BYTES_MIN = 8 << 20 }; /* Smaller checkpoints would cost more than they free. */
 enum { BLOCK_BYTES_MIN = 8 * STORE_READ_SIZE };                 /* Two readers can read ahead. */
 enum { PEER_BYTES_MIN = 32 << 20, PEER_BYTES_MAX = 256 << 20 }; /* The second is far below LINK_QUEUE_MAX. */
+
+void engine_set_unsaved_watermark(struct engine *e, uint64_t bytes)
+{
+    if (!bytes || bytes > e->memory_watermark) bytes = e->memory_watermark;
+    uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
+    e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
+}
 
 void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
 {
@@ -18,7 +26,7 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     uint64_t unsaved = memory_budget_bytes(bytes, MEMORY_UNSAVED, e->broker->params.shard_count);
     e->memory_watermark = bytes;
     e->disk.cached_max = unsaved / 2; /* for the filters of deduplication keys */
-    e->unsaved_max = unsaved > UNSAVED_BYTES_MIN ? unsaved : UNSAVED_BYTES_MIN;
+    engine_set_unsaved_watermark(e, bytes);
     uint64_t blocks = memory_budget_bytes(bytes, MEMORY_BLOCKS, e->broker->params.shard_count);
     e->disk.read_cache.bytes_max = blocks > BLOCK_BYTES_MIN ? blocks : BLOCK_BYTES_MIN;
     uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);

@@ -1,12 +1,14 @@
 #include "node/runtime/shard/client_memory.h"
 
 #include "base/memory_budget.h"
+#include "base/u64.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/stream/listing.h"
 #include "node/queue/port/port_trim.h"
 #include "node/queue/port/unacked_budget.h"
 #include "node/queue/port/uncommitted.h"
 #include "node/queue/port/unread_files.h"
+#include "node/runtime/engine/unsaved_budget.h"
 #include "node/runtime/shard/input_pool.h"
 #include "node/runtime/shard/shard_internal.h"
 #include "replication/log/log.h"
@@ -17,6 +19,7 @@ enum {
     MESSAGE_COPIES = 3,               /* in the input, in the log and in the queue */
     UNRESERVED_BYTES = NET_READ_SIZE, /* One read can bring this much anyway. */
     MEDIUM_BYTES_MAX = 2 << 20,       /* This covers the usual batches of small messages. */
+    TURNS_BYTES_MIN = 4 << 20,        /* of a shard */
     SLOW_MS = 200,                    /* A message that takes longer to arrive makes way for those that wait. */
     STALL_S = 10,
     STALL_BYTES = 64 << 10, /* A client that sends less in that time has stopped. */
@@ -42,8 +45,79 @@ struct client_budgets {
     struct shard_clients {
         struct object_budget objects;
         struct list active; /* They have a reservation, or have sent something in this second. */
+        struct input_turns turns;
     } shards[];
 };
+
+/* --- Smaller messages --- */
+
+static struct client_memory *memory_of(struct input_client *c)
+{
+    return LIST_ITEM(c, struct client_memory, input);
+}
+
+static struct input_holding holding(struct input_client *c)
+{
+    const struct client_memory *m = memory_of(c);
+    const struct conn *conn = conn_of(m->session);
+    return (struct input_holding){.input_bytes = conn_unfinished_bytes(conn),
+                                  .missing_bytes = conn_missing_bytes(conn),
+                                  .uncommitted_bytes = broker_connection_uncommitted_bytes(m->broker)};
+}
+
+static bool is_consuming(struct input_client *c)
+{
+    struct session_channel_info channel;
+    struct stream_reader_info reader;
+    for (uint64_t at = 0; session_next_channel(memory_of(c)->session, &at, &channel);)
+        if (channel.unacked) return true;
+    return stream_next_reader(memory_of(c)->session, &(size_t){0}, &reader);
+}
+
+static bool may_interleave(struct input_client *c)
+{
+    const struct client_memory *m = memory_of(c);
+    struct session_channel_info channel;
+    uint64_t at = 0;
+    if (!m->interleaves || !session_next_channel(m->session, &at, &channel)) return false;
+    return session_next_channel(m->session, &at, &channel);
+}
+
+static size_t unread_bytes(struct input_client *c)
+{
+    return connection_unread_bytes(memory_of(c));
+}
+
+static void await_input(struct input_client *c, size_t bytes)
+{
+    connection_await_input(memory_of(c), bytes);
+}
+
+static void trim_input(struct input_client *c)
+{
+    conn_trim_input(conn_of(memory_of(c)->session));
+}
+
+static const struct input_client_ops input_ops = {.holding = holding,
+                                                  .is_consuming = is_consuming,
+                                                  .may_interleave = may_interleave,
+                                                  .unread_bytes = unread_bytes,
+                                                  .await = await_input,
+                                                  .trim = trim_input};
+
+/* Returns what the clients' objects leave of the watermark for their messages. A connection takes twice its memory once it
+ * publishes, and a crowd can begin to do so at once. */
+static uint64_t spare_bytes(const struct client_budgets *b)
+{
+    uint64_t watermark = atomic_load(&b->totals.watermark);
+    return watermark - u64_min(2 * atomic_load(&b->totals.client_bytes), watermark / 4 * 3);
+}
+
+static uint64_t turns_share_bytes(const struct client_budgets *b)
+{
+    uint64_t bytes = memory_budget_bytes(spare_bytes(b), MEMORY_TURNS, b->totals.shard_count);
+    return bytes > TURNS_BYTES_MIN ? bytes : TURNS_BYTES_MIN;
+}
 
 /* --- The node --- */
 
@@ -78,11 +152,13 @@ struct client_budgets *client_budgets_create(const struct node_settings *setting
     atomic_init(&b->totals.queue_bytes, OBJECT_REPLICA_BYTES);
     b->configured_watermark = settings->memory_limit;
     for (unsigned i = 0; i < POOLS; i++) input_pool_init(&b->pools[i], wake_shard);
+    client_budgets_set_watermark(b, settings->memory_limit);
     for (unsigned i = 0; i < settings->shard_count; i++) {
         b->shards[i].objects = (struct object_budget){.totals = &b->totals, .measure = measure};
         list_init(&b->shards[i].active);
+        input_turns_init(&b->shards[i].turns, &input_ops);
+        b->shards[i].turns.share_bytes = turns_share_bytes(b);
     }
-    client_budgets_set_watermark(b, settings->memory_limit);
     return b;
 }
 
@@ -202,7 +278,7 @@ static bool reserve(struct client_memory *m, uint64_t bytes)
         for (unsigned i = 0; i < POOLS; i++)
             m->reservation->claims[i] =
                 (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large || i == POOL_SLOW};
-        client_memory_note_input(m, 0);
+        client_memory_note_input(m, 0, 0);
     }
     struct reservation *r = m->reservation;
     struct conn *conn = conn_of(m->session);
@@ -273,11 +349,10 @@ static bool holds_other_parts(const struct client_memory *m)
     return m->interleaves && conn->expected_bytes > MEDIUM_BYTES_MAX && conn_unfinished_bytes(conn) > MEDIUM_BYTES_MAX;
 }
 
-bool client_memory_may_read(struct client_memory *m)
+static bool update_reservation(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
     struct refusal refusal;
-    if (!conn || (!m->reservation && conn->expected_bytes <= UNRESERVED_BYTES)) return true;
     if (conn->phase <= CONN_RUNNING && check_size(m, &refusal) != RULE_DONE)
         connection_close_for_memory(m, refusal.code, refusal_reason(&refusal));
     /* A storage quota can block its vhost for days, and must not hold up the others. */
@@ -290,6 +365,40 @@ bool client_memory_may_read(struct client_memory *m)
     conn->has_finished_message = false;
     return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes) ||
            blocks_itself(conn);
+}
+
+/* The input of such a connection is discarded. */
+static bool is_leaving(const struct conn *conn)
+{
+    return conn->phase > CONN_RUNNING || conn->skims || (conn->hung_up && conn->alarm);
+}
+
+bool client_memory_may_read(struct client_memory *m)
+{
+    const struct conn *conn = conn_of(m->session);
+    if (!conn) return true;
+    if (m->input.state != INPUT_READS && is_leaving(conn)) input_client_end_wait(&m->input);
+    if ((m->reservation || conn->expected_bytes > UNRESERVED_BYTES) && !update_reservation(m)) return false;
+    /* The socket would collect what follows a frame that waits. */
+    return !conn->has_work || !conn->left_with_caller || conn->hung_up || is_leaving(conn) || !m->input.turns ||
+           !input_turns_apply(m->input.turns);
+}
+
+size_t client_memory_read_size(struct client_memory *m, struct shard *s, size_t max)
+{
+    const struct conn *conn = conn_of(m->session);
+    if (!conn || conn->phase == CONN_LOGIN) return input_turns_apply(&clients_of(s)->turns) ? INPUT_ASSURED_BYTES : max;
+    if (!is_leaving(conn) && (!m->reservation || m->input.granted_bytes))
+        return input_client_read_size(&m->input, max, blocks_itself(conn), shard_now_ms(s));
+    input_client_end_wait(&m->input);
+    return max;
+}
+
+bool client_memory_turn(struct shard *s)
+{
+    struct input_turns *turns = &clients_of(s)->turns;
+    input_turns_serve(turns, shard_now_ms(s));
+    return turns->waiter_count > 0;
 }
 
 static void close_if_stalled(struct client_memory *m)
@@ -312,25 +421,29 @@ void client_memory_open(struct client_memory *m, struct shard *s, struct session
     *m = (struct client_memory){.shard = s, .session = session, .broker = broker, .interleaves = interleaves};
     m->account = (struct object_account){.budget = shard_object_budget(s), .session = session};
     list_init(&m->active_link);
+    input_client_open(&m->input, &clients_of(s)->turns);
     conn_of(session)->principal->account = &m->account;
 }
 
 void client_memory_exempt_objects(struct client_memory *m)
 {
     conn_of(m->session)->principal->account = NULL;
+    input_client_close(&m->input);
 }
 
 void client_memory_close(struct client_memory *m)
 {
     if (!m->session) return;
     release(m);
+    input_client_close(&m->input);
     object_account_close(&m->account);
     list_remove(&m->active_link);
     m->session = NULL;
 }
 
-void client_memory_note_input(struct client_memory *m, size_t bytes)
+void client_memory_note_input(struct client_memory *m, size_t offered, size_t bytes)
 {
+    if (m->session) input_client_note(&m->input, offered, shard_now_ms(m->shard));
     if (m->reservation) m->reservation->received_bytes += bytes;
     if (m->session && list_empty(&m->active_link)) list_append(&clients_of(m->shard)->active, &m->active_link);
 }
@@ -353,6 +466,11 @@ void client_memory_second(struct shard *s)
     struct unacked_budget *unacked = unacked_budget_of(shard_broker(s));
     unacked->is_memory_short = is_memory_short;
     unacked->arg = &node_client_budgets(s->node)->totals;
+    struct input_turns *turns = &clients_of(s)->turns;
+    turns->share_bytes = turns_share_bytes(node_client_budgets(s->node));
+    turns->is_closed = input_turns_apply(turns) && (s->alarm_reason || uncommitted_exceeds_budget(shard_broker(s))) &&
+                       object_memory_is_short(unacked->arg);
+    engine_set_unsaved_watermark(s->engine, spare_bytes(node_client_budgets(s->node)));
     if (s->id == 0) follow_cluster_size(s);
     LIST_FOR_SAFE(&clients_of(s)->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);

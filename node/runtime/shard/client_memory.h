@@ -3,13 +3,14 @@
  *
  * A connection whose message has no reservation is not read. The reservation lasts until flow control bounds the
  * message. While others wait, a slow client moves to a pool that counts only what has arrived, and a client that has
- * stopped in the middle of its message is disconnected.
+ * stopped in the middle of its message is disconnected. Smaller messages take turns instead (input_turns.h).
  *
  * Thread: the shard's, unless stated. */
 #ifndef WARREN_NODE_SHARD_CLIENT_MEMORY_H
 #define WARREN_NODE_SHARD_CLIENT_MEMORY_H
 
 #include "node/protocols/rules/object_budget.h"
+#include "node/runtime/shard/input_turns.h"
 #include "node/runtime/shard/node.h"
 
 struct client_budgets;
@@ -21,6 +22,7 @@ struct client_memory {
     struct broker_connection *broker;
     struct object_account account;
     struct reservation *reservation; /* NULL: no large message is arriving. */
+    struct input_client input;
     struct list active_link;
     bool has_sent_large;
     bool interleaves; /* Several messages can arrive at once, and the session checks the size of each. */
@@ -47,18 +49,27 @@ uint64_t shard_unsaved_bytes(struct shard *s, uint32_t group);
 /* `m` must be zeroed, and stay in place until it is closed. */
 void client_memory_open(struct client_memory *m, struct shard *s, struct session *session,
                         struct broker_connection *broker, bool interleaves);
-/* For a local link: its objects do not count, and it is not disconnected when it stalls. */
+/* For a local link: its objects do not count, it takes no turns, and it is not disconnected when it stalls. */
 void client_memory_exempt_objects(struct client_memory *m);
 void client_memory_close(struct client_memory *m);
-/* Notes that the session has taken so many bytes. */
-void client_memory_note_input(struct client_memory *m, size_t bytes);
+/* Notes that the session has been offered `offered` bytes, and has taken `bytes` of them. */
+void client_memory_note_input(struct client_memory *m, size_t offered, size_t bytes);
+/* Returns how many bytes, up to `max`, may be read from a readable socket. With 0, it has called
+ * connection_await_input(). `m` may still be zeroed. */
+size_t client_memory_read_size(struct client_memory *m, struct shard *s, size_t max);
 /* Updates the reservation, and returns false while the socket must not be read. The shard is woken when that changes.
  * Closes the session if its message could never fit. Do not call it from within the session. */
 bool client_memory_may_read(struct client_memory *m);
+/* Call it in every turn, after the ports have sent their chunks. Returns true while connections wait for their turn; it
+ * must then be called again within INPUT_STUCK_MS. */
+bool client_memory_turn(struct shard *s);
 /* Call it once a second on every shard. */
 void client_memory_second(struct shard *s);
 
 /* In connection.c: closes the connection that `m` belongs to. */
 void connection_close_for_memory(struct client_memory *m, uint16_t code, const char *reason);
+/* In connection.c: net_socket_await() and net_socket_unread_bytes() for that connection. */
+void connection_await_input(struct client_memory *m, size_t bytes);
+size_t connection_unread_bytes(struct client_memory *m);
 
 #endif

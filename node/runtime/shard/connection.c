@@ -154,15 +154,23 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
         if (detection == AMQP10_DETECTED) c->speaks = SHARD_SPEAKS_AMQP10;
         start_session(c);
     }
-    size_t before = session_output(c->session)->size;
+    size_t before = session_output(c->session)->size, known = conn_of(c->session)->left_with_caller;
     size_t used = session_input(c->session, data, size, shard_now_ms(c->shard));
     if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
     follow_backlog(c);
-    client_memory_note_input(&c->memory, used);
+    client_memory_note_input(&c->memory, size > known ? size - known : 0, used);
     if (!client_memory_may_read(&c->memory) || broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
     else if (engine_is_congested(c->shard->engine)) stop_reading(c, WAIT_SHARDS);
     else if (session_reads_large(c->session) && pause_bulk(c)) net_socket_read(c->socket, false);
     return used;
+}
+
+static size_t on_read_size(void *self, size_t max)
+{
+    struct connection *c = self;
+    size_t size = c->hidden ? max : client_memory_read_size(&c->memory, c->shard, max);
+    if (!size) turn_soon(c->shard);
+    return size;
 }
 
 static void on_drained(void *self)
@@ -371,7 +379,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
 {
     static const struct net_socket_events events = {
         .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended,
-        .hung_up = on_hung_up, .closed = on_closed};
+        .read_size = on_read_size, .hung_up = on_hung_up, .closed = on_closed};
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
     c->shard = s;
@@ -516,6 +524,7 @@ void connections_write(struct shard *s)
         watch_deadline(c);
     }
     read_again(s);
+    if (client_memory_turn(s)) look_soon(s);
 }
 
 /* A client that says nothing at all is sent away without a line, as a probe would be. */
@@ -552,7 +561,8 @@ void connections_look(struct shard *s)
         uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
         if (due_ms < s->connections_at_ms) look_soon(s);
         if (due_ms > shard_now_ms(s)) continue;
-        if (!list_empty(&c->congested_link)) session_resume(c->session, shard_now_ms(s));
+        if (!list_empty(&c->congested_link) || input_client_is_unheard(&c->memory.input))
+            session_resume(c->session, shard_now_ms(s));
         session_tick(c->session, shard_now_ms(s));
         touch(c);
     }
@@ -599,6 +609,16 @@ void connection_close_for_memory(struct client_memory *m, uint16_t code, const c
     struct connection *c = LIST_ITEM(m, struct connection, memory);
     session_close(c->session, code, reason, shard_now_ms(c->shard));
     touch(c);
+}
+
+void connection_await_input(struct client_memory *m, size_t bytes)
+{
+    net_socket_await(LIST_ITEM(m, struct connection, memory)->socket, bytes);
+}
+
+size_t connection_unread_bytes(struct client_memory *m)
+{
+    return net_socket_unread_bytes(LIST_ITEM(m, struct connection, memory)->socket);
 }
 
 void connections_close_all(struct shard *s, const char *why)

@@ -67,6 +67,9 @@ struct net_socket_events {
     /* Bytes arrived: returns how many were used; the rest is kept and given again, in front of the next bytes or on
      * net_socket_poke(). */
     size_t (*data)(void *self, const uint8_t *data, size_t size);
+    /* The socket is readable: returns how many bytes may be read, up to `max`. Before it returns 0, it must call
+     * net_socket_await(). NULL: `max`. */
+    size_t (*read_size)(void *self, size_t max);
     /* All that was handed over was written (only after a net_socket_write() that could not finish at once). */
     void (*drained)(void *self);
     /* The peer closed, or the socket broke (err has the words; NULL: orderly end). Call net_socket_close() soon. */
@@ -88,6 +91,11 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
 void net_socket_write(struct net_socket *s, struct buf *out);
 bool net_socket_flushed(const struct net_socket *s); /* nothing of what was handed over waits for the kernel */
 void net_socket_read(struct net_socket *s, bool enabled);
+/* Reads only once the kernel has so many bytes, can take no more, or has seen the peer's end. 1 is normal, and SIZE_MAX
+ * is never. It is independent of net_socket_read(). */
+void net_socket_await(struct net_socket *s, size_t bytes);
+/* Returns the bytes that the kernel has received, and that have not been read. */
+size_t net_socket_unread_bytes(const struct net_socket *s);
 /* The peer's end counts also while it is not read (see `hung_up`). For pauses that
  * may be long: else a peer that left is noticed when it is read again. */
 void net_socket_mind_hangup(struct net_socket *s, bool enabled);

@@ -30,6 +30,7 @@ struct net_socket {
     bool opened;     /* `opened` was called */
     bool wrote_part; /* a net_socket_write() waits for the kernel: `drained` is owed */
     bool read_enabled;
+    bool awaits_owner, has_low_water; /* net_socket_await() */
     bool minds_hangup; /* net_socket_mind_hangup() */
     bool hung_up;      /* `hung_up` was called */
     bool ended;        /* `ended` was called: neither read nor written any more */
@@ -44,6 +45,8 @@ void net_socket_watch(struct net_socket *s);
 void net_socket_offer(struct net_socket *s, const uint8_t *data, size_t size); /* kept bytes and new ones, to `data` */
 void net_socket_end(struct net_socket *s, const struct err *err);              /* NULL: in order */
 void net_socket_write_rest(struct net_socket *s); /* what waits for the kernel; then `drained`, if it is owed */
+/* Returns how many bytes the owner allows for the next read, which may be 0. */
+size_t net_socket_read_size(struct net_socket *s, size_t max);
 /* One send(); false: the kernel is full, or it failed (write_error). Consumes what was sent. */
 bool net_socket_send(struct net_socket *s, struct buf *bytes);
 

@@ -5,6 +5,7 @@
 #include "node/formats/kafka/codec.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/amqp/session/session.h"
+#include "node/protocols/common/connection/conn.h"
 #include "node/protocols/kafka/session/session.h"
 #include "node/protocols/mqtt/session/session.h"
 #include "node/protocols/stream/frame.h"
@@ -161,46 +162,46 @@ static void poll_kafka(struct greedy_client *c)
     kafka_request_encode(&c->socket.input, &header, &fetch);
 }
 
-static void upload_amqp(struct buf *out, bool is_first, struct slice piece)
+static void upload_amqp(struct buf *out, uint32_t announced, struct slice piece)
 {
-    if (is_first) {
+    if (announced) {
         struct amqp_method publish = amqp_method_of(AMQP_BASIC_PUBLISH);
         amqp_method_put(out, 1, &publish);
-        amqp_header_put(out, 1, GREEDY_MESSAGE_BYTES, slice_of("\0", 2));
+        amqp_header_put(out, 1, announced, slice_of("\0", 2));
     }
     amqp_body_put(out, 1, piece, 0);
 }
 
-static void upload_stomp(struct buf *out, bool is_first, struct slice piece)
+static void upload_stomp(struct buf *out, uint32_t announced, struct slice piece)
 {
-    if (is_first) buf_printf(out, "SEND\ndestination:/topic/none\ncontent-length:%d\n\n", GREEDY_MESSAGE_BYTES);
+    if (announced) buf_printf(out, "SEND\ndestination:/topic/none\ncontent-length:%u\n\n", announced);
     buf_put_slice(out, piece);
 }
 
-static void upload_amqp10(struct buf *out, bool is_first, struct slice piece)
+static void upload_amqp10(struct buf *out, uint32_t announced, struct slice piece)
 {
     struct amqp10_transfer transfer = {.more = true};
-    if (is_first) {
+    if (announced) {
         transfer.delivery_id = transfer.message_format = amqp10_some(0);
         transfer.delivery_tag = slice_str("1");
     }
     amqp10_frame_put_transfer(out, 0, &transfer, piece, FRAME_BYTES_MAX);
 }
 
-static void upload_mqtt(struct buf *out, bool is_first, struct slice piece)
+static void upload_mqtt(struct buf *out, uint32_t announced, struct slice piece)
 {
     enum { PUBLISH = 0x30 };
-    if (is_first) {
+    if (announced) {
         buf_put_u8(out, PUBLISH);
-        buf_put_varint(out, GREEDY_MESSAGE_BYTES);
+        buf_put_varint(out, announced);
     }
     buf_put_slice(out, piece);
 }
 
 /* Kafka and the stream protocol look at a frame only when it is complete. */
-static void upload_frame(struct buf *out, bool is_first, struct slice piece)
+static void upload_frame(struct buf *out, uint32_t announced, struct slice piece)
 {
-    if (is_first) buf_put_be32(out, GREEDY_MESSAGE_BYTES);
+    if (announced) buf_put_be32(out, announced);
     buf_put_slice(out, piece);
 }
 
@@ -253,6 +254,29 @@ static void scan(struct greedy_client *c, struct slice bytes)
     }
 }
 
+void connection_await_input(struct client_memory *m, size_t bytes)
+{
+    LIST_ITEM(m, struct greedy_client, memory)->awaited_bytes = bytes;
+}
+
+size_t connection_unread_bytes(struct client_memory *m)
+{
+    size_t size = LIST_ITEM(m, struct greedy_client, memory)->socket.input.size;
+    size_t kept = conn_of(m->session)->left_with_caller;
+    return size > kept ? size - kept : 0;
+}
+
+/* Lets the session have what a socket would give it. Returns how many of these bytes are new. */
+static size_t limit_input(struct greedy_client *c)
+{
+    size_t unread = connection_unread_bytes(&c->memory), bytes = 0;
+    if (!c->socket.writes_from_ms && unread && unread >= c->awaited_bytes)
+        bytes = client_memory_read_size(&c->memory, c->host, unread);
+    c->socket.offered_max = conn_of(c->socket.session)->left_with_caller + bytes;
+    c->socket.writes_from_ms = c->socket.offered_max ? 0 : UINT64_MAX;
+    return bytes;
+}
+
 void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct sim_shard *shard)
 {
     struct client_socket *socket = &c->socket;
@@ -262,6 +286,7 @@ void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct s
         socket->broker = broker_connection_open(engine_broker(shard->engine));
         socket->session = c->protocol->subscribe(c, broker_connection_backend(socket->broker));
         if (c->host) client_memory_open(&c->memory, c->host, socket->session, socket->broker, false);
+        if (!c->takes_turns) input_client_close(&c->memory.input);
         client_socket_attach(socket, socket->session);
     }
     if (c->protocol->poll && !c->only_connects && !socket->input.size && swarm_now_ms(s) % POLL_MS == 0)
@@ -270,9 +295,10 @@ void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct s
     bool awaits_reply = c->protocol->subscribe == subscribe_stream && !c->is_subscribed;
     socket->reads_from_ms = c->is_stuck && !awaits_reply ? UINT64_MAX : 0;
     socket->writes_from_ms = !c->host || client_memory_may_read(&c->memory) ? 0 : UINT64_MAX;
-    size_t unsent = socket->input.size;
+    size_t unsent = socket->input.size, offered = c->takes_turns ? limit_input(c) : 0;
     const struct buf *output = client_socket_exchange(socket);
-    if (socket->input.size < unsent) client_memory_note_input(&c->memory, unsent - socket->input.size);
+    if (offered || socket->input.size < unsent)
+        client_memory_note_input(&c->memory, offered, unsent - socket->input.size);
     if (!output) return;
     c->received_bytes += output->size;
     scan(c, buf_slice(output));
@@ -287,8 +313,9 @@ void greedy_client_upload(struct greedy_client *c)
 {
     static const uint8_t piece[PIECE_BYTES];
     struct buf *out = &c->socket.input;
-    while (c->socket.node && out->size < WRITE_BYTES && c->uploaded_bytes + PIECE_BYTES < GREEDY_MESSAGE_BYTES) {
-        c->protocol->upload(out, !c->uploaded_bytes, slice_of(piece, sizeof piece));
+    uint32_t size = c->takes_turns ? GREEDY_MEDIUM_BYTES : GREEDY_MESSAGE_BYTES;
+    while (c->socket.node && (c->takes_turns || out->size < WRITE_BYTES) && c->uploaded_bytes + PIECE_BYTES < size) {
+        c->protocol->upload(out, c->uploaded_bytes ? 0 : size, slice_of(piece, sizeof piece));
         c->uploaded_bytes += sizeof piece;
     }
 }

@@ -14,7 +14,7 @@
 #define GREEDY_NACK slice_of("\x0d\0\x3c\0\x78", 5)
 
 enum { GREEDY_MQTT_SUBSCRIBED_BYTES = 9 }; /* CONNACK and SUBACK */
-enum { GREEDY_VHOST = 0, GREEDY_PROTOCOLS = 6, GREEDY_MESSAGE_BYTES = 3 << 20 };
+enum { GREEDY_VHOST = 0, GREEDY_PROTOCOLS = 6, GREEDY_MESSAGE_BYTES = 3 << 20, GREEDY_MEDIUM_BYTES = 240000 };
 
 struct greedy_client {
     const struct greedy_protocol *protocol;
@@ -34,13 +34,15 @@ struct greedy_client {
     uint64_t received_bytes, uploaded_bytes;
     struct shard *host; /* If set, its memory budgets apply (client_host.h). */
     struct client_memory memory;
+    bool takes_turns;     /* Its input stands for the kernel's buffer, and its message has GREEDY_MEDIUM_BYTES. */
+    size_t awaited_bytes; /* See connection_await_input(). */
 };
 
 struct greedy_protocol {
     const char *name;
     enum { GREEDY_QUEUE, GREEDY_STREAM, GREEDY_SESSION } source;
     struct session *(*subscribe)(struct greedy_client *c, const struct backend *backend);
-    void (*upload)(struct buf *out, bool is_first, struct slice piece); /* of a body of GREEDY_MESSAGE_BYTES */
+    void (*upload)(struct buf *out, uint32_t announced, struct slice piece); /* The first announces the body's size. */
     void (*poll)(struct greedy_client *c); /* NULL if the broker pushes the messages */
 };
 

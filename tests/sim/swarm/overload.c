@@ -18,6 +18,7 @@
 enum { CROWD = 42, READING_MAX = 4, BODY_BYTES = 2000, BATCH = 16, BATCHES = 8 };
 enum { BACKLOG_BYTES = BATCHES * BATCH * BODY_BYTES };
 enum { STUCK_MS = 600, SAMPLE_MS = 50, STALL_MS = 120000 };
+enum { WORKER_BATCH = 16 };
 enum { INPUT_WATERMARK = 64 << 20, LEAK_WATERMARK = 32 << 10 };
 
 struct overload {
@@ -211,6 +212,36 @@ static bool upload(struct overload *o)
     return o->step_ms > STUCK_MS && o->worker.received_bytes >= BODY_BYTES;
 }
 
+/* AMQP 1.0 does not announce the size of a message, so only the share of its lane bounds it. */
+static void check_unfinished(const struct overload *o)
+{
+    uint64_t held = 0;
+    uint64_t allowed = memory_budget_bytes(INPUT_WATERMARK, MEMORY_TURNS, 4) + INPUT_TURN_BYTES;
+    for (const struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        if (c->socket.node) held += conn_unfinished_bytes(conn_of(c->socket.session));
+        bool is_announced = strcmp(c->protocol->name, "AMQP 1.0") != 0;
+        allowed += is_announced ? INPUT_FIRST_BYTES + INPUT_ASSURED_BYTES : GREEDY_MEDIUM_BYTES;
+    }
+    if (held > allowed)
+        world_fail(o->s->w, "smaller unfinished messages take %" PRIu64 " bytes of memory, and their turns allow %" PRIu64,
+                   held, allowed);
+}
+
+/* The worker's batch is too long to be read without a turn. */
+static bool upload_in_turns(struct overload *o)
+{
+    for (struct greedy_client *c = o->crowd; c < o->crowd + CROWD; c++) {
+        greedy_client_upload(c);
+        if (c->socket.node) greedy_client_tick(c, o->s, o->shard);
+    }
+    greedy_client_tick(&o->worker, o->s, o->shard);
+    bool publishes = o->step_ms && o->step_ms % STUCK_MS == 0 && o->worker.socket.node;
+    for (unsigned i = 0; publishes && i < WORKER_BATCH; i++) publish_to_self(&o->worker);
+    client_memory_turn(o->host);
+    check_unfinished(o);
+    return o->step_ms > STUCK_MS && o->worker.received_bytes >= (uint64_t)WORKER_BATCH * BODY_BYTES;
+}
+
 static struct object_totals *totals_of(const struct overload *o)
 {
     return shard_object_budget(o->host)->totals;
@@ -289,7 +320,7 @@ static const char *create_crowd(struct overload *o)
     return kind < GREEDY_PROTOCOLS ? greedy_protocols[kind].name : "mixed";
 }
 
-static void run_publishers(struct overload *o, const char *kind)
+static void prepare_publishers(struct overload *o)
 {
     o->s->w->session.message_size_max = GREEDY_MESSAGE_BYTES;
     o->worker.host = o->host;
@@ -298,11 +329,30 @@ static void run_publishers(struct overload *o, const char *kind)
         c->only_connects = true;
         snprintf(c->name, sizeof c->name, "upload-%u", (unsigned)(c - o->crowd));
     }
+}
+
+static void run_publishers(struct overload *o, const char *kind)
+{
     run_step(o, connect_crowd, "a greedy publisher cannot connect");
     o->heap_before = o->heap_peak = overload_heap_bytes();
     run_step(o, upload, "stuck publishers keep another one from publishing");
     check_heap(o, kind, "publishers", allowed_input());
     for (unsigned i = 0; i < CROWD; i++) greedy_client_disconnect(&o->crowd[i]);
+}
+
+static void set_turns(struct overload *o, bool takes_turns)
+{
+    disconnect_consumers(o);
+    o->worker.takes_turns = takes_turns;
+    for (unsigned i = 0; i < CROWD; i++) o->crowd[i].takes_turns = takes_turns;
+}
+
+static void run_medium_publishers(struct overload *o)
+{
+    set_turns(o, true);
+    run_step(o, connect_crowd, "a greedy publisher cannot connect");
+    run_step(o, upload_in_turns, "stuck publishers of smaller messages keep another one from its turn");
+    set_turns(o, false);
 }
 
 /* The worker leaks within its connection, and then the crowd leaks connections. */
@@ -345,6 +395,8 @@ struct overload_counts overload_run(struct swarm *s, void (*tick)(struct swarm *
     disconnect_consumers(&o);
     if (!s->w->failed && !o.is_interrupted) {
         o.host = client_host_create(o.shard, INPUT_WATERMARK);
+        prepare_publishers(&o);
+        run_medium_publishers(&o);
         run_publishers(&o, kind);
         run_leaks(&o);
         o.pressure =

@@ -23,9 +23,12 @@ static size_t unfinished_bytes(const struct conn *conn)
 /* The part of a large body that has not arrived can take memory too, because of huge pages. */
 static void trim(struct conn *conn)
 {
-    const struct channel *ch;
-    for (uint64_t at = 0; conn->memory_is_low && (ch = session_walk_channels(amqp_of(&conn->session), &at));) {
-        const struct publishing *p = &ch->publishing;
+    struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(amqp_of(&conn->session), &at));) {
+        struct publishing *p = &ch->publishing;
+        if (p->state == CONTENT_NONE && !p->held) buf_close(&p->store);
+        if (!conn->memory_is_low) continue;
+        if (p->store.data) mem_discard(p->store.data + p->store.size, p->store.capacity - p->store.size);
         if (p->large) mem_discard(p->large->data + CHUNK_SPACE + p->body.size, p->body_size - p->body.size);
     }
 }

@@ -117,6 +117,12 @@ static size_t unfinished_bytes(const struct conn *conn)
     return c->partial_bytes + (c->blocked_by_alarm ? c->transaction_bytes : 0);
 }
 
+static size_t frame_bytes(const struct conn *conn)
+{
+    struct reader start = reader_of(fifo_rest(&conn->input));
+    return conn->phase == CONN_RUNNING ? reader_be32(&start) : 0;
+}
+
 static bool is_holding(const struct session *session, uint16_t channel)
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
@@ -147,6 +153,7 @@ const struct conn_protocol amqp10_protocol = {
     .step = amqp10_step,
     .skim = amqp10_skim,
     .unfinished_bytes = unfinished_bytes,
+    .frame_bytes = frame_bytes,
     .release = amqp10_release,
     .alarm_changed = alarm_changed,
     .trim = free_scratch,

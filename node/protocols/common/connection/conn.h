@@ -79,6 +79,8 @@ struct conn_protocol {
     size_t (*put_body)(const struct conn *c, struct buf *out, uint16_t channel, struct slice body, size_t size_max);
     /* Returns the bytes that were taken from the input for partial messages and, while blocked, for transactions. */
     size_t (*unfinished_bytes)(const struct conn *c);
+    /* Returns the size of the incomplete frame at the start of the input, if conn_expect() does not include it. */
+    size_t (*frame_bytes)(const struct conn *c);
     void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
     void (*written)(struct conn *c);
     void (*alarm_changed)(struct conn *c);
@@ -194,6 +196,8 @@ void conn_trim_input(struct conn *c);
 
 /* Returns the size of what has been received but cannot be published during an alarm. Closing frees it. */
 size_t conn_unfinished_bytes(const struct conn *c);
+/* Returns how many more bytes the message or the frame that has begun needs at least. */
+size_t conn_missing_bytes(const struct conn *c);
 
 /* --- Output --- */
 

@@ -1,0 +1,13 @@
+/* The memory of the messages that no checkpoint has written yet. Thread: the shard's. */
+#ifndef WARREN_NODE_RUNTIME_ENGINE_UNSAVED_BUDGET_H
+#define WARREN_NODE_RUNTIME_ENGINE_UNSAVED_BUDGET_H
+
+#include <stdint.h>
+
+struct engine;
+
+/* Derives the budget from `bytes` if that is less than the watermark, until engine_set_memory_watermark() changes the
+ * watermark. With 0, it derives from the watermark. */
+void engine_set_unsaved_watermark(struct engine *e, uint64_t bytes);
+
+#endif
