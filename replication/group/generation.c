@@ -1,6 +1,7 @@
 #include "replication/group/generation.h"
 
 #include "base/check.h"
+#include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
 
 /* libraft expects the first entry to have term 1, whatever the current term is. */
@@ -46,6 +47,6 @@ bool group_was_overruled(const struct group *g, struct group_floor floor)
                         ? state.snapshot_term
                         : log_entry_term(g->params.log, g->params.id, state.last_index);
     if (term < g->params.floor.term) term = g->params.floor.term;
-    /* The other replicas may have held elections since the forced one last heard of them. */
-    return state.last_index && floor.term >= term + (FORCE_TERM_LEAP / 2);
+    bool is_recreated = generation_of_term(floor.term) > generation_of_term(term);
+    return state.last_index && (is_recreated || forced_term_replaces(floor.term, term));
 }

@@ -470,6 +470,7 @@ void snapshot_offer(struct group *g, uint8_t node);
 void snapshot_ask_for_barrier(struct group *g, uint8_t leader);
 void snapshot_receive(struct group *g, uint8_t from, struct slice bytes);
 void snapshot_note_applied(struct group *g, const struct entry *e);
+void snapshot_note_position(struct group *g, uint64_t index, uint64_t term); /* the same for a checkpoint */
 void snapshot_turn(struct group *g);
 void snapshot_close(struct group *g);
 bool snapshot_idle(const struct group *g);

@@ -70,6 +70,7 @@ static int restore_from_manifest(struct group *g, struct core_start *start, stru
     if (!g->member_count) return (int)err_set(err, ERR_CORRUPT, "the Raft configuration in the manifest is damaged");
     g->conf_index = m.configuration_index;
     g->applied = g->commit = g->snapshot_index = m.index;
+    snapshot_note_position(g, m.index, m.term);
     start->snapshot_index = m.index;
     start->snapshot_term = m.term;
     start->conf_index = m.configuration_index;

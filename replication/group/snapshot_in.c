@@ -88,6 +88,13 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
     if (g->damage.is_broken || witness_is(g, from)) return;
     if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
+    bool may_wait = reader_left(r) && reader_u8(r);
+    if (!installs(g)->receiving && !transfer_plan_shares_history(g, term, *r)) {
+        struct err err;
+        err_set(&err, ERR_REFUSED, "the other replicas have restarted, perhaps from older copies of their disks");
+        rebuild_break(g, &err);
+        return;
+    }
     if (!g->params.rebuilds && !snapshot_installing(g) && have_it(g, index, term)) {
         say_have_it(g, from, id, index, term);
         return;
@@ -105,7 +112,7 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     in->data_ms = g->now_ms;
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
-    in->is_dispensable = reader_left(r) && reader_u8(r);
+    in->is_dispensable = may_wait;
     ask(g);
     transfer_plan_commit_own_log(g, r);
 }
@@ -334,6 +341,7 @@ static void finish_install(struct group *g)
     buf_put_slice(&g->conf, m.configuration);
     pieces_forget(g);
     g->applied = g->commit = g->snapshot_index = m.index;
+    snapshot_note_position(g, m.index, m.term);
     core_snapshot_persisted(g->core, m.index, m.term, m.configuration_index, m.configuration, g->now_ms);
     note(g, 2, "transfer_installed index=%llu", (unsigned long long)m.index);
     say_done(g, installs(g)->in.node, installs(g)->in.id);

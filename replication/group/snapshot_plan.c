@@ -2,16 +2,22 @@
  * (docs/internals/decisions/0046-delta-transfers.md). */
 #include "base/check.h"
 #include "replication/group/snapshot_internal.h"
+#include "replication/group/term_leap.h"
 
 enum { OWN_LOG_TIMEOUT_MS = 5000 }; /* After so long, what is only in this replica's log is fetched again. */
 
 /* --- the replica's own log --- */
 
-void snapshot_note_applied(struct group *g, const struct entry *e)
+void snapshot_note_position(struct group *g, uint64_t index, uint64_t term)
 {
     struct applied_terms *t = &g->applied_terms;
-    if (t->last[t->newest].term != e->term) t->newest = (t->newest + 1) % GROUP_APPLIED_TERMS;
-    t->last[t->newest] = (struct group_floor){.term = e->term, .index = e->index};
+    if (t->last[t->newest].term != term) t->newest = (t->newest + 1) % GROUP_APPLIED_TERMS;
+    t->last[t->newest] = (struct group_floor){.term = term, .index = index};
+}
+
+void snapshot_note_applied(struct group *g, const struct entry *e)
+{
+    snapshot_note_position(g, e->index, e->term);
 }
 
 void transfer_plan_put_committed(const struct group *g, struct buf *offer)
@@ -21,6 +27,24 @@ void transfer_plan_put_committed(const struct group *g, struct buf *offer)
         buf_put_varint(offer, g->applied_terms.last[i].index);
         buf_put_varint(offer, g->applied_terms.last[i].term);
     }
+}
+
+/* Histories can part only at a leap. An entry from before any leap that this replica has missed is in its history, and so is
+ * everything that was committed before that entry. */
+bool transfer_plan_shares_history(const struct group *g, uint64_t checkpoint_term, struct reader offer)
+{
+    struct group_floor applied = g->applied_terms.last[g->applied_terms.newest];
+    uint64_t last_term = log_entry_term(g->params.log, g->params.id, core_last_index(g->core));
+    if (last_term < applied.term) last_term = applied.term;
+    bool has_messages = g->params.id && applied.index && !g->params.rebuilds && !witness_is(g, g->params.node);
+    if (!has_messages || !term_has_leapt(checkpoint_term, last_term)) return true;
+    for (unsigned i = 0; i < GROUP_APPLIED_TERMS && reader_left(&offer); i++) {
+        uint64_t index = reader_varint(&offer);
+        uint64_t term = reader_varint(&offer);
+        bool is_later = term == applied.term ? index >= applied.index : term > applied.term;
+        if (!offer.failed && is_later && !term_has_leapt(term, last_term)) return true;
+    }
+    return false;
 }
 
 /* A term has one leader, so its entries before a committed one are committed too. Returns the last that is here, or 0. */

@@ -167,6 +167,71 @@ def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(late
 
 
 @pytest.mark.long
+@pytest.mark.limit(400)
+def test_a_transfer_reuses_nothing_of_a_later_snapshot():
+    """Its messages have the positions and sizes of those that the older copies have confirmed since"""
+    def append(node, letter, count):
+        bodies = [letter * 20_000 + b"%05d" % number for number in range(count)]
+        with kit.connected(node) as connection:
+            for queue in "queue", "stream":
+                kit.publish(connection, queue, bodies, window=0)
+        return bodies
+
+    with kit.cluster(settings=SETTINGS | {"cluster.groups": 1, "checkpoint.log_bytes": "64KiB", "wal.size": "4MiB"}) as cluster:
+        *older, latest = cluster.nodes
+        with kit.connected(latest) as connection:
+            kit.declare(connection, "queue")
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
+        expected = append(latest, b"a", 10)
+        wait_until_whole(cluster)
+        wait_for_tokens(cluster)
+        tokens = (latest.dir / "data/tokens").read_bytes()
+        with paused(older[0]), paused(older[1]):
+            copies = [copy_data(node) for node in older]
+        append(latest, b"b", 30)
+        kit.kill(*cluster.nodes)
+        (latest.dir / "data/tokens").write_bytes(tokens)
+        for node, copy in zip(older, copies):
+            restore(node, copy)
+        kit.start(cluster, *older)
+        expected += append(older[0], b"c", 400)
+        kit.start(cluster, latest)
+        wait_until_whole(cluster)
+        for queue, arguments in ("queue", {}), ("stream", {"x-stream-offset": "first"}):
+            kit.lead(cluster, queue, latest)
+            with kit.connected(latest) as connection:
+                connection.call(1, "basic.qos", prefetch_count=len(expected))
+                connection.call(1, "basic.consume", queue=queue, arguments=arguments)
+                assert all(connection.poll(kit.PATIENCE).body == body for body in expected), queue
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_a_server_and_the_witness_serve_before_the_later_server_starts():
+    """It recognises only the server as a copy, and lacks the entries of the witness"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        first, second, witness = cluster.nodes
+        fill(first, SENT)
+        wait_for_tokens(cluster)
+        kit.terminate(witness)
+        snapshot(first)
+        fill(first, [b"lost"])
+        kit.terminate(second)       # It saves what it has seen of the first server.
+        kit.kill(first)
+        restore(first, first.dir / "snapshot")
+        first.start()
+        witness.start()
+        kit.wait_for("the copies serve", first.is_ready)
+        fill(first, [b"meanwhile"])
+        second.start()
+        kit.wait_for("the decision", lambda: "node resumes_from_copies" in kit.read_log(first))
+        wait_until_whole(cluster)
+        for queue in QUEUES:
+            with kit.connected(second) as connection:
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, b"meanwhile"]
+
+
+@pytest.mark.long
 @pytest.mark.limit(600)
 def test_three_older_copies_of_five_serve_before_the_later_ones_start():
     """Some Raft groups continue from the copies that have served, and the others from the later ones"""
@@ -200,8 +265,9 @@ def test_three_older_copies_of_five_serve_before_the_later_ones_start():
 
 @pytest.mark.long
 @pytest.mark.limit(400)
-def test_a_witness_and_its_servers_are_reverted_in_turn():
-    """The first server is reverted while it fills the second one's replicas, so both are chosen for some Raft groups"""
+@pytest.mark.parametrize("progress", ["node started", "replica opened group=3 "], ids=["admitted", "filling"])
+def test_a_witness_and_its_servers_are_reverted_in_turn(progress):
+    """The first server is reverted while the second one has no meta group yet, or only some of its replicas"""
     with witness_kit.cluster(settings=SETTINGS | {"cluster.groups": 16}) as cluster:
         first, second, witness = cluster.nodes
         fill(first, SENT)
@@ -210,7 +276,7 @@ def test_a_witness_and_its_servers_are_reverted_in_turn():
             wait_until_whole(cluster)
             kit.kill(node)
             revert(node, "node admitted")
-        kit.wait_for("a replica is being filled", lambda: "replica opened group=3 " in kit.read_log(second).rpartition("node admitted")[2])
+        kit.wait_for(progress, lambda: progress in kit.read_log(second).rpartition("node admitted")[2])
         kit.kill(first)
         revert(first, "node data_unusable")
         wait_until_whole(cluster)

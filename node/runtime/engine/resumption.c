@@ -117,23 +117,24 @@ static uint64_t predecessors_of(const struct assembly *a, const struct statement
 bool resumption_is_forgotten(struct statement *const all[static MEMBERS_MAX], uint8_t self)
 {
     struct assembly a = {.of = all};
-    const struct statement *newest = find_newest(&a, UINT64_MAX, 0);
     bool has_copy = false;
     for (unsigned node = 1; node < MEMBERS_MAX; node++) {
         if (!all[node]) continue;
         if (all[node]->groups[0].is_led) return false; /* The members are about to learn of this node. */
         has_copy |= all[node]->state == STATEMENT_OUTDATED;
+        if (all[node]->is_witness) a.witnesses |= bit_of(node);
     }
+    const struct statement *newest = find_newest(&a, ~a.witnesses, 0); /* The meta group will continue from it. */
     return has_copy && newest && predecessors_of(&a, newest, all[self]);
 }
 
-/* Returns true if an outdated node has all that is left of a group, because the other voters have been replaced. */
+/* Returns true if an outdated node has all that is left of a group, because the other servers have been replaced. */
 static bool copy_has_last_replica(const struct assembly *a, uint32_t group_count)
 {
     for (uint32_t group = 0; group < group_count; group++) {
         const struct statement *newest = find_newest(a, a->members & ~a->witnesses, group);
         if (!newest || newest->state != STATEMENT_OUTDATED) continue;
-        uint64_t others = newest->groups[group].position.voters & ~bit_of(newest->node);
+        uint64_t others = newest->groups[group].position.voters & ~bit_of(newest->node) & ~a->witnesses;
         if (others && !(others & ~a->removed)) return true;
     }
     return false;
@@ -190,13 +191,15 @@ static bool assemble(struct assembly *a, const struct statement *own)
     return a->members & bit_of(own->node) && !has_two_live_histories(a, own->group_count);
 }
 
-/* Returns true if the witness among `voters` refuses all the others, although the servers have committed its entries by
- * themselves. A server then runs on a copy that was too recent for the tokens to tell. */
-static bool witness_exposes_copy(const struct assembly *a, uint64_t voters, uint32_t group)
+/* Returns true if the witness among `voters` refuses all the others, and there is no reason to wait for a better disk than that
+ * of `newest`. Either that disk has all that the witness has acknowledged, or the servers had committed it by themselves. In the
+ * second case, a server runs on a copy that was too recent for the tokens to tell. */
+static bool witness_refuses_in_vain(const struct assembly *a, uint64_t voters, const struct statement *newest, uint32_t group)
 {
     const struct statement *witness = find_newest(a, voters & a->witnesses, group);
     const struct statement *server = find_newest(a, voters & ~a->witnesses, group);
-    return witness && server && witness->groups[group].is_redundant && is_ahead(witness, server, group);
+    if (!witness || !server || !is_ahead(witness, server, group)) return false;
+    return witness->groups[group].is_redundant || !is_ahead(witness, newest, group);
 }
 
 /* Returns the process that should continue the group, or 0 if none has to or none may. */
@@ -212,12 +215,12 @@ static uint64_t choose(const struct assembly *a, uint32_t group)
         if (g->is_led) return 0;
         if (a->resumed & bit_of(node) && !g->position.index) excluded |= bit_of(node); /* It has retired its replica. */
     }
-    bool has_hidden_copy = witness_exposes_copy(a, voters & ~excluded & ~a->removed, group);
-    if (has_hidden_copy) excluded |= a->witnesses;
+    bool is_blocked = witness_refuses_in_vain(a, voters & ~excluded & ~a->removed, newest, group);
+    if (is_blocked) excluded |= a->witnesses;
     bool has_majority = 2 * __builtin_popcountll(voters & ~excluded & ~a->removed) > __builtin_popcountll(voters);
     if (has_majority || !voters || voters & ~a->members & ~a->removed) return 0;
     if (!((voters | bit_of(newest->node)) & excluded)) return 0; /* Removals alone have cost the majority. */
-    bool is_single_copy = a->has_single_copy && a->outdated == bit_of(newest->node) && !has_hidden_copy;
+    bool is_single_copy = a->has_single_copy && a->outdated == bit_of(newest->node) && !is_blocked;
     return is_single_copy ? 0 : newest->process;
 }
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "replication/group/generation.h"
+#include "replication/group/forced_term.h"
 #include "replication/group/group_internal.h"
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/hooks.h"
@@ -74,7 +75,7 @@ void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct
     if (!confirms || !node_group(n, g->id)) return;
     /* docs/operate/witness.md: a forced replica leads at once, before its node has read that there is a witness. */
     uint64_t term = e->term - generation_base_term(generation_of_term(e->term));
-    bool is_forced = term > FORCE_TERM_LEAP && __builtin_popcountll(core_voters(node_group(n, g->id)->core)) == 1;
+    bool is_forced = forced_term_is(term) && __builtin_popcountll(core_voters(node_group(n, g->id)->core)) == 1;
     if (exception_if("forced-replica-confirms", is_forced && !broker_topology_is_caught_up(engine_broker(
                                                                  n->shards[g->id % n->shard_count].engine))))
         return;

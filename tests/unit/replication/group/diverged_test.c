@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "replication/group/forced_term.h"
+#include "replication/group/term_leap.h"
 #include "tests/unit/replication/group/group_bench.h"
 
 static void expect_abort(struct bench *b, struct core_message m)
@@ -85,6 +86,13 @@ static void a_replaced_replica_retires_without_taking_the_term(void **state)
     assert_int_equal(logged.term, own);
 }
 
+static void missed_restarts_are_no_forced_recovery(void **state)
+{
+    struct bench *b = *state;
+    open_and_lead(b);
+    assert_false(group_was_overruled(b->group, (struct group_floor){status(b).term + (20 * (uint64_t)TERM_LEAP), 1}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -92,6 +100,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(another_node_leads_in_the_same_term, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_forced_replica_does_not_answer_the_lost_majority, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_replaced_replica_retires_without_taking_the_term, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(missed_restarts_are_no_forced_recovery, set_up, tear_down),
     };
     group_library_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -108,6 +108,18 @@ static void a_server_that_lacks_redundant_entries_of_the_witness_is_a_copy(void 
     assert_int_equal(settle(b), 1 << 1);
 }
 
+static void a_single_copy_continues_if_it_has_served_with_the_witness(void **state)
+{
+    struct bench *b = *state;
+    b->of[3].is_witness = true;
+    b->of[2].state = STATEMENT_RUNNING;
+    b->of[2].connected = b->of[3].connected = 1 << 2 | 1 << 3;
+    b->of[1].groups[1].position.term = b->of[3].groups[1].position.term = 2 + TERM_LEAP;
+    b->of[1].groups[1].position.index = b->of[3].groups[1].position.index;
+    assert_int_equal(settle(b), 1 << 1);
+    assert_true(b->steps[1][1].forces);
+}
+
 static void every_member_must_be_present_with_its_own_data(void **state)
 {
     struct bench *b = *state;
@@ -244,6 +256,19 @@ static void a_new_member_without_the_meta_group_yields_to_the_copies(void **stat
     assert_int_equal(settle(b), 0);
 }
 
+static void a_new_server_yields_although_the_witness_knows_it(void **state)
+{
+    struct bench *b = *state;
+    replace_a_voter(b);
+    b->of[3].groups[0].position = (struct group_position){0};
+    b->of[2] = b->of[3];
+    b->of[2].node = 2;
+    b->of[2].is_witness = true;
+    b->of[2].groups[0].position = (struct group_position){2, 99, 1 << 1 | 1 << 2};
+    assert_true(resumption_is_forgotten(b->all, 3));
+    assert_false(resumption_is_forgotten(b->all, 2));
+}
+
 static void only_a_whole_statement_is_decoded(void **state)
 {
     struct bench *b = *state;
@@ -279,6 +304,8 @@ int main(void)
         BENCH_TEST(a_single_copy_continues_once_all_other_voters_are_replaced),
         BENCH_TEST(removals_alone_force_nothing),
         BENCH_TEST(a_new_member_without_the_meta_group_yields_to_the_copies),
+        BENCH_TEST(a_single_copy_continues_if_it_has_served_with_the_witness),
+        BENCH_TEST(a_new_server_yields_although_the_witness_knows_it),
         BENCH_TEST(only_a_whole_statement_is_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
