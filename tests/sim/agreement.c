@@ -29,6 +29,18 @@ void agreement_destroy(struct agreement *a)
     mem_free(a);
 }
 
+uint64_t agreement_last_index(const struct agreement *a, uint32_t group)
+{
+    uint64_t end = a->capacity[group];
+    while (end && !a->points[group][end - 1].node) end--;
+    return end ? end - 1 : 0;
+}
+
+void agreement_rewind(struct agreement *a, uint32_t group, uint64_t index)
+{
+    while (++index < a->capacity[group]) a->points[group][index] = (struct point){0};
+}
+
 static uint64_t hash_entry(const struct entry *e)
 {
     struct hash_stream *h = hash_stream_create();

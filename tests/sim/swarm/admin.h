@@ -54,12 +54,24 @@ struct snapshots {
         struct layout layout;
         uint8_t data_id[MEMBER_DATA_ID_SIZE];
     } of[SIM_NODES_MAX + 1];
+    struct sim_node *latecomer; /* It has a later snapshot than the serving nodes, and has not caught up with them. */
 };
+/* Replaces `snapshot` with what a power cut would leave of the node's disk. */
+void snapshot_take(struct swarm *s, struct snapshot *snapshot, const struct sim_node *n);
+/* Moves the snapshot's disk, if it has one of this member, to the stopped node. */
+void snapshot_put_back(struct snapshot *snapshot, struct sim_node *n);
 /* Takes a snapshot of a node's disk from time to time. */
 void snapshots_tick(struct swarm *s, struct snapshots *snapshots);
 /* Puts snapshots of all nodes back, and resumes the cluster. Returns false, and does nothing, unless the cluster is healthy. */
 bool snapshots_restore(struct swarm *s, struct snapshots *snapshots);
 void snapshots_close(struct snapshots *snapshots);
+
+/* --- late_snapshot.c --- */
+/* Puts back snapshots of which the latest starts last, and is not recognised. Returns its node, or NULL if the cluster cannot
+ * spare one. The cluster must be healthy. */
+struct sim_node *late_snapshot_restore(struct swarm *s);
+/* Returns true once that node has caught up, or has given up its data. */
+bool late_snapshot_has_joined(struct swarm *s, struct sim_node *late);
 
 /* --- recreation.c. The state starts as all zeros. --- */
 struct group_recreation {

@@ -366,7 +366,8 @@ static void administer(struct faults *f)
     if (removes) membership_changes_tick(f->s, &f->changes);
     if (drawn[FAULT_SETTINGS]) config_files_tick(f->s, &f->files);
     addresses_tick(f->s->addresses);
-    group_recreation_tick(f->s, &f->recreation);
+    if (f->snapshots.latecomer && late_snapshot_has_joined(f->s, f->snapshots.latecomer)) f->snapshots.latecomer = NULL;
+    if (!f->snapshots.latecomer) group_recreation_tick(f->s, &f->recreation);
     if (!drawn[FAULT_FORCED_RECOVERY] || f->s->phase != PHASE_LOAD || f->recreation.group) return;
     if (f->s->plan.snapshots) snapshots_tick(f->s, &f->snapshots);
     if (!f->force_ms || (f->w->now_ms >= f->force_ms && lose_majority(f))) f->force_ms = swarm_soon_ms(f->s, 3000);

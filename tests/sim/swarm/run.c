@@ -227,8 +227,8 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (passed) overload_summarize(overload, text, text_size);
     if (passed && was_changed)
         snprintf(text + strlen(text), text_size - strlen(text),
-                 "; %u address changes, %u snapshot restores, %u lost nodes returned", s->address_changes,
-                 s->snapshot_restores, s->returned_nodes);
+                 "; %u address changes, %u snapshot restores (%u late), %u lost nodes returned", s->address_changes,
+                 s->snapshot_restores, s->late_snapshots, s->returned_nodes);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);
     if (!passed) fleet_print(s->fleet, stdout);

@@ -18,16 +18,19 @@ void snapshots_close(struct snapshots *snapshots)
     for (unsigned id = 1; id <= SIM_NODES_MAX; id++) drop(&snapshots->of[id]);
 }
 
-void snapshots_tick(struct swarm *s, struct snapshots *snapshots)
+void snapshot_take(struct swarm *s, struct snapshot *snapshot, const struct sim_node *n)
 {
-    if (swarm_now_ms(s) < snapshots->next_ms) return;
-    const struct sim_node *n = swarm_any_node(s);
-    struct snapshot *snapshot = &snapshots->of[n->id];
-    snapshots->next_ms = swarm_soon_ms(s, SNAPSHOT_GAP_MS);
-    if (!n->running) return;
     drop(snapshot);
     *snapshot = (struct snapshot){.disk = disk_after_crash(n->disk, random_u64(s->random)), .layout = n->layout};
     memcpy(snapshot->data_id, n->data_id, sizeof n->data_id);
+}
+
+void snapshots_tick(struct swarm *s, struct snapshots *snapshots)
+{
+    if (swarm_now_ms(s) < snapshots->next_ms || snapshots->latecomer) return;
+    const struct sim_node *n = swarm_any_node(s);
+    snapshots->next_ms = swarm_soon_ms(s, SNAPSHOT_GAP_MS);
+    if (n->running) snapshot_take(s, &snapshots->of[n->id], n);
 }
 
 /* The model demands every confirmed message, so the last snapshots are taken now, on nodes that together have all commits.
@@ -49,7 +52,7 @@ static unsigned choose_last(struct swarm *s, const struct topology *t)
     return last;
 }
 
-static void put_back(struct sim_node *n, struct snapshot *snapshot)
+void snapshot_put_back(struct snapshot *snapshot, struct sim_node *n)
 {
     if (!snapshot->disk || memcmp(snapshot->data_id, n->data_id, sizeof n->data_id) != 0) return;
     world_say(n->w, "node %u gets an older snapshot of its disk", n->id);
@@ -121,22 +124,27 @@ bool snapshots_restore(struct swarm *s, struct snapshots *snapshots)
 {
     struct world *w = s->w;
     const struct sim_node *leader = swarm_meta_leader(s);
-    if (!leader || !faults_are_over(s->faults) || !broker_settled(node_broker(leader))) return false;
+    if (snapshots->latecomer || !leader || !faults_are_over(s->faults) || !broker_settled(node_broker(leader))) return false;
     for (uint8_t id = 1; id <= w->node_count; id++)
         if (!w->nodes[id]->running) return false;
     unsigned last = wipes_are_repaired(s->wipes) ? choose_last(s, node_topology(leader)) : 0;
     if (!last) return false;
+    s->snapshot_restores++;
+    if (random_percent(s->random, 50)) snapshots->latecomer = late_snapshot_restore(s);
+    if (snapshots->latecomer) {
+        snapshots_close(snapshots);
+        return true;
+    }
     const struct sim_node *current = swarm_any_node(s); /* The very last snapshot need not have the newest logs. */
     unsigned accepted = 1U << current->id;
     if (random_percent(s->random, 50))
         accepted |= last | 1U << swarm_any_node(s)->id; /* Some groups keep their majority. */
     uint8_t copy = 0;
-    s->snapshot_restores++;
     faults_record(s->faults, FAULT_FORCED_RECOVERY);
     for (uint8_t id = 1; id <= w->node_count; id++) {
         node_die(w->nodes[id], DEATH_OF_MACHINE);
         if (!(accepted >> id & 1)) copy = w->nodes[id]->member;
-        if (!((accepted | last) >> id & 1)) put_back(w->nodes[id], &snapshots->of[id]);
+        if (!((accepted | last) >> id & 1)) snapshot_put_back(&snapshots->of[id], w->nodes[id]);
         w->nodes[id]->start_at_ms = swarm_soon_ms(s, START_GAP_MS);
     }
     decide(s, accepted);

@@ -40,7 +40,7 @@ struct swarm {
     struct workload *kafka;                    /* the Kafka clients; NULL without --kafka */
     struct copies *copies;
     struct addresses *addresses; /* NULL unless the plan changes them. */
-    unsigned address_changes, snapshot_restores, returned_nodes;
+    unsigned address_changes, snapshot_restores, late_snapshots, returned_nodes;
     struct wide *wide;        /* NULL unless the plan has a wide fan-out. */
     struct overload *overload; /* during that phase */
     struct map_u64 catch_ups; /* catch_up.c */
