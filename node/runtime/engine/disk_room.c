@@ -10,6 +10,7 @@ enum {
 
 enum {
     SLACK_PART = 8, /* of the floor, which stays free above it for acks and compactions */
+    SLACK_MIN = 64 << 10, /* Manifests and whole blocks do not shrink with the limit. */
     SLACK_MAX = 8 << 20,
     GRANTABLE_PERCENT = 64, /* of the space for loans; a little less than two thirds */
     KEPT_PART = 8,          /* of the limit */
@@ -56,6 +57,11 @@ static uint64_t compaction_loan(const struct disk_room *r)
 static uint64_t disk_room_floor(uint64_t limit)
 {
     return limit - 2 * least(limit / 4, DISK_ROOM_OVERDRAFT_MAX);
+}
+
+static uint64_t slack_above(uint64_t floor)
+{
+    return floor / SLACK_PART < SLACK_MIN ? least(SLACK_MIN, floor / 2) : least(floor / SLACK_PART, SLACK_MAX);
 }
 
 static uint64_t overdraft(const struct disk_room *r)
@@ -117,8 +123,7 @@ struct disk_offer disk_room_offer(const struct disk_room *r, uint64_t *ceiling)
     uint64_t added = less(usage, *ceiling), left = less(r->free_bytes, r->unsaved_bytes);
     uint64_t lendable = least(above_last_bound(r), beyond + less(DISK_ROOM_LOANS_MAX, added));
     struct disk_offer offer = {.grantable = beyond ? beyond + overdraft(r) : grantable_below_limit(r, added, lendable),
-                               .overdraft =
-                                   less(left, forwarding_headroom(r) + floor + least(floor / SLACK_PART, SLACK_MAX)),
+                               .overdraft = less(left, forwarding_headroom(r) + floor + slack_above(floor)),
                                .spare = less(lendable, (lendable + added) / DRAINING_PART),
                                .lendable = lendable};
     /* Half of what a large message is granted stays on the disk, and its forwarding needs the whole amount again. */
