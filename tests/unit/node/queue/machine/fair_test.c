@@ -392,26 +392,33 @@ static void keys_beyond_the_bound_share_lanes_and_keep_their_order(void **state)
     mem_free(taken);
 }
 
+/* Returns the CPU time. */
+static clock_t pass_through(struct bench *b, unsigned count)
+{
+    clock_t began = clock();
+    for (unsigned i = 0; i < count; i++) {
+        publish_all(b, "a1");
+        assert_string_equal(take_one(b), "a1");
+    }
+    return clock() - began;
+}
+
 /* Visiting all waiting keys for each delivery would take 320 million steps. */
 static void thousands_of_waiting_keys_cost_other_deliveries_nothing(void **state)
 {
-    enum { KEYS = 16000, OTHERS = 20000, CPU_SECONDS_MAX = 3 };
+    enum { KEYS = 16000, OTHERS = 20000, SLOWDOWN_MAX = 10 };
     struct queue_settings s = fair();
     s.message_group = slice_str("g");
     s.delayed_retry = DELAYED_RETRY_ALL;
     s.delayed_retry_min_ms = 60000;
     struct bench *b = start(*state, s);
+    clock_t without_keys = pass_through(b, OTHERS);
     for (unsigned round = 0; round < 2; round++) publish_many(b, 0, KEYS, cyclic);
     for (unsigned i = 1; i <= KEYS; i++) {
         get(b, 1, QUEUE);
         requeue(b, 1, i);
     }
-    clock_t until = clock() + CPU_SECONDS_MAX * CLOCKS_PER_SEC;
-    for (unsigned i = 0; i < OTHERS; i++) {
-        publish_all(b, "a1");
-        assert_string_equal(take_one(b), "a1");
-    }
-    assert_true(clock() < until);
+    assert_in_range(pass_through(b, OTHERS), 0, SLOWDOWN_MAX * without_keys);
     pass(b, 60000);
     for (unsigned i = 0; i < 2 * KEYS; i++) assert_int_equal(take_number(b), i % KEYS);
 }
