@@ -3,7 +3,6 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
-#include <time.h>
 
 #include <cmocka.h>
 
@@ -35,17 +34,16 @@ static void expressions_are_found_anywhere(void **state)
 static void an_expression_without_end_is_given_up(void **state)
 {
     (void)state;
-    enum { TIMES = 500, SECONDS_MAX = 12 /* of the processor: a policy is held against many queues */ };
     static const char *const bad[] = {"(a+)+$", "(*NO_JIT)(a+)+$", "(*LIMIT_MATCH=4000000000)(*NO_JIT)(a|a)*$",
                                       "((a*)*)*$", "(*NO_JIT)(?:a?){200}a{200}c"};
     char text[256];
     memset(text, 'a', sizeof text);
     memcpy(text + sizeof text - 2, "b", 2);
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        clock_t start = clock();
-        for (int n = 0; n < TIMES; n++) assert_false(matches(bad[i], text));
-        if ((clock() - start) / CLOCKS_PER_SEC >= SECONDS_MAX) fail_msg("%s takes too long", bad[i]);
-    }
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) assert_false(matches(bad[i], text));
+    /* These match n letters only after 2^n steps, which is beyond the limit for 20. */
+    assert_true(matches("(*NO_JIT)^(?:a?){10}a{10}", "aaaaaaaaaa"));
+    assert_false(matches("(*NO_JIT)^(?:a?){20}a{20}", "aaaaaaaaaaaaaaaaaaaa"));
+    assert_false(matches("(*LIMIT_MATCH=4000000000)(*NO_JIT)^(?:a?){20}a{20}", "aaaaaaaaaaaaaaaaaaaa"));
 }
 
 static bool print_prefix(void *text, struct slice prefix, bool whole)
