@@ -9,7 +9,7 @@ enum memory_share {
     MEMORY_OBJECTS = 44,      /* connections, channels, consumers, queues, exchanges and bindings */
     MEMORY_INPUT = 12,        /* large messages that are still arriving */
     MEMORY_UPLOADS = 12,      /* what has arrived of the large messages of slow clients */
-    MEMORY_TURNS = 6,         /* smaller messages that are arriving or uncommitted, in each of two lanes */
+    MEMORY_TURNS = 6,         /* smaller messages that are arriving or uncommitted, in each of three lanes */
     MEMORY_UNSAVED = 16,      /* messages that no checkpoint has written yet */
     MEMORY_PUBLISHES = 8,     /* messages that are not committed yet */
     MEMORY_DELIVERIES = 6,    /* With the buffers of the output, a delivery takes up to three times its size. */

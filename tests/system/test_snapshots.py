@@ -132,7 +132,8 @@ def move_leaders(cluster, queue):
 
 
 @pytest.mark.limit(400)
-@pytest.mark.parametrize("later", [pytest.param("elections", marks=pytest.mark.extended), pytest.param("checkpoint", marks=pytest.mark.long)])
+@pytest.mark.parametrize("later", [pytest.param("elections", marks=pytest.mark.extended),
+                                   pytest.param("checkpoint", marks=pytest.mark.long)])
 def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(later):
     """Its log has higher terms than theirs, or its checkpoint has entries that they have replaced"""
     with kit.cluster(settings=SETTINGS | {"cluster.groups": 1, "checkpoint.log_bytes": "64KiB"}) as cluster:
@@ -260,7 +261,8 @@ def test_three_older_copies_of_five_serve_before_the_later_ones_start():
         wait_until_whole(cluster)
         for queue in QUEUES:
             with kit.connected(later[0]) as connection:
-                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, b"meanwhile" if queue in served else b"between"]
+                last = b"meanwhile" if queue in served else b"between"
+                assert kit.bodies_of(kit.consume(connection, queue, len(SENT) + 1)) == [*SENT, last]
 
 
 @pytest.mark.long

@@ -62,7 +62,8 @@ static struct input_holding holding(struct input_client *c)
     const struct conn *conn = conn_of(m->session);
     return (struct input_holding){.input_bytes = conn_unfinished_bytes(conn),
                                   .missing_bytes = conn_missing_bytes(conn),
-                                  .uncommitted_bytes = broker_connection_uncommitted_bytes(m->broker)};
+                                  .uncommitted_bytes = broker_connection_uncommitted_bytes(m->broker),
+                                  .has_alarm = conn->alarm != NULL};
 }
 
 static bool is_consuming(struct input_client *c)
@@ -468,8 +469,8 @@ void client_memory_second(struct shard *s)
     unacked->arg = &node_client_budgets(s->node)->totals;
     struct input_turns *turns = &clients_of(s)->turns;
     turns->share_bytes = turns_share_bytes(node_client_budgets(s->node));
-    turns->is_closed = input_turns_apply(turns) && (s->alarm_reason || uncommitted_exceeds_budget(shard_broker(s))) &&
-                       object_memory_is_short(unacked->arg);
+    turns->is_memory_short = input_turns_apply(turns) && object_memory_is_short(unacked->arg);
+    turns->is_closed = turns->is_memory_short && (s->alarm_reason || uncommitted_exceeds_budget(shard_broker(s)));
     engine_set_unsaved_watermark(s->engine, spare_bytes(node_client_budgets(s->node)));
     if (s->id == 0) follow_cluster_size(s);
     LIST_FOR_SAFE(&clients_of(s)->active, link) {

@@ -173,6 +173,11 @@ static size_t on_read_size(void *self, size_t max)
     return size;
 }
 
+static void on_broken(void *self)
+{
+    input_client_hurry(&((struct connection *)self)->memory.input);
+}
+
 static void on_drained(void *self)
 {
     touch(self);
@@ -379,7 +384,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
 {
     static const struct net_socket_events events = {
         .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended,
-        .read_size = on_read_size, .hung_up = on_hung_up, .closed = on_closed};
+        .read_size = on_read_size, .broken = on_broken, .hung_up = on_hung_up, .closed = on_closed};
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
     c->shard = s;

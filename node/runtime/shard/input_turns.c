@@ -6,7 +6,7 @@
 enum {
     COUNTED_BYTES_MAX = 2 * INPUT_TURN_BYTES, /* of a connection. Reservations and flow control bound the rest. */
     OWN_BYTES = 2 * INPUT_ASSURED_BYTES,      /* So much is a part of what any connection costs. */
-    STUCK_SHARES = 3,                         /* Beyond so many shares, a lane passes one message at a time. */
+    STUCK_SHARES = 3, /* Beyond so many, messages pass one at a time if an alarm blocks them or memory is short. */
     STUCK_CHECK_MS = 100,
     PAUSE_MS = 1000,        /* after which a client that may interleave its messages is read */
     UNTRIMMED_CLIENTS = 16, /* So few connections keep their buffers. */
@@ -69,6 +69,8 @@ static void measure(struct input_client *c, uint64_t now_ms)
     }
     /* The session can give a message up, for example when its channel fails. */
     if (c->state == INPUT_AWAITS_BYTES && !now.missing_bytes) input_client_end_wait(c);
+    /* Another vhost's quota can keep that lane full. */
+    if (c->state == INPUT_AWAITS_TURN && c->lane == INPUT_LANE_BLOCKED && !now.has_alarm) input_client_end_wait(c);
     note_input_size(c, now.input_bytes);
     set_bytes(c, is_fresh || held > OWN_BYTES ? held : 0, is_fresh ? c->fresh_bytes : 0);
     if (c->fresh_bytes) return;
@@ -90,7 +92,8 @@ static bool has_room(const struct input_turns *t, const struct input_client *c)
     uint64_t quarter = t->share_bytes / 4;
     if (lane->held_bytes < (c->has_begun ? 4 : 3) * quarter) return true;
     if (t->is_closed) return false;
-    if (!is_jammed(t, lane) || lane->held_bytes >= STUCK_SHARES * t->share_bytes)
+    bool must_not_grow = t->is_memory_short || c->lane == INPUT_LANE_BLOCKED;
+    if (!is_jammed(t, lane) || (must_not_grow && lane->held_bytes >= STUCK_SHARES * t->share_bytes))
         return lane->fresh_bytes < (c->has_begun ? INPUT_TURN_BYTES : INPUT_TURN_BYTES / 2);
     return lane->fresh_bytes < (c->has_begun ? 2 : 1) * quarter;
 }
@@ -128,11 +131,12 @@ static size_t use_turn(struct input_client *c, size_t max)
 }
 
 /* In a jam, those who have waited longest probably send what is stuck too, so the newest client comes first. */
-static size_t ask_for_turn(struct input_client *c, size_t max, bool is_consuming, uint64_t now_ms)
+static size_t ask_for_turn(struct input_client *c, size_t max, bool is_consuming, bool has_alarm, uint64_t now_ms)
 {
     struct input_turns *t = c->turns;
-    bool works = is_consuming || (t->jam % 2 && c->worked_in_jam == t->jam);
-    change_lane(c, works ? INPUT_LANE_WORKING : INPUT_LANE_COMMON);
+    bool works = is_consuming || (t->jam % 2 && c->worked_in_jam == t->jam && !has_alarm);
+    enum input_lane_id otherwise = has_alarm ? INPUT_LANE_BLOCKED : INPUT_LANE_COMMON;
+    change_lane(c, works ? INPUT_LANE_WORKING : otherwise);
     struct input_lane *lane = &t->lanes[c->lane];
     bool is_first = c->has_begun || is_jammed(t, lane);
     if ((c->has_begun || list_empty(&lane->waiters)) && has_room(t, c)) {
@@ -171,7 +175,7 @@ size_t input_client_read_size(struct input_client *c, size_t max, bool must_see_
         c->unread_bytes = (uint32_t)u64_min(c->unread_bytes, missing + INPUT_FIRST_BYTES);
     bool lacks_room = t->lanes[INPUT_LANE_WORKING].held_bytes >= t->share_bytes / 2;
     if (is_assured && (must_see_frames || (is_consuming && lacks_room))) return u64_min(INPUT_ASSURED_BYTES, max);
-    return ask_for_turn(c, max, is_consuming, now_ms);
+    return ask_for_turn(c, max, is_consuming, now.has_alarm, now_ms);
 }
 
 void input_client_note(struct input_client *c, size_t bytes, uint64_t now_ms)
@@ -179,6 +183,17 @@ void input_client_note(struct input_client *c, size_t bytes, uint64_t now_ms)
     if (!c->turns || !bytes) return;
     c->buffered_bytes = (uint32_t)u64_min(c->buffered_bytes + bytes, COUNTED_BYTES_MAX);
     if (!c->has_had_turn) charge(c, bytes, now_ms);
+}
+
+void input_client_hurry(struct input_client *c)
+{
+    struct input_turns *t = c->turns;
+    if (!t || !input_turns_apply(t)) {
+        input_client_end_wait(c);
+    } else if (!t->is_closed && t->hurried_bytes < t->share_bytes) {
+        t->hurried_bytes += u64_min(t->ops->unread_bytes(c), INPUT_TURN_BYTES);
+        input_client_close(c);
+    }
 }
 
 /* Returns true if bytes have reached the kernel since the last call. */
@@ -201,6 +216,7 @@ static void check_stuck(struct input_turns *t, uint64_t now_ms)
     struct list batch;
     bool ends_pause = now_ms / PAUSE_MS != t->stuck_check_ms / PAUSE_MS;
     t->stuck_check_ms = now_ms;
+    if (ends_pause) t->hurried_bytes = 0;
     list_init(&batch);
     while (!list_empty(&t->stuck)) move_to(LIST_ITEM(t->stuck.next, struct input_client, link), &batch);
     LIST_FOR_SAFE(&batch, link) {
@@ -215,8 +231,7 @@ static void check_stuck(struct input_turns *t, uint64_t now_ms)
 
 void input_turns_serve(struct input_turns *t, uint64_t now_ms)
 {
-    uint64_t held = t->lanes[INPUT_LANE_COMMON].held_bytes + t->lanes[INPUT_LANE_WORKING].held_bytes;
-    if (held < t->share_bytes / 8 && !t->waiter_count) return;
+    if (input_turns_held_bytes(t) < t->share_bytes / 8 && !t->waiter_count) return;
     LIST_FOR_SAFE(&t->fresh, link) measure(LIST_ITEM(link, struct input_client, link), now_ms);
     if (now_ms - t->stuck_check_ms >= STUCK_CHECK_MS) check_stuck(t, now_ms);
     if (t->jam % 2 != is_jammed(t, &t->lanes[INPUT_LANE_COMMON])) t->jam++;

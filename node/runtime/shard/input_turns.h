@@ -6,7 +6,8 @@
  * heartbeats and other short input need no turn.
  *
  * Bytes that stay for long are stuck, for example behind an alarm. They delay further turns, and end them only when memory
- * is short. Consumers, and clients whose messages are committed meanwhile, have a lane of their own.
+ * is short. Consumers, and clients whose messages are committed meanwhile, have a lane of their own. So have the
+ * clients that an alarm or a quota applies to.
  *
  * Thread: the shard's. No function fails. */
 #ifndef WARREN_NODE_SHARD_INPUT_TURNS_H
@@ -25,13 +26,14 @@ enum {
     INPUT_STUCK_MS = 500,
 };
 
-enum input_lane_id { INPUT_LANE_COMMON, INPUT_LANE_WORKING, INPUT_LANES };
+enum input_lane_id { INPUT_LANE_COMMON, INPUT_LANE_WORKING, INPUT_LANE_BLOCKED, INPUT_LANES };
 
 /* What a connection holds. */
 struct input_holding {
     size_t input_bytes;   /* of messages that are incomplete or wait */
     size_t missing_bytes; /* At least so many must arrive before the session can continue. */
     uint64_t uncommitted_bytes;
+    bool has_alarm; /* of the cluster or of its vhost */
 };
 
 struct input_client;
@@ -62,6 +64,9 @@ struct input_turns {
     uint64_t stuck_check_ms;
     unsigned client_count, waiter_count;
     uint32_t jam; /* It is odd while the common lane is jammed, and counts the changes. */
+    uint64_t hurried_bytes; /* in this second; see input_client_hurry() */
+    /* The owner sets these two. */
+    bool is_memory_short;
     bool is_closed; /* Memory is short, and what is stuck cannot leave. */
 };
 
@@ -89,10 +94,17 @@ void input_turns_init(struct input_turns *t, const struct input_client_ops *ops)
  * INPUT_STUCK_MS while `waiter_count` is not 0. */
 void input_turns_serve(struct input_turns *t, uint64_t now_ms);
 
+/* Returns what all clients hold. */
+static inline uint64_t input_turns_held_bytes(const struct input_turns *t)
+{
+    const struct input_lane *lanes = t->lanes;
+    return lanes[INPUT_LANE_COMMON].held_bytes + lanes[INPUT_LANE_WORKING].held_bytes + lanes[INPUT_LANE_BLOCKED].held_bytes;
+}
+
 /* Returns true if clients hold so much that they take turns. */
 static inline bool input_turns_apply(const struct input_turns *t)
 {
-    return t->lanes[INPUT_LANE_COMMON].held_bytes + t->lanes[INPUT_LANE_WORKING].held_bytes >= t->share_bytes / 4;
+    return input_turns_held_bytes(t) >= t->share_bytes / 4;
 }
 
 /* `c` must be zeroed, and stay in place until it is closed. The other functions also accept a zeroed one. */
@@ -103,6 +115,8 @@ void input_client_close(struct input_client *c);
 size_t input_client_read_size(struct input_client *c, size_t max, bool must_see_frames, uint64_t now_ms);
 /* Notes that the session has been given so many bytes. */
 void input_client_note(struct input_client *c, size_t bytes, uint64_t now_ms);
+/* Exempts a connection that has broken, whose last bytes must be read now or never. Does nothing if too many have broken. */
+void input_client_hurry(struct input_client *c);
 /* Lets the socket be read again. */
 void input_client_end_wait(struct input_client *c);
 /* Returns true if the client is not read although it may be sending, so that its silence means nothing. Call it when a

@@ -70,6 +70,8 @@ struct net_socket_events {
     /* The socket is readable: returns how many bytes may be read, up to `max`. Before it returns 0, it must call
      * net_socket_await(). NULL: `max`. */
     size_t (*read_size)(void *self, size_t max);
+    /* The socket has broken, and what the kernel still has is about to be read if that is allowed. May be NULL. */
+    void (*broken)(void *self);
     /* All that was handed over was written (only after a net_socket_write() that could not finish at once). */
     void (*drained)(void *self);
     /* The peer closed, or the socket broke (err has the words; NULL: orderly end). Call net_socket_close() soon. */

@@ -278,6 +278,7 @@ static bool report_hangup(struct net_socket *s)
 static void end_broken(struct net_socket *s, int error, const char *what)
 {
     enum { READS_MAX = 4 }; /* After `hung_up` there is no limit, because the owner only skims the bytes. */
+    if (s->events->broken) s->events->broken(s->self);
     report_hangup(s);
     for (int reads = 0; s->events->hung_up && (s->hung_up || reads < READS_MAX); reads++) {
         if (!s->opened || s->closing || s->ended || !may_read(s)) break;
