@@ -88,13 +88,6 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     if (g->params.rebuilds) current = rebuild_accepts_offer(g, index);
     if (g->damage.is_broken || witness_is(g, from)) return;
     if (r->failed || size > TRANSFER_MANIFEST_MAX || !current || g->now_ms < installs(g)->again_ms) return;
-    bool may_wait = reader_left(r) && reader_u8(r);
-    if (!installs(g)->receiving && !transfer_plan_shares_history(g, term, *r)) {
-        struct err err;
-        err_set(&err, ERR_REFUSED, "the other replicas have restarted, perhaps from older copies of their disks");
-        rebuild_break(g, &err);
-        return;
-    }
     if (!g->params.rebuilds && !snapshot_installing(g) && have_it(g, index, term)) {
         say_have_it(g, from, id, index, term);
         return;
@@ -112,7 +105,10 @@ void incoming_offer(struct group *g, uint8_t from, uint64_t id, struct reader *r
     in->data_ms = g->now_ms;
     installs(g)->receiving = true;
     note(g, 2, "transfer_begins from=%u index=%llu", from, (unsigned long long)index);
-    in->is_dispensable = may_wait;
+    in->is_dispensable = reader_left(r) && reader_u8(r);
+    in->is_unproven = !transfer_plan_shares_history(g, term, *r);
+    if (in->is_unproven)
+        note(g, 1, "transfer_copies_all from=%u reason=\"the other replicas have restarted since this one last ran\"", from);
     ask(g);
     transfer_plan_commit_own_log(g, r);
 }
@@ -153,11 +149,20 @@ static void want_a_newer_one(struct group *g, const struct err *err, uint32_t re
     in->abandoned = true;
 }
 
+static void rebuild_other_history(struct group *g)
+{
+    struct err err;
+    err_set(&err, ERR_REFUSED, "the other replicas have continued from older copies of their disks");
+    rebuild_break(g, &err);
+    installs(g)->in.abandoned = true;
+}
+
 static void on_written(void *arg, const struct err *err)
 {
     struct group *g = arg;
     installs(g)->in.data_ms = g->now_ms;
-    if (err) want_a_newer_one(g, err, transfer_sink_rejected_file(installs(g)->in.sink));
+    if (err && transfer_sink_has_other_history(installs(g)->in.sink)) rebuild_other_history(g);
+    else if (err) want_a_newer_one(g, err, transfer_sink_rejected_file(installs(g)->in.sink));
     incoming_turn(g);
 }
 
@@ -211,6 +216,7 @@ static void open_sink(struct group *g, struct slice manifest)
         incoming_close(g);
         return;
     }
+    if (in->is_unproven && !transfer_sink_compare_streams(in->sink)) rebuild_other_history(g);
     if (in->delta) transfer_sink_use_delta(in->sink, in->delta);
     /* A new replica is not worth blocking all publishers. An existing one frees its old files, and its vote may be needed. */
     if (!g->applied && !g->member_count && !g->params.rebuilds && g->params.id) transfer_sink_avoid_alarm(in->sink);

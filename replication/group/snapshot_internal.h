@@ -71,6 +71,7 @@ struct incoming {
     bool abandoned; /* closes when the sink is idle */
     uint64_t lsn;   /* of the log's record, once written */
     bool told;
+    bool is_unproven;    /* See transfer_plan_shares_history(). */
     bool is_dispensable; /* The leader has a majority without this replica. */
 };
 
@@ -114,8 +115,8 @@ void incoming_close(struct group *g);
 /* Appends some committed entries to an offer. The follower reads them, and commits as much of its log as they prove. */
 void transfer_plan_put_committed(const struct group *g, struct buf *offer);
 void transfer_plan_commit_own_log(struct group *g, struct reader *offer);
-/* Returns false if this replica may have applied entries that the sender has replaced (term_leap.h), so that a transfer must not
- * reuse its files. `offer` begins with those committed entries. */
+/* Returns false if this replica may have applied entries that the sender has replaced (term_leap.h), so that a transfer must
+ * reuse only what it has compared. `offer` begins with those committed entries. */
 bool transfer_plan_shares_history(const struct group *g, uint64_t checkpoint_term, struct reader offer);
 /* Returns true while the follower stores the messages of these entries. */
 bool transfer_plan_awaits_own_log(struct group *g);

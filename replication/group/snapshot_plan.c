@@ -104,7 +104,7 @@ bool transfer_plan_open(struct group *g)
     const struct machine *m = &g->params.machine;
     struct incoming *in = &installs(g)->in;
     CHECK(!in->delta);
-    if (g->params.rebuilds || !m->ops->relocate) return false;
+    if (g->params.rebuilds || !m->ops->relocate || in->is_unproven) return false;
     in->delta = delta_open(g->params.store, buf_slice(&in->manifest), wake, g);
     if (in->delta) in->relocation = m->ops->relocate(m->self, delta_remote_state(in->delta), in->delta);
     if (!in->relocation) transfer_plan_close(in);

@@ -217,6 +217,7 @@ struct incoming {
     struct run_position
         own;      /* of a run: the part that this replica wrote itself, for which the source is not to blame */
     bool dropped; /* of a run: what comes of it is only counted */
+    bool must_compare; /* The next bytes begin with an index record that is here already. */
     bool is_deleted; /* It was fetched only to verify it. */
 };
 
@@ -235,7 +236,7 @@ struct transfer_sink {
     uint32_t ask_file; /* first file with bytes to ask for */
     uint32_t ask_offset;
     bool busy, finished;
-    bool is_delta;
+    bool is_delta, has_other_history;
     uint64_t kept_bytes, received_bytes;
     bool avoids_alarm, bounds_overdraft;
     bool rebuilds, is_verifying; /* see transfer_sink_plan_rebuild() */
@@ -303,6 +304,29 @@ void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *del
         if (in->excerpt) in->written = SEGMENT_HEADER_SIZE; /* The header is written with the first record. */
     }
     transfer_sink_rewind(sink);
+}
+
+/* An index record has the time and the checksum of its batch, and a segment only grows. */
+bool transfer_sink_compare_streams(struct transfer_sink *sink)
+{
+    for (uint32_t i = sink->head.segment_count + RUN_FILE_INDEX; i < sink->file_count; i += 2) {
+        struct incoming *in = &sink->files[i];
+        if (run_file_is_ahead(sink->store, &sink->head, in->segment.id)) return false;
+        if (!in->own.lines) continue;
+        uint32_t last = RUN_HEAD_SIZE + ((in->own.lines - 1) * RUN_LINE_SIZE);
+        CHECK(last < in->written);
+        sink->kept_bytes -= in->written - last;
+        in->written = last;
+        in->must_compare = true;
+    }
+    sink->at_file = 0;
+    transfer_sink_rewind(sink);
+    return true;
+}
+
+bool transfer_sink_has_other_history(const struct transfer_sink *sink)
+{
+    return sink->has_other_history;
 }
 
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink)
@@ -462,6 +486,17 @@ static void delete_verified(struct transfer_sink *sink, struct incoming *in)
     if (is_of_run(in) && !sink->err.code) delete_file(sink, in - 1);
 }
 
+static int compare_record(struct transfer_sink *sink, struct incoming *in)
+{
+    uint8_t own[RUN_LINE_SIZE];
+    size_t got = 0;
+    int code = sink->store->params.fs->pread(in->file, own, sizeof own, in->written, &got, &sink->err);
+    if (code) return code;
+    in->must_compare = false;
+    sink->has_other_history = got != sizeof own || sink->bytes.size < got || memcmp(own, sink->bytes.data, got) != 0;
+    return sink->has_other_history ? (int)err_set(&sink->err, ERR_REFUSED, "a stream differs from the sending node's") : 0;
+}
+
 static void run_write(struct job *job)
 {
     struct transfer_sink *sink = LIST_ITEM(job, struct transfer_sink, job);
@@ -472,6 +507,7 @@ static void run_write(struct job *job)
     path_of(sink, in, path);
     int how = is_of_run(in) ? FS_CREATE : FS_CREATE | FS_TRUNCATE | FS_BULK; /* there is more of a run than before */
     if (!in->file && fs->open(fs, path, how, &in->file, &sink->err)) return;
+    if (in->must_compare && compare_record(sink, in)) return;
     uint32_t received = (uint32_t)sink->bytes.size, offset = in->written;
     if (in->excerpt && excerpt_convert(in->excerpt, &sink->bytes, &offset, &sink->err)) {
         reject(sink, excerpt_source(in->excerpt));

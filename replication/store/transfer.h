@@ -46,6 +46,10 @@ void transfer_source_close(struct transfer_source *s); /* idle */
 int transfer_sink_open(struct transfer_sink **sink, struct store *store, struct slice manifest, struct err *err);
 /* Call it right after the open if `delta` has just made the manifest. The delta must outlive the sink. */
 void transfer_sink_use_delta(struct transfer_sink *sink, const struct delta *delta);
+/* Call it right after the open if the store may have another history than the source. The sink then fetches the last index
+ * record of each stream segment again, and a write fails if that differs. Returns false if the store is already known to differ. */
+bool transfer_sink_compare_streams(struct transfer_sink *sink);
+bool transfer_sink_has_other_history(const struct transfer_sink *sink); /* after such a failure */
 /* Of segments that this store has already: they are not asked for. */
 uint64_t transfer_sink_kept_bytes(const struct transfer_sink *sink);
 /* What the store lacked at the open, and how much of that has arrived. */

@@ -208,6 +208,55 @@ def test_a_transfer_reuses_nothing_of_a_later_snapshot():
 
 @pytest.mark.long
 @pytest.mark.limit(400)
+def test_a_node_that_has_missed_restarts_is_not_damaged():
+    """The leader can no longer prove that they have one history, so the node compares its stream and keeps it"""
+    def append(node):
+        with kit.connected(node) as connection:
+            kit.declare(connection, "stream", arguments={"x-queue-type": "stream"})
+            kit.publish(connection, "stream", [bytes(20_000)] * 400)
+
+    with kit.cluster(settings=SETTINGS | {"cluster.groups": 1, "checkpoint.log_bytes": "64KiB", "wal.size": "4MiB"}) as cluster:
+        *others, away = cluster.nodes
+        append(away)
+        wait_until_whole(cluster)
+        kit.terminate(away)
+        for _ in range(2):
+            kit.terminate(*others)
+            kit.start(cluster, *others)
+            append(others[0])
+        kit.start(cluster, away)
+        wait_until_whole(cluster)
+        log = kit.read_log(away)
+        assert "have restarted since" in log and "transfer_continues" in log and "replica broken" not in log
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
+def test_a_copy_that_lacks_messages_of_degraded_mode_waits_for_the_current_disk():
+    """It has all entries of the idle Raft groups, but must not continue those either"""
+    with witness_kit.cluster(settings=SETTINGS) as cluster:
+        first, second, _ = cluster.nodes
+        wait_for_tokens(cluster)
+        kit.terminate(second)
+        fill(first, [b"early"])
+        snapshot(first)
+        publish(first)
+        kit.terminate(first)
+        current = (first.dir / "data").rename(first.dir / "current")
+        (first.dir / "data").mkdir()
+        revert(first, "node data_unusable")
+        second.start()
+        kit.wait_for("the second server answers", lambda: second.health(check="live")[0])
+        kit.wait_for("the first advice", lambda: "Put the current disk" in str(findings(second).get("lost_majority", {}).get("options")))
+        kit.kill(first)
+        restore(first, current)
+        first.start()
+        wait_until_whole(cluster)
+        assert received(second) == SENT
+
+
+@pytest.mark.long
+@pytest.mark.limit(400)
 def test_a_server_and_the_witness_serve_before_the_later_server_starts():
     """It recognises only the server as a copy, and lacks the entries of the witness"""
     with witness_kit.cluster(settings=SETTINGS) as cluster:

@@ -124,6 +124,9 @@ def start_option(plan: Json) -> list[Option]:
         options.append(Option(f"Put the current disk of {names_found(plan, 'older_copy')} back, if you still have it. Otherwise wait for "
                               "a minute: a Raft group whose other nodes have all been replaced continues from the copy.",
                               "without the current disk, what has changed since the copy"))
+    elif found == ["older_copy"] and groups_in(plan, "no_majority"):
+        options.append(Option(f"Put the current disk of {names_found(plan, 'older_copy')} back, if you still have it. The cluster then "
+                              "recovers by itself.", "nothing"))
     return options
 
 

@@ -71,6 +71,7 @@ struct assembly {
     uint64_t members, outdated, resumed, witnesses;
     uint64_t removed;     /* They will not vote again, although copies can still list them as voters. */
     bool has_single_copy; /* One copy among current disks may be a mistake that the operator can still correct. */
+    bool lacks_entries;   /* In some group, no server has what was confirmed in degraded mode. */
 };
 
 static uint64_t bit_of(unsigned node)
@@ -163,6 +164,16 @@ static bool has_two_live_histories(const struct assembly *a, uint32_t group_coun
     return false;
 }
 
+static bool lacks_degraded_entries(const struct assembly *a, uint32_t group_count)
+{
+    for (uint32_t group = 0; group < group_count; group++) {
+        const struct statement *witness = find_newest(a, a->witnesses, group);
+        const struct statement *server = find_newest(a, a->members & ~a->witnesses, group);
+        if (witness && server && !witness->groups[group].is_redundant && is_ahead(witness, server, group)) return true;
+    }
+    return false;
+}
+
 /* Returns false if a member is missing, or if only an operator may decide. */
 static bool assemble(struct assembly *a, const struct statement *own)
 {
@@ -188,18 +199,19 @@ static bool assemble(struct assembly *a, const struct statement *own)
         if (running & bit_of(node) && running & ~bit_of(node) & ~a->of[node]->connected) return false;
     a->has_single_copy = __builtin_popcountll(a->outdated) == 1 && !a->resumed && a->removed == newest->removed &&
                          !copy_has_last_replica(a, own->group_count);
+    a->lacks_entries = lacks_degraded_entries(a, own->group_count);
     return a->members & bit_of(own->node) && !has_two_live_histories(a, own->group_count);
 }
 
-/* Returns true if the witness among `voters` refuses all the others, and there is no reason to wait for a better disk than that
- * of `newest`. Either that disk has all that the witness has acknowledged, or the servers had committed it by themselves. In the
+/* Returns true if the witness among `voters` refuses all the others, and there is no reason to wait for a better disk. Either
+ * the servers have all that it has acknowledged in any group, or they had committed these entries by themselves. In the
  * second case, a server runs on a copy that was too recent for the tokens to tell. */
-static bool witness_refuses_in_vain(const struct assembly *a, uint64_t voters, const struct statement *newest, uint32_t group)
+static bool witness_refuses_in_vain(const struct assembly *a, uint64_t voters, uint32_t group)
 {
     const struct statement *witness = find_newest(a, voters & a->witnesses, group);
     const struct statement *server = find_newest(a, voters & ~a->witnesses, group);
     if (!witness || !server || !is_ahead(witness, server, group)) return false;
-    return witness->groups[group].is_redundant || !is_ahead(witness, newest, group);
+    return witness->groups[group].is_redundant || !a->lacks_entries;
 }
 
 /* Returns the process that should continue the group, or 0 if none has to or none may. */
@@ -215,7 +227,7 @@ static uint64_t choose(const struct assembly *a, uint32_t group)
         if (g->is_led) return 0;
         if (a->resumed & bit_of(node) && !g->position.index) excluded |= bit_of(node); /* It has retired its replica. */
     }
-    bool is_blocked = witness_refuses_in_vain(a, voters & ~excluded & ~a->removed, newest, group);
+    bool is_blocked = witness_refuses_in_vain(a, voters & ~excluded & ~a->removed, group);
     if (is_blocked) excluded |= a->witnesses;
     bool has_majority = 2 * __builtin_popcountll(voters & ~excluded & ~a->removed) > __builtin_popcountll(voters);
     if (has_majority || !voters || voters & ~a->members & ~a->removed) return 0;

@@ -116,6 +116,8 @@ static void a_single_copy_continues_if_it_has_served_with_the_witness(void **sta
     b->of[2].connected = b->of[3].connected = 1 << 2 | 1 << 3;
     b->of[1].groups[1].position.term = b->of[3].groups[1].position.term = 2 + TERM_LEAP;
     b->of[1].groups[1].position.index = b->of[3].groups[1].position.index;
+    assert_int_equal(settle(b), 0); /* It lacks entries of the other group, so there may be a better disk. */
+    b->of[1].groups[0].position = b->of[3].groups[0].position;
     assert_int_equal(settle(b), 1 << 1);
     assert_true(b->steps[1][1].forces);
 }
