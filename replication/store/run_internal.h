@@ -137,7 +137,7 @@ void run_file_dropped(struct store *store, const struct manifest *m, uint32_t fi
 uint32_t run_file_begin(struct store *store, const struct manifest *m, uint32_t file);
 /* What came stays for the next transfer, if this one came to nothing. `named`: the manifest may be found at a restart. */
 void run_file_end(struct store *store, const struct manifest *m, uint32_t file, uint32_t written, bool named);
-/* Returns true if this replica has dropped the run, or has written more of it than the manifest names. */
+/* Returns true if this replica has written more of the run than the manifest names. */
 bool run_file_is_ahead(const struct store *store, const struct manifest *m, uint32_t file);
 /* Returns how much of the run this replica has written itself, up to what the manifest names. */
 struct run_position run_file_own_part(const struct store *store, const struct manifest *m, uint32_t file);

@@ -95,7 +95,7 @@ bool run_file_is_ahead(const struct store *store, const struct manifest *m, uint
     struct manifest_run named;
     CHECK(run_of_file(m, file, &named));
     const struct run *r = map_u64_get(&store->runs.by_number, named.number);
-    return r && (r->retired || r->written_lines > named.lines);
+    return r && !r->retired && r->written_lines > named.lines;
 }
 
 struct run_position run_file_own_part(const struct store *store, const struct manifest *m, uint32_t file)

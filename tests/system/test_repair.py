@@ -1,5 +1,6 @@
 """A replica with damaged files is repaired from its peers, and never loses the last good copy of a message."""
 
+import contextlib
 import struct
 
 import pytest
@@ -156,13 +157,14 @@ def damage_page_indexes(node):
     """Returns the file and the offset of each index."""
     damaged = []
     for path in (node.dir / "data").glob(FILES["queue"]):
-        data, at = path.read_bytes(), 16
-        while at < len(data):
-            size, = struct.unpack_from("<I", data, at)
-            if size == PAGE_INDEX_SIZE:
-                flip_bit(path, at + 100)
-                damaged.append((path, at + 12))
-            at += 12 + size
+        with contextlib.suppress(FileNotFoundError):    # A checkpoint has deleted it.
+            data, at = path.read_bytes(), 16
+            while at < len(data):
+                size, = struct.unpack_from("<I", data, at)
+                if size == PAGE_INDEX_SIZE:
+                    flip_bit(path, at + 100)
+                    damaged.append((path, at + 12))
+                at += 12 + size
     assert damaged, "the node has no page index on disk"
     return damaged
 

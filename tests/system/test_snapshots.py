@@ -122,8 +122,9 @@ def test_older_copies_that_have_served_continue_when_the_latest_one_starts():
         assert export.count(b'"kept"') >= len(SENT)
 
 
-def read_manifests(node):
-    return {path.name: path.stat().st_mtime_ns for path in (node.dir / "data/groups/1").glob("manifest*")}
+def read_manifest(node):
+    path = node.dir / "data/groups/1/manifest"
+    return path.exists() and path.read_bytes()
 
 
 def move_leaders(cluster, queue):
@@ -146,8 +147,8 @@ def test_older_copies_keep_their_messages_if_the_latest_one_recognises_none(late
             copies = [copy_data(node) for node in older]
         move_leaders(cluster, QUEUES[0])
         if later == "checkpoint":
-            manifests = read_manifests(latest)
-            kit.wait_for("a checkpoint", lambda: fill(latest, [bytes(100_000)]) or read_manifests(latest) != manifests)
+            manifest = read_manifest(latest)
+            kit.wait_for("a checkpoint", lambda: fill(latest, [bytes(100_000)]) or read_manifest(latest) != manifest)
         fill(latest, [b"lost"])
         kit.kill(*cluster.nodes)
         (latest.dir / "data/tokens").write_bytes(tokens)

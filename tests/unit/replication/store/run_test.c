@@ -8,6 +8,7 @@ enum { CRASH_SEEDS = 4, OPERATIONS_MAX = 200 };
 struct run_bench {
     struct transfer_source *source; /* of the next transfer; NULL: the current checkpoint */
     bool sends_dropped; /* in a transfer, as ranges without bytes */
+    bool compares;      /* The receiver of a transfer may have another history. */
     struct store_bench *b;
     struct run *run;
     uint64_t next; /* offset */
@@ -510,7 +511,7 @@ static unsigned carry(struct run_bench *from, struct store_bench *to, unsigned m
     bool whole = true;
     assert_int_equal(transfer_sink_open(&sink, to->store, transfer_source_manifest(source), err), 0);
     *kept = transfer_sink_kept_bytes(sink);
-    err->code = ERR_OK;
+    err->code = from->compares && !transfer_sink_compare_streams(sink) ? ERR_REFUSED : ERR_OK;
     while (whole && !err->code && ranges < most && transfer_sink_next(sink, &range)) {
         struct blob *bytes;
         transfer_source_read(source, range, on_range, &bytes);
@@ -570,6 +571,34 @@ static void only_what_is_missing_of_a_run_is_sent(void **state)
     reads_all(&other, r->next);
     blob_unref(other.piece.blob);
     bench_destroy(to);
+}
+
+/* The receiver has so many batches from the time `ms`. Returns the error of a transfer that compares them. */
+static int compare_with(struct run_bench *r, unsigned batches, uint64_t ms, bool has_dropped)
+{
+    struct run_bench other = {.b = bench_create()};
+    struct err err;
+    uint64_t kept;
+    other.run = run_begin(other.b->store, 7, 3, 0);
+    for (unsigned i = 0; i < batches; i++) append(&other, 2000, ms);
+    settle(other.b, ms);
+    checkpoint(&other, 5);
+    if (has_dropped) run_drop(other.run);
+    settle(other.b, ms);
+    r->compares = true;
+    carry(r, other.b, 100, &kept, &err);
+    bench_destroy(other.b);
+    return err.code;
+}
+
+static void a_transfer_notices_a_run_of_another_history(void **state)
+{
+    struct run_bench *r = *state;
+    fill(r, 10);
+    assert_int_equal(compare_with(r, 3, 10, false), ERR_OK);
+    assert_int_equal(compare_with(r, 3, 10, true), ERR_OK);
+    assert_int_equal(compare_with(r, 3, 11, false), ERR_REFUSED);
+    assert_int_equal(compare_with(r, 41, 10, false), ERR_REFUSED);
 }
 
 static void a_damaged_run_that_a_transfer_replaces_calls_for_a_checkpoint(void **state)
@@ -884,6 +913,7 @@ int main(void)
         T(a_run_that_could_not_be_synced_ends_the_store),
         cmocka_unit_test(a_crash_at_any_operation_leaves_what_the_manifest_says),
         T(only_what_is_missing_of_a_run_is_sent),
+        T(a_transfer_notices_a_run_of_another_history),
         T(a_damaged_run_that_a_transfer_replaces_calls_for_a_checkpoint),
         T(a_transfer_that_broke_off_goes_on_where_it_was),
         T(a_run_that_is_dropped_meanwhile_ends_the_transfer),
