@@ -395,7 +395,8 @@ bool node_request_restart(struct node *n, const struct node_restart *request)
     if (node_removed_any(n) || atomic_exchange(&n->stopping, true)) return false;
     n->restart = *request;
     n->restarts = true;
-    kill(getpid(), SIGTERM);
+    /* A signal for the whole process would merge with an operator's, and the restart would then swallow that stop. */
+    tgkill(getpid(), getpid(), SIGTERM);
     return true;
 }
 
