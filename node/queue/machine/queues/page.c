@@ -79,11 +79,16 @@ static void add_page(struct level *l)
     p->number = l->first_page + l->page_count - 1;
 }
 
-struct page *level_page(const struct level *l, uint64_t number)
+static inline __attribute__((always_inline)) struct page *page_of(const struct level *l, uint64_t number)
 {
     uint64_t page = number / PAGE_SLOTS;
     if (page < l->first_page || page >= l->first_page + l->page_count) return NULL;
     return *at(l, page - l->first_page);
+}
+
+struct page *level_page(const struct level *l, uint64_t number)
+{
+    return page_of(l, number);
 }
 
 static inline struct slot *slot_in(struct page *p, uint64_t number)
@@ -102,7 +107,7 @@ struct slot *page_slot(struct page *p, uint64_t number)
 
 struct slot *level_slot(struct level *l, uint64_t number, struct store *store)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     if (!p) return NULL;
     if (p->paged_out) page_in(p, store);
     return slot_in(p, number);
@@ -126,7 +131,7 @@ static inline struct slot *append_plain(struct page *p, uint16_t offset)
 struct slot *level_append(struct level *l, uint64_t *number)
 {
     *number = l->next;
-    struct page *p = level_page(l, l->next);
+    struct page *p = page_of(l, l->next);
     if (!p) {
         add_page(l);
         p = level_page(l, l->next);
@@ -166,7 +171,7 @@ bool level_seek(struct level *l, struct store *store, uint64_t *number, struct s
 {
     uint64_t at = *number < l->first_page * PAGE_SLOTS ? l->first_page * PAGE_SLOTS : *number;
     for (; at < l->next; at++) {
-        struct page *p = level_page(l, at);
+        struct page *p = page_of(l, at);
         if (!p || !p->ready) {
             at = (at / PAGE_SLOTS + 1) * PAGE_SLOTS - 1;
             continue;
@@ -191,7 +196,7 @@ bool level_front(struct level *l, struct store *store, uint64_t *number, struct 
 
 void level_set_key(struct level *l, uint64_t number, uint64_t key)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     if (!p->keys) p->keys = mem_zalloc(PAGE_SLOTS * sizeof *p->keys);
     p->keys[number % PAGE_SLOTS] = key;
     p->keyed = true;
@@ -199,13 +204,13 @@ void level_set_key(struct level *l, uint64_t number, uint64_t key)
 
 uint64_t level_key(const struct level *l, uint64_t number)
 {
-    const struct page *p = level_page(l, number);
+    const struct page *p = page_of(l, number);
     return p && p->keys ? p->keys[number % PAGE_SLOTS] : 0;
 }
 
 void level_set_tag(struct level *l, uint64_t number, uint32_t tag)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     if (!p->tags) p->tags = mem_zalloc(PAGE_SLOTS * sizeof *p->tags);
     p->tags[number % PAGE_SLOTS] = tag;
     p->tagged = true;
@@ -213,7 +218,7 @@ void level_set_tag(struct level *l, uint64_t number, uint32_t tag)
 
 uint32_t level_tag(const struct level *l, uint64_t number)
 {
-    const struct page *p = level_page(l, number);
+    const struct page *p = page_of(l, number);
     return p && p->tags ? p->tags[number % PAGE_SLOTS] : 0;
 }
 
@@ -221,7 +226,7 @@ const struct slot *level_peek(const struct level *l)
 {
     uint64_t number = l->front < l->first_page * PAGE_SLOTS ? l->first_page * PAGE_SLOTS : l->front;
     while (l->ready && number < l->next) {
-        struct page *p = level_page(l, number);
+        struct page *p = page_of(l, number);
         if (p && p->paged_out) return NULL;
         if (p && p->ready && page_slot_state(p, number) == SLOT_READY)
             return p->blocks ? page_block_peek(p, number % PAGE_SLOTS) : slot_in(p, number);
@@ -232,7 +237,7 @@ const struct slot *level_peek(const struct level *l)
 
 void level_set_unacked(struct level *l, uint64_t number, struct slot *slot)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     CHECK(slot->state == SLOT_READY);
     slot->state = SLOT_UNACKED;
     l->memory_ready -= slot->content.blob != NULL;
@@ -251,7 +256,7 @@ void level_set_delayed(struct level *l, uint64_t number, struct slot *slot)
 
 void level_set_ready(struct level *l, uint64_t number, struct slot *slot)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     CHECK(slot->state == SLOT_UNACKED || slot->state == SLOT_DELAYED);
     slot->state = SLOT_READY;
     l->memory_ready += slot->content.blob != NULL;
@@ -264,7 +269,7 @@ void level_set_ready(struct level *l, uint64_t number, struct slot *slot)
 
 struct stored level_take(struct level *l, uint64_t number, struct slot *slot)
 {
-    struct page *p = level_page(l, number);
+    struct page *p = page_of(l, number);
     CHECK(slot->state != SLOT_GONE);
     struct stored content = slot->content;
     level_memory_drop(l, slot);
