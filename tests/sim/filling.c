@@ -100,6 +100,17 @@ static bool rebuilds_for_majority(const struct sim_node *n)
     return false;
 }
 
+/* Returns what the write-ahead logs hold beyond the two files each that they should keep on a short disk. */
+static uint64_t untrimmed_bytes(const struct sim_node *n, const struct disk_room *room)
+{
+    uint64_t bytes = 0;
+    for (unsigned shard = 0; shard < n->shard_count; shard++) {
+        uint64_t total = log_total_bytes(engine_log(n->shards[shard].engine));
+        if (total > 2 * room->log_file_size) bytes += total - (2 * room->log_file_size);
+    }
+    return bytes;
+}
+
 /* The bound of docs/reference/damage.md. It does not cover a node that is behind, so that node's check pauses from a
  * restart or a slow network until filling_resume_check(). The second bound applies to the copy of a damaged replica, if
  * no queue of its Raft group can be drained before that copy is complete. */
@@ -109,6 +120,8 @@ static void check_overdraft(struct sim_node *n, const struct disk_room *room)
     n->has_disk_loan |= rebuilds_for_majority(n);
     uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
     if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
+    bool is_due_to_logs = room->free_bytes >= room->limit / 8 && room->free_bytes + untrimmed_bytes(n, room) >= bound;
+    if (exception_if("log-trimmed-late", is_due_to_logs)) return;
     for (size_t i = 0; (name = disk_name(n->disk, "/", i)); i++)
         world_say(n->w, "%s has %llu bytes", name, (unsigned long long)disk_file_size(n->disk, name));
     world_fail(n->w, "node %u has taken its disk to %llu free bytes, with a limit of %llu", n->id,

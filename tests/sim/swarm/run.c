@@ -208,7 +208,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     if (!w->failed) judge(s, &tally, &finding);
     bool was_changed = s->address_changes + s->snapshot_restores + s->returned_nodes > 0;
     if (!w->failed && was_changed) service_check(s, tick);
-    if (!w->failed && s->plan.disk_spare_bytes && !options->scenario) retry_loop_run(s, tick);
+    if (!w->failed && s->plan.disk_spare_bytes) retry_loop_run(s, tick);
     if (!w->failed && options->seed % OVERLOAD_EVERY == 0 && !s->plan.disk_spare_bytes && !options->scenario)
         overload = overload_run(s, tick);
     if (!w->failed) zones_check_survival(s);
