@@ -188,7 +188,8 @@ void input_client_note(struct input_client *c, size_t bytes, uint64_t now_ms)
 void input_client_hurry(struct input_client *c)
 {
     struct input_turns *t = c->turns;
-    if (!t || !input_turns_apply(t)) {
+    if (!t) return;
+    if (!input_turns_apply(t)) {
         input_client_end_wait(c);
     } else if (!t->is_closed && t->hurried_bytes < t->share_bytes) {
         t->hurried_bytes += u64_min(t->ops->unread_bytes(c), INPUT_TURN_BYTES);
