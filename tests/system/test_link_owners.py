@@ -52,7 +52,9 @@ def test_permissions_hold_while_it_runs() -> None:
         admin.put("/permissions/shop/ann", ALL, expect=204)
         kit.wait_for("the second message has moved", lambda: ready(node, "out") == 2)
         admin.delete("/users/ann")
-        wait_for_failure(admin, "/shovels", "vhost 'shop' refused for user 'ann'")
+        wait_for_failure(admin, "/shovels", "Login was refused")     # Each later attempt ends like this; the first failure varies.
+        send(node, "in")
+        assert (ready(node, "in"), ready(node, "out")) == (1, 2), "what stays in the source, and what has moved"
 
 
 def test_federation() -> None:
