@@ -41,7 +41,7 @@ static const char help[] =
     "  --slow-disks     one write in twenty takes up to a second\n"
     "  --bad-syncs      syncs of segments, runs, manifests and lists fail often\n"
     "  --trap NAME      instead of faults by chance what leads to one of the Raft library's\n"
-    "                   faults: lost-answers, old-disk, old-term\n"
+    "                   faults: lost-answers, old-disk, old-term, second-vote\n"
     "  --bug NAME       breaks the product on purpose; then it is a failure when no seed finds "
     "it: confirm-before-sync, skip-sync, drop-acks,\n"
     "                   skip-resend, send-before-vote, trust-cache, forget-log, accept-copies,\n"

@@ -67,7 +67,7 @@ struct sim_bugs {
 };
 
 /* Courses of events that lead to where a fault of the Raft library waits: traps.c. */
-enum sim_trap { TRAP_NONE, TRAP_LOST_ANSWERS, TRAP_OLD_DISK, TRAP_OLD_TERM };
+enum sim_trap { TRAP_NONE, TRAP_LOST_ANSWERS, TRAP_OLD_DISK, TRAP_OLD_TERM, TRAP_SECOND_VOTE };
 
 struct sim_options {
     uint64_t seed;

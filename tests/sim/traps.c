@@ -7,6 +7,8 @@
  *                   had acknowledged (R3)
  *     old-term      the only log that can win is on a node whose term is old: it was cut off while the others went
  *                   through elections in which nobody won (R5)
+ *     second-vote   a node loses power just after its vote has elected a leader, and another candidate then asks it for a
+ *                   vote in the same term
  *
  * A course that does not come about in time is given up and tried again. */
 #include "tests/sim/sim.h"
@@ -21,7 +23,7 @@ enum {
     TERMS_AHEAD = 3,
 };
 
-static const char *const words[] = {"", "lost-answers", "old-disk", "old-term"};
+static const char *const words[] = {"", "lost-answers", "old-disk", "old-term", "second-vote"};
 
 int trap_of_word(const char *word)
 {
@@ -241,11 +243,45 @@ static void old_term(struct world *w)
     }
 }
 
+/* --- second-vote --- */
+
+/* The winner's first entry has usually not reached its voter yet, so the vote is the last thing that the voter has written. */
+static void stop_the_voter(struct world *w, uint8_t winner)
+{
+    struct trap *t = &w->trap;
+    uint8_t voter = (uint8_t)(1 + 2 + 3 - winner - t->node);
+    world_say(w, "trap: node %u has elected node %u, and loses power", voter, winner);
+    leaders_check(w, winner, t->group);
+    stop(w, voter);
+    w->nodes[voter]->start_at_ms = w->now_ms + PATIENCE_MS;
+    world_heal(w);
+    cut(w, winner, false);
+    t->sprung++;
+    next_step(w, 2, DOWN_MS);
+}
+
+static void second_vote(struct world *w)
+{
+    struct trap *t = &w->trap;
+    struct group_status s;
+    if (t->step == 0 && late(w)) {
+        t->group = 1 + (uint32_t)random_below(&w->random, SIM_QUEUE_GROUPS);
+        t->node = world_leader_of(w, t->group, &s);
+        if (!t->node) return;
+        cut(w, t->node, false);
+        next_step(w, 1, RISE_MS);
+    } else if (late(w)) {
+        start_again(w);
+    }
+    for (uint8_t node = 1; t->step == 1 && node <= w->node_count; node++)
+        if (node != t->node && status_of(w, node, t->group).leader == node) stop_the_voter(w, node);
+}
+
 /* --- */
 
 void trap_tick(struct world *w)
 {
-    static void (*const courses[])(struct world *) = {NULL, lost_answers, old_disk, old_term};
+    static void (*const courses[])(struct world *) = {NULL, lost_answers, old_disk, old_term, second_vote};
     courses[w->options.trap](w);
 }
 
