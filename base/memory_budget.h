@@ -26,6 +26,7 @@ enum memory_share {
     MEMORY_TRANSACTIONS = 16, /* Open transactions may exceed this until memory is short. */
     MEMORY_RATES = 4,         /* the detailed rates between channels, exchanges and queues */
     MEMORY_HTTP = 8,          /* listings and exports that have not been sent yet */
+    MEMORY_SOCKETS = 6,       /* the kernel's buffers in each direction, beyond those that a connection begins with */
 };
 
 /* Returns the bytes that each of so many shards may use for a purpose. A watermark of 0 means that there is no bound. */

@@ -4,6 +4,7 @@
 #include "node/http/stats/memory_survey.h"
 #include "node/queue/port/unread_files.h"
 #include "node/runtime/shard/client_memory.h"
+#include "node/runtime/shard/socket_memory.h"
 
 /* `vhost` may be NULL. */
 static void put(struct exposition *e, const char *name, const json_t *vhost, const char *label, struct slice text,
@@ -36,6 +37,11 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
     expose(&own, "unread_files_bytes", "gauge",
            "Disk space of the temporary files with messages that clients have not read, or that links hold",
            atomic_load(&client_budgets_unread(budgets)->bytes));
+    expose_head(&own, "socket_buffers_bytes", "gauge",
+                "Memory of the kernel for what the node has not read from clients, and for what they have not received");
+    for (unsigned direction = 0; direction < NET_DIRECTIONS; direction++)
+        put(&own, "socket_buffers_bytes", NULL, "direction", slice_str(direction == NET_INPUT ? "input" : "output"),
+            socket_memory_held_bytes(s->http->params.node, direction));
     expose_head(&own, "memory_refusals_total", "counter", "Objects that were refused for lack of memory, by kind");
     for (unsigned kind = 0; kind < OBJECT_KINDS; kind++)
         put(&own, "memory_refusals_total", NULL, "kind", slice_str(object_kind_name(kind)),

@@ -34,10 +34,11 @@ export function memoryPanels(top) {
     const purposes = Object.entries(top.purposes).map(([key, size]) => ({name: PURPOSES[key] ?? key, bytes: size}));
     const sums = [number("Connections", "connections"), number("Queues", "queues")];
     const waiting = top.publishers_waiting > 0 && h("p", {className: "warn"}, `Publishers that wait to send a large message: ${count(top.publishers_waiting)}`);
+    const sockets = h("p", {className: "quiet"}, `The kernel holds another ${bytes(top.socket_bytes)} in the socket buffers of clients.`);
     return h(
         "div",
         {className: "panels"},
-        panel("Memory by purpose", purposes, [text("Purpose", "name")], budgetNote(top), waiting),
+        panel("Memory by purpose", purposes, [text("Purpose", "name")], sockets, budgetNote(top), waiting),
         panel("Memory by connection", top.connections, [{title: "Connection", name: true, cell: connectionLink}, text("User", "user"), number("Channels", "channels")]),
         panel("Memory by queue", top.queues, [{title: "Queue", name: true, cell: q => queueLink(q.vhost, q.name)}, text("Virtual host", "vhost")]),
         panel("Memory by virtual host", top.vhosts, [text("Virtual host", "name"), ...sums]),

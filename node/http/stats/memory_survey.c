@@ -9,6 +9,7 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/fanout.h"
 #include "node/runtime/shard/client_memory.h"
+#include "node/runtime/shard/socket_memory.h"
 
 enum { UNACKED_BYTES = 64 }; /* in the channel; the queue's part counts for the queue */
 
@@ -248,6 +249,8 @@ json_t *memory_survey_here(struct http *h)
     json_t *o = json_object();
     json_put(o, "mem_used", json_number(resident));
     json_put(o, "purposes", purposes_json(&survey, resident));
+    json_put(o, "socket_bytes",
+             json_number(socket_memory_held_bytes(node, NET_INPUT) + socket_memory_held_bytes(node, NET_OUTPUT)));
     json_put(o, "object_bytes", json_number(memory_of_objects(h)));
     json_put(o, "object_limit", json_number(object_budget_bytes(client_budgets_totals(node_client_budgets(node)))));
     json_put(o, "publishers_waiting", json_number(client_budgets_waiting(node_client_budgets(node))));

@@ -393,6 +393,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
         mem_free(c);
         return NULL;
     }
+    if (!hidden) net_buffer_budget_add(&s->sockets.budget, c->socket);
     c->speaks = entrance->speaks;
     c->hidden = hidden;
     c->accepted_ms = engine_look_at_clock(s->engine);
@@ -551,9 +552,22 @@ static void look_at_stranger(struct connection *c)
     if (c->ended) touch(c);
 }
 
+/* It does not wait for the client's reply, which would be behind the bytes that must go. */
+static void evict(void *self)
+{
+    struct connection *c = self;
+    if (c->session) {
+        session_close(c->session, 320, "the socket buffers of waiting connections fill the node's memory; reconnect",
+                      shard_now_ms(c->shard));
+        net_socket_write(c->socket, session_output(c->session));
+    }
+    close_socket(c);
+}
+
 void connections_look(struct shard *s)
 {
     s->connections_at_ms = moment_after(shard_now_ms(s), CONNECTIONS_IDLE_LOOK_MS);
+    if (socket_memory_check(s, evict)) look_soon(s);
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;

@@ -121,6 +121,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     *out = s;
     loop_setup(s);
     net_linger_init(&s->linger, &s->loop);
+    socket_memory_init(s);
     int code = open_engine(s, epoch, err);
     if (code) return (int)err_wrap(err, "shard %u", id);
     return carrier_open_links(s, err);

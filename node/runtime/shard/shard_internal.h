@@ -13,6 +13,7 @@
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/shard.h"
 #include "node/runtime/shard/shed.h"
+#include "node/runtime/shard/socket_memory.h"
 #include "node/sites/archive/writer/archive_lanes.h"
 #include "node/system/net/linger.h"
 #include "node/system/net/net.h"
@@ -106,6 +107,7 @@ struct shard {
     struct list timed;     /* connections with a near deadline that must be kept closely ... */
     uint64_t timed_at_ms;  /* ... none of which is before this */
     struct net_linger linger;
+    struct socket_memory sockets;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
     struct connection *walked;         /* by shard_next_connection(), last; NULL: it is gone */

@@ -86,7 +86,8 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
     buf_close(&s->kept);
     if (s->tls) net_socket_tls_close(s);
     loop_watch_close(s->watch);
-    if (linger && s->bytes_out) net_linger_add(linger, s->fd);
+    bool resets = net_socket_leave_budget(s);
+    if (linger && s->bytes_out && !resets) net_linger_add(linger, s->fd);
     else close(s->fd);
     s->closer = loop_timer_open(s->loop, on_closer, s);
     loop_timer_close(s->closer, on_closed, s);
@@ -94,6 +95,7 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
 
 bool net_socket_send(struct net_socket *s, struct buf *bytes)
 {
+    net_socket_limit_output(s, bytes->size);
     ssize_t sent = send(s->fd, bytes->data, bytes->size, MSG_NOSIGNAL);
     if (sent < 0 && errno != EAGAIN && errno != EINTR) s->write_error = errno;
     if (sent > 0) {
@@ -134,7 +136,11 @@ void net_socket_await(struct net_socket *s, size_t bytes)
     if (s->tls && bytes != SIZE_MAX) bytes = bytes > TLS_RECORD_BYTES_MAX ? bytes - TLS_RECORD_BYTES_MAX : 1;
     int low_water = bytes < INT_MAX / 2 ? (int)bytes : 1;
     /* The kernel grows its buffer just to this mark, and reports a buffer that is nearly full. So it first gets a higher one. */
-    if (low_water > 1) setsockopt(s->fd, SOL_SOCKET, SO_RCVLOWAT, &(int){2 * low_water}, sizeof(int));
+    if (low_water > 1) {
+        net_socket_allow_growth(s);
+        setsockopt(s->fd, SOL_SOCKET, SO_RCVLOWAT, &(int){2 * low_water}, sizeof(int));
+        net_socket_count_growth(s);
+    }
     if (low_water > 1 || s->has_low_water) setsockopt(s->fd, SOL_SOCKET, SO_RCVLOWAT, &low_water, sizeof low_water);
     s->has_low_water = low_water > 1;
     s->awaits_owner = bytes == SIZE_MAX;
@@ -149,6 +155,7 @@ size_t net_socket_unread_bytes(const struct net_socket *s)
 
 size_t net_socket_read_size(struct net_socket *s, size_t max)
 {
+    net_socket_allow_growth(s);
     return s->events->read_size ? s->events->read_size(s->self, max) : max;
 }
 
@@ -241,9 +248,15 @@ static bool may_read(const struct net_socket *s)
            !(s->tls && tls_ciphertext(s->tls)->size >= NET_TLS_OWED_MAX);
 }
 
+bool net_socket_is_paused(const struct net_socket *s)
+{
+    return !may_read(s) || s->has_low_water;
+}
+
 void net_socket_watch(struct net_socket *s)
 {
     unsigned wanted = 0;
+    if (net_socket_is_paused(s)) net_socket_note_pause(s);
     if (!s->ended && may_read(s)) wanted |= LOOP_READ;
     else if (!s->ended && s->minds_hangup) wanted |= LOOP_HANGUP;
     if (!s->ended && !net_socket_flushed(s)) wanted |= LOOP_WRITE;
@@ -325,7 +338,7 @@ static void read_some(struct net_socket *s)
         if (got == 0 || (errno != EAGAIN && errno != EINTR)) end_errno(s, got == 0 ? 0 : errno, "read");
         return;
     }
-    s->bytes_in += (uint64_t)got;
+    net_socket_count_input(s, (size_t)got);
     size += (size_t)got;
     if (s->stage == NET_STAGE_PROXY) {
         used = net_socket_proxy_input(s, buffer, size);

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "node/system/net/net.h"
+#include "node/system/net/socket_buffers.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
 
@@ -24,6 +25,7 @@ struct net_socket {
     struct buf kept; /* bytes that arrived and were not used yet */
     struct buf *out; /* what waits for the kernel; NULL: nothing */
     uint64_t bytes_in, bytes_out;
+    struct net_buffers buffers;
     int fd;
     int write_error; /* errno of a send() that failed; told from the loop, not from inside net_socket_write() */
     uint8_t stage;   /* enum net_stage */
@@ -49,6 +51,22 @@ void net_socket_write_rest(struct net_socket *s); /* what waits for the kernel; 
 size_t net_socket_read_size(struct net_socket *s, size_t max);
 /* One send(); false: the kernel is full, or it failed (write_error). Consumes what was sent. */
 bool net_socket_send(struct net_socket *s, struct buf *bytes);
+/* Returns true if input can collect in the kernel. */
+bool net_socket_is_paused(const struct net_socket *s);
+
+/* socket_buffers.c. These also accept a socket without a budget. */
+/* Call it before anything that can enlarge the receive buffer. */
+void net_socket_allow_growth(struct net_socket *s);
+/* Charges the receive buffer's present size. */
+void net_socket_count_growth(struct net_socket *s);
+/* Adds what has been read to `bytes_in`, and charges the growth that this has caused. */
+void net_socket_count_input(struct net_socket *s, size_t bytes);
+/* Call it when the socket may have become paused. */
+void net_socket_note_pause(struct net_socket *s);
+/* Call it before so many bytes are sent. */
+void net_socket_limit_output(struct net_socket *s, size_t bytes);
+/* Returns true if closing the descriptor will reset the connection. */
+bool net_socket_leave_budget(struct net_socket *s);
 
 /* socket_proxy.c: bytes that come before the client is known. Returns how many are used up; the stage may be another
  * then. */

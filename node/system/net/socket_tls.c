@@ -78,7 +78,7 @@ void net_socket_tls_read(struct net_socket *s)
         net_socket_end(s, got < 0 ? &err : NULL);
         return;
     }
-    s->bytes_in += (uint64_t)got;
+    net_socket_count_input(s, (size_t)got);
     net_socket_tls_input(s, cipher, (size_t)got);
     if (!s->closing) net_socket_watch(s);
 }

@@ -1,0 +1,114 @@
+"""The kernel's socket buffers count towards a container's memory, so a node keeps them within its own."""
+
+import contextlib
+import re
+import socket
+import subprocess
+
+import pytest
+
+import kit
+import amqp
+import crowds
+from amqp_codec import encode_message
+from protocol_clients import Amqp091
+from test_memory_admission import top
+from test_protocols import serving, set_alarm
+
+MIB = 1 << 20
+SO_BUF_LOCK = 72
+SMALL_NODE = {"total_memory_available_override_value": "512MiB", "heartbeat": 0}
+SHARE_MIB = 512 * 0.6 * 6 / 64
+
+
+def kernel_mebibytes(node, field):
+    """Returns a field of the node's client sockets as the kernel reports it: `r` is unread, `rb` its limit, and `w` unsent."""
+    output = subprocess.run(["ss", "-Htmn", f"sport = :{node.amqp_port}"], capture_output=True, text=True, check=True).stdout
+    return [int(value) / MIB for value in re.findall(rf"skmem:\((?:.*?,)??{field}(\d+)", output)]
+
+
+def metric_mebibytes(node, direction):
+    return kit.metric(node, f'warren_socket_buffers_bytes{{direction="{direction}"}}') / MIB
+
+
+def connect(stack, node, count):
+    connections = [kit.connect(node, heartbeat=0) for _ in range(count)]
+    for connection in connections:
+        stack.callback(connection.abort)
+    return connections
+
+
+def message(size):
+    return encode_message(1, "basic.publish", {"exchange": "", "routing_key": "nowhere"}, {}, bytes(size), 131072)
+
+
+def send(connection, data):
+    connection._out += data
+    connection.flush(kit.PATIENCE)
+
+
+def test_workers_that_do_not_read():
+    """Forty busy workers would get 4 MiB each from the kernel. They get every message when they read again"""
+    count = 2000
+    with serving(Amqp091, **SMALL_NODE) as (_, node), contextlib.ExitStack() as stack:
+        kit.publish(connect(stack, node, 1)[0], "target", [bytes(60000)] * count, window=50)
+        workers = connect(stack, node, 40)
+        for worker in workers:
+            worker.call(1, "basic.qos", prefetch_count=count // len(workers))
+        for worker in workers:
+            worker.send(1, "basic.consume", queue="target")
+            worker.flush(kit.PATIENCE)
+        kit.wait_for("all sockets are full", lambda: sum(size > 0 for size in kernel_mebibytes(node, "w")) == len(workers))
+        kit.wait_for("the node has measured them",
+                     lambda: metric_mebibytes(node, "output") == sum(kernel_mebibytes(node, "w")) and top(node)["socket_bytes"])
+        assert metric_mebibytes(node, "output") < SHARE_MIB
+        received = []
+
+        def receive():
+            for worker in workers:
+                while event := worker.poll(0):
+                    received.extend([event] if event.name == "basic.deliver" else [])
+            return len(received) == count
+
+        kit.wait_for("all messages have arrived", receive)
+        kit.wait_for("the buffers are empty", lambda: not top(node)["socket_bytes"])
+
+
+def test_fast_publishers():
+    """Their receive buffers grow only within the share, because a pause would fill them"""
+    with serving(Amqp091, **SMALL_NODE) as (_, node), contextlib.ExitStack() as stack:
+        publishers, burst = connect(stack, node, 60), message(100000) * 60
+        before = sum(kernel_mebibytes(node, "rb"))
+        try:
+            publishers[0]._socket.getsockopt(socket.SOL_SOCKET, SO_BUF_LOCK)
+        except OSError:
+            pytest.skip("this kernel has no SO_BUF_LOCK")
+        for publisher in publishers:
+            send(publisher, burst)
+            publisher.call(1, "basic.qos")
+        assert 0 < sum(kernel_mebibytes(node, "rb")) - before < SHARE_MIB
+
+
+def test_a_blocked_crowd():
+    """Its buffers would exceed the node's memory, so some of its connections are closed. The others continue after the alarm"""
+    count, total_mib = 500, 64
+    if kit.is_sanitized():
+        pytest.skip("a sanitizer keeps freed memory")
+    settings = {**SMALL_NODE, "total_memory_available_override_value": f"{total_mib}MiB"}
+    with serving(Amqp091, **settings) as (_, node), contextlib.ExitStack() as stack:
+        bystander, *publishers = connect(stack, node, count + 1)
+        set_alarm(node, True)
+        for publisher in publishers:
+            send(publisher, message(1000) * 200)
+        kit.wait_for("connections are closed", lambda: "node socket_buffers_full" in kit.read_log(node))
+        kit.wait_for("the node fits", lambda: crowds.memory(node) / MIB + sum(kernel_mebibytes(node, "r")) < total_mib)
+        bystander.call(1, "basic.qos")
+        set_alarm(node, False)
+        reasons = []
+        for publisher in publishers:
+            try:
+                publisher.call(1, "basic.qos")
+            except amqp.Closed as error:
+                reasons.append(str(error))
+        assert 0 < len(reasons) < count * 3 // 4
+        assert any("the socket buffers of waiting connections fill the node's memory" in reason for reason in reasons)
