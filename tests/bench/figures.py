@@ -7,7 +7,7 @@ import statistics
 import tempfile
 import time
 
-from ratios import LARGE_SIZES, SPREADS, WORKERS
+from ratios import LARGE_SIZES, SPREADS, THROUGHPUTS, WORKERS
 
 DEPTHS = {"mirrored-depth": "each node", "scale-depth": "one node"}
 CONDITIONS = {"tls": "TLS, 8 queues, 1 KiB", "haproxy": "through HAProxy, 8 queues, 1 KiB",
@@ -21,6 +21,8 @@ ROWS = [
     ("throughput-8q-128", "8 queues, 128 B", "msg/s", ("min", 10)),
     ("throughput-8q-1024", "8 queues, 1 KiB", "msg/s", ("min", 10)),
     ("throughput-8q-16384", "8 queues, 16 KiB", "msg/s", ("min", 4)),
+    *((f"{figure}-{case}-to-baseline", f"{title}: {label} to the baseline", "times", None)
+      for figure, label in (("throughput", "rate"), ("cpu", "CPU")) for case, title in THROUGHPUTS.items()),
     *((f"spread-{queues}", f"one publisher, 512 B, queues: {queues:,}", "msg/s", None) for queues in SPREADS),
     *((f"spread-{queues}-to-one", f"{queues:,} queues to one", "times", None) for queues in SPREADS[1:]),
     ("latency-p50", "confirm p50 at 2,000/s", "ms", ("max", 1 / 3)),

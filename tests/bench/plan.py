@@ -79,6 +79,18 @@ class Plan:
             for found in self.speed(bench, work_queues.measure, bench, name, self.seconds / 2):
                 yield {version + prefix + name: found[name]}
 
+    def throughput_cases(self) -> list[tuple[int, int]]:
+        """Returns the number of queues and the message size of each requested measurement of a cluster's throughput."""
+        return [(queues, size) for queues, size in measures.THROUGHPUTS
+                if self.wants(*(f"{figure}-{queues}q-{size}" for figure in ("throughput", "cpu", "consumed")))
+                or (queues == 1 and size in self.large_sizes())]
+
+    def of_throughput(self, bench: typing.Any, version: str = "") -> Figures:
+        """Measures a cluster's throughput. `version` is the prefix of the figures' names."""
+        for queues, size in self.throughput_cases():
+            for found in self.speed(bench, measures.throughput, bench, queues, size, self.seconds):
+                yield {version + name: value for name, value in found.items()}
+
     def of_conditions(self, bench: typing.Any) -> Figures:
         """Measures a cluster that was started here, and whose listeners, disks and network can therefore be changed."""
         if self.network:
@@ -127,10 +139,7 @@ class Plan:
         yield from self.of_workers(bench)
         if self.wants("connections"):
             yield from self.speed(bench, conditions.connections, bench, self.seconds)
-        for queues, size in measures.THROUGHPUTS:
-            name = f"{queues}q-{size}"
-            if self.wants(f"throughput-{name}", f"cpu-{name}", f"consumed-{name}") or (queues == 1 and size in self.large_sizes()):
-                yield from self.speed(bench, measures.throughput, bench, queues, size, self.seconds)
+        yield from self.of_throughput(bench)
         if self.wants("stream"):
             yield from self.speed(bench, measures.stream_over_amqp, bench, self.seconds)
         if self.wants("memory-backlog", "drain"):

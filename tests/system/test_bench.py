@@ -129,9 +129,9 @@ def test_one_run_fills_the_manual():
 @pytest.mark.limit(200)
 def test_conditions():
     """The measurements with a baseline, a proxy and delays have results, and the delays take effect"""
-    found = measured("--only", "workers-20,slow,haproxy", "--baseline", str(kit.binary()))
+    found = measured("--only", "workers-20,throughput-1q-1024,slow,haproxy", "--baseline", str(kit.binary()))
     for key, bound in (("workers-20-to-baseline", 0), ("haproxy", 0), ("slow-follower-sync", 10), ("slow-cluster-sync", 2),
-                       ("slow-cluster-round-trip", 1), ("slow-cluster-p50", 3)):
+                       ("slow-cluster-round-trip", 1), ("slow-cluster-p50", 3), ("throughput-1q-1024-to-baseline", 0)):
         assert found.get(key, 0) > bound, f"{key} is not above {bound}: {found}"
 
 
