@@ -170,6 +170,7 @@ def test_count_survives():
             kit.wait_for("the shovel to end", lambda: not api.get("/parameters/shovel"))
             set_shovel(api, "s", src_delete_after=50)
             kit.wait_for("10 more to be moved", lambda: shovel(api, "s").get("remaining") == 40)
+            kit.wait_for("the source to commit their acks", lambda: kit.queue_facts(node, "in")["messages"] == 140)
         kit.kill(node)
         kit.start(made, node)
         with kit.connected(node) as there, kit.connected(node, vhost="far") as here:

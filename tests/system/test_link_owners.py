@@ -51,6 +51,7 @@ def test_permissions_hold_while_it_runs() -> None:
         assert (ready(node, "in"), admin.get("/shovels")[0]["owner"]) == (1, "ann"), "what stays in the source, and the owner"
         admin.put("/permissions/shop/ann", ALL, expect=204)
         kit.wait_for("the second message has moved", lambda: ready(node, "out") == 2)
+        kit.wait_for("the shovel has acknowledged it", lambda: admin.get("/queues/shop/in")["messages"] == 0)
         admin.delete("/users/ann")
         wait_for_failure(admin, "/shovels", "Login was refused")     # Each later attempt ends like this; the first failure varies.
         send(node, "in")
