@@ -332,11 +332,11 @@ def consume(connection, queue, count, channel=1, timeout=PATIENCE, ack=True, pre
     """Consumes `count` messages; gives them as events in the order they came, all acked unless told otherwise."""
     connection.call(channel, "basic.qos", prefetch_count=prefetch if ack else 0)
     tag = connection.call(channel, "basic.consume", queue=queue).fields["consumer_tag"]
-    events, end = [], time.monotonic() + timeout
+    events = []
     while len(events) < count:
-        event = connection.poll(max(end - time.monotonic(), 0))
+        event = connection.poll(timeout)
         if event is None:
-            raise amqp.TimedOut(f"{len(events)} of {count} messages within {timeout:.0f} s")
+            raise amqp.TimedOut(f"{len(events)} of {count} messages, and then none for {timeout:.0f} s")
         if event.name != "basic.deliver":
             raise AssertionError(f"{event.name} {event.fields} instead of a message")
         events.append(event)
