@@ -122,7 +122,7 @@ def test_a_relative_start_skips_nothing():
     with two_sites() as (a, b), kit.connected(a.first) as source:
         kit.declare(source, "events", arguments=STREAM)
         kit.publish(source, "events", [b"old"])
-        time.sleep(2)   # The message must be older than the interval.
+        time.sleep(3)   # The message must be older than the interval, which a resumed shovel rounds up.
         for name, arguments in starts.items():
             b.api.put(f"/parameters/shovel/%2F/{name}", {"value": {
                 "src-uri": f"amqp://127.0.0.1:{a.first.amqp_port}", "src-queue": "events", "src-consumer-args": arguments,

@@ -218,7 +218,8 @@ void stream_source_put_arguments(const struct stream_source *s, struct buf *b, s
     struct amqp_value start = {.type = 'l', .integer = (int64_t)stream_source_start(s)};
     char age[sizeof "9223372036854775807s"];
     if (!s->has_next && s->age_ms && (int64_t)now_ms > s->began_ms) {
-        snprintf(age, sizeof age, "%llds", (long long)(s->age_ms + (int64_t)now_ms - s->began_ms) / 1000);
+        /* Rounding down would skip the messages of up to a second. */
+        snprintf(age, sizeof age, "%llds", (long long)(s->age_ms + (int64_t)now_ms - s->began_ms + 999) / 1000);
         start = (struct amqp_value){.type = 'S', .bytes = slice_str(age)};
     } else if (!s->has_next) {
         buf_put_slice(b, arguments);
