@@ -11,6 +11,7 @@ import kit
 import amqp
 import crowds
 from amqp_codec import encode_message
+from http_api import Api
 from protocol_clients import Amqp091
 from test_memory_admission import top
 from test_protocols import serving, set_alarm
@@ -21,14 +22,22 @@ SMALL_NODE = {"total_memory_available_override_value": "512MiB", "heartbeat": 0}
 SHARE_MIB = 512 * 0.6 * 6 / 64
 
 
-def kernel_mebibytes(node, field):
-    """Returns a field of the node's client sockets as the kernel reports it: `r` is unread, `rb` its limit, and `w` unsent."""
-    output = subprocess.run(["ss", "-Htmn", f"sport = :{node.amqp_port}"], capture_output=True, text=True, check=True).stdout
+def kernel_mebibytes(node, field, end="sport"):
+    """Returns a field of the node's sockets, or with `dport` of its clients': `r` is unread, `rb` its limit, and `w` unsent."""
+    output = subprocess.run(["ss", "-Htmn", f"{end} = :{node.amqp_port}"], capture_output=True, text=True, check=True).stdout
     return [int(value) / MIB for value in re.findall(rf"skmem:\((?:.*?,)??{field}(\d+)", output)]
 
 
 def metric_mebibytes(node, direction):
     return kit.metric(node, f'warren_socket_buffers_bytes{{direction="{direction}"}}') / MIB
+
+
+def skip_without_buffer_locks():
+    with socket.socket() as probe:
+        try:
+            probe.getsockopt(socket.SOL_SOCKET, SO_BUF_LOCK)
+        except OSError:
+            pytest.skip("SO_BUF_LOCK needs Linux 5.14")
 
 
 def connect(stack, node, count):
@@ -61,7 +70,8 @@ def test_workers_that_do_not_read():
         kit.wait_for("all sockets are full", lambda: sum(size > 0 for size in kernel_mebibytes(node, "w")) == len(workers))
         kit.wait_for("the node has measured them",
                      lambda: metric_mebibytes(node, "output") == sum(kernel_mebibytes(node, "w")) and top(node)["socket_bytes"])
-        assert metric_mebibytes(node, "output") < SHARE_MIB
+        assert metric_mebibytes(node, "output") < 2 * SHARE_MIB
+        assert top(node)["connections"][0]["socket_bytes"]
         received = []
 
         def receive():
@@ -76,13 +86,10 @@ def test_workers_that_do_not_read():
 
 def test_fast_publishers():
     """Their receive buffers grow only within the share, because a pause would fill them"""
+    skip_without_buffer_locks()
     with serving(Amqp091, **SMALL_NODE) as (_, node), contextlib.ExitStack() as stack:
         publishers, burst = connect(stack, node, 60), message(100000) * 60
         before = sum(kernel_mebibytes(node, "rb"))
-        try:
-            publishers[0]._socket.getsockopt(socket.SOL_SOCKET, SO_BUF_LOCK)
-        except OSError:
-            pytest.skip("this kernel has no SO_BUF_LOCK")
         for publisher in publishers:
             send(publisher, burst)
             publisher.call(1, "basic.qos")
@@ -112,3 +119,49 @@ def test_a_blocked_crowd():
                 reasons.append(str(error))
         assert 0 < len(reasons) < count * 3 // 4
         assert any("the socket buffers of waiting connections fill the node's memory" in reason for reason in reasons)
+
+
+def test_graceful_stop():
+    """Workers without acks read only after the node has stopped. The kernel must have taken what the node had for them"""
+    count, bodies = 30, [bytes(4000)] * 200
+    with serving(Amqp091, **SMALL_NODE) as (cluster, node), contextlib.ExitStack() as stack:
+        publisher, *workers = connect(stack, node, count + 1)
+        for number in range(count):
+            kit.declare(publisher, f"jobs{number}")
+            publisher.call(1, "queue.bind", queue=f"jobs{number}", exchange="amq.fanout")
+        kit.publish(publisher, "", bodies, exchange="amq.fanout")
+        for number, worker in enumerate(workers):
+            worker.send(1, "basic.consume", queue=f"jobs{number}", no_ack=True)
+            worker.flush(kit.PATIENCE)
+        kit.wait_for("the node holds deliveries", lambda: top(node)["purposes"]["deliveries"] > 2 * MIB)
+        kit.terminate(node)
+        received = 0
+        for worker in workers:
+            with pytest.raises(amqp.Closed, match="shutdown"):
+                while event := worker.poll(kit.PATIENCE):
+                    received += event.name == "basic.deliver"
+        node.start()
+        cluster.wait_ready(kit.PATIENCE)
+        with kit.connected(node) as connection:
+            queued = sum(kit.declare(connection, f"jobs{number}").fields["message_count"] for number in range(count))
+        assert received + queued >= count * len(bodies)
+
+
+def test_shovels_that_pull():
+    """Their receive buffers grow only within a share, and the node counts what they hold while it is blocked"""
+    skip_without_buffer_locks()
+    count, settings = 12, {**SMALL_NODE, "total_memory_available_override_value": "128MiB"}
+    with serving(Amqp091) as (_, source), serving(Amqp091, **settings) as (_, node), kit.connected(source) as publisher:
+        for number in range(count):
+            kit.declare(publisher, f"jobs{number}")
+            publisher.call(1, "queue.bind", queue=f"jobs{number}", exchange="amq.fanout")
+        kit.publish(publisher, "", [bytes(16000)] * 400, exchange="amq.fanout")
+        for number in range(count):
+            Api(node).put(f"/parameters/shovel/%2F/s{number}", {"value": {
+                "src-uri": f"amqp://127.0.0.1:{source.amqp_port}", "src-queue": f"jobs{number}", "src-prefetch-count": 1000,
+                "dest-uri": "amqp://", "dest-exchange": "amq.fanout"}})
+        kit.wait_for("all is moved", lambda: not any(queue["messages"] for queue in source.get_json("/api/queues")))
+        assert sum(kernel_mebibytes(source, "rb", "dport")) < SHARE_MIB / 4 + count / 8
+        set_alarm(node, True)
+        kit.publish(publisher, "", [bytes(16000)] * 400, exchange="amq.fanout")
+        kit.wait_for("the node counts them", lambda: 0 < metric_mebibytes(node, "input") == sum(kernel_mebibytes(source, "r", "dport")))

@@ -32,7 +32,7 @@ def memory_top(call: Call) -> Report:
     top = call.api.get(path_of("nodes", call.node, "memory", "top"))
     limit = mebibytes(top["object_limit"]) if top["object_limit"] else "no limit"
     lines = [f"Resident memory: {mebibytes(top['mem_used'])}",
-             f"Socket buffers of clients, in the kernel: {mebibytes(top['socket_bytes'])}",
+             f"Socket buffers in the kernel: {mebibytes(top['socket_bytes'])}",
              f"Connections, channels, consumers and definitions: {mebibytes(top['object_bytes'])} (budget: {limit})",
              f"Publishers that wait to send a large message: {top['publishers_waiting']}", "", "By purpose"]
     purposes: dict[str, int] = top["purposes"]

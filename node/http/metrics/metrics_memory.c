@@ -38,7 +38,7 @@ bool scrape_memory_budgets(struct scrape *s, struct exposition *e)
            "Disk space of the temporary files with messages that clients have not read, or that links hold",
            atomic_load(&client_budgets_unread(budgets)->bytes));
     expose_head(&own, "socket_buffers_bytes", "gauge",
-                "Memory of the kernel for what the node has not read from clients, and for what they have not received");
+                "Memory of the kernel for what the node has not read from clients and links, and for what they have not received");
     for (unsigned direction = 0; direction < NET_DIRECTIONS; direction++)
         put(&own, "socket_buffers_bytes", NULL, "direction", slice_str(direction == NET_INPUT ? "input" : "output"),
             socket_memory_held_bytes(s->http->params.node, direction));

@@ -34,7 +34,7 @@ export function memoryPanels(top) {
     const purposes = Object.entries(top.purposes).map(([key, size]) => ({name: PURPOSES[key] ?? key, bytes: size}));
     const sums = [number("Connections", "connections"), number("Queues", "queues")];
     const waiting = top.publishers_waiting > 0 && h("p", {className: "warn"}, `Publishers that wait to send a large message: ${count(top.publishers_waiting)}`);
-    const sockets = h("p", {className: "quiet"}, `The kernel holds another ${bytes(top.socket_bytes)} in the socket buffers of clients.`);
+    const sockets = h("p", {className: "quiet"}, `The kernel holds another ${bytes(top.socket_bytes)} in socket buffers.`);
     return h(
         "div",
         {className: "panels"},

@@ -37,6 +37,7 @@ enum {
     HTTP_CONNECTIONS_MAX = 256, /* of all ports together; one more takes the place of one that is not being served */
     HTTP_LEAVING_MAX = 64,      /* besides: those who were told to go, and have not noticed yet */
     HTTP_TIMEOUT_S = 30,
+    HTTP_UNSENT_BYTES_MAX = 128 << 10, /* in the kernel, for each connection */
     HTTP_HEALTH_CHECKERS = 64,
     HTTP_PLUGIN_PORTS = 8, /* of enum config_plugin_port */
 };

@@ -10,6 +10,7 @@
 #include "node/http/server/server.h"
 #include "node/system/net/linger.h"
 #include "node/system/net/net.h"
+#include "node/system/net/socket_buffers.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/loop_thread.h"
 #include "replication/sys/socket.h"
@@ -123,6 +124,7 @@ static void on_accepted(void *self, int fd)
         close(fd);
         return;
     }
+    net_limit_unsent(fd, HTTP_UNSENT_BYTES_MAX);
     struct relay *r = mem_zalloc(sizeof *r);
     r->client.relay = r->server.relay = r;
     r->linger = &f->linger;

@@ -17,6 +17,7 @@
 #include "node/http/server/local_default.h"
 #include "node/http/server/server.h"
 #include "node/runtime/shard/descriptors.h"
+#include "node/system/net/socket_buffers.h"
 #include "replication/sys/socket.h"
 
 /* The response takes over the body's memory. */
@@ -158,6 +159,7 @@ static void on_connection(void *self, struct MHD_Connection *connection, void **
     struct http *h = self;
     const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
+        if (info) net_limit_unsent(info->connect_fd, HTTP_UNSENT_BYTES_MAX);
         *state = info ? lobby_enter(h->lobby, info->connect_fd) : NULL;
     } else if (*state) {
         if (info) closer_linger(h->closer, info->connect_fd);

@@ -101,7 +101,7 @@ static void add_connection(struct shard *s, const struct shard_connection_info *
     const struct conn *conn = conn_of(info->handle);
     const struct object_account *account = conn->principal->account;
     struct session_channel_info channel;
-    uint64_t consumers = 0, unacked = 0, total = 0;
+    uint64_t consumers = 0, unacked = 0, total = info->socket_bytes;
     for (uint64_t at = 0; session_next_channel(info->handle, &at, &channel);) {
         consumers += channel.consumers;
         unacked += channel.unacked;
@@ -128,6 +128,7 @@ static void add_connection(struct shard *s, const struct shard_connection_info *
     json_put(row, "messages_unacknowledged", json_number(unacked));
     json_put(row, "publish_bytes", json_number(bytes[PUBLISHES]));
     json_put(row, "delivery_bytes", json_number(bytes[DELIVERIES]));
+    json_put(row, "socket_bytes", json_number(info->socket_bytes));
 }
 
 static void sum_bodies(struct shard *s, void *arg)

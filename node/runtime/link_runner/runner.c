@@ -11,6 +11,7 @@
 #include "node/runtime/link_runner/key_file.h"
 #include "node/runtime/link_runner/runner_internal.h"
 #include "node/runtime/shard/audit.h"
+#include "node/runtime/shard/socket_memory.h"
 #include "node/sites/links/shovel/definition.h"
 #include "node/system/logger/logger.h"
 #include "replication/sys/loop.h"
@@ -300,6 +301,8 @@ static void on_look(void *self)
     uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
     r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
     block_file_tick(r->budget.store);
+    net_buffer_budget_measure(&r->buffers);
+    socket_memory_note_links(r->node, &r->buffers);
     r->worker_host.budget = &r->budget;
     stop_others(r, nodes);
     start_missing(r, &r->fixed, nodes, now_ms);
@@ -338,6 +341,8 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->node = node;
     r->budget.store = block_file_open(node);
     r->settings = node_settings(node);
+    net_buffer_budget_init(&r->buffers, memory_budget_bytes(r->settings->memory_limit, MEMORY_SOCKETS, 1));
+    r->buffers.spares_output = true; /* A link sends only what the links' own budget has admitted. */
     r->remote_links = restored_links_parse_setting(config->remote_links);
     uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
                   slice_str(config->decoder_passphrase));
@@ -345,6 +350,7 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->replicas = mem_zalloc(r->settings->placement.group_count * sizeof *r->replicas);
     r->thread = loop_thread_open();
     r->worker_host = (struct worker_host){.loop = loop_thread_loop(r->thread),
+                                          .buffers = &r->buffers,
                                           .cluster_name = r->cluster.name,
                                           .cluster_id = r->cluster.id,
                                           .predeclared = config->shovel_predeclared,

@@ -8,6 +8,7 @@
 #include "node/runtime/link_runner/sources.h"
 #include "node/runtime/link_runner/worker.h"
 #include "node/sites/links/bridge/restored_links.h"
+#include "node/system/net/socket_buffers.h"
 #include "router/cluster_identity.h"
 
 /* A link that this node does not run yet, though it should: since when. */
@@ -31,6 +32,7 @@ struct runner {
     enum remote_links remote_links;
     struct worker_host worker_host;
     struct relay_budget budget;
+    struct net_buffer_budget buffers;
     struct cluster_identity cluster; /* as of registry_version */
     struct loop_thread *thread;
     struct loop_timer *timer;

@@ -11,6 +11,7 @@
 #include "node/runtime/shard/descriptors.h"
 #include "node/sites/links/client/block_queue.h"
 #include "node/system/net/net.h"
+#include "node/system/net/socket_buffers.h"
 #include "replication/sys/loop.h"
 #include "replication/sys/socket.h"
 #include "replication/sys/tls.h"
@@ -234,6 +235,7 @@ static void open_socket(struct transport *t, int fd)
         fail(t, err.text);
         return;
     }
+    if (t->host.buffers && !t->uri->local) net_buffer_budget_add(t->host.buffers, t->socket);
     tell(t);
 }
 

@@ -7,6 +7,7 @@
 
 #include "node/sites/links/client/client.h"
 
+struct net_buffer_budget;
 struct uv_loop_s;
 struct transport;
 
@@ -16,6 +17,7 @@ struct transport_host {
     void (*moved)(void *self);
     /* Takes over one end of a socket pair whose other end is to be served by this node's broker. */
     void (*local)(void *self, int fd);
+    struct net_buffer_budget *buffers; /* for a TCP socket; it outlives the loop. NULL: none */
 };
 
 enum {

@@ -40,7 +40,7 @@ static void on_local(void *self, int fd)
 static void on_connect(void *self, enum bridge_side side, struct client *client, const struct client_uri *uri)
 {
     struct worker *w = self;
-    struct transport_host host = {.self = w, .moved = on_moved, .local = on_local};
+    struct transport_host host = {.self = w, .moved = on_moved, .local = on_local, .buffers = w->host->buffers};
     w->transports[side] = transport_open(w->host->loop, client, uri, &host);
 }
 

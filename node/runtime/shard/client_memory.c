@@ -41,6 +41,7 @@ struct client_budgets {
     struct object_totals totals;
     struct unread_totals unread;
     uint64_t configured_watermark;
+    atomic_ullong socket_bytes; /* what the kernel's buffers take from the budgets for messages */
     struct input_pool pools[POOLS];
     struct shard_clients {
         struct object_budget objects;
@@ -106,12 +107,12 @@ static const struct input_client_ops input_ops = {.holding = holding,
                                                   .await = await_input,
                                                   .trim = trim_input};
 
-/* Returns what the clients' objects leave of the watermark for their messages. A connection takes twice its memory once it
- * publishes, and a crowd can begin to do so at once. */
+/* Returns what the clients' objects and sockets leave of the watermark for their messages. A connection takes twice its memory
+ * once it publishes, and a crowd can begin to do so at once. */
 static uint64_t spare_bytes(const struct client_budgets *b)
 {
     uint64_t watermark = atomic_load(&b->totals.watermark);
-    return watermark - u64_min(2 * atomic_load(&b->totals.client_bytes), watermark / 4 * 3);
+    return watermark - u64_min(2 * atomic_load(&b->totals.client_bytes) + atomic_load(&b->socket_bytes), watermark / 4 * 3);
 }
 
 static uint64_t turns_share_bytes(const struct client_budgets *b)
@@ -462,16 +463,30 @@ static bool is_memory_short(void *totals)
     return object_memory_is_short(totals);
 }
 
+static void divide_spare_memory(struct shard *s)
+{
+    clients_of(s)->turns.share_bytes = turns_share_bytes(node_client_budgets(s->node));
+    engine_set_unsaved_watermark(s->engine, spare_bytes(node_client_budgets(s->node)));
+}
+
+/* The bytes count twice, because a crowd fills its buffers much faster than checkpoints free memory. */
+void client_memory_follow_sockets(struct shard *s, uint64_t bytes)
+{
+    struct client_budgets *b = node_client_budgets(s->node);
+    uint64_t share = memory_budget_bytes(atomic_load(&b->totals.watermark), MEMORY_SOCKETS, 1);
+    atomic_store(&b->socket_bytes, 2 * (bytes - u64_min(bytes, 2 * share)));
+    divide_spare_memory(s);
+}
+
 void client_memory_second(struct shard *s)
 {
     struct unacked_budget *unacked = unacked_budget_of(shard_broker(s));
     unacked->is_memory_short = is_memory_short;
     unacked->arg = &node_client_budgets(s->node)->totals;
     struct input_turns *turns = &clients_of(s)->turns;
-    turns->share_bytes = turns_share_bytes(node_client_budgets(s->node));
+    divide_spare_memory(s);
     turns->is_memory_short = input_turns_apply(turns) && object_memory_is_short(unacked->arg);
     turns->is_closed = turns->is_memory_short && (s->alarm_reason || uncommitted_exceeds_budget(shard_broker(s)));
-    engine_set_unsaved_watermark(s->engine, spare_bytes(node_client_budgets(s->node)));
     if (s->id == 0) follow_cluster_size(s);
     LIST_FOR_SAFE(&clients_of(s)->active, link) {
         struct client_memory *m = LIST_ITEM(link, struct client_memory, active_link);

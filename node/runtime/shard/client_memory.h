@@ -63,6 +63,8 @@ bool client_memory_may_read(struct client_memory *m);
 /* Call it in every turn, after the ports have sent their chunks. Returns true while connections wait for their turn; it
  * must then be called again within INPUT_STUCK_MS. */
 bool client_memory_turn(struct shard *s);
+/* Reduces the shard's budgets for messages if the kernel's buffers of the whole node hold so many `bytes`. */
+void client_memory_follow_sockets(struct shard *s, uint64_t bytes);
 /* Call it once a second on every shard. */
 void client_memory_second(struct shard *s);
 

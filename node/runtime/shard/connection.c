@@ -463,6 +463,7 @@ static void write_one(struct connection *c)
     struct buf *out = session_output(c->session);
     bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
     if (out->size) {
+        if (conn_of(c->session)->phase > CONN_RUNNING) net_socket_flush_before_close(c->socket);
         /* The pieces of a large body are small while many clients read one. */
         size_t written = 0;
         do {
@@ -668,6 +669,7 @@ bool shard_next_connection(struct shard *s, uint64_t *cursor, struct shard_conne
         info->local = net_socket_local(c->socket);
         info->bytes_in = net_socket_bytes_in(c->socket);
         info->bytes_out = net_socket_bytes_out(c->socket);
+        info->socket_bytes = net_socket_held_bytes(c->socket);
         info->connected_at_ms = c->connected_at_ms;
         return true;
     }

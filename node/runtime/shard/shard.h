@@ -229,6 +229,7 @@ struct shard_connection_info {
     const struct broker_connection *broker;
     const char *local;
     uint64_t bytes_in, bytes_out, connected_at_ms;
+    uint64_t socket_bytes; /* in the kernel's buffers */
 };
 /* Walks the clients; false at the end. Start with *cursor = 0. */
 /* A cursor stays good while clients come and go: a walk may go on in another call. */

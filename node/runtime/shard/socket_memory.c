@@ -21,12 +21,22 @@ void socket_memory_init(struct shard *s)
     net_buffer_budget_init(&s->sockets.budget, share_bytes(s, s->settings->shard_count));
 }
 
-uint64_t socket_memory_held_bytes(struct node *n, enum net_direction direction)
+static uint64_t client_bytes(struct node *n, enum net_direction direction)
 {
     uint64_t bytes = 0;
     for (uint16_t i = 0; i < node_settings(n)->shard_count; i++)
         bytes += atomic_load(&node_shard(n, i)->sockets.held_bytes[direction]);
     return bytes;
+}
+
+uint64_t socket_memory_held_bytes(struct node *n, enum net_direction direction)
+{
+    return client_bytes(n, direction) + atomic_load(&node_shard(n, 0)->sockets.link_bytes[direction]);
+}
+
+void socket_memory_note_links(struct node *n, const struct net_buffer_budget *budget)
+{
+    for (unsigned i = 0; i < NET_DIRECTIONS; i++) atomic_store(&node_shard(n, 0)->sockets.link_bytes[i], budget->held_bytes[i]);
 }
 
 static void publish(struct socket_memory *m)
@@ -38,8 +48,8 @@ static void publish(struct socket_memory *m)
 static void evict_excess(struct shard *s, void (*evict)(void *connection))
 {
     uint64_t input = socket_memory_held_bytes(s->node, NET_INPUT), output = socket_memory_held_bytes(s->node, NET_OUTPUT);
-    enum net_direction direction = input >= output ? NET_INPUT : NET_OUTPUT;
-    uint64_t held = direction == NET_INPUT ? input : output, share = share_bytes(s, 1), total = s->settings->memory_total;
+    enum net_direction direction = client_bytes(s->node, NET_INPUT) >= client_bytes(s->node, NET_OUTPUT) ? NET_INPUT : NET_OUTPUT;
+    uint64_t held = client_bytes(s->node, direction), share = share_bytes(s, 1), total = s->settings->memory_total;
     if (held <= share || !total) return;
     uint64_t used = process_resident_bytes() + input + output, limit = total - total / MARGIN_DIVISOR;
     if (used <= limit) return;
@@ -58,6 +68,7 @@ bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
     m->budget.share_bytes = share_bytes(s, s->settings->shard_count);
     net_buffer_budget_measure(&m->budget);
     publish(m);
+    client_memory_follow_sockets(s, socket_memory_held_bytes(s->node, NET_INPUT) + socket_memory_held_bytes(s->node, NET_OUTPUT));
     if (!m->budget.holder_count) return false;
     evict_excess(s, evict);
     publish(m);

@@ -20,7 +20,8 @@ enum {
     FAR_US = 2000,               /* A peer with such a round trip needs a large buffer to be fast. */
     UNMEASURED_BYTES = 4 << 10,  /* A socket that has written less is not worth a system call. */
     UNSENT_BYTES_MAX = 4 << 20,  /* the kernel's usual limit */
-    UNSENT_SHARE_DIVISOR = 4,    /* Sockets that got stuck earlier keep their larger parts, which must fit too. */
+    UNSENT_SHARE_DIVISOR = 2,    /* Sockets that got stuck earlier keep their larger parts. */
+    FLUSH_SHARES = 4,
     EVICTED_BYTES_FIRST = 1 << 20,
 };
 
@@ -129,6 +130,11 @@ void net_socket_note_pause(struct net_socket *s)
 
 /* --- Send buffers --- */
 
+void net_limit_unsent(int fd, uint32_t bytes)
+{
+    setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
+}
+
 /* It is a power of two, so that it seldom changes. */
 static uint32_t unsent_max(const struct net_buffer_budget *budget)
 {
@@ -141,12 +147,21 @@ static uint32_t unsent_max(const struct net_buffer_budget *budget)
 void net_socket_limit_output(struct net_socket *s, size_t bytes)
 {
     struct net_buffers *b = &s->buffers;
-    if (!b->budget || (uint32_t)s->bytes_out - b->empty_at_bytes + bytes < UNMEASURED_BYTES) return;
+    struct net_buffer_budget *budget = b->budget;
+    if (!budget || (uint32_t)s->bytes_out - b->empty_at_bytes + bytes < UNMEASURED_BYTES) return;
     add_holder(b);
-    uint32_t max = unsent_max(b->budget);
-    if (max == b->unsent_max) return;
+    bool flushes = b->is_flushing && budget->held_bytes[NET_OUTPUT] + budget->flushed_bytes < FLUSH_SHARES * budget->share_bytes;
+    if (flushes) budget->flushed_bytes += bytes;
+    uint32_t max = flushes || budget->spares_output ? 0 : unsent_max(budget);
+    if (max != b->unsent_max) net_limit_unsent(s->fd, max);
     b->unsent_max = max;
-    setsockopt(s->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &max, sizeof max);
+}
+
+void net_socket_flush_before_close(struct net_socket *s)
+{
+    if (!s->buffers.budget || s->buffers.is_flushing) return;
+    s->buffers.is_flushing = true;
+    if (s->buffers.unsent_max && !s->ended && !s->write_error && !net_socket_flushed(s)) net_socket_write_rest(s);
 }
 
 /* --- Measurement and eviction --- */
@@ -171,7 +186,13 @@ static void measure(struct net_socket *s)
 void net_buffer_budget_measure(struct net_buffer_budget *budget)
 {
     budget->measured_count = budget->holder_count;
+    budget->flushed_bytes = 0;
     LIST_FOR_SAFE(&budget->holders, link) measure(LIST_ITEM(link, struct net_socket, buffers.link));
+}
+
+uint64_t net_socket_held_bytes(const struct net_socket *s)
+{
+    return (uint64_t)s->buffers.held_bytes[NET_INPUT] + s->buffers.held_bytes[NET_OUTPUT];
 }
 
 unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_direction direction, uint64_t bytes,

@@ -11,6 +11,7 @@
 #ifndef WARREN_NODE_NET_SOCKET_BUFFERS_H
 #define WARREN_NODE_NET_SOCKET_BUFFERS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"
@@ -28,8 +29,10 @@ struct net_buffer_budget {
     uint64_t share_bytes;                /* of each direction. The owner may change it. */
     uint64_t grown_bytes;                /* by which the receive buffers exceed their first size */
     uint64_t held_bytes[NET_DIRECTIONS]; /* at the last measurement */
+    uint64_t flushed_bytes;              /* since then, by sockets that are about to close */
     struct list holders;                 /* the sockets that are not read, or that have written */
     unsigned holder_count, measured_count;
+    bool spares_output; /* The owner sets it if it bounds the output itself. */
 };
 
 /* A socket's part. Only socket_buffers.c uses it. */
@@ -41,7 +44,7 @@ struct net_buffers {
     uint32_t held_bytes[NET_DIRECTIONS];
     /* The low bits of the socket's counters when its size was read, when its output was empty, and when it was measured. */
     uint32_t sized_at_bytes, empty_at_bytes, measured_at_bytes;
-    bool is_locked, is_far, is_stuck, must_reset;
+    bool is_locked, is_far, is_stuck, is_flushing, must_reset;
 };
 
 /* The budget needs no closing, but must outlive its sockets. */
@@ -55,5 +58,14 @@ void net_buffer_budget_measure(struct net_buffer_budget *budget);
  * the socket. For NET_OUTPUT, that resets the connection, since the kernel would otherwise keep the bytes. */
 unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_direction direction, uint64_t bytes,
                                  void (*evict)(void *self));
+
+/* Lets a socket that will be closed soon exceed its part, because the kernel delivers its bytes after the close, and the
+ * owner cannot. All such sockets together may take a few times the share. It may call `drained`. */
+void net_socket_flush_before_close(struct net_socket *s);
+/* Returns what the kernel held for the socket at the last measurement. */
+uint64_t net_socket_held_bytes(const struct net_socket *s);
+
+/* Limits the unsent bytes of a TCP socket. One with a budget does that itself. */
+void net_limit_unsent(int fd, uint32_t bytes);
 
 #endif

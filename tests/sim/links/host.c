@@ -9,6 +9,7 @@
 #include "node/runtime/shard/descriptors.h"
 #include "node/runtime/shard/link_hold.h"
 #include "node/runtime/shard/spill_files.h"
+#include "node/runtime/shard/socket_memory.h"
 #include "replication/sys/loop_thread.h"
 #include "router/members.h"
 #include "tests/sim/links/files.h"
@@ -223,6 +224,11 @@ void hosts_restart_link(struct site *s, const char *kind, const char *name, cons
 struct shard *node_shard(struct node *n, uint16_t id)
 {
     return &n->shards[id];
+}
+
+void socket_memory_note_links(struct node *n, const struct net_buffer_budget *budget)
+{
+    (void)n, (void)budget;
 }
 
 const struct node_settings *node_settings(const struct node *n)
