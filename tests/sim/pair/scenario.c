@@ -19,6 +19,7 @@ static void draw_site(struct scenario *s, unsigned site, struct random *random)
     /* These decide what a queue's state machine does, so they must be the same wherever its entries are applied. */
     plan->groups = s->plans[0].groups;
     plan->bounds.table_size = s->plans[0].bounds.table_size;
+    plan->bounds.has_small_steps = s->plans[0].bounds.has_small_steps;
     plan->uses[USE_REPLICA_COUNTS] = s->plans[0].uses[USE_REPLICA_COUNTS]; /* Both sites have the same queues. */
     if (random_percent(random, 20)) {
         memset(plan->faults, 0, sizeof plan->faults);

@@ -25,7 +25,7 @@ void plan_draw_limits(struct plan *plan)
 
 bool plan_has_small_steps(const struct plan *plan)
 {
-    return plan->seed % 13 == 8;
+    return plan->bounds.has_small_steps;
 }
 
 void plan_draw_postponed_removals(struct plan *plan)

@@ -289,7 +289,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
 {
     struct random random = {seed * 0x9e3779b97f4a7c15u};
     random.state = random_u64(&random); /* consecutive seeds must not share a sequence */
-    *plan = (struct plan){.seed = seed};
+    *plan = (struct plan){.seed = seed, .bounds.has_small_steps = seed % 13 == 8};
 
     draw_features_and_faults(plan, &random);
 

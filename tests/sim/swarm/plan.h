@@ -139,6 +139,7 @@ struct bounds_plan {
     uint32_t checkpoint_ms; /* a slow checkpoint meets more changes while it is under way */
     uint64_t standby_wal_bytes, standby_staged_bytes;
     uint32_t table_size;        /* windows and tables of the queue machine */
+    bool has_small_steps;       /* plan_has_small_steps() */
     uint32_t delivery_budget_bytes; /* 0: All ports have the default window. */
     uint32_t read_budget_bytes; /* 0: Reads of streams never wait. */
 };
