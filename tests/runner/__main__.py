@@ -22,7 +22,7 @@ Suites:
   system        real processes and client libraries; long: the long tests, with the release build
   reverts       long only: the simulators must find every fault in tests/sim/faults
   tsan          long only: a selection of system tests with three shards, under ThreadSanitizer
-  arm64         long only: the unit tests and a short swarm, cross-compiled, under QEMU
+  arm64         long only: most unit tests and a short swarm, cross-compiled, under QEMU
   instructions  long only: the instructions that the release build spends on a message
 
 A test that fails is not retried. build/test-results holds JUnit files, and timings-*.json with the

@@ -14,6 +14,9 @@ OUTPUT_BYTES = 10_000_000       # ctest must keep a test's whole output, which n
 PROGRAMS = ("warrend", "load-generators")
 PLANTED_FAULTS = "^sim/finds-"  # These test the simulator's checks.
 MORE_SEEDS = "^sim/.*-extended$"
+# The first tests huge pages, which QEMU does not give. The others would take as long as the rest, and the emulated swarm runs their code.
+NOT_EMULATED = ("^unit/(base/mem|replication/cluster/layout|"
+                "node/queue/machine/(fair|failed_checkpoint|recorded|relocation|paged_keys|groups|packing|dedup|page_span))$")
 LONG_SYSTEM_PARTS = 8           # An interrupted long run repeats only the part that it was in.
 
 QUICK_SYSTEM_TESTS = ["amqp_tools", "failover.confirmed", "failover.stream", "dead_letters", "exactly_once.producer", "streams.read_again",
@@ -101,7 +104,7 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
                  ["tests/bench/instructions", "--check", "--binary", "build/release/warrend"], has_junit=False),
             Step("tsan", "tsan", ("warrend",), ["env", "WARREN_SHARDS=3", *system("tsan", "tsan", *TSAN_SYSTEM_TESTS).command]),
             Step("arm64-build", "quick", (), ["tests/system/arm64.py"], has_junit=False),
-            arm64("unit", "-L", "^unit$", "-E", "^unit/base/mem$"),     # It tests huge pages, which QEMU does not give.
+            arm64("unit", "-L", "^unit$", "-E", NOT_EMULATED),
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),
             Step("system-release", "release", (), ["ha/release", "--allow-changes", "--jobs", str(jobs)], has_junit=False),
             *(system(f"system-long-{part}", "release", "--long", f"--part={part}/{LONG_SYSTEM_PARTS}")
