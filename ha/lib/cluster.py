@@ -21,10 +21,12 @@ import urllib.parse
 from cluster_layout import Layout
 from cluster_node import HTTP_OFFSET, STREAM_OFFSET, Node, Problem
 from ports import is_free
-from processes import Process
+from processes import Process, add_system_folders_to_path
 from program import DEFAULT_BINARY, ROOT, knows_key
 
 STOP_TIMEOUT = 20.0
+
+add_system_folders_to_path()    # Every script and test that starts such a program imports this module.
 
 
 def run_haproxy(process, config, arguments):

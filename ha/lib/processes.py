@@ -11,6 +11,13 @@ import subprocess
 import time
 
 SUSPEND_SECONDS = 2.0   # A thread in a disk operation stops only when that has ended.
+SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
+
+
+def add_system_folders_to_path() -> None:
+    """Debian installs HAProxy, keepalived and tc in folders that only root has in PATH."""
+    folders = os.environ.get("PATH", os.defpath).split(os.pathsep)
+    os.environ["PATH"] = os.pathsep.join(folders + [folder for folder in SYSTEM_FOLDERS if folder not in folders])
 
 
 def start_time(pid):

@@ -147,7 +147,7 @@ def test_federated_queue():
 
 @contextlib.contextmanager
 def edge_broker(node, version):
-    program = shutil.which("mosquitto", path=os.environ["PATH"] + ":/usr/sbin")
+    program = shutil.which("mosquitto")
     if not program:
         raise kit.Skip("needs the package mosquitto: ha/setup test")
     port, config = free_base_port(), pathlib.Path(os.environ["TMPDIR"], "edge.conf")
