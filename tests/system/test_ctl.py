@@ -6,6 +6,8 @@ import pathlib
 import subprocess
 import tempfile
 
+import pytest
+
 import kit
 from http_api import Api
 
@@ -418,6 +420,7 @@ def test_plugins_and_rest():
         assert "End of server status report" in tools.ctl("report"), "a report"
 
 
+@pytest.mark.timed
 def test_many_queues():
     """listing thousands of queues goes page by page and stays quick"""
     import time
@@ -429,4 +432,4 @@ def test_many_queues():
         tools.ctl("import_definitions", path)
         began = time.monotonic()
         assert [row["name"] for row in tools.rows("list_queues", "name")] == [queue["name"] for queue in queues], "names"
-        assert time.monotonic() - began < kit.PATIENCE, "listing 3000 queues took longer than anybody waits"
+        kit.check_duration("listing 3000 queues", time.monotonic() - began, kit.PATIENCE)

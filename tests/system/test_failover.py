@@ -5,6 +5,8 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 import amqp
 import kit
 import amqp10_codec as amqp10
@@ -284,6 +286,7 @@ def test_minority_refuses_and_heals():
             assert got[0] == b"before" and got[-1] == b"after" and len(set(got)) == len(got), f"messages: {got}"
 
 
+@pytest.mark.timed
 def test_sigterm_stops_in_good_order():
     """SIGTERM: clients are closed with 320, others see no pause to speak of, exit code 0"""
     with kit.cluster(settings={"raft.election_timeout_ms": ELECTION * 1000}) as cluster:
@@ -320,11 +323,12 @@ def test_sigterm_stops_in_good_order():
             assert closed.code == 320, f"reply code of the close ({closed})"
         assert child.returncode == 0, "exit code"
         print(f"longest wait for twelve confirms while the node stopped: {longest * 1000:.0f} ms")
-        assert longest < ELECTION, f"publishers waited for {longest:.1f} s, as long as for an election"
+        kit.check_duration("a confirm, which must not wait for an election,", longest, ELECTION)
         assert not books.nacked and not books.returned, "something was nacked or returned"
         publisher.close()
 
 
+@pytest.mark.timed
 def test_sigterm_right_after_a_restart_hands_over():
     """Nodes stopped one right after the other, as soon as each is ready again: no leadership waits for a timeout"""
     with kit.cluster(settings={"raft.election_timeout_ms": ELECTION * 1000}) as cluster:
@@ -336,7 +340,7 @@ def test_sigterm_right_after_a_restart_hands_over():
             seconds.append(time.monotonic() - began)
             kit.start(cluster, node)
         print("stopped in " + ", ".join(f"{one:.2f}" for one in seconds) + " s")
-        assert max(seconds) < STOP_TRANSFER, f"a stop took {max(seconds):.1f} s: somebody's leadership was not taken over"
+        kit.check_duration("a stop, which must hand over every leadership,", max(seconds), STOP_TRANSFER)
 
 
 def test_restarted_node_finds_queues_at_once():

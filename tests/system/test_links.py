@@ -104,17 +104,19 @@ def test_lag():
         api = Api(node)
         api.put("/parameters/shovel/%2F/slow", shovel(**{"rate-limit": 20, "src-prefetch-count": 5}))
         wait_state(api, "slow", "running")
-        assert state(api, "slow")["lag_seconds"] < 2, "nothing waits, and it is behind"
+        kit.wait_for("no lag while nothing waits", lambda: state(api, "slow")["lag_seconds"] == 0)
 
         def figure(name):
             return kit.metric(node, f'warren_link_{name}{{kind="shovel",vhost="/",name="slow",upstream=""}}')
 
         with kit.connected(node) as connection:
+            began = time.monotonic()
             kit.publish(connection, "in", kit.numbered(300))    # for fifteen seconds
             behind = kit.wait_for("messages to wait", lambda: (state(api, "slow")["lag_messages"] or 0) > 50 and state(api, "slow"))
             assert behind["lag_messages"] <= 300, f"{behind}"
             kit.wait_for("it to be three seconds behind", lambda: state(api, "slow")["lag_seconds"] > 3)
-            assert 3 <= figure("lag_seconds") <= 15 and figure("lag_messages") > 0, "the metrics"
+            kit.wait_for("the metrics to show it", lambda: figure("lag_seconds") > 3 and figure("lag_messages") > 0)
+            assert figure("lag_seconds") <= time.monotonic() - began + 1, "the lag exceeds the age of the oldest message"
             assert len(kit.consume(connection, "out", 300)) == 300, "messages"
             kit.wait_for("it to have caught up", lambda: figure("lag_seconds") == 0 and figure("lag_messages") == 0)
 

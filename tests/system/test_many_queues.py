@@ -66,9 +66,9 @@ def many_queues(count, declare_limit, restart_limit):
         with kit.connected(node) as client:
             for at in range(0, count, max(count // 50, 10) // 10 * 10):
                 assert kit.get(client, f"many.{at}").body == b"%d" % at, f"message of many.{at}"
-        assert declared < kit.seconds(declare_limit), f"{count} declares took {declared:.1f} s, limit {declare_limit} s"
+        kit.check_duration(f"declaring {count} queues", declared, declare_limit)
         assert idle < kit.seconds(IDLE_CPU), f"an idle node uses {idle * 100:.1f} % of a core"
-        assert max(restart, restart_all) < kit.seconds(restart_limit), f"restart took {max(restart, restart_all):.1f} s"
+        kit.check_duration("the restart", max(restart, restart_all), restart_limit)
 
 
 def bench(node, *words):

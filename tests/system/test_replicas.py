@@ -144,6 +144,7 @@ def test_replicas_are_pinned():
 
 
 @pytest.mark.limit(240)
+@pytest.mark.timed
 def test_the_only_replica_is_lost():
     """A queue whose only replica went with its node is listed as such, can be deleted without a leader, and declared again at once"""
     settings = {**SETTINGS, "publish_timeout_ms": 5000}
@@ -181,7 +182,7 @@ def test_the_only_replica_is_lost():
         began = time.monotonic()
         with kit.connected(third) as connection:
             declare_sized(connection, "alone", x_quorum_initial_group_size=1)
-            assert time.monotonic() - began < 4.9, "the queue was declared again late"
+            kit.check_duration("declaring the queue again", time.monotonic() - began, 4.9)
             kit.publish(connection, "alone", kit.numbered(5))
             assert kit.bodies_of(kit.consume(connection, "alone", 5)) == kit.numbered(5), "messages of the new queue"
 

@@ -8,6 +8,8 @@ import time
 import urllib.parse
 from collections.abc import Iterator
 
+import pytest
+
 import kit
 import places
 from cluster import Cluster
@@ -167,6 +169,7 @@ def join(client: Client, stream: str, **more: str) -> None:
     client.subscribe(1, stream, 0, single_active_consumer="true", name="team", **more)
 
 
+@pytest.mark.timed
 def test_one_of_a_team_reads() -> None:
     """Readers on all nodes share a name, and one is active; the next one takes over when it leaves, breaks or its node dies"""
     base, set_up = settings()
@@ -187,7 +190,7 @@ def test_one_of_a_team_reads() -> None:
             end()
         began = time.monotonic()
         assert team[3].turn() == (1, True), "the last one"
-        assert time.monotonic() - began < 5, "a dead node's reader was missed late"
+        kit.check_duration("replacing a dead node's reader", time.monotonic() - began, 5)
         team[3].go_on(9)
         assert [message.offset for message in team[3].messages()] == [9], "what the last one reads"
 
