@@ -21,9 +21,10 @@ Suites:
   fuzz          every decoder with seeded mutations, under the sanitizers; long: with libFuzzer
   system        real processes and client libraries; long: the long tests, with the release build
   reverts       long only: the simulators must find every fault in tests/sim/faults
-  tsan          long only: a selection of system tests with three shards, under ThreadSanitizer
+  tsan          long only: a selection of system tests with several shards, under ThreadSanitizer
   arm64         long only: most unit tests and a short swarm, cross-compiled, under QEMU
   instructions  long only: the instructions that the release build spends on a message
+  kubernetes    long only: the Helm chart and the manifest; needs root, and micromamba to install Kubernetes
 
 A test that fails is not retried. build/test-results holds JUnit files, and timings-*.json with the
 elapsed time and the CPU time of every step and test.
@@ -72,10 +73,10 @@ def main() -> int:
     allowed = skips.read_allowed()
     plan.RESULTS.mkdir(parents=True, exist_ok=True)
     commit = resume.clean_commit(ROOT) if mode == "long" else None
-    record = resume.Record(plan.RESULTS / f"long-{commit}") if commit else None
+    record = resume.Record(plan.RESULTS / f"long-{commit}", lambda: resume.clean_commit(ROOT) == commit) if commit else None
     if record and options.again:
         shutil.rmtree(record.folder, ignore_errors=True)
-    run = Run([step for step in steps if step.suite in (options.suites or known)], options.jobs, record)
+    run = Run(plan.select(steps, options.suites or known), options.jobs, record)
     try:
         run.run_all(overlap=mode != "long")     # The long searches are limited by elapsed time, so they need the CPU.
     finally:

@@ -37,6 +37,8 @@ class Step:
     targets: tuple[str, ...]    # If there are none, the build is only configured.
     command: list[str]
     has_junit: bool = True      # Otherwise the command is one test.
+    needs: tuple[str, ...] = ()     # the earlier steps that build what this one tests
+    skip_reason: str = ""       # If there is one, the exit code EX_UNAVAILABLE means that the step was skipped.
 
     @property
     def suite(self) -> str:
@@ -51,6 +53,12 @@ def timings_path(mode: str) -> pathlib.Path:
     return RESULTS / f"timings-{mode}.json"
 
 
+def select(steps: list[Step], suites: list[str]) -> list[Step]:
+    """Returns the steps of these suites, and those that they need."""
+    needed = {name for step in steps if step.suite in suites for name in step.needs}
+    return [step for step in steps if step.suite in suites or step.name in needed]
+
+
 def steps_of(mode: str, jobs: int) -> list[Step]:
     """Returns the steps of the mode "default", "extended", "quick" or "long", in the order in which they run."""
     def ctest_command(name: str, directory: str, *options: str) -> list[str]:
@@ -61,15 +69,16 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
         return Step(name, preset, (target,), ctest_command(name, DIRECTORIES[preset], "-L", f"^{name}$", *options))
 
     def arm64(part: str, *options: str) -> Step:
-        return Step(f"arm64-{part}", "quick", (), ctest_command(f"arm64-{part}", "build/arm64", "--no-tests=error", *options))
+        return Step(f"arm64-{part}", "quick", (), ctest_command(f"arm64-{part}", "build/arm64", "--no-tests=error", *options),
+                    needs=("arm64-build",))
 
     def lint(*options: str) -> Step:
         return Step("lint", "asan", (), ["env", "--chdir=tests", sys.executable, "-m", "runner.lint", "--build", DIRECTORIES["asan"],
                                          "--jobs", str(jobs), "--junit", str(junit_path("lint")), *options])
 
-    def system(name: str, preset: str, *options: str) -> Step:
+    def system(name: str, preset: str, *options: str, needs: tuple[str, ...] = ()) -> Step:
         return Step(name, preset, PROGRAMS, ["tests/system/run", "--binary", str(ROOT / DIRECTORIES[preset] / "warrend"),
-                                             "--junitxml", str(junit_path(name)), *options])
+                                             "--junitxml", str(junit_path(name)), *options], needs=needs)
 
     return {
         "default": [
@@ -107,8 +116,10 @@ def steps_of(mode: str, jobs: int) -> list[Step]:
             arm64("unit", "-L", "^unit$", "-E", NOT_EMULATED),
             arm64("sim", "-C", "emulated", "-L", "^sim-emulated$"),
             Step("system-release", "release", (), ["ha/release", "--allow-changes", "--jobs", str(jobs)], has_junit=False),
-            *(system(f"system-long-{part}", "release", "--long", f"--part={part}/{LONG_SYSTEM_PARTS}")
+            *(system(f"system-long-{part}", "release", "--long", f"--part={part}/{LONG_SYSTEM_PARTS}",
+                     needs=("arm64-build", "system-release"))
               for part in range(1, LONG_SYSTEM_PARTS + 1)),
-            Step("kubernetes", "release", ("warrend",), ["tests/kubernetes/run", "--binary", "build/release/warrend"], has_junit=False),
+            Step("kubernetes", "release", ("warrend",), ["tests/kubernetes/run", "--binary", "build/release/warrend"], has_junit=False,
+                 skip_reason="it needs root, and micromamba to install Kubernetes"),
         ],
     }[mode]

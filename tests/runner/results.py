@@ -27,6 +27,12 @@ class Stage:
     cpu_seconds: float
     tests: list[Test]
 
+    @property
+    def has_passed(self) -> bool:
+        """A stage whose tests were all skipped has not passed."""
+        outcomes = {test.outcome for test in self.tests}
+        return "passed" in outcomes and "failed" not in outcomes
+
     @classmethod
     def from_json(cls, fields: dict[str, typing.Any]) -> "Stage":
         return cls(**{**fields, "tests": [Test(**test) for test in fields["tests"]]})

@@ -4,6 +4,7 @@ import dataclasses
 import json
 import pathlib
 import subprocess
+from collections.abc import Callable
 
 from .results import Stage
 
@@ -16,10 +17,18 @@ def clean_commit(root: pathlib.Path) -> str | None:
 
 
 class Record:
-    """The passed stages in one folder, a file each."""
+    """The passed stages in one folder, a file each. `is_unchanged` returns whether the tree still equals their commit."""
 
-    def __init__(self, folder: pathlib.Path) -> None:
+    def __init__(self, folder: pathlib.Path, is_unchanged: Callable[[], bool] = lambda: True) -> None:
         self.folder = folder
+        self.is_unchanged = is_unchanged
+        self.has_changed = False
+
+    def check_tree(self) -> None:
+        """A change ends the recording even if it is undone later, because it may have been built."""
+        if not self.has_changed and not self.is_unchanged():
+            self.has_changed = True
+            print("\n== The source tree has changed, so this run records no further steps.", flush=True)
 
     def find(self, name: str) -> Stage | None:
         """A file that an interruption has cut short counts as missing."""
@@ -30,6 +39,6 @@ class Record:
         return Stage.from_json(fields)
 
     def keep_if_passed(self, stage: Stage) -> None:
-        if all(test.outcome != "failed" for test in stage.tests):
+        if stage.has_passed and not self.has_changed:
             self.folder.mkdir(parents=True, exist_ok=True)
             (self.folder / f"{stage.name}.json").write_text(json.dumps(dataclasses.asdict(stage)))

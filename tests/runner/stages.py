@@ -44,17 +44,32 @@ class Run:
 
     def run_steps(self, steps: list[plan.Step], background: bool) -> None:
         for step in steps:
-            if self.record and (passed := self.record.find(step.name)):
+            if passed := self.earlier_pass(step):
                 print(f"\n== [{self.elapsed():4.0f} s] {step.name} has already passed on this commit", flush=True)
                 self.stages.append(passed)
                 continue
             self.build(step.preset, background)
-            stage = self.run_stage(step.name, [step.command], background, plan.junit_path(step.name) if step.has_junit else None)
+            if self.record:
+                self.record.check_tree()
+            junit = plan.junit_path(step.name) if step.has_junit else None
+            stage = self.run_stage(step.name, [step.command], background, junit, step.skip_reason)
             if not stage.tests:
                 stage.tests.append(Test(step.name, "passed", "", stage.seconds, stage.cpu_seconds))
-            # After a failed build, the tests may have run older programs.
-            if self.record and not any(build.tests for build in self.stages if build.name == f"build ({step.preset})"):
-                self.record.keep_if_passed(stage)
+            if self.record:
+                self.record.check_tree()
+                if self.is_built(step):
+                    self.record.keep_if_passed(stage)
+
+    def earlier_pass(self, step: plan.Step) -> Stage | None:
+        """A step that builds for others runs again while one of them remains, because another commit may have replaced its files."""
+        if not self.record or any(step.name in other.needs and not self.record.find(other.name) for other in self.steps):
+            return None
+        return self.record.find(step.name)
+
+    def is_built(self, step: plan.Step) -> bool:
+        """After a failed build, a step may have tested older programs."""
+        builds = (f"build ({step.preset})", *step.needs)
+        return not any(test.outcome == "failed" for stage in self.stages if stage.name in builds for test in stage.tests)
 
     def build(self, preset: str, background: bool) -> None:
         """Builds the targets of all steps once. It continues after an error, so that one broken module does not hide other results."""
@@ -91,7 +106,7 @@ class Run:
             ended.set()
             thread.join()
 
-    def run_stage(self, name: str, commands: list[list[str]], background: bool, junit: pathlib.Path | None) -> Stage:
+    def run_stage(self, name: str, commands: list[list[str]], background: bool, junit: pathlib.Path | None, skip_reason: str = "") -> Stage:
         """Runs commands until one fails. The output of a stage in the background is printed at its end."""
         began, cpu_seconds, code = self.elapsed(), 0.0, 0
         print(f"\n== [{began:4.0f} s] {name}", flush=True)
@@ -109,7 +124,9 @@ class Run:
         if text:
             print(f"\n== [{self.elapsed():4.0f} s] output of {name}\n{text}", end="", flush=True)
         tests = read_junit(junit) if junit else []
-        if code and not any(test.outcome == "failed" for test in tests):
+        if skip_reason and code == os.EX_UNAVAILABLE:
+            tests.append(Test(name, "skipped", skip_reason))
+        elif code and not any(test.outcome == "failed" for test in tests):
             tests.append(Test(name, "failed", f"exit code {code}"))
         # The system tests also count nodes that have left their parent process.
         stage = Stage(name, self.elapsed() - began, max(cpu_seconds, sum(test.cpu_seconds for test in tests)), tests)

@@ -29,7 +29,8 @@ HEARTBEAT = 0         # A client sends heartbeats only while the test calls it, 
 WINDOW = 500          # unconfirmed messages of publish() at most
 LOSSES = amqp.LOSSES
 # What a node prints when it is wrong itself. None of these belongs into the log of any test.
-CRIES = ("CHECK failed", "ERROR: AddressSanitizer", "WARNING: ThreadSanitizer", "runtime error:")
+CRIES = ("CHECK failed", "ERROR: AddressSanitizer", "ERROR: LeakSanitizer", "WARNING: ThreadSanitizer", "ERROR: ThreadSanitizer",
+         "runtime error:")
 SANITIZER_SYMBOLS = (b"__asan_init", b"__tsan_init")
 SANITIZER_SLOWNESS, SANITIZER_SIZE = 4, 3
 BUSYNESS_MAX = 8.0
@@ -103,9 +104,14 @@ def cluster(nodes=3, haproxy=False, mode="balance", settings=None, timeout=READY
 
 @contextlib.contextmanager
 def explained(made):
-    """Shows the logs of a cluster when the body fails, and fails when a node has cried out."""
+    """Shows the logs of a cluster when the body fails, and fails when a node has cried out.
+
+    With a sanitizer, it first stops the cluster, so that findings during the shutdown count too.
+    """
     try:
         yield
+        if is_sanitized():
+            made.stop()
         for node in made.nodes:
             lines = read_log(node).splitlines()
             at = next((at for at, line in enumerate(lines) if any(word in line for word in CRIES)), None)

@@ -1,11 +1,13 @@
 """tests/run: nothing passes by accident, and nothing is left running after an interruption."""
 
 import multiprocessing
+import os
 import pathlib
 import shutil
 import signal
 import subprocess
 import sys
+import types
 
 import pytest
 
@@ -135,6 +137,66 @@ def test_a_long_run_continues(tmp_path):
         run.run_steps(steps, background=True)
         assert [test.outcome for stage in run.stages for test in stage.tests] == ["passed", "failed"]
     assert (tmp_path / "ran").read_text().split() == ["true", "false", "false"]
+
+
+def recorded_after(record, *steps):
+    """Runs the steps, and returns the names of those that count as passed."""
+    run = stages.Run(list(steps), 1, record)
+    run.built.add("quick")
+    run.run_steps(run.steps, background=True)
+    return [step.name for step in steps if record.find(step.name)]
+
+
+def shell_step(name, script, **more):
+    return plan.Step(name, "quick", (), ["sh", "-c", script], has_junit=False, **more)
+
+
+def test_record_needs_a_current_build(tmp_path):
+    """A pass does not count after a failed build step, and a continued run builds again for the steps that remain"""
+    def run(build, test):
+        return recorded_after(resume.Record(tmp_path / "record"), shell_step("build", f"echo build >>{tmp_path}/ran; {build}"),
+                              shell_step("test", test, needs=("build",)))
+
+    assert run("false", "true") == []
+    assert run("true", "false") == ["build"]
+    assert run("true", "true") == run("true", "true") == ["build", "test"]
+    assert (tmp_path / "ran").read_text().split() == 3 * ["build"]
+
+
+def test_record_ends_when_the_tree_changes(tmp_path):
+    """No step counts after an edit, even if the edit is undone"""
+    edit = tmp_path / "edit"
+    steps = shell_step("before", "true"), shell_step("edit", f"touch {edit}"), shell_step("undo", f"rm {edit}"), shell_step("after", "true")
+    assert recorded_after(resume.Record(tmp_path / "record", lambda: not edit.exists()), *steps) == ["before"]
+
+
+def test_record_omits_a_skipped_step(tmp_path):
+    """A step that the machine cannot run is reported as skipped, and is tried again by the next run"""
+    command = f"exit {os.EX_UNAVAILABLE}"
+    stage = stages.Run([], 1).run_stage("step", [["sh", "-c", command]], False, None, "why")
+    assert stage.tests == [results.Test("step", "skipped", "why")]
+    assert outcomes_of(["sh", "-c", command], None) == {"stage": "failed"}
+    assert recorded_after(resume.Record(tmp_path), shell_step("step", command, skip_reason="why")) == []
+
+
+def test_path_of_an_ordinary_user():
+    """Scripts and tests find HAProxy, which Debian installs outside such a user's PATH"""
+    subprocess.run([sys.executable, "-c", "import cluster, subprocess; subprocess.run(['haproxy', '-v'], check=True)"],
+                   cwd=kit.places.ROOT / "ha/lib", env={"PATH": "/usr/bin:/bin"}, check=True)
+
+
+def test_findings_during_the_shutdown(tmp_path, monkeypatch):
+    """With a sanitizer, what a node reports while it stops fails the test"""
+    log = tmp_path / "log"
+    made = types.SimpleNamespace(nodes=[types.SimpleNamespace(name="node", process=types.SimpleNamespace(output_file=log))],
+                                 stop=lambda: log.write_text("WARNING: ThreadSanitizer: data race"))
+    monkeypatch.setattr(kit, "print_logs", lambda _: None)
+    monkeypatch.setattr(kit, "is_sanitized", lambda: False)
+    with kit.explained(made):
+        pass
+    monkeypatch.setattr(kit, "is_sanitized", lambda: True)
+    with pytest.raises(AssertionError, match="data race"), kit.explained(made):
+        pass
 
 
 def test_parts_hold_every_test_once():
