@@ -1,104 +1,53 @@
-"""One round of the soak: each protocol creates what it needs, gets its messages back, and leaves nothing behind."""
+"""The work of the soak on one node: the clients of all protocols, either for the whole run or for one round."""
 
 import contextlib
-import statistics
-import time
 import typing
+from collections.abc import Callable, Iterator
 
-import amqp10_client
-import amqp10_codec
-import kafka_kit
 import kit
-import mqtt_client
-import stomp_client
-import stream_client
-from confluent_kafka.admin import AdminClient
 
-BODIES = [b"%*d" % (2000, number) for number in range(10)]
+from . import clients
 
 
-def amqp(client: typing.Any, name: str) -> float:
-    """Returns the median confirm latency in ms."""
-    publisher, latencies = kit.Publisher(client), []
-    for body in BODIES:
-        began = time.monotonic()
-        publisher.send(name, body)
-        publisher.settle()
-        latencies.append(1000 * (time.monotonic() - began))
-    assert kit.bodies_of(kit.consume(client, name, len(BODIES))) == BODIES
-    return statistics.median(latencies)
+@contextlib.contextmanager
+def connected(node: typing.Any, base_ports: dict[str, int], name: str, is_long_lived: bool) -> Iterator[Callable[[], float]]:
+    """Yields a function that sends messages over each protocol, and returns the confirm latency in ms. `name` must be new."""
+    ports = {protocol: base + node.number for protocol, base in base_ports.items()}
+    with contextlib.ExitStack() as stack:
+        amqp = stack.enter_context(clients.amqp(node, name))
+        others = [stack.enter_context(client) for client in (
+            clients.amqp10(node, f"{name}-amqp10"),
+            clients.mqtt(node.host, ports["mqtt"], f"{name}-mqtt"),
+            clients.stomp(node.host, ports["stomp"], f"{name}-stomp"),
+            clients.stream(node, ports["stream"], f"{name}-stream"),
+            # An idempotent producer is remembered for days, so a new one in each round would look like a leak.
+            clients.kafka(node.kafka, f"{name}-kafka", is_idempotent=is_long_lived))]
+
+        def round_trips() -> float:
+            latency_ms = amqp()
+            for round_trip in others:
+                round_trip()
+            assert name in [queue["name"] for queue in node.get_json("/api/queues", timeout=kit.PATIENCE)]
+            return latency_ms
+
+        yield round_trips
 
 
-def amqp10(host: str, port: int, name: str) -> None:
-    address = amqp10_client.queue_address(name)
-    with contextlib.closing(amqp10_client.Sender(host, port, address)) as sender, \
-            contextlib.closing(amqp10_client.Receiver(host, port, address)) as receiver:
-        for body in BODIES:
-            sender.send(amqp10_codec.durable_message(body))
-        receiver.grant(len(BODIES))
-
-        def has_all() -> bool:
-            sender.poll(0)
-            receiver.poll(0.05)
-            return len(receiver.messages) == len(BODIES)
-
-        kit.wait_for("the messages over AMQP 1.0", has_all, interval=0)
-        assert all(body in message for body, (_, message) in zip(BODIES, receiver.messages))
-        receiver.accept(receiver.messages[0][0], receiver.messages[-1][0])
+def churn(node: typing.Any, base_ports: dict[str, int], name: str) -> None:
+    """Uses new connections, queues and consumers once, and leaves nothing behind."""
+    with connected(node, base_ports, name, is_long_lived=False) as round_trips:
+        round_trips()
 
 
-def mqtt(host: str, port: int, name: str) -> None:
-    with contextlib.closing(mqtt_client.Connection(host, port)) as client:
-        client.log_in(name)
-        client.subscribe(name)
-        for body in BODIES:
-            client.publish(name, body)
-        assert [client.receive().payload for _ in BODIES] == BODIES
-
-
-def stomp(host: str, port: int, name: str) -> None:
-    """This client leaves without saying so."""
-    client = stomp_client.Connection(host, port)
-    client.log_in()
-    client.call("SUBSCRIBE", {"id": "1", "destination": f"/topic/{name}"})
-    for body in BODIES:
-        client.send("SEND", {"destination": f"/topic/{name}"}, body)
-    assert [client.next().body for _ in BODIES] == BODIES
-    client.abort()
-
-
-def stream(host: str, port: int, name: str) -> None:
-    with contextlib.closing(stream_client.Client(host, port)) as client:
-        assert client.create(name) == stream_client.OK
-        client.declare(1, name, "soak")
-        client.publish(1, 1, [amqp10_codec.durable_message(body) for body in BODIES])
-        client.subscribe(1, name, 0)
-        count = 0
-        while count < len(BODIES):
-            count += len(client.messages())
-        assert count == len(BODIES)
-
-
-def kafka(address: str, name: str) -> None:
-    """An idempotent producer is remembered for days, which would look like a leak."""
-    kafka_kit.create_topic(address, name)
-    kafka_kit.produce(address, name, BODIES, enable_idempotence=False)
-    assert [record.value() for record in kafka_kit.read(address, name, len(BODIES))] == BODIES
-    admin = AdminClient(kafka_kit.configuration(address))
-    admin.delete_topics([name], operation_timeout=kit.PATIENCE)[name].result()
-
-
-def run(node: typing.Any, ports: dict[str, int], name: str) -> float:
-    """Returns the confirm latency in ms. `name` must be new."""
+@contextlib.contextmanager
+def down(cluster: typing.Any, node: typing.Any, stop: Callable[[typing.Any], None]) -> Iterator[None]:
+    """Stops a node. Afterwards it starts the node, which must deliver the messages that it confirmed before."""
+    name = "across-restart"
     with kit.connected(node) as client:
         kit.declare(client, name)
-        latency_ms = amqp(client, name)
-        amqp10(node.host, node.amqp_port, name)
-        mqtt(node.host, ports["mqtt"], f"{name}-mqtt")
-        stomp(node.host, ports["stomp"], f"{name}-stomp")
-        stream(node.host, ports["stream"], f"{name}-stream")
-        kafka(node.kafka, f"{name}-kafka")
-        assert name in [queue["name"] for queue in node.get_json("/api/queues", timeout=kit.PATIENCE)]
-        for queue in name, f"{name}-stream":
-            client.call(1, "queue.delete", queue=queue)
-    return latency_ms
+        kit.publish(client, name, clients.BODIES)
+    stop(node)
+    yield
+    kit.start(cluster, node)
+    with kit.connected(node) as client:
+        assert kit.bodies_of(kit.consume(client, name, len(clients.BODIES))) == clients.BODIES
