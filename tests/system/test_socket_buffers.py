@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import signal
 import socket
 import subprocess
 
@@ -121,9 +122,10 @@ def test_a_blocked_crowd():
         assert any("the socket buffers of waiting connections fill the node's memory" in reason for reason in reasons)
 
 
-def test_graceful_stop():
+@pytest.mark.parametrize("count, bodies", [(30, [bytes(4000)] * 200), pytest.param(200, [bytes(100000)] * 10, marks=pytest.mark.long)],
+                         ids=["small", "shared"])
+def test_graceful_stop(count, bodies):
     """Workers without acks read only after the node has stopped. The kernel must have taken what the node had for them"""
-    count, bodies = 30, [bytes(4000)] * 200
     with serving(Amqp091, **SMALL_NODE) as (cluster, node), contextlib.ExitStack() as stack:
         publisher, *workers = connect(stack, node, count + 1)
         for number in range(count):
@@ -165,3 +167,24 @@ def test_shovels_that_pull():
         set_alarm(node, True)
         kit.publish(publisher, "", [bytes(16000)] * 400, exchange="amq.fanout")
         kit.wait_for("the node counts them", lambda: 0 < metric_mebibytes(node, "input") == sum(kernel_mebibytes(source, "r", "dport")))
+
+
+def test_shovels_that_push():
+    """Their destination stops reading. They wait for no confirm, so only the budget keeps them from filling 4 MiB each"""
+    count, settings = 12, {**SMALL_NODE, "total_memory_available_override_value": "256MiB"}
+    with serving(Amqp091) as (_, target), serving(Amqp091, **settings) as (_, node), kit.connected(node) as publisher:
+        for number in range(count):
+            kit.declare(publisher, f"jobs{number}")
+            publisher.call(1, "queue.bind", queue=f"jobs{number}", exchange="amq.fanout")
+            Api(node).put(f"/parameters/shovel/%2F/s{number}", {"value": {
+                "src-uri": "amqp://", "src-queue": f"jobs{number}", "ack-mode": "on-publish",
+                "dest-uri": f"amqp://127.0.0.1:{target.amqp_port}?heartbeat=0", "dest-exchange": "amq.fanout"}})
+        kit.wait_for("the shovels run", lambda: [link["state"] for link in Api(node).get("/shovels")] == ["running"] * count)
+        target.process.send(signal.SIGSTOP)
+        try:
+            kit.publish(publisher, "", [bytes(16000)] * 300, exchange="amq.fanout", window=20)
+            kit.wait_for("the node counts them",
+                         lambda: 1 < metric_mebibytes(node, "output") == sum(kernel_mebibytes(target, "w", "dport")))
+            assert metric_mebibytes(node, "output") < SHARE_MIB
+        finally:
+            target.process.send(signal.SIGCONT)

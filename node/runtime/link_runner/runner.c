@@ -301,7 +301,7 @@ static void on_look(void *self)
     uint64_t bytes = memory_budget_bytes(r->settings->memory_limit, MEMORY_LINKS, 1);
     r->budget.bytes_max = bytes > RELAY_BYTES_MAX / 2 ? bytes : RELAY_BYTES_MAX / 2;
     block_file_tick(r->budget.store);
-    net_buffer_budget_measure(&r->buffers);
+    net_buffer_budget_measure(&r->buffers, now_ms);
     socket_memory_note_links(r->node, &r->buffers);
     r->worker_host.budget = &r->budget;
     stop_others(r, nodes);
@@ -342,7 +342,6 @@ int runner_open(struct runner **out, struct node *node, const struct config *con
     r->budget.store = block_file_open(node);
     r->settings = node_settings(node);
     net_buffer_budget_init(&r->buffers, memory_budget_bytes(r->settings->memory_limit, MEMORY_SOCKETS, 1));
-    r->buffers.spares_output = true; /* A link sends only what the links' own budget has admitted. */
     r->remote_links = restored_links_parse_setting(config->remote_links);
     uri_seal_init(&r->sources.seal, slice_of(r->settings->secret, r->settings->secret_size),
                   slice_str(config->decoder_passphrase));

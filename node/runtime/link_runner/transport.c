@@ -403,6 +403,11 @@ static void finish_turn(struct transport *t)
 void transport_finish(struct transport *t)
 {
     t->finishing = true;
+    if (t->socket) { /* Without on-confirm, the source no longer has the messages in the output. */
+        t->inside = true;
+        net_socket_flush_before_close(t->socket, true);
+        t->inside = false;
+    }
     if (!t->socket || client_state(t->client) == CLIENT_CLOSED) {
         if (t->socket) write_out(t, loop_now_ms(t->loop)); /* a last word to a server that was wrong */
         end(t);

@@ -457,13 +457,21 @@ static bool owes_messages(const struct connection *c)
     return !*info.ended && info.stats.deliver_no_ack;
 }
 
+/* The queues no longer have the messages that a session has acknowledged automatically. */
+static void flush_before_close(struct connection *c)
+{
+    struct session_info info;
+    session_info(c->session, &info);
+    net_socket_flush_before_close(c->socket, info.stats.deliver_no_ack || info.stats.get_no_ack);
+}
+
 static void write_one(struct connection *c)
 {
     struct shard *s = c->shard;
     struct buf *out = session_output(c->session);
     bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
     if (out->size) {
-        if (conn_of(c->session)->phase > CONN_RUNNING) net_socket_flush_before_close(c->socket);
+        if (conn_of(c->session)->phase > CONN_RUNNING) flush_before_close(c);
         /* The pieces of a large body are small while many clients read one. */
         size_t written = 0;
         do {

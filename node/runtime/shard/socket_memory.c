@@ -45,17 +45,16 @@ static void publish(struct socket_memory *m)
 }
 
 /* Only the direction that holds more pays, and only for what exceeds its share. Each shard frees its own part of that. */
-static void evict_excess(struct shard *s, void (*evict)(void *connection))
+static void evict_excess(struct shard *s, uint64_t excess, void (*evict)(void *connection))
 {
-    uint64_t input = socket_memory_held_bytes(s->node, NET_INPUT), output = socket_memory_held_bytes(s->node, NET_OUTPUT);
-    enum net_direction direction = client_bytes(s->node, NET_INPUT) >= client_bytes(s->node, NET_OUTPUT) ? NET_INPUT : NET_OUTPUT;
-    uint64_t held = client_bytes(s->node, direction), share = share_bytes(s, 1), total = s->settings->memory_total;
-    if (held <= share || !total) return;
-    uint64_t used = process_resident_bytes() + input + output, limit = total - total / MARGIN_DIVISOR;
-    if (used <= limit) return;
-    uint64_t excess = u64_min(used - limit + total / RELIEF_DIVISOR, held - share);
+    uint64_t input = client_bytes(s->node, NET_INPUT), output = client_bytes(s->node, NET_OUTPUT), share = share_bytes(s, 1);
+    enum net_direction direction = input >= output ? NET_INPUT : NET_OUTPUT;
+    uint64_t held = direction == NET_INPUT ? input : output;
+    if (held <= share) return;
+    excess = u64_min(excess + s->settings->memory_total / RELIEF_DIVISOR, held - share);
     double part = (double)s->sockets.budget.held_bytes[direction] / (double)held;
     unsigned count = net_buffer_budget_evict(&s->sockets.budget, direction, (uint64_t)((double)excess * part), evict);
+    publish(&s->sockets);
     if (count)
         logger_printf(s->settings->logger, LOG_WARN, s->id,
                       "node socket_buffers_full input_bytes=%llu output_bytes=%llu closed=%u", (unsigned long long)input,
@@ -64,13 +63,16 @@ static void evict_excess(struct shard *s, void (*evict)(void *connection))
 
 bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
 {
-    struct socket_memory *m = &s->sockets;
-    m->budget.share_bytes = share_bytes(s, s->settings->shard_count);
-    net_buffer_budget_measure(&m->budget);
-    publish(m);
-    client_memory_follow_sockets(s, socket_memory_held_bytes(s->node, NET_INPUT) + socket_memory_held_bytes(s->node, NET_OUTPUT));
-    if (!m->budget.holder_count) return false;
-    evict_excess(s, evict);
-    publish(m);
+    struct net_buffer_budget *budget = &s->sockets.budget;
+    budget->share_bytes = share_bytes(s, s->settings->shard_count);
+    net_buffer_budget_measure(budget, shard_now_ms(s));
+    publish(&s->sockets);
+    uint64_t held = socket_memory_held_bytes(s->node, NET_INPUT) + socket_memory_held_bytes(s->node, NET_OUTPUT);
+    client_memory_follow_sockets(s, held);
+    uint64_t total = s->settings->memory_total, limit = total - total / MARGIN_DIVISOR;
+    if (!budget->holder_count || !total) return budget->holder_count > 0;
+    uint64_t used = process_resident_bytes() + held;
+    budget->flush_room_bytes = (limit - u64_min(used, limit)) / s->settings->shard_count;
+    if (used > limit) evict_excess(s, used - limit, evict);
     return true;
 }

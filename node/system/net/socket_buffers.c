@@ -21,7 +21,8 @@ enum {
     UNMEASURED_BYTES = 4 << 10,  /* A socket that has written less is not worth a system call. */
     UNSENT_BYTES_MAX = 4 << 20,  /* the kernel's usual limit */
     UNSENT_SHARE_DIVISOR = 2,    /* Sockets that got stuck earlier keep their larger parts. */
-    FLUSH_SHARES = 4,
+    FLUSH_SHARES = 4,            /* unless the owner knows how much memory is free */
+    FLUSHED_HALF_LIFE_MS = 60000, /* The kernel gives up a closed socket after about two minutes. */
     EVICTED_BYTES_FIRST = 1 << 20,
 };
 
@@ -33,7 +34,7 @@ static int get_option(const struct net_socket *s, int name)
 
 void net_buffer_budget_init(struct net_buffer_budget *budget, uint64_t share_bytes)
 {
-    *budget = (struct net_buffer_budget){.share_bytes = share_bytes};
+    *budget = (struct net_buffer_budget){.share_bytes = share_bytes, .flush_room_bytes = FLUSH_SHARES * share_bytes};
     list_init(&budget->holders);
 }
 
@@ -150,17 +151,19 @@ void net_socket_limit_output(struct net_socket *s, size_t bytes)
     struct net_buffer_budget *budget = b->budget;
     if (!budget || (uint32_t)s->bytes_out - b->empty_at_bytes + bytes < UNMEASURED_BYTES) return;
     add_holder(b);
-    bool flushes = b->is_flushing && budget->held_bytes[NET_OUTPUT] + budget->flushed_bytes < FLUSH_SHARES * budget->share_bytes;
+    bool flushes = b->is_flushing && budget->flushed_bytes < budget->flush_room_bytes &&
+                   (b->has_only_copy || budget->flushed_bytes < budget->share_bytes);
     if (flushes) budget->flushed_bytes += bytes;
-    uint32_t max = flushes || budget->spares_output ? 0 : unsent_max(budget);
+    uint32_t max = flushes ? 0 : unsent_max(budget);
     if (max != b->unsent_max) net_limit_unsent(s->fd, max);
     b->unsent_max = max;
 }
 
-void net_socket_flush_before_close(struct net_socket *s)
+void net_socket_flush_before_close(struct net_socket *s, bool has_only_copy)
 {
     if (!s->buffers.budget || s->buffers.is_flushing) return;
     s->buffers.is_flushing = true;
+    s->buffers.has_only_copy = has_only_copy;
     if (s->buffers.unsent_max && !s->ended && !s->write_error && !net_socket_flushed(s)) net_socket_write_rest(s);
 }
 
@@ -172,6 +175,7 @@ static void measure(struct net_socket *s)
     uint32_t info[SK_MEMINFO_VARS] = {0}, moved_bytes = (uint32_t)(s->bytes_in + s->bytes_out);
     getsockopt(s->fd, SOL_SOCKET, SO_MEMINFO, info, &(socklen_t){sizeof info});
     uint32_t held[NET_DIRECTIONS] = {[NET_INPUT] = info[SK_MEMINFO_RMEM_ALLOC], [NET_OUTPUT] = info[SK_MEMINFO_WMEM_QUEUED]};
+    if (b->is_flushing) held[NET_OUTPUT] = b->held_bytes[NET_OUTPUT]; /* The rest is in `flushed_bytes`. */
     for (unsigned i = 0; i < NET_DIRECTIONS; i++) {
         b->budget->held_bytes[i] = b->budget->held_bytes[i] - b->held_bytes[i] + held[i];
         b->held_bytes[i] = held[i];
@@ -183,10 +187,13 @@ static void measure(struct net_socket *s)
     if (!net_socket_is_paused(s)) remove_holder(b);
 }
 
-void net_buffer_budget_measure(struct net_buffer_budget *budget)
+void net_buffer_budget_measure(struct net_buffer_budget *budget, uint64_t now_ms)
 {
     budget->measured_count = budget->holder_count;
-    budget->flushed_bytes = 0;
+    if (!budget->flushed_bytes || now_ms - budget->halved_at_ms >= FLUSHED_HALF_LIFE_MS) {
+        budget->flushed_bytes /= 2;
+        budget->halved_at_ms = now_ms;
+    }
     LIST_FOR_SAFE(&budget->holders, link) measure(LIST_ITEM(link, struct net_socket, buffers.link));
 }
 

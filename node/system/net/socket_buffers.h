@@ -27,12 +27,13 @@ enum net_direction { NET_INPUT, NET_OUTPUT, NET_DIRECTIONS };
 
 struct net_buffer_budget {
     uint64_t share_bytes;                /* of each direction. The owner may change it. */
+    uint64_t flush_room_bytes;           /* for sockets that are about to close. The owner may change it. */
     uint64_t grown_bytes;                /* by which the receive buffers exceed their first size */
     uint64_t held_bytes[NET_DIRECTIONS]; /* at the last measurement */
-    uint64_t flushed_bytes;              /* since then, by sockets that are about to close */
+    uint64_t flushed_bytes;              /* by such sockets. The kernel may keep them after the close, so this falls slowly. */
+    uint64_t halved_at_ms;
     struct list holders;                 /* the sockets that are not read, or that have written */
     unsigned holder_count, measured_count;
-    bool spares_output; /* The owner sets it if it bounds the output itself. */
 };
 
 /* A socket's part. Only socket_buffers.c uses it. */
@@ -44,7 +45,7 @@ struct net_buffers {
     uint32_t held_bytes[NET_DIRECTIONS];
     /* The low bits of the socket's counters when its size was read, when its output was empty, and when it was measured. */
     uint32_t sized_at_bytes, empty_at_bytes, measured_at_bytes;
-    bool is_locked, is_far, is_stuck, is_flushing, must_reset;
+    bool is_locked, is_far, is_stuck, is_flushing, has_only_copy, must_reset;
 };
 
 /* The budget needs no closing, but must outlive its sockets. */
@@ -52,7 +53,7 @@ void net_buffer_budget_init(struct net_buffer_budget *budget, uint64_t share_byt
 /* Adds a TCP socket that has just been opened. It leaves when it is closed. */
 void net_buffer_budget_add(struct net_buffer_budget *budget, struct net_socket *s);
 /* Updates `held_bytes`, with one system call for each holder. Call it regularly while `holder_count` is not 0. */
-void net_buffer_budget_measure(struct net_buffer_budget *budget);
+void net_buffer_budget_measure(struct net_buffer_budget *budget, uint64_t now_ms);
 /* Calls `evict` with the owners of sockets until they have held so many `bytes` in that direction, and returns their number.
  * Those that have not moved between the last two measurements come first, and among them the largest. `evict` must close
  * the socket. For NET_OUTPUT, that resets the connection, since the kernel would otherwise keep the bytes. */
@@ -60,8 +61,9 @@ unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_dire
                                  void (*evict)(void *self));
 
 /* Lets a socket that will be closed soon exceed its part, because the kernel delivers its bytes after the close, and the
- * owner cannot. All such sockets together may take a few times the share. It may call `drained`. */
-void net_socket_flush_before_close(struct net_socket *s);
+ * owner cannot. Such sockets may take the share once more, or all of `flush_room_bytes` if their output has messages that
+ * exist nowhere else. It may call `drained`. */
+void net_socket_flush_before_close(struct net_socket *s, bool has_only_copy);
 /* Returns what the kernel held for the socket at the last measurement. */
 uint64_t net_socket_held_bytes(const struct net_socket *s);
 
