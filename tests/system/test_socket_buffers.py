@@ -14,6 +14,7 @@ import crowds
 from amqp_codec import encode_message
 from http_api import Api
 from protocol_clients import Amqp091
+from test_large_messages import peak_memory
 from test_memory_admission import top
 from test_protocols import serving, set_alarm
 
@@ -169,9 +170,10 @@ def test_shovels_that_pull():
         kit.wait_for("the node counts them", lambda: 0 < metric_mebibytes(node, "input") == sum(kernel_mebibytes(source, "r", "dport")))
 
 
-def test_shovels_that_push():
-    """Their destination stops reading. They wait for no confirm, so only the budget keeps them from filling 4 MiB each"""
-    count, settings = 12, {**SMALL_NODE, "total_memory_available_override_value": "256MiB"}
+@pytest.mark.parametrize("count, mib", [(12, 256), pytest.param(160, 512, marks=pytest.mark.long)])
+def test_shovels_that_push(count, mib):
+    """Their destination stops reading. They wait for no confirm, so only the budgets keep them from filling 7 MiB each"""
+    settings = {**SMALL_NODE, "total_memory_available_override_value": f"{mib}MiB"}
     with serving(Amqp091) as (_, target), serving(Amqp091, **settings) as (_, node), kit.connected(node) as publisher:
         for number in range(count):
             kit.declare(publisher, f"jobs{number}")
@@ -185,6 +187,7 @@ def test_shovels_that_push():
             kit.publish(publisher, "", [bytes(16000)] * 300, exchange="amq.fanout", window=20)
             kit.wait_for("the node counts them",
                          lambda: 1 < metric_mebibytes(node, "output") == sum(kernel_mebibytes(target, "w", "dport")))
-            assert metric_mebibytes(node, "output") < SHARE_MIB
+            assert metric_mebibytes(node, "output") < 2 * SHARE_MIB * mib / 512
+            assert peak_memory(node) < kit.mebibytes(mib * 0.7)
         finally:
             target.process.send(signal.SIGCONT)

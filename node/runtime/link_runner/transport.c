@@ -221,6 +221,7 @@ static bool open_tls(struct transport *t, struct err *err)
 
 static void on_opened(void *self);
 static size_t on_data(void *self, const uint8_t *data, size_t size);
+static size_t on_read_size(void *self, size_t max);
 static void on_drained(void *self);
 static void on_ended(void *self, const struct err *err);
 static void on_closed(void *self);
@@ -229,7 +230,8 @@ static void open_socket(struct transport *t, int fd)
 {
     static const struct net_entrance plain; /* our TLS is a client's, and has no place there */
     static const struct net_socket_events events = {
-        .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended, .closed = on_closed};
+        .opened = on_opened,   .data = on_data,   .read_size = on_read_size,
+        .drained = on_drained, .ended = on_ended, .closed = on_closed};
     struct err err;
     if (net_socket_open(&t->socket, t->loop, fd, &plain, &events, t, &err) || (t->uri->tls && !open_tls(t, &err))) {
         fail(t, err.text);
@@ -285,7 +287,15 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
         was_paused = t->client && client_is_paused(t->client);
         if (taken || !t->inside) tell(t); /* a poke that moved nothing is no news, or it would go round for ever */
     } while (used < size && was_paused && t->client && !client_is_paused(t->client));
+    if (t->client && client_is_paused(t->client) && size - used + t->plain.size >= client_buffer_bytes(t->client) / 2)
+        net_socket_read(t->socket, false);
     return used;
+}
+
+static size_t on_read_size(void *self, size_t max)
+{
+    const struct transport *t = self;
+    return t->client && client_buffer_bytes(t->client) < max ? client_buffer_bytes(t->client) : max;
 }
 
 static void on_drained(void *self)
@@ -358,6 +368,7 @@ void transport_flush(struct transport *t, uint64_t now_ms)
     if (was_full && !client_is_full(t->client))
         tell(t); /* the kernel took all at once: there will be no on_drained() */
     if (!client_is_paused(t->client) && client_state(t->client) != CLIENT_CLOSED) {
+        net_socket_read(t->socket, true);
         if (t->tls) offer_plain(t);
         net_socket_poke(t->socket);
         if (!net_socket_flushed(t->socket)) write_out(t, now_ms);

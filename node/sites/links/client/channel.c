@@ -127,7 +127,7 @@ uint64_t client_publish_blocks(struct client *c, uint16_t channel, const struct 
     amqp_header_put(&c->output, channel, start.size + rest->size, properties);
     amqp_body_put(&c->output, channel, start, c->frame_max);
     if (rest->size) client_put_blocks(c, channel, rest);
-    if (client_unsent_bytes(c) >= CLIENT_OUTPUT_HIGH) c->was_full = true;
+    if (client_unsent_bytes(c) >= c->buffer_bytes) c->was_full = true;
     return ch->confirms ? ++ch->published : 0;
 }
 

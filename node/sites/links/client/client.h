@@ -27,6 +27,7 @@ enum {
     CLIENT_HEADER_MAX = 128 << 20,  /* bytes of its properties; brokers deliver them whatever frame_max is */
     CLIENT_CLOSE_TIMEOUT_MS = 5000, /* for the server's close-ok */
     CLIENT_OUTPUT_HIGH = 1 << 20,   /* bytes waiting for the socket above which client_is_full() */
+    CLIENT_BUFFER_MIN = 32 << 10,   /* the least that client_limit_buffers() makes of that */
     CLIENT_HEARTBEAT_S = 10,        /* what is asked for when the URI does not say; the lower of both sides counts */
 };
 
@@ -117,6 +118,9 @@ void client_lost(struct client *c, const char *why); /* the socket broke */
 void client_pause(struct client *c, bool paused);
 bool client_is_paused(const struct client *c);
 bool client_is_full(const struct client *c); /* above CLIENT_OUTPUT_HIGH, or blocked by the server: publish later */
+/* Sets the bytes of output at which the client is full. Its transport also reads no more than that at once. */
+void client_limit_buffers(struct client *c, uint64_t bytes);
+size_t client_buffer_bytes(const struct client *c);
 bool client_is_blocked(const struct client *c);
 /* The most bytes of properties that the server accepts in a publish. */
 size_t client_properties_max(const struct client *c);

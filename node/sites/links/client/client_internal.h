@@ -61,6 +61,7 @@ struct client {
     uint8_t phase;    /* enum client_phase */
     bool paused, blocked, local, link_extension;
     bool was_full;
+    size_t buffer_bytes; /* client_limit_buffers() */
     bool in_input;
     uint64_t now_ms, deadline_ms; /* deadline: of the handshake or of close-ok */
     uint64_t received_ms, sent_ms;

@@ -8,6 +8,7 @@ struct client *client_create(const struct client_settings *s, client_event_cb ev
 {
     struct client *c = mem_zalloc(sizeof *c);
     c->event = event;
+    c->buffer_bytes = CLIENT_OUTPUT_HIGH;
     c->self = self;
     c->user = mem_strdup(s->user);
     c->password = mem_strdup(s->password);
@@ -198,9 +199,20 @@ size_t client_properties_max(const struct client *c)
     return (extended ? amqp_link_frame_max(c->frame_max) : c->frame_max) - BEFORE_PROPERTIES;
 }
 
+void client_limit_buffers(struct client *c, uint64_t bytes)
+{
+    c->buffer_bytes = bytes < CLIENT_BUFFER_MIN ? CLIENT_BUFFER_MIN : bytes < CLIENT_OUTPUT_HIGH ? bytes : CLIENT_OUTPUT_HIGH;
+    if (client_unsent_bytes(c) >= c->buffer_bytes) c->was_full = true;
+}
+
+size_t client_buffer_bytes(const struct client *c)
+{
+    return c->buffer_bytes;
+}
+
 bool client_is_full(const struct client *c)
 {
-    return c->blocked || client_unsent_bytes(c) >= CLIENT_OUTPUT_HIGH || (c->amqp10 && client10_is_full(c));
+    return c->blocked || client_unsent_bytes(c) >= c->buffer_bytes || (c->amqp10 && client10_is_full(c));
 }
 
 /* Only an end of a pause begins the silence anew: owners say at each turn what they want, and a dead server would be
