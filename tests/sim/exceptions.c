@@ -22,4 +22,5 @@ bool exception_if(const char *name, bool applies)
 void exceptions_print(FILE *out)
 {
     for (unsigned i = 0; i < recorded_count; i++) fprintf(out, "%s %s", i ? "" : "; exceptions:", recorded[i]);
+    recorded_count = 0;
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Compares the exceptions in a simulator's result lines, from standard input, with the table in exceptions.md.
+"""Checks the table in exceptions.md against the source and the manual, and compares it with a simulator's result lines.
 
-The exit code is 1 if an exception applies far more often than usual. Without KIND, checks the table against the source.
+The exit code is 1 if the table is wrong, or if an exception applies far more often than usual.
 """
 
 import argparse
@@ -10,11 +10,21 @@ import pathlib
 import re
 import sys
 from collections.abc import Iterable, Iterator
+from xml.etree import ElementTree
 
 HERE = pathlib.Path(__file__).resolve().parent
 TABLE = HERE / "exceptions.md"
-COLUMNS = ("name", "effect", "basis", "swarm", "witness", "pair", "links")
-BASIS = re.compile(r"\(\.\./\.\./docs/(concepts|operate/known-issues)\.md#[\w-]+\)")
+KINDS = {   # The columns with counts, and the tests whose seeds belong to each.
+    "swarm": "swarm|stomp|amqp10|mqtt|kafka",
+    "witness": "witness",
+    "salvage": "salvage",
+    "pair": "pair(-amqp10|-mqtt|-kafka)?",
+    "links": "links",
+    "disks": "",    # The tests run these courses for less time than a soak does.
+}
+COLUMNS = ("name", "effect", "basis", *KINDS)
+BASIS = re.compile(r"\[(?P<quote>[^]]+)\]\((?P<page>\.\./\.\./docs/"
+                   r"(concepts\.md(?=#fault-model\))|operate/known-issues\.md))#(?P<anchor>[\w-]+)\)")
 FACTOR = 2
 RECORDED_MARGIN_SEEDS = 3   # A rare exception may have been missed when the table was recorded.
 MARGIN_SEEDS = 10           # A short soak may meet one by chance.
@@ -32,41 +42,81 @@ def write_table(table: dict[str, Row]) -> None:
     TABLE.write_text(re.sub(r"(?m)^\| `([\w-]+)`.*", lambda line: f"| {' | '.join(table[line[1]].values())} |", TABLE.read_text()))
 
 
+def section_text(page: pathlib.Path, anchor: str) -> str:
+    """Returns the text up to the next heading on one line, without the targets of links. It is empty if the heading is missing."""
+    for section in re.split(r"(?m)^#+ ", page.read_text()):
+        heading, _, text = section.partition("\n")
+        if re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") == anchor:
+            return " ".join(re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", text).split())
+    return ""
+
+
+def is_quoted(basis: str) -> bool:
+    link = BASIS.fullmatch(basis)
+    return link is not None and link["quote"] in section_text(HERE / link["page"], link["anchor"])
+
+
 def faults_of(table: dict[str, Row]) -> Iterator[str]:
-    """The checks of the manual find a link to a known issue that no longer exists."""
     used = {name for path in HERE.rglob("*.c") for name in re.findall(r'exception_if\(\s*"([^"]+)"', path.read_text())}
     yield from (f"{name} is not in {TABLE.name}" for name in used - table.keys())
     yield from (f"{name} is not used; delete its row" for name in table.keys() - used)
-    yield from (f"{name} needs a link to docs/concepts.md or to a known issue" for name in table if not BASIS.search(table[name]["basis"]))
+    yield from (f"{name} needs a link that quotes the fault model or a known issue"
+                for name, row in table.items() if not is_quoted(row["basis"]))
+
+
+def lines_of_tests(paths: Iterable[pathlib.Path], kind: str) -> Iterator[str]:
+    for path in paths:
+        for test in ElementTree.parse(path).iter("testcase"):
+            if re.fullmatch(f"sim/({KINDS[kind]})(-extended|-long)?", test.get("name", "")):
+                yield from test.findtext("system-out", "").splitlines()
 
 
 def count(lines: Iterable[str]) -> tuple[int, collections.Counter[str]]:
-    """Returns the number of seeds, and in how many of them each exception applied."""
-    results = [line.partition("; exceptions:")[2] for line in lines if re.match(r"seed \d+: ", line)]
+    """Returns the number of seeds that passed, and in how many of them each exception applied."""
+    results = [line.partition("; exceptions:")[2] for line in lines if re.match(r"seed \d+: (?!FAILED)", line)]
     return len(results), collections.Counter(name for names in results for name in names.split())
 
 
+def parse_cell(cell: str) -> tuple[int, int]:
+    applied, seeds = cell.split("/")
+    return int(applied), int(seeds)
+
+
 def limit(usual: str, seeds: int) -> float:
-    applied, recorded = map(int, usual.split("/"))
+    applied, recorded = parse_cell(usual)
     return FACTOR * (applied + RECORDED_MARGIN_SEEDS) / recorded * seeds + MARGIN_SEEDS
+
+
+def compare(table: dict[str, Row], kind: str, lines: Iterable[str], options: argparse.Namespace) -> Iterator[str]:
+    """Yields the exceptions that apply too often. Updates `table` first if the options ask for that."""
+    seeds, applied = count(lines)
+    for name, row in table.items():
+        if seeds and (options.record or options.add) and name not in options.keep:
+            applied_before, seeds_before = parse_cell(row[kind]) if options.add else (0, 0)
+            row[kind] = f"{applied_before + applied[name]}/{seeds_before + seeds}"
+        if applied[name]:
+            print(f"{kind:<9}{name:<27}{applied[name]}/{seeds} seeds, usually {row[kind]}")
+            if applied[name] > limit(row[kind], seeds):
+                yield f"{name} applies far more often than usual"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kind", nargs="?", choices=COLUMNS[3:], help="the column of the table")
-    parser.add_argument("--record", action="store_true", help="write the counts into the table as the usual ones")
+    parser.add_argument("kind", nargs="?", choices=KINDS, help="the column for the result lines on standard input")
+    parser.add_argument("--junit", nargs="+", type=pathlib.Path, default=[], metavar="FILE", help="read results of tests/run")
+    change = parser.add_mutually_exclusive_group()
+    change.add_argument("--record", action="store_true", help="replace the usual counts with these")
+    change.add_argument("--add", action="store_true", help="add these counts, of other seeds, to the usual ones")
+    parser.add_argument("--keep", nargs="+", default=[], metavar="NAME", help="leave the rows alone that are newer than the results")
     options = parser.parse_args()
     table = read_table()
+    if unknown := set(options.keep) - table.keys():
+        parser.error(f"no such exception: {' '.join(sorted(unknown))}")
     faults = list(faults_of(table))
-    seeds, applied = count(sys.stdin if options.kind else [])
-    for name, row in table.items():
-        if options.record and seeds:
-            row[options.kind] = f"{applied[name]}/{seeds}"
-        if applied[name]:
-            print(f"{name:<26}{applied[name]}/{seeds} seeds, usually {row[options.kind]}")
-            if applied[name] > limit(row[options.kind], seeds):
-                faults.append(f"{name} applies far more often than usual")
-    if options.record:
+    for kind in KINDS:
+        lines = [*lines_of_tests(options.junit, kind), *(sys.stdin if kind == options.kind else [])]
+        faults += compare(table, kind, lines, options)
+    if options.record or options.add:
         write_table(table)
     for fault in faults:
         print(f"FAILED: the exception {fault}")

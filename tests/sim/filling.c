@@ -119,6 +119,7 @@ static void check_overdraft(struct sim_node *n, const struct disk_room *room)
     const char *name;
     n->has_disk_loan |= rebuilds_for_majority(n);
     uint64_t bound = room->limit / (n->has_disk_loan ? 8 : 2);
+    exception_if("disk-loan", room->free_bytes >= bound && room->free_bytes < room->limit / 2);
     if (room->free_bytes >= bound || exception_if("overdraft", !n->checks_overdraft)) return;
     bool is_due_to_logs = room->free_bytes >= room->limit / 8 && room->free_bytes + untrimmed_bytes(n, room) >= bound;
     if (exception_if("log-trimmed-late", is_due_to_logs)) return;

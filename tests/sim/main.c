@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "tests/sim/bug_search.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/hooks.h"
 #include "tests/sim/swarm/scenarios.h"
@@ -109,7 +110,9 @@ static int run(const struct course *c)
                    trap_word(options.trap));
             return 1;
         }
-        printf("seed %llu: %s\n", (unsigned long long)seed, why);
+        printf("seed %llu: %s", (unsigned long long)seed, why);
+        exceptions_print(stdout);
+        printf("\n");
         fflush(stdout);
     }
     return 0;

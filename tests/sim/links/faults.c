@@ -1,5 +1,6 @@
 /* Injects the faults of the WAN, and an operator's changes to running links. Each fault ends by itself. */
 #include "router/members.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/links/definitions.h"
 
 enum { LAN_BYTES_PER_MS = 1 << 24 };
@@ -69,10 +70,10 @@ static bool applies_to(const struct run *r, enum link_fault fault, const struct 
         return edge->kind != EDGE_BINDING && !edge->delete_after;
     case LINK_BINDING_CHANGE:
         /* Any binding of a fanout lets a probe through, so the probe would not prove that the link has repaired the
-         * lasting one (docs/operate/links.md: what is published before the repair is not federated). */
-        if (r->scenario.faults[LINK_SOURCE_RECREATED] && r->scenario.places[edge->from].kind == PLACE_FANOUT)
-            return false;
-        return edge->kind == EDGE_BINDING;
+         * lasting one. What is published before that repair is not federated. */
+        return edge->kind == EDGE_BINDING &&
+               !exception_if("binding-change-skipped", r->scenario.faults[LINK_SOURCE_RECREATED] &&
+                                                           r->scenario.places[edge->from].kind == PLACE_FANOUT);
     case LINK_SOURCE_RECREATED:
         return may_recreate(&r->scenario, edge);
     default:

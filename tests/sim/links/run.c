@@ -175,9 +175,9 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
     apply_load(r);
     heal(r);
     finish_phase(r, RUN_DRAIN);
-    if (r->scenario.has_undeliverable) {
+    if (exception_if("links-restarted", r->scenario.has_undeliverable)) {
         finish_phase(r, RUN_LIFT);
-        link_faults_restart_all(r); /* as docs/operate/links.md advises, since large messages are rarely tried again */
+        link_faults_restart_all(r); /* A link retries large messages late, and some not at all. */
     }
     if (collects_at_end(&r->scenario)) finish_phase(r, RUN_COLLECT);
     if (!r->failed && !model_judge(&r->model, &tally)) run_fail(r, "%s", r->model.finding);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
+#include "tests/sim/exceptions.h"
 #include "tests/sim/links/run.h"
 #include "tests/sim/swarm/hooks.h"
 
@@ -44,10 +45,11 @@ void swarm_node_gone(struct swarm *s, uint8_t node)
     servers_node_gone((struct site *)s, node);
 }
 
-/* Deduplication keys survive only one fork (docs/operate/links.md). */
+/* A queue remembers only its last fork, so a second one changes the deduplication keys of older messages. */
 void swarm_note_forced(struct swarm *s, uint64_t groups)
 {
     (void)groups;
+    exception_if("second-recovery-skipped", true);
     s->plan.faults[FAULT_FORCED_RECOVERY] = false;
 }
 

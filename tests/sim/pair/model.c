@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/mem.h"
+#include "tests/sim/exceptions.h"
 
 /* --- the redelivered flag --- */
 
@@ -63,7 +64,7 @@ static bool may_wait_at_cut(const struct history *h, const struct delivery *d, s
 {
     if (d->outcome != ACKED && d->outcome != REJECTED) return false;
     FOR_EVENTS(e, h, EVENT_BACKPRESSURE, 0, d->settled_ms, history_settled_ms(h, d->settled_ms))
-        if (e->ended_ms >= cut.from_ms && e->from_ms <= cut.until_ms) return true;
+        if (exception_if("ack-behind-cut", e->ended_ms >= cut.from_ms && e->from_ms <= cut.until_ms)) return true;
     return false;
 }
 

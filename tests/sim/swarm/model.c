@@ -38,9 +38,11 @@ bool model_settlement_is_certain(const struct history *h, const struct delivery 
     FOR_EVENTS(e, h, EVENT_PURGE, d->queue, d->settled_ms, effective_ms)
         if (exception_if("ack-behind-damage", d->is_settled_behind_get && h->plan->discards && e->only_id))
             return false;
-    /* A blocked connection cannot acknowledge messages (docs/use/delivery-control.md). */
+    /* A blocked connection cannot acknowledge messages. */
     FOR_EVENTS(e, h, EVENT_BLOCKED, d->queue, d->settled_ms, effective_ms)
-        if (e->object == d->connection && e->ended_ms >= d->settled_ms && !d->committed_ms) return false;
+        if (e->object == d->connection && e->ended_ms >= d->settled_ms &&
+            exception_if("ack-behind-publish", !d->committed_ms))
+            return false;
     FOR_EVENTS(e, h, EVENT_POLICY, d->queue, d->at_ms, d->settled_ms)
         if (history_effective(h, e).consumer_timeout_ms != NONE) return false;
     return true;

@@ -73,7 +73,7 @@ void swarm_check_copies(struct swarm *s, const struct sim_group *g, const struct
     if (!s->plan.witness || !g->id) return;
     if (n->witness) world_fail(s->w, "the witness has the commands of entry %" PRIu64 " of group %u", e->index, g->id);
     if (!confirms || !node_group(n, g->id)) return;
-    /* docs/operate/witness.md: a forced replica leads at once, before its node has read that there is a witness. */
+    /* A forced replica leads at once, before its node has read that there is a witness. */
     uint64_t term = e->term - generation_base_term(generation_of_term(e->term));
     bool is_forced = forced_term_is(term) && __builtin_popcountll(core_voters(node_group(n, g->id)->core)) == 1;
     if (exception_if("forced-replica-confirms", is_forced && !broker_topology_is_caught_up(engine_broker(
