@@ -78,6 +78,8 @@ struct incoming {
 struct installs {
     struct outgoing out[GROUP_MEMBERS_MAX];
     uint64_t last_id;
+    uint64_t done_index; /* of the last checkpoint whose transfer a replica has ended */
+    uint64_t done_nodes; /* a bit for each replica that has ended it */
     struct incoming in;
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */

@@ -106,6 +106,8 @@ sim_seeds(salvage 1 20 100 warren-sim --swarm --scenario salvage --run 1000)
 foreach(seed 277 533)
     warren_test(sim/full-disks-${seed} warren-sim --seeds ${seed}-${seed} --full-disks)
 endforeach()
+# The leader's checkpoint does not fit on a returning node, and the queues have been emptied since.
+warren_test(sim/full-disks-1003 warren-sim --seeds 1003-1003 --run 30000 --shards 1 --full-disks)
 # A forwarded message is damaged while a replica needs a checkpoint. The operator must not need a copy of the file.
 warren_test(sim/discard-with-lagging-replica warren-sim --swarm --kafka --seeds 1806124690-1806124690)
 warren_test(sim/wipes-1000 warren-sim --swarm --seeds 6-6 --wipes 1000 ONLY_IN long)
