@@ -317,7 +317,8 @@ static bool write_some(struct transport *t, uint64_t now_ms)
 {
     struct buf *out = client_output(t->client);
     if (t->tls) {
-        bool encrypts = tls_is_open(t->tls) && out->size && tls_ciphertext(t->tls)->size < LINK_BLOCK_BYTES;
+        size_t waiting = tls_ciphertext(t->tls)->size;
+        bool encrypts = tls_is_open(t->tls) && out->size && waiting < LINK_BLOCK_BYTES && waiting < client_buffer_bytes(t->client);
         if (encrypts) {
             tls_output(t->tls, buf_slice(out));
             buf_clear(out);

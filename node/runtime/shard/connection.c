@@ -457,12 +457,14 @@ static bool owes_messages(const struct connection *c)
     return !*info.ended && info.stats.deliver_no_ack;
 }
 
-/* The queues no longer have the messages that a session has acknowledged automatically. */
+/* The queues no longer have the messages that a session has acknowledged automatically. A node that stops can give
+ * them all of its free memory, which one that continues will need. */
 static void flush_before_close(struct connection *c)
 {
     struct session_info info;
     session_info(c->session, &info);
-    net_socket_flush_before_close(c->socket, info.stats.deliver_no_ack || info.stats.get_no_ack);
+    bool has_only_copies = info.stats.deliver_no_ack || info.stats.get_no_ack;
+    net_socket_flush_before_close(c->socket, has_only_copies && c->shard->phase != SHARD_RUNNING);
 }
 
 static void write_one(struct connection *c)

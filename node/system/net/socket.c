@@ -99,7 +99,7 @@ bool net_socket_send(struct net_socket *s, struct buf *bytes)
     ssize_t sent = send(s->fd, bytes->data, bytes->size, MSG_NOSIGNAL);
     if (sent < 0 && errno != EAGAIN && errno != EINTR) s->write_error = errno;
     if (sent > 0) {
-        s->bytes_out += (uint64_t)sent;
+        net_socket_count_output(s, (size_t)sent);
         buf_consume(bytes, (size_t)sent);
     }
     return !bytes->size;

@@ -21,7 +21,7 @@ enum {
     UNMEASURED_BYTES = 4 << 10,  /* A socket that has written less is not worth a system call. */
     UNSENT_BYTES_MAX = 4 << 20,  /* the kernel's usual limit */
     UNSENT_SHARE_DIVISOR = 2,    /* Sockets that got stuck earlier keep their larger parts. */
-    FLUSH_SHARES = 4,            /* unless the owner knows how much memory is free */
+    FLUSH_SHARES = 2,            /* unless the owner knows how much memory is free */
     FLUSHED_HALF_LIFE_MS = 60000, /* The kernel gives up a closed socket after about two minutes. */
     EVICTED_BYTES_FIRST = 1 << 20,
 };
@@ -152,18 +152,23 @@ void net_socket_limit_output(struct net_socket *s, size_t bytes)
     if (!budget || (uint32_t)s->bytes_out - b->empty_at_bytes + bytes < UNMEASURED_BYTES) return;
     add_holder(b);
     bool flushes = b->is_flushing && budget->flushed_bytes < budget->flush_room_bytes &&
-                   (b->has_only_copy || budget->flushed_bytes < budget->share_bytes);
-    if (flushes) budget->flushed_bytes += bytes;
+                   (b->may_take_all || budget->flushed_bytes < budget->share_bytes);
     uint32_t max = flushes ? 0 : unsent_max(budget);
     if (max != b->unsent_max) net_limit_unsent(s->fd, max);
     b->unsent_max = max;
 }
 
-void net_socket_flush_before_close(struct net_socket *s, bool has_only_copy)
+void net_socket_count_output(struct net_socket *s, size_t bytes)
+{
+    s->bytes_out += bytes;
+    if (s->buffers.is_flushing && !s->buffers.unsent_max) s->buffers.budget->flushed_bytes += bytes;
+}
+
+void net_socket_flush_before_close(struct net_socket *s, bool may_take_all)
 {
     if (!s->buffers.budget || s->buffers.is_flushing) return;
     s->buffers.is_flushing = true;
-    s->buffers.has_only_copy = has_only_copy;
+    s->buffers.may_take_all = may_take_all;
     if (s->buffers.unsent_max && !s->ended && !s->write_error && !net_socket_flushed(s)) net_socket_write_rest(s);
 }
 

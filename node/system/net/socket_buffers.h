@@ -45,7 +45,7 @@ struct net_buffers {
     uint32_t held_bytes[NET_DIRECTIONS];
     /* The low bits of the socket's counters when its size was read, when its output was empty, and when it was measured. */
     uint32_t sized_at_bytes, empty_at_bytes, measured_at_bytes;
-    bool is_locked, is_far, is_stuck, is_flushing, has_only_copy, must_reset;
+    bool is_locked, is_far, is_stuck, is_flushing, may_take_all, must_reset;
 };
 
 /* The budget needs no closing, but must outlive its sockets. */
@@ -61,9 +61,9 @@ unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_dire
                                  void (*evict)(void *self));
 
 /* Lets a socket that will be closed soon exceed its part, because the kernel delivers its bytes after the close, and the
- * owner cannot. Such sockets may take the share once more, or all of `flush_room_bytes` if their output has messages that
- * exist nowhere else. It may call `drained`. */
-void net_socket_flush_before_close(struct net_socket *s, bool has_only_copy);
+ * owner cannot. Such sockets may take the share once more, or with `may_take_all`, all of `flush_room_bytes`.
+ * It may call `drained`. */
+void net_socket_flush_before_close(struct net_socket *s, bool may_take_all);
 /* Returns what the kernel held for the socket at the last measurement. */
 uint64_t net_socket_held_bytes(const struct net_socket *s);
 

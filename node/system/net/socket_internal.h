@@ -65,6 +65,8 @@ void net_socket_count_input(struct net_socket *s, size_t bytes);
 void net_socket_note_pause(struct net_socket *s);
 /* Call it before so many bytes are sent. */
 void net_socket_limit_output(struct net_socket *s, size_t bytes);
+/* Adds what has been sent to `bytes_out`. */
+void net_socket_count_output(struct net_socket *s, size_t bytes);
 /* Returns true if closing the descriptor will reset the connection. */
 bool net_socket_leave_budget(struct net_socket *s);
 

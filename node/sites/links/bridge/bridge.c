@@ -236,9 +236,19 @@ static void attach_source(struct bridge *l)
     l->subscription.asked_ms = l->now_ms;
 }
 
+/* Each link has buffers beside the messages that it holds, so many links must have smaller ones. */
+static void limit_buffers(struct bridge *l)
+{
+    const struct relay_budget *budget = l->relay.budget;
+    if (!budget || !budget->bytes_max) return;
+    for (int side = 0; side < BRIDGE_SIDES; side++)
+        if (l->ends[side].client) client_limit_buffers(l->ends[side].client, budget->bytes_max / 4 / budget->relays);
+}
+
 void bridge_turn(struct bridge *l, uint64_t now_ms)
 {
     l->now_ms = now_ms;
+    limit_buffers(l);
     for (int side = 0; side < BRIDGE_SIDES; side++)
         if (l->ends[side].client) client_tick(l->ends[side].client, now_ms);
     if (l->state == BRIDGE_STARTING && now_ms >= l->setup_ms + BRIDGE_SETUP_MS)

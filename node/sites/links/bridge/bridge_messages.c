@@ -95,19 +95,9 @@ static bool source_must_wait(const struct bridge *l)
     return relay_is_full(&l->relay) || (l->rate && !l->rate_left) || dest_is_full;
 }
 
-/* Each link has buffers beside the messages that it holds, so many links must have smaller ones. */
-static void limit_buffers(struct bridge *l)
-{
-    const struct relay_budget *budget = l->relay.budget;
-    if (!budget || !budget->bytes_max) return;
-    for (unsigned side = 0; side < sizeof l->ends / sizeof *l->ends; side++)
-        if (l->ends[side].client) client_limit_buffers(l->ends[side].client, budget->bytes_max / 4 / budget->relays);
-}
-
 /* The source is read only while the link has room for its messages, and no faster than the rate allows. */
 void bridge_steer_source(struct bridge *l)
 {
-    limit_buffers(l);
     if (l->rate && l->now_ms >= l->rate_at_ms + 1000) {
         l->rate_at_ms = l->now_ms;
         l->rate_left = l->rate;
