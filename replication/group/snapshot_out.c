@@ -206,7 +206,7 @@ void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected
      * made the state smaller since, and an idle group would write no other checkpoint. */
     uint64_t bit = UINT64_C(1) << from % 64;
     if (installs(g)->done_index != o->index) installs(g)->done_nodes = 0;
-    if (installs(g)->done_nodes & bit) g->checkpoint_missed = true;
+    if (installs(g)->done_nodes & bit && g->applied > g->snapshot_index) g->checkpoint_missed = true;
     installs(g)->done_nodes |= bit;
     installs(g)->done_index = o->index;
     outgoing_close(o);

@@ -123,9 +123,11 @@ def test_a_blocked_crowd():
         assert any("the socket buffers of waiting connections fill the node's memory" in reason for reason in reasons)
 
 
-@pytest.mark.parametrize("count, bodies", [(30, [bytes(4000)] * 200), pytest.param(200, [bytes(100000)] * 10, marks=pytest.mark.long)],
-                         ids=["small", "shared"])
-def test_graceful_stop(count, bodies):
+@pytest.mark.parametrize("count, bodies, closes_first", [
+    pytest.param(30, [bytes(4000)] * 200, False, id="small"),
+    pytest.param(200, [bytes(100000)] * 10, False, id="shared", marks=pytest.mark.long),
+    pytest.param(200, [bytes(100000)] * 10, True, id="closed_first", marks=pytest.mark.long)])
+def test_graceful_stop(count, bodies, closes_first):
     """Workers without acks read only after the node has stopped. The kernel must have taken what the node had for them"""
     with serving(Amqp091, **SMALL_NODE) as (cluster, node), contextlib.ExitStack() as stack:
         publisher, *workers = connect(stack, node, count + 1)
@@ -137,10 +139,12 @@ def test_graceful_stop(count, bodies):
             worker.send(1, "basic.consume", queue=f"jobs{number}", no_ack=True)
             worker.flush(kit.PATIENCE)
         kit.wait_for("the node holds deliveries", lambda: top(node)["purposes"]["deliveries"] > 2 * MIB)
+        if closes_first:
+            Api(node).delete("/connections/username/guest")
         kit.terminate(node)
         received = 0
         for worker in workers:
-            with pytest.raises(amqp.Closed, match="shutdown"):
+            with pytest.raises(amqp.Closed, match="CONNECTION_FORCED"):
                 while event := worker.poll(kit.PATIENCE):
                     received += event.name == "basic.deliver"
         node.start()

@@ -457,14 +457,12 @@ static bool owes_messages(const struct connection *c)
     return !*info.ended && info.stats.deliver_no_ack;
 }
 
-/* The queues no longer have the messages that a session has acknowledged automatically. A node that stops can give
- * them all of its free memory, which one that continues will need. */
+/* The queues no longer have the messages that a session has acknowledged automatically. */
 static void flush_before_close(struct connection *c)
 {
     struct session_info info;
     session_info(c->session, &info);
-    bool has_only_copies = info.stats.deliver_no_ack || info.stats.get_no_ack;
-    net_socket_flush_before_close(c->socket, has_only_copies && c->shard->phase != SHARD_RUNNING);
+    net_socket_flush_before_close(c->socket, info.stats.deliver_no_ack || info.stats.get_no_ack);
 }
 
 static void write_one(struct connection *c)
@@ -653,6 +651,7 @@ size_t connection_unread_bytes(struct client_memory *m)
 
 void connections_close_all(struct shard *s, const char *why)
 {
+    socket_memory_check(s, evict); /* A node that stops has more room for their output. */
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;

@@ -21,7 +21,6 @@ enum {
     UNMEASURED_BYTES = 4 << 10,  /* A socket that has written less is not worth a system call. */
     UNSENT_BYTES_MAX = 4 << 20,  /* the kernel's usual limit */
     UNSENT_SHARE_DIVISOR = 2,    /* Sockets that got stuck earlier keep their larger parts. */
-    FLUSH_SHARES = 2,            /* unless the owner knows how much memory is free */
     FLUSHED_HALF_LIFE_MS = 60000, /* The kernel gives up a closed socket after about two minutes. */
     EVICTED_BYTES_FIRST = 1 << 20,
 };
@@ -34,7 +33,7 @@ static int get_option(const struct net_socket *s, int name)
 
 void net_buffer_budget_init(struct net_buffer_budget *budget, uint64_t share_bytes)
 {
-    *budget = (struct net_buffer_budget){.share_bytes = share_bytes, .flush_room_bytes = FLUSH_SHARES * share_bytes};
+    *budget = (struct net_buffer_budget){.share_bytes = share_bytes, .flush_room_bytes = share_bytes};
     list_init(&budget->holders);
 }
 
@@ -166,7 +165,7 @@ void net_socket_count_output(struct net_socket *s, size_t bytes)
 
 void net_socket_flush_before_close(struct net_socket *s, bool may_take_all)
 {
-    if (!s->buffers.budget || s->buffers.is_flushing) return;
+    if (!s->buffers.budget) return;
     s->buffers.is_flushing = true;
     s->buffers.may_take_all = may_take_all;
     if (s->buffers.unsent_max && !s->ended && !s->write_error && !net_socket_flushed(s)) net_socket_write_rest(s);

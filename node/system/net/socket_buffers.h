@@ -62,7 +62,7 @@ unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_dire
 
 /* Lets a socket that will be closed soon exceed its part, because the kernel delivers its bytes after the close, and the
  * owner cannot. Such sockets may take the share once more, or with `may_take_all`, all of `flush_room_bytes`.
- * It may call `drained`. */
+ * Call it again when that has grown. It may call `drained`. */
 void net_socket_flush_before_close(struct net_socket *s, bool may_take_all);
 /* Returns what the kernel held for the socket at the last measurement. */
 uint64_t net_socket_held_bytes(const struct net_socket *s);
