@@ -1,6 +1,8 @@
 #include "tests/sim/swarm/wide.h"
 
 #include "node/formats/amqp/frame.h"
+#include "replication/log/log.h"
+#include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -21,7 +23,7 @@ struct wide {
     struct worker workers[WORKERS];
     unsigned sent, stored;
     uint64_t publish_ms, full_at_ms;
-    bool has_filled_disks;
+    bool has_filled_disks, keeps_disks_full;
 };
 
 static void next_queue(struct worker *k, enum step again, enum step after)
@@ -111,9 +113,20 @@ static void request(struct worker *k)
     k->awaits_reply = true;
 }
 
+static bool has_used_up_a_reserve(const struct world *world)
+{
+    for (uint8_t node = 1; node <= world->node_count; node++) {
+        const struct sim_node *n = world->nodes[node];
+        for (unsigned shard = 0; node_alive(n) && shard < n->shard_count; shard++)
+            if (log_waits_for_room(engine_log(n->shards[shard].engine))) return true;
+    }
+    return false;
+}
+
 static void fill_disks(struct wide *w)
 {
     struct swarm *s = w->s;
+    w->keeps_disks_full = !exception_if("reserve-used-up", has_used_up_a_reserve(s->w));
     for (uint8_t node = 1; node <= s->w->node_count; node++) world_fill_disk(s->w, node, 0, FULL_MS);
     if (s->plan.faults[FAULT_CLUSTER_RESTART]) faults_inject(s->faults, FAULT_CLUSTER_RESTART);
     history_end(&s->history, history_begin(&s->history, EVENT_FAULT, FAULT_FULL_DISK));
@@ -143,7 +156,7 @@ void wide_tick(struct wide *w)
     if (s->phase == PHASE_DRAIN && !w->full_at_ms && s->history.healthy && wipes_are_repaired(s->wipes))
         begin_to_fill_disks(w);
     if (w->full_at_ms && swarm_now_ms(s) >= w->full_at_ms && !w->has_filled_disks) fill_disks(w);
-    for (uint8_t node = 1; w->has_filled_disks && !wide_is_done(w) && node <= s->w->node_count; node++)
+    for (uint8_t node = 1; w->keeps_disks_full && !wide_is_done(w) && node <= s->w->node_count; node++)
         s->w->nodes[node]->full_until_ms = swarm_now_ms(s) + FULL_MS;
     for (struct worker *k = w->workers; k < w->workers + WORKERS; k++) {
         bool is_free = k->connection.ready && !k->awaits_reply && k->step != STEP_DONE;
