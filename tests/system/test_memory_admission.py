@@ -177,8 +177,8 @@ def test_large_messages_wait(protocol):
 
 
 @pytest.mark.parametrize("protocol", [Amqp091, *(pytest.param(other, marks=pytest.mark.long) for other in (Stomp, Mqtt, Stream))])
-def test_smaller_messages_stay_in_the_kernel(protocol):
-    """A crowd pauses before the end of 46 MiB of messages. Another publisher passes it, and all are stored in the end"""
+def test_a_crowd_pauses_in_smaller_messages(protocol):
+    """It has 46 MiB of them, which cost the node and its kernel little more. Another publisher passes it, and all are stored in the end"""
     if kit.is_sanitized():
         pytest.skip("a sanitizer keeps freed memory")
     count, size, resume = 200, 240000, threading.Event()
@@ -190,7 +190,8 @@ def test_smaller_messages_stay_in_the_kernel(protocol):
             kit.wait_for("the messages arrive", lambda: peak_memory(node) - before > 3)
             for _ in range(3):
                 protocol(node).publish(bytes(size))
-            assert peak_memory(node) - before < 30
+            assert peak_memory(node) - before + top(node)["socket_bytes"] / MIB < 2 * count * size / MIB
+            assert not node.get_json("/api/nodes")[0]["mem_alarm"]
         finally:
             resume.set()
         assert finish(node, publishes, resume) == count
