@@ -75,11 +75,12 @@ struct incoming {
     bool is_dispensable; /* The leader has a majority without this replica. */
 };
 
+enum { DONE_NODES = 64 };
+
 struct installs {
     struct outgoing out[GROUP_MEMBERS_MAX];
     uint64_t last_id;
-    uint64_t done_index; /* of the last checkpoint whose transfer a replica has ended */
-    uint64_t done_nodes; /* a bit for each replica that has ended it */
+    uint64_t done_index[DONE_NODES]; /* by node ID: of the last checkpoint whose transfer that replica has ended */
     struct incoming in;
     bool receiving;
     uint64_t again_ms; /* after one that could not be written: no other one before */

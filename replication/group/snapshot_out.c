@@ -202,12 +202,10 @@ void outgoing_done(struct group *g, uint8_t from, uint64_t id, uint32_t rejected
     struct outgoing *o = outgoing_to(g, from);
     if (!o || o->id != id) return;
     if (rejected_file) transfer_source_verify(o->source, rejected_file);
-    /* A replica that ends two transfers of one checkpoint cannot use it, probably for lack of space. Consumers may have
-     * made the state smaller since, and an idle group would write no other checkpoint. */
-    uint64_t bit = UINT64_C(1) << from % 64;
-    if (installs(g)->done_index != o->index) installs(g)->done_nodes = 0;
-    if (installs(g)->done_nodes & bit && g->applied > g->snapshot_index) g->checkpoint_missed = true;
-    installs(g)->done_nodes |= bit;
-    installs(g)->done_index = o->index;
+    /* A replica that has not installed the checkpoint before this one either probably lacks space. Consumers may have made
+     * the state smaller since, and an idle group would write no other checkpoint. */
+    uint64_t *done_index = &installs(g)->done_index[from % DONE_NODES];
+    if (g->leading && core_match_index(g->core, from) < *done_index && g->applied > g->snapshot_index) g->checkpoint_missed = true;
+    *done_index = o->index;
     outgoing_close(o);
 }
