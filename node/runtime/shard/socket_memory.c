@@ -85,7 +85,8 @@ bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
     client_memory_follow_sockets(s, held);
     uint64_t total = s->settings->memory_total, limit = total - total / MARGIN_DIVISOR;
     if (!budget->holder_count || !total) return budget->holder_count > 0;
-    bool needs_size = held > share_bytes(s, 1) || s->phase != SHARD_RUNNING; /* Reading it takes several system calls. */
+    /* Reading the size takes several system calls, and without an alarm it is below the watermark. */
+    bool needs_size = held > share_bytes(s, 1) || s->phase != SHARD_RUNNING || s->alarm_reason;
     uint64_t used = (needs_size ? process_resident_bytes() : 0) + held;
     budget->flush_room_bytes = flush_room_bytes(s, limit - u64_min(used, limit), limit - u64_min(held, limit));
     if (used > limit) evict_excess(s, used - limit, evict);
