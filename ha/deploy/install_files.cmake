@@ -4,6 +4,9 @@
 if(NOT made)
     message(FATAL_ERROR "the build directory is out of date; rebuild before installing")
 endif()
+# Two installations from one build would otherwise copy each other's unfinished files.
+string(RANDOM LENGTH 12 unique)
+set(made ${made}-${unique})
 set(prefix ${CMAKE_INSTALL_PREFIX})
 set(etc ${prefix}/etc)
 if(prefix STREQUAL /usr)
@@ -29,3 +32,4 @@ file(INSTALL ${deploy}/completion DESTINATION ${prefix}/share/bash-completion/co
 
 file(MAKE_DIRECTORY $ENV{DESTDIR}${prefix}/bin)
 file(CREATE_LINK ../share/warren/ha/warrenctl $ENV{DESTDIR}${prefix}/bin/warrenctl SYMBOLIC)
+file(REMOVE_RECURSE ${made})
