@@ -115,7 +115,7 @@ static bool reserve_evacuation(struct store *store, const struct segment *s)
 {
     struct store_disk *disk = store->params.disk;
     if (!disk || !disk->compacting_bytes) return true;
-    uint64_t bytes = segment_needed_bytes(s), total = *disk->compacting_bytes += bytes;
+    uint64_t bytes = segment_needed_bytes(s), total = atomic_fetch_add(disk->compacting_bytes, bytes) + bytes;
     bool fits = !disk->spare_bytes || total <= disk->spare_bytes || s->damaged;
     if (!fits && total > bytes) {
         *disk->compacting_bytes -= bytes;
