@@ -127,7 +127,7 @@ enum kafka_decode_result kafka_response_decode(struct slice frame, struct kafka_
     d.version = kafka_response_version(api, header->version);
     d.is_flexible = kafka_is_flexible(api, d.version);
     memset(body, 0, sizeof *body);
-    if ((int32_t)reader_be32(&d.input) != header->correlation_id) return KAFKA_DECODE_MALFORMED;
+    if (!frame.data || (int32_t)reader_be32(&d.input) != header->correlation_id) return KAFKA_DECODE_MALFORMED;
     if (api->key != KAFKA_API_API_VERSIONS) skip_tagged_fields(&d);
     read_struct(&d, api->response, (uint8_t *)body);
     return d.input.failed || reader_left(&d.input) ? KAFKA_DECODE_MALFORMED : KAFKA_DECODED;

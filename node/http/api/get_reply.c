@@ -89,6 +89,7 @@ static void put_escaped(struct buf *out, struct slice text)
 static bool encode_more(void *self, struct buf *out)
 {
     struct reader *unsent = &((struct get_reply *)self)->unsent;
+    CHECK(unsent->at);
     for (size_t end = out->size + BLOCK_BYTES; out->size < end && reader_left(unsent);) {
         uint8_t encoding = reader_u8(unsent);
         struct slice block = reader_counted(unsent);

@@ -99,6 +99,7 @@ void delayed_layout_add(struct delayed_layout *l, uint32_t segment, uint64_t byt
 {
     CHECK(segment);
     size_t at = find_share(l, segment);
+    CHECK(at <= l->share_count);
     if (at == l->share_count || l->shares[at].segment != segment) {
         l->shares = mem_grow(l->shares, &l->share_capacity, l->share_count + 1, sizeof *l->shares);
         memmove(l->shares + at + 1, l->shares + at, (l->share_count++ - at) * sizeof *l->shares);
