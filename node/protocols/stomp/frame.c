@@ -79,13 +79,28 @@ static enum stomp_decoded decode_head(struct stomp_decoder *d, struct slice text
     }
 }
 
+/* A text body has no NUL, but the node needs its size early in order to reserve memory. A head of the usual size is tried
+ * once, and its errors are reported with the whole frame. */
+static enum stomp_decoded await_nul(struct stomp_decoder *d, struct slice input, struct stomp_frame *f)
+{
+    enum { USUAL_HEAD_BYTES = 1 << 10 };
+    int64_t body_size;
+    size_t end = 0;
+    if (d->scanned < USUAL_HEAD_BYTES && input.size >= USUAL_HEAD_BYTES &&
+        decode_head(d, slice_of(input.data, USUAL_HEAD_BYTES), f) == STOMP_DECODED &&
+        stomp_parse_integer(stomp_header(f, "content-length"), 0, INT64_MAX, &body_size))
+        end = USUAL_HEAD_BYTES - f->body.size + (size_t)body_size;
+    d->has_length = end >= input.size;
+    return incomplete(d, d->has_length ? end : input.size);
+}
+
 enum stomp_decoded stomp_decode(struct stomp_decoder *d, struct slice input, struct stomp_frame *f)
 {
     if (input.size > d->frame_max) input.size = d->frame_max;
     if (input.size <= d->scanned) return incomplete(d, d->scanned);
     size_t from = d->has_length ? 0 : d->scanned; /* With a length, the first NUL may be within the body. */
     const uint8_t *nul = memchr(input.data + from, 0, input.size - from);
-    if (!nul) return incomplete(d, input.size);
+    if (!nul) return await_nul(d, input, f);
     d->scanned = 0;
     if (decode_head(d, slice_of(input.data, (size_t)(nul - input.data)), f) != STOMP_DECODED) return STOMP_MALFORMED;
 

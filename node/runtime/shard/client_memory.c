@@ -240,12 +240,29 @@ static bool holds_up_others(const struct client_memory *m)
     return atomic_load(&pool_of(m, pool)->waiter_count) > 0;
 }
 
+static size_t unreserved_bytes(const struct client_memory *m)
+{
+    return m->input.needs_reservation ? INPUT_FIRST_BYTES : UNRESERVED_BYTES;
+}
+
+static bool needs_reservation(const struct client_memory *m)
+{
+    return conn_of(m->session)->expected_bytes > unreserved_bytes(m);
+}
+
+/* In a jam, the crowd's next message must not take the reservation before this one is committed. */
+static bool is_held_back(const struct client_memory *m)
+{
+    return (m->input.needs_reservation || broker_connection_congested(m->broker)) &&
+           broker_connection_uncommitted_bytes(m->broker) > unreserved_bytes(m);
+}
+
 /* An alarm also closes the window of an AMQP 1.0 client. A client that does not read is its own obstacle. */
 static bool is_obstructed(const struct client_memory *m)
 {
     const struct conn *conn = conn_of(m->session);
     return waits(m->reservation) || m->shard->alarm_reason || broker_connection_congested(m->broker) ||
-           engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
+           is_held_back(m) || engine_is_congested(m->shard->engine) || (conn->has_work && !conn_output_is_full(conn));
 }
 
 /* Returns what has arrived, rounded up to whole reads. */
@@ -271,6 +288,7 @@ static void release(struct client_memory *m)
         input_pool_release(pool_of(m, i), &m->reservation->claims[i]);
     mem_free(m->reservation);
     m->reservation = NULL;
+    m->input.needs_reservation = false;
 }
 
 static bool reserve(struct client_memory *m, uint64_t bytes)
@@ -302,18 +320,13 @@ static bool reserve(struct client_memory *m, uint64_t bytes)
     return true;
 }
 
-static bool is_held_back(const struct client_memory *m)
-{
-    return broker_connection_congested(m->broker) && broker_connection_uncommitted_bytes(m->broker) > UNRESERVED_BYTES;
-}
-
 /* Returns false while the whole message is still in the input, or is more than flow control allows. */
 static bool finish(struct client_memory *m)
 {
     struct conn *conn = conn_of(m->session);
     const struct reservation *r = m->reservation;
     if (is_held_back(m) || (!conn->expected_bytes && fifo_rest(&conn->input).size > UNRESERVED_BYTES)) return false;
-    if (r->has_waited || current_pool(r) != POOL_MEDIUM) {
+    if (r->has_waited || current_pool(r) != POOL_MEDIUM || m->input.needs_reservation) {
         conn_trim_input(conn);
         ports_trim_connection(m->broker);
     }
@@ -363,10 +376,10 @@ static bool update_reservation(struct client_memory *m)
         release(m);
         return true;
     }
-    if (m->reservation && conn->has_finished_message && !holds_other_parts(m) && !finish(m)) return true;
+    if (m->reservation && conn->has_finished_message && !holds_other_parts(m) && !finish(m))
+        return !m->input.needs_reservation; /* A connection that is not read is checked again in every turn. */
     conn->has_finished_message = false;
-    return conn->expected_bytes <= UNRESERVED_BYTES || conn->hung_up || reserve(m, conn->expected_bytes) ||
-           blocks_itself(conn);
+    return !needs_reservation(m) || conn->hung_up || reserve(m, conn->expected_bytes) || blocks_itself(conn);
 }
 
 /* The input of such a connection is discarded. */
@@ -380,7 +393,8 @@ bool client_memory_may_read(struct client_memory *m)
     const struct conn *conn = conn_of(m->session);
     if (!conn) return true;
     if (m->input.state != INPUT_READS && is_leaving(conn)) input_client_end_wait(&m->input);
-    if ((m->reservation || conn->expected_bytes > UNRESERVED_BYTES) && !update_reservation(m)) return false;
+    if (!m->reservation && !needs_reservation(m)) m->input.needs_reservation = false;
+    else if (!update_reservation(m)) return false;
     /* The socket would collect what follows a frame that waits. */
     return !conn->has_work || !conn->left_with_caller || conn->hung_up || is_leaving(conn) || !m->input.turns ||
            !input_turns_apply(m->input.turns);

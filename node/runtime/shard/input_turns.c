@@ -153,6 +153,8 @@ size_t input_client_read_size(struct input_client *c, size_t max, bool must_see_
 {
     struct input_turns *t = c->turns;
     bool has_awaited_bytes = c->state == INPUT_AWAITS_BYTES; /* The kernel may be unable to hold all of them. */
+    bool is_slow = (uint32_t)now_ms - c->readable_at_ms >= INPUT_STUCK_MS;
+    c->readable_at_ms = (uint32_t)now_ms;
     input_client_end_wait(c);
     if (c->granted_bytes) return use_turn(c, max);
     if (!t || !input_turns_apply(t)) return max;
@@ -165,6 +167,8 @@ size_t input_client_read_size(struct input_client *c, size_t max, bool must_see_
         begin_wait(c, INPUT_AWAITS_BYTES, missing);
         return 0;
     }
+    bool stays_incomplete = missing ? unread < missing : now.input_bytes > INPUT_FIRST_BYTES;
+    if (is_slow && stays_incomplete && t->jam % 2) c->needs_reservation = true;
     bool is_assured = missing <= INPUT_ASSURED_BYTES && now.input_bytes <= (size_t)c->assured_from + INPUT_ASSURED_BYTES;
     if (!unread || (is_assured && unread <= INPUT_ASSURED_BYTES)) return u64_min(INPUT_ASSURED_BYTES, max);
     bool is_consuming = t->ops->is_consuming(c);

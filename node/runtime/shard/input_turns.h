@@ -81,9 +81,13 @@ struct input_client {
     uint32_t buffered_bytes; /* The most input that it has held since its buffers were trimmed. */
     uint32_t unread_bytes;   /* What it waits to read, or what the kernel had at the last check. */
     uint32_t worked_in_jam;
+    uint32_t readable_at_ms; /* the low bits of the time at which its socket was last readable */
     uint8_t lane;  /* enum input_lane_id */
     uint8_t state; /* enum input_state */
     bool has_begun, has_had_turn;
+    /* In a jam, it has been slow to send a message that the kernel cannot hold, or of unknown size. Turns would collect
+     * the parts of all such messages, so the owner reserves this one's memory instead, and then clears the flag. */
+    bool needs_reservation;
 };
 
 enum input_state { INPUT_READS, INPUT_AWAITS_BYTES, INPUT_AWAITS_TURN };

@@ -149,6 +149,31 @@ static void broken_connections_are_read_at_once_up_to_a_share(void **state)
     assert_int_equal(read, (SHARE_BYTES / MESSAGE_BYTES) + 1);
 }
 
+/* The kernel reports a part of the message after `ms`, because it can hold no more. */
+static bool needs_reservation_after(struct bench *b, uint64_t ms)
+{
+    struct input_client *c = &b->other.input;
+    b->other.holding = (struct input_holding){.input_bytes = MESSAGE_BYTES, .missing_bytes = 200000};
+    b->other.unread_bytes = MESSAGE_BYTES;
+    assert_int_equal(input_client_read_size(c, SIZE_MAX, false, b->now_ms), 0);
+    assert_int_equal(c->state, INPUT_AWAITS_BYTES);
+    c->needs_reservation = false;
+    input_client_read_size(c, SIZE_MAX, false, b->now_ms + ms);
+    return c->needs_reservation;
+}
+
+static void a_slow_message_needs_a_reservation_in_a_jam(void **state)
+{
+    send_crowd(*state, false, SETTLE_MS);
+    assert_true(needs_reservation_after(*state, INPUT_STUCK_MS));
+}
+
+static void a_fast_message_needs_none(void **state)
+{
+    send_crowd(*state, false, SETTLE_MS);
+    assert_false(needs_reservation_after(*state, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +181,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_client_leaves_the_blocked_lane_when_its_alarm_ends, set_up, tear_down),
         cmocka_unit_test_setup_teardown(stuck_messages_slow_the_turns_only_while_memory_is_short, set_up, tear_down),
         cmocka_unit_test_setup_teardown(broken_connections_are_read_at_once_up_to_a_share, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_slow_message_needs_a_reservation_in_a_jam, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_fast_message_needs_none, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
