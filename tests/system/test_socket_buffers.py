@@ -5,12 +5,14 @@ import re
 import signal
 import socket
 import subprocess
+import time
 
 import pytest
 
 import kit
 import amqp
 import crowds
+import stomp_kit
 from amqp_codec import encode_message
 from http_api import Api
 from protocol_clients import Amqp091
@@ -123,12 +125,33 @@ def test_a_blocked_crowd():
         assert any("the socket buffers of waiting connections fill the node's memory" in reason for reason in reasons)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("length", [b"content-length:240000\n", b""], ids=["announced", "unannounced"])
+def test_a_crowd_of_slow_uploads(length):
+    """Their messages together exceed the watermark. Another client publishes meanwhile, and no alarm blocks it"""
+    count, step = 1500, 40000
+    if not crowds.make_room(count):
+        pytest.skip("too few descriptors are allowed")
+    frame = b"SEND\ndestination:/topic/nowhere\nreceipt:r\n" + length + b"\n" + b"." * 240000 + b"\0"
+    with serving(Amqp091, **SMALL_NODE) as (_, node), contextlib.ExitStack() as stack:
+        bystander = Amqp091(node)
+        uploaders = [stack.enter_context(contextlib.closing(stomp_kit.logged_in(node))) for _ in range(count)]
+        for at in range(0, len(frame), step):
+            for uploader in uploaders:
+                uploader.write(frame[at:at + step])
+            bystander.publish(bytes(20000))
+            time.sleep(1)
+        for uploader in uploaders:
+            assert uploader.next().command == "RECEIPT"
+        assert "alarm set" not in kit.read_log(node)
+
+
 @pytest.mark.parametrize("count, bodies, closes_first", [
     pytest.param(30, [bytes(4000)] * 200, False, id="small"),
     pytest.param(200, [bytes(100000)] * 10, False, id="shared", marks=pytest.mark.long),
     pytest.param(200, [bytes(100000)] * 10, True, id="closed_first", marks=pytest.mark.long)])
 def test_graceful_stop(count, bodies, closes_first):
-    """Workers without acks read only after the node has stopped. The kernel must have taken what the node had for them"""
+    """Workers without acks read only after the node has stopped. What the kernel has not taken for them is requeued"""
     with serving(Amqp091, **SMALL_NODE) as (cluster, node), contextlib.ExitStack() as stack:
         publisher, *workers = connect(stack, node, count + 1)
         for number in range(count):
@@ -144,7 +167,7 @@ def test_graceful_stop(count, bodies, closes_first):
         kit.terminate(node)
         received = 0
         for worker in workers:
-            with pytest.raises(amqp.Closed, match="CONNECTION_FORCED"):
+            with pytest.raises(amqp.Closed):
                 while event := worker.poll(kit.PATIENCE):
                     received += event.name == "basic.deliver"
         node.start()

@@ -22,7 +22,6 @@ void deliveries_trim(struct deliveries *d)
 void deliveries_close(struct deliveries *d)
 {
     unacked_close(&d->unacked);
-    buf_close(&d->owed);
     mem_free(d->batches);
     *d = (struct deliveries){.publisher = d->publisher};
 }
@@ -129,25 +128,6 @@ void deliveries_finish(struct deliveries *d, struct unacked_entry *e, uint8_t ou
     unacked_take(&d->unacked, e);
     if (outcome == SETTLE_ACK) deliveries_count_ack(d, e);
     deliveries_settle(d, e->group, e->dseq, outcome);
-}
-
-void deliveries_auto_ack(struct deliveries *d, const struct session_delivery *delivery, bool output_is_full)
-{
-    if (output_is_full || d->owed.size) {
-        buf_put_le32(&d->owed, delivery->group);
-        buf_put_le64(&d->owed, delivery->dseq);
-    } else {
-        deliveries_settle(d, delivery->group, delivery->dseq, SETTLE_ACK);
-    }
-}
-
-void deliveries_pay(struct deliveries *d)
-{
-    for (struct reader r = reader_of(buf_slice(&d->owed)); reader_left(&r);) {
-        uint32_t group = reader_le32(&r);
-        deliveries_settle(d, group, reader_le64(&r), SETTLE_ACK);
-    }
-    buf_close(&d->owed);
 }
 
 void deliveries_flush(struct deliveries *d)

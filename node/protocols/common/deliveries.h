@@ -22,7 +22,6 @@ struct deliveries {
     uint32_t batched;            /* Settlements since the last flush. */
     uint32_t limit;              /* The prefetch of the whole channel; 0: none. */
     uint32_t strictest_prefetch; /* Of the consumers that it has had; 0: none had one. */
-    struct buf owed;             /* Automatic acknowledgements that wait for the client to read. */
 };
 
 /* Frees the memory that is not in use. */
@@ -49,10 +48,6 @@ void deliveries_count_ack(struct deliveries *d, const struct unacked_entry *e);
 void deliveries_settle(struct deliveries *d, uint32_t group, uint64_t dseq, uint8_t outcome);
 /* Takes an entry out of `d->unacked`, counts it and settles it. */
 void deliveries_finish(struct deliveries *d, struct unacked_entry *e, uint8_t outcome);
-/* Acknowledges a delivery for the client. That lets the queue send more, so while the output is full, the acknowledgement
- * is owed until deliveries_pay(). */
-void deliveries_auto_ack(struct deliveries *d, const struct session_delivery *delivery, bool output_is_full);
-void deliveries_pay(struct deliveries *d);
 /* Hands the batches to the backend. */
 void deliveries_flush(struct deliveries *d);
 

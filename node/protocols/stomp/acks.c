@@ -1,18 +1,8 @@
 /* Unacknowledged deliveries, and the frames ACK and NACK. */
 #include "node/protocols/stomp/session_internal.h"
 
-void stomp_acks_flush(struct stomp_session *s)
-{
-    if (s->deliveries.owed.size && conn_wants_deliveries(&s->conn.session)) deliveries_pay(&s->deliveries);
-    deliveries_flush(&s->deliveries);
-}
-
 void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d)
 {
-    if (sub->ack_mode == STOMP_ACK_AUTO) {
-        deliveries_auto_ack(&s->deliveries, d, !conn_wants_deliveries(&s->conn.session));
-        return;
-    }
     if (!sub->unacked_count++) sub->settled_up_to = s->acks.last_number - 1;
     unacked_push(&s->deliveries.unacked,
                  (struct unacked_entry){s->acks.last_number, d->dseq, d->group, sub->counts, .owner = sub});

@@ -12,8 +12,8 @@ void stomp_release(struct conn *conn)
 {
     struct stomp_session *s = stomp_of(&conn->session);
     const struct backend *backend = s->backend;
-    if (s->channel) stomp_acks_flush(s);
     if (!s->channel) return;
+    deliveries_flush(&s->deliveries);
     s->conn.partings += !backend->channel_close(backend->self, s->channel);
     s->channel = NULL;
     s->stats.channels_closed++;

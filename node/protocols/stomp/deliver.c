@@ -33,6 +33,7 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     struct buf unwrapped = {0};
     content_unwrap_text(&content, s->principal.settings->text_bodies, &unwrapped);
     size_t start = out->size;
+    uint64_t position = conn_output_end(&s->conn);
     s->acks.last_number++;
     stomp_put(out, "MESSAGE\n");
     if (id.data) stomp_put_header(out, slice_str("subscription"), id);
@@ -52,7 +53,8 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
     if (unwrapped.data) buf_close(&unwrapped);
     conn_delivered(&s->conn);
     deliveries_count(&s->deliveries, d, sub->queue, sub->counts, sub->ack_mode == STOMP_ACK_AUTO);
-    stomp_acks_track(s, sub, d);
+    if (sub->ack_mode == STOMP_ACK_AUTO) conn_auto_ack(&s->conn, &s->deliveries, d->group, d->dseq, position);
+    else stomp_acks_track(s, sub, d);
 }
 
 void stomp_send_browser_end(struct stomp_session *s, const struct stomp_subscription *sub)

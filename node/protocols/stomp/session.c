@@ -48,7 +48,7 @@ static void turn_end(struct conn *conn)
     struct stomp_session *s = stomp_of(&conn->session);
     stomp_flush_receipts(s);
     stomp_readers_deliver(s);
-    if (s->channel) stomp_acks_flush(s);
+    if (s->channel) deliveries_flush(&s->deliveries);
 }
 
 static void confirm(struct session *session, uint16_t channel, uint64_t tag, bool stored)

@@ -271,14 +271,12 @@ void stomp_send_message(struct stomp_session *s, struct stomp_subscription *sub,
 
 /* --- acks.c --- */
 
-/* Records the delivery with the number `acks.last_number`, or acknowledges it if the subscription is automatic. */
+/* Records the delivery with the number `acks.last_number`, which the client has to acknowledge. */
 void stomp_acks_track(struct stomp_session *s, struct stomp_subscription *sub, const struct session_delivery *d);
 /* Drops the unacknowledged deliveries of a subscription to a stream. No consumer timeout would ever free them. */
 void stomp_acks_forget(struct stomp_session *s, struct stomp_subscription *sub);
 /* Returns true if the frame is a NACK that returns its message to the queue. */
 bool stomp_requeues(const struct stomp_session *s, const struct stomp_frame *f);
-/* Hands the settlements that have been collected to the backend. */
-void stomp_acks_flush(struct stomp_session *s);
 /* Frees the deliveries, and the detached subscriptions that they have kept. */
 void stomp_acks_close(struct stomp_session *s);
 

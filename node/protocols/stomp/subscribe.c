@@ -228,7 +228,7 @@ static enum stomp_progress detach(struct stomp_session *s, const struct stomp_fr
     sub->state = STOMP_DETACHING;
     s->request.subscription = sub;
     buf_set(&s->request.queue_name, buf_slice(&sub->queue_name));
-    stomp_acks_flush(s);
+    deliveries_flush(&s->deliveries);
     if (sub->reader) {
         s->backend->read_end(s->backend->self, s->channel, sub->id);
     } else {

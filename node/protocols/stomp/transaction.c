@@ -101,7 +101,7 @@ enum stomp_progress stomp_on_commit(struct stomp_session *s, const struct stomp_
     uint64_t next_tag = s->publisher.confirms.next;
     buf_close(&all->replay.bytes);
     all->replay.taken = 0;
-    stomp_acks_flush(s);
+    deliveries_flush(&s->deliveries);
     enum transaction_step step = transaction_commit(t, s->conn.now_ms);
     if (step < TRANSACTION_WAIT) return replay(s, t, step);
     if (s->publisher.confirms.next > next_tag) stomp_await_confirm(s, (struct slice){0});

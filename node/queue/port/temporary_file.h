@@ -17,8 +17,8 @@
 
 enum { TEMPORARY_CHECKED_BYTES = 16 << 10 }; /* for each checksum */
 
-/* How long the files may keep a disk alarm on before their connections are closed. The second time is for connections
- * whose messages would not return to their queues. */
+/* How long the files may keep a disk alarm on before their connections are closed. The second time is for links
+ * whose messages would not return to their source. */
 enum { UNREAD_ALARM_MS = 10000, UNREAD_ALARM_NO_ACK_MS = 60000 };
 
 /* One for the node. */

@@ -199,13 +199,6 @@ static const uint8_t *read_file(const struct output_file *f, size_t offset, size
     return NULL;
 }
 
-static bool may_lose_messages(const struct session *s)
-{
-    struct session_info info;
-    session_info(s, &info);
-    return s->account.bytes[OUTPUT_QUEUE] && (info.stats.deliver_no_ack || info.stats.get_no_ack);
-}
-
 /* No file is created during an alarm, so a client that reads has left its files behind by the deadline. */
 void unread_files_tick(struct unread_files *files)
 {
@@ -216,7 +209,6 @@ void unread_files_tick(struct unread_files *files)
     LIST_FOR_SAFE(&b->ports->connections, link) {
         struct broker_connection *c = LIST_ITEM(link, struct broker_connection, link);
         if (!c->session || !c->session->account.file_holds || session_is_closing(c->session)) continue;
-        if (b->now_ms < files->alarm_since_ms + UNREAD_ALARM_NO_ACK_MS && may_lose_messages(c->session)) continue;
         session_close(c->session, CONNECTION_FORCED,
                       "unread messages of this connection keep the disk alarm on; consume faster, or lower the "
                       "prefetch count",

@@ -417,7 +417,7 @@ void transport_finish(struct transport *t)
     t->finishing = true;
     if (t->socket) { /* Without on-confirm, the source no longer has the messages in the output. */
         t->inside = true;
-        net_socket_flush_before_close(t->socket, true);
+        net_socket_flush_before_close(t->socket);
         t->inside = false;
     }
     if (!t->socket || client_state(t->client) == CLIENT_CLOSED) {

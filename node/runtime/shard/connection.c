@@ -178,8 +178,24 @@ static void on_broken(void *self)
     input_client_hurry(&((struct connection *)self)->memory.input);
 }
 
+static void note_withheld_bytes(struct connection *c)
+{
+    conn_of(c->session)->socket_bytes = (uint32_t)net_socket_withheld_bytes(c->socket);
+}
+
+/* The client may answer a message before the next turn, so its automatic acknowledgement cannot wait for that. */
+static void on_progressed(void *self)
+{
+    struct connection *c = self;
+    if (!c->session || !conn_of(c->session)->auto_ack_count) return;
+    note_withheld_bytes(c);
+    conn_acknowledge_sent(conn_of(c->session));
+    touch(c);
+}
+
 static void on_drained(void *self)
 {
+    on_progressed(self);
     touch(self);
 }
 
@@ -383,7 +399,7 @@ static void on_opened(void *self)
 static struct connection *open_connection(struct shard *s, int fd, const struct net_entrance *entrance, bool hidden)
 {
     static const struct net_socket_events events = {
-        .opened = on_opened, .data = on_data, .drained = on_drained, .ended = on_ended,
+        .opened = on_opened, .data = on_data, .drained = on_drained, .progressed = on_progressed, .ended = on_ended,
         .read_size = on_read_size, .broken = on_broken, .hung_up = on_hung_up, .closed = on_closed};
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
@@ -457,21 +473,13 @@ static bool owes_messages(const struct connection *c)
     return !*info.ended && info.stats.deliver_no_ack;
 }
 
-/* The queues no longer have the messages that a session has acknowledged automatically. */
-static void flush_before_close(struct connection *c)
-{
-    struct session_info info;
-    session_info(c->session, &info);
-    net_socket_flush_before_close(c->socket, info.stats.deliver_no_ack || info.stats.get_no_ack);
-}
-
 static void write_one(struct connection *c)
 {
     struct shard *s = c->shard;
     struct buf *out = session_output(c->session);
     bool was_over = c->over_high_water || !session_wants_deliveries(c->session);
     if (out->size) {
-        if (conn_of(c->session)->phase > CONN_RUNNING) flush_before_close(c);
+        if (conn_of(c->session)->phase > CONN_RUNNING) net_socket_flush_before_close(c->socket);
         /* The pieces of a large body are small while many clients read one. */
         size_t written = 0;
         do {
@@ -479,6 +487,7 @@ static void write_one(struct connection *c)
             net_socket_write(c->socket, out);
         } while (written < CONNECTION_TURN_BYTES && !out->size && net_socket_flushed(c->socket) &&
                  session_output(c->session)->size);
+        if (conn_of(c->session)->auto_ack_count) note_withheld_bytes(c);
         session_written(c->session, shard_now_ms(s));
         bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */
         if (more && !pause_bulk(c)) touch(c);
@@ -651,7 +660,6 @@ size_t connection_unread_bytes(struct client_memory *m)
 
 void connections_close_all(struct shard *s, const char *why)
 {
-    socket_memory_check(s, evict); /* A node that stops has more room for their output. */
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;

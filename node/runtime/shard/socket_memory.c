@@ -65,16 +65,6 @@ static void evict_excess(struct shard *s, uint64_t excess, void (*evict)(void *c
                       (unsigned long long)output, count);
 }
 
-/* Nothing counts the bytes of closed sockets, so a running node leaves itself room to grow to its watermark. One that stops
- * leaves a third of the free memory, because the kernel may still hold them when the next process starts. */
-static uint64_t flush_room_bytes(const struct shard *s, uint64_t free_bytes, uint64_t process_bytes_max)
-{
-    uint64_t bytes = process_bytes_max - u64_min(watermark_of(s), process_bytes_max);
-    if (bytes < share_bytes(s, 1)) bytes = share_bytes(s, 1);
-    if (s->phase != SHARD_RUNNING && bytes < free_bytes / 3 * 2) bytes = free_bytes / 3 * 2;
-    return u64_min(bytes, free_bytes) / s->settings->shard_count;
-}
-
 bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
 {
     struct net_buffer_budget *budget = &s->sockets.budget;
@@ -86,9 +76,8 @@ bool socket_memory_check(struct shard *s, void (*evict)(void *connection))
     uint64_t total = s->settings->memory_total, limit = total - total / MARGIN_DIVISOR;
     if (!budget->holder_count || !total) return budget->holder_count > 0;
     /* Reading the size takes several system calls, and without an alarm it is below the watermark. */
-    bool needs_size = held > share_bytes(s, 1) || s->phase != SHARD_RUNNING || s->alarm_reason;
+    bool needs_size = held > share_bytes(s, 1) || s->alarm_reason;
     uint64_t used = (needs_size ? process_resident_bytes() : 0) + held;
-    budget->flush_room_bytes = flush_room_bytes(s, limit - u64_min(used, limit), limit - u64_min(held, limit));
     if (used > limit) evict_excess(s, used - limit, evict);
     return true;
 }

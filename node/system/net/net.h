@@ -74,6 +74,8 @@ struct net_socket_events {
     void (*broken)(void *self);
     /* All that was handed over was written (only after a net_socket_write() that could not finish at once). */
     void (*drained)(void *self);
+    /* A part of that was written, and the rest still waits. May be NULL. */
+    void (*progressed)(void *self);
     /* The peer closed, or the socket broke (err has the words; NULL: orderly end). Call net_socket_close() soon. */
     void (*ended)(void *self, const struct err *err);
     /* After net_socket_mind_hangup(): the peer has left. The kept bytes follow, then those that the kernel still has, then
@@ -92,6 +94,8 @@ void net_socket_close_lingering(struct net_socket *s, struct net_linger *linger)
  * the socket is writable again (then `drained`). `out` must stay valid until close. */
 void net_socket_write(struct net_socket *s, struct buf *out);
 bool net_socket_flushed(const struct net_socket *s); /* nothing of what was handed over waits for the kernel */
+/* Returns a bound for the bytes that have been taken from `out`, but that the peer could not read if the socket closed now. */
+size_t net_socket_withheld_bytes(const struct net_socket *s);
 void net_socket_read(struct net_socket *s, bool enabled);
 /* Reads only once the kernel has so many bytes, can take no more, or has seen the peer's end. 1 is normal, and SIZE_MAX
  * is never. It is independent of net_socket_read(). */

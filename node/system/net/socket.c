@@ -122,6 +122,12 @@ bool net_socket_flushed(const struct net_socket *s)
     return !s->out && !(s->tls && net_socket_tls_waits(s));
 }
 
+/* The kernel may have the beginning of a record, which is useless without the rest. */
+size_t net_socket_withheld_bytes(const struct net_socket *s)
+{
+    return s->tls && net_socket_tls_waits(s) ? tls_ciphertext(s->tls)->size + TLS_RECORD_BYTES_MAX : 0;
+}
+
 void net_socket_read(struct net_socket *s, bool enabled)
 {
     if (s->closing || s->read_enabled == enabled) return;
@@ -270,7 +276,11 @@ void net_socket_write_rest(struct net_socket *s)
     s->out = NULL;
     if (out) net_socket_write(s, out);
     else net_socket_tls_write(s); /* the end of `out` may be encrypted and wait: then it is still owed */
-    if (s->write_error || !net_socket_flushed(s)) return;
+    if (s->write_error) return;
+    if (!net_socket_flushed(s)) {
+        if (s->events->progressed) s->events->progressed(s->self);
+        return;
+    }
     s->wrote_part = false;
     net_socket_watch(s);
     if (owed && s->events->drained) s->events->drained(s->self);

@@ -33,7 +33,7 @@ static int get_option(const struct net_socket *s, int name)
 
 void net_buffer_budget_init(struct net_buffer_budget *budget, uint64_t share_bytes)
 {
-    *budget = (struct net_buffer_budget){.share_bytes = share_bytes, .flush_room_bytes = share_bytes};
+    *budget = (struct net_buffer_budget){.share_bytes = share_bytes};
     list_init(&budget->holders);
 }
 
@@ -150,8 +150,7 @@ void net_socket_limit_output(struct net_socket *s, size_t bytes)
     struct net_buffer_budget *budget = b->budget;
     if (!budget || (uint32_t)s->bytes_out - b->empty_at_bytes + bytes < UNMEASURED_BYTES) return;
     add_holder(b);
-    bool flushes = b->is_flushing && budget->flushed_bytes < budget->flush_room_bytes &&
-                   (b->may_take_all || budget->flushed_bytes < budget->share_bytes);
+    bool flushes = b->is_flushing && budget->flushed_bytes < budget->share_bytes;
     uint32_t max = flushes ? 0 : unsent_max(budget);
     if (max != b->unsent_max) net_limit_unsent(s->fd, max);
     b->unsent_max = max;
@@ -163,11 +162,10 @@ void net_socket_count_output(struct net_socket *s, size_t bytes)
     if (s->buffers.is_flushing && !s->buffers.unsent_max) s->buffers.budget->flushed_bytes += bytes;
 }
 
-void net_socket_flush_before_close(struct net_socket *s, bool may_take_all)
+void net_socket_flush_before_close(struct net_socket *s)
 {
     if (!s->buffers.budget) return;
     s->buffers.is_flushing = true;
-    s->buffers.may_take_all = may_take_all;
     if (s->buffers.unsent_max && !s->ended && !s->write_error && !net_socket_flushed(s)) net_socket_write_rest(s);
 }
 

@@ -27,10 +27,9 @@ enum net_direction { NET_INPUT, NET_OUTPUT, NET_DIRECTIONS };
 
 struct net_buffer_budget {
     uint64_t share_bytes;                /* of each direction. The owner may change it. */
-    uint64_t flush_room_bytes;           /* for sockets that are about to close. The owner may change it. */
     uint64_t grown_bytes;                /* by which the receive buffers exceed their first size */
     uint64_t held_bytes[NET_DIRECTIONS]; /* at the last measurement */
-    uint64_t flushed_bytes;              /* by such sockets. The kernel may keep them after the close, so this falls slowly. */
+    uint64_t flushed_bytes;              /* by sockets about to close. The kernel may keep them, so this falls slowly. */
     uint64_t halved_at_ms;
     struct list holders;                 /* the sockets that are not read, or that have written */
     unsigned holder_count, measured_count;
@@ -45,7 +44,7 @@ struct net_buffers {
     uint32_t held_bytes[NET_DIRECTIONS];
     /* The low bits of the socket's counters when its size was read, when its output was empty, and when it was measured. */
     uint32_t sized_at_bytes, empty_at_bytes, measured_at_bytes;
-    bool is_locked, is_far, is_stuck, is_flushing, may_take_all, must_reset;
+    bool is_locked, is_far, is_stuck, is_flushing, must_reset;
 };
 
 /* The budget needs no closing, but must outlive its sockets. */
@@ -61,9 +60,8 @@ unsigned net_buffer_budget_evict(struct net_buffer_budget *budget, enum net_dire
                                  void (*evict)(void *self));
 
 /* Lets a socket that will be closed soon exceed its part, because the kernel delivers its bytes after the close, and the
- * owner cannot. Such sockets may take the share once more, or with `may_take_all`, all of `flush_room_bytes`.
- * Call it again when that has grown. It may call `drained`. */
-void net_socket_flush_before_close(struct net_socket *s, bool may_take_all);
+ * owner cannot. Such sockets may take the share once more. It may call `drained` or `progressed`. */
+void net_socket_flush_before_close(struct net_socket *s);
 /* Returns what the kernel held for the socket at the last measurement. */
 uint64_t net_socket_held_bytes(const struct net_socket *s);
 

@@ -86,7 +86,7 @@ void clients_node_gone(struct swarm *s, uint8_t node)
         if (s->movers[v]) mover_node_gone(s->movers[v], node);
     LIST_FOR_SAFE(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
-        if (c->node == node) connection_node_gone(c);
+        if (c->node == node) connection_drop(c);
     }
     fleet_node_gone(s->fleet, node);
     workload_node_gone(s->kafka, node);

@@ -6,7 +6,7 @@
 #include "router/members.h"
 #include "tests/sim/swarm/wire.h"
 
-enum { RECONNECT_MS = 60, HANDSHAKE_TIMEOUT_MS = 5000 };
+enum { RECONNECT_MS = 60, HANDSHAKE_TIMEOUT_MS = 5000, SLOW_READ_GAP_MS = 60 };
 
 void connection_init(struct connection *c, struct swarm *s, unsigned vhost, const struct connection_handlers *handlers,
                      void *owner)
@@ -44,7 +44,7 @@ void connection_drop(struct connection *c)
     broker_connection_close(c->broker);
     list_remove(&c->link);
     c->node = 0;
-    c->ready = c->closing = c->blocked = c->has_published = c->without_acks = c->is_transactional = false;
+    c->ready = c->closing = c->blocked = c->has_published = c->reads_slowly = c->is_transactional = false;
     c->retry_ms = swarm_soon_ms(c->s, RECONNECT_MS);
     buf_clear(&c->input);
     if (c->handlers->closed) c->handlers->closed(c->owner);
@@ -291,13 +291,6 @@ static size_t read_frames(struct connection *c, bool *open)
     return used;
 }
 
-void connection_node_gone(struct connection *c)
-{
-    bool open = true;
-    if (c->without_acks) read_frames(c, &open);
-    connection_drop(c);
-}
-
 static void read_output(struct connection *c)
 {
     bool open = true;
@@ -330,6 +323,6 @@ void connection_tick(struct connection *c)
     else buf_consume(&c->input, session_input(c->session, c->input.data, c->input.size, now_ms));
     if (session_deadline_ms(c->session) <= now_ms) session_tick(c->session, now_ms);
     session_turn_end(c->session, now_ms);
-    read_output(c);
+    if (!c->reads_slowly || now_ms % SLOW_READ_GAP_MS == 0) read_output(c);
     if (c->node && !c->ready && !c->closing && now_ms > c->opened_ms + HANDSHAKE_TIMEOUT_MS) connection_drop(c);
 }

@@ -52,7 +52,7 @@ struct connection {
     uint16_t shard;
     bool ready, closing, blocked;
     bool has_published;
-    bool without_acks; /* it has a no-ack consumer */
+    bool reads_slowly; /* The session's output waits for the socket most of the time. */
     bool is_transactional; /* The owner has sent tx.select, and publishes on its own channel. */
     uint64_t retry_ms, opened_ms;
     struct broker_connection *broker;
@@ -74,8 +74,6 @@ void connection_close(struct connection *c);
 
 /* Connects if necessary, and exchanges bytes with the session. */
 void connection_tick(struct connection *c);
-/* Drops the connection. A consumer without acks first receives the node's last output, which counts as acked. */
-void connection_node_gone(struct connection *c);
 void connection_drop(struct connection *c);    /* as if the socket broke */
 void connection_goodbye(struct connection *c); /* with connection.close */
 

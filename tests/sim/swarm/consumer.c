@@ -247,7 +247,7 @@ static void subscribe(struct consumer *c)
     struct buf arguments = {0};
     struct amqp_method qos = amqp_method_of(AMQP_BASIC_QOS), consume = amqp_method_of(AMQP_BASIC_CONSUME);
     draw_behaviour(c);
-    c->connection.without_acks = c->mode == CONSUME_WITHOUT_ACKS;
+    c->connection.reads_slowly = c->mode == CONSUME_WITHOUT_ACKS && c->s->plan.has_slow_readers && c->s->phase == PHASE_LOAD;
     c->phase = c->s->phase;
     c->subscription = history_begin(&c->s->history, EVENT_SUBSCRIPTION, c->queue);
     c->subscription->leaving_ms = NEVER;
@@ -295,8 +295,7 @@ static void leave(struct consumer *c)
     cancel.basic_cancel.consumer_tag = slice_str("swarm");
     c->subscribed = false;
     c->subscription->leaving_ms = swarm_now_ms(c->s);
-    /* Without acks, what is on its way to a broken connection is lost at the client's own request. */
-    if (c->mode != CONSUME_WITHOUT_ACKS && random_percent(c->s->random, 40)) {
+    if ((c->mode != CONSUME_WITHOUT_ACKS || c->connection.reads_slowly) && random_percent(c->s->random, 40)) {
         connection_drop(&c->connection);
         return;
     }

@@ -300,6 +300,7 @@ void plan_draw(struct plan *plan, uint64_t seed)
     if (random_percent(&random, 10)) random_u64(&random); /* These draws only keep the plans of known seeds. */
     plan->tracing = seed % 7 < 3 ? TRACING_COMPLETE : seed % 7 == 3 ? TRACING_BRIEF : TRACING_OFF;
     plan->inspects = seed % 5 < 2;
+    plan->has_slow_readers = seed % 11 < 3;
     plan->replace_failed_after_ms = plan->nodes > 3 && seed % 3 == 0 ? 1500 : 0;
 
     plan->publish_gap_ms = (unsigned)DRAW(&random, 40, 80, 200);
@@ -485,6 +486,7 @@ void plan_print(const struct plan *plan, FILE *out)
 {
     const struct bounds_plan *b = &plan->bounds;
     if (plan->zones) fprintf(out, "  zones: witness=%u forbids-degraded=%d\n", plan->witness, plan->forbids_degraded);
+    if (plan->has_slow_readers) fprintf(out, "  consumers without acks read slowly\n");
     fprintf(out, "  inspection: tracing=%d browsing=%d\n", plan->tracing, plan->inspects);
     if (plan->discards) fprintf(out, "  damaged messages are discarded\n");
     if (plan->snapshots) fprintf(out, "  staggered snapshots are put back\n");

@@ -164,6 +164,7 @@ struct plan {
     bool has_old_data;                /* A scenario upgrades the cluster before its clients begin. */
     /* Complete traces are compared with the history. Brief ones exercise retention, and come and go with the policies. */
     enum tracing { TRACING_OFF, TRACING_COMPLETE, TRACING_BRIEF } tracing;
+    bool has_slow_readers; /* Consumers without acks leave output unread, also when their connections end. */
     bool inspects; /* An operator browses queues, and deletes or moves single messages. */
     bool discards; /* Messages are damaged on every replica, and an operator discards them. */
     unsigned vhosts, queue_count, publishers;

@@ -42,6 +42,7 @@ void channel_release(struct channel *ch)
     ch->state = CHANNEL_CLOSING;
     s->open_channel_count--;
     channel_held_give_back(ch, NULL);
+    conn_finish_auto_acks(&s->conn, &ch->deliveries);
     deliveries_flush(&ch->deliveries); /* what the client acked is acked, before the rest is requeued */
     log_places_store(ch);
     ch->parting = !s->backend->channel_close(s->backend->self, ch->backend);

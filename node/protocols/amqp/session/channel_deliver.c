@@ -6,7 +6,8 @@
 #include "router/members.h"
 
 static void answer_get(struct channel *ch, const struct session_delivery *d);
-static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts);
+static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts,
+                   uint64_t start);
 
 /* What is added to the headers as a message goes out; what is stored stays as the client sent it. */
 struct additions {
@@ -126,11 +127,12 @@ void channel_deliver(struct channel *ch, struct consumer *c, const struct sessio
                                                    : d->content.properties,
     };
     bool large = put_body(&out, d);
+    uint64_t start = conn_output_end(&s->conn);
     amqp_deliver_put(&s->conn.output, ch->number, s->frame_max, &out);
     if (large) conn_put_body(&s->conn, ch->number, conn_hold_body(&s->conn, d, d->content.body));
     buf_close(&space);
     deliveries_count(&ch->deliveries, d, c->queue, c->counts, c->no_ack);
-    record(ch, d, tag, c->no_ack, c->counts);
+    record(ch, d, tag, c->no_ack, c->counts, start);
 }
 
 static void answer_get(struct channel *ch, const struct session_delivery *d)
@@ -154,27 +156,17 @@ static void answer_get(struct channel *ch, const struct session_delivery *d)
         .properties = add.has_count ? properties_with(d->content.properties, &add, &space) : d->content.properties,
     };
     bool large = put_body(&out, d);
+    uint64_t start = conn_output_end(&s->conn);
     amqp_get_ok_put(&s->conn.output, ch->number, s->frame_max, &out);
     if (large) conn_put_body(&s->conn, ch->number, conn_hold_body(&s->conn, d, d->content.body));
     buf_close(&space);
     uint16_t number = counts_number(&ch->counts, q->queue);
     deliveries_count(&ch->deliveries, d, q->queue, number, q->no_ack);
-    record(ch, d, tag, q->no_ack, number);
-}
-
-static void pay(struct channel *ch)
-{
-    deliveries_pay(&ch->deliveries);
-    session_mark_dirty(ch);
+    record(ch, d, tag, q->no_ack, number, start);
 }
 
 void session_settle_flush(struct amqp_session *s)
 {
-    struct channel *ch;
-    if (!amqp_session_wants_deliveries(
-            &s->conn.session)) /* Automatic acknowledgements are owed only while the output is full. */
-        for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
-            if (ch->state == CHANNEL_OPEN && ch->deliveries.owed.size) pay(ch);
     LIST_FOR(&s->dirty, link) deliveries_flush(&LIST_ITEM(link, struct channel, dirty_link)->deliveries);
 }
 
@@ -183,20 +175,16 @@ void amqp_session_drained(struct conn *conn)
     struct amqp_session *s = amqp_of(&conn->session);
     struct channel *ch;
     for (uint64_t at = 0; (ch = session_walk_channels(s, &at));)
-        if (ch->state != CHANNEL_OPEN) continue;
-        else if (ch->deliveries.owed.size) pay(ch);
-        else if (ch->log_consumers) session_mark_dirty(ch);
+        if (ch->state == CHANNEL_OPEN && ch->log_consumers) session_mark_dirty(ch);
 }
 
-/* Without acks the message is settled as soon as it stands in the output, and there is room for the next: what the
- * socket loses then is lost, as the client chose; a slow reader is bounded because no deliveries come while the output
- * is above its mark. */
-static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts)
+/* `start` is the position of the delivery in the output. */
+static void record(struct channel *ch, const struct session_delivery *d, uint64_t tag, bool no_ack, uint16_t counts,
+                   uint64_t start)
 {
     ch->session->conn.sent_frames++;
     if (no_ack) {
-        deliveries_auto_ack(&ch->deliveries, d, !amqp_session_wants_deliveries(&ch->session->conn.session));
-        session_mark_dirty(ch);
+        conn_auto_ack(&ch->session->conn, &ch->deliveries, d->group, d->dseq, start);
         return;
     }
     ch->counted += d->consumer != 0;

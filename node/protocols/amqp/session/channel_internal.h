@@ -112,7 +112,7 @@ void session_acks_leave(struct amqp_session *s, uint16_t code);
 void channel_settle_add(struct channel *ch, uint32_t group, uint64_t dseq, uint8_t outcome);
 
 /* --- channel_deliver.c --- */
-/* Sends the acknowledgements that any channel of the connection holds back, including automatic ones. */
+/* Sends the acknowledgements that any channel of the connection holds back. */
 void session_settle_flush(struct amqp_session *s);
 void channel_deliver(struct channel *ch, struct consumer *c, const struct session_delivery *d); /* to the client, now */
 

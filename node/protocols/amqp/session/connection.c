@@ -200,7 +200,7 @@ void amqp_session_turn_end(struct conn *conn)
 bool amqp_session_wants_deliveries(const struct session *session)
 {
     const struct amqp_session *s = amqp_of(session);
-    return s->conn.phase == CONN_RUNNING && conn_output_size(&s->conn) < conn_high_water(&s->conn);
+    return s->conn.phase == CONN_RUNNING && conn_wants_deliveries(session);
 }
 
 void amqp_session_close(struct session *session, uint16_t reply_code, const char *text, uint64_t now_ms)

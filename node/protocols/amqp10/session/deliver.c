@@ -1,5 +1,5 @@
 /* Transfers to the client. A message leaves frame by frame, as the client's window and the socket allow. A message on
- * a settled link is acknowledged to its queue only when its last frame is in the connection's output. */
+ * a settled link is acknowledged to its queue only when the kernel has its last frame. */
 #include "node/protocols/amqp10/session/internal.h"
 #include "node/protocols/common/amqp10_delivery.h"
 
@@ -40,6 +40,7 @@ static void send_frame(struct transmission *t)
                                        .message_format = amqp10_some(0),
                                        .settled = settled};
     size_t start = c->conn.output.size;
+    uint64_t position = conn_output_end(&c->conn);
     size_t sent =
         amqp10_frame_put_transfer_head(&c->conn.output, s->number, &transfer, unsent_bytes(t), c->client_frame_max);
     size_t copied = sent < t->rest.size ? sent : t->rest.size;
@@ -50,7 +51,7 @@ static void send_frame(struct transmission *t)
     if (t->tail.body && !unsent_bytes(t)) output_hold_release(&t->tail);
     s->next_outgoing_id++;
     s->remote_window--;
-    if (settled && !unsent_bytes(t)) amqp10_settle(s, t->group, t->dseq, SETTLE_ACK);
+    if (settled && !unsent_bytes(t) && s->channel) conn_auto_ack(&c->conn, &s->deliveries, t->group, t->dseq, position);
 }
 
 /* Returns true if the whole message has left. */

@@ -175,6 +175,7 @@ void amqp10_session_close_channel(struct amqp10_session *s)
     struct amqp10_connection *c = s->connection;
     struct backend_channel *channel = s->channel;
     if (!channel) return;
+    conn_finish_auto_acks(&c->conn, &s->deliveries);
     deliveries_flush(&s->deliveries);
     s->channel = NULL;
     s->stats.channels_closed++;

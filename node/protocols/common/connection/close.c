@@ -12,6 +12,7 @@ static void release(struct conn *c, uint32_t wait_ms)
     if (!c->linger_ms) c->has_work = false;
     access_cancel_wait(c->principal);
     if (c->counted_in) atomic_fetch_sub(c->counted_in, 1);
+    conn_withdraw_unsent(c);
     conn_protocol_of(c)->release(c);
     if (has_entered && !backend->leave(backend->self)) c->partings++;
 }
@@ -23,8 +24,10 @@ void conn_note_end(struct conn *c, const char *reason)
 
 void conn_send_last_frame(struct conn *c)
 {
-    size_t start = c->output.size;
     CHECK(c->phase == CONN_LEAVING);
+    if (c->cut_at) conn_output_cut(c, c->cut_at);
+    c->cut_at = 0;
+    size_t start = c->output.size;
     buf_put_slice(&c->output, buf_slice(&c->last_frame));
     if (c->last_frame.size) conn_emit(c, start);
     if (c->websocket) websocket_close(c->websocket, &c->output);

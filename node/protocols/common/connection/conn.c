@@ -24,6 +24,7 @@ void session_destroy(struct session *s)
     session_abandon(s);
     conn_protocol_of(c)->destroy(c);
     conn_output_close(c);
+    buf_close(&c->auto_acks.bytes);
     buf_close(&c->input.bytes);
     buf_close(&c->last_frame);
     websocket_destroy(c->websocket);
@@ -132,6 +133,7 @@ static void trim(struct conn *c)
     /* An earlier, larger message may have filled the rest of the buffer. */
     else if (c->memory_is_low) mem_discard(input->data + input->size, input->capacity - input->size);
     if (!conn_output_size(c)) conn_output_close(c);
+    if (!c->auto_acks.bytes.size) buf_close(&c->auto_acks.bytes);
     if (conn_protocol_of(c)->trim) conn_protocol_of(c)->trim(c);
     c->trim_at_ms = 0;
 }

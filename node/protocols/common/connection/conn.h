@@ -24,6 +24,7 @@ enum {
     CONN_LEAVE_TIMEOUT_MS = 5000,     /* for the broker to clean up, before the client gets the last frame */
     CONN_FORCED_TIMEOUT_MS = 500,     /* the same when the node may be about to stop */
     CONN_REFUSED_LINGER_MS = 3000,    /* before a client that was refused loses its socket */
+    CONN_AUTO_ACKS_MAX = 2048,        /* that wait for the socket, from which on deliveries pause */
 };
 
 enum conn_phase {
@@ -41,6 +42,7 @@ enum conn_step {
 };
 
 struct conn;
+struct deliveries;
 
 /* The functions of struct session_protocol that are the same for all sessions with a socket. */
 #define CONN_SESSION_FUNCTIONS                                                        \
@@ -83,6 +85,8 @@ struct conn_protocol {
     size_t (*frame_bytes)(const struct conn *c);
     void (*drained)(struct conn *c); /* The output has room for deliveries again. `turn_end` follows. */
     void (*written)(struct conn *c);
+    /* Sends the automatic acknowledgements that have become due, now or soon. NULL: deliveries_flush() does it now. */
+    void (*flush_auto_acks)(struct conn *c);
     void (*alarm_changed)(struct conn *c);
     void (*trim)(struct conn *c); /* Frees scratch space. */
     void (*set_tls)(struct conn *c, const struct session_tls *tls);
@@ -119,6 +123,14 @@ struct conn {
     struct list large; /* What comes between the two. */
     size_t large_bytes;
     size_t output_allowance; /* Bytes of deliveries that do not count towards CONN_OUTPUT_MAX. */
+    /* A position counts the bytes of output since the connection began. It counts a large body without its frames. */
+    uint64_t front_end;    /* The position that follows `front`. */
+    uint64_t reframed_end; /* Before this position, `front` may have more bytes than the positions say. */
+    uint64_t cut_at;       /* See conn_output_cut(); 0: there is no cut. */
+
+    struct fifo auto_acks;
+    uint32_t auto_ack_count;
+    uint32_t socket_bytes; /* At most so many have left `front`, but have not reached the kernel. The shard sets it. */
 
     uint64_t now_ms, received_ms, sent_ms;
     uint64_t beat_ms, silence_ms; /* The longest silence of the server, and of the client; 0: no limit. */
@@ -207,6 +219,12 @@ static inline size_t conn_output_size(const struct conn *c)
     return c->front.size + c->large_bytes + c->output.size;
 }
 
+/* Returns the position of the next byte that is appended to the output. */
+static inline uint64_t conn_output_end(const struct conn *c)
+{
+    return c->front_end + c->large_bytes + c->output.size;
+}
+
 /* Returns true if the next frame has to wait, because the client does not read its replies. */
 static inline bool conn_output_is_full(const struct conn *c)
 {
@@ -229,7 +247,7 @@ static inline bool conn_is_large(struct slice body)
 
 /* Returns a hold on the large body of a delivery from a queue, a stream or a browser. */
 struct output_hold conn_hold_body(struct conn *c, const struct session_delivery *d, struct slice body);
-/* Returns true while the output is below its high water mark. It also serves struct session_protocol. */
+/* Returns true while the output is below its high water mark and CONN_AUTO_ACKS_MAX. It also serves struct session_protocol. */
 bool conn_wants_deliveries(const struct session *session);
 /* Completes the frame that was appended to `output` from `start` on. */
 void conn_emit(struct conn *c, size_t start);
@@ -241,6 +259,23 @@ void conn_put_body(struct conn *c, uint16_t channel, struct output_hold body);
 void conn_emit_with_body(struct conn *c, size_t start, struct output_hold body, struct slice trailer);
 /* Discards the output and frees its memory. */
 void conn_output_close(struct conn *c);
+/* Returns the first position that conn_output_cut() accepts. */
+uint64_t conn_output_earliest_cut(const struct conn *c);
+/* Discards the output from the start of a frame on, and all that is added later, until `cut_at` is cleared. */
+void conn_output_cut(struct conn *c, uint64_t position);
+
+/* --- Automatic acknowledgements --- */
+
+/* Acknowledges the delivery that was appended since the position `start`, once the kernel has all of it. */
+void conn_auto_ack(struct conn *c, struct deliveries *deliveries, uint32_t group, uint64_t dseq, uint64_t start);
+/* Sends the acknowledgements that are due. session_written() calls it, and so must whoever writes without that. */
+void conn_acknowledge_sent(struct conn *c);
+/* Ends the waiting for a channel that closes while the client goes on reading. Call it before the channel's last
+ * deliveries_flush(). */
+void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries);
+/* Takes the messages that wait for their acknowledgement out of the output, and returns them to their queues with the
+ * next deliveries_flush(). The connection must end, because all frames behind them are discarded too. */
+void conn_withdraw_unsent(struct conn *c);
 
 /* --- Closing. Set `last_frame` and `linger_ms` first, if the protocol needs them. --- */
 

@@ -30,7 +30,7 @@ static void next_piece(struct conn *c)
         struct large_output *large = LIST_ITEM(c->large.next, struct large_output, link);
         struct slice frames = fifo_rest(&large->frames);
         size_t size = u64_min(frames.size ? frames.size : large->unsent_bytes, piece - c->front.size);
-        if (size < frames.size && large->frames.bytes.size <= UNDIVIDED_BYTES_MAX) { /* They need no copy. */
+        if (size < frames.size && !large->frames.taken && frames.size <= UNDIVIDED_BYTES_MAX) { /* They need no copy. */
             if (c->front.size) return;
             buf_close(&c->front);
             c->front = large->frames.bytes;
@@ -45,10 +45,12 @@ static void next_piece(struct conn *c)
             if (!output_view_open(&body, &large->hold, offset, u64_min(large->unsent_bytes, piece))) return;
             if (!conn_protocol_of(c)->put_body) buf_put(&c->front, body.bytes.data, size);
             else size = conn_protocol_of(c)->put_body(c, &c->front, large->channel, body.bytes, piece);
+            if (conn_protocol_of(c)->put_body) c->reframed_end = c->front_end + size;
             large->unsent_bytes -= size;
             output_view_close(&body);
         }
         c->large_bytes -= size;
+        c->front_end += size;
         if (!fifo_rest(&large->frames).size && !large->unsent_bytes) destroy_large(large);
     }
 }
@@ -66,6 +68,37 @@ static void discard_behind_front(struct conn *c)
     c->large_bytes = 0;
 }
 
+uint64_t conn_output_earliest_cut(const struct conn *c)
+{
+    return c->front.size < c->front_end - c->reframed_end ? c->front_end - c->front.size : c->reframed_end;
+}
+
+void conn_output_cut(struct conn *c, uint64_t position)
+{
+    CHECK(position >= conn_output_earliest_cut(c));
+    c->cut_at = position;
+    if (position < c->front_end) {
+        c->front.size -= c->front_end - position;
+        c->front_end = position;
+    }
+    size_t left = position - c->front_end;
+    LIST_FOR_SAFE(&c->large, link) {
+        struct large_output *large = LIST_ITEM(link, struct large_output, link);
+        size_t frames = fifo_rest(&large->frames).size, size = frames + large->unsent_bytes;
+        if (left >= size) {
+            left -= size;
+            continue;
+        }
+        CHECK(left <= frames);
+        c->large_bytes -= size - left;
+        large->frames.bytes.size -= frames - left;
+        large->unsent_bytes = 0; /* The hold is released with the last of the frames. */
+        if (!left) destroy_large(large);
+        left = 0;
+    }
+    if (left < c->output.size) c->output.size = left;
+}
+
 /* The client gets no error, because it would take any further bytes for the rest of the body. */
 static struct buf *break_off(struct conn *c)
 {
@@ -78,16 +111,19 @@ struct buf *session_output(struct session *s)
 {
     struct conn *c = conn_of(s);
     if (s->account.has_lost_body) return break_off(c);
+    if (c->cut_at) conn_output_cut(c, c->cut_at);
     free_if_large(&c->front);
     free_if_large(&c->output);
     if (c->large_bytes) {
         if (!c->front.size) next_piece(c);
         if (s->account.has_lost_body) return break_off(c);
     } else if (c->front.size) {
+        c->front_end += c->output.size;
         buf_put_slice(&c->front, buf_slice(&c->output));
         buf_clear(&c->output);
     } else if (c->output.size) {
         struct buf empty = c->front;
+        c->front_end += c->output.size;
         c->front = c->output;
         c->output = empty;
     }
@@ -104,6 +140,7 @@ void session_written(struct session *s, uint64_t now_ms)
     /* The frames of a handshake are long, and many clients say little after it. */
     if (c->phase == CONN_LOGIN && !conn_output_size(c)) conn_output_close(c);
     else if (!c->trim_at_ms) c->trim_at_ms = now_ms + protocol->trim_ms;
+    conn_acknowledge_sent(c);
     if (protocol->written) protocol->written(c);
 }
 
@@ -119,7 +156,7 @@ void session_drained(struct session *s, uint64_t now_ms)
 bool conn_wants_deliveries(const struct session *session)
 {
     const struct conn *c = conn_of(session);
-    return conn_output_size(c) < conn_high_water(c);
+    return conn_output_size(c) < conn_high_water(c) && c->auto_ack_count < CONN_AUTO_ACKS_MAX;
 }
 
 void conn_emit(struct conn *c, size_t start)

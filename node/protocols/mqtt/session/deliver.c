@@ -35,11 +35,12 @@ struct gated_packet {
 
 static void emit(struct mqtt_session *s, size_t start, const struct output_hold *large_body, struct sent sent)
 {
+    uint64_t position = conn_output_end(&s->conn) - (s->conn.output.size - start);
     if (large_body->body) conn_emit_with_body(&s->conn, start, *large_body, slice_str(""));
     else mqtt_emit(s, start);
     conn_delivered(&s->conn);
     if (sent.is_own) s->sending.last_sent = sent.dseq;
-    if (sent.is_final) deliveries_settle(&s->deliveries, sent.group, sent.dseq, SETTLE_ACK);
+    if (sent.is_final) conn_auto_ack(&s->conn, &s->deliveries, sent.group, sent.dseq, position);
 }
 
 static void send_or_gate(struct mqtt_session *s, const struct mqtt_message *m, const struct mqtt_flight *f,
@@ -158,6 +159,7 @@ static enum dispatched dispatch(struct mqtt_session *s, const struct session_del
 bool mqtt_may_send(const struct mqtt_session *s)
 {
     if (s->conn.phase != CONN_RUNNING || s->ending_text || s->request.holds_deliveries) return false;
+    if (!conn_wants_deliveries(&s->conn.session)) return false;
     return conn_output_size(&s->conn) + s->sending.gated_bytes < conn_high_water(&s->conn);
 }
 

@@ -65,6 +65,11 @@ static void turn_end(struct conn *conn)
     if (s->channel) mqtt_flush_or_defer_settlements(s);
 }
 
+static void flush_auto_acks(struct conn *conn)
+{
+    mqtt_flush_or_defer_settlements(mqtt_of(&conn->session));
+}
+
 static void confirm(struct session *session, uint16_t channel, uint64_t tag, bool stored)
 {
     struct mqtt_session *s = mqtt_of(session);
@@ -101,6 +106,7 @@ static void destroy(struct conn *conn)
 static const struct conn_protocol protocol = {
     .destroy = destroy,
     .turn_end = turn_end,
+    .flush_auto_acks = flush_auto_acks,
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,

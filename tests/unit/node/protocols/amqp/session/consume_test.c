@@ -199,13 +199,13 @@ static void groups_are_settled_side_by_side(void **state)
     harness_close(&h);
 }
 
-static void without_acks_a_delivery_is_settled_at_once(void **state)
+static void without_acks_a_delivery_is_settled_when_it_is_written(void **state)
 {
     (void)state;
     struct harness h;
     consume_q(&h, true);
     deliver(&h, 3);
-    session_turn_end(h.session, h.now_ms);
+    session_written(h.session, h.now_ms);
     asked(&h, "settle group=1 1..3 ack");
     say_ack(&h, 1, 1, false);
     hears(&h, "1 channel.close reply_code=406 reply_text=\"PRECONDITION_FAILED - unknown delivery tag 1\" class_id=60 "
@@ -447,6 +447,8 @@ static void get_answers_with_a_message_or_empty(void **state)
     m.basic_get.no_ack = true;
     say(&h, 1, &m);
     asked(&h, "get");
+    deliver(&h, 0);
+    session_written(h.session, h.now_ms);
     asked(&h, "settle group=1 2..2 ack");
     harness_deliver(&h, 1, 1, 0, "unasked");
     session_turn_end(h.session, h.now_ms);
@@ -528,23 +530,6 @@ static void a_full_output_wants_no_deliveries(void **state)
     assert_false(session_wants_deliveries(h.session));
     buf_clear(session_output(h.session));
     assert_true(session_wants_deliveries(h.session));
-    harness_close(&h);
-}
-
-static void without_acks_too_a_full_output_is_not_settled(void **state)
-{
-    (void)state;
-    struct harness h;
-    consume_q(&h, true);
-    h.settings.output_high_water = 100;
-    for (int i = 0; i < 3; i++)
-        harness_deliver(&h, 1, 1, 1,
-                        "a message that is rather long for a mark of a hundred bytes in the output, so one fits");
-    session_turn_end(h.session, h.now_ms);
-    asked_nothing(&h); /* what is settled counts as received, and more would come */
-    buf_clear(session_output(h.session));
-    session_drained(h.session, h.now_ms);
-    asked(&h, "settle group=1 1..3 ack");
     harness_close(&h);
 }
 
@@ -699,7 +684,7 @@ int main(void)
         cmocka_unit_test(an_unknown_delivery_tag_ends_the_channel),
         cmocka_unit_test(one_message_left_unacked_does_not_hold_memory),
         cmocka_unit_test(groups_are_settled_side_by_side),
-        cmocka_unit_test(without_acks_a_delivery_is_settled_at_once),
+        cmocka_unit_test(without_acks_a_delivery_is_settled_when_it_is_written),
         cmocka_unit_test(a_consumer_is_cancelled_by_the_client),
         cmocka_unit_test(a_consumer_is_cancelled_by_the_broker),
         cmocka_unit_test(who_deletes_the_queue_hears_delete_ok_first),
@@ -713,7 +698,6 @@ int main(void)
         cmocka_unit_test(settlements_reach_the_queues_before_the_next_question),
         cmocka_unit_test(the_body_of_a_large_message_goes_piece_by_piece),
         cmocka_unit_test(a_full_output_wants_no_deliveries),
-        cmocka_unit_test(without_acks_too_a_full_output_is_not_settled),
         cmocka_unit_test(who_does_not_read_is_not_read),
         cmocka_unit_test(who_does_not_read_is_not_answered_without_end_while_it_closes),
         cmocka_unit_test(direct_replies_come_through_a_hidden_queue),

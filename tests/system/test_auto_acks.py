@@ -1,0 +1,112 @@
+"""A node acknowledges a message for its consumer only when the kernel has taken it, so closing the consumer loses nothing."""
+
+import contextlib
+import pathlib
+import tempfile
+
+import pytest
+
+import kit
+import amqp
+import amqp10_client
+import amqp10_codec as amqp10
+import mqtt_client
+import mqtt_codec
+import stomp_kit
+from amqp10_codec import Described
+from certificates import Authority
+from http_api import Api
+from ports import free_base_port
+from protocol_clients import Amqp091
+from test_protocols import serving
+
+BACKLOG_BYTES = 10_000_000  # The kernel and the node's output hold less for one consumer.
+SETTLED = amqp10.ubyte(1)
+
+
+class PresettledReceiver(amqp10_client.Receiver):
+    def attach(self, address):
+        self.messages, self.draining, self._parts = [], False, []
+        self.write(amqp10.frame(amqp10.ATTACH, ["receiver", 0, True, SETTLED, None, Described(amqp10.SOURCE, [address]),
+                                                Described(amqp10.TARGET, [])]))
+        self.delivery_count = self.wait_for(amqp10.ATTACH).field(9, 0)
+
+
+# Each of these subscribes, and returns a function that appends bodies to a list until the connection ends.
+
+def amqp091(place, queue, **options):
+    connection = kit.connect(place, heartbeat=0, **options)
+    connection.call(1, "basic.consume", queue=queue, no_ack=True)
+
+    def read(bodies):
+        while event := connection.poll(kit.PATIENCE):
+            bodies.append(event.body)
+    return read
+
+
+def stomp(node, queue, web):
+    connection = stomp_kit.logged_in(node, web=web)
+    connection.call("SUBSCRIBE", {"id": 1, "destination": f"/amq/queue/{queue}"})
+    return lambda bodies: bodies.extend(frame.body for frame in stomp_kit.frames_until_closed(connection) if frame.command == "MESSAGE")
+
+
+def mqtt(node):
+    connection = mqtt_client.Connection(*node.mqtt)
+    connection.log_in("worker", clean=False, session_expiry=3600)
+    connection.subscribe("jobs", 0)
+
+    def read(bodies):
+        while True:
+            bodies.append(connection.wait_for(mqtt_codec.PUBLISH).payload)
+    return read
+
+
+def presettled(node, queue):
+    link = PresettledReceiver(node.host, node.amqp_port, f"/queues/{queue}")
+    link.grant(100000)
+
+    def read(bodies):
+        link.write = lambda data: None   # A heartbeat would reset the closed connection.
+        try:
+            while True:
+                link.poll(kit.PATIENCE)
+        finally:
+            bodies.extend(amqp10.sections(message)[amqp10.DATA].value for _, message in link.messages)
+    return read
+
+
+def drain(node, queue):
+    with kit.connected(node) as connection:
+        return [event.body for event in kit.consume(connection, queue, kit.queue_facts(node, queue)["messages"])]
+
+
+@pytest.mark.parametrize("size, stops", [(20000, True), (200000, False)], ids=["restart", "closed_by_operator"])
+def test_consumers_that_do_not_read(size, stops):
+    """What a consumer receives after the close, and what its queue keeps, are all messages. At most a few are in both"""
+    authority, tls_port = Authority(pathlib.Path(tempfile.mkdtemp())), free_base_port()
+    certificate, key = authority.issue("server")
+    settings = {"listeners.ssl.default": f"127.0.0.1:{tls_port}", "ssl_options.certfile": certificate, "ssl_options.keyfile": key}
+    with serving(Amqp091, heartbeat=0, **settings) as (cluster, node):
+        with kit.connected(node) as connection:
+            for queue in ("plain", "tls", "stomp", "web", "presettled"):
+                kit.declare(connection, queue)
+                connection.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="jobs")
+            readers = {"plain": amqp091(node, "plain"), "tls": amqp091(("localhost", tls_port), "tls", tls=authority.context()),
+                       "stomp": stomp(node, "stomp", web=False), "web": stomp(node, "web", web=True),
+                       "presettled": presettled(node, "presettled"), "mqtt-subscription-workerqos1": mqtt(node)}
+            published = [body.ljust(size) for body in kit.numbered(BACKLOG_BYTES // size)]
+            kit.publish(connection, "jobs", published, exchange="amq.topic", window=10)
+        if stops:
+            kit.terminate(node)
+            kit.start(cluster, node)
+        else:
+            Api(node).delete("/connections/username/guest")
+        for queue, read in readers.items():
+            kit.wait_for(f"{queue} has no consumer", lambda: kit.queue_facts(node, queue).get("consumers") == 0)
+            received = []
+            with contextlib.suppress(amqp.Closed, OSError):
+                read(received)
+            kept = drain(node, queue)
+            assert received and kept, queue
+            assert not set(published) - set(received + kept), f"{queue} has lost messages"
+            assert len(received + kept) <= len(published) + 3, f"{queue} has repeated messages"
