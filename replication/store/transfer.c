@@ -444,6 +444,8 @@ static uint64_t bytes_to_leave_free(const struct transfer_sink *sink)
         KEPT_MAX = 32 << 20,      /* for the other Raft groups of a node that rebuilds a replica */
     };
     uint64_t limit = sink->store->params.disk ? sink->store->params.disk->free_limit : 0, overdraft = limit / 8 * 3;
+    /* A file that is only verified is deleted at once, and only that pass can free the space of the old copy. */
+    if (sink->is_verifying) return u64_min(limit / 4, KEPT_MAX);
     if (sink->avoids_alarm) return limit;
     if (sink->bounds_overdraft) return limit - u64_min(overdraft, OVERDRAFT_MAX);
     return sink->rebuilds ? u64_min(limit / 4, KEPT_MAX) : 0;
@@ -645,6 +647,7 @@ void transfer_sink_write(struct transfer_sink *sink, struct transfer_range range
     buf_clear(&sink->bytes);
     buf_put_slice(&sink->bytes, bytes);
     sink->reserved_bytes = bytes_to_leave_free(sink);
+    if (sink->is_verifying && sink->store->params.disk) sink->store->params.disk->has_taken_loan = true;
     submit(sink, run_write, done, arg);
 }
 

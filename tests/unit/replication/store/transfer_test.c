@@ -1,5 +1,6 @@
 /* A checkpoint's files from one store to another, range by range, over losses. */
 #include "base/random.h"
+#include "replication/store/store_internal.h"
 #include "replication/store/transfer.h"
 #include "tests/unit/replication/store/store_bench.h"
 
@@ -216,6 +217,22 @@ static void a_rebuild_that_lacks_space_replaces_the_old_files(void **state)
     finish_transfer(p);
     assert_int_equal(p->err.code, 0);
     assert_int_equal(disk_file_size(p->to->files.disk, old_segment), 0);
+}
+
+static void the_verification_may_go_below_the_usual_bound(void **state)
+{
+    static struct store_disk disk;
+    struct pair *p = *state;
+    disk = (struct store_disk){.free_limit = 8 * checkpoint_bytes(p)};
+    begin_rebuild(p, disk.free_limit / 2, disk.free_limit / 2);
+    p->to->store->params.disk = &disk;
+    transfer_sink_bound_overdraft(p->sink);
+    transfer_sink_plan_rebuild(p->sink, on_written, p);
+    run_jobs(p->to);
+    assert_true(transfer_sink_is_verifying(p->sink));
+    carry_all(p);
+    finish_transfer(p);
+    assert_int_equal(p->err.code, 0);
 }
 
 static void a_rebuild_from_a_damaged_source_keeps_the_old_files(void **state)
@@ -632,6 +649,7 @@ int main(void)
         TRANSFER_TEST(a_rebuild_that_fits_keeps_the_old_files),
         TRANSFER_TEST(a_rebuild_that_would_not_fit_anyway_keeps_the_old_files),
         TRANSFER_TEST(a_rebuild_that_lacks_space_replaces_the_old_files),
+        TRANSFER_TEST(the_verification_may_go_below_the_usual_bound),
         TRANSFER_TEST(a_rebuild_from_a_damaged_source_keeps_the_old_files),
         cmocka_unit_test(a_finish_that_fails_leaves_a_store_that_opens),
     };
