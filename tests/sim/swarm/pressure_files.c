@@ -104,27 +104,27 @@ static void damage_files(struct pressure *p)
         disk_flip(p->files->disk, name, random_below(&p->random, OUTPUT_COPIED_MAX));
 }
 
-/* The worker does not acknowledge, so closing its connection would lose its message. */
+/* The worker does not acknowledge, and must still get its message on its next connection. */
 static void raise_alarm(struct pressure *p, struct unread_totals *totals)
 {
     struct greedy_client *worker = &p->worker;
-    bool outlasts_worker = random_percent(&p->random, 15);
     worker->is_stuck = true;
     while (pressure_waits(p, has_file(worker), "a message without acks does not move to a file"))
         pressure_tick(p, worker);
     uint64_t since_ms = swarm_now_ms(p->s);
     atomic_store(&totals->keeps_alarm, true);
     while (pressure_waits(p, pressure_all(p, is_closing), "temporary files keep a disk alarm on")) continue;
-    if (pressure_is_running(p) && (is_closing(worker) || swarm_now_ms(p->s) + SECOND_MS < since_ms + UNREAD_ALARM_MS))
+    if (pressure_is_running(p) && swarm_now_ms(p->s) + SECOND_MS < since_ms + UNREAD_ALARM_MS)
         world_fail(p->s->w, "a connection was closed too early for a disk alarm");
     for (unsigned i = 0; i < PRESSURE_CLIENTS && pressure_is_running(p); i++, p->counts->closed_for_disk++)
         greedy_client_disconnect(&p->clients[i]);
-    worker->is_stuck = outlasts_worker;
-    while (pressure_waits(p, outlasts_worker ? is_closing(worker) : has_body(worker),
-                          "a consumer without acks is neither served nor closed in a disk alarm"))
-        pressure_tick(p, worker);
-    p->counts->closed_for_disk += outlasts_worker && pressure_is_running(p);
+    while (pressure_waits(p, is_closing(worker), "a consumer without acks keeps a disk alarm on")) pressure_tick(p, worker);
+    p->counts->closed_for_disk += pressure_is_running(p);
+    greedy_client_disconnect(worker);
     atomic_store(&totals->keeps_alarm, false);
+    worker->is_stuck = false;
+    while (pressure_waits(p, has_body(worker), "a consumer without acks has lost its message in a disk alarm"))
+        pressure_tick(p, worker);
 }
 
 void pressure_run_files(struct pressure *p)
