@@ -18,6 +18,7 @@ enum {
 };
 
 enum { BLOCKED_TIMEOUT_MS = 60000 };
+enum { LATE_COMMIT_MS = 2500 /* well after the consumer timeout */ };
 
 enum mode { CONSUME, CONSUME_WITHOUT_ACKS, POLL, READ_SOME, READ_ALL };
 
@@ -212,6 +213,10 @@ static void draw_behaviour(struct consumer *c)
     c->relay_target = NONE;
     c->connection.is_transactional = s->phase == PHASE_LOAD && s->plan.transactions &&
                                      (c->mode == CONSUME || c->mode == POLL) && random_percent(s->random, 70);
+    if (c->connection.is_transactional && s->plan.uses[USE_CONSUMER_TIMEOUT] && c->hold_ms >= 50) {
+        c->hold_ms = LATE_COMMIT_MS;
+        c->leave_ms += LATE_COMMIT_MS;
+    }
     if (s->phase == PHASE_LOAD && (s->plan.relays || c->connection.is_transactional) && random_percent(s->random, 50))
         c->relay_target = plan_draw_queue(&s->plan, queue_of(c)->vhost, s->random);
     if (c->connection.is_transactional && queue_of(c)->deduplicates) c->relay_target = c->queue;

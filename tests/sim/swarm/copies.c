@@ -271,6 +271,7 @@ static void dial_as_clone(struct copies *c, struct sim_node *peer)
 
 static struct sim_node *any_node(const struct copies *c)
 {
+    CHECK(c->s->w->node_count);
     return c->s->w->nodes[1 + random_below(c->s->random, c->s->w->node_count)];
 }
 

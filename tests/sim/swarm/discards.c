@@ -125,6 +125,7 @@ static void damage_copy(struct discards *d, uint8_t node, struct location where)
 {
     char path[STORE_PATH_MAX];
     struct store *store = engine_store(engine_of(d, node), d->group);
+    CHECK(where.size);
     segment_path(store, segment_find(store, where.segment), path);
     disk_flip(d->s->w->nodes[node]->disk, path, where.offset + random_below(d->s->random, where.size));
     if (read_message(d, node, where)) world_fail(d->s->w, "node %u reads a damaged message", node);
