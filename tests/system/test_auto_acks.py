@@ -21,6 +21,7 @@ from protocol_clients import Amqp091
 from test_protocols import serving
 
 BACKLOG_BYTES = 10_000_000  # The kernel and the node's output hold less for one consumer.
+TLS_BYTES = 300_000         # So much can be encrypted, and wait for the kernel.
 SETTLED = amqp10.ubyte(1)
 
 
@@ -89,7 +90,7 @@ def test_consumers_that_do_not_read(size, stops):
     with serving(Amqp091, heartbeat=0, **settings) as (cluster, node):
         with kit.connected(node) as connection:
             for queue in ("plain", "tls", "stomp", "web", "presettled"):
-                kit.declare(connection, queue)
+                kit.declare(connection, queue, arguments={"x-queue-type": "quorum", "x-delivery-limit": 0})
                 connection.call(1, "queue.bind", queue=queue, exchange="amq.topic", routing_key="jobs")
             readers = {"plain": amqp091(node, "plain"), "tls": amqp091(("localhost", tls_port), "tls", tls=authority.context()),
                        "stomp": stomp(node, "stomp", web=False), "web": stomp(node, "web", web=True),
@@ -108,5 +109,6 @@ def test_consumers_that_do_not_read(size, stops):
                 read(received)
             kept = drain(node, queue)
             assert received and kept, queue
-            assert not set(published) - set(received + kept), f"{queue} has lost messages"
-            assert len(received + kept) <= len(published) + 3, f"{queue} has repeated messages"
+            lost = set(published) - set(received + kept)
+            assert len(lost) <= (1 if queue.startswith("mqtt") else 0), f"{queue} has lost messages"    # QoS 0 never repeats one.
+            assert len(received + kept) <= len(published) + 2 + (TLS_BYTES // size if queue == "tls" else 0), f"{queue} has repeated messages"

@@ -41,6 +41,11 @@ void key_order_before_publish(struct port *p)
     }
 }
 
+bool key_order_applies(const struct broker_connection *c)
+{
+    return c->may_free_keys;
+}
+
 bool key_order_holds(const struct port *p, uint64_t last)
 {
     return !list_empty(&p->key_waits) && LIST_ITEM(p->key_waits.next, struct key_wait, own_link)->publish <= last;

@@ -298,7 +298,7 @@ static bool reserve(struct client_memory *m, uint64_t bytes)
         for (unsigned i = 0; i < POOLS; i++)
             m->reservation->claims[i] =
                 (struct input_claim){.wake_arg = m->shard, .is_proven = m->has_sent_large || i == POOL_SLOW};
-        client_memory_note_input(m, 0, 0);
+        client_memory_note_input(m, 0);
     }
     struct reservation *r = m->reservation;
     struct conn *conn = conn_of(m->session);
@@ -421,7 +421,9 @@ static void close_if_stalled(struct client_memory *m)
 {
     const struct conn *conn = conn_of(m->session);
     struct reservation *r = m->reservation;
-    if (is_obstructed(m) || r->received_bytes >= STALL_BYTES) r->received_bytes = r->stalled_s = 0;
+    /* A smaller message has its reservation only because it is slow. */
+    uint64_t least_bytes = conn->expected_bytes > UNRESERVED_BYTES ? STALL_BYTES : 1;
+    if (is_obstructed(m) || r->received_bytes >= least_bytes) r->received_bytes = r->stalled_s = 0;
     else r->stalled_s++;
     if (r->stalled_s >= STALL_S && conn->phase <= CONN_RUNNING && conn->principal->account && holds_up_others(m))
         connection_close_for_memory(m, REFUSED_BY_SITE,
@@ -457,9 +459,9 @@ void client_memory_close(struct client_memory *m)
     m->session = NULL;
 }
 
-void client_memory_note_input(struct client_memory *m, size_t offered, size_t bytes)
+void client_memory_note_input(struct client_memory *m, size_t bytes)
 {
-    if (m->session) input_client_note(&m->input, offered, shard_now_ms(m->shard));
+    if (m->session) input_client_note(&m->input, bytes, shard_now_ms(m->shard));
     if (m->reservation) m->reservation->received_bytes += bytes;
     if (m->session && list_empty(&m->active_link)) list_append(&clients_of(m->shard)->active, &m->active_link);
 }

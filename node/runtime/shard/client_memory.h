@@ -52,8 +52,8 @@ void client_memory_open(struct client_memory *m, struct shard *s, struct session
 /* For a local link: its objects do not count, it takes no turns, and it is not disconnected when it stalls. */
 void client_memory_exempt_objects(struct client_memory *m);
 void client_memory_close(struct client_memory *m);
-/* Notes that the session has been offered `offered` bytes, and has taken `bytes` of them. */
-void client_memory_note_input(struct client_memory *m, size_t offered, size_t bytes);
+/* Notes that so many new bytes have been offered to the session. */
+void client_memory_note_input(struct client_memory *m, size_t bytes);
 /* Returns how many bytes, up to `max`, may be read from a readable socket. With 0, it has called
  * connection_await_input(). `m` may still be zeroed. */
 size_t client_memory_read_size(struct client_memory *m, struct shard *s, size_t max);

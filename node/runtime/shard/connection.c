@@ -11,6 +11,7 @@
 #include "node/protocols/amqp/session/session.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/port/events.h"
+#include "node/queue/port/key_order.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/shard/client_memory.h"
@@ -158,7 +159,7 @@ static size_t on_data(void *self, const uint8_t *data, size_t size)
     size_t used = session_input(c->session, data, size, shard_now_ms(c->shard));
     if (used || session_output(c->session)->size != before) touch(c); /* a part of a frame is no news */
     follow_backlog(c);
-    client_memory_note_input(&c->memory, size > known ? size - known : 0, used);
+    client_memory_note_input(&c->memory, size > known ? size - known : 0);
     if (!client_memory_may_read(&c->memory) || broker_connection_congested(c->broker)) stop_reading(c, WAIT_UNANSWERED);
     else if (engine_is_congested(c->shard->engine)) stop_reading(c, WAIT_SHARDS);
     else if (session_reads_large(c->session) && pause_bulk(c)) net_socket_read(c->socket, false);
@@ -187,8 +188,9 @@ static void note_withheld_bytes(struct connection *c)
 static void on_progressed(void *self)
 {
     struct connection *c = self;
-    if (!c->session || !conn_of(c->session)->auto_ack_count) return;
+    if (!c->session) return;
     note_withheld_bytes(c);
+    if (!conn_of(c->session)->auto_ack_count) return;
     conn_acknowledge_sent(conn_of(c->session));
     touch(c);
 }
@@ -460,7 +462,9 @@ void connections_turn(struct shard *s)
     resume_bulk(s);
     LIST_FOR(&s->dirty, link) {
         struct connection *c = LIST_ITEM(link, struct connection, dirty_link);
-        if (c->session && !c->closing) session_turn_end(c->session, shard_now_ms(s));
+        if (!c->session || c->closing) continue;
+        session_turn_end(c->session, shard_now_ms(s));
+        if (conn_of(c->session)->auto_ack_count && key_order_applies(c->broker)) conn_acknowledge_early(conn_of(c->session));
     }
 }
 
@@ -487,7 +491,7 @@ static void write_one(struct connection *c)
             net_socket_write(c->socket, out);
         } while (written < CONNECTION_TURN_BYTES && !out->size && net_socket_flushed(c->socket) &&
                  session_output(c->session)->size);
-        if (conn_of(c->session)->auto_ack_count) note_withheld_bytes(c);
+        note_withheld_bytes(c);
         session_written(c->session, shard_now_ms(s));
         bool more = net_socket_flushed(c->socket) && session_output(c->session)->size; /* of a large body */
         if (more && !pause_bulk(c)) touch(c);

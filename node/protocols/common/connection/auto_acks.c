@@ -3,7 +3,10 @@
 #include "node/protocols/common/connection/conn.h"
 #include "node/protocols/common/deliveries.h"
 
-enum { FLUSHED_TOGETHER_MAX = 16 /* channels whose acknowledgements are collected side by side */ };
+enum {
+    FLUSHED_TOGETHER_MAX = 16,   /* channels whose acknowledgements are collected side by side */
+    EARLY_BYTES_MAX = 128 << 10, /* of the output; see conn_acknowledge_early() */
+};
 
 struct auto_ack {
     uint64_t end; /* the position in the output that follows the message */
@@ -51,12 +54,11 @@ static void flush(struct conn *c, struct deliveries *const *channels, unsigned c
         for (unsigned i = 0; i < count; i++) deliveries_flush(channels[i]);
 }
 
-void conn_acknowledge_sent(struct conn *c)
+static void acknowledge_up_to(struct conn *c, uint64_t position)
 {
     struct deliveries *channels[FLUSHED_TOGETHER_MAX];
     unsigned count = 0;
-    uint64_t sent = sent_position(c);
-    while (c->auto_ack_count && first_ack(c)->end <= sent) {
+    while (c->auto_ack_count && first_ack(c)->end <= position) {
         struct auto_ack ack = *first_ack(c);
         c->auto_acks.taken += sizeof ack;
         c->auto_ack_count--;
@@ -72,6 +74,16 @@ void conn_acknowledge_sent(struct conn *c)
     flush(c, channels, count);
 }
 
+void conn_acknowledge_sent(struct conn *c)
+{
+    if (c->auto_ack_count) acknowledge_up_to(c, sent_position(c));
+}
+
+void conn_acknowledge_early(struct conn *c)
+{
+    if (c->auto_ack_count && !c->front.size && !c->socket_bytes) acknowledge_up_to(c, c->front_end + EARLY_BYTES_MAX);
+}
+
 /* Empties the connection's list, because the backend may use it during a settlement. The caller closes the result. */
 static struct buf take_all(struct conn *c)
 {
@@ -82,13 +94,18 @@ static struct buf take_all(struct conn *c)
     return all;
 }
 
-/* The messages stay in the output, so requeueing them could repeat them. Most clients discard what arrives while they
- * close a channel, though, so those beyond the high water mark are requeued nevertheless. */
+/* Messages that stay in the output would be repeated if they were requeued. Most clients discard what arrives while they
+ * close, though, so only those before this position are acknowledged. */
+static uint64_t closing_limit(const struct conn *c)
+{
+    return sent_position(c) + conn_high_water(c);
+}
+
 void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries)
 {
     uint32_t count = c->auto_ack_count;
     if (!count) return;
-    uint64_t limit = sent_position(c) + conn_high_water(c);
+    uint64_t limit = closing_limit(c);
     struct buf all = take_all(c);
     const struct auto_ack *acks = (const void *)all.data;
     for (uint32_t i = 0; i < count; i++)
@@ -98,17 +115,36 @@ void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries)
     buf_close(&all);
 }
 
-/* A message that has begun to leave stays in the output, so that the last frame can follow it. It is requeued with its
- * channel, because the client may never read the rest. */
-void conn_withdraw_unsent(struct conn *c)
+static uint64_t start_of(const struct auto_ack *ack)
 {
-    uint32_t count = c->auto_ack_count, i = 0;
+    return ack->end - ack->size;
+}
+
+/* Returns how many messages stay in the output. One that has begun to leave does, so that the last frame can follow it. */
+static uint32_t count_kept(const struct conn *c, const struct auto_ack *acks, uint32_t count, bool keeps_replies)
+{
+    uint64_t earliest = conn_output_earliest_cut(c), end = conn_output_end(c);
+    while (count && start_of(&acks[count - 1]) >= earliest && (!keeps_replies || acks[count - 1].end == end))
+        end = start_of(&acks[--count]);
+    return count;
+}
+
+/* After a failure, the client may never read the messages that stay, so they are requeued with their channel. */
+void conn_withdraw_unsent(struct conn *c, bool is_orderly)
+{
+    uint32_t count = c->auto_ack_count;
     if (!count) return;
-    uint64_t earliest = conn_output_earliest_cut(c);
+    uint64_t limit = conn_protocol_of(c)->never_repeats ? UINT64_MAX : is_orderly ? closing_limit(c) : 0;
     struct buf all = take_all(c);
     const struct auto_ack *acks = (const void *)all.data;
-    while (i < count && acks[i].end - acks[i].size < earliest) i++;
-    if (i < count) conn_output_cut(c, acks[i].end - acks[i].size);
-    while (i < count) settle(&acks[i++], SETTLE_UNSEEN);
+    uint32_t kept = count_kept(c, acks, count, is_orderly);
+    if (kept < count) conn_output_cut(c, start_of(&acks[kept]));
+    for (uint32_t i = 0; i < count; i++) {
+        /* The queue sends more before the close reaches it. None of that may count against a delivery limit. */
+        if ((!i || acks[i].deliveries != acks[i - 1].deliveries) && !acks[i].deliveries->unacked.live)
+            deliveries_leave(acks[i].deliveries, CLOSE_FAILS_NONE);
+        if (i >= kept) settle(&acks[i], SETTLE_UNSEEN);
+        else if (acks[i].end < limit) settle(&acks[i], SETTLE_ACK);
+    }
     buf_close(&all);
 }

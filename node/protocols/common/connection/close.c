@@ -12,7 +12,7 @@ static void release(struct conn *c, uint32_t wait_ms)
     if (!c->linger_ms) c->has_work = false;
     access_cancel_wait(c->principal);
     if (c->counted_in) atomic_fetch_sub(c->counted_in, 1);
-    conn_withdraw_unsent(c);
+    conn_withdraw_unsent(c, !c->ended && !c->hung_up);
     conn_protocol_of(c)->release(c);
     if (has_entered && !backend->leave(backend->self)) c->partings++;
 }
@@ -65,6 +65,7 @@ void conn_drop(struct conn *c, const char *reason)
     if (c->phase <= CONN_RUNNING) {
         conn_note_end(c, reason);
         if (backend->lost) backend->lost(backend->self);
+        conn_withdraw_unsent(c, false);
         conn_leave_after(c, 0);
     }
     c->phase = CONN_CLOSED;

@@ -94,6 +94,7 @@ struct conn_protocol {
     struct slice heartbeat;
     uint32_t trim_ms;    /* How long an active connection keeps empty buffers. */
     bool reads_in_place; /* The input is not copied, and what has to wait normally stays with the caller. */
+    bool never_repeats;  /* A message without acknowledgement is rather lost than sent twice. */
     bool ignores_pings;  /* A WebSocket's ping is no heartbeat. */
 };
 
@@ -270,12 +271,16 @@ void conn_output_cut(struct conn *c, uint64_t position);
 void conn_auto_ack(struct conn *c, struct deliveries *deliveries, uint32_t group, uint64_t dseq, uint64_t start);
 /* Sends the acknowledgements that are due. session_written() calls it, and so must whoever writes without that. */
 void conn_acknowledge_sent(struct conn *c);
+/* Acknowledges the first messages before they are written, unless the socket is behind. This is for messages whose
+ * deduplication keys another connection may use as soon as they have arrived. */
+void conn_acknowledge_early(struct conn *c);
 /* Ends the waiting for a channel that closes while the client goes on reading. Call it before the channel's last
  * deliveries_flush(). */
 void conn_finish_auto_acks(struct conn *c, const struct deliveries *deliveries);
 /* Takes the messages that wait for their acknowledgement out of the output, and returns them to their queues with the
- * next deliveries_flush(). The connection must end, because all frames behind them are discarded too. */
-void conn_withdraw_unsent(struct conn *c);
+ * next deliveries_flush(). The connection must end. The replies behind them are discarded too, unless the client has
+ * asked for the close: it would take the last frame to mean that none of its requests has failed. */
+void conn_withdraw_unsent(struct conn *c, bool is_orderly);
 
 /* --- Closing. Set `last_frame` and `linger_ms` first, if the protocol needs them. --- */
 

@@ -107,6 +107,7 @@ static const struct conn_protocol protocol = {
     .destroy = destroy,
     .turn_end = turn_end,
     .flush_auto_acks = flush_auto_acks,
+    .never_repeats = true,
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
