@@ -111,4 +111,5 @@ def test_consumers_that_do_not_read(size, stops):
             assert received and kept, queue
             lost = set(published) - set(received + kept)
             assert len(lost) <= (1 if queue.startswith("mqtt") else 0), f"{queue} has lost messages"    # QoS 0 never repeats one.
-            assert len(received + kept) <= len(published) + 2 + (TLS_BYTES // size if queue == "tls" else 0), f"{queue} has repeated messages"
+            repeats_max = 2 + (TLS_BYTES // size if queue == "tls" else 0)
+            assert len(received + kept) <= len(published) + repeats_max, f"{queue} has repeated messages"
