@@ -176,6 +176,9 @@ void amqp10_session_close_channel(struct amqp10_session *s)
     struct backend_channel *channel = s->channel;
     if (!channel) return;
     conn_finish_auto_acks(&c->conn, &s->deliveries);
+    /* The client holds nothing, so the transfers that wait for it have not failed. */
+    if (c->conn.ended && !list_empty(&s->waiting) && !s->deliveries.unacked.live)
+        deliveries_leave(&s->deliveries, CLOSE_FAILS_NONE);
     deliveries_flush(&s->deliveries);
     s->channel = NULL;
     s->stats.channels_closed++;

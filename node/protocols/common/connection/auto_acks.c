@@ -140,9 +140,9 @@ void conn_withdraw_unsent(struct conn *c, bool is_orderly)
     uint32_t kept = count_kept(c, acks, count, is_orderly);
     if (kept < count) conn_output_cut(c, start_of(&acks[kept]));
     for (uint32_t i = 0; i < count; i++) {
-        /* The queue sends more before the close reaches it. None of that may count against a delivery limit. */
-        if ((!i || acks[i].deliveries != acks[i - 1].deliveries) && !acks[i].deliveries->unacked.live)
-            deliveries_leave(acks[i].deliveries, CLOSE_FAILS_NONE);
+        /* The queue sends more before the close reaches it. None of that may count against a delivery limit. After an
+         * orderly close, the protocol has said what counts. */
+        if (!is_orderly && !acks[i].deliveries->unacked.live) deliveries_leave(acks[i].deliveries, CLOSE_FAILS_NONE);
         if (i >= kept) settle(&acks[i], SETTLE_UNSEEN);
         else if (acks[i].end < limit) settle(&acks[i], SETTLE_ACK);
     }
