@@ -297,8 +297,8 @@ void greedy_client_tick(struct greedy_client *c, struct swarm *s, const struct s
     socket->writes_from_ms = !c->host || client_memory_may_read(&c->memory) ? 0 : UINT64_MAX;
     size_t unsent = socket->input.size, offered = c->takes_turns ? limit_input(c) : 0;
     const struct buf *output = client_socket_exchange(socket);
-    if (offered || socket->input.size < unsent)
-        client_memory_note_input(&c->memory, offered, unsent - socket->input.size);
+    size_t used = socket->input.size < unsent ? unsent - socket->input.size : 0;
+    if (offered || used) client_memory_note_input(&c->memory, c->takes_turns ? offered : used);
     if (!output) return;
     c->received_bytes += output->size;
     scan(c, buf_slice(output));
