@@ -113,3 +113,39 @@ def test_consumers_that_do_not_read(size, stops):
             assert len(lost) <= (1 if queue.startswith("mqtt") else 0), f"{queue} has lost messages"    # QoS 0 never repeats one.
             repeats_max = 2 + (TLS_BYTES // size if queue == "tls" else 0)
             assert len(received + kept) <= len(published) + repeats_max, f"{queue} has repeated messages"
+
+
+def declare_with_limit(node, limit, bodies):
+    with kit.connected(node) as connection:
+        kit.declare(connection, "jobs", arguments={"x-queue-type": "quorum", "x-delivery-limit": limit})
+        kit.publish(connection, "jobs", bodies)
+
+
+def test_a_poison_message_reaches_its_limit():
+    """A consumer that closes its connection whenever a huge message begins to arrive does not get it for ever"""
+    with serving(Amqp091) as (_, node):
+        declare_with_limit(node, 1, [bytes(15_000_000)])
+        for _ in range(2):
+            with kit.connected(node, heartbeat=0) as connection:
+                connection.send(1, "basic.consume", queue="jobs", no_ack=True)
+                connection._socket.setblocking(True)
+                connection._socket.sendall(connection._out)     # flush() would also read.
+                connection._out.clear()
+                connection._socket.setblocking(False)
+                kit.wait_for("the delivery", lambda: kit.queue_facts(node, "jobs").get("messages_unacknowledged") == 1)
+        kit.wait_for("the message is dropped", lambda: kit.queue_facts(node, "jobs").get("messages") == 0)
+
+
+def test_waiting_transfers_have_not_failed(monkeypatch):
+    """The node closes a settled link whose session window is full. The transfers behind that window return to the queue"""
+    count, window = 200, 10
+    monkeypatch.setattr(amqp10_client, "WINDOW", window)
+    with serving(Amqp091) as (_, node):
+        declare_with_limit(node, 0, kit.numbered(count))
+        link = PresettledReceiver(node.host, node.amqp_port, "/queues/jobs")
+        link.grant(count)
+        kit.wait_for("the transfers wait", lambda: kit.queue_facts(node, "jobs").get("messages_unacknowledged") == count - window)
+        Api(node).delete("/connections/username/guest")
+        kit.wait_for("they have left the link", lambda: kit.queue_facts(node, "jobs").get("messages_unacknowledged") == 0)
+        assert kit.queue_facts(node, "jobs")["messages"] == count - window
+        link.abort()
