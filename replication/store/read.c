@@ -128,7 +128,9 @@ static void on_read(struct job *job)
     b->ready = b->telling = true;
     store->reads--;
     s->users++; /* the callbacks may release the last of it */
+    read_completion_begin(store);
     while (!list_empty(&b->waiters)) tell(b, LIST_ITEM(b->waiters.next, struct fetch, link));
+    read_completion_end(store);
     b->telling = false;
     if (!b->whole) block_free(b);
     else if (b->ahead) read_ahead(store, b, b->ahead); /* which may drop this one */

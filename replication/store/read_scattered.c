@@ -52,8 +52,10 @@ static void on_read(void *arg)
     struct store *store = b->store;
     store->scattered_jobs--;
     if (store->scattered) start_batch(store);
+    read_completion_begin(store);
     /* The oldest content comes last, so a caller that restores the order can pass on many at once. */
     for (size_t i = b->count; i-- > 0;) complete(store, &b->requests[i], b->reads[i].content);
+    read_completion_end(store);
     mem_free(b->requests);
     mem_free(b->reads);
     mem_free(b);

@@ -11,6 +11,7 @@
 #include "base/pile.h"
 #include "replication/store/damage.h"
 #include "replication/store/manifest.h"
+#include "replication/store/read_completion.h"
 #include "replication/store/run_internal.h"
 #include "replication/store/stamp.h"
 #include "replication/store/store.h"
@@ -120,6 +121,7 @@ struct store {
     /* read_scattered.c: the requests that wait for one of its jobs to end, or NULL, and the number of those jobs */
     struct scattered_batch *scattered;
     size_t scattered_jobs;
+    struct read_completion completion;
     struct tiles *tiles;          /* read_tiles.c; may be NULL */
     size_t reads;                 /* jobs under way */
     struct store_figures figures; /* what is counted; the rest is looked up */

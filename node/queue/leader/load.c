@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "node/queue/leader/large_cache.h"
+#include "replication/store/read_completion.h"
 #include "replication/store/read_scattered.h"
 #include "replication/store/sharing.h"
 
@@ -139,6 +140,11 @@ static uint64_t key_of(struct location where)
     return (uint64_t)where.segment << 32 | where.offset;
 }
 
+static void flush_loaded(void *host)
+{
+    carry_flush(host);
+}
+
 static void loaded(void *arg, struct part content, const struct err *err)
 {
     struct deferred *d = arg;
@@ -161,7 +167,7 @@ static void loaded(void *arg, struct part content, const struct err *err)
         host_note_unreadable(h, d->effect.queue, err);
     }
     drain(backlog);
-    carry_flush(h);
+    store_after_fetches(h->store, flush_loaded, h); /* A mail for each tiny message would cost far more than the message. */
 }
 
 static bool is_elsewhere(const struct effect *e)

@@ -1,4 +1,6 @@
 /* Checkpoints, contents, counts: what is durable, what may go, what is noticed. */
+#include "replication/store/read_completion.h"
+#include "replication/store/read_scattered.h"
 #include "replication/store/store_internal.h"
 #include "tests/unit/replication/store/store_bench.h"
 
@@ -114,6 +116,37 @@ static void fetches_of_one_block_share_a_read(void **state)
     jobs_step(b->reads);
     assert_int_equal(b->fetched, 2);
     assert_false(jobs_pending(b->reads));
+}
+
+static void note_end_of_fetches(void *arg)
+{
+    struct store_bench *b = arg;
+    buf_printf(&b->text, "after %u;", (unsigned)b->fetched);
+}
+
+static void count_fetched(void *arg, struct part content, const struct err *err)
+{
+    struct store_bench *b = arg;
+    assert_non_null(content.blob);
+    assert_null(err);
+    b->fetched++;
+    store_after_fetches(b->store, note_end_of_fetches, b);
+}
+
+/* The first scattered fetch starts alone, and the others wait for it. */
+static void the_results_of_one_read_can_be_passed_on_together(void **state)
+{
+    struct store_bench *b = *state;
+    begin(b, 10);
+    const struct location places[] = {add(b, "one"), add(b, "two"), add(b, "three")};
+    finish_well(b, "machine");
+    b->fetched = 0;
+    buf_clear(&b->text);
+    for (int i = 0; i < 3; i++) store_fetch_scattered(b->store, places[i], count_fetched, b);
+    run_reads(b);
+    for (int i = 0; i < 3; i++) store_fetch(b->store, places[0], count_fetched, b);
+    run_reads(b);
+    assert_true(slice_is(buf_slice(&b->text), "after 1;after 3;after 6;"));
 }
 
 static void raw_bytes_are_read_at_once(void **state)
@@ -494,6 +527,7 @@ int main(void)
         STORE_TEST(what_nobody_reads_any_more_leaves_memory),
         STORE_TEST(a_read_under_way_outlives_the_shrinking),
         STORE_TEST(fetches_of_one_block_share_a_read),
+        STORE_TEST(the_results_of_one_read_can_be_passed_on_together),
         STORE_TEST(raw_bytes_are_read_at_once),
         STORE_TEST(a_deep_queue_can_have_segments_of_its_own),
         STORE_TEST(a_segment_that_is_full_is_followed_by_another),
