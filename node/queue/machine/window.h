@@ -29,5 +29,7 @@ struct queue_machine;
 uint64_t queue_machine_unacked(const struct queue_machine *m);
 /* The same for the messages that wait for a delayed retry. */
 uint64_t queue_machine_retries(const struct queue_machine *m);
+/* Returns the memory of the index pages in which only a few messages of either kind are left, as of the last checkpoint. */
+uint64_t queue_machine_sparse_page_bytes(const struct queue_machine *m);
 
 #endif

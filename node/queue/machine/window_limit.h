@@ -4,6 +4,10 @@
 
 #include "base/u64.h"
 
+/* Each delivery takes this much of a window besides its content. Its frames and its records in the queue, the port and the
+ * session need far more memory than a tiny message. */
+enum { WINDOW_DELIVERY_BYTES = 512 };
+
 /* Returns the size of the largest message that needs no larger window than this. */
 static inline uint64_t window_message_bytes_max(uint64_t window_bytes)
 {

@@ -26,7 +26,6 @@ enum {
     IDLE_MS = 1000,               /* in which a port has not used up its window */
     STUCK_MS = 50,                /* in which a client has not read what exceeds its window */
     READING_BYTES_MIN = 32 << 10, /* that a client must receive in either of these times to count as reading */
-    UNACKED_BYTES = 300,
     UNACKED_MIN = 1 << 16, /* This is more than any prefetch count. */
 };
 

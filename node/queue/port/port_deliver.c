@@ -2,6 +2,7 @@
 #include "node/queue/client/output_pool.h"
 #include "node/queue/content/amqp10_content.h"
 #include "node/queue/machine/queue_machine.h"
+#include "node/queue/machine/window_limit.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/port_internal.h"
 
@@ -57,7 +58,7 @@ void port_deliver(struct port *p, const struct effect *e)
     }
     p->in_hand = e->dseq;
     if (e->code & DELIVER_ACK_AT_ONCE) p->prompt_up_to = e->dseq;
-    p->in_hand_bytes += e->content.size;
+    p->in_hand_bytes += e->content.size + WINDOW_DELIVERY_BYTES;
     if (p->in_hand == p->retold) skip_settled(p);
     if (!p->channel) return;
     struct session *session = p->channel->connection->session;

@@ -92,7 +92,7 @@ struct port {
     uint64_t received_told;
     uint64_t prompt_up_to;       /* the last delivery with DELIVER_ACK_AT_ONCE */
     uint64_t only_settles_up_to; /* Equals last_number while the open chunk has only settlements and receipts. */
-    uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* of the contents of these */
+    uint64_t in_hand_bytes, received_bytes, received_bytes_told; /* that these take of the window */
     struct chunk_writer writer;
     uint64_t open_bytes;      /* of the open chunk, as far as ports.open_bytes counts them */
     uint64_t settles_waiting; /* ... of so many deliveries */

@@ -125,7 +125,9 @@ static bool update_shares(struct broker *b, uint32_t group_count,
 
 static uint64_t unacked_in(const struct queue_machine *m)
 {
-    return m ? queue_machine_unacked(m) + (queue_machine_retries(m) / RETRIES_PER_UNACKED) : 0;
+    if (!m) return 0;
+    return queue_machine_unacked(m) + (queue_machine_retries(m) / RETRIES_PER_UNACKED) +
+           (queue_machine_sparse_page_bytes(m) / UNACKED_BYTES);
 }
 
 static void log_new_limits(struct broker *b, uint32_t group, uint32_t added)

@@ -22,7 +22,10 @@ struct broker;
 struct broker_connection;
 struct queue_machine;
 
-enum { UNACKED_ASSURED = 256 }; /* messages that each channel may always hold in each group */
+enum {
+    UNACKED_BYTES = 300,   /* of one message, by estimate */
+    UNACKED_ASSURED = 256, /* messages that each channel may always hold in each group */
+};
 
 /* Beyond its share, such state is limited if memory is short, or if it takes several times as much. */
 struct state_share {

@@ -61,7 +61,8 @@ static struct session *subscribe_stomp(struct greedy_client *c, const struct bac
     buf_put_slice(&c->socket.input, buf_slice(&login.to_session));
     stomp_gateway_close(&login);
     if (c->only_connects) return session;
-    buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:client\n", c->name);
+    buf_printf(&c->socket.input, "SUBSCRIBE\nid:s\ndestination:/amq/queue/%s\nack:%s\n", c->name,
+               c->without_acks ? "auto" : "client");
     if (c->has_prefetch) buf_printf(&c->socket.input, "prefetch-count:%d\n", CREDIT);
     buf_put_u8(&c->socket.input, '\n');
     buf_put_u8(&c->socket.input, 0);

@@ -21,7 +21,7 @@ struct greedy_client {
     char name[sizeof "greedy-4294967295"]; /* of its queue or its MQTT session */
     struct client_socket socket;
     bool is_stuck; /* It does not read. */
-    bool without_acks; /* It subscribes with no-ack, which is no mistake. Only for AMQP 0-9-1. */
+    bool without_acks; /* It subscribes with automatic acknowledgement. Only for AMQP 0-9-1 and STOMP. */
     bool only_connects; /* It does not subscribe. */
     bool has_own_topic; /* Its name takes the place of GREEDY_TOPIC. */
     bool has_prefetch;  /* It sets a high prefetch count instead of none. */

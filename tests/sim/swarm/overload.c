@@ -1,7 +1,6 @@
 #include "tests/sim/swarm/overload.h"
 
 #include <inttypes.h>
-#include <malloc.h>
 
 #include "base/memory_budget.h"
 #include "node/formats/amqp/frame.h"
@@ -10,6 +9,7 @@
 #include "node/queue/port/read_budget.h"
 #include "node/queue/port/unacked_budget.h"
 #include "replication/store/store.h"
+#include "tests/sim/heap.h"
 #include "tests/sim/swarm/client_host.h"
 #include "tests/sim/swarm/connection.h"
 #include "tests/sim/swarm/pressure.h"
@@ -40,17 +40,6 @@ struct overload {
 
 /* --- the heap --- */
 
-/* NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): A sanitizer replaces the allocator. */
-size_t __sanitizer_get_current_allocated_bytes(void) __attribute__((weak));
-
-/* The allocator knows nothing of the budgets, so it also sees memory that the broker has forgotten to charge. */
-size_t overload_heap_bytes(void)
-{
-    if (__sanitizer_get_current_allocated_bytes) return __sanitizer_get_current_allocated_bytes() - disk_heap_bytes();
-    struct mallinfo2 heap = mallinfo2();
-    return heap.uordblks + heap.hblkhd - disk_heap_bytes();
-}
-
 /* AMQP 0-9-1 allocates a large body whole, but its pages take memory only when their bytes arrive. */
 static size_t untouched_bytes(const struct overload *o)
 {
@@ -64,7 +53,7 @@ static size_t untouched_bytes(const struct overload *o)
 
 static void sample_heap(struct overload *o)
 {
-    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : overload_heap_bytes() - untouched_bytes(o);
+    size_t bytes = o->step_ms % SAMPLE_MS ? 0 : heap_used_bytes() - untouched_bytes(o);
     if (bytes > o->heap_peak) o->heap_peak = bytes;
 }
 
@@ -315,6 +304,7 @@ static const char *create_crowd(struct overload *o)
     unsigned kind = (unsigned)(o->s->plan.seed % (GREEDY_PROTOCOLS + 1));
     for (unsigned i = 0; i < CROWD; i++) {
         o->crowd[i].protocol = &greedy_protocols[kind < GREEDY_PROTOCOLS ? kind : i % GREEDY_PROTOCOLS];
+        o->crowd[i].without_acks = i / GREEDY_PROTOCOLS % 2;
         snprintf(o->crowd[i].name, sizeof o->crowd[i].name, "greedy-%u", i);
     }
     return kind < GREEDY_PROTOCOLS ? greedy_protocols[kind].name : "mixed";
@@ -334,7 +324,7 @@ static void prepare_publishers(struct overload *o)
 static void run_publishers(struct overload *o, const char *kind)
 {
     run_step(o, connect_crowd, "a greedy publisher cannot connect");
-    o->heap_before = o->heap_peak = overload_heap_bytes();
+    o->heap_before = o->heap_peak = heap_used_bytes();
     run_step(o, upload, "stuck publishers keep another one from publishing");
     check_heap(o, kind, "publishers", allowed_input());
     for (unsigned i = 0; i < CROWD; i++) greedy_client_disconnect(&o->crowd[i]);
@@ -388,7 +378,7 @@ struct overload_counts overload_run(struct swarm *s, void (*tick)(struct swarm *
 
     for (unsigned i = 0; i < CROWD; i++) o.crowd[i].is_stuck = true;
     for (unsigned i = 0; i < READING_MAX; i++) o.crowd[random_below(s->random, CROWD)].is_stuck = false;
-    o.heap_before = o.heap_peak = overload_heap_bytes();
+    o.heap_before = o.heap_peak = heap_used_bytes();
     run_step(&o, serve_worker, "stuck consumers keep another one from getting its messages");
     check_heap(&o, kind, "consumers", allowed_growth(&o));
     run_step(&o, serve_crowd, "a consumer that was stuck does not get its messages");

@@ -20,8 +20,6 @@ struct overload_counts {
 struct overload_counts overload_run(struct swarm *s, void (*tick)(struct swarm *s));
 /* Ends the phase early, because a node that stops or starts changes the heap. `o` may be NULL. */
 void overload_interrupt(struct overload *o);
-/* Returns the size of the heap without the simulated disks. */
-size_t overload_heap_bytes(void);
 /* Appends the counts to `text`, if there are any. */
 void overload_summarize(struct overload_counts counts, char *text, size_t text_size);
 

@@ -6,6 +6,7 @@
 #include "node/protocols/common/transaction.h"
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/port/unacked_budget.h"
+#include "tests/sim/heap.h"
 #include "tests/sim/swarm/pressure.h"
 #include "tests/sim/swarm/wire.h"
 
@@ -56,14 +57,14 @@ static void run_transactions(struct pressure *p)
         p->clients[i] = (struct greedy_client){&greedy_protocols[i % TRANSACTION_PROTOCOLS], .only_connects = true,
                                                .host = p->host, .awaited = slice_str(TRANSACTION_NO_MEMORY)};
     while (pressure_waits(p, p->counts->transactions == PRESSURE_CLIENTS, "a large transaction is not refused")) {
-        growth -= (int64_t)overload_heap_bytes();
+        growth -= (int64_t)heap_used_bytes();
         for (struct greedy_client *c = p->clients; c < p->clients + PRESSURE_CLIENTS; c++) {
             if (c->has_seen) continue;
             continue_transaction(c);
             pressure_tick(p, c);
             p->counts->transactions += c->has_seen;
         }
-        growth += (int64_t)overload_heap_bytes();
+        growth += (int64_t)heap_used_bytes();
         if (growth > (int64_t)allowed)
             world_fail(p->s->w, "open transactions take more than the %" PRIu64 " bytes that their budget allows",
                        allowed);

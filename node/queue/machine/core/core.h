@@ -68,6 +68,8 @@ struct queue_machine {
     uint32_t entry_skips;                   /* and of SKIPS_PER_ENTRY */
     uint64_t entry_unacked;                 /* the group's unacknowledged messages when that entry began */
     struct map_u64 lookaheads;              /* by ID: the queues that have looked into a long backlog */
+    uint64_t publish_series;                     /* Counts the runs of consecutive publishes in one chunk, from 1. */
+    bool is_publishing;                          /* One of them is being applied. */
     uint64_t paged_in_bytes, checkpoint_unacked; /* See queue_machine_paged_in_bytes(). */
     struct pile pinned;                     /* the kept messages that the running checkpoint stores */
     uint64_t saving_weight, unsaved_weight; /* memory of what that checkpoint stores, and of what came since */

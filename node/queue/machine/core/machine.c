@@ -25,9 +25,16 @@ void machine_command(void *machine, struct port_base *base, const struct command
                      struct effects *effects)
 {
     struct machine_port *port = (struct machine_port *)base;
-    if (port && command->type == COMMAND_ENQUEUE) queues_apply_enqueue(machine, port, command, chunk, effects);
-    else if (port && command->type == COMMAND_SETTLE) queues_apply_settle(machine, port, command, effects);
-    else apply_in_parts(machine, port, command, chunk, effects);
+    struct queue_machine *m = machine;
+    if (port && command->type == COMMAND_ENQUEUE) {
+        m->is_publishing = true;
+        queues_apply_enqueue(m, port, command, chunk, effects);
+        m->is_publishing = false;
+        return;
+    }
+    m->publish_series++;
+    if (port && command->type == COMMAND_SETTLE) queues_apply_settle(m, port, command, effects);
+    else apply_in_parts(m, port, command, chunk, effects);
 }
 
 static void run_timers(struct queue_machine *m, struct effects *effects)
@@ -73,7 +80,10 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     if (entry_follows_rollback(entry)) streams_note_rollback(m, entry->term != m->term);
     sync_note_term(m, entry->term);
     run_timers(m, effects);
-    while (entry_cursor_next(&cursor, &chunk)) port_table_apply(&m->ports, chunk, effects);
+    while (entry_cursor_next(&cursor, &chunk)) {
+        m->publish_series++;
+        port_table_apply(&m->ports, chunk, effects);
+    }
     run_timers(m, effects); /* A message with a TTL of 0 expires unless it has found a consumer. */
 }
 

@@ -149,21 +149,29 @@ static bool check_queue(struct queue *q, struct err *err)
     return true;
 }
 
-/* Each waiting message stands in the heap once. */
-static bool check_delayed(struct queue_machine *m, struct queue *q, struct err *err)
+/* Returns whether the message has this state and is met for the first time. `seen` has a bit set for each page, because
+ * marking the slots themselves would unpack them. */
+static bool visit_once(struct map_u64 *seen, const struct queue *q, unsigned level, uint64_t number, enum slot_state state)
 {
-    size_t seen = 0;
-    for (; seen < q->delayed_count; seen++) {
-        struct slot *s = queue_slot(m, q, q->delayed[seen].level, q->delayed[seen].number);
-        if (!s || s->state != SLOT_DELAYED || s->seen) break;
-        s->seen = true;
-    }
-    bool sound = seen == q->delayed_count;
-    while (seen--) queue_slot(m, q, q->delayed[seen].level, q->delayed[seen].number)->seen = false;
-    if (!sound)
-        err_set(err, ERR_INVALID, "queue %llu has a retry timer for a message that is not delayed",
-                (unsigned long long)q->id);
-    return sound;
+    const struct page *p = level < q->level_count && q->levels[level] ? level_page(q->levels[level], number) : NULL;
+    if (!p || page_slot_state(p, number) != state) return false;
+    uint8_t *bits = map_u64_get(seen, (uintptr_t)p);
+    if (!bits) map_u64_set(seen, (uintptr_t)p, bits = mem_zalloc(PAGE_SLOTS / 8));
+    uint8_t *byte = &bits[number % PAGE_SLOTS / 8], bit = (uint8_t)(1 << number % 8);
+    if (*byte & bit) return false;
+    *byte |= bit;
+    return true;
+}
+
+/* Each waiting message stands in the heap once. */
+static bool check_delayed(struct map_u64 *seen, const struct queue *q, struct err *err)
+{
+    for (size_t i = 0; i < q->delayed_count; i++)
+        if (!visit_once(seen, q, q->delayed[i].level, q->delayed[i].number, SLOT_DELAYED))
+            return err_set(err, ERR_INVALID, "queue %llu has a retry timer for a message that is not delayed",
+                           (unsigned long long)q->id),
+                   false;
+    return true;
 }
 
 /* A page that is out is not read for this. */
@@ -209,35 +217,20 @@ static bool check_consumers(struct machine_port *p, struct err *err)
     return true;
 }
 
-static struct slot *held_slot(struct queue_machine *m, const struct unacked_item *item)
-{
-    struct queue *q = queue_find(m, item->queue);
-    return q ? queue_slot(m, q, item->level, item->number) : NULL;
-}
-
-static void forget_seen(struct queue_machine *m, struct machine_port *p)
-{
-    const struct unacked_item *item;
-    for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));) {
-        struct slot *s = held_slot(m, item);
-        if (s) s->seen = false;
-    }
-}
-
-static bool check_port(struct queue_machine *m, struct machine_port *p, uint64_t *unacked, struct err *err)
+static bool check_port(struct queue_machine *m, struct machine_port *p, struct map_u64 *seen, uint64_t *unacked,
+                       struct err *err)
 {
     uint64_t found = 0, consumed = 0;
     const struct unacked_item *item;
     for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));) {
         found++;
         consumed += item->consumer != 0;
-        if (!queue_find(m, item->queue)) continue; /* deleted since */
-        struct slot *s = held_slot(m, item);
-        if (!s || s->state != SLOT_UNACKED || s->seen)
+        const struct queue *q = queue_find(m, item->queue);
+        if (!q) continue; /* deleted since */
+        if (!visit_once(seen, q, item->level, item->number, SLOT_UNACKED))
             return err_set(err, ERR_INVALID, "delivery %llu of a port is not unacked in its queue",
                            (unsigned long long)dseq),
                    false;
-        s->seen = true;
         *unacked += 1;
     }
     if (found != p->unacked || consumed != p->held)
@@ -273,24 +266,31 @@ bool queues_check_progress(struct queue_machine *m, struct err *err)
     return true;
 }
 
-bool queues_check(struct queue_machine *m, struct err *err)
+static bool check_queues_and_ports(struct queue_machine *m, struct map_u64 *seen, struct err *err)
 {
     uint64_t held = 0, unacked = 0;
-    bool sound = true;
     for (size_t i = 0; i < m->queue_count; i++) {
         struct queue *q = m->order[i];
-        if (!check_queue(q, err) || !check_delayed(m, q, err) || !check_dedup(q, err)) return false;
+        if (!check_queue(q, err) || !check_delayed(seen, q, err) || !check_dedup(q, err)) return false;
         if (i && m->order[i]->id <= m->order[i - 1]->id)
             return err_set(err, ERR_INVALID, "queues are out of order"), false;
         unacked += m->order[i]->unacked;
     }
     LIST_FOR(&m->ports.order, link)
-        sound = sound && check_port(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link), &held, err);
-    LIST_FOR(&m->ports.order, link) forget_seen(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link));
-    if (!sound) return false;
+        if (!check_port(m, (struct machine_port *)LIST_ITEM(link, struct port_base, link), seen, &held, err)) return false;
     if (held != unacked)
         return err_set(err, ERR_INVALID, "ports hold %llu messages, but queues count %llu unacked messages",
                        (unsigned long long)held, (unsigned long long)unacked),
                false;
     return true;
+}
+
+bool queues_check(struct queue_machine *m, struct err *err)
+{
+    struct map_u64 seen = {0};
+    bool is_sound = check_queues_and_ports(m, &seen, err);
+    void *bits;
+    for (size_t at = 0; (bits = map_u64_next(&seen, &at, NULL));) mem_free(bits);
+    map_u64_close(&seen);
+    return is_sound;
 }

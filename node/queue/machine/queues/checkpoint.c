@@ -6,6 +6,7 @@
 #include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/slot_codec.h"
+#include "node/queue/machine/queues/unacked_chunks.h"
 
 /* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
 enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1500, COST_PORT = 1000, COST_ITEM = 100 };
@@ -167,6 +168,7 @@ static void encode_level(struct queue_machine *m, struct checkpoint *c, struct q
         for (uint16_t s = 0; !c && s < p->count; s++) places[s] = p->slots[s].content.where;
         encode_page(m, b, p, i, &view, places);
         packing_apply(m, p);
+        if (c) m->queueing->sparse_page_bytes += packing_sparse_bytes(p);
         fiber_worked(f, COST_PAGE + p->count * (p->blocks ? COST_PACKED_SLOT : COST_SLOT));
     }
 }
@@ -234,11 +236,11 @@ static void encode_unacked(struct buf *b, const struct machine_port *p, struct f
     buf_put_varint(b, p->unacked);
     uint64_t last = 0, left = p->unacked;
     for (uint64_t chunk_id = p->oldest_chunk; left; chunk_id++) {
-        const struct unacked_chunk *chunk = map_u64_get(&p->chunks, chunk_id);
+        struct unacked_chunk *chunk = map_u64_get(&p->chunks, chunk_id);
         fiber_worked(f, chunk ? UNACKED_CHUNK * COST_SLOT : COST_SLOT);
         for (unsigned i = 0; chunk && i < UNACKED_CHUNK; i++) {
-            const struct unacked_item *item = &chunk->items[i];
-            if (!item->live) continue;
+            const struct unacked_item *item = unacked_chunk_find(chunk, i);
+            if (!item) continue;
             uint64_t dseq = chunk_id * UNACKED_CHUNK + i;
             buf_put_varint(b, dseq - last);
             buf_put_le64(b, item->queue);
@@ -303,6 +305,7 @@ void queues_encode(struct queue_machine *m, struct checkpoint *c)
     CHECK(!m->queueing->pinned.count);
     CHECK(!m->queueing->indexed_count);
     decide_packing(m);
+    m->queueing->sparse_page_bytes = 0;
     port_table_encode(&m->ports, b);
     buf_put_varint(b, m->ports.ports.count);
     LIST_FOR(&m->ports.order, link) {

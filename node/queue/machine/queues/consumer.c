@@ -155,6 +155,7 @@ void consumer_remove(struct queue_machine *m, struct consumer *c, struct effects
     if (c->selection && c->selection->consumers == 1) selection_set_behind(m, c->selection, false);
     capacity_block(m, q, false);
     list_remove(&c->queue_link);
+    queue_restart_search(q);
     q->consumer_count--;
     if (q->exclusive == c) q->exclusive = NULL;
     if (q->active == c) choose_active(q);

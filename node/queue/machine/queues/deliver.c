@@ -22,7 +22,9 @@ static bool must_yield(const struct queue *q)
 /* ... and hands over when it holds nothing any more: no message overtakes another on the way. */
 static void yield(struct queue *q)
 {
-    if (q->settings.single_active_consumer && q->active && !q->active->unacked && must_yield(q)) choose_active(q);
+    if (!q->settings.single_active_consumer || !q->active || q->active->unacked || !must_yield(q)) return;
+    choose_active(q);
+    queue_restart_search(q);
 }
 
 bool consumer_can_take(const struct consumer *c)
@@ -36,14 +38,27 @@ bool consumer_can_take(const struct consumer *c)
     return port_has_room(p, c->queue);
 }
 
-struct consumer *next_consumer(const struct queue *q)
+/* Full consumers gather at the front of the list, because only a delivery moves one to the back. */
+static struct consumer *search_consumer(const struct queue *q, const struct list **last_full)
 {
     if (q->is_gated && !gate_is_open(q)) return NULL;
-    LIST_FOR(&q->consumers, link) {
+    for (struct list *link = (*last_full)->next; link != &q->consumers; link = link->next) {
         struct consumer *c = LIST_ITEM(link, struct consumer, queue_link);
         if (consumer_can_take(c)) return c;
+        *last_full = link;
     }
     return NULL;
+}
+
+struct consumer *next_consumer(const struct queue *q)
+{
+    const struct list *last_full = &q->consumers;
+    return search_consumer(q, &last_full);
+}
+
+void queue_restart_search(struct queue *q)
+{
+    q->last_full = &q->consumers;
 }
 
 /* Behind the last of its own priority: round robin among equals. */
@@ -148,7 +163,7 @@ uint64_t start_delivery(struct queue_machine *m, struct queue *q, struct machine
 static bool next_delivery(struct queue_machine *m, struct queue *q, struct group_choice *next)
 {
     if (!q->ready) return false;
-    next->consumer = next_consumer(q);
+    next->consumer = search_consumer(q, &q->last_full);
     if (!next->consumer) {
         if (q->gate) gate_wait(m, q);
         else capacity_block(m, q, true);
@@ -187,13 +202,27 @@ bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects
     return true;
 }
 
-void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
+static void continue_deliveries(struct queue_machine *m, struct queue *q, struct effects *effects)
 {
     yield(q);
     if (q->active_changed) credit_tell_active(q, effects);
     while (q->ready && queue_deliver_next(m, q, effects)) {
     }
     if (q->ready) window_deliver_urgent(m, q, NULL, effects);
+}
+
+void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    queue_restart_search(q);
+    continue_deliveries(m, q, effects);
+}
+
+/* A publish gives no consumer more room, so consecutive ones share a search. */
+void queue_deliver_arrival(struct queue_machine *m, struct queue *q, struct effects *effects)
+{
+    if (!m->is_publishing || q->search_series != m->publish_series) queue_restart_search(q);
+    q->search_series = m->is_publishing ? m->publish_series : 0;
+    continue_deliveries(m, q, effects);
 }
 
 void queue_mark_changed(struct queue_machine *m, struct queue *q)

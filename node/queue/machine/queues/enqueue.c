@@ -206,7 +206,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
         q->expiring++;
         queue_update_timer(m, q);
     }
-    if (!q->blocked) queue_deliver(m, q, effects);
+    if (!q->blocked) queue_deliver_arrival(m, q, effects);
     else if (!q->is_blocked_by_clients) window_deliver_urgent(m, q, NULL, effects);
     if (!over_length(&q->settings, q->ready, q->ready_bytes)) return;
     drop_heads(m, q, effects);

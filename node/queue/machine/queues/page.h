@@ -36,7 +36,6 @@ struct slot {
     uint8_t state;
     bool redelivered;
     bool is_shared; /* The content arrived for other queues too. This is local to the replica. */
-    bool seen;      /* machine_check()'s own: held by a port */
 };
 
 /* Space for copies of a page's slots. */
@@ -97,6 +96,7 @@ struct level {
     /* Messages whose content is in memory, those of them that are ready, their bytes; messages that are out. */
     uint64_t memory, memory_ready, memory_bytes, slots_out;
     uint64_t slots_packed; /* messages in packed blocks */
+    uint64_t settled_page; /* of the last settled message (packing.h); local to the replica */
     bool packs;            /* A page that is read back is packed at once. */
 };
 

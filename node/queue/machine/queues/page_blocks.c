@@ -4,8 +4,6 @@
 #include "base/mem.h"
 #include "node/queue/machine/queues/field_delta.h"
 
-enum { BLOCK_SLOTS = 32, PAGE_BLOCKS = PAGE_SLOTS / BLOCK_SLOTS };
-
 /* Neighbours usually differ in none of these, and their mask takes one byte. */
 enum field { FLAGS, DELIVERY_COUNT, EXPIRES_MS, SEGMENT, GAP, SIZE, HEADER_SIZE, FIELDS };
 enum { FLAG_STATE = 3, FLAG_REDELIVERED = 4, FLAG_SHARED = 8 };

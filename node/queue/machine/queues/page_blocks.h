@@ -12,6 +12,8 @@
 
 #include "node/queue/machine/queues/page.h"
 
+enum { BLOCK_SLOTS = 32, PAGE_BLOCKS = PAGE_SLOTS / BLOCK_SLOTS };
+
 /* Gives the page blocks, and packs all whose contents are in segments. */
 void page_pack(struct page *p);
 /* Gives a page with blocks its plain slots back. */

@@ -71,6 +71,9 @@ struct queue {
     uint64_t free_ms, blocked_ms, counted_ms; /* capacity.c */
     struct list consumers;
     uint32_t consumer_count;
+    /* The search for a consumer continues behind this link. Neither field is part of the state. */
+    const struct list *last_full;
+    uint64_t search_series; /* the `publish_series` in which it was last used, or 0 */
     struct consumer *active; /* single active consumer */
     struct consumer *exclusive;
     bool blocked;        /* no consumer can take more: set by a vain search, cleared when one can again */
@@ -105,9 +108,7 @@ struct queue {
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
 };
 
-/* Unacked deliveries of a port by dseq, in chunks, so that one old delivery keeps its chunk and no more. Every port
- * with a delivery under way has a chunk, so they are small. */
-enum { UNACKED_CHUNK = 64 };
+/* An unacknowledged delivery (unacked_chunks.h). */
 struct unacked_item {
     uint64_t queue;
     uint64_t number;
@@ -115,10 +116,6 @@ struct unacked_item {
     uint32_t consumer; /* 0: a get */
     uint8_t level;
     bool live;
-};
-struct unacked_chunk {
-    uint32_t live;
-    struct unacked_item items[UNACKED_CHUNK];
 };
 
 /* A consumer that the group cancelled. Kept, because the effect that says so may be lost with a leader. */
@@ -188,6 +185,7 @@ struct queues_state {
     uint64_t remnants_created;
     uint64_t unacked;       /* of all ports */
     uint64_t retries;       /* the sum of all queues' `delayed_count` */
+    uint64_t sparse_page_bytes; /* the sum of packing_sparse_bytes() at the last checkpoint */
     uint64_t annotation_bytes; /* see queue_machine_annotation_bytes() */
     uint32_t unacked_limit; /* the lowest that a port requests, or 0 */
     uint32_t limit_flags;   /* of all those requests (strict_limit.h) */
@@ -266,7 +264,12 @@ bool port_has_room(const struct machine_port *p, const struct queue *q); /* in i
 bool consumer_can_take(const struct consumer *c);
 struct consumer *next_consumer(const struct queue *q); /* whose turn it is; NULL: nobody can take more */
 void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects);
-/* Makes one delivery, or removes what is in its way. Returns false if nothing more can be delivered. */
+/* The same for a message that has just been added. */
+void queue_deliver_arrival(struct queue_machine *m, struct queue *q, struct effects *effects);
+/* Lets the next delivery consider the consumers again that earlier ones have found full. */
+void queue_restart_search(struct queue *q);
+/* Makes one delivery, or removes what is in its way. Returns false if nothing more can be delivered. Call
+ * queue_restart_search() before the first of a series. */
 bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects *effects);
 void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects);
 /* Schedules a delivery attempt, which queues_deliver_changed() makes at the end of the command. */
@@ -290,17 +293,19 @@ void consumer_join_port(struct machine_port *port, struct consumer *c);
 void consumer_insert(struct queue *q, struct consumer *c);
 void choose_active(struct queue *q); /* the first of the highest priority */
 
+/* --- unacked_chunks.c --- */
+struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq);
+struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq); /* the next above *dseq, or NULL */
+struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq);
+
 /* --- settle.c --- */
 void settle_modified(struct queue_machine *m, struct machine_port *port, const struct command *command,
                      struct effects *effects);
 void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t first, uint64_t last, uint8_t outcome,
                   struct effects *effects);
-struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq);
 /* Applies COMMAND_CLOSE, which frees the port. */
 void machine_port_close(struct queue_machine *m, struct machine_port *port, const struct command *command,
                         struct effects *effects);
-struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq); /* the next above *dseq, or NULL */
-struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq);
 void window_add(struct machine_port *port, uint64_t dseq, uint32_t size);
 void window_received(struct machine_port *port);
 

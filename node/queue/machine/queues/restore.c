@@ -5,6 +5,7 @@
 #include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/slot_codec.h"
+#include "node/queue/machine/queues/unacked_chunks.h"
 #include "replication/store/sharing.h"
 
 /* --- ports --- */
@@ -67,6 +68,7 @@ static void restore_unacked(struct reader *r, struct machine_port *p)
             reader_fail(r);
             return;
         }
+        if (i && (dseq + step) / UNACKED_CHUNK != dseq / UNACKED_CHUNK) unacked_chunk_trim(p, dseq / UNACKED_CHUNK);
         dseq += step;
         *unacked_add(p, dseq) = item;
         p->unacked++;
@@ -192,6 +194,7 @@ static void restore_page(struct queue_machine *m, struct reader *r, struct queue
     bool is_known = kind <= (machine_has(m, SINCE_COMPACT_PAGES) ? PAGE_SLOTTED_COMPACT : PAGE_INDEXED_ANY);
     if (is_known && (kind == PAGE_SLOTTED || kind == PAGE_SLOTTED_COMPACT)) {
         restore_slots(m, r, q, p->level, p, end, kind == PAGE_SLOTTED_COMPACT);
+        if (!r->failed && end == PAGE_SLOTS) packing_apply(m, p);
     } else if (is_known && end == PAGE_SLOTS) {
         if (kind >= PAGE_INDEXED_ANY) page_set_columns(p, reader_u8(r), r);
         uint16_t messages = kind >= PAGE_INDEXED_ANY ? page_decode_holes(p, r) : PAGE_SLOTS;

@@ -1,53 +1,14 @@
 /* Acks, rejects, requeues: by ranges of a port's delivery numbers. */
 #include "base/circular.h"
 #include "node/queue/machine/annotations.h"
+#include "node/queue/machine/queues/packing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/selection.h"
+#include "node/queue/machine/queues/unacked_chunks.h"
 #include "node/queue/machine/traces/traces.h"
 #include "node/queue/machine/transaction_command.h"
 
 enum { WINDOW_CAPACITY_MIN = 16 };
-
-static struct unacked_chunk *chunk_of(struct machine_port *port, uint64_t dseq)
-{
-    return map_u64_get(&port->chunks, dseq / UNACKED_CHUNK);
-}
-
-struct unacked_item *unacked_add(struct machine_port *port, uint64_t dseq)
-{
-    struct unacked_chunk *chunk = chunk_of(port, dseq);
-    if (!chunk) {
-        chunk = mem_zalloc(sizeof *chunk);
-        if (!port->chunks.count) port->oldest_chunk = dseq / UNACKED_CHUNK;
-        map_u64_set(&port->chunks, dseq / UNACKED_CHUNK, chunk);
-    }
-    chunk->live++;
-    return &chunk->items[dseq % UNACKED_CHUNK];
-}
-
-struct unacked_item *unacked_at(struct machine_port *port, uint64_t dseq)
-{
-    struct unacked_chunk *chunk = chunk_of(port, dseq);
-    struct unacked_item *item = chunk ? &chunk->items[dseq % UNACKED_CHUNK] : NULL;
-    return item && item->live ? item : NULL;
-}
-
-struct unacked_item *unacked_next(struct machine_port *port, uint64_t *dseq)
-{
-    uint64_t at = *dseq + 1, from = port->oldest_chunk * UNACKED_CHUNK;
-    if (at < from) at = from;
-    while (port->chunks.count && at < port->next_dseq) {
-        struct unacked_chunk *chunk = chunk_of(port, at);
-        if (!chunk) {
-            at = (at / UNACKED_CHUNK + 1) * UNACKED_CHUNK;
-            continue;
-        }
-        struct unacked_item *item = &chunk->items[at % UNACKED_CHUNK];
-        *dseq = at++;
-        if (item->live) return item;
-    }
-    return NULL;
-}
 
 /* --- the receive window --- */
 
@@ -138,9 +99,9 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     port->held -= item->consumer != 0;
     struct consumer *c = item->consumer ? consumer_find(port, item->consumer) : NULL;
     if (c && c->queue->id == item->queue) c->unacked--;
-    struct slot *slot = q && item->level < q->level_count && q->levels[item->level]
-                            ? level_slot(q->levels[item->level], item->number, m->store)
-                            : NULL;
+    struct level *l = q && item->level < q->level_count ? q->levels[item->level] : NULL;
+    if (l) packing_note_settlement(m, l, item->number);
+    struct slot *slot = l ? level_slot(l, item->number, m->store) : NULL;
     if (!slot) return; /* the queue went meanwhile */
     q->unacked--;
     q->unacked_bytes -= slot->content.body;
@@ -161,12 +122,6 @@ static void settle_item(struct queue_machine *m, struct machine_port *port, cons
     if (group) groups_settled(m, q, group); /* after it is back in its place: nothing goes before it */
 }
 
-static void drop_chunk(struct machine_port *port, uint64_t id)
-{
-    mem_free(map_u64_remove(&port->chunks, id));
-    while (port->chunks.count && !map_u64_get(&port->chunks, port->oldest_chunk)) port->oldest_chunk++;
-}
-
 static void prefetch_slots(const struct queue *q, const struct unacked_item *item, uint64_t count)
 {
     for (; count--; item++)
@@ -181,17 +136,18 @@ void settle_range(struct queue_machine *m, struct machine_port *port, uint64_t f
     if (!first) first = 1;
     for (uint64_t dseq = first; dseq <= last && port->chunks.count;) {
         uint64_t id = dseq / UNACKED_CHUNK, end = (id + 1) * UNACKED_CHUNK;
-        struct unacked_chunk *chunk = chunk_of(port, dseq);
+        struct unacked_chunk *chunk = map_u64_get(&port->chunks, id);
         if (end > last + 1) end = last + 1;
-        if (m->last && m->last->fair && chunk) prefetch_slots(m->last, &chunk->items[dseq % UNACKED_CHUNK], end - dseq);
+        if (m->last && m->last->fair && chunk && !chunk->omitted)
+            prefetch_slots(m->last, &chunk->items[dseq % UNACKED_CHUNK], end - dseq);
         for (; chunk && dseq < end; dseq++) {
-            struct unacked_item *item = &chunk->items[dseq % UNACKED_CHUNK];
-            if (!item->live) continue;
+            struct unacked_item *item = unacked_chunk_find(chunk, dseq);
+            if (!item) continue;
             item->live = false;
             chunk->live--;
             settle_item(m, port, item, outcome, effects);
         }
-        if (chunk && !chunk->live) drop_chunk(port, id);
+        if (chunk) unacked_chunk_trim(port, id);
         dseq = end;
     }
 }

@@ -1,4 +1,5 @@
 /* Limits deliveries while a replica has too many unacknowledged messages and delayed retries (window.h). */
+#include "base/u64.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/strict_limit.h"
 
@@ -22,6 +23,12 @@ uint64_t queue_machine_unacked(const struct queue_machine *m)
 uint64_t queue_machine_retries(const struct queue_machine *m)
 {
     return m->queueing->retries;
+}
+
+uint64_t queue_machine_sparse_page_bytes(const struct queue_machine *m)
+{
+    enum { PAGE_BYTES_MAX = 16 << 10 }; /* with the keys of message groups and the tags of fair keys */
+    return u64_min(m->queueing->sparse_page_bytes, (m->queueing->unacked + m->queueing->retries) * PAGE_BYTES_MAX);
 }
 
 bool unacked_limit_stops_new(const struct queue_machine *m, const struct queue *q)
@@ -73,6 +80,6 @@ bool unacked_limit_holds(const struct consumer *c)
     const struct machine_port *p = c->port;
     CHECK(p->queueing->unacked_limit);
     bool has_prefetch = c->prefetch || (p->limit && p->limit <= UINT16_MAX);
-    if ((c->flags & ATTACH_NO_ACK) || (has_prefetch && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS))) return false;
+    if (has_prefetch && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS)) return false;
     return c->unacked && p->held >= p->queueing->unacked_limit;
 }

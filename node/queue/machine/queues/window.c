@@ -43,7 +43,8 @@ bool window_has_room(const struct machine_port *p, const struct queue *q)
     CHECK(p->window.bytes);
     if (p->window.is_paused) return false;
     if (q->ignores_small_windows && p->window_bytes < PORT_WINDOW_BYTES) return true;
-    return !p->window_needed && p->window_bytes < p->window.bytes;
+    uint64_t deliveries = p->next_dseq - 1 - p->window_from;
+    return !p->window_needed && p->window_bytes + (deliveries * WINDOW_DELIVERY_BYTES) < p->window.bytes;
 }
 
 void window_tell_needed(const struct machine_port *port, struct effects *effects)
@@ -97,6 +98,7 @@ void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint3
     if (from_ms == UINT64_MAX || !waits_for_small_window(q)) return;
     if (from_ms <= m->now_ms) {
         q->ignores_small_windows = true;
+        queue_restart_search(q);
         while (from_ms <= m->now_ms && queue_deliver_next(m, q, effects)) from_ms = urgent_from_ms(q, arriving);
         q->ignores_small_windows = false;
         while (lookahead_is_limited(q) && queue_deliver_next(m, q, effects)) {

@@ -1,6 +1,7 @@
 /* What the memory budget may hold back from consumers, and what it may not. */
 #include "node/queue/machine/strict_limit.h"
 #include "node/queue/machine/window.h"
+#include "node/queue/machine/window_limit.h"
 #include "tests/unit/node/queue/machine/accounting.h"
 
 enum { QUEUE = 1, BURST = 10, LIMIT = 3, LONG_TTL_MS = 60000 };
@@ -114,6 +115,31 @@ static void a_port_limits_consumers_without_prefetch_until_it_closes(void **stat
     assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
 }
 
+static void the_limit_covers_automatic_acknowledgements(void **state)
+{
+    struct bench *b = *state;
+    command_unacked_limit_encode(begin(b, 3), LIMIT);
+    end(b, 3);
+    configure_at(b, 1, QUEUE, plain_settings());
+    attach_as(b, 1, &(struct command_attach){.queue = QUEUE, .consumer = 1, .flags = ATTACH_NO_ACK});
+    for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
+    counts(b, QUEUE, BURST - LIMIT, LIMIT);
+}
+
+static void tiny_messages_fill_a_window_with_their_overhead(void **state)
+{
+    struct bench *b = *state;
+    command_window_encode(begin(b, 1), (struct command_window){LIMIT * WINDOW_DELIVERY_BYTES});
+    end(b, 1);
+    configure_at(b, 1, QUEUE, plain_settings());
+    attach(b, 1, QUEUE, 1, 0);
+    for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
+    restart(b);
+    counts(b, QUEUE, BURST - LIMIT, LIMIT);
+    receipt(b, 1, 1);
+    counts(b, QUEUE, BURST - LIMIT - 1, LIMIT + 1);
+}
+
 static void the_limit_spares_a_high_prefetch_count(void **state)
 {
     struct bench *b = *state;
@@ -204,6 +230,8 @@ int main(void)
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_large_message_of_a_group_or_fair_key_waits_for_its_window),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
+        BENCH_TEST(the_limit_covers_automatic_acknowledgements),
+        BENCH_TEST(tiny_messages_fill_a_window_with_their_overhead),
         BENCH_TEST(the_limit_spares_a_high_prefetch_count),
         BENCH_TEST(a_strict_limit_covers_prefetch_counts_and_gets),
         BENCH_TEST(a_queue_with_many_retries_only_redelivers),
