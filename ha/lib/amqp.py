@@ -166,10 +166,12 @@ class Connection:
             if now - self._read_at > self._heartbeat * 2:
                 self._lose("missed heartbeats")
             timeout = min(timeout, self._heartbeat / 4)
-        # What TLS has decrypted already is no news to select().
+        # What TLS has decrypted already is no news to poll().
         waits = isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()
-        readable, writable, _ = select.select([self._socket], [self._socket] if self._out else [], [], 0 if waits else timeout)
-        readable = readable or waits
+        poller = select.poll()  # select() fails for descriptors above 1023.
+        poller.register(self._socket, select.POLLIN | (select.POLLOUT if self._out else 0))
+        events = sum(mask for _, mask in poller.poll(0 if waits else 1000 * max(timeout, 0)))
+        readable, writable = events & ~select.POLLOUT or waits, events & select.POLLOUT
         try:
             if writable:
                 sent = self._socket.send(self._out)

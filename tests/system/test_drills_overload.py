@@ -22,6 +22,6 @@ def test_overload(tmp_path):
     report = json.loads((tmp_path / "report.json").read_text())
     assert len(report["broken_promises"]) == 1, done.stdout
     rows = {row["mistake"]: row for row in report["mistakes"]}
-    assert len(rows) == 9 and all(row["confirmed"] and row["node_peaks_mib"][0] > 1 for row in rows.values()), rows
+    assert len(rows) == 10 and all(row["confirmed"] and row["node_peaks_mib"][0] > 1 for row in rows.values()), rows
     assert rows["length-limit"]["progress"] == "3,999 of 3,999 messages dead-lettered"
     assert "<h2>Mistakes</h2>" in (tmp_path / "report.html").read_text()

@@ -41,6 +41,12 @@ class Client(amqp.Connection):
         self.request("basic.qos", prefetch_count=prefetch)
         self.request("basic.consume", queue=queue)
 
+    def consume_unread(self, queue: str) -> None:
+        """Subscribes with automatic acknowledgement, and does not even read the reply."""
+        self.send(1, "basic.consume", queue=queue, no_ack=True, nowait=True)
+        self._socket.sendall(self._out)
+        self._out.clear()
+
     def count_ready(self, queue: str) -> int:
         """Returns the number of the queue's ready messages."""
         return int(self.request("queue.declare", queue=queue, passive=True)["message_count"])

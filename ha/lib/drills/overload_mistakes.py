@@ -6,6 +6,7 @@ import dataclasses
 import http.client
 import itertools
 import json
+import resource
 import time
 import typing
 
@@ -160,6 +161,23 @@ def no_acks(scene: Scene) -> None:
     scene.report(f"{count - publisher.count_ready('jobs'):,} of {count:,} messages unacknowledged")
 
 
+def stuck_consumers(scene: Scene) -> None:
+    """1,000 consumers with automatic acknowledgement subscribe to 3 million messages, and read nothing."""
+    count = scene.scaled(3_000_000)
+    publisher = scene.backlog(count, SMALL_BYTES)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    consumers = [Client(scene.amqp_port) for _ in range(scene.scaled(1000))]
+    for consumer in consumers:
+        consumer.limit_receive_buffer()
+        consumer.consume_unread("jobs")
+    ready, moved_at = count, time.monotonic()
+    while time.monotonic() < moved_at + scene.hold:
+        time.sleep(0.1)
+        if (found := publisher.count_ready("jobs")) != ready:
+            ready, moved_at = found, time.monotonic()
+        scene.report(f"{len(consumers):,} consumers were sent {count - ready:,} messages")
+
+
 def large_fanout(scene: Scene) -> None:
     """One message of 16 MiB goes to 100 subscribers that each read 320 KiB per second."""
     client, queues = Client(scene.amqp_port), [f"subscriber-{number}" for number in range(scene.scaled(100))]
@@ -199,5 +217,6 @@ def requeue_loop(scene: Scene) -> None:
 
 
 MISTAKES = {play.__name__.replace("_", "-"): play for play in (
-    busy_workers, queue_listing, length_limit, delayed_messages, deduplication_keys, no_acks, large_fanout, many_backlogs, requeue_loop)}
+    busy_workers, queue_listing, length_limit, delayed_messages, deduplication_keys, no_acks, stuck_consumers, large_fanout, many_backlogs,
+    requeue_loop)}
 ENDS_WITH_RESTART = ("length-limit",)
