@@ -12,9 +12,9 @@ Sample = dict[str, float]
 
 SAMPLES_MIN = 12
 LATENCY, CPU_TIME, LOAD = "latency (ms)", "CPU time (ms)", "load per core"
-# A measure may grow by this amount plus this fraction. A steady rise to three times the start shows as a fraction of about 0.6.
+# A measure may grow by this amount plus this fraction. A steady rise to twice the start shows as a fraction of about 0.35.
 TOLERANCES = {"memory (MiB)": (2, 0.05), "descriptors": (4, 0), "files": (8, 0), "disk space (MiB)": (4, 0.05),
-              LATENCY: (0.1, 0.4), CPU_TIME: (1, 0.4)}
+              LATENCY: (0.1, 0.25), CPU_TIME: (1, 0.4)}
 # Other programs only ever add to these, so their lowest decile says more about the node than their median.
 DISTURBED = (LATENCY, CPU_TIME, LOAD)
 CPUCLOCK_SCHED = 2
@@ -49,6 +49,11 @@ def thirds(series: list[Sample]) -> dict[str, list[float]]:
     """Drops the first quarter as a warm-up, and returns the typical value of each measure in each third of the rest."""
     parts = [series[len(series) * quarter // 4:len(series) * (quarter + 1) // 4] for quarter in (1, 2, 3)]
     return {measure: [typical(measure, part) for part in parts] for measure in series[0]}
+
+
+def views(series: list[Sample]) -> dict[str, dict[str, list[float]]]:
+    """Returns the thirds() of the whole run and of its second half, which shows a rise that begins late or accelerates."""
+    return {"whole run": thirds(series), "second half": thirds(series[len(series) // 2:])}
 
 
 def is_rising(measure: str, values: list[float], slowdown: float = 1) -> bool:

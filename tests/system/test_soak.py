@@ -32,7 +32,8 @@ def findings(seed, load, growth, latency_ms=5):
         series.append({**dict.fromkeys(trends.TOLERANCES, 50), trends.LOAD: busy,
                        trends.LATENCY: latency_ms * growth(at) * (1 + busy) * (1 + chance.expovariate(3)),
                        trends.CPU_TIME: 40 * growth(at) * (1 + min(busy / 30, 0.3)) * chance.uniform(1, 1.2)})
-    return trends.rising(trends.thirds(series))
+    found = {measure for thirds in trends.views(series).values() for measure in trends.rising(thirds)}
+    return [measure for measure in trends.TOLERANCES if measure in found]
 
 
 def test_steady_rise_fails():
@@ -43,6 +44,13 @@ def test_steady_rise_fails():
                 assert findings(seed, load, lambda at: 1 + 2 * at, latency_ms) == [trends.LATENCY, trends.CPU_TIME], (seed, load)
         for load in "second half", "two steps", "growing":
             assert trends.CPU_TIME in findings(seed, load, lambda at: 1 + 2 * at), (seed, load)
+
+
+def test_late_and_accelerating_rises_fail():
+    """A rise is also found if it only doubles the latency, begins in the second half, or is exponential"""
+    for seed in SEEDS:
+        for growth in lambda at: 1 + at, lambda at: 1 + 10 * max(at - 0.6, 0), lambda at: 20 ** at:
+            assert trends.LATENCY in findings(seed, "idle", growth), seed
 
 
 def test_other_programs_do_not_fail():
