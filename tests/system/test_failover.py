@@ -340,6 +340,8 @@ def test_sigterm_right_after_a_restart_hands_over():
             seconds.append(time.monotonic() - began)
             kit.start(cluster, node)
         print("stopped in " + ", ".join(f"{one:.2f}" for one in seconds) + " s")
+        # A busy machine delays some stops, but without a handover all of them take this long.
+        assert sorted(seconds)[2] < kit.seconds(STOP_TRANSFER), "most stops have given up waiting for the handover"
         kit.check_duration("a stop, which must hand over every leadership,", max(seconds), STOP_TRANSFER)
 
 
