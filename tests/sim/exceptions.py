@@ -83,13 +83,16 @@ def parse_cell(cell: str) -> tuple[int, int]:
 
 
 def limit(usual: str, seeds: int) -> float:
+    """A frequent exception cannot double, so it may only come half the way to applying always."""
     applied, recorded = parse_cell(usual)
-    return FACTOR * (applied + RECORDED_MARGIN_SEEDS) / recorded * seeds + MARGIN_SEEDS
+    return min(FACTOR * (applied + RECORDED_MARGIN_SEEDS) / recorded, (1 + applied / recorded) / 2) * seeds + MARGIN_SEEDS
 
 
 def compare(table: dict[str, Row], kind: str, lines: Iterable[str], options: argparse.Namespace) -> Iterator[str]:
     """Yields the exceptions that apply too often. Updates `table` first if the options ask for that."""
     seeds, applied = count(lines)
+    if kind == options.kind and not seeds:
+        yield "counts are missing, because no result line of a passed seed was found"
     for name, row in table.items():
         if seeds and (options.record or options.add) and name not in options.keep:
             applied_before, seeds_before = parse_cell(row[kind]) if options.add else (0, 0)

@@ -262,6 +262,12 @@ def test_frequent_exceptions_fail_a_soak():
         assert subprocess.run([RUNNER.parent / "sim/exceptions.py", "swarm"], input=lines, text=True, check=False).returncode == code
 
 
+def test_an_exception_may_not_apply_always():
+    """The check also fails for an exception that is frequent anyway, and for output without results"""
+    for lines in "".join(f"seed {seed}: 3 nodes; exceptions: salvage-repeats\n" for seed in range(1000)), "no result\n":
+        assert subprocess.run([RUNNER.parent / "sim/exceptions.py", "salvage"], input=lines, text=True, check=False).returncode == 1
+
+
 @pytest.mark.parametrize("shape, is_leak", [("steady", True), ("warm_up", False), ("step", False), ("noise", False)])
 def test_trends_of_the_soak(shape, is_leak):
     """Only growth that continues counts as a leak"""
