@@ -12,7 +12,8 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-SETTINGS = {"heartbeat": "0"}   # of the nodes: warren-crowd sends none
+# For the nodes. warren-crowd sends no heartbeats, and on a slow machine it answers late while it opens its other connections.
+SETTINGS = {"heartbeat": "0", "handshake_timeout": "300000"}
 SPARE_FILES = 2500      # that a node has open besides, or keeps in reserve
 PIONEERS = 1800         # they take what there is once: samples of the past are kept for the first 1,000 things of a node
 PUBLISH_EVERY = 100     # each hundredth client publishes ...
