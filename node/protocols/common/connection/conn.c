@@ -2,6 +2,7 @@
 #include "node/protocols/common/connection/conn.h"
 
 #include "node/protocols/common/stream_reader.h"
+#include "node/queue/machine/window_limit.h"
 
 #include "base/mem.h"
 
@@ -100,9 +101,10 @@ bool conn_is_closing(const struct session *s)
     return session_state(s) != SESSION_OPEN;
 }
 
+/* A message that waits for its automatic acknowledgement also keeps its records in the queue. */
 size_t conn_output_bytes(struct session *s)
 {
-    return conn_output_size(conn_of(s));
+    return conn_output_size(conn_of(s)) + ((size_t)conn_of(s)->auto_ack_count * WINDOW_DELIVERY_BYTES);
 }
 
 bool conn_drop_range(struct session *s, uint16_t channel, uint32_t reader, uint64_t *offset)

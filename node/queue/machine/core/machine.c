@@ -74,6 +74,7 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     m->entry_index = entry->index;
     m->entry_selector_work = 0;
     m->entry_removals = m->entry_skips = 0;
+    m->entry_urgent = m->entry_arrivals = 0;
     m->entry_unacked = queue_machine_unacked(m);
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);

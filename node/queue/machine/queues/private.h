@@ -438,6 +438,7 @@ size_t queue_order_position(const struct queue_machine *m, uint64_t id);
 
 /* --- window.c; the first two are only for a port that has set its window --- */
 
+bool window_has_reserved_room(const struct machine_port *p); /* in the size that the port has set */
 bool window_has_room(const struct machine_port *p, const struct queue *q);
 /* Returns false, and asks the port for a larger window, if the message is too large for the current one. */
 bool window_admit(const struct consumer *c, const struct slot *slot, struct effects *effects);

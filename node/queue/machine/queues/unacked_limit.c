@@ -74,11 +74,13 @@ void unacked_limit_request(struct queue_machine *m, struct machine_port *port, u
 }
 
 /* A port's limit above the range of basic.qos is not the client's. A consumer that holds nothing gets one message, so that
- * another consumer of its channel cannot stop it. */
+ * another consumer of its channel cannot stop it. Without acknowledgements, only deliveries beyond the window are limited,
+ * because the window counts all that the client has not read. */
 bool unacked_limit_holds(const struct consumer *c)
 {
     const struct machine_port *p = c->port;
     CHECK(p->queueing->unacked_limit);
+    if ((c->flags & ATTACH_NO_ACK) && (!p->window.bytes || window_has_reserved_room(p))) return false;
     bool has_prefetch = c->prefetch || (p->limit && p->limit <= UINT16_MAX);
     if (has_prefetch && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS)) return false;
     return c->unacked && p->held >= p->queueing->unacked_limit;

@@ -2,12 +2,14 @@
 
 #include "base/u64.h"
 #include "node/queue/machine/queues/lookahead.h"
+#include "node/queue/machine/queues/pacing.h"
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/window_limit.h"
 
 enum {
     WINDOW_PAYLOAD_SIZE = 5,
     URGENT_MS = 5000, /* before a message expires; this outlasts a change of leader */
+    URGENT_PER_ENTRY = 4096, /* deliveries beyond the windows, besides one for each message that the entry adds */
 };
 
 void command_window_encode(struct chunk_writer *w, struct command_window window)
@@ -38,13 +40,17 @@ void window_apply(struct queue_machine *m, struct machine_port *port, const stru
     machine_port_deliver(m, port, effects);
 }
 
-bool window_has_room(const struct machine_port *p, const struct queue *q)
+bool window_has_reserved_room(const struct machine_port *p)
 {
     CHECK(p->window.bytes);
-    if (p->window.is_paused) return false;
-    if (q->ignores_small_windows && p->window_bytes < PORT_WINDOW_BYTES) return true;
     uint64_t deliveries = p->next_dseq - 1 - p->window_from;
     return !p->window_needed && p->window_bytes + (deliveries * WINDOW_DELIVERY_BYTES) < p->window.bytes;
+}
+
+bool window_has_room(const struct machine_port *p, const struct queue *q)
+{
+    if (p->window.is_paused) return false;
+    return (q->ignores_small_windows && p->window_bytes < PORT_WINDOW_BYTES) || window_has_reserved_room(p);
 }
 
 void window_tell_needed(const struct machine_port *port, struct effects *effects)
@@ -90,6 +96,13 @@ static bool waits_for_small_window(struct queue *q)
     return false;
 }
 
+/* A backlog reaches its consumers in steps, so that the pauses of stuck ones and the limit on unacknowledged messages arrive
+ * in time. */
+static bool has_used_its_step(const struct queue_machine *m, bool is_arriving)
+{
+    return m->entry_urgent >= pacing_scale(m, URGENT_PER_ENTRY) + m->entry_arrivals + is_arriving;
+}
+
 void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint32_t *arriving, struct effects *effects)
 {
     if (!m->queueing->has_had_windows || !q->ready) return;
@@ -99,7 +112,11 @@ void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint3
     if (from_ms <= m->now_ms) {
         q->ignores_small_windows = true;
         queue_restart_search(q);
-        while (from_ms <= m->now_ms && queue_deliver_next(m, q, effects)) from_ms = urgent_from_ms(q, arriving);
+        while (from_ms <= m->now_ms && !has_used_its_step(m, arriving) && queue_deliver_next(m, q, effects)) {
+            m->entry_urgent++;
+            from_ms = urgent_from_ms(q, arriving);
+        }
+        if (from_ms <= m->now_ms && has_used_its_step(m, arriving)) from_ms = m->now_ms + 1;
         q->ignores_small_windows = false;
         while (lookahead_is_limited(q) && queue_deliver_next(m, q, effects)) {
         }

@@ -115,15 +115,43 @@ static void a_port_limits_consumers_without_prefetch_until_it_closes(void **stat
     assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
 }
 
-static void the_limit_covers_automatic_acknowledgements(void **state)
+static void the_limit_covers_automatic_acknowledgements_only_beyond_the_window(void **state)
 {
+    enum { WINDOW = LIMIT + 2 };
     struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.message_ttl_ms = 1000;
     command_unacked_limit_encode(begin(b, 3), LIMIT);
     end(b, 3);
-    configure_at(b, 1, QUEUE, plain_settings());
+    command_window_encode(begin(b, 1), (struct command_window){WINDOW * WINDOW_DELIVERY_BYTES});
+    end(b, 1);
+    configure_at(b, 1, QUEUE, s);
     attach_as(b, 1, &(struct command_attach){.queue = QUEUE, .consumer = 1, .flags = ATTACH_NO_ACK});
     for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
-    counts(b, QUEUE, BURST - LIMIT, LIMIT);
+    counts(b, QUEUE, BURST - WINDOW, WINDOW);
+}
+
+static void a_backlog_that_is_about_to_expire_is_delivered_in_steps(void **state)
+{
+    enum { PORTS = 6, BACKLOG = PORTS * PORT_WINDOW_MESSAGES };
+    struct bench *b = *state;
+    struct queue_settings s = plain_settings();
+    s.message_ttl_ms = LONG_TTL_MS;
+    b->unchecked = true;
+    configure_at(b, 1, QUEUE, s);
+    for (unsigned port = 1; port <= PORTS; port++) {
+        command_window_encode(begin(b, port), (struct command_window){8});
+        end(b, port);
+        attach(b, port, QUEUE, 1, 0);
+    }
+    struct chunk_writer *w = begin(b, 0);
+    for (int i = 0; i < BACKLOG; i++) put_message(w, &(uint64_t){QUEUE}, 1, (struct message){"x"});
+    end(b, 0);
+    pass(b, LONG_TTL_MS - 1000);
+    assert_in_range(stat_of(b, QUEUE).unacked, PORT_WINDOW_MESSAGES, BACKLOG / 2);
+    restart(b);
+    for (int i = 0; i < 2; i++) pass(b, b->machine.ops->deadline_ms(b->machine.self) - b->now_ms);
+    counts(b, QUEUE, 0, BACKLOG);
 }
 
 static void tiny_messages_fill_a_window_with_their_overhead(void **state)
@@ -230,7 +258,8 @@ int main(void)
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_large_message_of_a_group_or_fair_key_waits_for_its_window),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
-        BENCH_TEST(the_limit_covers_automatic_acknowledgements),
+        BENCH_TEST(the_limit_covers_automatic_acknowledgements_only_beyond_the_window),
+        BENCH_TEST(a_backlog_that_is_about_to_expire_is_delivered_in_steps),
         BENCH_TEST(tiny_messages_fill_a_window_with_their_overhead),
         BENCH_TEST(the_limit_spares_a_high_prefetch_count),
         BENCH_TEST(a_strict_limit_covers_prefetch_counts_and_gets),

@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "node/protocols/common/connection/conn.h"
 #include "node/queue/machine/command.h"
+#include "node/queue/machine/window_limit.h"
 #include "tests/unit/node/protocols/amqp/session/harness.h"
 
 enum { MESSAGES_MAX = 4000, BODY_MAX = 700000, SEEDS = 150, UNSETTLED = 0xff };
@@ -107,7 +108,8 @@ static void a_message_is_acknowledged_with_its_last_byte(void **state)
     struct fixture f;
     fixture_open(&f);
     deliver(&f, 10);
-    size_t size = session_output_bytes(f.h.session);
+    size_t size = conn_output_size(conn_of(f.h.session));
+    assert_int_equal(session_output_bytes(f.h.session), size + WINDOW_DELIVERY_BYTES);
     deliver(&f, 10);
     write_some(&f, size - 1);
     assert_int_equal(f.outcomes[1], UNSETTLED);
