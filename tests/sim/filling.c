@@ -30,7 +30,7 @@ void filling_setup(struct world *w)
         bool is_long = w->options.seed % 2 && node != 1 + w->options.seed / 2 % w->node_count;
         w->nodes[node]->disk_bytes = (uint64_t)(is_long ? LONG_DISK : SHORT_DISK) + shards * DISK_PER_SHARD;
         w->nodes[node]->disk_limit = w->nodes[node]->disk_bytes / LIMIT_SHARE;
-        w->nodes[node]->checks_overdraft = w->options.calm && w->options.seed % 3;
+        w->nodes[node]->checks_overdraft = true;
     }
 }
 
