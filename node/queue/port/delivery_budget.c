@@ -98,6 +98,7 @@ void delivery_budget_set_watermark(struct broker *b, uint64_t watermark)
         most(memory_budget_bytes(watermark, MEMORY_DELIVERIES, b->params.shard_count), BUDGET_BYTES_MIN);
     budget->unacked_max =
         u64_min(most(memory_budget_bytes(watermark, MEMORY_UNACKED, 1) / UNACKED_BYTES, UNACKED_MIN), INT32_MAX);
+    budget->unacked.node_messages_max = budget->unacked_max;
     budget->unacked.messages_max = most(budget->unacked_max / b->params.shard_count, UNACKED_MIN);
 }
 

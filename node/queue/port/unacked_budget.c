@@ -207,13 +207,15 @@ void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(s
             budget->short_until_ms = b->now_ms + SHORTAGE_MS;
     }
     bool is_short = b->now_ms < budget->short_until_ms;
+    /* The checkpoint of many more would raise the alarm, even if the limit had stopped them near the watermark. */
+    budget->is_far_exceeded = exceeds(total, FAR_FACTOR * budget->node_messages_max, budget->is_far_exceeded);
     for (uint32_t group = 1; budget->ports && group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         uint32_t request = m && is_short && has_many_halves ? LIMIT_HALVES : 0;
         if (m) request |= state_limits(b, m, is_short);
         if (budget->ports[group].request & LIMIT_MESSAGES ? m && is_tight
                                                           : is_exceeded && unacked_in(m) > budget->assured)
-            request |= budget->assured | (is_short ? LIMIT_ALL_CLIENTS : 0);
+            request |= budget->assured | (is_short || budget->is_far_exceeded ? LIMIT_ALL_CLIENTS : 0);
         request_limit(b, group, &budget->ports[group], request);
     }
 }

@@ -5,7 +5,7 @@
  * with the port if its node fails.
  *
  * Prefetch counts, gets and half messages are limited only when the node is really short of memory, because applications
- * may depend on them (node/queue/machine/strict_limit.h).
+ * may depend on them (node/queue/machine/strict_limit.h). For the first two, several times the budget counts as that.
  *
  * The same ports limit Kafka's producers, the sources of pending messages that cannot be spilled to disk, and the
  * annotations that consumers add. Annotations are omitted, because only deliveries could free their memory.
@@ -35,6 +35,8 @@ struct state_share {
 
 struct unacked_budget {
     uint64_t messages_max;
+    uint64_t node_messages_max; /* Several times as many are limited as if memory were short. */
+    bool is_far_exceeded;
     uint32_t assured;
     struct state_share producers, pending, lookahead;
     struct state_share annotations;     /* of queued messages */

@@ -65,7 +65,8 @@ struct queue_machine {
     uint64_t entry_index;                   /* of the entry that is being applied */
     uint64_t entry_selector_work;           /* what that entry has used of SELECTION_ENTRY_WORK */
     uint32_t entry_removals;                /* what it has used of REMOVAL_STEP */
-    uint64_t entry_urgent, entry_arrivals;  /* its deliveries beyond windows, and its new messages (window.c) */
+    uint64_t entry_number;                  /* It differs between entries, and is local to the replica. */
+    uint32_t entry_urgent;                  /* what it has used of URGENT_PER_ENTRY */
     uint32_t entry_skips;                   /* and of SKIPS_PER_ENTRY */
     uint64_t entry_unacked;                 /* the group's unacknowledged messages when that entry began */
     struct map_u64 lookaheads;              /* by ID: the queues that have looked into a long backlog */

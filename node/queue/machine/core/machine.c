@@ -73,8 +73,8 @@ static void machine_apply(void *self, const struct entry *entry, struct effects 
     if (!port_table_entry(&m->ports, &cursor, entry)) return;
     m->entry_index = entry->index;
     m->entry_selector_work = 0;
-    m->entry_removals = m->entry_skips = 0;
-    m->entry_urgent = m->entry_arrivals = 0;
+    m->entry_number++;
+    m->entry_removals = m->entry_skips = m->entry_urgent = 0;
     m->entry_unacked = queue_machine_unacked(m);
     advance_time(m, entry, cursor.time_ms);
     runs_next_entry(m->store);

@@ -70,8 +70,8 @@ static void change_cluster(struct queue_machine *m, const struct promotion *p)
 static void promote(struct queue_machine *m, const struct promotion *p)
 {
     CHECK(p->is_fork || !p->is_recovery);
-    m->entry_removals = m->entry_skips = 0;
-    m->entry_urgent = m->entry_arrivals = 0;
+    m->entry_number++;
+    m->entry_removals = m->entry_skips = m->entry_urgent = 0;
     m->entry_unacked = queue_machine_unacked(m);
     if (!p->is_recovery) change_cluster(m, p);
     if (p->is_fork)

@@ -199,7 +199,7 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_e
     largest_note(m, content->size);
     m->unsaved_weight += content->size + MESSAGE_OVERHEAD;
     m->unsaved_count++;
-    m->entry_arrivals++;
+    window_note_arrival(m, q);
     if (q->consumer_count) m->awaited += traffic_weight(content);
     if (c->flags & ENQUEUE_MARKED) note_marks(m, q, c, windowed, level_of(q, c), number);
     if (slot->expires_ms) {

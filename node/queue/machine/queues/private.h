@@ -103,6 +103,9 @@ struct queue {
     bool suspended;                   /* the settings may be outdated (topology_sync.h) */
     uint8_t postponed;                /* See pacing.h. */
     bool ignores_small_windows;       /* only within window_deliver_urgent() */
+    bool sheds_backlog;               /* The same, for a delivery that no new message accounts for. */
+    uint32_t arrivals;                /* See window_note_arrival(). It is valid only in the entry ... */
+    uint64_t arrivals_entry;          /* ... with this `entry_number`. */
     bool is_blocked_by_clients;       /* It is `blocked`, and larger windows would not help; not part of the state. */
     struct queue_hold hold;
     struct owed *owed;                /* NULL unless it owes dead letters without having an exchange (owed.h) */
@@ -445,6 +448,12 @@ bool window_admit(const struct consumer *c, const struct slot *slot, struct effe
 /* Delivers beyond small windows, up to the default size, while the queue would otherwise lose a message to its length limit
  * or to a TTL. `arriving` is the body size of a message that needs room, or NULL. */
 void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint32_t *arriving, struct effects *effects);
+/* Notes a new or requeued message, which allows one delivery beyond the windows in this entry. */
+static inline void window_note_arrival(const struct queue_machine *m, struct queue *q)
+{
+    q->arrivals = q->arrivals_entry == m->entry_number ? q->arrivals + 1 : 1;
+    q->arrivals_entry = m->entry_number;
+}
 void window_tell_needed(const struct machine_port *port, struct effects *effects);
 void window_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                   struct effects *effects);

@@ -41,6 +41,7 @@ static void put_back(struct queue_machine *m, struct queue *q, const struct unac
     if (q->groups) groups_back(q, item->level, item->number, false);
     q->ready++;
     q->ready_bytes += slot->content.body;
+    window_note_arrival(m, q);
     if (slot->expires_ms) queue_update_timer(m, q);
     queue_mark_changed(m, q);
 }

@@ -73,15 +73,22 @@ void unacked_limit_request(struct queue_machine *m, struct machine_port *port, u
         if (m->order[i]->consumer_count) queue_mark_changed(m, m->order[i]);
 }
 
-/* A port's limit above the range of basic.qos is not the client's. A consumer that holds nothing gets one message, so that
- * another consumer of its channel cannot stop it. Without acknowledgements, only deliveries beyond the window are limited,
- * because the window counts all that the client has not read. */
+/* A port's limit above the range of basic.qos is not the client's. A window counts all that a consumer without
+ * acknowledgements holds. */
+static bool is_spared(const struct consumer *c)
+{
+    const struct machine_port *p = c->port;
+    bool is_beyond_window = p->window.bytes && !window_has_reserved_room(p);
+    bool has_prefetch = c->prefetch || (p->limit && p->limit <= UINT16_MAX);
+    if (is_beyond_window && c->queue->sheds_backlog) return false;
+    if (!is_beyond_window && (c->flags & ATTACH_NO_ACK)) return true;
+    return (has_prefetch || (c->flags & ATTACH_NO_ACK)) && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS);
+}
+
+/* A consumer that holds nothing gets one message, so that another consumer of its channel cannot stop it. */
 bool unacked_limit_holds(const struct consumer *c)
 {
     const struct machine_port *p = c->port;
     CHECK(p->queueing->unacked_limit);
-    if ((c->flags & ATTACH_NO_ACK) && (!p->window.bytes || window_has_reserved_room(p))) return false;
-    bool has_prefetch = c->prefetch || (p->limit && p->limit <= UINT16_MAX);
-    if (has_prefetch && !(p->queueing->limit_flags & LIMIT_ALL_CLIENTS)) return false;
-    return c->unacked && p->held >= p->queueing->unacked_limit;
+    return c->unacked && p->held >= p->queueing->unacked_limit && !is_spared(c);
 }

@@ -9,7 +9,7 @@
 enum {
     WINDOW_PAYLOAD_SIZE = 5,
     URGENT_MS = 5000, /* before a message expires; this outlasts a change of leader */
-    URGENT_PER_ENTRY = 4096, /* deliveries beyond the windows, besides one for each message that the entry adds */
+    URGENT_PER_ENTRY = 4096, /* deliveries of older messages beyond the windows */
 };
 
 void command_window_encode(struct chunk_writer *w, struct command_window window)
@@ -96,11 +96,22 @@ static bool waits_for_small_window(struct queue *q)
     return false;
 }
 
-/* A backlog reaches its consumers in steps, so that the pauses of stuck ones and the limit on unacknowledged messages arrive
- * in time. */
-static bool has_used_its_step(const struct queue_machine *m, bool is_arriving)
+/* Returns the time of the next attempt. A new message can always be delivered, so that a burst is not dropped. An older
+ * backlog proceeds in steps and within the limit on unacknowledged messages, or a crowd of stuck consumers would get all
+ * of it at once. */
+static uint64_t deliver_beyond_windows(struct queue_machine *m, struct queue *q, const uint32_t *arriving,
+                                       struct effects *effects)
 {
-    return m->entry_urgent >= pacing_scale(m, URGENT_PER_ENTRY) + m->entry_arrivals + is_arriving;
+    uint64_t from_ms = m->now_ms;
+    queue_restart_search(q);
+    for (; from_ms <= m->now_ms; from_ms = urgent_from_ms(q, arriving)) {
+        q->sheds_backlog = q->arrivals_entry != m->entry_number || !q->arrivals;
+        if (q->sheds_backlog && m->entry_urgent >= pacing_scale(m, URGENT_PER_ENTRY)) return m->now_ms + 1;
+        if (!queue_deliver_next(m, q, effects)) break;
+        if (q->sheds_backlog) m->entry_urgent++;
+        else if (q->arrivals) q->arrivals--;
+    }
+    return from_ms;
 }
 
 void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint32_t *arriving, struct effects *effects)
@@ -110,14 +121,10 @@ void window_deliver_urgent(struct queue_machine *m, struct queue *q, const uint3
     uint64_t from_ms = urgent_from_ms(q, arriving);
     if (from_ms == UINT64_MAX || !waits_for_small_window(q)) return;
     if (from_ms <= m->now_ms) {
+        if (arriving) window_note_arrival(m, q);
         q->ignores_small_windows = true;
-        queue_restart_search(q);
-        while (from_ms <= m->now_ms && !has_used_its_step(m, arriving) && queue_deliver_next(m, q, effects)) {
-            m->entry_urgent++;
-            from_ms = urgent_from_ms(q, arriving);
-        }
-        if (from_ms <= m->now_ms && has_used_its_step(m, arriving)) from_ms = m->now_ms + 1;
-        q->ignores_small_windows = false;
+        from_ms = deliver_beyond_windows(m, q, arriving, effects);
+        q->ignores_small_windows = q->sheds_backlog = false;
         while (lookahead_is_limited(q) && queue_deliver_next(m, q, effects)) {
         }
     }

@@ -115,20 +115,38 @@ static void a_port_limits_consumers_without_prefetch_until_it_closes(void **stat
     assert_int_equal(queue_machine_unacked(b->queues), BURST - 1);
 }
 
-static void the_limit_covers_automatic_acknowledgements_only_beyond_the_window(void **state)
+/* The group has a limit on unacknowledged messages, and the consumer's window has room for more than that. */
+static void expect_deliveries_under_a_limit(void **state, uint64_t ttl_ms, struct command_attach consumer, uint64_t count)
 {
-    enum { WINDOW = LIMIT + 2 };
     struct bench *b = *state;
     struct queue_settings s = plain_settings();
-    s.message_ttl_ms = 1000;
+    s.message_ttl_ms = ttl_ms;
     command_unacked_limit_encode(begin(b, 3), LIMIT);
     end(b, 3);
-    command_window_encode(begin(b, 1), (struct command_window){WINDOW * WINDOW_DELIVERY_BYTES});
+    command_window_encode(begin(b, 1), (struct command_window){(LIMIT + 2) * WINDOW_DELIVERY_BYTES});
     end(b, 1);
     configure_at(b, 1, QUEUE, s);
-    attach_as(b, 1, &(struct command_attach){.queue = QUEUE, .consumer = 1, .flags = ATTACH_NO_ACK});
+    consumer.queue = QUEUE;
+    consumer.consumer = 1;
+    attach_as(b, 1, &consumer);
     for (int i = 0; i < BURST; i++) publish(b, QUEUE, "x");
-    counts(b, QUEUE, BURST - WINDOW, WINDOW);
+    if (ttl_ms) pass(b, ttl_ms - 1000);
+    counts(b, QUEUE, BURST - count, count);
+}
+
+static void the_limit_spares_a_burst_for_automatic_acknowledgement(void **state)
+{
+    expect_deliveries_under_a_limit(state, 0, (struct command_attach){.flags = ATTACH_NO_ACK}, BURST);
+}
+
+static void the_limit_keeps_an_expiring_backlog_within_the_window(void **state)
+{
+    expect_deliveries_under_a_limit(state, LONG_TTL_MS, (struct command_attach){.flags = ATTACH_NO_ACK}, LIMIT + 2);
+}
+
+static void the_limit_does_so_whatever_the_prefetch_count(void **state)
+{
+    expect_deliveries_under_a_limit(state, LONG_TTL_MS, (struct command_attach){.prefetch = UINT16_MAX}, LIMIT + 2);
 }
 
 static void a_backlog_that_is_about_to_expire_is_delivered_in_steps(void **state)
@@ -258,7 +276,9 @@ int main(void)
         BENCH_TEST(a_long_ttl_waits_until_shortly_before_its_end),
         BENCH_TEST(a_large_message_of_a_group_or_fair_key_waits_for_its_window),
         BENCH_TEST(a_port_limits_consumers_without_prefetch_until_it_closes),
-        BENCH_TEST(the_limit_covers_automatic_acknowledgements_only_beyond_the_window),
+        BENCH_TEST(the_limit_spares_a_burst_for_automatic_acknowledgement),
+        BENCH_TEST(the_limit_keeps_an_expiring_backlog_within_the_window),
+        BENCH_TEST(the_limit_does_so_whatever_the_prefetch_count),
         BENCH_TEST(a_backlog_that_is_about_to_expire_is_delivered_in_steps),
         BENCH_TEST(tiny_messages_fill_a_window_with_their_overhead),
         BENCH_TEST(the_limit_spares_a_high_prefetch_count),
