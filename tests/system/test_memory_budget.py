@@ -112,3 +112,63 @@ def test_postponed_dead_letters_outlive_their_queue(method):
         assert ready(client, "jobs") > 5
         assert client.call(1, method, queue="jobs").fields["message_count"] == 5
         assert kit.bodies_of(kit.consume(client, "dead", count)) == kit.numbered(count)
+
+
+def fill_queues(client, count, messages):
+    queues = [f"jobs-{number}" for number in range(count)]
+    for queue in queues:
+        kit.declare(client, queue)
+        client.call(1, "queue.bind", queue=queue, exchange="amq.fanout")
+    kit.publish(client, "", kit.numbered(messages), exchange="amq.fanout")
+    return queues
+
+
+@pytest.mark.heavy
+def test_stuck_consumers_of_tiny_messages():
+    """Without acknowledgements, each holds a few hundred messages, and gets the others when it reads"""
+    count = 5000
+    with kit.cluster(nodes=1, settings={**SETTINGS, "tcp_listen_options.sndbuf": 16 << 10}) as cluster, contextlib.ExitStack() as stack:
+        client = stack.enter_context(kit.connected(cluster.nodes[0]))
+        queues = fill_queues(client, 200, count)
+        workers = [kit.connect(cluster.nodes[0]) for _ in queues]
+        for worker, queue in zip(workers, queues):
+            stack.callback(worker.abort)
+            worker.call(1, "basic.consume", queue=queue, no_ack=True)
+        counts = [None]
+
+        def has_settled():
+            counts.append([ready(client, queue) for queue in queues])
+            return counts[-1] == counts[-2]
+
+        kit.wait_for("the deliveries stop", has_settled, interval=0.5)
+        held = sum(queue["messages_unacknowledged"] for queue in cluster.nodes[0].get_json("/api/queues"))
+        assert held < 4 * 12 * MIB // 512 + 200 * 128, "more than two budgets and the assured windows, and as much in the output"
+        assert [workers[-1].poll(kit.PATIENCE).body for _ in range(count)] == kit.numbered(count)
+
+
+@pytest.mark.heavy
+def test_high_prefetch_counts_stop_well_below_the_watermark():
+    """Four times the share of unacknowledged messages counts as a shortage"""
+    if kit.is_sanitized():
+        raise kit.Skip("a sanitizer's memory would be short first")
+    with kit.cluster(nodes=1, settings={**SETTINGS, "vm_memory_high_watermark.absolute": 256 * MIB}) as cluster:
+        node = cluster.nodes[0]
+        with kit.connected(node) as client:
+            queues = fill_queues(client, 100, 6000)
+            worker = kit.connect(node)
+            for channel in range(2, 2 + len(queues)):
+                worker.open_channel(channel)
+                worker.call(channel, "basic.qos", prefetch_count=10_000)
+            for channel, queue in enumerate(queues, 2):
+                worker.send(channel, "basic.consume", queue=queue)
+            worker.flush()
+
+            def is_limited():
+                with contextlib.suppress(BlockingIOError):
+                    while worker._socket.recv(MIB):
+                        pass
+                return "prefetch_limited" in kit.read_log(node)
+
+            kit.wait_for("the limit", is_limited, interval=0.01)
+            assert "alarm set" not in kit.read_log(node)
+            worker.abort()
