@@ -147,14 +147,14 @@ def test_stuck_consumers_of_tiny_messages():
 
 
 @pytest.mark.heavy
-def test_high_prefetch_counts_stop_well_below_the_watermark():
-    """Four times the share of unacknowledged messages counts as a shortage"""
+def test_high_prefetch_counts_stop_before_the_alarm():
+    """The limit leaves the memory that the checkpoint of their messages needs"""
     if kit.is_sanitized():
         raise kit.Skip("a sanitizer's memory would be short first")
     with kit.cluster(nodes=1, settings={**SETTINGS, "vm_memory_high_watermark.absolute": 256 * MIB}) as cluster:
         node = cluster.nodes[0]
         with kit.connected(node) as client:
-            queues = fill_queues(client, 100, 6000)
+            queues = fill_queues(client, 100, 10_000)
             worker = kit.connect(node)
             for channel in range(2, 2 + len(queues)):
                 worker.open_channel(channel)

@@ -71,10 +71,15 @@ uint64_t object_budget_bytes(const struct object_totals *totals)
 
 bool object_memory_is_short(const struct object_totals *totals)
 {
+    return object_memory_would_be_short(totals, 0);
+}
+
+bool object_memory_would_be_short(const struct object_totals *totals, uint64_t more_bytes)
+{
     uint64_t watermark = atomic_load(&totals->watermark);
     uint64_t headroom = watermark / HEADROOM_DIVISOR;
     if (headroom < HEADROOM_BYTES_MIN) headroom = HEADROOM_BYTES_MIN;
-    return watermark && totals->resident_bytes() + headroom >= watermark;
+    return watermark && totals->resident_bytes() + more_bytes + headroom >= watermark;
 }
 
 uint64_t object_definition_bytes(const struct object_totals *totals, struct footprint footprint)

@@ -2,6 +2,9 @@
 
 #include "base/mem.h"
 
+/* Every Raft group would otherwise keep the memory of its widest entry. */
+enum { KEPT_CAPACITY_MAX = 8192 };
+
 void effects_init(struct effects *e)
 {
     *e = (struct effects){0};
@@ -11,6 +14,10 @@ void effects_clear(struct effects *e)
 {
     for (size_t i = 0; i < e->blob_count; i++) blob_unref(e->blobs[i]);
     e->count = e->blob_count = 0;
+    if (e->capacity <= KEPT_CAPACITY_MAX) return;
+    mem_free(e->items);
+    e->items = NULL;
+    e->capacity = 0;
 }
 
 void effects_close(struct effects *e)

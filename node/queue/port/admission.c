@@ -64,7 +64,7 @@ static void hold(struct port *p, struct sent_chunk chunk, struct fanout_copy *co
     struct port_admission *a = &p->admission;
     if (list_empty(&a->held)) {
         a->since_ms = p->broker->now_ms;
-        a->awaits_turn = copy != NULL;
+        a->awaits_turn = chunk.turn_bytes != 0;
         list_append(&p->broker->ports->awaiting_space, &a->link);
     }
     struct held_chunk *held = mem_alloc(sizeof *held);
@@ -83,25 +83,28 @@ void admission_add(struct port *p, struct blob *blob)
 {
     struct port_admission *a = &p->admission;
     struct sent_chunk chunk = {blob, p->last_number, a->cost ? a->cost + (uint64_t)DISK_COST_WRITES * blob->size : 0};
-    a->cost = 0;
-    if (list_empty(&a->held) && charge(p, chunk.disk_cost)) admit(p, chunk);
+    if (a->targets > FANOUT_FREE_TARGETS) chunk.turn_bytes = a->targets * FANOUT_TARGET_BYTES;
+    a->cost = a->targets = 0;
+    if (!chunk.turn_bytes && list_empty(&a->held) && charge(p, chunk.disk_cost)) admit(p, chunk);
     else hold(p, chunk, NULL);
+    if (chunk.turn_bytes) try_again(p->broker);
 }
 
 void admission_add_copy(struct port *p, struct fanout_copy *copy)
 {
     CHECK(copy);
     uint64_t cost = p->admission.cost + DISK_COST_WRITES * fanout_copy_bytes(copy);
-    p->admission.cost = 0;
-    hold(p, (struct sent_chunk){.last = ++p->last_number, .disk_cost = cost, .is_copy = true}, copy);
+    uint64_t turn_bytes = fanout_copy_bytes(copy) + (p->admission.targets * FANOUT_TARGET_BYTES);
+    p->admission.cost = p->admission.targets = 0;
+    hold(p, (struct sent_chunk){.last = ++p->last_number, .disk_cost = cost, .turn_bytes = turn_bytes}, copy);
     try_again(p->broker);
 }
 
 void admission_release(struct port *p, const struct sent_chunk *chunk)
 {
     disk_credit_settle(p->broker, chunk->disk_cost);
-    if (!chunk->is_copy) return;
-    p->broker->ports->fanout.group_bytes[p->group] -= chunk->blob->size;
+    if (!chunk->turn_bytes) return;
+    p->broker->ports->fanout.group_bytes[p->group] -= chunk->turn_bytes;
     try_again(p->broker);
 }
 
@@ -136,13 +139,12 @@ static bool reserve_first(struct port *p)
     if (p->admission.awaits_turn && !held->has_asked_for_space) p->admission.since_ms = p->broker->now_ms;
     /* A copy that follows an ack must not take the turn, because that ack may be behind another copy. */
     p->admission.awaits_turn =
-        held->copy && (key_order_holds(p, held->chunk.last) || !fanout_has_room(p->broker, p->group));
+        held->chunk.turn_bytes && (key_order_holds(p, held->chunk.last) || !fanout_has_room(p->broker, p->group));
     if (p->admission.awaits_turn) return false;
     held->has_asked_for_space = true;
     if (!charge(p, held->chunk.disk_cost)) return false;
-    if (!held->copy) return true;
-    held->chunk.blob = fanout_copy_encode(held->copy);
-    p->broker->ports->fanout.group_bytes[p->group] += held->chunk.blob->size;
+    if (held->copy) held->chunk.blob = fanout_copy_encode(held->copy);
+    p->broker->ports->fanout.group_bytes[p->group] += held->chunk.turn_bytes;
     return true;
 }
 

@@ -98,7 +98,6 @@ void delivery_budget_set_watermark(struct broker *b, uint64_t watermark)
         most(memory_budget_bytes(watermark, MEMORY_DELIVERIES, b->params.shard_count), BUDGET_BYTES_MIN);
     budget->unacked_max =
         u64_min(most(memory_budget_bytes(watermark, MEMORY_UNACKED, 1) / UNACKED_BYTES, UNACKED_MIN), INT32_MAX);
-    budget->unacked.node_messages_max = budget->unacked_max;
     budget->unacked.messages_max = most(budget->unacked_max / b->params.shard_count, UNACKED_MIN);
 }
 
@@ -446,7 +445,7 @@ static void promote_working(struct broker *b, struct delivery_budget *budget)
 bool delivery_budget_is_memory_short(const struct broker *b)
 {
     const struct unacked_budget *unacked = unacked_budget_of(b);
-    return unacked->is_memory_short && unacked->is_memory_short(unacked->arg);
+    return unacked->is_memory_short && unacked->is_memory_short(unacked->arg, 0);
 }
 
 void delivery_budget_flush(struct broker *b)

@@ -2,6 +2,9 @@
  * replica. So the groups take turns: a copy waits in its port with a reference to the one body, and becomes a chunk when
  * the shard's earlier copies have been applied (admission.c). The port's later commands wait behind it.
  *
+ * A chunk of small messages for many queues takes such turns too. Each queue has 8 bytes in it, but needs a slot and
+ * perhaps a delivery when it is applied.
+ *
  * Thread: the shard's. Nothing here can fail. */
 #ifndef WARREN_NODE_QUEUE_PORT_FANOUT_H
 #define WARREN_NODE_QUEUE_PORT_FANOUT_H
@@ -12,6 +15,12 @@ struct broker;
 struct broker_connection;
 struct fanout_copy;
 struct port;
+
+enum {
+    FANOUT_TARGET_BYTES = 256,   /* that each further queue of a message counts in a turn */
+    FANOUT_FREE_TARGETS = 32,    /* A chunk with no more takes no turn for them. */
+    FANOUT_CHUNK_TARGETS = 4096, /* A chunk ends with the message that reaches this number. */
+};
 
 struct fanout {
     uint64_t small_bytes;  /* A body of up to this size is normally copied at once. */

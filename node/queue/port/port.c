@@ -209,7 +209,8 @@ void port_written(struct port *p)
     if (p->kind == PORT_OF_META) return; /* The topology changes of one turn must take effect together. */
     uint64_t size = p->writer.bytes.size + port_batch_size(p), cost = p->admission.cost;
     count_open_bytes(p, size);
-    if (size >= BROKER_CHUNK_SIZE_MAX || (cost && cost + DISK_COST_WRITES * size >= p->broker->ports->chunk_cost_max))
+    if (size >= BROKER_CHUNK_SIZE_MAX || p->admission.targets >= FANOUT_CHUNK_TARGETS ||
+        (cost && cost + DISK_COST_WRITES * size >= p->broker->ports->chunk_cost_max))
         finish_chunk(p);
 }
 

@@ -36,12 +36,13 @@ struct sent_chunk {
     struct blob *blob;
     uint64_t last; /* number of its last command */
     uint64_t disk_cost;
-    bool is_copy; /* It counts in struct fanout. */
+    uint64_t turn_bytes; /* that it counts in struct fanout; 0 if it takes no turn */
 };
 
 /* admission.c */
 struct port_admission {
     uint64_t cost;        /* on disk of the open chunk, besides its own bytes; 0 if it stores no message */
+    uint64_t targets;     /* the queues of the open chunk's messages, beyond one for each */
     struct list held;     /* the chunks that follow those in `sent` */
     struct list link;     /* ports.awaiting_space, while it holds any */
     uint64_t last_number; /* of the last command that is not held */

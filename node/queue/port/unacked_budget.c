@@ -13,6 +13,7 @@ enum {
     RETRIES_PER_UNACKED = 2,  /* No port or channel keeps a record of a delayed retry. */
     RELIEF_PART = 4,          /* The limits end when this part of the budget is free again. */
     UNACKED_PER_HALF = 4,     /* A half message takes twice the memory, and all of them get half as much. */
+    CHECKPOINT_BYTES = 100,   /* that the next checkpoint needs for each unacknowledged message */
     SHORTAGE_MS = 1000,       /* The strict limits last at least this long. */
     FAR_FACTOR = 4,           /* times the whole node's share; see struct state_share */
     RESERVE_PART = 4,         /* of the annotations' share: for queues that have few, and for rejections */
@@ -203,19 +204,17 @@ void unacked_budget_turn(struct broker *b, struct queue_machine *(*machine_of)(s
     bool has_many_halves = halves > budget->messages_max / UNACKED_PER_HALF;
     if (is_exceeded || has_many_halves || has_much_state) {
         if (!budget->ports) budget->ports = mem_zalloc(b->params.group_count * sizeof *budget->ports);
-        if (budget->is_memory_short && budget->is_memory_short(budget->arg))
+        if (budget->is_memory_short && budget->is_memory_short(budget->arg, total * CHECKPOINT_BYTES))
             budget->short_until_ms = b->now_ms + SHORTAGE_MS;
     }
     bool is_short = b->now_ms < budget->short_until_ms;
-    /* The checkpoint of many more would raise the alarm, even if the limit had stopped them near the watermark. */
-    budget->is_far_exceeded = exceeds(total, FAR_FACTOR * budget->node_messages_max, budget->is_far_exceeded);
     for (uint32_t group = 1; budget->ports && group < b->params.group_count; group++) {
         const struct queue_machine *m = machine_of(b, group);
         uint32_t request = m && is_short && has_many_halves ? LIMIT_HALVES : 0;
         if (m) request |= state_limits(b, m, is_short);
         if (budget->ports[group].request & LIMIT_MESSAGES ? m && is_tight
                                                           : is_exceeded && unacked_in(m) > budget->assured)
-            request |= budget->assured | (is_short || budget->is_far_exceeded ? LIMIT_ALL_CLIENTS : 0);
+            request |= budget->assured | (is_short ? LIMIT_ALL_CLIENTS : 0);
         request_limit(b, group, &budget->ports[group], request);
     }
 }

@@ -5,7 +5,7 @@
  * with the port if its node fails.
  *
  * Prefetch counts, gets and half messages are limited only when the node is really short of memory, because applications
- * may depend on them (node/queue/machine/strict_limit.h). For the first two, several times the budget counts as that.
+ * may depend on them (node/queue/machine/strict_limit.h).
  *
  * The same ports limit Kafka's producers, the sources of pending messages that cannot be spilled to disk, and the
  * annotations that consumers add. Annotations are omitted, because only deliveries could free their memory.
@@ -35,14 +35,12 @@ struct state_share {
 
 struct unacked_budget {
     uint64_t messages_max;
-    uint64_t node_messages_max; /* Several times as many are limited as if memory were short. */
-    bool is_far_exceeded;
     uint32_t assured;
     struct state_share producers, pending, lookahead;
     struct state_share annotations;     /* of queued messages */
     struct state_share all_annotations; /* with those of pending messages; somewhat larger */
     uint64_t check_at_ms;
-    bool (*is_memory_short)(void *arg); /* may be NULL */
+    bool (*is_memory_short)(void *arg, uint64_t more_bytes); /* may be NULL */
     void *arg;
     uint64_t short_until_ms, log_at_ms;
     struct limiting_port *ports; /* by group; NULL until it is needed */

@@ -474,9 +474,9 @@ static void follow_cluster_size(struct shard *s)
     atomic_store(&node_client_budgets(s->node)->totals.queue_bytes, bytes);
 }
 
-static bool is_memory_short(void *totals)
+static bool is_memory_short(void *totals, uint64_t more_bytes)
 {
-    return object_memory_is_short(totals);
+    return object_memory_would_be_short(totals, more_bytes);
 }
 
 static void divide_spare_memory(struct shard *s)

@@ -75,9 +75,10 @@ static void run_transactions(struct pressure *p)
 
 /* --- half messages and prefetch counts --- */
 
-static bool is_always_short(void *arg)
+static bool is_always_short(void *arg, uint64_t more_bytes)
 {
     (void)arg;
+    (void)more_bytes;
     return true;
 }
 

@@ -191,6 +191,37 @@ static void small_bodies_take_turns_beyond_the_budget(void **state)
     assert_int_equal(p->writer.bytes.capacity, 0);
 }
 
+static void write_wide_message(struct port *p, uint64_t targets)
+{
+    command_empty_encode(port_write(p), COMMAND_RECEIPT);
+    p->admission.targets += targets;
+    port_written(p);
+}
+
+static void small_messages_for_many_queues_take_turns(void **state)
+{
+    struct bench *b = *state;
+    struct port *wide = port_open(&b->broker, 1, PORT_OF_CHANNEL);
+    struct port *narrow = port_open(&b->broker, 1, PORT_OF_CHANNEL);
+    expect_chunks(b, 1, 0, 0);
+    for (int i = 0; i < 2; i++) write_wide_message(wide, FANOUT_CHUNK_TARGETS);
+    write_wide_message(narrow, FANOUT_FREE_TARGETS);
+    port_send_now(narrow);
+    expect_chunks(b, 1, 0, 0);
+    assert_int_equal(narrow->sent_count, 1);
+    assert_int_equal(wide->sent_count, 0);
+    for (uint32_t group = 1; group < GROUPS; group++) {
+        port_effect(b->ports[group], &(struct effect){.type = EFFECT_APPLIED, .number = 1});
+        admission_turn(&b->broker);
+    }
+    for (uint64_t number = 1; number <= 2; number++) {
+        assert_int_equal(wide->sent_count, 1);
+        port_effect(wide, &(struct effect){.type = EFFECT_APPLIED, .number = number});
+        admission_turn(&b->broker);
+    }
+    assert_int_equal(wide->applied, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -200,6 +231,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(turns_do_not_restart_a_wait_for_disk_space, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_that_follows_an_ack_takes_no_turn, setup, teardown),
         cmocka_unit_test_setup_teardown(small_bodies_take_turns_beyond_the_budget, setup, teardown),
+        cmocka_unit_test_setup_teardown(small_messages_for_many_queues_take_turns, setup, teardown),
         cmocka_unit_test_setup_teardown(a_copy_has_the_usual_encoding, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
