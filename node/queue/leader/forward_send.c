@@ -5,6 +5,7 @@
  *                          ^                            | refused
  *                          +--------- WAITING <---------+ */
 #include "base/heap.h"
+#include "base/u64.h"
 #include "node/queue/leader/discard.h"
 #include "node/queue/leader/forward_loan.h"
 #include "node/queue/leader/forward_message.h"
@@ -29,7 +30,8 @@ enum {
     SILENCES_MAX = 3,       /* FORWARD_REPEAT_MS doubles so many times while a group does not reply */
     ABANDON_MS = 60000,     /* a deleted queue whose group has had no leader for this long is not asked any more */
     SHARE_MISSES_MAX = 32,  /* other lanes that are compared in vain before a batch goes without the rest */
-    BATCH_ASSURED = 256,    /* messages that a batch may have, however many lanes there are */
+    BATCH_ASSURED = 256,    /* messages that a batch may have ... */
+    ALL_ASSURED = 131072,   /* ... unless the batches of all lanes would then have more than this */
     BATCHES_SHARED = 16384, /* further messages, which the lanes divide among themselves */
     BATCH_OVERHEAD = 256    /* bytes that a batch counts for besides its contents */
 };
@@ -288,7 +290,8 @@ static uint32_t batch_limit(const struct host *h, const struct sending_lane *lan
 {
     const struct forward_sending *s = &h->forwarding.sending;
     CHECK(s->lanes.count > s->waiting_count);
-    uint32_t share = BATCH_ASSURED + (uint32_t)(BATCHES_SHARED / (s->lanes.count - s->waiting_count));
+    uint64_t lanes = s->lanes.count - s->waiting_count;
+    uint32_t share = (uint32_t)(u64_min(BATCH_ASSURED, (ALL_ASSURED + lanes - 1) / lanes) + (BATCHES_SHARED / lanes));
     return lane->repeats ? 1 : lane->batch_max < share ? lane->batch_max : share;
 }
 

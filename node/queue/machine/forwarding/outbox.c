@@ -197,7 +197,10 @@ static void send_to(struct queue_machine *m, struct pending_message *d, struct s
     while (forward_destination_next(&r, &to)) {
         if (skips && forwarding_lane_is_long(m, to.target)) continue;
         lane_append(&m->forwarding->outbox, &to, d);
-        if (effects) announce(map_u64_get(&m->forwarding->outbox.lanes, to.target), effects);
+        struct lane *lane = effects ? map_u64_get(&m->forwarding->outbox.lanes, to.target) : NULL;
+        if (!lane || lane->announced_entry == m->entry_number) continue; /* The leader looks after the whole entry. */
+        lane->announced_entry = m->entry_number;
+        announce(lane, effects);
     }
     CHECK(d->lanes || skips);
     if (d->lanes) begin_routed(m, d);

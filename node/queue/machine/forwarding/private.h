@@ -34,6 +34,7 @@ struct lane {
     size_t run_count, run_capacity;
     uint64_t spilled, first_spilled; /* their count, and their lowest number or UINT64_MAX */
     uint64_t unmerged;               /* See lane_merge(). */
+    uint64_t announced_entry;        /* the `entry_number` of its last EFFECT_LANE; not part of the state */
 };
 
 struct outbox {
