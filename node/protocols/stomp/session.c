@@ -97,6 +97,7 @@ static const struct conn_protocol protocol = {
     .session.registry_changed = conn_registry_changed,
     .session.info = stomp_info,
     .session.parted = conn_parted,
+    .session.close_progressed = conn_close_progressed,
     .session.confirm = confirm,
     .session.deliver = stomp_deliver,
     .session.piece = stomp_piece,

@@ -21,6 +21,7 @@ struct session_protocol {
 
     /* The rest may be NULL. A missing function ignores its event, returns false, or lists nothing. */
     void (*parted)(struct session *s, uint16_t channel);
+    void (*close_progressed)(struct session *s, uint16_t channel, uint64_t now_ms);
 
     /* For sessions with a socket, which get them from CONN_SESSION_FUNCTIONS. */
     bool (*is_closing)(const struct session *s);

@@ -17,6 +17,11 @@ void session_parted(struct session *s, uint16_t channel)
     if (s->protocol->parted) s->protocol->parted(s, channel);
 }
 
+void session_close_progressed(struct session *s, uint16_t channel, uint64_t now_ms)
+{
+    if (s->protocol->close_progressed) s->protocol->close_progressed(s, channel, now_ms);
+}
+
 void session_confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok)
 {
     if (s->protocol->confirm) s->protocol->confirm(s, channel, tag, ok);

@@ -115,6 +115,8 @@ void session_drained(struct session *s, uint64_t now_ms); /* it is so again */
 void session_reply(struct session *s, uint16_t channel, const struct backend_reply *reply);
 /* What a channel that was closed left behind is in order everywhere; 0: what the connection owned is gone. */
 void session_parted(struct session *s, uint16_t channel);
+/* Before that: the closed channel's messages are still taking their turns, so the timeout of the close starts again. */
+void session_close_progressed(struct session *s, uint16_t channel, uint64_t now_ms);
 /* One group has (ok) or refuses (not ok) the publishes with this tag. */
 void session_confirm(struct session *s, uint16_t channel, uint64_t tag, bool ok);
 struct session_delivery {

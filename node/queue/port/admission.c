@@ -231,9 +231,20 @@ uint8_t admission_blocking_node(const struct broker *b)
     return next_ms && b->now_ms < next_ms + REPORTED_MS ? disk_credit_shortest_node(b) : 0;
 }
 
+/* A client that had the reply to its close could reconnect and overtake its own messages. */
+static void extend_closes(const struct broker *b)
+{
+    LIST_FOR(&b->ports->awaiting_space, link) {
+        const struct port *p = LIST_ITEM(link, struct port, admission.link);
+        if (p->admission.awaits_turn && !key_order_holds(p, first_held(p)->chunk.last) && fanout_is_moving(b, p->group))
+            parting_note_progress(p);
+    }
+}
+
 void admission_tick(struct broker *b)
 {
     struct port *p;
+    extend_closes(b);
     try_again(b); /* A group with copies in flight may have fallen silent. */
     while ((p = find_wait(b, may_abandon, LONG_WAIT_MS))) abandon(p);
     if ((p = find_wait(b, admission_awaits_space, WARNING_MS)))

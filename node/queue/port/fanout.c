@@ -71,6 +71,11 @@ bool fanout_has_room(const struct broker *b, uint32_t group)
     return b->leaders[group].node && bytes < f->bytes_max;
 }
 
+bool fanout_is_moving(const struct broker *b, uint32_t group)
+{
+    return broker_group_is_led(b, group) && (!b->ports->fanout.group_bytes[group] || reach_moves(b, group, SILENT_MS));
+}
+
 static struct part keep_body(const struct publish *m)
 {
     struct slice body = m->content.body;

@@ -39,6 +39,8 @@ void fanout_set_bounds(struct broker *b, uint64_t small_bytes, uint64_t bytes_ma
 bool fanout_takes_turns(const struct broker *b, uint64_t body_bytes);
 /* Returns true if another copy may be sent to this group now. */
 bool fanout_has_room(const struct broker *b, uint32_t group);
+/* Returns true if a turn for this group will come without the repair of a fault. */
+bool fanout_is_moving(const struct broker *b, uint32_t group);
 
 /* Describes the port's next command. `body` must be zeroed for a message's first copy, and be passed to the others,
  * which share its blob. It holds no reference of its own. */

@@ -70,6 +70,11 @@ bool parting_is_awaited(const struct port *p)
     return p->parting && p->parting->connection;
 }
 
+void parting_note_progress(const struct port *p)
+{
+    if (parting_is_awaited(p)) session_close_progressed(p->parting->connection->session, p->parting->channel, p->broker->now_ms);
+}
+
 void partings_forget(struct broker_connection *c)
 {
     LIST_FOR_SAFE(&c->partings, link) {

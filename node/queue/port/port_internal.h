@@ -197,6 +197,7 @@ struct parting *parting_begin(struct broker_connection *c, uint16_t channel);
 void parting_join(struct parting *parting, struct port *p);
 void parting_wait(struct parting *parting, const struct topology_command *command); /* proposes it */
 bool parting_is_awaited(const struct port *p);
+void parting_note_progress(const struct port *p); /* Extends the wait of its client, if there is one. */
 void parting_port_done(struct port *p);
 bool parting_seal(struct parting *parting); /* true: all was done already, and nobody is told */
 void partings_forget(struct broker_connection *c);

@@ -62,6 +62,13 @@ void session_look_at_partings(struct amqp_session *s)
     s->parting_until_ms = next == UINT64_MAX ? 0 : next;
 }
 
+void amqp_session_close_progressed(struct session *session, uint16_t number, uint64_t now_ms)
+{
+    struct channel *ch = session_channel(amqp_of(session), number);
+    if (ch && ch->parting) ch->parting_until_ms = now_ms + CONN_LEAVE_TIMEOUT_MS;
+    conn_close_progressed(session, number, now_ms);
+}
+
 void amqp_session_parted(struct session *session, uint16_t number)
 {
     struct amqp_session *s = amqp_of(session);

@@ -102,6 +102,7 @@ const struct conn_protocol amqp_protocol = {
     .session.wants_deliveries = amqp_session_wants_deliveries,
     .session.reply = amqp_session_reply,
     .session.parted = amqp_session_parted,
+    .session.close_progressed = amqp_session_close_progressed,
     .session.confirm = amqp_session_confirm,
     .session.deliver = amqp_session_deliver,
     .session.piece = amqp_session_piece,

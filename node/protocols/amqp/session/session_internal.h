@@ -86,6 +86,7 @@ void amqp_session_alarm_changed(struct conn *conn);
 bool amqp_session_wants_deliveries(const struct session *session);
 void amqp_session_reply(struct session *session, uint16_t channel, const struct backend_reply *reply);
 void amqp_session_parted(struct session *session, uint16_t channel);
+void amqp_session_close_progressed(struct session *session, uint16_t number, uint64_t now_ms);
 void amqp_session_confirm(struct session *session, uint16_t channel, uint64_t tag, bool ok);
 void amqp_session_deliver(struct session *session, uint16_t channel, const struct session_delivery *delivery);
 void amqp_session_piece(struct session *session, uint16_t channel, uint32_t reader, struct part piece, uint64_t next);

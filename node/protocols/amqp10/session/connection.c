@@ -164,6 +164,7 @@ const struct conn_protocol amqp10_protocol = {
     .session.registry_changed = registry_changed,
     .session.info = amqp10_info,
     .session.parted = conn_parted,
+    .session.close_progressed = conn_close_progressed,
     .session.confirm = confirm,
     .session.deliver = amqp10_deliver,
     .session.credit = amqp10_credit,

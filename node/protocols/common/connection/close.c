@@ -79,6 +79,13 @@ void conn_parted(struct session *session, uint16_t channel)
     if (!c->partings && c->awaits_partings && c->phase == CONN_LEAVING) conn_send_last_frame(c);
 }
 
+void conn_close_progressed(struct session *session, uint16_t channel, uint64_t now_ms)
+{
+    struct conn *c = conn_of(session);
+    (void)channel;
+    if (c->awaits_partings && c->phase == CONN_LEAVING) c->phase_ends_ms = now_ms + CONN_LEAVE_TIMEOUT_MS;
+}
+
 enum session_state session_state(const struct session *s)
 {
     uint8_t phase = conn_of(s)->phase;

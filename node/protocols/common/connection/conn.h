@@ -299,5 +299,6 @@ void conn_drop(struct conn *c, const char *reason);
 void conn_send_last_frame(struct conn *c);
 /* For struct session_protocol. */
 void conn_parted(struct session *session, uint16_t channel);
+void conn_close_progressed(struct session *session, uint16_t channel, uint64_t now_ms);
 
 #endif

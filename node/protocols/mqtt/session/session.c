@@ -123,6 +123,7 @@ static const struct conn_protocol protocol = {
     .session.registry_changed = mqtt_registry_changed,
     .session.info = mqtt_info,
     .session.parted = conn_parted,
+    .session.close_progressed = conn_close_progressed,
     .session.confirm = confirm,
     .session.deliver = mqtt_deliver,
     .session.piece = mqtt_take_page,

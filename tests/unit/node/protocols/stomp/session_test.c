@@ -58,6 +58,21 @@ static void receipts_wait_for_confirms_and_keep_their_order(void **state)
     assert_string_equal(output_after(f, 0), "RECEIPT\nreceipt-id:bye\n\n$\n");
 }
 
+static void a_disconnect_waits_while_its_messages_take_turns(void **state)
+{
+    struct fixture *f = connected(state);
+    struct conn *c = conn_of(f->h.session);
+    f->h.lingers = true;
+    fixture_send(f, "SEND\ndestination:/queue/q\n\n");
+    fixture_send(f, "DISCONNECT\nreceipt:bye\n\n");
+    uint64_t timeout_at_ms = c->phase_ends_ms;
+    session_close_progressed(f->h.session, 1, timeout_at_ms - 1);
+    session_tick(f->h.session, timeout_at_ms);
+    assert_int_equal(c->phase, CONN_LEAVING);
+    session_tick(f->h.session, timeout_at_ms + CONN_LEAVE_TIMEOUT_MS);
+    assert_int_not_equal(c->phase, CONN_LEAVING);
+}
+
 static void the_receipt_of_commit_waits_for_its_acks(void **state)
 {
     struct fixture *f = connected(state);
@@ -208,6 +223,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(receipts_wait_for_confirms_and_keep_their_order),
+        TEST(a_disconnect_waits_while_its_messages_take_turns),
         TEST(the_receipt_of_commit_waits_for_its_acks),
         TEST(a_timeout_is_no_definite_failure),
         TEST(the_receipt_of_subscribe_precedes_its_messages),
