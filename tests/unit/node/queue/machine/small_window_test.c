@@ -120,7 +120,7 @@ static void expect_deliveries_under_a_limit(void **state, uint64_t ttl_ms, struc
 {
     struct bench *b = *state;
     struct queue_settings s = plain_settings();
-    s.message_ttl_ms = ttl_ms;
+    s.message_ttl_ms = (int64_t)ttl_ms;
     command_unacked_limit_encode(begin(b, 3), LIMIT);
     end(b, 3);
     command_window_encode(begin(b, 1), (struct command_window){(LIMIT + 2) * WINDOW_DELIVERY_BYTES});
