@@ -185,7 +185,7 @@ def test_change_the_certificate_authority(tmp_path):
 def test_reset_and_join_cluster():
     """Each member in turn leaves and returns with RabbitMQ's commands"""
     def rejoin(node, other):
-        for command in ["stop_app"], ["reset"], ["join_cluster", other.name], ["start_app"]:
+        for command in ["stop_app"], ["reset"], ["join_cluster", f"{other.host}:{other.link_port}"], ["start_app"]:
             on(node, *command)
 
     with kit.cluster(settings=SETTINGS) as cluster:
@@ -237,3 +237,9 @@ def test_links():
             consumer.wait_for([body for queue in (dynamic, static, federated) for body in sent_to(queue, load.books.confirmed)])
         assert len(sent_to(dynamic, consumer.bodies)) == len(sent_to(dynamic, load.books.confirmed)), "exactly-once transfer"
         on(first, "delete_shovel", "s")
+
+
+def test_join_cluster_refuses_an_ambiguous_name():
+    """Two clusters on one machine have nodes of the same name"""
+    with kit.cluster(nodes=1) as first, kit.cluster(nodes=1) as second:
+        assert "several nodes named" in on(first.nodes[0], "join_cluster", second.nodes[0].name, code=69)

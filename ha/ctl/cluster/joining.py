@@ -65,7 +65,10 @@ def local_peer_address(wanted: str) -> tuple[str, str] | None:
     """Returns the name and the peer address of the node `wanted` if it runs on this machine."""
     nodes = local_nodes.trustworthy([])
     name = node_names.same(wanted, [node.name for node in nodes])
-    for node in (node for node in nodes if node.name == name):
+    namesakes = [node for node in nodes if node.name == name]
+    if len({node.ports for node in namesakes}) > 1:
+        raise Failure(f"several nodes named {name} run on this machine. Name the one to join by its peer address, as HOST:PORT")
+    for node in namesakes:
         for listener in local_nodes.listeners(node):
             if listener["protocol"] == "clustering":
                 host = listener["ip_address"].strip("[]")
