@@ -135,7 +135,7 @@ struct effects {
 };
 
 void effects_init(struct effects *e);
-void effects_clear(struct effects *e); /* keeps the arrays */
+void effects_clear(struct effects *e); /* keeps the arrays, unless they are large */
 void effects_close(struct effects *e);
 struct effect *effects_add(struct effects *e, uint8_t type, uint64_t port); /* zeroed; valid until the next add */
 void effects_hold(struct effects *e, struct blob *blob);                    /* keeps the blob alive until clear */
