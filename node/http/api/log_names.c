@@ -2,12 +2,14 @@
  * where the readers of a name go on. The node that leads the log answers. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/utf8.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/state/leader_wait.h"
 #include "node/http/state/operations.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
@@ -129,23 +131,27 @@ static uint64_t log_answer(struct request *r, struct answer *a)
     return l.queue;
 }
 
-/* What the leader says, here or elsewhere. New; NULL: answered. */
-static json_t *ask_leader(struct request *r, json_t *own, const char *question, struct answer *a)
+/* Returns the leader's reply, which is new, or NULL after a refusal. `here` takes what follows the first line of `question`. */
+static json_t *ask_leader(struct request *r, peers_answer *here, const char *question, struct answer *a)
 {
-    json_t *answers = own ? json_array() : peers_ask(r->http->peers, question);
-    for (size_t i = 0; i < json_array_size(answers) && !own; i++)
-        if (!json_is_null(json_array_get(answers, i))) own = json_incref(json_array_get(answers, i));
-    json_decref(answers);
-    if (!own) answer_error(a, 503, "service_unavailable", "the stream currently has no leader; try again");
-    return own;
+    struct leader_wait wait = leader_wait_start();
+    json_t *reply;
+    do {
+        reply = here(r->http, slice_str(strchr(question, '\n') + 1));
+        json_t *replies = reply ? NULL : peers_ask(r->http->peers, question);
+        for (size_t i = 0; i < json_array_size(replies) && !reply; i++)
+            if (!json_is_null(json_array_get(replies, i))) reply = json_incref(json_array_get(replies, i));
+        json_decref(replies);
+    } while (!reply && leader_wait_pause(&wait));
+    if (!reply) answer_error(a, 503, "service_unavailable", "the stream currently has no leader; try again");
+    return reply;
 }
 
 static json_t *names_of(struct request *r, uint64_t queue, struct answer *a)
 {
     char question[64];
-    int name = snprintf(question, sizeof question, "log names\n");
-    snprintf(question + name, sizeof question - (size_t)name, "%llu", (unsigned long long)queue);
-    return ask_leader(r, log_names_here(r->http, slice_str(question + name)), question, a);
+    snprintf(question, sizeof question, "log names\n%llu", (unsigned long long)queue);
+    return ask_leader(r, log_names_here, question, a);
 }
 
 void api_stream_tracking_get(struct request *r, struct answer *a)
@@ -186,8 +192,8 @@ void api_stream_offset_put(struct request *r, struct answer *a)
         struct buf question = {0};
         buf_printf(&question, "log offset\n%s", text);
         buf_put_u8(&question, 0);
-        json_t *own = log_offset_set_here(r->http, slice_str(text)), *done;
-        if ((done = ask_leader(r, own, (const char *)question.data, a))) answer_done(a, false);
+        json_t *done = ask_leader(r, log_offset_set_here, (const char *)question.data, a);
+        if (done) answer_done(a, false);
         json_decref(done);
         json_decref(asked);
         buf_close(&question);

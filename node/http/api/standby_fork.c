@@ -6,6 +6,7 @@
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
 #include "node/http/api/handlers.h"
+#include "node/http/state/leader_wait.h"
 #include "node/http/state/peers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/promotion.h"
@@ -143,19 +144,31 @@ static json_t *fingerprint_json(const struct site *site)
     return json_number(cut_fingerprint(site->released_cut, site->released_wall_ms));
 }
 
+/* Replaces the items of `groups` with the marks of all Raft groups. Returns the first group whose leader has not replied, or 0. */
+static uint32_t collect_marks(struct http *h, const struct facts *f, json_t *groups)
+{
+    uint32_t missing = 0;
+    json_t *replies = peers_list(h->peers, fork_marks_here(h), "fork marks");
+    json_array_clear(groups);
+    for (uint32_t group = 1; group < SITE_GROUPS_MAX && !missing; group++)
+        if (f->exists[group] && json_array_append(groups, find_group(replies, group))) missing = group;
+    json_decref(replies);
+    return missing;
+}
+
 void api_standby_fork_get(struct request *r, struct answer *a)
 {
     struct facts f = {0};
     char reason[128];
-    uint32_t missing = 0;
     shard_call_any(node_shard(r->http->params.node, 0), read_facts, &f);
     if (!check_fork(&f.site, request_query(r, "timeline"), a)) {
         json_decref(f.stamp);
         return;
     }
-    json_t *answers = peers_list(r->http->peers, fork_marks_here(r->http), "fork marks"), *groups = json_array();
-    for (uint32_t group = 1; group < SITE_GROUPS_MAX && !missing; group++)
-        if (f.exists[group] && json_array_append(groups, find_group(answers, group))) missing = group;
+    json_t *groups = json_array();
+    struct leader_wait wait = leader_wait_start();
+    uint32_t missing = collect_marks(r->http, &f, groups);
+    while (missing && leader_wait_pause(&wait)) missing = collect_marks(r->http, &f, groups);
     if (missing) {
         snprintf(reason, sizeof reason,
                  "no leader of Raft group %" PRIu32 " has replied; start its nodes, and try again", missing);
@@ -168,5 +181,4 @@ void api_standby_fork_get(struct request *r, struct answer *a)
     }
     json_decref(f.stamp);
     json_decref(groups);
-    json_decref(answers);
 }

@@ -8,6 +8,7 @@
 #include "node/http/request/load_budget.h"
 #include "node/http/state/caller.h"
 #include "node/http/state/items.h"
+#include "node/http/state/leader_wait.h"
 #include "node/http/state/peers.h"
 #include "node/queue/leader/leader.h"
 #include "router/replicas.h"
@@ -68,15 +69,23 @@ static json_t *run_in_turn(struct http *h, const json_t *task, const json_t *sou
 }
 
 /* The tasks of other nodes need no reservation, because one thread runs them all. */
-json_t *leader_run(struct http *h, const json_t *task, struct answer *a)
+static json_t *run_at_leader(struct http *h, const json_t *task, bool *is_busy)
 {
     struct slice work = text_at(task, "work");
     json_t *reply;
-    bool is_busy = false;
-    if (slice_is(work, "search")) reply = run_in_turn(h, task, json_object_get(task, "source"), &is_busy);
-    else if (slice_is(work, "mqtt retained")) reply = run_in_turn(h, task, task, &is_busy);
+    if (slice_is(work, "search")) reply = run_in_turn(h, task, json_object_get(task, "source"), is_busy);
+    else if (slice_is(work, "mqtt retained")) reply = run_in_turn(h, task, task, is_busy);
     else reply = run_here(h, task);
-    if (!reply && !is_busy) reply = ask_other_nodes(h, "inspect", task);
+    return reply || *is_busy ? reply : ask_other_nodes(h, "inspect", task);
+}
+
+json_t *leader_run(struct http *h, const json_t *task, struct answer *a)
+{
+    /* A leader that has not replied may still have taken the messages, and a second attempt would report them as missing. */
+    bool is_repeatable = !slice_is(text_at(task, "work"), "take"), is_busy = false;
+    struct leader_wait wait = leader_wait_start();
+    json_t *reply = run_at_leader(h, task, &is_busy);
+    while (!reply && !is_busy && is_repeatable && leader_wait_pause(&wait)) reply = run_at_leader(h, task, &is_busy);
     if (is_busy)
         answer_error(a, 503, "service_unavailable",
                      "other requests that browse or search messages are using this node's memory for reads; try again");
@@ -129,7 +138,12 @@ bool leaders_each(struct request *r, json_t *task, void (*take)(void *arg, json_
     for (uint64_t group = 0; group <= missing; group++) json_array_append_new(done, json_boolean(!group));
     json_put(task, "done", done);
     json_put(task, "vhosts", visible_vhosts(r));
-    for (size_t count = 1; missing && count; missing -= count) count = ask_leaders(r, task, take, arg);
+    struct leader_wait wait = leader_wait_start();
+    while (missing) {
+        size_t count = ask_leaders(r, task, take, arg);
+        missing -= count;
+        if (!count && !leader_wait_pause(&wait)) break;
+    }
     json_decref(task);
     if (missing) answer_no_leader(a);
     return !missing;
