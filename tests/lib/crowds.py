@@ -121,6 +121,7 @@ class Outcome:
     checks: HealthChecks
     count: int              # of clients that came back, or of messages that were confirmed ...
     seconds: float = SPAN   # ... in this time
+    traffic: int = 0        # the most bytes that the publishers, their queues and their messages added to a node's memory
 
 
 def storm(program: pathlib.Path, nodes: Sequence[Any], crowds: int, clients: int) -> Outcome:
@@ -140,20 +141,27 @@ def storm(program: pathlib.Path, nodes: Sequence[Any], crowds: int, clients: int
 
 
 def publishing(program: pathlib.Path, nodes: Sequence[Any], clients: int) -> Outcome:
-    """So many clients at each node, of which some publish."""
+    """So many clients at each node, of which some publish. Those come last, because their traffic fills the Raft groups' caches."""
     with contextlib.ExitStack() as stack:
         before = settled_memory(nodes, [stack.enter_context(crowd(program, PIONEERS, addresses_of(nodes)))])
         refused = nodes[0].change("PUT", "/api/policies/%2F/short", body={"pattern": "^crowd", "definition": {"max-length": 10}})
         assert not refused, f"the policy is refused: {refused}"  # connections are weighed here, not what waits
-        options = ("--at-once", "1000", "--every", str(PUBLISH_EVERY), "--rate", str(RATE), "--declare", "1", "--prefix")
-        many = [stack.enter_context(crowd(program, clients, [address], *options, f"crowd{at}"))
+        publishers = clients // PUBLISH_EVERY
+        silent = [stack.enter_context(crowd(program, clients - publishers, [address], "--at-once", "1000"))
+                  for address in addresses_of(nodes)]
+        connected = settled_memory(nodes, silent)
+        each = each_costs(before, connected, len(nodes) * (clients - publishers))
+        options = ("--every", "1", "--rate", str(RATE), "--declare", "1", "--prefix")
+        many = [stack.enter_context(crowd(program, publishers, [address], *options, f"crowd{at}"))
                 for at, address in enumerate(addresses_of(nodes))]
-        each = each_costs(before, settled_memory(nodes, many), len(nodes) * clients)
+        for one in many:
+            one.hears("open")
         with HealthChecks(nodes) as checks:
             time.sleep(SPAN)
+        traffic = max(memory(node) - was for node, was in zip(nodes, connected))
         confirmed = 0
         for one in many:
             assert one.process.stdin
             one.process.stdin.close()
             confirmed += int(one.hears("end")[1])
-        return Outcome(each, checks, confirmed)
+        return Outcome(each, checks, confirmed, traffic=traffic)
