@@ -72,14 +72,14 @@ def of(node):
     return Switches(node)
 
 
-def write_launcher(directory):
+def write_launcher(directory, switches="$node/faults", affected="$node/data"):
     """Builds the library, and returns a script that runs the binary under test with it. The script's second argument is the
-    node's configuration file, which lies beside the node's switches and its data directory."""
+    node's configuration file, which by default lies beside the node's switches and its data directory."""
     library, launcher = directory / "faults.so", directory / "warrend-with-faults"
     subprocess.run([os.environ.get("CC", "cc"), "-O1", "-shared", "-fPIC", "-o", library, kit.HERE / "faults.c", "-ldl"], check=True)
     launcher.write_text(f"""#!/bin/sh
 node=$(dirname "$2")
-export WARREN_FAULTS_FILE="$node/faults" WARREN_FAULTS_DIR="$node/data"
+export WARREN_FAULTS_FILE="{switches}" WARREN_FAULTS_DIR="{affected}"
 export ASAN_OPTIONS="${{ASAN_OPTIONS:+$ASAN_OPTIONS:}}verify_asan_link_order=0"
 LD_PRELOAD={shlex.quote(str(library))} exec {shlex.quote(os.path.abspath(kit.binary()))} "$@"
 """)

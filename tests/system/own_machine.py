@@ -21,9 +21,9 @@ CLONE_NEWNS = 0x20000
 SMALL_NODE = "shards = 1\ncluster.groups = 1\n"
 
 
-def listens(port: int) -> bool:
+def listens(port: int, host: str = "127.0.0.1") -> bool:
     with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+        return probe.connect_ex((host, port)) == 0
 
 
 class Machine:

@@ -9,12 +9,16 @@ import os
 import pathlib
 import shutil
 import signal
+import time
+import types
 from collections.abc import Iterator
 
 import pytest
 
+import faults
 import kit
 from own_machine import Machine, listens, machine
+from processes import start_time
 
 COOKIE = "A-COOKIE-THAT-ALL-NODES-SHARE"
 DANCE = "rabbitmqctl stop_app; rabbitmqctl reset; rabbitmqctl join_cluster {}; rabbitmqctl start_app"
@@ -48,6 +52,7 @@ class Host:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
             pid = int(self.pid_file.read_text())
             os.kill(pid, signal.SIGKILL)
+            kit.wait_for(f"{self.name} has exited", lambda: start_time(pid) is None)
             self.pid_file.unlink()
 
     def members(self) -> list[str]:
@@ -238,6 +243,37 @@ def test_a_node_that_lost_its_disk_rejoins():
         first.run(f"rabbitmqctl join_cluster {second.name}")
         assert first.members() == names, "the members after join_cluster"
         first.check_has("orders")
+
+
+@pytest.mark.limit(300)
+def test_a_slow_node_that_lost_its_disk_rejoins():
+    """The time in which an empty node syncs its disk, or is paused, is not taken for time in which no member has dialled it"""
+    with hosts(3) as (first, second, third):
+        form(first, second, third)
+        switches = faults.of(types.SimpleNamespace(dir=third.root))
+        switches.reset()
+        third.variables["WARREN_BINARY"] = str(faults.write_launcher(third.root, switches.path, affected="/"))
+
+        def slow_disk():
+            switches.delay_syncs(400)
+            third.run("rabbitmq-server -detached")
+            kit.wait_for("the node has a cluster", (third.data / "identity").exists, 60)
+            switches.clear()
+
+        def pause():
+            third.run("rabbitmq-server -detached")
+            kit.wait_for("the node listens", lambda: listens(25672, third.address), 60, 0.01)
+            pid = int(third.pid_file.read_text())
+            os.kill(pid, signal.SIGSTOP)
+            time.sleep(3)       # An empty node listens for 2.5 s.
+            os.kill(pid, signal.SIGCONT)
+
+        for start in slow_disk, pause:
+            third.kill()
+            shutil.rmtree(third.data)
+            start()
+            third.run("rabbitmqctl await_startup; warrenctl await_settled")
+            assert third.members() == [first.name, second.name, third.name], f"the members after {start.__name__}"
 
 
 @pytest.mark.limit(300)

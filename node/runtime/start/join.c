@@ -109,7 +109,7 @@ static struct applicant *create_applicant(const struct join_params *p, const str
     params.request.seed = digest_of_seed(s);
     params.request.is_witness = s->witness;
     if (s->configured_node) params.founders_timeout_ms = (uint64_t)p->config->cluster_founders_timeout_ms;
-    struct applicant *a = applicant_create(&params, join_now_ms());
+    struct applicant *a = applicant_create(&params, JOIN_APPLICANT_START_MS);
     applicant_add_contact(a, joining->address, false);
     for (size_t i = 0; i < sizeof s->join / sizeof s->join[0]; i++)
         if (s->join[i]) applicant_add_contact(a, s->join[i], false);

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/u64.h"
 #include "node/runtime/start/ports.h"
 #include "node/runtime/start/resume.h"
 #include "node/runtime/start/service.h"
@@ -17,6 +18,7 @@
 
 enum {
     TICK_MS = 25,
+    TICK_GAP_MAX_MS = 100,   /* For the rest of a longer gap between two ticks, the node was not listening. */
     ROUND_PAUSE_MIN_MS = 50, /* The pause grows with the wait. */
     ROUND_PAUSE_MAX_MS = 1000,
     ROUND_PAUSE_DIVISOR = 10,
@@ -45,6 +47,7 @@ struct rounds {
     struct call calls[APPLICANT_CONTACTS_MAX];
     unsigned open_calls;
     uint64_t began_ms, next_round_ms, logged_ms, refusal_logged_ms, housekeeping_ms;
+    uint64_t applicant_ms, ticked_ms; /* the applicant's clock, and when it last advanced */
     enum applicant_decision decision;
     bool is_over, is_stopped;
     char address[LINK_NAME_MAX + 1];
@@ -110,7 +113,7 @@ static void end_round(struct rounds *r)
 {
     uint64_t now_ms = join_now_ms();
     uint64_t pause_ms = ROUND_PAUSE_MIN_MS + (now_ms - r->began_ms) / ROUND_PAUSE_DIVISOR;
-    r->decision = applicant_decide(r->applicant, now_ms);
+    r->decision = applicant_decide(r->applicant, r->applicant_ms);
     r->is_over = r->decision != APPLICANT_WAIT && r->decision != APPLICANT_ASK_AGAIN;
     r->next_round_ms = r->decision == APPLICANT_ASK_AGAIN ? now_ms
                        : pause_ms < ROUND_PAUSE_MAX_MS    ? now_ms + pause_ms
@@ -154,7 +157,7 @@ static void begin_round(struct rounds *r)
 {
     struct buf request = {0};
     update_address(r);
-    r->open_calls = applicant_begin_round(r->applicant, join_now_ms(), &request);
+    r->open_calls = applicant_begin_round(r->applicant, r->applicant_ms, &request);
     for (unsigned i = 0; i < r->open_calls; i++) {
         r->calls[i] = (struct call){r, i};
         inquiry_send(r->inquiries, applicant_contact(r->applicant, i), buf_slice(&request), on_result, &r->calls[i]);
@@ -176,9 +179,19 @@ static void take_signals(struct rounds *r)
     else if (number > 0) r->is_stopped = r->is_over = true;
 }
 
+/* An applicant founds a cluster if no member has dialled it for some time. Time in which the node could not have
+ * noticed that, because its disk was slow or its process was paused, must not count. */
+static void advance_applicant_clock(struct rounds *r)
+{
+    uint64_t now_ms = join_now_ms();
+    r->applicant_ms += u64_min(now_ms - r->ticked_ms, TICK_GAP_MAX_MS);
+    r->ticked_ms = now_ms;
+}
+
 static void on_tick(void *self)
 {
     struct rounds *r = self;
+    advance_applicant_clock(r);
     if (!r->is_over) take_signals(r);
     if (join_now_ms() >= r->housekeeping_ms) {
         r->housekeeping_ms = join_now_ms() + HOUSEKEEPING_MS;
@@ -225,6 +238,8 @@ int join_rounds_run(const struct join_params *params, struct applicant *applican
     update_reason(r);
 
     int code = open_listeners(r, err);
+    r->applicant_ms = JOIN_APPLICANT_START_MS;
+    r->ticked_ms = join_now_ms();
     while (!code && !r->is_over) uv_run(&r->loop, UV_RUN_ONCE);
     if (r->is_stopped) code = (int)err_set(err, ERR_CLOSED, "the node was stopped");
     *decision = r->decision;

@@ -10,6 +10,9 @@
 
 struct waiting_node;
 
+/* Create the applicant at this time. Its clock advances only while join_rounds_run() listens for peers. */
+enum { JOIN_APPLICANT_START_MS = 1 };
+
 /* Listens for peers and health checks, and waits until the applicant has made a decision other than to wait, or
  * `waiting` is chosen to resume. `cause` says why the node has no ID.
  *
@@ -24,7 +27,7 @@ int join_ask(const struct node_settings *s, const char *address, const struct ad
 /* Returns what a node that is not running needs to send inquiries. It borrows from `s`. */
 struct inquiries_params join_inquiry_params(const struct node_settings *s, struct uv_loop_s *loop);
 
-/* The clock that join_rounds_run() gives to the applicant. */
+/* A monotonic clock that needs no event loop. */
 uint64_t join_now_ms(void);
 
 #endif
