@@ -4,8 +4,6 @@ import concurrent.futures
 import threading
 import time
 
-import pytest
-
 import kit
 from http_api import Api
 
@@ -25,7 +23,6 @@ def repeat(api, request, over):
     return successes
 
 
-@pytest.mark.extended
 def test_requests_wait_for_the_new_leader(cluster):
     """Requests for stream offsets, Kafka groups and MQTT sessions are not refused while a leader moves"""
     with kit.connected(cluster.node(1)) as connection:

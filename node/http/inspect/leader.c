@@ -142,7 +142,8 @@ bool leaders_each(struct request *r, json_t *task, void (*take)(void *arg, json_
     while (missing) {
         size_t count = ask_leaders(r, task, take, arg);
         missing -= count;
-        if (!count && !leader_wait_pause(&wait)) break;
+        if (count) wait = leader_wait_start();
+        else if (!leader_wait_pause(&wait)) break;
     }
     json_decref(task);
     if (missing) answer_no_leader(a);
