@@ -193,7 +193,8 @@ def test_alarm_spares_links():
         set_alarm(node, True)
         Api(node).put("/parameters/shovel/%2F/move", {"value": {
             "src-uri": "amqp://", "src-queue": "source", "dest-uri": "amqp://", "dest-queue": "target", "ack-mode": "no-ack"}})
-        wait_for_messages(node, "source", 0)
+        # The messages that the blocked shovel has not read yet stay in the source.
+        kit.wait_for("the source has given up messages", lambda: kit.queue_facts(node, "source").get("messages", 100) < 100)
         time.sleep(2 * OBSERVATION)
         set_watermark(node, node.process.resident_mib() + 28)   # The alarm ends 32 MiB below it.
         kit.wait_for("publishers are closed", lambda: "closing_publishers" in kit.read_log(node))
