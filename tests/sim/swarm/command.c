@@ -13,13 +13,18 @@
 #include "tests/sim/exceptions.h"
 #include "tests/sim/swarm/hooks.h"
 
-enum { CPU_LIMIT_S = 300 /* a seed that needs more is in an endless loop */, EXIT_FINDING = 3 };
+enum {
+    CPU_LIMIT_S = 300,        /* A seed that needs more is in an endless loop. */
+    CPU_LIMIT_PER_WIPE_S = 2, /* is added, because --wipes makes the run longer */
+    EXIT_FINDING = 3,
+};
 
 static void run_in_child(const struct sim_options *options, bool brief)
 {
     char text[1000];
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_LIMIT_S, CPU_LIMIT_S + 1});
+    rlim_t limit_s = CPU_LIMIT_S + (rlim_t)options->wipes * CPU_LIMIT_PER_WIPE_S;
+    setrlimit(RLIMIT_CPU, &(struct rlimit){limit_s, limit_s + 1});
     FILE *result = fdopen(dup(STDOUT_FILENO), "w");
     if (!result || (brief && !freopen("/dev/null", "w", stdout))) abort();
     bool passed = swarm_run(options, text, sizeof text);
