@@ -187,7 +187,7 @@ def test_deep_backlog():
 @pytest.mark.alone
 @pytest.mark.limit(600)
 def test_twenty_thousand_queues():
-    """20,000 mirrored queues: the last declarations cost like the first, idle CPU under 3 %, restart in seconds"""
+    """20,000 mirrored queues: the last quarter costs under 3 times the first, idle CPU under 3 %, restart in seconds"""
     many_queues(20_000, restart_limit=20)
 
 
