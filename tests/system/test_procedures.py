@@ -43,6 +43,7 @@ def replace_server(node, other):
 
 
 def reset(node, other):
+    kit.wait_for("the node has saved its cluster's ID", lambda: "cluster = " in (node.dir / "data" / "members").read_text())
     kit.terminate(node)
     on(node, "recover", "reset", "--url", url_of(other), "--force")
     node.start()

@@ -90,7 +90,9 @@ def fill_disk(node, other):
 def stall_disk(node, other):
     """The disk never responds again, so the node is replaced."""
     faults.of(node).hang(faults.SYNCS | faults.WRITES | faults.READS)
-    kit.wait_for("the stall", lambda: "disk stalled" in kit.read_log(node))
+    logged = len(kit.read_log(other))
+    # If the shard's own thread hangs, the node cannot report the stall, and its peers take it for failed (decision 0023).
+    kit.wait_for("the stall", lambda: "disk stalled" in kit.read_log(node) or "the peer sent no data" in kit.read_log(other)[logged:])
     kit.kill(node)
     faults.of(node).clear()
     shutil.rmtree(node.dir / "data")
