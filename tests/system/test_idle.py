@@ -1,6 +1,5 @@
 """A cluster that has nothing to do: its nodes wake up seldom, and are there when they are needed."""
 
-import pathlib
 import signal
 import time
 
@@ -8,6 +7,7 @@ import pytest
 
 import kit
 from cluster_node import Node
+from threads import thread_files
 
 SPAN = 3.0              # seconds
 WAKE_UPS_MAX = 12       # of a shard in a second; with heartbeats as usual they are 25 and more
@@ -16,9 +16,8 @@ TAKEOVER = 5            # seconds: one of idleness, two election timeouts, and a
 
 def wake_ups(node: Node) -> int:
     """How often its shards have gone to sleep."""
-    tasks = [task for task in pathlib.Path(f"/proc/{node.process.pid()}/task").iterdir()
-             if (task / "comm").read_text().startswith("shard-")]
-    lines = [line for task in tasks for line in (task / "status").read_text().splitlines()]
+    threads = thread_files(node.process.pid(), "comm", "status")
+    lines = [line for name, status in threads if name.startswith("shard-") for line in status.splitlines()]
     return sum(int(line.split()[1]) for line in lines if line.startswith("voluntary_ctxt_switches"))
 
 

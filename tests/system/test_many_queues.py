@@ -1,7 +1,6 @@
 """Many queues, and deep ones: what they cost in time, CPU and memory. Scaled down for every day, whole with --long."""
 
 import json
-import pathlib
 import subprocess
 import time
 
@@ -9,6 +8,7 @@ import pytest
 
 import kit
 from test_large_messages import peak_memory
+from threads import thread_files
 
 IDLE_SECONDS = 4.0
 IDLE_CPU = 0.03          # of a core
@@ -21,8 +21,7 @@ BODY = b"z" * 128
 
 def cpu_seconds(node):
     """CPU that a node's threads have used since it started."""
-    tasks = pathlib.Path(f"/proc/{node.process.pid()}/task").iterdir()
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9
+    return sum(int(schedstat.split()[0]) for schedstat, in thread_files(node.process.pid(), "schedstat")) / 1e9
 
 
 def idle_cpu(cluster):

@@ -1,7 +1,6 @@
 """The messages of an MQTT client ID keep their order, whichever Raft groups they pass."""
 
 import signal
-from pathlib import Path
 
 import pytest
 
@@ -10,6 +9,7 @@ import amqp
 import mqtt_codec as codec
 from http_api import Api
 from mqtt_kit import PERSISTENT, check_nothing_more, code_of, end_of, logged_in, mqtt_cluster, send, will_for
+from threads import thread_files
 
 QUOTA_EXCEEDED = 0x97
 
@@ -41,8 +41,8 @@ def test_frozen_predecessor():
         former = {topic: logged_in(frozen, topic) for topic in kinds}
         frozen.process.send(signal.SIGSTOP)
         try:
-            threads = list(Path(f"/proc/{frozen.process.pid()}/task").glob("*/status"))
-            kit.wait_for("all threads have stopped", lambda: all("(stopped)" in thread.read_text() for thread in threads))
+            kit.wait_for("all threads have stopped",
+                         lambda: all("(stopped)" in status for status, in thread_files(frozen.process.pid(), "status")))
             for topic, (old, new) in kinds.items():
                 send(former[topic], 1, topic, b"old", retain=old)
                 logged_in(node, topic).publish(topic, b"new", retain=new)

@@ -2,13 +2,16 @@
 
 import os
 import subprocess
+import sys
 import time
 
 from processes import descendants
+from threads import thread_files
 
 WATCHED = 1.5       # seconds
 MANY = 10           # processes seen meanwhile, at least; a thousand come and go
 SHELLS = "while :; do (sh -c 'sh -c : & wait' &); done"
+SHORT_THREADS = "import threading\nprint(flush=True)\nwhile True: threading.Thread().start()"
 
 
 def test_descendants_that_end() -> None:
@@ -24,3 +27,15 @@ def test_descendants_that_end() -> None:
         finally:
             busy.kill()
             calm.kill()
+
+
+def test_threads_that_exit() -> None:
+    """thread_files() returns the remaining threads while others exit between the listing and the reading"""
+    with subprocess.Popen([sys.executable, "-c", SHORT_THREADS], stdout=subprocess.PIPE) as busy:
+        try:
+            busy.stdout.readline()
+            end = time.monotonic() + WATCHED
+            while time.monotonic() < end:
+                assert busy.pid in [int(stat.split()[0]) for stat, _ in thread_files(busy.pid, "stat", "status")]
+        finally:
+            busy.kill()

@@ -1,7 +1,6 @@
 """Several threads per node work like one."""
 
 import collections
-import pathlib
 import subprocess
 
 import pytest
@@ -14,6 +13,7 @@ from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
 from test_clients import SCRIPTS, python_with_pika
+from threads import thread_files
 
 SHARDS = {"shards": 3}
 QUEUES, EACH = 24, 100
@@ -21,12 +21,8 @@ QUEUES, EACH = 24, 100
 
 def cpu_seconds(node):
     """CPU that each shard's thread has used, by its name."""
-    used = {}
-    for task in pathlib.Path(f"/proc/{node.process.pid()}/task").iterdir():
-        name = (task / "comm").read_text().strip()
-        if name.startswith("shard-"):
-            used[name] = int((task / "schedstat").read_text().split()[0]) / 1e9
-    return used
+    threads = thread_files(node.process.pid(), "comm", "schedstat")
+    return {name.strip(): int(schedstat.split()[0]) / 1e9 for name, schedstat in threads if name.startswith("shard-")}
 
 
 def test_one_client_over_all_groups():

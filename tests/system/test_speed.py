@@ -1,6 +1,5 @@
 """What a message costs, counted in instructions, and a quiet node in wake-ups: nearly the same on a busy machine as on a quiet one."""
 
-import pathlib
 import re
 import shutil
 import subprocess
@@ -10,6 +9,7 @@ import pytest
 
 import kit
 from places import ROOT
+from threads import thread_files
 
 QUIET_SPANS, QUIET_SECONDS = 10, 3.0    # the quietest counts: after its start a node tidies up for a while
 QUIET_WAKES = 18                        # a second, of all threads; 10 are usual, 20 soon after the start
@@ -28,13 +28,7 @@ def test_instructions_of_a_message() -> None:
 
 def wakes(pid: int) -> int:
     """How often the threads of a process went to sleep so far."""
-    told = []
-    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
-        try:
-            told.append((task / "status").read_text())
-        except (FileNotFoundError, ProcessLookupError):     # The thread of an HTTP connection has just ended.
-            pass
-    return sum(int(re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE)[0]) for text in told)
+    return sum(int(re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE)[0]) for text, in thread_files(pid, "status"))
 
 
 def test_a_quiet_node_sleeps() -> None:
