@@ -235,7 +235,8 @@ def some_in_each(count, each, resident_mib, start_limit):
 @pytest.mark.limit(900)
 def test_hundred_thousand_queues():
     """100,000 queues with 5 messages each on one node: memory, a start after a kill, and all of them drained"""
-    some_in_each(100_000, each=5, resident_mib=400, start_limit=5)
+    # The node has about 400 MiB at the last confirm, and peaks near 440 MiB seconds later. On a slow machine, that can come first.
+    some_in_each(100_000, each=5, resident_mib=460, start_limit=5)
 
 
 @pytest.mark.long
