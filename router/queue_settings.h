@@ -44,6 +44,30 @@ struct retry_delays {
     uint32_t ms[RETRY_DELAYS_MAX];
 };
 
+enum compaction_mode {
+    COMPACTION_OFF,
+    COMPACTION_ONLY,          /* The stream's age and size limits do not apply. */
+    COMPACTION_AND_RETENTION, /* They apply too. */
+};
+
+/* The defaults of a compacted stream. All replicas must agree on them. */
+enum {
+    COMPACTION_TOMBSTONE_MS = 24 * 3600 * 1000,
+    COMPACTION_DIRTY_RATIO = FACTOR_ONE / 2,
+    COMPACTION_SEGMENT_MS = 7 * 24 * 3600 * 1000,
+    COMPACTION_SEGMENT_BYTES = 64 << 20,
+};
+
+/* From feature level 14 on (docs/internals/decisions/0060-compaction.md). Without a mode, the rest has no meaning. */
+struct compaction_settings {
+    uint8_t mode;         /* enum compaction_mode */
+    int64_t tombstone_ms; /* how long a tombstone stays after its first cleaning; below 0: the default */
+    int64_t min_lag_ms;   /* Younger messages are not cleaned. It is set only if it is above 0, as is the next. */
+    int64_t max_lag_ms;   /* A message that is this old is cleaned whatever the dirty ratio is. */
+    int64_t dirty_ratio;  /* FACTOR_ONE stands for 1. Below 0: the default. */
+    struct slice header;  /* The name of the header that has the key, up to 255 bytes. Empty: Kafka's record key. */
+};
+
 struct queue_settings {
     bool auto_delete;
     bool single_active_consumer;
@@ -72,6 +96,8 @@ struct queue_settings {
     int64_t log_age_ms;    /* the retention of a stream or of those copies */
     int64_t log_bytes;     /* the maximum size of those copies */
     int64_t log_run_bytes; /* the size of a stream segment */
+    int64_t log_run_ms;    /* the age at which a stream segment ends, if it is above 0; from feature level 14 on */
+    struct compaction_settings compaction; /* of a stream */
     /* In data of older versions, these three names can have any size. */
     struct slice dead_letter_exchange;
     struct slice dead_letter_routing_key; /* If its data is NULL, the message keeps its routing key. */

@@ -37,7 +37,10 @@ enum run_flag {
     RUN_DISCARDED = 16, /* a gap in place of a damaged batch; no piece contains it */
     /* The data is one Kafka record batch instead of entries. filter[0] is its highest timestamp, and filter[1] is the
      * highest run_line_record_ms() in the run so far. */
-    RUN_KAFKA = 32
+    RUN_KAFKA = 32,
+    /* `messages` counts offsets, of which some may have no message. A Kafka batch names the offsets of its records, and
+     * may have none. Other entries are simple ones, and have the line's first offsets. */
+    RUN_COMPACTED = 64
 };
 
 /* A line, as it is in the file, little endian. */

@@ -76,7 +76,8 @@ bool kafka_batch_next(struct reader *r, struct kafka_batch *batch)
     batch->producer_epoch = (int16_t)reader_be16(&header);
     batch->base_sequence = (int32_t)reader_be32(&header);
     batch->count = reader_be32(&header);
-    if (header.failed || magic != MAGIC || batch->count != (uint64_t)last_offset_delta + 1) reader_fail(r);
+    batch->span = last_offset_delta + 1;
+    if (header.failed || magic != MAGIC || last_offset_delta > INT32_MAX || batch->count > batch->span) reader_fail(r);
     return !r->failed;
 }
 
@@ -117,18 +118,20 @@ bool kafka_records_next(struct kafka_records *records, struct kafka_record *reco
     record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)read_varlong(&r));
     if (batch->attributes & KAFKA_BATCH_LOG_APPEND_TIME) record->timestamp = batch->max_timestamp;
     int64_t offset_delta = read_varint(&r);
-    record->offset = (int64_t)((uint64_t)batch->base_offset + records->index);
+    record->offset = (int64_t)((uint64_t)batch->base_offset + (uint64_t)offset_delta);
     record->key = read_nullable(&r);
     record->value = read_nullable(&r);
     int64_t header_count = read_varint(&r);
     record->headers = slice_of(r.at, reader_left(&r));
     record->header_count = 0;
     for (struct slice name, value; kafka_header_next(&r, &name, &value);) record->header_count++;
-    if (r.failed || offset_delta != records->index || header_count != record->header_count) {
+    if (r.failed || offset_delta < records->next_delta || offset_delta >= batch->span ||
+        header_count != record->header_count) {
         reader_fail(&records->rest);
         return false;
     }
     records->index++;
+    records->next_delta = (uint32_t)offset_delta + 1;
     return true;
 }
 
@@ -148,7 +151,7 @@ static enum kafka_error validate_header(struct slice bytes, struct kafka_batch *
         return refuse(KAFKA_INVALID_RECORD, reason, "only record batches with magic 2 are supported");
     if (bytes.size < KAFKA_BATCH_HEADER_SIZE || be32_at(bytes.data, LENGTH_AT) > bytes.size - LEADER_EPOCH_AT)
         return refuse(KAFKA_CORRUPT_MESSAGE, reason, "the record batch is incomplete");
-    if (!kafka_batch_next(&r, batch))
+    if (!kafka_batch_next(&r, batch) || batch->count != batch->span)
         return refuse(KAFKA_INVALID_RECORD, reason, "the batch's length or record count is invalid");
     if (reader_left(&r))
         return refuse(KAFKA_INVALID_RECORD, reason, "a request can have only one batch for each partition");
@@ -254,7 +257,8 @@ void kafka_batch_add(struct kafka_batch_builder *builder, const struct kafka_rec
     if (!batch->count) batch->base_timestamp = record->timestamp;
     if (record->timestamp > batch->max_timestamp) batch->max_timestamp = record->timestamp;
     uint64_t time_delta = zigzag((uint64_t)record->timestamp - (uint64_t)batch->base_timestamp);
-    uint64_t offset_delta = zigzag(batch->count++), header_count = zigzag(record->header_count);
+    uint64_t offset_delta = zigzag(batch->span++), header_count = zigzag(record->header_count);
+    batch->count++;
     size_t size = 1 + buf_varint_size(time_delta) + buf_varint_size(offset_delta) + nullable_size(record->key) +
                   nullable_size(record->value) + buf_varint_size(header_count) + record->headers.size;
     buf_put_varint(out, zigzag(size));
@@ -265,6 +269,15 @@ void kafka_batch_add(struct kafka_batch_builder *builder, const struct kafka_rec
     put_nullable(out, record->value);
     buf_put_varint(out, header_count);
     buf_put_slice(out, record->headers);
+}
+
+void kafka_batch_add_at(struct kafka_batch_builder *builder, const struct kafka_record *record)
+{
+    uint64_t delta = (uint64_t)record->offset - (uint64_t)builder->batch.base_offset;
+    CHECK(delta >= builder->batch.span);
+    CHECK(delta <= INT32_MAX);
+    builder->batch.span = (uint32_t)delta;
+    kafka_batch_add(builder, record);
 }
 
 static void compress_from(struct buf *out, size_t start, enum kafka_compression format)
@@ -281,11 +294,11 @@ void kafka_batch_end(struct kafka_batch_builder *builder)
     struct kafka_batch *batch = &builder->batch;
     struct buf *out = builder->out;
     enum kafka_compression format = batch->attributes & KAFKA_BATCH_COMPRESSION;
-    if (batch->count && format != KAFKA_UNCOMPRESSED)
-        compress_from(out, builder->start + KAFKA_BATCH_HEADER_SIZE, format);
+    if (!batch->count) batch->attributes &= (uint16_t)~KAFKA_BATCH_COMPRESSION;
+    else if (format != KAFKA_UNCOMPRESSED) compress_from(out, builder->start + KAFKA_BATCH_HEADER_SIZE, format);
     size_t size = out->size - builder->start;
     out->size = builder->start;
-    if (!batch->count) return;
+    if (!batch->span) return;
     CHECK(size <= INT32_MAX);
     buf_put_be64(out, (uint64_t)batch->base_offset);
     buf_put_be32(out, (uint32_t)(size - LEADER_EPOCH_AT));
@@ -293,7 +306,7 @@ void kafka_batch_end(struct kafka_batch_builder *builder)
     buf_put_u8(out, MAGIC);
     buf_put_be32(out, 0);
     buf_put_be16(out, batch->attributes);
-    buf_put_be32(out, batch->count - 1);
+    buf_put_be32(out, batch->span - 1);
     buf_put_be64(out, (uint64_t)batch->base_timestamp);
     buf_put_be64(out, (uint64_t)batch->max_timestamp);
     buf_put_be64(out, (uint64_t)batch->producer_id);

@@ -31,7 +31,8 @@ struct kafka_batch {
     int32_t base_sequence;
     int16_t producer_epoch;
     uint16_t attributes;
-    uint32_t count; /* The number of records, which is at least 1. */
+    uint32_t count; /* The number of records. */
+    uint32_t span;  /* The number of offsets, which is at least 1. Only compaction leaves offsets without a record. */
     /* kafka_batch_validate() sets it if the producer is idempotent. It leaves out timestamps, which a retry may renew. */
     uint64_t content_hash;
 };
@@ -60,7 +61,8 @@ void kafka_batch_set_max_timestamp(uint8_t *bytes, int64_t timestamp, bool is_ap
 struct kafka_records {
     struct kafka_batch batch;
     struct reader rest; /* It has failed if a record is malformed. */
-    uint32_t index;
+    uint32_t index;      /* of the next record */
+    uint32_t next_delta; /* The next record's offset is at least this far from the base offset. */
 };
 
 /* Starts to read the records, whose offsets count from batch->base_offset. Returns false if decompression fails. */
@@ -82,7 +84,10 @@ struct kafka_batch_builder {
 void kafka_batch_begin(struct kafka_batch_builder *builder, struct buf *out, int64_t base_offset);
 /* Appends a record at the next offset. Ignores record->offset. */
 void kafka_batch_add(struct kafka_batch_builder *builder, const struct kafka_record *record);
-/* Compresses the records if the attributes say so, and writes the header. A batch without records is removed. */
+/* Appends a record at record->offset, which must be behind the batch's offsets, and within INT32_MAX of its base. */
+void kafka_batch_add_at(struct kafka_batch_builder *builder, const struct kafka_record *record);
+/* Compresses the records if the attributes say so, and writes the header. The caller may raise batch.span before, so that
+ * the batch ends with a gap. A batch without offsets is removed. */
 void kafka_batch_end(struct kafka_batch_builder *builder);
 
 #endif

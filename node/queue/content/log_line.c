@@ -23,9 +23,10 @@ static void open_records(struct log_line_reader *l, const struct run_line *line)
 static bool next_record(struct log_line_reader *l, struct log_message *m)
 {
     struct log_line_records *r = l->records;
-    while (l->offset < r->end && r->first + r->rest.index <= l->offset)
+    while (l->offset < r->end && r->first + r->rest.next_delta <= l->offset)
         if (!kafka_records_next(&r->rest, &r->last)) l->offset = r->end;
     if (l->offset >= r->end) return false;
+    l->offset = r->first + r->rest.next_delta - 1;
     buf_clear(&r->message);
     kafka_record_put_message(&r->message, &r->last);
     *m = (struct log_message){.offset = l->offset++, .bytes = buf_slice(&r->message), .record = &r->last};
@@ -35,7 +36,6 @@ static bool next_record(struct log_line_reader *l, struct log_message *m)
 void log_line_seek_record(struct log_line_reader *l, uint64_t offset)
 {
     if (!l->records || offset < l->records->first) return;
-    CHECK(offset - l->records->first + 1 >= l->records->rest.index);
     l->offset = offset;
 }
 

@@ -35,10 +35,11 @@ struct log_message {
 void log_line_open(struct log_line_reader *l, const struct run_piece *piece, const struct run_line *line);
 /* Frees the reader's memory. The reader may be zeroed or closed already. */
 void log_line_close(struct log_line_reader *l);
-/* In a Kafka batch, continues at `offset` without converting earlier records. It can go back only to the last message
- * that was returned. Has no effect on other lines. */
+/* In a Kafka batch, continues at `offset` without converting earlier records. It goes back no further than to the last
+ * message that was returned. Has no effect on other lines. */
 void log_line_seek_record(struct log_line_reader *l, uint64_t offset);
-/* False: the line is over. Compressed sub-batches are left out, as by RabbitMQ: a gap in the offsets. */
+/* False: the line is over. Compressed sub-batches are left out, as by RabbitMQ: a gap in the offsets. Compaction
+ * leaves gaps too. */
 bool log_line_next(struct log_line_reader *l, struct log_message *m);
 /* `log`: its name, which is the routing key of messages that say none, as they came by the stream protocol. `scratch` is
  * cleared if it is needed; `c` borrows from it, too. */

@@ -22,6 +22,8 @@ enum {
     MORE_TRACE = 64,  /* from level 10 on */
     MORE_RULES = 128, /* from level 13 on */
 };
+enum { RULES_CLEANUP = 128 /* a stream's segment age and compaction follow the rules; from level 14 on */ };
+_Static_assert(!(QUEUE_RULES & RULES_CLEANUP), "they share a byte");
 
 static struct slice copy_name(struct slice s)
 {
@@ -40,6 +42,7 @@ struct queue_settings queue_settings_copy(const struct queue_settings *s)
     copy.trace.key = copy_name(s->trace.key);
     copy.trace.vhost = copy_name(s->trace.vhost);
     copy.trace.queue = copy_name(s->trace.queue);
+    copy.compaction.header = copy_name(s->compaction.header);
     return copy;
 }
 
@@ -54,6 +57,12 @@ void queue_settings_free(struct queue_settings *s)
     mem_free((void *)s->trace.key.data);
     mem_free((void *)s->trace.vhost.data);
     mem_free((void *)s->trace.queue.data);
+    mem_free((void *)s->compaction.header.data);
+}
+
+static bool has_cleanup(const struct queue_settings *s)
+{
+    return s->is_log && (s->log_run_ms > 0 || s->compaction.mode);
 }
 
 static uint8_t more_of(const struct queue_settings *s)
@@ -61,7 +70,7 @@ static uint8_t more_of(const struct queue_settings *s)
     return (s->deliveries_paused ? MORE_DELIVERIES_PAUSED : 0) | (s->publishes_paused ? MORE_PUBLISHES_PAUSED : 0) |
            (s->is_log ? MORE_LOG : 0) | (s->message_group.data ? MORE_MESSAGE_GROUP : 0) | (s->keeps ? MORE_KEEPS : 0) |
            (s->origin.queue.data ? MORE_ORIGIN : 0) | (s->trace.key.size ? MORE_TRACE : 0) |
-           (s->rules ? MORE_RULES : 0);
+           (s->rules || has_cleanup(s) ? MORE_RULES : 0);
 }
 
 static void encode_trace(struct buf *b, const struct trace_settings *t)
@@ -124,6 +133,40 @@ static void decode_control(struct reader *r, struct queue_settings *s)
     if (!has_control(s)) reader_fail(r);
 }
 
+static void put_duration(struct buf *b, int64_t ms)
+{
+    buf_put_varint(b, ms <= 0 ? 0 : (uint64_t)(ms < QUEUE_TIME_MS_MAX ? ms : QUEUE_TIME_MS_MAX));
+}
+
+/* The defaults are written out, so a later version can change them. */
+static void encode_cleanup(struct buf *b, const struct queue_settings *s)
+{
+    const struct compaction_settings *c = &s->compaction;
+    put_duration(b, s->log_run_ms);
+    buf_put_u8(b, c->mode);
+    if (!c->mode) return;
+    put_duration(b, c->tombstone_ms < 0 ? COMPACTION_TOMBSTONE_MS : c->tombstone_ms);
+    put_duration(b, c->min_lag_ms);
+    put_duration(b, c->max_lag_ms);
+    buf_put_varint(b, c->dirty_ratio < 0 ? COMPACTION_DIRTY_RATIO : (uint64_t)c->dirty_ratio);
+    buf_put_short(b, c->header);
+}
+
+static void decode_cleanup(struct reader *r, struct queue_settings *s)
+{
+    struct compaction_settings *c = &s->compaction;
+    s->log_run_ms = read_at_most(r, QUEUE_TIME_MS_MAX);
+    c->mode = reader_u8(r);
+    if (c->mode > COMPACTION_AND_RETENTION || !has_cleanup(s)) reader_fail(r);
+    if (!c->mode) return;
+    c->tombstone_ms = read_at_most(r, QUEUE_TIME_MS_MAX);
+    c->min_lag_ms = read_at_most(r, QUEUE_TIME_MS_MAX);
+    c->max_lag_ms = read_at_most(r, QUEUE_TIME_MS_MAX);
+    c->dirty_ratio = read_at_most(r, FACTOR_ONE);
+    c->header = reader_bytes(r, reader_u8(r));
+    if (!c->header.size) c->header = (struct slice){0};
+}
+
 void queue_settings_encode(struct buf *b, const struct queue_settings *s)
 {
     uint8_t flags =
@@ -166,7 +209,8 @@ void queue_settings_encode(struct buf *b, const struct queue_settings *s)
         buf_put_u8(b, s->origin.at_least_once);
     }
     if (s->trace.key.size) encode_trace(b, &s->trace);
-    if (s->rules) buf_put_u8(b, s->rules);
+    if (more_of(s) & MORE_RULES) buf_put_u8(b, s->rules | (has_cleanup(s) ? RULES_CLEANUP : 0));
+    if (has_cleanup(s)) encode_cleanup(b, s);
     if (has_control(s)) encode_control(b, s);
 }
 
@@ -197,8 +241,10 @@ static bool decode_more(struct reader *r, struct queue_settings *s)
     }
     if (more & MORE_ORIGIN) decode_origin(r, s);
     if (more & MORE_TRACE) decode_trace(r, &s->trace);
-    if (more & MORE_RULES) s->rules = reader_u8(r);
-    if ((more & MORE_RULES) && (!s->rules || (s->rules & ~QUEUE_RULES))) return false;
+    uint8_t rules = more & MORE_RULES ? reader_u8(r) : 0;
+    s->rules = rules & QUEUE_RULES;
+    if ((more & MORE_RULES) && (!rules || (rules & ~(QUEUE_RULES | RULES_CLEANUP)))) return false;
+    if (rules & RULES_CLEANUP) decode_cleanup(r, s);
     return more && !(s->keeps && s->is_log) && s->log_age_ms <= (int64_t)COMMAND_TIME_MS_MAX &&
            !s->message_group.size == !(more & MORE_MESSAGE_GROUP);
 }

@@ -55,6 +55,34 @@ static void records_survive_every_compression(void **state)
     buf_close(&scratch);
 }
 
+static void a_compacted_batch_is_readable_but_no_producer_may_send_it(void **state)
+{
+    (void)state;
+    const int64_t offsets[] = {43, 44, 1000};
+    for (size_t count = 0; count <= sizeof offsets / sizeof *offsets; count++) {
+        struct buf out = {0}, scratch = {0};
+        struct kafka_batch_builder builder;
+        struct kafka_batch batch;
+        struct kafka_records records;
+        struct kafka_record record;
+        kafka_batch_begin(&builder, &out, 40);
+        builder.batch.attributes = KAFKA_GZIP;
+        for (size_t i = 0; i < count; i++) kafka_batch_add_at(&builder, &(struct kafka_record){.offset = offsets[i]});
+        builder.batch.span = 2000;
+        kafka_batch_end(&builder);
+        struct reader r = reader_of(buf_slice(&out));
+        assert_true(kafka_batch_next(&r, &batch));
+        assert_true(batch.count == count && batch.span == 2000);
+        assert_true(kafka_records_open(&records, &batch, &scratch));
+        for (size_t i = 0; i < count; i++)
+            assert_true(kafka_records_next(&records, &record) && record.offset == offsets[i]);
+        assert_false(kafka_records_next(&records, &record) || records.rest.failed);
+        assert_int_equal(validate(buf_slice(&out), &batch), KAFKA_INVALID_RECORD);
+        buf_close(&out);
+        buf_close(&scratch);
+    }
+}
+
 static void invalid_batches_are_refused(void **state)
 {
     (void)state;
@@ -127,6 +155,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(records_survive_every_compression),
+        cmocka_unit_test(a_compacted_batch_is_readable_but_no_producer_may_send_it),
         cmocka_unit_test(invalid_batches_are_refused),
         cmocka_unit_test(decompression_stops_at_the_limit),
         cmocka_unit_test(snappy_has_three_framings),
