@@ -34,6 +34,11 @@
  "Create a missing topic when a client asks for it and allows that."},
 {"kafka.default_partitions", KEY_INTEGER, AT(kafka.default_partitions), "1", 1, 1000,
  "The number of partitions of a new topic, unless the client chooses one."},
+{"kafka.default_retention_ms", KEY_INTEGER, AT(kafka.default_retention_ms), "-1", -1, 315360000000,
+ "How long a new topic keeps its records, unless its `retention.ms` or a policy says otherwise. Kafka's default is "
+ "604800000, which is 7 days. It is rounded up to seconds. -1 or 0 means forever.", .example = "604800000"},
+{"kafka.default_retention_bytes", KEY_INTEGER, AT(kafka.default_retention_bytes), "-1", -1, INT64_MAX,
+ "Likewise, the size of each partition of a new topic. -1 or 0 means no limit.", .example = "10GB"},
 {"kafka.max_request_size", KEY_INTEGER, AT(kafka.request_size_max), "104857600", 65536, 512 << 20,
  "The maximum size of a request after the login, in bytes. A larger one closes the connection."},
 {"kafka.initial_rebalance_delay_ms", KEY_INTEGER, AT(kafka.initial_rebalance_delay_ms), "1000", 0, 60000,

@@ -33,6 +33,8 @@ static const struct {
     {"event_exchange.vhost", SETTING_COMPARED},
     {"kafka.auto_create_topics", SETTING_COMPARED},
     {"kafka.default_partitions", SETTING_COMPARED},
+    {"kafka.default_retention_bytes", SETTING_COMPARED},
+    {"kafka.default_retention_ms", SETTING_COMPARED},
     {"kafka.vhost", SETTING_COMPARED},
     {"max_message_size", SETTING_COMPARED},
     {"mqtt.escape_topics", SETTING_COMPARED},

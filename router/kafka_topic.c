@@ -1,13 +1,9 @@
 #include "router/kafka_topic.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/field_table.h"
 #include "base/split.h"
-#include "router/json.h"
-#include "router/members.h"
-#include "router/queue_arguments.h"
 #include "router/topology_internal.h"
 
 enum { NUMBER_SIZE = 12, SEARCHED_BINDINGS_MAX = 1024 /* Other protocols create no larger super streams. */ };
@@ -129,33 +125,4 @@ struct slice kafka_topic_config(const struct topology *t, const struct queue_rec
     if (altered) return altered->value;
     bool is_given = table_find(stream->arguments, slice_str(KAFKA_CONFIG_ARGUMENT), &value) && value.type == 'S';
     return is_given ? value.bytes : (struct slice){0};
-}
-
-int64_t kafka_config_integer(const json_t *config, const char *key, int64_t otherwise)
-{
-    const char *text = json_string_value(json_object_get(config, key));
-    char *end;
-    if (!text || !*text) return otherwise;
-    int64_t number = strtoll(text, &end, 10);
-    return *end ? otherwise : number;
-}
-
-static void apply_limit(const json_t *config, const char *key, int64_t max, int64_t *limit)
-{
-    int64_t number = kafka_config_integer(config, key, INT64_MIN);
-    if (number == INT64_MIN) return;
-    if (number < 0 || number > max) *limit = QUEUE_NO_LIMIT;
-    else *limit = number ? number : 1;
-}
-
-void kafka_topic_apply_config(const struct topology *t, const struct queue_record *stream,
-                              struct queue_settings *settings)
-{
-    struct slice text = kafka_topic_config(t, stream);
-    if (!text.size || topology_level(t) < LEVEL_OF_VERSION_1) return;
-    json_t *config = json_of(text, NULL);
-    apply_limit(config, "retention.ms", QUEUE_TIME_MS_MAX, &settings->log_age_ms);
-    apply_limit(config, "retention.bytes", INT64_MAX, &settings->max_length_bytes);
-    apply_limit(config, "segment.bytes", INT32_MAX, &settings->log_run_bytes);
-    json_decref(config);
 }

@@ -24,6 +24,8 @@ enum { KAFKA_TOPIC_NAME_MAX = 249, KAFKA_TOPIC_PARTITIONS_MAX = 10000 };
 #define KAFKA_TOPIC_ARGUMENT "x-kafka-topic"
 /* A parameter of this component, with the name of a stream, replaces that stream's KAFKA_CONFIG_ARGUMENT. */
 #define KAFKA_CONFIG_COMPONENT "kafka-config"
+/* The header in which other protocols have the key of a record. */
+#define KAFKA_HEADER_KEY "x-kafka-key"
 
 struct kafka_topic {
     const struct exchange *exchange; /* NULL: it is a plain stream. */
@@ -47,12 +49,5 @@ bool kafka_topic_of_stream(const struct topology *t, const struct queue_record *
 
 /* Returns the topic configuration of a stream as a JSON object of strings, or an empty slice. */
 struct slice kafka_topic_config(const struct topology *t, const struct queue_record *stream);
-
-/* Returns the integer under `key` in such an object, or `otherwise`. */
-int64_t kafka_config_integer(const json_t *config, const char *key, int64_t otherwise);
-
-/* Replaces those of a stream's retention settings that its topic configuration has. */
-void kafka_topic_apply_config(const struct topology *t, const struct queue_record *stream,
-                              struct queue_settings *settings);
 
 #endif

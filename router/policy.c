@@ -7,7 +7,7 @@
 #include "router/dead_letter_queue.h"
 #include "router/jms.h"
 #include "router/json.h"
-#include "router/kafka_topic.h"
+#include "router/kafka_settings.h"
 #include "router/members.h"
 #include "router/pattern.h"
 #include "router/policy_alternates.h"
@@ -368,6 +368,23 @@ static bool merges_into_streams(const struct setting_row *row)
     return (row->flags & FOR_STREAMS) && row->field && row->merge != MERGE_NONE;
 }
 
+static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
+{
+    struct table_value v;
+    if (!table_find(queue->arguments, slice_str(row->argument), &v)) return false;
+    return !setting_is_string(row) || (v.type == 'S' && (int64_t)v.bytes.size >= row->min);
+}
+
+/* Limits apply to a compacted stream only if whoever asks for compaction also sets one. Otherwise a policy for all
+ * streams would delete the last values of keys. */
+static void choose_compaction(bool has_limit, struct queue_settings *settings)
+{
+    struct compaction_settings *c = &settings->compaction;
+    if (!c->header.size || c->header.size > UINT8_MAX) return;
+    c->mode = has_limit ? COMPACTION_AND_RETENTION : COMPACTION_ONLY;
+    if (slice_is(c->header, KAFKA_HEADER_KEY)) c->header = (struct slice){0};
+}
+
 /* As in RabbitMQ, a stream's policy overrides its arguments, and an operator policy can only lower the result. As in
  * Kafka, a topic's own configuration overrides the defaults, which the policy provides. */
 static void merge_into_stream(const struct topology *t, const struct policy_match *m, const struct queue_record *stream,
@@ -376,18 +393,18 @@ static void merge_into_stream(const struct topology *t, const struct policy_matc
     const json_t *own = concerns_log(m->definition) ? m->definition : m->fallback.definition;
     const json_t *operators =
         m->operator_fallback.definition ? m->operator_fallback.definition : m->operator_definition;
+    bool has_limit = settings->compaction.header.size
+                         ? settings->log_age_ms >= 0 || settings->max_length_bytes >= 0
+                         : json_object_get(own, "max-age") || json_object_get(own, "max-length-bytes");
     FOR_SETTINGS(row)
-        if (merges_into_streams(row)) merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+        if (merges_into_streams(row) && !(row->merge == MERGE_ARGUMENT_FIRST && has_argument(stream, row)))
+            merge_value(row, MERGE_POLICY_FIRST, json_object_get(own, row->key), settings);
+    choose_compaction(has_limit, settings);
     kafka_topic_apply_config(t, stream, settings);
     FOR_SETTINGS(row)
         if (merges_into_streams(row)) merge_value(row, row->merge, json_object_get(operators, row->key), settings);
-}
-
-static bool has_argument(const struct queue_record *queue, const struct setting_row *row)
-{
-    struct table_value v;
-    if (!table_find(queue->arguments, slice_str(row->argument), &v)) return false;
-    return !setting_is_string(row) || (v.type == 'S' && (int64_t)v.bytes.size >= row->min);
+    if (settings->compaction.mode == COMPACTION_ONLY) settings->log_age_ms = settings->max_length_bytes = QUEUE_NO_LIMIT;
+    if (topology_level(t) < LEVEL_OF_VERSION_1_1) settings->compaction.mode = COMPACTION_OFF;
 }
 
 /* Any of the trace keys turns tracing on. */
@@ -471,6 +488,13 @@ bool policy_queue_arguments(const struct topology *t, const struct queue_record 
     if (level >= LEVEL_OF_VERSION_1_1) add_dead_letter_queue(&m, queue, out);
     if (dead_letter_queue_has_name(queue->name)) lift_delivery_limit(queue, out);
     return true;
+}
+
+bool policy_compacts(const struct topology *t, uint64_t queue_id)
+{
+    const struct queue_record *queue = topology_queue_by_id(t, queue_id);
+    struct queue_settings settings;
+    return queue && queue->is_log && policy_queue_arguments(t, queue, &settings) && settings.compaction.mode;
 }
 
 /* --- exchanges --- */

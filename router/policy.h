@@ -36,6 +36,8 @@ json_t *policy_effective_definition(const struct policy_match *m);
 
 /* What a queue's arguments and its policies mean together. False: its arguments do not parse. */
 bool policy_queue_arguments(const struct topology *t, const struct queue_record *queue, struct queue_settings *out);
+/* Returns true if the queue exists, and those settings compact it. */
+bool policy_compacts(const struct topology *t, uint64_t queue_id);
 /* Grows when what policies say may have changed; never 0. */
 uint64_t policy_version(const struct topology *t);
 

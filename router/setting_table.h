@@ -25,7 +25,8 @@ enum setting_type {
     VALUE_TRIMMED,  /* The same, without white space at either end. */
 };
 
-/* Which value applies to a queue that has both the argument and the policy key. A stream follows its policy. */
+/* Which value applies to a queue that has both the argument and the policy key. A stream follows its policy,
+ * except with MERGE_ARGUMENT_FIRST. */
 enum setting_merge {
     MERGE_NONE, /* The policy key never sets the field. */
     MERGE_LOWEST,

@@ -83,7 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size >= KAFKA_BATCH_HEADER_SIZE) { /* Mutations get further with the right length and checksum. */
         buf_put(&repaired, data, size);
         buf_set_be32(&repaired, LENGTH_AT, (uint32_t)size - LENGTH_END);
-        kafka_batch_set_max_timestamp(repaired.data, 1, false);
+        kafka_batch_stamp(buf_slice(&repaired), 1, false, repaired.data);
         if (!kafka_batch_validate(buf_slice(&repaired), PLAIN_MAX, &scratch, &batch, &reason))
             read_as_messages(&batch, &scratch);
     }

@@ -57,7 +57,7 @@ static const char *merge_text(const struct setting_row *row, enum section sectio
                                         [MERGE_POLICY_FIRST] = "Policy",
                                         [MERGE_MOST_REPLICAS] = "Higher"};
     if (!row->argument || !row->key) return "";
-    return texts[section == STREAMS && row->field && row->merge != MERGE_NONE ? MERGE_POLICY_FIRST : row->merge];
+    return texts[section == STREAMS && row->field && row->merge == MERGE_LOWEST ? MERGE_POLICY_FIRST : row->merge];
 }
 
 static void print_name(const char *name, bool has_star)

@@ -116,7 +116,8 @@ bool kafka_records_next(struct kafka_records *records, struct kafka_record *reco
     struct reader r = reader_of(read_nullable(&records->rest));
     reader_u8(&r); /* The attributes are unused. */
     record->timestamp = (int64_t)((uint64_t)batch->base_timestamp + (uint64_t)read_varlong(&r));
-    if (batch->attributes & KAFKA_BATCH_LOG_APPEND_TIME) record->timestamp = batch->max_timestamp;
+    record->has_append_time = batch->attributes & KAFKA_BATCH_LOG_APPEND_TIME;
+    if (record->has_append_time) record->timestamp = batch->max_timestamp;
     int64_t offset_delta = read_varint(&r);
     record->offset = (int64_t)((uint64_t)batch->base_offset + (uint64_t)offset_delta);
     record->key = read_nullable(&r);
@@ -184,16 +185,22 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
     struct kafka_record record;
     enum kafka_error error = validate_header(records, batch, reason);
     if (error) return error;
+    batch->attributes &= (uint16_t)~KAFKA_BATCH_LOG_APPEND_TIME;
     if (plain_max > KAFKA_BATCH_PLAIN_MAX) plain_max = KAFKA_BATCH_PLAIN_MAX;
     enum kafka_decompress_result result = open_records(&reader, batch, plain_max, scratch);
     if (result == KAFKA_DECOMPRESS_TOO_LARGE)
         return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch's uncompressed size is too large");
     if (result != KAFKA_DECOMPRESSED) return refuse(KAFKA_INVALID_RECORD, reason, "the batch cannot be decompressed");
     batch->max_timestamp = KAFKA_NO_TIMESTAMP;
+    batch->min_timestamp = INT64_MAX;
     batch->content_hash = 0;
+    batch->lacks_key = false;
     for (size_t headers = 0; kafka_records_next(&reader, &record);) {
         if (batch->producer_id >= 0) batch->content_hash = hash_record(&record, batch->content_hash);
         if (record.timestamp > batch->max_timestamp) batch->max_timestamp = record.timestamp;
+        if (record.timestamp != KAFKA_NO_TIMESTAMP && record.timestamp < batch->min_timestamp)
+            batch->min_timestamp = record.timestamp;
+        batch->lacks_key |= !record.key.data;
         headers += record.header_count;
         if (headers > HEADERS_PER_BATCH + HEADERS_PER_STORED_BYTE * records.size)
             return refuse(KAFKA_MESSAGE_TOO_LARGE, reason, "the batch has too many headers for its compressed size");
@@ -206,14 +213,18 @@ enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, st
 
 /* --- Writing --- */
 
-void kafka_batch_set_max_timestamp(uint8_t *bytes, int64_t timestamp, bool is_append_time)
+void kafka_batch_stamp(struct slice batch, int64_t timestamp, bool is_append_time,
+                       uint8_t header[KAFKA_BATCH_HEADER_SIZE])
 {
-    struct buf batch = {.data = bytes, .size = LEADER_EPOCH_AT + (size_t)be32_at(bytes, LENGTH_AT)};
-    uint8_t before[KAFKA_BATCH_HEADER_SIZE];
-    memcpy(before, bytes, sizeof before);
-    buf_set_be64(&batch, MAX_TIMESTAMP_AT, (uint64_t)timestamp);
-    if (is_append_time) bytes[ATTRIBUTES_AT + 1] |= KAFKA_BATCH_LOG_APPEND_TIME;
-    if (memcmp(before, bytes, sizeof before) != 0) buf_set_be32(&batch, CRC_AT, checksum(buf_slice(&batch)));
+    CHECK(batch.size >= KAFKA_BATCH_HEADER_SIZE);
+    struct buf fields = {.data = header, .size = KAFKA_BATCH_HEADER_SIZE};
+    struct slice payload = payload_of(batch);
+    memmove(header, batch.data, KAFKA_BATCH_HEADER_SIZE);
+    buf_set_be64(&fields, MAX_TIMESTAMP_AT, (uint64_t)timestamp);
+    header[ATTRIBUTES_AT + 1] &= (uint8_t)~KAFKA_BATCH_LOG_APPEND_TIME;
+    if (is_append_time) header[ATTRIBUTES_AT + 1] |= KAFKA_BATCH_LOG_APPEND_TIME;
+    uint32_t so_far = ~checksum(buf_slice(&fields));
+    buf_set_be32(&fields, CRC_AT, ~crc32_iscsi((uint8_t *)payload.data, (int)payload.size, so_far));
 }
 
 static uint64_t zigzag(uint64_t value)

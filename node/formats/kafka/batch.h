@@ -35,6 +35,9 @@ struct kafka_batch {
     uint32_t span;  /* The number of offsets, which is at least 1. Only compaction leaves offsets without a record. */
     /* kafka_batch_validate() sets it if the producer is idempotent. It leaves out timestamps, which a retry may renew. */
     uint64_t content_hash;
+    /* It also sets these. */
+    int64_t min_timestamp; /* Of the records that have one; otherwise INT64_MAX. */
+    bool lacks_key;        /* A record has a null key. */
 };
 
 struct kafka_record {
@@ -42,6 +45,7 @@ struct kafka_record {
     struct slice key, value; /* Null if `data` is NULL. */
     struct slice headers;    /* For kafka_header_next(), or from kafka_header_put(). */
     uint32_t header_count;
+    bool has_append_time; /* A broker has set the timestamp. A builder leaves that to the batch's attributes. */
 };
 
 /* Reads the header of the next batch and passes its records without checking them. Returns false at the end, and also sets
@@ -51,12 +55,15 @@ bool kafka_batch_next(struct reader *r, struct kafka_batch *batch);
 /* Checks a partition's `records` in a Produce request: exactly one batch, with the right checksum, record count and offset
  * deltas, outside a transaction, and of at most `plain_max` bytes (capped at KAFKA_BATCH_PLAIN_MAX) after decompression.
  * Returns KAFKA_OK, or the error for the client with a static text in `reason`. batch->max_timestamp is taken from the
- * records, because some clients leave it out of the header. Overwrites `scratch`. */
+ * records, because some clients leave it out of the header. Only a broker may set KAFKA_BATCH_LOG_APPEND_TIME, so
+ * batch->attributes lacks it. Overwrites `scratch`. */
 enum kafka_error kafka_batch_validate(struct slice records, size_t plain_max, struct buf *scratch,
                                       struct kafka_batch *batch, const char **reason);
 
-/* Sets the highest timestamp, which becomes every record's if `is_append_time`. Renews the checksum if anything changes. */
-void kafka_batch_set_max_timestamp(uint8_t *bytes, int64_t timestamp, bool is_append_time);
+/* Writes to `header` the batch's header with another highest timestamp, which becomes every record's if `is_append_time`,
+ * and with the checksum for that. `header` may be the batch's own. */
+void kafka_batch_stamp(struct slice batch, int64_t timestamp, bool is_append_time,
+                       uint8_t header[KAFKA_BATCH_HEADER_SIZE]);
 
 struct kafka_records {
     struct kafka_batch batch;

@@ -139,12 +139,14 @@ static void read_kafka_record(struct decoder *d, struct imported_message *m)
     struct kafka_batch_builder builder;
     struct kafka_records records;
     struct kafka_record record;
+    struct reader unchecked = reader_of(exported); /* Validation leaves out the type of the timestamp. */
     const char *reason;
     if (!exported.data || !json_object_get(d->line, "properties_base64")) return;
     if (kafka_batch_validate(exported, exported.size, &scratch, &batch, &reason) == KAFKA_OK && batch.count == 1 &&
-        kafka_records_open(&records, &batch, &scratch) && kafka_records_next(&records, &record)) {
+        kafka_batch_next(&unchecked, &batch) && kafka_records_open(&records, &batch, &scratch) && kafka_records_next(&records, &record)) {
         if (record.value.data || m->content.body.size) record.value = m->content.body;
         kafka_batch_begin(&builder, &rebuilt, 0);
+        if (record.has_append_time) builder.batch.attributes = KAFKA_BATCH_LOG_APPEND_TIME;
         kafka_batch_add(&builder, &record);
         kafka_batch_end(&builder);
         m->batch.flags = APPEND_KAFKA;

@@ -52,6 +52,7 @@ static void learn_consumers(struct queue_facts *q, const struct queue_machine *m
     struct consumer_stat consumer;
     if (!settings) return;
     q->delivery_limit = settings->delivery_limit;
+    q->is_compacted = settings->compaction.mode != COMPACTION_OFF;
     for (uint64_t cursor = 0; queue_machine_next_consumer(m, q->id, &cursor, &consumer);) {
         if (!consumer.active) continue;
         if (consumer.flags & ATTACH_EXCLUSIVE) q->exclusive_tag = json_slice(consumer.tag);

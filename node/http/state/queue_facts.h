@@ -17,6 +17,7 @@ struct queue_facts {
     struct queue_stat stat;
     bool has_ledger; /* `stat.ledger` is the same on all replicas: from feature level 5 on */
     bool is_log;
+    bool is_compacted;          /* It is known only here. */
     const char *waiting_reason; /* queue_machine_waiting_reason() */
     struct quota_usage quota;   /* of its vhost */
     struct queue_log_ends ends; /* of a log, if it is here */

@@ -109,6 +109,10 @@ static enum rule_result check_argument(const struct principal *p, struct slice q
     if (!is_implemented)
         return rule_refuse(refusal, REFUSED_NOT_IMPLEMENTED, "argument '%s' of queue '%.*s' in vhost '%.*s'",
                            row->argument, SLICE_ARG(queue), SLICE_ARG(p->vhost));
+    if (row->level >= LEVEL_OF_VERSION_1_1 && !setting_is_available(row, topology_level(access_topology(p))))
+        return rule_refuse(refusal, REFUSED_PRECONDITION,
+                           "argument '%s' requires feature level %d; start and upgrade all nodes first", row->argument,
+                           row->level);
     const char *why = setting_has_syntax(row) ? check_syntax(row, arguments, text) : check_value(row, &v, text);
     if (!why && !strcmp(row->argument, "x-dead-letter-routing-key") &&
         !amqp_table_find(arguments, "x-dead-letter-exchange", &v))

@@ -101,9 +101,9 @@ struct effect {
     uint32_t consumer;
     uint64_t port;
     uint64_t number; /* command number, dead-letter number, topology index; deliver: the message's place in its queue */
-    uint64_t dseq;
-    uint64_t queue;
     // clang-format off
+    union { uint64_t dseq, append_ms /* EFFECT_APPENDED: as in struct partition_result */; };
+    uint64_t queue;
     union { /* by `type` */
         uint64_t encoded[2];       /* Mail carries the members below as these two numbers. */
         union reply_result result; /* EFFECT_REPLY */

@@ -1,12 +1,18 @@
 #include "node/queue/machine/partition_command.h"
 
-enum { OP_HAS_TENANT = 0x80 };
+enum { OP_HAS_TENANT = 0x80, OP_APPEND_TIME = 0x40, OP_HAS_WINDOW = 0x20, OP_MASK = 0x1f };
 
 void command_partition_encode(struct chunk_writer *w, const struct command_partition *c)
 {
-    chunk_writer_begin_command(w, 0, COMMAND_PARTITION, 1 + (c->tenant ? 5 : 4) * sizeof(uint64_t) + c->batch.size);
-    buf_put_u8(&w->bytes, c->tenant ? c->op | OP_HAS_TENANT : c->op);
+    size_t numbers = 4 + (c->tenant ? 1 : 0) + (c->to_wall_ms ? 2 : 0);
+    chunk_writer_begin_command(w, 0, COMMAND_PARTITION, 1 + numbers * sizeof(uint64_t) + c->batch.size);
+    buf_put_u8(&w->bytes, c->op | (c->tenant ? OP_HAS_TENANT : 0) | (c->uses_append_time ? OP_APPEND_TIME : 0) |
+                              (c->to_wall_ms ? OP_HAS_WINDOW : 0));
     if (c->tenant) buf_put_le64(&w->bytes, c->tenant);
+    if (c->to_wall_ms) {
+        buf_put_le64(&w->bytes, c->from_wall_ms);
+        buf_put_le64(&w->bytes, c->to_wall_ms);
+    }
     buf_put_le64(&w->bytes, c->queue);
     buf_put_le64(&w->bytes, c->acknowledged);
     buf_put_le64(&w->bytes, c->value);
@@ -18,8 +24,11 @@ bool command_partition_decode(struct slice payload, struct command_partition *c)
 {
     struct reader r = reader_of(payload);
     uint8_t op = reader_u8(&r);
-    c->op = op & (uint8_t)~OP_HAS_TENANT;
+    c->op = op & OP_MASK;
+    c->uses_append_time = op & OP_APPEND_TIME;
     c->tenant = op & OP_HAS_TENANT ? reader_le64(&r) : 0;
+    c->from_wall_ms = op & OP_HAS_WINDOW ? reader_le64(&r) : 0;
+    c->to_wall_ms = op & OP_HAS_WINDOW ? reader_le64(&r) : 0;
     c->queue = reader_le64(&r);
     c->acknowledged = reader_le64(&r);
     c->value = reader_le64(&r);

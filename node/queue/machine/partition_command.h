@@ -40,6 +40,9 @@ struct command_partition {
     struct slice batch;    /* APPEND: one validated Kafka record batch */
     uint64_t content_hash; /* APPEND: A retry has the same one. */
     uint64_t tenant;       /* The vhost's ID plus 1, or 0 before level 14. The port sets it. */
+    /* From level 14 on. Sessions have no wall clock, and those of different nodes would disagree. */
+    bool uses_append_time;             /* APPEND: The records get the stream's time in place of their own. */
+    uint64_t from_wall_ms, to_wall_ms; /* APPEND: Unless `to_wall_ms` is 0, the batch is refused at any other time. */
 };
 
 enum partition_outcome {
@@ -52,6 +55,7 @@ enum partition_outcome {
     PARTITION_UNKNOWN_PRODUCER, /* The stream does not know the producer, and the sequence is not 0. */
     PARTITION_TOO_MANY_PRODUCERS,
     PARTITION_OUT_OF_RANGE,
+    PARTITION_INVALID_TIMESTAMP, /* From level 14 on. */
     PARTITION_OUTCOMES
 };
 
@@ -59,6 +63,7 @@ struct partition_result {
     uint8_t outcome; /* enum partition_outcome. Only PARTITION_DONE has changed the stream. */
     uint64_t offset; /* of the batch's first record */
     uint64_t first;  /* the stream's start offset after the command */
+    uint64_t append_ms; /* the time that the records got with `uses_append_time`, or 0 */
 };
 
 /* Appends the command, and copies the batch. */

@@ -78,8 +78,8 @@ void port_appended(struct port *p, const struct effect *e)
         size_t middle = low + (high - low) / 2;
         const struct port_tag *t = &p->tags[(p->tag_head + middle) & (p->tag_capacity - 1)];
         if (t->number == e->number) {
-            session_appended(p->channel->connection->session, t->tag,
-                             &(struct partition_result){e->code, e->appended.offset, e->appended.first});
+            struct partition_result result = {e->code, e->appended.offset, e->appended.first, e->append_ms};
+            session_appended(p->channel->connection->session, t->tag, &result);
             return;
         }
         if (t->number < e->number) low = middle + 1;

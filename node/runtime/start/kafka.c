@@ -18,6 +18,8 @@ struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *con
         .ignores_colons = kafka->ignores_colons,
         .creates_topics = kafka->creates_topics,
         .default_partitions = (uint32_t)kafka->default_partitions,
+        .default_retention_ms = kafka->default_retention_ms,
+        .default_retention_bytes = kafka->default_retention_bytes,
         .request_size_max = (uint32_t)kafka->request_size_max,
         .initial_rebalance_delay_ms = (uint32_t)kafka->initial_rebalance_delay_ms,
         .connection_max = (uint32_t)kafka->connection_max,

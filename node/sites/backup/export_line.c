@@ -70,6 +70,7 @@ static void put_kafka_record(json_t *line, struct kafka_record record)
     struct buf batch = {0};
     record.value.size = 0;
     kafka_batch_begin(&builder, &batch, 0);
+    if (record.has_append_time) builder.batch.attributes = KAFKA_BATCH_LOG_APPEND_TIME;
     kafka_batch_add(&builder, &record);
     kafka_batch_end(&builder);
     export_put_base64(line, "kafka_base64", buf_slice(&batch));

@@ -102,12 +102,17 @@ struct kafka_config_row {
     int8_t type;         /* enum kafka_config_type */
     int64_t min;         /* Of an integer. */
     const char *choices; /* Separated by spaces; NULL: any value of the type. */
+    bool is_new;         /* Other values than the default need LEVEL_OF_VERSION_1_1. */
 };
 
 extern const struct kafka_config_row kafka_config_table[]; /* Ends with a zeroed row. */
 
 /* Validates a change, and applies it to the object `config`. */
-enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change);
+enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka_job *job, json_t *config,
+                                     const struct kafka_config_change *change);
+
+/* Refuses values that contradict each other. Call it after the last change. */
+enum rule_result kafka_config_check(struct kafka_job *job, const json_t *config);
 
 /* Makes `config` the job's, and drops the reference. */
 void kafka_config_finish(struct kafka_job *job, json_t *config);

@@ -1,10 +1,13 @@
-/* The keys of a topic's configuration, and their validation. router/kafka_topic.c applies the retention. */
+/* The keys of a topic's configuration, and their validation. router/kafka_settings.c gives them their effect. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "node/protocols/kafka/session/admin.h"
+#include "router/json.h"
+#include "router/kafka_settings.h"
+#include "router/members.h"
 
 enum { SET, DELETE, APPEND, SUBTRACT };
 
@@ -15,13 +18,17 @@ const struct kafka_config_row kafka_config_table[] = {
     {"retention.bytes", "-1", KAFKA_CONFIG_LONG, -1},
     {"segment.bytes", "500000000", KAFKA_CONFIG_INT, 14},
     {"max.message.bytes", "134217728", KAFKA_CONFIG_INT},
-
-    /* Other values of these would change what clients read. */
-    {"cleanup.policy", "delete", KAFKA_CONFIG_LIST, .choices = "delete"},
-    {"message.timestamp.type", "CreateTime", KAFKA_CONFIG_STRING, .choices = "CreateTime"},
-    {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
-    {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
-    {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG, .choices = NEVER},
+    {"segment.ms", "604800000", KAFKA_CONFIG_LONG, 1},
+    {KAFKA_CLEANUP_KEY, "delete", KAFKA_CONFIG_LIST, .is_new = true},
+    {"delete.retention.ms", "86400000", KAFKA_CONFIG_LONG},
+    {"max.compaction.lag.ms", NEVER, KAFKA_CONFIG_LONG, 1},
+    {"min.cleanable.dirty.ratio", "0.5", KAFKA_CONFIG_DOUBLE},
+    {"min.compaction.lag.ms", "0", KAFKA_CONFIG_LONG},
+    {"message.timestamp.type", "CreateTime", KAFKA_CONFIG_STRING, .choices = "CreateTime LogAppendTime",
+     .is_new = true},
+    {"message.timestamp.after.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
+    {"message.timestamp.before.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
+    {"message.timestamp.difference.max.ms", NEVER, KAFKA_CONFIG_LONG, .is_new = true},
     {"remote.storage.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "false"},
 
     /* These tune Kafka's storage and replication. They are stored, and have no effect. */
@@ -29,7 +36,6 @@ const struct kafka_config_row kafka_config_table[] = {
     {"compression.gzip.level", "-1", KAFKA_CONFIG_INT, -1},
     {"compression.lz4.level", "9", KAFKA_CONFIG_INT, 1},
     {"compression.zstd.level", "3", KAFKA_CONFIG_INT, INT32_MIN},
-    {"delete.retention.ms", "86400000", KAFKA_CONFIG_LONG},
     {"file.delete.delay.ms", "60000", KAFKA_CONFIG_LONG},
     {"flush.messages", "1", KAFKA_CONFIG_LONG, 1},
     {"flush.ms", "0", KAFKA_CONFIG_LONG},
@@ -38,18 +44,14 @@ const struct kafka_config_row kafka_config_table[] = {
     {"leader.replication.throttled.replicas", "", KAFKA_CONFIG_LIST},
     {"local.retention.bytes", "-2", KAFKA_CONFIG_LONG, -2},
     {"local.retention.ms", "-2", KAFKA_CONFIG_LONG, -2},
-    {"max.compaction.lag.ms", NEVER, KAFKA_CONFIG_LONG, 1},
     {"message.downconversion.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"message.format.version", "3.0-IV1", KAFKA_CONFIG_STRING},
-    {"min.cleanable.dirty.ratio", "0.5", KAFKA_CONFIG_DOUBLE},
-    {"min.compaction.lag.ms", "0", KAFKA_CONFIG_LONG},
     {"min.insync.replicas", "1", KAFKA_CONFIG_INT, 1},
     {"preallocate", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"remote.log.copy.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"remote.log.delete.on.disable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {"segment.index.bytes", "10485760", KAFKA_CONFIG_INT, 4},
     {"segment.jitter.ms", "0", KAFKA_CONFIG_LONG},
-    {"segment.ms", "604800000", KAFKA_CONFIG_LONG, 1},
     {"unclean.leader.election.enable", "false", KAFKA_CONFIG_BOOLEAN, .choices = "true false"},
     {0},
 };
@@ -81,35 +83,68 @@ static bool is_choice(const char *choices, const char *text)
 static bool has_type(const struct kafka_config_row *row, const char *text)
 {
     char *end;
-    if (row->type == KAFKA_CONFIG_DOUBLE) return strtod(text, &end) >= 0 && *text && !*end;
+    if (row->type == KAFKA_CONFIG_DOUBLE) {
+        double ratio = strtod(text, &end);
+        return *text && !*end && ratio >= 0 && ratio <= 1;
+    }
     if (row->type != KAFKA_CONFIG_INT && row->type != KAFKA_CONFIG_LONG) return true;
     errno = 0;
     int64_t number = strtoll(text, &end, 10);
     return *text && !*end && !errno && number >= row->min && (row->type == KAFKA_CONFIG_LONG || number <= INT32_MAX);
 }
 
-enum rule_result kafka_config_change(struct kafka_job *job, json_t *config, const struct kafka_config_change *change)
+/* Replaces `text` with the list that the operation leaves. Clients compare the list as text, so it keeps its order. */
+static bool change_cleanup(const json_t *config, int8_t operation, char text[KAFKA_CONFIG_VALUE_SIZE])
+{
+    struct kafka_cleanup given, result = {0};
+    if (!kafka_cleanup_parse(slice_str(text), &given)) return false;
+    if (operation != SET) result = kafka_cleanup_of(config);
+    if (!result.compacts && !result.deletes) result.deletes_first = given.deletes_first;
+    else if (result.compacts != result.deletes) result.deletes_first = result.deletes;
+    if (given.compacts) result.compacts = operation != SUBTRACT;
+    if (given.deletes) result.deletes = operation != SUBTRACT;
+    snprintf(text, KAFKA_CONFIG_VALUE_SIZE, "%s", kafka_cleanup_text(result));
+    return true;
+}
+
+enum rule_result kafka_config_change(const struct kafka_session *s, struct kafka_job *job, json_t *config,
+                                     const struct kafka_config_change *change)
 {
     const struct kafka_config_row *row = kafka_config_table;
     char text[KAFKA_CONFIG_VALUE_SIZE];
     while (row->name && !slice_is(change->name, row->name)) row++;
-    if (!row->name)
-        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Unknown topic config name: %.*s", SLICE_ARG(change->name));
     if (change->operation == DELETE || (!change->value.data && job->request->key == KAFKA_API_ALTER_CONFIGS)) {
-        json_object_del(config, row->name);
+        if (row->name) json_object_del(config, row->name); /* MirrorMaker deletes every key that its source knows. */
         return RULE_DONE;
     }
+    if (!row->name)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Unknown topic config name: %.*s", SLICE_ARG(change->name));
     if (!read_value(row, change->value, text) || !has_type(row, text))
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "invalid value for %s", row->name);
-    bool is_cleanup = strcmp(row->name, "cleanup.policy") == 0;
-    if (is_cleanup && change->operation == SUBTRACT && !strstr(text, "delete")) return RULE_DONE;
-    if (change->operation != SET && !(is_cleanup && change->operation == APPEND))
+    bool is_cleanup = strcmp(row->name, KAFKA_CLEANUP_KEY) == 0;
+    if (change->operation != SET && !(is_cleanup && (change->operation == APPEND || change->operation == SUBTRACT)))
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "%s can only be set or deleted", row->name);
+    if (is_cleanup && !change_cleanup(config, change->operation, text))
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "invalid value for %s: '%s' is not a list of compact and delete",
+                              row->name, text);
     if (row->choices && !is_choice(row->choices, text))
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "Warren does not support %s=%s; the supported values are: %s",
                               row->name, text, row->choices);
+    if (row->is_new && strcmp(text, row->default_value) != 0 &&
+        topology_level(access_topology(&s->principal)) < LEVEL_OF_VERSION_1_1)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG,
+                              "%s=%s requires feature level %d; start and upgrade all nodes first", row->name, text,
+                              LEVEL_OF_VERSION_1_1);
     json_object_set_new(config, row->name, json_string(text));
     return RULE_DONE;
+}
+
+enum rule_result kafka_config_check(struct kafka_job *job, const json_t *config)
+{
+    if (kafka_config_integer(config, "min.compaction.lag.ms", 0) <=
+        kafka_config_integer(config, "max.compaction.lag.ms", INT64_MAX))
+        return RULE_DONE;
+    return KAFKA_JOB_FAIL(job, KAFKA_INVALID_CONFIG, "min.compaction.lag.ms must not exceed max.compaction.lag.ms");
 }
 
 void kafka_config_finish(struct kafka_job *job, json_t *config)

@@ -1,9 +1,11 @@
 /* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has a copy of its topic's configuration. */
 #include <inttypes.h>
 
+#include "base/u64.h"
 #include "node/protocols/kafka/session/admin.h"
 #include "router/json.h"
 #include "router/kafka_config.h"
+#include "router/kafka_settings.h"
 #include "router/members.h"
 #include "router/policy.h"
 
@@ -64,7 +66,25 @@ static int64_t limit_in_force(const struct kafka_session *s, const struct queue_
     if (slice_is(key, "retention.ms")) return settings->log_age_ms;
     if (slice_is(key, "retention.bytes")) return settings->max_length_bytes;
     if (slice_is(key, "segment.bytes")) return settings->log_run_bytes;
-    return slice_is(key, "max.message.bytes") ? (int64_t)kafka_batch_size_max(s, stream) : -1;
+    if (!slice_is(key, "max.message.bytes")) return -1;
+    return (int64_t)u64_min(kafka_record_rules(access_topology(&s->principal), stream).batch_size_max,
+                            s->principal.settings->message_size_max);
+}
+
+/* Returns the value that arguments and policies give a key of compaction, or a null slice. */
+static struct slice inherited_value(const struct kafka_job *job, const struct queue_settings *settings, struct slice key)
+{
+    const struct compaction_settings *c = &settings->compaction;
+    int64_t ms = -1;
+    if (slice_is(key, KAFKA_CLEANUP_KEY) && c->mode)
+        return slice_str(kafka_cleanup_text((struct kafka_cleanup){true, c->mode == COMPACTION_AND_RETENTION}));
+    if (slice_is(key, "min.cleanable.dirty.ratio") && c->dirty_ratio >= 0)
+        return kafka_arena_printf(&job->request->arena, "%g", (double)c->dirty_ratio / FACTOR_ONE);
+    if (slice_is(key, "segment.ms")) ms = settings->log_run_ms;
+    if (slice_is(key, "delete.retention.ms")) ms = c->tombstone_ms;
+    if (slice_is(key, "min.compaction.lag.ms")) ms = c->min_lag_ms;
+    if (slice_is(key, "max.compaction.lag.ms")) ms = c->max_lag_ms;
+    return ms > 0 ? digits(job, ms) : (struct slice){0};
 }
 
 static void describe_topic(struct kafka_session *s, struct kafka_job *job)
@@ -76,9 +96,11 @@ static void describe_topic(struct kafka_session *s, struct kafka_job *job)
     for (const struct kafka_config_row *row = kafka_config_table; row->name; row++) {
         struct slice own = json_text(config, row->name), value = slice_str(row->default_value);
         int64_t limit = has_settings ? limit_in_force(s, stream, &settings, slice_str(row->name)) : -1;
+        struct slice inherited = has_settings ? inherited_value(job, &settings, slice_str(row->name)) : (struct slice){0};
         if (own.size >= KAFKA_CONFIG_VALUE_SIZE) own = (struct slice){0}; /* Another protocol has declared it. */
         if (limit >= 0 && !slice_is(own, "0")) value = digits(job, limit);
         else if (own.data) value = kafka_arena_copy(&job->request->arena, own);
+        else if (inherited.data) value = inherited;
         add_entry(job, row->name, value, row->type, own.data ? SOURCE_TOPIC : SOURCE_DEFAULT);
     }
     json_decref(config);
@@ -88,6 +110,7 @@ static void describe_broker(const struct kafka_session *s, struct kafka_job *job
 {
     const struct topology *t = access_topology(&s->principal);
     uint32_t replicas = topology_usual_replicas(t), nodes = topology_member_count(t);
+    int64_t retention_ms = s->settings->default_retention_ms, retention_bytes = s->settings->default_retention_bytes;
     const struct {
         const char *name;
         struct slice value;
@@ -98,9 +121,11 @@ static void describe_broker(const struct kafka_session *s, struct kafka_job *job
         {"default.replication.factor", digits(job, replicas < nodes ? replicas : nodes), KAFKA_CONFIG_INT},
         {"delete.topic.enable", slice_str("true"), KAFKA_CONFIG_BOOLEAN},
         {"group.initial.rebalance.delay.ms", digits(job, s->settings->initial_rebalance_delay_ms), KAFKA_CONFIG_INT},
+        {"log.cleaner.enable", slice_str("true"), KAFKA_CONFIG_BOOLEAN},
         {"log.cleanup.policy", slice_str("delete"), KAFKA_CONFIG_LIST},
-        {"log.retention.bytes", slice_str("-1"), KAFKA_CONFIG_LONG},
-        {"log.retention.ms", slice_str("-1"), KAFKA_CONFIG_LONG},
+        {"log.message.timestamp.type", slice_str("CreateTime"), KAFKA_CONFIG_STRING},
+        {"log.retention.bytes", digits(job, retention_bytes > 0 ? retention_bytes : -1), KAFKA_CONFIG_LONG},
+        {"log.retention.ms", digits(job, retention_ms > 0 ? retention_ms : -1), KAFKA_CONFIG_LONG},
         {"message.max.bytes", digits(job, (int64_t)s->principal.settings->message_size_max), KAFKA_CONFIG_INT},
         {"num.partitions", digits(job, s->settings->default_partitions), KAFKA_CONFIG_INT},
         {"socket.request.max.bytes", digits(job, s->settings->request_size_max), KAFKA_CONFIG_INT},
@@ -189,7 +214,8 @@ static enum rule_result alter(struct kafka_session *s, struct kafka_job *job)
     if (result != RULE_DONE) return result;
     json_t *config = job->request->key == KAFKA_API_ALTER_CONFIGS ? json_object() : read_config(s, job);
     for (uint32_t i = 0; i < resource->configs.count && result == RULE_DONE; i++)
-        result = kafka_config_change(job, config, &resource->configs.items[i]);
+        result = kafka_config_change(s, job, config, &resource->configs.items[i]);
+    if (result == RULE_DONE) result = kafka_config_check(job, config);
     kafka_config_finish(job, config);
     job->partitions = topic.partitions;
     job->digest = kafka_config_digest(access_topology(&s->principal), access_vhost(&s->principal), job->topic);

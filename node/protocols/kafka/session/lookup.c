@@ -2,7 +2,6 @@
 #include <stdio.h>
 
 #include "node/protocols/kafka/session/admin.h"
-#include "router/json.h"
 
 struct slice kafka_partition_name(struct slice topic, uint32_t partition, char space[KAFKA_STREAM_NAME_SIZE])
 {
@@ -50,16 +49,4 @@ enum rule_result kafka_find_partition(struct kafka_session *s, struct slice topi
     else if (refusal.code == REFUSED_NOT_FOUND) *error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
     else *error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
     return result;
-}
-
-uint64_t kafka_batch_size_max(const struct kafka_session *s, const struct queue_record *stream)
-{
-    static const char key[] = "max.message.bytes";
-    uint64_t max = s->principal.settings->message_size_max;
-    struct slice text = kafka_topic_config(access_topology(&s->principal), stream);
-    if (!text.size || !memmem(text.data, text.size, key, strlen(key))) return max; /* This saves parsing it. */
-    json_t *config = json_of(text, NULL);
-    uint64_t own = (uint64_t)kafka_config_integer(config, key, -1);
-    json_decref(config);
-    return own < max ? own : max;
 }

@@ -3,6 +3,7 @@
 
 #include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/produce_writes.h"
+#include "router/kafka_settings.h"
 
 enum {
     PRODUCE_VERSION_MIN = 3, /* Older versions have no record batches. */
@@ -35,7 +36,7 @@ static void respond(struct kafka_session *s, struct kafka_write_set *set)
             result->error = w->error;
             result->base_offset = w->offset;
             result->log_start_offset = w->first;
-            result->log_append_time_ms = KAFKA_NO_TIMESTAMP;
+            result->log_append_time_ms = w->append_ms;
             if (w->reason) result->error_message = slice_str(w->reason);
             if (!w->error) s->stats.confirm += w->records;
         }
@@ -84,8 +85,33 @@ static struct slice with_true_timestamp(const struct kafka_batch *batch, struct 
         return batch->bytes;
     buf_clear(scratch);
     buf_put_slice(scratch, batch->bytes);
-    kafka_batch_set_max_timestamp(scratch->data, batch->max_timestamp, false);
+    kafka_batch_stamp(buf_slice(scratch), batch->max_timestamp, false, scratch->data);
     return buf_slice(scratch);
+}
+
+/* Converts the topic's limits on timestamps to the times at which the stream may accept this batch. */
+static void limit_arrival(const struct kafka_record_rules *rules, const struct kafka_batch *batch,
+                          struct command_partition *command)
+{
+    int64_t from_ms = batch->max_timestamp > rules->after_max_ms ? batch->max_timestamp - rules->after_max_ms : 0;
+    int64_t to_ms = INT64_MAX;
+    if (rules->before_max_ms < INT64_MAX && __builtin_add_overflow(batch->min_timestamp, rules->before_max_ms, &to_ms))
+        to_ms = INT64_MAX;
+    if (!from_ms && to_ms == INT64_MAX) return;
+    command->from_wall_ms = (uint64_t)from_ms;
+    command->to_wall_ms = to_ms > 0 ? (uint64_t)to_ms : 1;
+}
+
+static enum kafka_error check_batch(struct kafka_session *s, const struct kafka_record_rules *rules,
+                                    struct slice records, struct kafka_batch *batch, const char **reason)
+{
+    uint64_t size_max = s->principal.settings->message_size_max;
+    *reason = "the record batch is larger than max.message.bytes";
+    if (records.size > size_max || records.size > rules->batch_size_max) return KAFKA_MESSAGE_TOO_LARGE;
+    enum kafka_error error = kafka_batch_validate(records, size_max, &kafka_writes_of(s)->scratch, batch, reason);
+    if (error || !rules->needs_keys || !batch->lacks_key) return error;
+    *reason = "a compacted topic cannot accept a record without a key";
+    return KAFKA_INVALID_RECORD;
 }
 
 /* Returns the number of bytes that it has looked at. */
@@ -94,11 +120,10 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
 {
     struct buf *scratch = &kafka_writes_of(s)->scratch;
     struct kafka_batch batch;
-    const char *reason = "the record batch is larger than max.message.bytes";
-    enum kafka_error error = KAFKA_MESSAGE_TOO_LARGE;
+    const char *reason;
+    struct kafka_record_rules rules = kafka_record_rules(access_topology(&s->principal), stream);
     buf_clear(scratch);
-    if (records.size <= kafka_batch_size_max(s, stream))
-        error = kafka_batch_validate(records, s->principal.settings->message_size_max, scratch, &batch, &reason);
+    enum kafka_error error = check_batch(s, &rules, records, &batch, &reason);
     if (error) {
         kafka_writes_refuse(s, set, (int16_t)error, reason);
         return records.size + scratch->capacity;
@@ -108,7 +133,9 @@ static size_t append(struct kafka_session *s, struct kafka_write_set *set, const
                                         .queue = stream->id,
                                         .value = (uint64_t)batch.max_timestamp,
                                         .content_hash = batch.content_hash,
-                                        .batch = with_true_timestamp(&batch, scratch)};
+                                        .batch = rules.uses_append_time ? records : with_true_timestamp(&batch, scratch),
+                                        .uses_append_time = rules.uses_append_time};
+    if (!rules.uses_append_time) limit_arrival(&rules, &batch, &command);
     s->stats.publish += batch.count;
     if (set->request->body.produce.acks) s->stats.publish_to_confirm += batch.count;
     kafka_writes_send(s, set, stream->group, &command, &batch);

@@ -20,6 +20,9 @@ static const struct {
     [PARTITION_TOO_MANY_PRODUCERS] = {KAFKA_NOT_ENOUGH_REPLICAS,
                                       "too many idempotent producers were created recently; reuse producers"},
     [PARTITION_OUT_OF_RANGE] = {KAFKA_OFFSET_OUT_OF_RANGE, NULL},
+    [PARTITION_INVALID_TIMESTAMP] = {KAFKA_INVALID_TIMESTAMP,
+                                     "a record's timestamp is further from the broker's time than the topic's "
+                                     "message.timestamp.before.max.ms or message.timestamp.after.max.ms allows"},
 };
 
 struct kafka_write_set *kafka_writes_begin(struct kafka_request *r, size_t partitions)
@@ -38,8 +41,8 @@ bool kafka_writes_are_full(const struct kafka_session *s)
 static struct kafka_write *add(struct kafka_write_set *set)
 {
     /* Without a result, the outcome is unknown. */
-    set->writes[set->count] =
-        (struct kafka_write){.set = set, .error = KAFKA_REQUEST_TIMED_OUT, .offset = -1, .first = -1};
+    set->writes[set->count] = (struct kafka_write){
+        .set = set, .error = KAFKA_REQUEST_TIMED_OUT, .offset = -1, .first = -1, .append_ms = KAFKA_NO_TIMESTAMP};
     return &set->writes[set->count++];
 }
 
@@ -117,6 +120,7 @@ static void on_appended(struct kafka_session *s, uint64_t tag, const struct part
     set_error(s, w, outcomes[result->outcome].error, outcomes[result->outcome].reason);
     kafka_resume_note(s, &w->batch, result->outcome);
     if (!w->error) w->offset = (int64_t)result->offset;
+    if (result->append_ms) w->append_ms = (int64_t)result->append_ms;
     if (result->outcome != PARTITION_NOT_FOUND) w->first = (int64_t)result->first;
 }
 

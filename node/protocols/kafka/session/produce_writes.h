@@ -36,6 +36,7 @@ struct kafka_write {
     int16_t error;
     const char *reason;    /* static, or NULL */
     int64_t offset, first; /* as in struct partition_result, or -1 */
+    int64_t append_ms;     /* likewise */
 };
 
 /* All partitions of a request, in the request's order. */

@@ -14,6 +14,7 @@ struct kafka_settings {
     bool ignores_colons; /* A user name is never read as VHOST:USER. */
     bool creates_topics; /* Metadata may create a missing topic. */
     uint32_t default_partitions;
+    int64_t default_retention_ms, default_retention_bytes; /* Of new topics. 0 or less: no limit. */
     uint32_t request_size_max; /* After the login, in bytes. */
     uint32_t initial_rebalance_delay_ms;
     uint32_t connection_max;  /* 0: no limit. */

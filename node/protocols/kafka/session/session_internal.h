@@ -153,9 +153,6 @@ enum kafka_use { KAFKA_USE_READ, KAFKA_USE_WRITE, KAFKA_USE_CONFIGURE, KAFKA_USE
 enum rule_result kafka_find_partition(struct kafka_session *s, struct slice topic, int32_t partition,
                                       enum kafka_use use, const struct queue_record **stream, int16_t *error);
 
-/* Returns the size of the largest record batch that the stream accepts, in bytes. */
-uint64_t kafka_batch_size_max(const struct kafka_session *s, const struct queue_record *stream);
-
 /* --- Brokers (brokers.c) --- */
 
 struct kafka_address {

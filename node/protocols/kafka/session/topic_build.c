@@ -3,10 +3,16 @@
  * The exchange comes first and records the number and the configuration, so the first of several creators wins, and any
  * session can complete the work. All streams are then declared, and bound from the highest number down. The first binding
  * therefore sets the new number of partitions, and that of partition 0 makes a new topic visible. */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "node/formats/message/table.h"
 #include "node/protocols/kafka/session/admin.h"
 #include "node/protocols/rules/super_stream.h"
 #include "router/members.h"
+
+#define AGE_ARGUMENT "x-max-age"
+#define SIZE_ARGUMENT "x-max-length-bytes"
 
 static kafka_stage check_partitions, declare_topic, read_topic, declare_streams, configure_streams, bind_streams;
 
@@ -152,6 +158,25 @@ static enum rule_result for_partitions(struct kafka_session *s, struct kafka_job
     return kafka_job_next(job, next);
 }
 
+/* As arguments, the defaults give way to policies and to the topic's configuration, and stay when that is replaced. */
+static void put_default_retention(const struct kafka_settings *settings, struct buf *arguments)
+{
+    enum { MS_PER_S = 1000 };
+    char age[sizeof "-9223372036854775807s"];
+    snprintf(age, sizeof age, "%" PRId64 "s", (settings->default_retention_ms + MS_PER_S - 1) / MS_PER_S);
+    if (settings->default_retention_ms > 0) amqp_table_put_string(arguments, AGE_ARGUMENT, slice_str(age));
+    if (settings->default_retention_bytes > 0)
+        amqp_table_put_integer(arguments, SIZE_ARGUMENT, settings->default_retention_bytes);
+}
+
+static void copy_default_retention(struct slice from, struct buf *arguments)
+{
+    struct amqp_value size;
+    struct slice age;
+    if (amqp_table_find_string(from, AGE_ARGUMENT, &age)) amqp_table_put_string(arguments, AGE_ARGUMENT, age);
+    if (amqp_table_find(from, SIZE_ARGUMENT, &size)) amqp_table_put_integer(arguments, SIZE_ARGUMENT, size.integer);
+}
+
 /* A new partition of another protocol's super stream gets the limits and replicas of the first one. */
 static void put_arguments(const struct kafka_session *s, const struct kafka_job *job, struct buf *arguments)
 {
@@ -163,6 +188,9 @@ static void put_arguments(const struct kafka_session *s, const struct kafka_job 
     }
     amqp_table_put_string(arguments, "x-queue-type", slice_str("stream"));
     if (job->config.size) amqp_table_put_string(arguments, KAFKA_CONFIG_ARGUMENT, job->config);
+    const struct queue_record *model = kafka_job_own_stream(s, job, 0);
+    if (model) copy_default_retention(model->arguments, arguments);
+    else put_default_retention(s->settings, arguments);
 }
 
 static enum rule_result declare_stream(struct kafka_session *s, struct kafka_job *job, uint32_t partition)

@@ -3,11 +3,12 @@
 #include "node/queue/machine/streams/private.h"
 #include "node/queue/machine/strict_limit.h"
 
-enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100, COUNT_HAS_TENANT = 0x80 };
+enum { EXPIRED_PER_BATCH = 4, COST_PRODUCER = 100, COUNT_HAS_TENANT = 0x80, COUNT_HAS_TIMES = 0x40 };
 
 struct recent_batch {
     uint64_t offset, content_hash;
     uint32_t sequence, records;
+    uint64_t append_ms;
 };
 
 struct producer {
@@ -117,49 +118,66 @@ static uint32_t sequence_after(const struct recent_batch *batch)
     return (batch->sequence + batch->records) & INT32_MAX;
 }
 
-/* A paused stream still confirms duplicates. A client that was refused one might send it again in a new epoch. */
-static enum partition_outcome admit(struct producer *p, const struct batch_header *h, bool is_paused, uint64_t *offset)
+/* Returns why the stream takes no new batch like this one, or PARTITION_DONE. */
+static enum partition_outcome refusal_of(const struct queue_machine *m, const struct queue *q,
+                                         const struct command_partition *c)
+{
+    uint64_t wall_ms = machine_clock_wall_ms(&m->clock, m->now_ms);
+    if (c->to_wall_ms && (wall_ms < c->from_wall_ms || wall_ms > c->to_wall_ms)) return PARTITION_INVALID_TIMESTAMP;
+    return queue_current_settings(q)->publishes_paused ? PARTITION_PAUSED : PARTITION_DONE;
+}
+
+/* A duplicate is confirmed in spite of a `refusal`. A client that was refused one might send it again in a new epoch. */
+static enum partition_outcome admit(struct producer *p, const struct batch_header *h, enum partition_outcome refusal,
+                                    struct partition_result *result)
 {
     if (h->epoch < p->epoch) return PARTITION_OLD_EPOCH;
     uint8_t count = h->epoch == p->epoch ? p->count : 0;
-    if (!is_paused && (!p->count || h->sequence == (count ? sequence_after(&p->recent[0]) : 0))) {
+    if (!refusal && (!p->count || h->sequence == (count ? sequence_after(&p->recent[0]) : 0))) {
         memmove(p->recent + 1, p->recent, sizeof p->recent - sizeof p->recent[0]);
-        p->recent[0] = (struct recent_batch){*offset, h->content_hash, h->sequence, h->records};
+        p->recent[0] = (struct recent_batch){result->offset, h->content_hash, h->sequence, h->records, 0};
         p->count = count < PARTITION_RECENT_BATCHES ? count + 1 : count;
         p->epoch = h->epoch;
         return PARTITION_DONE;
     }
     for (const struct recent_batch *batch = p->recent; batch < p->recent + count; batch++) {
         if (batch->sequence != h->sequence || batch->records != h->records) continue;
-        CHECK(batch->offset < *offset);
+        CHECK(batch->offset < result->offset);
         if (batch->content_hash != h->content_hash) break; /* The client has reused the sequence for other records. */
-        *offset = batch->offset;
+        result->offset = batch->offset;
+        result->append_ms = batch->append_ms;
         return PARTITION_DONE;
     }
-    return is_paused ? PARTITION_PAUSED : PARTITION_OUT_OF_SEQUENCE;
+    return refusal ? refusal : PARTITION_OUT_OF_SEQUENCE;
 }
 
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         uint64_t tenant, bool resumes, uint64_t *offset)
+                                         const struct command_partition *c, struct partition_result *result)
 {
-    *offset = stream_append_offset(m, stream_of(q));
-    bool is_paused = queue_current_settings(q)->publishes_paused;
-    if (h->producer < 0) return is_paused ? PARTITION_PAUSED : PARTITION_DONE;
+    result->offset = stream_append_offset(m, stream_of(q));
+    enum partition_outcome refusal = refusal_of(m, q, c);
+    uint64_t tenant = c->tenant;
+    if (h->producer < 0) return refusal;
     if (h->epoch > INT16_MAX || h->sequence > INT32_MAX) return PARTITION_INVALID;
     struct producer *p = find(q, (uint64_t)h->producer);
     if (!p) {
-        if (is_paused) return PARTITION_PAUSED;
+        if (refusal) return refusal;
         if (!has_memory(m, q, tenant)) return PARTITION_TOO_MANY_PRODUCERS;
         if (!make_space(m, q) && !is_within_share(m, tenant)) return PARTITION_TOO_MANY_PRODUCERS;
         /* An earlier batch may have been refused, and this one must not overtake its retry. */
-        if (h->sequence && !resumes) return PARTITION_UNKNOWN_PRODUCER;
+        if (h->sequence && c->op != PARTITION_RESUME) return PARTITION_UNKNOWN_PRODUCER;
         p = create(m, q, (uint64_t)h->producer);
     }
     assign_tenant(m, p, tenant);
     p->used_ms = m->now_ms;
     list_remove(&p->link);
     list_append(&m->streams->producers, &p->link);
-    return admit(p, h, is_paused, offset);
+    return admit(p, h, refusal, result);
+}
+
+void idempotence_note_append_time(struct queue *q, const struct batch_header *h, uint64_t append_ms)
+{
+    if (h->producer >= 0) find(q, (uint64_t)h->producer)->recent[0].append_ms = append_ms;
 }
 
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream)
@@ -168,6 +186,13 @@ void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *str
     uint64_t key;
     for (struct producer *p; (p = map_u64_next(&stream->producers, &at, &key));) destroy(m, p);
     map_u64_close(&stream->producers);
+}
+
+static bool has_append_times(const struct producer *p)
+{
+    for (const struct recent_batch *batch = p->recent; batch < p->recent + p->count; batch++)
+        if (batch->append_ms) return true;
+    return false;
 }
 
 void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f)
@@ -179,13 +204,15 @@ void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fib
         buf_put_le64(b, p->id);
         buf_put_varint(b, p->used_ms);
         buf_put_le16(b, p->epoch);
-        buf_put_u8(b, p->tenant ? p->count | COUNT_HAS_TENANT : p->count);
+        bool has_times = has_append_times(p);
+        buf_put_u8(b, p->count | (p->tenant ? COUNT_HAS_TENANT : 0) | (has_times ? COUNT_HAS_TIMES : 0));
         if (p->tenant) buf_put_varint(b, p->tenant);
         for (const struct recent_batch *batch = p->recent; batch < p->recent + p->count; batch++) {
             buf_put_varint(b, batch->offset);
             buf_put_le32(b, batch->sequence);
             buf_put_le32(b, batch->records);
             buf_put_le64(b, batch->content_hash);
+            if (has_times) buf_put_varint(b, batch->append_ms);
         }
         fiber_worked(f, COST_PRODUCER);
     }
@@ -204,13 +231,15 @@ static void restore_producer(struct queue_machine *m, struct reader *r)
     p->epoch = reader_le16(r);
     uint8_t count = reader_u8(r);
     if (count & COUNT_HAS_TENANT) assign_tenant(m, p, reader_varint(r));
-    count &= (uint8_t)~COUNT_HAS_TENANT;
+    bool has_times = count & COUNT_HAS_TIMES;
+    count &= (uint8_t) ~(COUNT_HAS_TENANT | COUNT_HAS_TIMES);
     if (count > PARTITION_RECENT_BATCHES) reader_fail(r);
     for (; p->count < count && !r->failed; p->count++) {
         p->recent[p->count].offset = reader_varint(r);
         p->recent[p->count].sequence = reader_le32(r);
         p->recent[p->count].records = reader_le32(r);
         p->recent[p->count].content_hash = reader_le64(r);
+        if (has_times) p->recent[p->count].append_ms = reader_varint(r);
     }
 }
 

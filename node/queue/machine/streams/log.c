@@ -1,4 +1,5 @@
 /* What comes to a log, and what leaves it. All of it follows from the state and the entry's clock. */
+#include "node/formats/kafka/batch.h"
 #include "node/queue/machine/dedup.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/port_id.h"
@@ -226,7 +227,26 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     *s = (struct stretch){0};
 }
 
-void log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk)
+/* The batch's checksum covers neither its base offset nor its leader epoch. */
+static void place_kafka_header(uint8_t header[KAFKA_BATCH_HEADER_SIZE], uint64_t offset)
+{
+    enum { LEADER_EPOCH_AT = 12 };
+    struct buf fields = {.data = header, .size = KAFKA_BATCH_HEADER_SIZE};
+    buf_set_be64(&fields, 0, offset);
+    buf_set_be32(&fields, LEADER_EPOCH_AT, UINT32_MAX);
+}
+
+static void report_kafka_arrival(struct queue_machine *m, struct queue *q, struct slice header, struct slice batch,
+                                 const struct run_line *line)
+{
+    struct blob *stored = blob_copy(batch.data, batch.size);
+    memcpy(stored->data, header.data, header.size);
+    arrivals_report(m, queue_id_of(q), (struct part){stored, 0, stored->size}, line);
+    blob_unref(stored);
+}
+
+uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk,
+                       bool uses_append_time)
 {
     struct queue_stream *l = stream_of(q);
     struct batch_header header;
@@ -235,6 +255,7 @@ void log_put_kafka(struct queue_machine *m, struct queue *q, const struct comman
     uint64_t record_ms = c->record_ms <= INT64_MAX ? c->record_ms : 0;
     uint64_t previous_ms = l->segments.count ? l->segments.runs[l->segments.count - 1].last_stamp_ms : 0;
     struct log_run *r = run_for(m, q, size, stamp_of(m, q, c));
+    if (uses_append_time) record_ms = r->last_stamp_ms;
     if (!r->record_end_ms && run_lines(r->run)) r->record_end_ms = previous_ms + 1;
     r->record_end_ms = later(r->record_end_ms, record_ms + 1);
     struct run_line line = {.first = l->segments.next,
@@ -244,22 +265,18 @@ void log_put_kafka(struct queue_machine *m, struct queue *q, const struct comman
                             .entries = 1,
                             .flags = RUN_KAFKA,
                             .filter = {record_ms, r->record_end_ms - 1}};
-    /* The batch's checksum covers neither its base offset nor its leader epoch. */
-    struct {
-        uint64_t offset;
-        uint32_t length, leader_epoch;
-    } head;
-    memcpy(&head, c->entries.data, sizeof head);
-    head.offset = __builtin_bswap64(line.first);
-    head.leader_epoch = UINT32_MAX;
+    uint8_t head[KAFKA_BATCH_HEADER_SIZE];
+    if (uses_append_time) kafka_batch_stamp(c->entries, (int64_t)record_ms, true, head);
+    else memcpy(head, c->entries.data, sizeof head);
+    place_kafka_header(head, line.first);
     uint32_t rest = (uint32_t)(c->entries.data + sizeof head - chunk.blob->data);
-    run_append_with_head(r->run, &line, slice_of(&head, sizeof head),
+    run_append_with_head(r->run, &line, slice_of(head, sizeof head),
                          (struct part){chunk.blob, rest, size - (uint32_t)sizeof head});
     count(l, header.records, size);
     queue_count_enqueued(q, header.records);
     ledger_accept(m, q, header.records);
-    if (m->arrival_watcher)
-        arrivals_report(m, queue_id_of(q), (struct part){chunk.blob, rest - (uint32_t)sizeof head, size}, &line);
+    if (m->arrival_watcher) report_kafka_arrival(m, q, slice_of(head, sizeof head), c->entries, &line);
+    return uses_append_time ? record_ms : 0;
 }
 
 static void extend(struct stretch *s, const uint8_t *from, const uint8_t *to, const struct run_entry *e)
@@ -334,7 +351,7 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
         machine_port_refuse(port, command, effects);
         return;
     }
-    if (c.flags & APPEND_KAFKA) log_put_kafka(m, q, &c, chunk);
+    if (c.flags & APPEND_KAFKA) log_put_kafka(m, q, &c, chunk, false);
     else put_entries(m, q, &c, chunk);
     queue_stream_apply_retention(m, q);
 }

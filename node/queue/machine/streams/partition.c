@@ -25,19 +25,21 @@ bool batch_header_read(struct slice batch, struct batch_header *h)
 }
 
 static enum partition_outcome append(struct queue_machine *m, struct queue *q, const struct command_partition *c,
-                                     struct part chunk, uint64_t *offset)
+                                     struct part chunk, struct partition_result *result)
 {
     struct batch_header header = {.content_hash = c->content_hash};
     if (!batch_header_read(c->batch, &header)) return PARTITION_INVALID;
-    if (c->tenant) machine_upgrade(m, MACHINE_VERSION_1_1);
-    enum partition_outcome outcome = idempotence_admit(m, q, &header, c->tenant, c->op == PARTITION_RESUME, offset);
+    if (c->tenant || c->uses_append_time || c->to_wall_ms) machine_upgrade(m, MACHINE_VERSION_1_1);
+    enum partition_outcome outcome = idempotence_admit(m, q, &header, c, result);
     if (outcome != PARTITION_DONE) return outcome;
-    if (*offset < stream_of(q)->segments.next) {
+    if (result->offset < stream_of(q)->segments.next) {
         ledger_discard_arrival(m, q, REMOVED_DUPLICATE, header.records);
         return PARTITION_DONE;
     }
-    log_put_kafka(m, q, &(struct command_append){.record_ms = c->value, .entries = c->batch}, chunk);
-    CHECK(*offset + header.records == stream_of(q)->segments.next);
+    struct command_append batch = {.record_ms = c->value, .entries = c->batch};
+    result->append_ms = log_put_kafka(m, q, &batch, chunk, c->uses_append_time);
+    if (result->append_ms) idempotence_note_append_time(q, &header, result->append_ms);
+    CHECK(result->offset + header.records == stream_of(q)->segments.next);
     queue_stream_apply_retention(m, q);
     return PARTITION_DONE;
 }
@@ -59,7 +61,7 @@ void partition_apply(struct queue_machine *m, struct machine_port *port, const s
     struct partition_result result = {.outcome = is_valid ? PARTITION_NOT_FOUND : PARTITION_INVALID};
     if (q && queue_current_settings(q)->is_log) {
         CHECK(stream_of(q));
-        if (c.op != PARTITION_TRIM) result.outcome = (uint8_t)append(m, q, &c, chunk, &result.offset);
+        if (c.op != PARTITION_TRIM) result.outcome = (uint8_t)append(m, q, &c, chunk, &result);
         else result.outcome = (uint8_t)trim(m, q, c.value);
         result.first = queue_machine_start_offset(m, c.queue);
     }

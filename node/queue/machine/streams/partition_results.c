@@ -3,7 +3,7 @@
 #include "base/circular.h"
 #include "node/queue/machine/streams/private.h"
 
-enum { RESULTS_CAPACITY_MIN = 4, COST_RESULT = 20 };
+enum { RESULTS_CAPACITY_MIN = 4, COST_RESULT = 20, OUTCOME_HAS_TIME = 0x80 };
 
 struct kept_result {
     uint64_t number; /* of the command */
@@ -43,6 +43,7 @@ static void tell(uint64_t port, const struct kept_result *kept, struct effects *
     e->code = kept->result.outcome;
     e->appended.offset = kept->result.offset;
     e->appended.first = kept->result.first;
+    e->append_ms = kept->result.append_ms;
 }
 
 void partition_results_add(struct queue_machine *m, const struct port_base *port, uint64_t acknowledged,
@@ -84,7 +85,8 @@ void partition_results_encode(const struct queue_machine *m, struct buf *b, stru
         for (size_t i = results->first; i < results->next; i++) {
             const struct kept_result *kept = result_at(results, i);
             buf_put_varint(b, kept->number);
-            buf_put_u8(b, kept->result.outcome);
+            buf_put_u8(b, kept->result.outcome | (kept->result.append_ms ? OUTCOME_HAS_TIME : 0));
+            if (kept->result.append_ms) buf_put_varint(b, kept->result.append_ms);
             buf_put_varint(b, kept->result.offset);
             buf_put_varint(b, kept->result.first);
         }
@@ -99,7 +101,9 @@ void partition_results_restore(struct queue_machine *m, struct reader *r)
         if (!port || !port_table_find(&m->ports, port)) reader_fail(r);
         for (uint64_t count = reader_varint(r); count && !r->failed; count--) {
             struct kept_result kept = {.number = reader_varint(r)};
-            kept.result.outcome = reader_u8(r);
+            uint8_t outcome = reader_u8(r);
+            kept.result.outcome = outcome & (uint8_t)~OUTCOME_HAS_TIME;
+            if (outcome & OUTCOME_HAS_TIME) kept.result.append_ms = reader_varint(r);
             kept.result.offset = reader_varint(r);
             kept.result.first = reader_varint(r);
             keep(m, port, kept);

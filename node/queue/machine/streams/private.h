@@ -98,8 +98,10 @@ struct batch_header {
     uint32_t sequence, records;
 };
 
-/* log.c: Appends a Kafka batch, which lies in `chunk`. */
-void log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk);
+/* log.c: Appends a Kafka batch, which lies in `chunk`. With `uses_append_time`, its records get the stream's time, which
+ * is returned. Otherwise it returns 0. */
+uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct command_append *c, struct part chunk,
+                       bool uses_append_time);
 /* log.c: Deletes the messages before `offset`, which must not be beyond the end. */
 void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset);
 
@@ -118,10 +120,12 @@ void partition_results_encode(const struct queue_machine *m, struct buf *b, stru
 void partition_results_restore(struct queue_machine *m, struct reader *r);
 bool partition_results_are_valid(const struct queue_machine *m);
 
-/* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, `offset` is where the batch belongs. Unless that is
- * before the stream's end, the caller must append the batch; otherwise it is a duplicate. */
+/* idempotence.c: Admits or refuses a batch. With PARTITION_DONE, result->offset is where the batch belongs. Unless that
+ * is before the stream's end, the caller must append the batch; otherwise it is a duplicate, and has its `append_ms`. */
 enum partition_outcome idempotence_admit(struct queue_machine *m, struct queue *q, const struct batch_header *h,
-                                         uint64_t tenant, bool resumes, uint64_t *offset);
+                                         const struct command_partition *c, struct partition_result *result);
+/* Remembers the time that the batch has got which was admitted last, for its retries. */
+void idempotence_note_append_time(struct queue *q, const struct batch_header *h, uint64_t append_ms);
 void idempotence_forget_stream(struct queue_machine *m, struct queue_stream *stream);
 void idempotence_encode(const struct queue_machine *m, struct buf *b, struct fiber *f);
 void idempotence_restore(struct queue_machine *m, struct reader *r);

@@ -39,10 +39,10 @@ static void records_survive_every_compression(void **state)
     struct kafka_record record;
     for (int format = KAFKA_UNCOMPRESSED; format <= KAFKA_ZSTD; format++) {
         build(&out, (uint16_t)format);
-        kafka_batch_set_max_timestamp(out.data, KAFKA_NO_TIMESTAMP, false);
+        kafka_batch_stamp(buf_slice(&out), KAFKA_NO_TIMESTAMP, true, out.data);
         buf_set_be64(&out, 0, 40); /* the base offset */
         assert_int_equal(validate(buf_slice(&out), &batch), KAFKA_OK);
-        assert_int_equal(batch.max_timestamp, 900);
+        assert_true(batch.max_timestamp == 900 && batch.min_timestamp == 5 && batch.lacks_key);
         assert_true(kafka_records_open(&records, &batch, &scratch));
         assert_true(kafka_records_next(&records, &record));
         assert_true(record.key.data && !record.key.size && !record.value.data);
@@ -106,7 +106,7 @@ static void invalid_batches_are_refused(void **state)
     for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
         build(&out, 0);
         out.data[changes[i].at] = changes[i].value;
-        kafka_batch_set_max_timestamp(out.data, 1, false); /* This renews the checksum. */
+        kafka_batch_stamp(buf_slice(&out), 1, false, out.data); /* This renews the checksum. */
         assert_int_equal(validate(buf_slice(&out), &batch), changes[i].error);
     }
     build(&out, 0);

@@ -18,6 +18,8 @@ struct batch {
     uint32_t sequence, records, bytes;
     uint64_t ms, stream, tenant;
     bool is_pipelined; /* The port lacks the earlier results. */
+    bool uses_append_time;
+    uint64_t to_wall_ms;
 };
 
 static void configure_stream(struct bench *b, bool is_paused)
@@ -80,6 +82,8 @@ static int64_t produce(struct bench *b, struct batch batch)
                                                          .acknowledged = batch.is_pipelined ? 0 : b->sent[1],
                                                          .value = batch.ms,
                                                          .tenant = batch.tenant,
+                                                         .uses_append_time = batch.uses_append_time,
+                                                         .to_wall_ms = batch.to_wall_ms,
                                                          .batch = buf_slice(&out)});
     buf_close(&out);
     return result;
@@ -409,6 +413,33 @@ static void a_replica_without_memory_limits_new_producers(void **state)
     flush(b);
 }
 
+static void a_retry_gets_its_first_append_time(void **state)
+{
+    struct bench *b = *state;
+    const struct batch batch = {7, .records = 2, .ms = 1, .uses_append_time = true};
+    pass(b, 1000);
+    assert_int_equal(produce(b, batch), 0);
+    uint64_t append_ms = b->effects.items[0].append_ms;
+    assert_true(append_ms > batch.ms);
+    assert_int_equal(find_time(b, append_ms), 0);
+    assert_int_equal(find_time(b, append_ms + 1), -1);
+    restart(b);
+    pass(b, 1000);
+    assert_int_equal(produce(b, batch), 0);
+    assert_int_equal(b->effects.items[0].append_ms, append_ms);
+}
+
+static void a_late_batch_is_refused_unless_it_is_stored(void **state)
+{
+    struct bench *b = *state;
+    pass(b, 1000);
+    assert_int_equal(produce(b, (struct batch){7, .records = 1, .to_wall_ms = INT64_MAX}), 0);
+    assert_int_equal(produce(b, (struct batch){7, .records = 1, .to_wall_ms = 1}), 0);
+    assert_int_equal(produce(b, (struct batch){7, .sequence = 1, .records = 1, .to_wall_ms = 1}),
+                     REFUSED(PARTITION_INVALID_TIMESTAMP));
+    assert_int_equal(send_as(b, 7, 0, 1, 1), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -416,6 +447,8 @@ int main(void)
         TEST(gaps_and_old_epochs_are_refused),
         TEST(a_paused_stream_confirms_only_duplicates),
         TEST(sequences_wrap),
+        TEST(a_retry_gets_its_first_append_time),
+        TEST(a_late_batch_is_refused_unless_it_is_stored),
         TEST(a_new_leader_repeats_the_missed_results),
         TEST(producers_survive_a_promotion),
         TEST(a_full_table_forgets_only_idle_producers),
