@@ -37,6 +37,8 @@
  * size, because a queue name is too short for all of them. */
 #define AMQP_LINK_OFFSET "x-warren-offset"
 #define AMQP_LINK_STREAM_REPLY "amq.stream-end."
+/* The reply ends with this if the stream is compacted. */
+#define AMQP_LINK_COMPACTED ".compacted"
 /* Over AMQP 1.0, the attach frame of a stream has the same text in this property, with the offset of the link's first
  * message in place of the stream's next offset. */
 #define AMQP_LINK_STREAM_PROPERTY "warren:stream"

@@ -38,7 +38,7 @@ static struct range range_of(const struct run_piece *piece, const struct run_lin
     struct stream_chunk chunk = {.offset = line->first,
                                  .ms = line->ms,
                                  .epoch = 1,
-                                 .messages = line->messages,
+                                 .messages = line->flags & RUN_COMPACTED ? line->entries : line->messages,
                                  .size = line->size,
                                  .crc = line->crc,
                                  .entries = line->entries,
@@ -76,7 +76,8 @@ static bool join(struct range *range, const struct range *next, size_t size_max)
     return true;
 }
 
-/* Converts the next records of a Kafka batch into `entries`, and advances the subscription. */
+/* Converts the next records of a Kafka batch into `entries`, and advances the subscription. Clients count the offsets
+ * within a chunk, so it ends at a gap. */
 static struct range take_records(struct stream_subscription *u, const struct run_line *line, size_t size_max,
                                  struct buf *entries)
 {
@@ -86,6 +87,7 @@ static struct range take_records(struct stream_subscription *u, const struct run
     while (chunk.entries < UINT16_MAX && stream_reader_peek_record(&u->reader, line, &m)) {
         if (!chunk.entries) chunk.offset = m.offset;
         else if (m.offset == u->committed || entries->size + RUN_ENTRY_HEAD + m.bytes.size > size_max) break;
+        if (m.offset != chunk.offset + chunk.entries) break;
         buf_put_be32(entries, (uint32_t)m.bytes.size);
         buf_put_slice(entries, m.bytes);
         chunk.messages = ++chunk.entries;
@@ -116,11 +118,16 @@ static struct range next_chunk(struct stream_subscription *u, size_t size_max, s
         uint64_t first = line.first > u->reader.offset ? line.first : u->reader.offset;
         if (range.chunk.entries && first == u->committed) break;
         struct range next = range_of(&u->reader.range, &line);
+        uint64_t messages_end = line.first + next.chunk.messages;
+        if (first >= messages_end) { /* The rest of the line is a gap. */
+            u->reader.offset = line_end;
+            continue;
+        }
         narrow(&next, first, u->committed > first ? u->committed : line_end, size_max);
         if (!range.chunk.entries) range = next;
         else if (!join(&range, &next, size_max)) break;
         u->reader.offset = next.chunk.offset + next.chunk.messages;
-        if (next.chunk.entries && u->reader.offset < line_end) break;
+        if (next.chunk.entries && u->reader.offset < messages_end) break;
         u->reader.offset = line_end;
     }
     return range;

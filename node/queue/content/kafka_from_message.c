@@ -143,15 +143,32 @@ static void add_placeholders(struct conversion *c, uint64_t end)
     }
 }
 
+/* Some clients fail on a response without a record that they want, or ask for the same batch forever. */
+static bool has_record_from(struct slice bytes, uint64_t offset)
+{
+    struct reader r = reader_of(bytes);
+    struct kafka_batch batch;
+    struct kafka_records records;
+    struct kafka_record record;
+    struct buf scratch = {0};
+    if (!kafka_batch_next(&r, &batch)) return true; /* The client reports it. */
+    if (!batch.count || offset < (uint64_t)batch.base_offset + batch.count) return batch.count;
+    bool is_found = !kafka_records_open(&records, &batch, &scratch);
+    while (!is_found && kafka_records_next(&records, &record)) is_found = (uint64_t)record.offset >= offset;
+    buf_close(&scratch);
+    return is_found;
+}
+
 void kafka_put_line(struct buf *out, const struct run_piece *piece, const struct run_line *line, uint64_t from_offset)
 {
     if (line->flags & RUN_KAFKA) {
-        buf_put_slice(out, run_piece_entries(piece, line));
+        struct slice batch = run_piece_entries(piece, line);
+        if (!(line->flags & RUN_COMPACTED) || has_record_from(batch, from_offset)) buf_put_slice(out, batch);
         return;
     }
     struct conversion c = {.timestamp = (int64_t)line->ms,
                            .next = from_offset > line->first ? from_offset : line->first};
-    uint64_t end = line->first + line->messages;
+    uint64_t end = line->first + (line->flags & RUN_COMPACTED ? line->entries : line->messages);
     struct log_line_reader messages;
     struct log_message message;
     kafka_batch_begin(&c.builder, out, (int64_t)c.next);

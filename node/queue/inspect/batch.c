@@ -238,7 +238,7 @@ static bool next_in_piece(struct batch *batch, struct log_message *message)
             if (message->offset >= batch->progress.next) return true;
         uint64_t line_end = batch->line.first + batch->line.messages;
         if (line_end > batch->progress.next) {
-            batch->progress.compressed += line_end - batch->progress.next;
+            if (!(batch->line.flags & RUN_COMPACTED)) batch->progress.compressed += line_end - batch->progress.next;
             batch->progress.next = line_end;
         }
         if (batch->line_at == batch->piece.lines) return false;

@@ -117,8 +117,9 @@ static uint64_t choose_of_line(const struct host *h, struct replayer *r, const s
         if (!r->counts) buf_put_counted(contents, content);
         if (contents->size >= REPLAY_COPY_BYTES) end = m.offset + 1;
     }
-    r->looked += end > begin ? end - begin : 0;
-    r->compressed += end > begin + seen ? end - begin - seen : 0;
+    uint64_t unseen = end > begin + seen && !(line->flags & RUN_COMPACTED) ? end - begin - seen : 0;
+    r->looked += seen + unseen;
+    r->compressed += unseen;
     *decompressed += rest.plain.size;
     log_line_close(&rest);
     buf_close(&scratch[0]);
@@ -187,6 +188,16 @@ static uint64_t messages_before(const struct host *h, const struct replayer *r, 
     return offset_gaps_count_messages(queue_machine_offset_gaps(h->queues, r->queue), r->next.offset, end);
 }
 
+/* Returns false if a filter or compaction leaves offsets without a copy. */
+static bool copies_every_offset(const struct host *h, const struct replayer *r)
+{
+    struct queue_stat stat;
+    uint64_t first, next;
+    return !r->wants && queue_machine_log(h->queues, r->queue, &first, &next) &&
+           queue_machine_stat(h->queues, r->queue, &stat) &&
+           stat.log_messages == offset_gaps_count_messages(queue_machine_offset_gaps(h->queues, r->queue), first, next);
+}
+
 /* What was proposed is carried out, or was before: by a request of the same name whose answer was lost. How many that one has
  * copied is known only if it were all. */
 static bool is_settled(struct host *h, struct replayer *r)
@@ -194,7 +205,7 @@ static bool is_settled(struct host *h, struct replayer *r)
     uint64_t done = after_mark(h, r, MARK_LAST), end = done < r->end.offset ? done : r->end.offset;
     if (done <= r->next.offset) return !r->proposed;
     if (r->proposed == done) r->copied += r->copies;
-    else if (!r->wants) r->copied += messages_before(h, r, end);
+    else if (copies_every_offset(h, r)) r->copied += messages_before(h, r, end);
     r->next.offset = done;
     r->proposed = 0;
     return true;
@@ -239,7 +250,7 @@ static enum replayer_state take_step(struct host *h, struct replayer *r)
     if (begin < r->end.offset && begin + 1 < after_mark(h, r, MARK_FIRST)) return REPLAYER_REUSED;
     if (!is_settled(h, r)) return REPLAYER_WAITS;
     if (r->next.offset < first) r->next.offset = first;             /* the rest is too old by now */
-    if (r->counts && !r->wants && r->next.offset < r->end.offset) {
+    if (r->counts && r->next.offset < r->end.offset && copies_every_offset(h, r)) {
         r->copied = messages_before(h, r, r->end.offset);
         r->next = r->end;
     }

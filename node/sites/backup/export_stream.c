@@ -2,6 +2,7 @@
  * rebuilt from that, its line also has the stored entry. */
 #include <inttypes.h>
 
+#include "node/formats/kafka/batch.h"
 #include "node/queue/content/log_line.h"
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/offset_gaps.h"
@@ -43,6 +44,15 @@ static int export_compressed(struct stream_export *s, const struct run_line *bat
     return export_write_message(s->exporter, s->stream, line, NULL, err);
 }
 
+/* Compaction leaves fewer messages than offsets. */
+static uint32_t message_count(const struct run_piece *piece, const struct run_line *batch)
+{
+    struct reader r = reader_of(run_piece_entries(piece, batch));
+    struct kafka_batch records;
+    if (!(batch->flags & RUN_COMPACTED)) return batch->messages;
+    return batch->flags & RUN_KAFKA && kafka_batch_next(&r, &records) ? records.count : batch->entries;
+}
+
 static int export_batch(struct stream_export *s, const struct run_piece *piece, const struct run_line *batch,
                         struct err *err)
 {
@@ -58,7 +68,7 @@ static int export_batch(struct stream_export *s, const struct run_piece *piece, 
     for (log_line_open(&messages, piece, batch); !code && log_line_next(&messages, &message); found++)
         if (message.offset >= s->next) code = export_message(s, batch, &message, err);
     log_line_close(&messages);
-    if (code || found == batch->messages) return code;
+    if (code || found == message_count(piece, batch)) return code;
     return (int)err_set(err, ERR_CORRUPT, "the stream batch at offset %" PRIu64 " cannot be decoded", batch->first);
 }
 

@@ -2,6 +2,7 @@
 #include "base/split.h"
 #include "node/protocols/amqp/session/channel_internal.h"
 #include "node/queue/machine/seek_reply.h"
+#include "router/policy.h"
 
 static void remember_queue(struct channel *ch, struct slice name)
 {
@@ -60,6 +61,7 @@ void channel_queue_tell_stream_end(struct channel *ch, const struct question *q,
     if (gap.first < gap.end)
         buf_printf(&text, "%0*llx%0*llx", AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.first,
                    AMQP_LINK_STREAM_DIGITS, (unsigned long long)gap.end);
+    if (policy_compacts(access_topology(&ch->session->principal), q->queue)) buf_printf(&text, AMQP_LINK_COMPACTED);
     send_declare_ok(ch, buf_slice(&text), q->kind == QUESTION_LAST_BATCH, 0);
     buf_close(&text);
 }

@@ -7,6 +7,7 @@
 #include "node/protocols/common/amqp10_delivery.h"
 #include "node/protocols/common/client_selector.h"
 #include "node/protocols/rules/log_offset.h"
+#include "router/policy.h"
 
 enum filter_kind {
     FILTER_OFFSET,
@@ -173,6 +174,8 @@ void amqp10_reader_put_identity(struct buf *out, const struct amqp10_reader *r, 
 {
     struct buf text = {0};
     amqp_link_put_stream_reply(&text, r->link->queue, r->stream.offset, seek_reply_points(reply->text));
+    if (policy_compacts(access_topology(r->stream.publisher->principal), r->link->queue))
+        buf_printf(&text, AMQP_LINK_COMPACTED);
     size_t map = amqp10_open_map(out);
     amqp10_put_symbol(out, slice_str(AMQP_LINK_STREAM_PROPERTY));
     amqp10_put_string(out, buf_slice(&text));

@@ -1,5 +1,6 @@
 /* Fetch. A request learns the ends of its partitions from their leaders, reads those that have records, and watches the
  * others until it has enough bytes or its time is up. The connection keeps no position between requests. */
+#include "base/u64.h"
 #include "node/formats/kafka/batch.h"
 #include "node/protocols/kafka/session/read_plan.h"
 #include "node/queue/content/kafka_convert.h"
@@ -78,6 +79,16 @@ static void ask_for_ends(struct fetch *f, const struct fetch_family *family)
 
 /* --- Collecting records --- */
 
+/* Returns the number of records in the batches from byte `at` on. */
+static uint32_t count_records(const struct buf *batches, size_t at)
+{
+    struct reader r = reader_of(buf_slice(batches));
+    uint32_t count = 0;
+    reader_bytes(&r, at);
+    for (struct kafka_batch batch; kafka_batch_next(&r, &batch);) count += batch.count;
+    return count;
+}
+
 /* A partition's first batch is kept whatever its size, until fit_response() knows which partition comes first. Returns
  * the number of bytes that were handled. */
 static size_t take_batch(struct fetch *f, struct read_partition *p, const struct run_line *batch)
@@ -98,7 +109,9 @@ static size_t take_batch(struct fetch *f, struct read_partition *p, const struct
         p->records.size = before;
         return size;
     }
-    p->delivered += (uint32_t)(end - (batch->first > p->offset ? batch->first : p->offset));
+    uint64_t offsets = end - u64_max(batch->first, p->offset);
+    if (batch->flags & RUN_COMPACTED) offsets = size ? u64_min(offsets, count_records(&p->records, before)) : 0;
+    p->delivered += (uint32_t)offsets;
     p->offset = end;
     f->bytes += size;
     return size;

@@ -105,6 +105,7 @@ void stream_source_looked(struct stream_source *s, struct slice reply)
     s->kind = STREAM_CERTAIN;
     s->id = id;
     s->end = end;
+    s->is_compacted = memmem(reply.data, reply.size, AMQP_LINK_COMPACTED, strlen(AMQP_LINK_COMPACTED)) != NULL;
     if (!read_hexadecimal(&r, &s->gaps.first) || !read_hexadecimal(&r, &s->gaps.end)) s->gaps = (struct offset_gap){0};
     s->has_end = !s->replays; /* The backlog is derived from it and a length that only a stream reports. */
     /* The arguments could mean a later message at the next connection. In an empty stream, all starts are the same. */
@@ -197,8 +198,10 @@ enum stream_delivery stream_source_check(struct stream_source *s, struct stream_
     s->delivered_end = delivered.next_offset ? delivered.next_offset : s->next;
     if (!can_compare(s) || !delivered.next_offset) return STREAM_DELIVERY_NEW;
     if (is_first && is_early) return STREAM_DELIVERY_DIVERGED;
-    /* The message in its place fails the filter. If retention has deleted it instead, starting again repeats nothing. */
-    if (s->filtered && expects_newest && delivered.next_offset > s->newest.next_offset) return STREAM_DELIVERY_DIVERGED;
+    /* The message in its place fails the filter. If retention has deleted it instead, starting again repeats nothing.
+     * After compaction, it would repeat all earlier messages. */
+    if (s->filtered && !s->is_compacted && expects_newest && delivered.next_offset > s->newest.next_offset)
+        return STREAM_DELIVERY_DIVERGED;
     if (delivered.next_offset != s->newest.next_offset) return STREAM_DELIVERY_NEW;
     if (delivered.hash != s->newest.hash) return STREAM_DELIVERY_DIVERGED;
     return is_first && delivered.next_offset == s->next ? STREAM_DELIVERY_REPEATED : STREAM_DELIVERY_NEW;

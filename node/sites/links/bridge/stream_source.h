@@ -38,6 +38,7 @@ struct stream_source {
     bool named;            /* The broker stores the position (x-stream-reference). */
     bool filtered;         /* The consumer does not get every message. */
     bool starts_next;      /* The arguments ask for new messages only. */
+    bool is_compacted;     /* The source has said so. */
     bool starts_at_offset; /* They ask for the offset `start`. */
     bool starts_last;      /* They ask for the last batch. */
     bool deleted;          /* The history that the link has read is gone, so the next connection begins at 0. */

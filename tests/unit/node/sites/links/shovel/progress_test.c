@@ -292,7 +292,10 @@ static void a_filtered_stream_diverges_only_if_it_skips_the_newest_message(void 
     struct stream_source s = {
         .kind = STREAM_CERTAIN, .filtered = true, .has_next = true, .next = 39, .newest = {41, 7}};
     assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){40, 6}), STREAM_DELIVERY_NEW);
-    struct stream_source skipping = s;
+    struct stream_source skipping = s, compacted = s;
+    stream_source_looked(&compacted,
+                         slice_str(AMQP_LINK_STREAM_REPLY "00000000000000070000000000000030" AMQP_LINK_COMPACTED));
+    assert_int_equal(stream_source_check(&compacted, (struct stream_fingerprint){42, 8}), STREAM_DELIVERY_NEW);
     assert_int_equal(stream_source_check(&skipping, (struct stream_fingerprint){42, 8}), STREAM_DELIVERY_DIVERGED);
     assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){41, 7}), STREAM_DELIVERY_NEW);
     assert_int_equal(stream_source_check(&s, (struct stream_fingerprint){42, 8}), STREAM_DELIVERY_NEW);
