@@ -22,17 +22,18 @@ static LAYOUT(api_versions_response,
     {INTEGER(throttle_ms), .from = 1});
 #undef STRUCT
 
-#define STRUCT struct slice
+#define STRUCT struct kafka_topic_reference
 static LAYOUT(metadata_name,
-    {UNUSED_BYTES(16), .from = 10}, /* The topic's ID. */
-    {.type = FIELD_STRING, .size = sizeof(STRUCT)});
+    {TOPIC_ID(id), .from = 10},
+    {STRING(name), .before = 10},
+    {STRING(name), .from = 10, .is_nullable = true});
 #undef STRUCT
 
 #define STRUCT struct kafka_metadata_request
 static LAYOUT(metadata_request,
     {ARRAY(topics, metadata_name), .is_nullable = true},
     {BOOL(allow_auto_create), .from = 4, .otherwise = true},
-    {BOOL(include_cluster_operations), .from = 8},
+    {BOOL(include_cluster_operations), .from = 8, .before = 11},
     {BOOL(include_topic_operations), .from = 8});
 #undef STRUCT
 
@@ -58,8 +59,9 @@ static LAYOUT(metadata_partition,
 #define STRUCT struct kafka_metadata_topic
 static LAYOUT(metadata_topic,
     {INTEGER(error)},
-    {STRING(name)},
-    {UNUSED_BYTES(16), .from = 10}, /* Zero says that the topic has no ID. */
+    {STRING(name), .before = 12},
+    {STRING(name), .from = 12, .is_nullable = true},
+    {TOPIC_ID(id), .from = 10},
     {BOOL(is_internal), .from = 1},
     {ARRAY(partitions, metadata_partition)},
     {INTEGER(authorized_operations), .from = 8, .otherwise = KAFKA_OPERATIONS_OMITTED});
@@ -72,7 +74,65 @@ static LAYOUT(metadata_response,
     {STRING(cluster_id), .from = 2, .is_nullable = true},
     {INTEGER(controller_id), .from = 1, .otherwise = -1},
     {ARRAY(topics, metadata_topic)},
-    {INTEGER(authorized_operations), .from = 8, .otherwise = KAFKA_OPERATIONS_OMITTED});
+    {INTEGER(authorized_operations), .from = 8, .before = 11, .otherwise = KAFKA_OPERATIONS_OMITTED});
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_cluster_request
+static LAYOUT(describe_cluster_request,
+    {BOOL(include_operations)});
+#undef STRUCT
+
+#define STRUCT struct kafka_metadata_broker
+static LAYOUT(cluster_broker,
+    {INTEGER(node_id)},
+    {STRING(host)},
+    {INTEGER(port)},
+    {STRING(rack), .is_nullable = true});
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_cluster_response
+static LAYOUT(describe_cluster_response,
+    {INTEGER(throttle_ms)},
+    {INTEGER(error)},
+    {STRING(error_message), .is_nullable = true},
+    {STRING(cluster_id)},
+    {INTEGER(controller_id)},
+    {ARRAY(brokers, cluster_broker)},
+    {INTEGER(authorized_operations)});
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_log_dirs_request
+static LAYOUT(describe_log_dirs_request,
+    {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true});
+#undef STRUCT
+
+#define STRUCT struct kafka_log_dir_partition
+static LAYOUT(log_dir_partition,
+    {INTEGER(index)},
+    {INTEGER(size_bytes)},
+    {INTEGER(offset_lag)},
+    {BOOL(is_future)});
+#undef STRUCT
+
+#define STRUCT struct kafka_log_dir_topic
+static LAYOUT(log_dir_topic,
+    {STRING(name)},
+    {ARRAY(partitions, log_dir_partition)});
+#undef STRUCT
+
+#define STRUCT struct kafka_log_dir
+static LAYOUT(log_dir,
+    {INTEGER(error)},
+    {STRING(path)},
+    {ARRAY(topics, log_dir_topic)},
+    {UNUSED_BYTES(16), .from = 4, .otherwise = -1}); /* The volume's size and free space are not reported. */
+#undef STRUCT
+
+#define STRUCT struct kafka_describe_log_dirs_response
+static LAYOUT(describe_log_dirs_response,
+    {INTEGER(throttle_ms)},
+    {INTEGER(error), .from = 3},
+    {ARRAY(dirs, log_dir)});
 #undef STRUCT
 
 #define STRUCT struct kafka_sasl_handshake_request
@@ -102,10 +162,13 @@ static LAYOUT(sasl_authenticate_response,
 /* clang-format on */
 
 const struct kafka_api kafka_cluster_apis[] = {
-    {KAFKA_API_METADATA, 0, 8, 10, 9, "Metadata", &metadata_request, &metadata_response},
+    {KAFKA_API_METADATA, 0, 12, 12, 9, "Metadata", &metadata_request, &metadata_response},
     {KAFKA_API_SASL_HANDSHAKE, 0, 1, 1, 2, "SaslHandshake", &sasl_handshake_request, &sasl_handshake_response},
     {KAFKA_API_API_VERSIONS, 0, 3, 3, 3, "ApiVersions", &api_versions_request, &api_versions_response},
-    {KAFKA_API_SASL_AUTHENTICATE, 0, 1, 2, 2, "SaslAuthenticate", &sasl_authenticate_request,
+    {KAFKA_API_SASL_AUTHENTICATE, 0, 2, 2, 2, "SaslAuthenticate", &sasl_authenticate_request,
      &sasl_authenticate_response},
+    {KAFKA_API_DESCRIBE_LOG_DIRS, 0, 3, 4, 2, "DescribeLogDirs", &describe_log_dirs_request,
+     &describe_log_dirs_response},
+    {KAFKA_API_DESCRIBE_CLUSTER, 0, 0, 0, 0, "DescribeCluster", &describe_cluster_request, &describe_cluster_response},
     {0},
 };

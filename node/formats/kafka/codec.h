@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "node/formats/kafka/cluster_messages.h"
+#include "node/formats/kafka/control_messages.h"
 #include "node/formats/kafka/errors.h"
 #include "node/formats/kafka/group_messages.h"
 #include "node/formats/kafka/record_messages.h"
@@ -36,13 +37,20 @@ enum kafka_api_key {
     KAFKA_API_DELETE_TOPICS = 20,
     KAFKA_API_DELETE_RECORDS = 21,
     KAFKA_API_INIT_PRODUCER_ID = 22,
+    KAFKA_API_DESCRIBE_ACLS = 29,
+    KAFKA_API_CREATE_ACLS = 30,
+    KAFKA_API_DELETE_ACLS = 31,
     KAFKA_API_DESCRIBE_CONFIGS = 32,
     KAFKA_API_ALTER_CONFIGS = 33,
+    KAFKA_API_DESCRIBE_LOG_DIRS = 35,
     KAFKA_API_SASL_AUTHENTICATE = 36,
     KAFKA_API_CREATE_PARTITIONS = 37,
     KAFKA_API_DELETE_GROUPS = 42,
     KAFKA_API_INCREMENTAL_ALTER_CONFIGS = 44,
+    KAFKA_API_LIST_REASSIGNMENTS = 46,
     KAFKA_API_OFFSET_DELETE = 47,
+    KAFKA_API_DESCRIBE_QUOTAS = 48,
+    KAFKA_API_DESCRIBE_CLUSTER = 60,
     KAFKA_API_CONSUMER_GROUP_HEARTBEAT = 68,
     KAFKA_API_SHARE_GROUP_HEARTBEAT = 76,
     KAFKA_API_KEYS /* Every supported key is lower. */
@@ -75,6 +83,12 @@ union kafka_request_body {
     struct kafka_delete_groups_request delete_groups;
     struct kafka_alter_configs_request incremental_alter_configs;
     struct kafka_offset_delete_request offset_delete;
+    struct kafka_describe_cluster_request describe_cluster;
+    struct kafka_describe_log_dirs_request describe_log_dirs;
+    struct kafka_acl describe_acls;
+    struct kafka_change_acls_request change_acls;
+    struct kafka_describe_quotas_request describe_quotas;
+    struct kafka_list_reassignments_request list_reassignments;
     struct slice refused_group; /* Only the group ID of the two newer heartbeats is decoded. */
 };
 
@@ -94,17 +108,21 @@ union kafka_response_body {
     struct kafka_list_groups_response list_groups;
     struct kafka_sasl_handshake_response sasl_handshake;
     struct kafka_api_versions_response api_versions;
-    struct kafka_create_topics_response create_topics;
-    struct kafka_delete_topics_response delete_topics;
+    struct kafka_topics_response create_topics;
+    struct kafka_topics_response delete_topics;
     struct kafka_delete_records_response delete_records;
     struct kafka_init_producer_id_response init_producer_id;
     struct kafka_describe_configs_response describe_configs;
     struct kafka_alter_configs_response alter_configs;
     struct kafka_sasl_authenticate_response sasl_authenticate;
-    struct kafka_create_partitions_response create_partitions;
+    struct kafka_topics_response create_partitions;
     struct kafka_delete_groups_response delete_groups;
     struct kafka_alter_configs_response incremental_alter_configs;
     struct kafka_offset_delete_response offset_delete;
+    struct kafka_describe_cluster_response describe_cluster;
+    struct kafka_describe_log_dirs_response describe_log_dirs;
+    struct kafka_empty_listing empty_listing;
+    struct kafka_change_acls_response change_acls;
     struct kafka_refused_group_response refused_group;
 };
 

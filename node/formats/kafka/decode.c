@@ -76,6 +76,9 @@ static void read_field(struct decoder *d, const struct kafka_field *field, void 
         memcpy(to, &array, sizeof array);
     } else if (is_sent && field->type == FIELD_UNUSED) {
         reader_bytes(&d->input, field->size);
+    } else if (is_sent && field->type == FIELD_ID) {
+        struct slice id = reader_bytes(&d->input, field->size);
+        if (!d->input.failed) memcpy(to, id.data, field->size);
     } else if (is_sent) {
         size_t prefix_size = field->type == FIELD_STRING ? sizeof(int16_t) : sizeof(int32_t);
         *(struct slice *)to = read_bytes(d, prefix_size, field->is_nullable);

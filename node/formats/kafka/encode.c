@@ -50,6 +50,7 @@ static void put_field(const struct encoder *e, const struct kafka_field *field, 
     else if (field->type == FIELD_STRING)
         put_bytes(e, sizeof(int16_t), *(const struct slice *)from, field->is_nullable);
     else if (field->type == FIELD_BYTES) put_bytes(e, sizeof(int32_t), *(const struct slice *)from, field->is_nullable);
+    else if (field->type == FIELD_ID) buf_put(e->out, from, field->size);
     else if (field->type == FIELD_UNUSED) put_unused(e, field);
     else put_integer(e->out, from, field->size);
 }

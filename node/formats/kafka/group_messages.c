@@ -4,18 +4,30 @@
 /* clang-format off */
 #define STRUCT struct kafka_find_coordinator_request
 static LAYOUT(find_coordinator_request,
+    {STRING(key), .before = 4},
+    {INTEGER(key_type), .from = 1},
+    {STRINGS(keys), .from = 4});
+#undef STRUCT
+
+#define STRUCT struct kafka_coordinator
+static LAYOUT(coordinator,
     {STRING(key)},
-    {INTEGER(key_type), .from = 1});
+    {INTEGER(node_id)},
+    {STRING(host)},
+    {INTEGER(port)},
+    {INTEGER(error)},
+    {STRING(error_message), .is_nullable = true});
 #undef STRUCT
 
 #define STRUCT struct kafka_find_coordinator_response
 static LAYOUT(find_coordinator_response,
     {INTEGER(throttle_ms), .from = 1},
-    {INTEGER(error)},
-    {STRING(error_message), .from = 1, .is_nullable = true},
-    {INTEGER(node_id)},
-    {STRING(host)},
-    {INTEGER(port)});
+    {INTEGER(coordinator.error), .before = 4},
+    {STRING(coordinator.error_message), .from = 1, .before = 4, .is_nullable = true},
+    {INTEGER(coordinator.node_id), .before = 4},
+    {STRING(coordinator.host), .before = 4},
+    {INTEGER(coordinator.port), .before = 4},
+    {ARRAY(coordinators, coordinator), .from = 4});
 #undef STRUCT
 
 #define STRUCT struct kafka_join_group_protocol
@@ -32,7 +44,8 @@ static LAYOUT(join_group_request,
     {STRING(member_id)},
     {STRING(instance_id), .from = 5, .is_nullable = true},
     {STRING(protocol_type)},
-    {ARRAY(protocols, join_group_protocol)});
+    {ARRAY(protocols, join_group_protocol)},
+    {STRING(reason), .from = 8, .is_nullable = true});
 #undef STRUCT
 
 #define STRUCT struct kafka_join_group_member
@@ -47,8 +60,11 @@ static LAYOUT(join_group_response,
     {INTEGER(throttle_ms), .from = 2},
     {INTEGER(error)},
     {INTEGER(generation)},
-    {STRING(protocol_name)},
+    {STRING(protocol_type), .from = 7, .is_nullable = true},
+    {STRING(protocol_name), .before = 7},
+    {STRING(protocol_name), .from = 7, .is_nullable = true},
     {STRING(leader)},
+    {BOOL(skips_assignment), .from = 9},
     {STRING(member_id)},
     {ARRAY(members, join_group_member)});
 #undef STRUCT
@@ -70,7 +86,8 @@ static LAYOUT(heartbeat_response,
 #define STRUCT struct kafka_leave_group_member
 static LAYOUT(leave_group_member,
     {STRING(member_id)},
-    {STRING(instance_id), .is_nullable = true});
+    {STRING(instance_id), .is_nullable = true},
+    {STRING(reason), .from = 5, .is_nullable = true});
 #undef STRUCT
 
 #define STRUCT struct kafka_leave_group_request
@@ -106,6 +123,8 @@ static LAYOUT(sync_group_request,
     {INTEGER(generation)},
     {STRING(member_id)},
     {STRING(instance_id), .from = 3, .is_nullable = true},
+    {STRING(protocol_type), .from = 5, .is_nullable = true},
+    {STRING(protocol_name), .from = 5, .is_nullable = true},
     {ARRAY(assignments, sync_group_assignment)});
 #undef STRUCT
 
@@ -113,6 +132,8 @@ static LAYOUT(sync_group_request,
 static LAYOUT(sync_group_response,
     {INTEGER(throttle_ms), .from = 1},
     {INTEGER(error)},
+    {STRING(protocol_type), .from = 5, .is_nullable = true},
+    {STRING(protocol_name), .from = 5, .is_nullable = true},
     {BYTES(assignment)});
 #undef STRUCT
 
@@ -159,10 +180,17 @@ static LAYOUT(offset_commit_response,
     {ARRAY(topics, topic_errors)});
 #undef STRUCT
 
+#define STRUCT struct kafka_offset_fetch_group
+static LAYOUT(offset_fetch_group,
+    {STRING(group_id)},
+    {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true});
+#undef STRUCT
+
 #define STRUCT struct kafka_offset_fetch_request
 static LAYOUT(offset_fetch_request,
-    {STRING(group_id)},
-    {ARRAY(topics, kafka_layout_topic_partitions), .is_nullable = true},
+    {STRING(group.group_id), .before = 8},
+    {ARRAY(group.topics, kafka_layout_topic_partitions), .before = 8, .is_nullable = true},
+    {ARRAY(groups, offset_fetch_group), .from = 8},
     {UNUSED_BYTES(1), .from = 7}); /* Whether to wait for transactions. */
 #undef STRUCT
 
@@ -181,11 +209,19 @@ static LAYOUT(offset_fetch_topic_result,
     {ARRAY(partitions, offset_fetch_partition_result)});
 #undef STRUCT
 
+#define STRUCT struct kafka_offset_fetch_group_result
+static LAYOUT(offset_fetch_group_result,
+    {STRING(group_id)},
+    {ARRAY(topics, offset_fetch_topic_result)},
+    {INTEGER(error)});
+#undef STRUCT
+
 #define STRUCT struct kafka_offset_fetch_response
 static LAYOUT(offset_fetch_response,
     {INTEGER(throttle_ms), .from = 3},
-    {ARRAY(topics, offset_fetch_topic_result)},
-    {INTEGER(error), .from = 2});
+    {ARRAY(group.topics, offset_fetch_topic_result), .before = 8},
+    {INTEGER(group.error), .from = 2, .before = 8},
+    {ARRAY(groups, offset_fetch_group_result), .from = 8});
 #undef STRUCT
 
 #define STRUCT struct kafka_describe_groups_request
@@ -278,16 +314,16 @@ static LAYOUT(refused_group_response,
 /* clang-format on */
 
 const struct kafka_api kafka_group_apis[] = {
-    {KAFKA_API_OFFSET_COMMIT, 1, 7, 8, 8, "OffsetCommit", &offset_commit_request, &offset_commit_response},
-    {KAFKA_API_OFFSET_FETCH, 1, 5, 7, 6, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
-    {KAFKA_API_FIND_COORDINATOR, 0, 2, 3, 3, "FindCoordinator", &find_coordinator_request, &find_coordinator_response},
-    {KAFKA_API_JOIN_GROUP, 0, 5, 6, 6, "JoinGroup", &join_group_request, &join_group_response},
-    {KAFKA_API_HEARTBEAT, 0, 3, 4, 4, "Heartbeat", &heartbeat_request, &heartbeat_response},
-    {KAFKA_API_LEAVE_GROUP, 0, 3, 4, 4, "LeaveGroup", &leave_group_request, &leave_group_response},
-    {KAFKA_API_SYNC_GROUP, 0, 3, 4, 4, "SyncGroup", &sync_group_request, &sync_group_response},
-    {KAFKA_API_DESCRIBE_GROUPS, 0, 4, 5, 5, "DescribeGroups", &describe_groups_request, &describe_groups_response},
+    {KAFKA_API_OFFSET_COMMIT, 1, 8, 8, 8, "OffsetCommit", &offset_commit_request, &offset_commit_response},
+    {KAFKA_API_OFFSET_FETCH, 1, 8, 8, 6, "OffsetFetch", &offset_fetch_request, &offset_fetch_response},
+    {KAFKA_API_FIND_COORDINATOR, 0, 4, 4, 3, "FindCoordinator", &find_coordinator_request, &find_coordinator_response},
+    {KAFKA_API_JOIN_GROUP, 0, 9, 9, 6, "JoinGroup", &join_group_request, &join_group_response},
+    {KAFKA_API_HEARTBEAT, 0, 4, 4, 4, "Heartbeat", &heartbeat_request, &heartbeat_response},
+    {KAFKA_API_LEAVE_GROUP, 0, 5, 5, 4, "LeaveGroup", &leave_group_request, &leave_group_response},
+    {KAFKA_API_SYNC_GROUP, 0, 5, 5, 4, "SyncGroup", &sync_group_request, &sync_group_response},
+    {KAFKA_API_DESCRIBE_GROUPS, 0, 5, 5, 5, "DescribeGroups", &describe_groups_request, &describe_groups_response},
     {KAFKA_API_LIST_GROUPS, 0, 5, 5, 3, "ListGroups", &list_groups_request, &list_groups_response},
-    {KAFKA_API_DELETE_GROUPS, 0, 1, 2, 2, "DeleteGroups", &delete_groups_request, &delete_groups_response},
+    {KAFKA_API_DELETE_GROUPS, 0, 2, 2, 2, "DeleteGroups", &delete_groups_request, &delete_groups_response},
     {KAFKA_API_OFFSET_DELETE, 0, 0, 0, 1, "OffsetDelete", &offset_delete_request, &offset_delete_response},
     {KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 0, 1, 1, 0, "ConsumerGroupHeartbeat", &kafka_layout_string,
      &refused_group_response},

@@ -4,18 +4,27 @@
 
 #include "node/formats/kafka/types.h"
 
+enum { KAFKA_FIND_COORDINATOR_BATCHED = 4, KAFKA_OFFSET_FETCH_BATCHED = 8 }; /* The first versions with lists. */
+
 struct kafka_find_coordinator_request {
-    struct slice key;
-    int8_t key_type; /* From version 1. 0 is a group, 1 a transactional ID. */
+    struct slice key;  /* Versions 0 to 3. */
+    int8_t key_type;   /* From version 1. 0 is a group, 1 a transactional ID. */
+    kafka_slices keys; /* From version 4. */
 };
 
-struct kafka_find_coordinator_response {
-    int32_t throttle_ms; /* From version 1. */
+struct kafka_coordinator {
+    struct slice key; /* From version 4. */
     int16_t error;
     struct slice error_message; /* From version 1. May be null. */
     int32_t node_id;
     struct slice host;
     int32_t port;
+};
+
+struct kafka_find_coordinator_response {
+    int32_t throttle_ms;                                /* From version 1. */
+    struct kafka_coordinator coordinator;               /* Versions 0 to 3. */
+    KAFKA_ARRAY(struct kafka_coordinator) coordinators; /* From version 4. */
 };
 
 struct kafka_join_group_protocol {
@@ -31,6 +40,7 @@ struct kafka_join_group_request {
     struct slice instance_id; /* From version 5. May be null. */
     struct slice protocol_type;
     KAFKA_ARRAY(struct kafka_join_group_protocol) protocols;
+    struct slice reason; /* From version 8. May be null. */
 };
 
 struct kafka_join_group_member {
@@ -43,8 +53,10 @@ struct kafka_join_group_response {
     int32_t throttle_ms; /* From version 2. */
     int16_t error;
     int32_t generation;
-    struct slice protocol_name;
+    struct slice protocol_type; /* From version 7. May be null. */
+    struct slice protocol_name; /* May be null from version 7. */
     struct slice leader;
+    bool skips_assignment; /* From version 9. */
     struct slice member_id;
     KAFKA_ARRAY(struct kafka_join_group_member) members;
 };
@@ -64,6 +76,7 @@ struct kafka_heartbeat_response {
 struct kafka_leave_group_member {
     struct slice member_id;
     struct slice instance_id; /* May be null. */
+    struct slice reason;      /* From version 5. May be null. */
 };
 
 struct kafka_leave_group_request {
@@ -95,11 +108,13 @@ struct kafka_sync_group_request {
     struct slice member_id;
     struct slice instance_id; /* From version 3. May be null. */
     KAFKA_ARRAY(struct kafka_sync_group_assignment) assignments;
+    struct slice protocol_type, protocol_name; /* From version 5. May be null. */
 };
 
 struct kafka_sync_group_response {
     int32_t throttle_ms; /* From version 1. */
     int16_t error;
+    struct slice protocol_type, protocol_name; /* From version 5. May be null. */
     struct slice assignment;
 };
 
@@ -140,9 +155,14 @@ struct kafka_offset_commit_response {
     KAFKA_ARRAY(struct kafka_topic_errors) topics;
 };
 
-struct kafka_offset_fetch_request {
+struct kafka_offset_fetch_group {
     struct slice group_id;
     KAFKA_ARRAY(struct kafka_topic_partitions) topics; /* Null means all topics. */
+};
+
+struct kafka_offset_fetch_request {
+    struct kafka_offset_fetch_group group;               /* Versions 1 to 7. */
+    KAFKA_ARRAY(struct kafka_offset_fetch_group) groups; /* From version 8. */
 };
 
 struct kafka_offset_fetch_partition_result {
@@ -158,10 +178,16 @@ struct kafka_offset_fetch_topic_result {
     KAFKA_ARRAY(struct kafka_offset_fetch_partition_result) partitions;
 };
 
-struct kafka_offset_fetch_response {
-    int32_t throttle_ms; /* From version 3. */
+struct kafka_offset_fetch_group_result {
+    struct slice group_id; /* From version 8. */
     KAFKA_ARRAY(struct kafka_offset_fetch_topic_result) topics;
     int16_t error; /* From version 2. */
+};
+
+struct kafka_offset_fetch_response {
+    int32_t throttle_ms;                                        /* From version 3. */
+    struct kafka_offset_fetch_group_result group;               /* Versions 1 to 7. */
+    KAFKA_ARRAY(struct kafka_offset_fetch_group_result) groups; /* From version 8. */
 };
 
 struct kafka_describe_groups_request {

@@ -21,8 +21,8 @@ LAYOUT(kafka_layout_named_error, {STRING(name)}, {INTEGER(error)});
 
 const struct kafka_api *kafka_api_find(int16_t key)
 {
-    static const struct kafka_api *const lists[] = {kafka_record_apis, kafka_group_apis, kafka_cluster_apis,
-                                                    kafka_topic_apis, NULL};
+    static const struct kafka_api *const lists[] = {kafka_record_apis, kafka_group_apis,   kafka_cluster_apis,
+                                                    kafka_topic_apis,  kafka_control_apis, NULL};
     for (size_t i = 0; lists[i]; i++)
         for (const struct kafka_api *api = lists[i]; api->name; api++)
             if (api->key == key) return api;

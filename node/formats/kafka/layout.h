@@ -4,7 +4,7 @@
 
 #include "node/formats/kafka/codec.h"
 
-enum kafka_field_type { FIELD_BOOL, FIELD_INTEGER, FIELD_STRING, FIELD_BYTES, FIELD_ARRAY, FIELD_UNUSED };
+enum kafka_field_type { FIELD_BOOL, FIELD_INTEGER, FIELD_STRING, FIELD_BYTES, FIELD_ARRAY, FIELD_ID, FIELD_UNUSED };
 
 struct kafka_field {
     enum kafka_field_type type;
@@ -29,6 +29,7 @@ typedef KAFKA_ARRAY(uint8_t) kafka_any_array;
 #define INTEGER(member) MEMBER(FIELD_INTEGER, member)
 #define STRING(member) MEMBER(FIELD_STRING, member)
 #define BYTES(member) MEMBER(FIELD_BYTES, member)
+#define TOPIC_ID(member) MEMBER(FIELD_ID, member)
 #define ARRAY(member, layout) MEMBER(FIELD_ARRAY, member), .item = &(layout)
 /* A field without a member. The decoder skips it, and the encoder sets each of its bytes to `otherwise`. */
 #define UNUSED_BYTES(count) .type = FIELD_UNUSED, .size = (count)
@@ -42,7 +43,8 @@ typedef KAFKA_ARRAY(uint8_t) kafka_any_array;
 extern const struct kafka_layout kafka_layout_string, kafka_layout_int32, kafka_layout_topic_partitions,
     kafka_layout_named_error;
 /* Each list ends with an entry that has no name. */
-extern const struct kafka_api kafka_cluster_apis[], kafka_record_apis[], kafka_group_apis[], kafka_topic_apis[];
+extern const struct kafka_api kafka_cluster_apis[], kafka_record_apis[], kafka_group_apis[], kafka_topic_apis[],
+    kafka_control_apis[];
 
 static inline bool kafka_field_is_in(const struct kafka_field *field, int16_t version)
 {

@@ -71,14 +71,23 @@ static LAYOUT(fetch_partition,
     {INTEGER(index)},
     {INTEGER(current_leader_epoch), .from = 9, .otherwise = -1},
     {INTEGER(fetch_offset)},
+    {UNUSED_BYTES(4), .from = 12, .otherwise = -1}, /* The leader epoch of the last fetched record. */
     {INTEGER(log_start_offset), .from = 5, .otherwise = -1},
     {INTEGER(max_bytes)});
 #undef STRUCT
 
 #define STRUCT struct kafka_fetch_topic
 static LAYOUT(fetch_topic,
-    {STRING(name)},
+    {STRING(name), .before = 13},
+    {TOPIC_ID(id), .from = 13},
     {ARRAY(partitions, fetch_partition)});
+#undef STRUCT
+
+#define STRUCT struct kafka_topic_partitions
+static LAYOUT(forgotten_topic,
+    {STRING(name), .before = 13},
+    {UNUSED_BYTES(16), .from = 13}, /* The topic's ID. */
+    {INT32S(partitions)});
 #undef STRUCT
 
 #define STRUCT struct kafka_fetch_request
@@ -91,7 +100,7 @@ static LAYOUT(fetch_request,
     {INTEGER(session_id), .from = 7},
     {INTEGER(session_epoch), .from = 7, .otherwise = -1},
     {ARRAY(topics, fetch_topic)},
-    {ARRAY(forgotten_topics, kafka_layout_topic_partitions), .from = 7},
+    {ARRAY(forgotten_topics, forgotten_topic), .from = 7},
     {STRING(rack_id), .from = 11});
 #undef STRUCT
 
@@ -115,7 +124,8 @@ static LAYOUT(fetch_partition_result,
 
 #define STRUCT struct kafka_fetch_topic_result
 static LAYOUT(fetch_topic_result,
-    {STRING(name)},
+    {STRING(name), .before = 13},
+    {TOPIC_ID(id), .from = 13},
     {ARRAY(partitions, fetch_partition_result)});
 #undef STRUCT
 
@@ -208,10 +218,10 @@ static LAYOUT(delete_records_response,
 /* clang-format on */
 
 const struct kafka_api kafka_record_apis[] = {
-    {KAFKA_API_PRODUCE, 0, 8, 8, 9, "Produce", &produce_request, &produce_response},
-    {KAFKA_API_FETCH, 4, 11, 11, 12, "Fetch", &fetch_request, &fetch_response},
-    {KAFKA_API_LIST_OFFSETS, 1, 5, 6, 6, "ListOffsets", &list_offsets_request, &list_offsets_response},
-    {KAFKA_API_DELETE_RECORDS, 0, 1, 2, 2, "DeleteRecords", &delete_records_request, &delete_records_response},
-    {KAFKA_API_INIT_PRODUCER_ID, 0, 1, 4, 2, "InitProducerId", &init_producer_id_request, &init_producer_id_response},
+    {KAFKA_API_PRODUCE, 0, 9, 9, 9, "Produce", &produce_request, &produce_response},
+    {KAFKA_API_FETCH, 4, 13, 13, 12, "Fetch", &fetch_request, &fetch_response},
+    {KAFKA_API_LIST_OFFSETS, 1, 7, 7, 6, "ListOffsets", &list_offsets_request, &list_offsets_response},
+    {KAFKA_API_DELETE_RECORDS, 0, 2, 2, 2, "DeleteRecords", &delete_records_request, &delete_records_response},
+    {KAFKA_API_INIT_PRODUCER_ID, 0, 4, 4, 2, "InitProducerId", &init_producer_id_request, &init_producer_id_response},
     {0},
 };

@@ -58,6 +58,8 @@ struct kafka_init_producer_id_response {
     int16_t producer_epoch;
 };
 
+enum { KAFKA_FETCH_BY_ID = 13 }; /* The first version that names topics by their IDs. */
+
 struct kafka_fetch_partition {
     int32_t index;
     int32_t current_leader_epoch; /* From version 9, otherwise -1. */
@@ -67,8 +69,9 @@ struct kafka_fetch_partition {
 };
 
 struct kafka_fetch_topic {
-    struct slice name;
+    struct slice name; /* Versions 4 to 12. */
     KAFKA_ARRAY(struct kafka_fetch_partition) partitions;
+    struct kafka_topic_id id; /* From version 13. */
 };
 
 struct kafka_fetch_request {
@@ -101,8 +104,9 @@ struct kafka_fetch_partition_result {
 };
 
 struct kafka_fetch_topic_result {
-    struct slice name;
+    struct slice name; /* Versions 4 to 12. */
     KAFKA_ARRAY(struct kafka_fetch_partition_result) partitions;
+    struct kafka_topic_id id; /* From version 13. */
 };
 
 struct kafka_fetch_response {
@@ -115,7 +119,7 @@ struct kafka_fetch_response {
 struct kafka_list_offsets_partition {
     int32_t index;
     int32_t current_leader_epoch; /* From version 4, otherwise -1. */
-    int64_t timestamp;            /* -1 asks for the end, -2 for the start. */
+    int64_t timestamp;            /* -1 asks for the end, -2 for the start, and -3 for the highest timestamp. */
 };
 
 struct kafka_list_offsets_topic {

@@ -30,31 +30,58 @@ static LAYOUT(create_topics_request,
     {BOOL(validate_only), .from = 1});
 #undef STRUCT
 
-#define STRUCT struct kafka_named_result
-static LAYOUT(create_topics_result,
+#define STRUCT struct kafka_described_config
+static LAYOUT(created_config,
     {STRING(name)},
-    {INTEGER(error)},
-    {STRING(error_message), .from = 1, .is_nullable = true},
-    {UNUSED_BYTES(6), .from = 5, .otherwise = -1}, /* The numbers of partitions and replicas are not reported. */
-    {UNUSED_BYTES(1), .from = 5, .otherwise = 1}); /* An empty array in place of the configuration. */
+    {STRING(value), .is_nullable = true},
+    {BOOL(is_read_only)},
+    {INTEGER(source)},
+    {BOOL(is_sensitive)});
 #undef STRUCT
 
-#define STRUCT struct kafka_create_topics_response
+#define STRUCT struct kafka_topic_result
+static LAYOUT(create_topics_result,
+    {STRING(name)},
+    {TOPIC_ID(id), .from = 7},
+    {INTEGER(error)},
+    {STRING(error_message), .from = 1, .is_nullable = true},
+    {INTEGER(partition_count), .from = 5, .otherwise = -1},
+    {INTEGER(replication_factor), .from = 5, .otherwise = -1},
+    {ARRAY(configs, created_config), .from = 5, .is_nullable = true});
+#undef STRUCT
+
+#define STRUCT struct kafka_topics_response
 static LAYOUT(create_topics_response,
     {INTEGER(throttle_ms), .from = 2},
     {ARRAY(results, create_topics_result)});
 #undef STRUCT
 
+#define STRUCT struct kafka_topic_reference
+static LAYOUT(deleted_topic,
+    {STRING(name), .is_nullable = true},
+    {TOPIC_ID(id)});
+#undef STRUCT
+
 #define STRUCT struct kafka_delete_topics_request
 static LAYOUT(delete_topics_request,
-    {STRINGS(topics)},
+    {STRINGS(topics), .before = 6},
+    {ARRAY(references, deleted_topic), .from = 6},
     {INTEGER(timeout_ms)});
 #undef STRUCT
 
-#define STRUCT struct kafka_delete_topics_response
+#define STRUCT struct kafka_topic_result
+static LAYOUT(delete_topics_result,
+    {STRING(name), .before = 6},
+    {STRING(name), .from = 6, .is_nullable = true},
+    {TOPIC_ID(id), .from = 6},
+    {INTEGER(error)},
+    {STRING(error_message), .from = 5, .is_nullable = true});
+#undef STRUCT
+
+#define STRUCT struct kafka_topics_response
 static LAYOUT(delete_topics_response,
     {INTEGER(throttle_ms), .from = 1},
-    {ARRAY(results, kafka_layout_named_error)});
+    {ARRAY(results, delete_topics_result)});
 #undef STRUCT
 
 #define STRUCT struct kafka_new_partition
@@ -76,17 +103,17 @@ static LAYOUT(create_partitions_request,
     {BOOL(validate_only)});
 #undef STRUCT
 
-#define STRUCT struct kafka_named_result
-static LAYOUT(named_result,
+#define STRUCT struct kafka_topic_result
+static LAYOUT(create_partitions_result,
     {STRING(name)},
     {INTEGER(error)},
     {STRING(error_message), .is_nullable = true});
 #undef STRUCT
 
-#define STRUCT struct kafka_create_partitions_response
+#define STRUCT struct kafka_topics_response
 static LAYOUT(create_partitions_response,
     {INTEGER(throttle_ms)},
-    {ARRAY(results, named_result)});
+    {ARRAY(results, create_partitions_result)});
 #undef STRUCT
 
 #define STRUCT struct kafka_describe_configs_resource
@@ -194,13 +221,13 @@ static LAYOUT(alter_configs_response,
 /* clang-format on */
 
 const struct kafka_api kafka_topic_apis[] = {
-    {KAFKA_API_CREATE_TOPICS, 0, 4, 5, 5, "CreateTopics", &create_topics_request, &create_topics_response},
-    {KAFKA_API_DELETE_TOPICS, 0, 3, 4, 4, "DeleteTopics", &delete_topics_request, &delete_topics_response},
-    {KAFKA_API_DESCRIBE_CONFIGS, 0, 3, 4, 4, "DescribeConfigs", &describe_configs_request, &describe_configs_response},
-    {KAFKA_API_ALTER_CONFIGS, 0, 1, 2, 2, "AlterConfigs", &alter_configs_request, &alter_configs_response},
-    {KAFKA_API_CREATE_PARTITIONS, 0, 1, 2, 2, "CreatePartitions", &create_partitions_request,
+    {KAFKA_API_CREATE_TOPICS, 0, 7, 7, 5, "CreateTopics", &create_topics_request, &create_topics_response},
+    {KAFKA_API_DELETE_TOPICS, 0, 6, 6, 4, "DeleteTopics", &delete_topics_request, &delete_topics_response},
+    {KAFKA_API_DESCRIBE_CONFIGS, 0, 4, 4, 4, "DescribeConfigs", &describe_configs_request, &describe_configs_response},
+    {KAFKA_API_ALTER_CONFIGS, 0, 2, 2, 2, "AlterConfigs", &alter_configs_request, &alter_configs_response},
+    {KAFKA_API_CREATE_PARTITIONS, 0, 3, 3, 2, "CreatePartitions", &create_partitions_request,
      &create_partitions_response},
-    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 0, 0, 1, 1, "IncrementalAlterConfigs", &incremental_alter_configs_request,
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 0, 1, 1, 1, "IncrementalAlterConfigs", &incremental_alter_configs_request,
      &alter_configs_response},
     {0},
 };

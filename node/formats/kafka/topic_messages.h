@@ -28,19 +28,10 @@ struct kafka_create_topics_request {
     bool validate_only; /* From version 1. */
 };
 
-struct kafka_create_topics_response {
-    int32_t throttle_ms; /* From version 2. */
-    KAFKA_ARRAY(struct kafka_named_result) results;
-};
-
 struct kafka_delete_topics_request {
-    kafka_slices topics;
+    kafka_slices topics;                                  /* Versions 0 to 5. */
+    KAFKA_ARRAY(struct kafka_topic_reference) references; /* From version 6. */
     int32_t timeout_ms;
-};
-
-struct kafka_delete_topics_response {
-    int32_t throttle_ms; /* From version 1. */
-    KAFKA_ARRAY(struct kafka_named_result) results;
 };
 
 struct kafka_new_partition {
@@ -57,11 +48,6 @@ struct kafka_create_partitions_request {
     KAFKA_ARRAY(struct kafka_create_partitions_topic) topics;
     int32_t timeout_ms;
     bool validate_only;
-};
-
-struct kafka_create_partitions_response {
-    int32_t throttle_ms;
-    KAFKA_ARRAY(struct kafka_named_result) results;
 };
 
 struct kafka_describe_configs_resource {
@@ -94,12 +80,31 @@ struct kafka_described_config {
     struct slice documentation;                        /* From version 3. May be null. */
 };
 
+typedef KAFKA_ARRAY(struct kafka_described_config) kafka_described_configs;
+
+struct kafka_topic_result {
+    struct slice name;        /* May be null from DeleteTopics 6. */
+    struct kafka_topic_id id; /* From CreateTopics 7 and DeleteTopics 6. */
+    int16_t error;
+    struct slice error_message; /* From CreateTopics 1 and DeleteTopics 5. May be null. */
+    /* The rest is from CreateTopics 5. The numbers are otherwise -1. */
+    int32_t partition_count;
+    int16_t replication_factor;
+    kafka_described_configs configs;
+};
+
+/* The response to CreateTopics, DeleteTopics and CreatePartitions. */
+struct kafka_topics_response {
+    int32_t throttle_ms; /* From CreateTopics 2 and DeleteTopics 1. */
+    KAFKA_ARRAY(struct kafka_topic_result) results;
+};
+
 struct kafka_describe_configs_result {
     int16_t error;
     struct slice error_message; /* May be null. */
     int8_t type;
     struct slice name;
-    KAFKA_ARRAY(struct kafka_described_config) configs;
+    kafka_described_configs configs;
 };
 
 struct kafka_describe_configs_response {

@@ -18,6 +18,22 @@
 typedef KAFKA_ARRAY(int32_t) kafka_int32s;
 typedef KAFKA_ARRAY(struct slice) kafka_slices;
 
+/* It tells a topic from an earlier one with the same name. All zeros mean none. */
+struct kafka_topic_id {
+    uint8_t bytes[16];
+};
+
+static inline bool kafka_topic_id_is_set(const struct kafka_topic_id *id)
+{
+    return memcmp(id, &(struct kafka_topic_id){0}, sizeof *id) != 0;
+}
+
+/* A topic that a request names in either way. */
+struct kafka_topic_reference {
+    struct slice name; /* May be null. */
+    struct kafka_topic_id id;
+};
+
 /* The value of `authorized_operations` if the client has not asked for them. */
 #define KAFKA_OPERATIONS_OMITTED INT32_MIN
 
@@ -46,11 +62,10 @@ struct kafka_topic_partitions {
     kafka_int32s partitions;
 };
 
-/* The result for a topic or a group. Not every response has a message. */
+/* The result for a group. */
 struct kafka_named_result {
     struct slice name;
     int16_t error;
-    struct slice error_message;
 };
 
 #endif

@@ -22,6 +22,8 @@ enum stream_query_kind {
     STREAM_QUERY_READ,
     /* Like a read, but the leader returns only the next batch that has a record from the item's time or later. */
     STREAM_QUERY_FIND_TIME,
+    /* Returns the ends, the size and the replicas in sync of every stream from the leader. Requires feature level 14. */
+    STREAM_QUERY_STATUS,
 };
 
 enum stream_status { STREAM_FOUND, STREAM_MISSING, STREAM_UNREADABLE };
@@ -39,8 +41,16 @@ struct stream_result {
     uint64_t first, next; /* The stream's oldest offset, and that of its next message. */
     uint64_t reached;     /* Where a read or search continues. It also advances over gaps, which have no range. */
     struct part range;    /* See run_piece_open(). Without a blob, there is none. */
-    uint64_t fork_id;     /* The stream's last fork (fork_point.h), or 0, ... */
-    uint64_t fork_offset; /* ... and its `next` at that time. */
+    union {
+        struct {
+            uint64_t fork_id;     /* The stream's last fork (fork_point.h), or 0, ... */
+            uint64_t fork_offset; /* ... and its `next` at that time. */
+        };
+        struct {                    /* STREAM_QUERY_STATUS has these instead. */
+            uint64_t size_bytes;    /* Of the stream's segments. */
+            uint64_t in_sync_nodes; /* One bit for each node ID. It is also set if the stream is missing. */
+        };
+    };
 };
 
 struct stream_query {

@@ -6,6 +6,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "node/queue/leader/forward.h"
+#include "node/queue/leader/in_sync.h"
 #include "node/queue/leader/lag.h"
 #include "node/queue/leader/leader.h"
 #include "node/queue/port/port.h"
@@ -32,7 +33,7 @@ struct reads {
     struct part large;                        /* large_cache.c; holds a reference */
     uint64_t large_key, large_used_ms;
     /* range_reads.c */
-    struct list fetches;   /* struct fetch */
+    struct list fetches; /* struct fetch */
     size_t fetch_count;
     struct list queued; /* of them, those that wait for their turn on the disk */
     unsigned running;
@@ -73,6 +74,7 @@ struct host {
     bool lease_restart_due, unused_ignored; /* legacy_lease.c */
     struct list waiting;                    /* struct mail: chunks the group had no room for */
     struct backpressure backpressure;
+    struct in_sync in_sync;
     uint64_t large_port;       /* whose chunk goes in pieces ... */
     bool large_makes_queues;   /* ... and all others wait for it */
     struct map_u64 backlogs;   /* port -> struct backlog: deliveries that cannot go yet (load.c) ... */
@@ -205,6 +207,7 @@ void host_seek(struct host *h, struct mail *question); /* MAIL_SEEK; moves */
 bool host_find_place(struct host *h, uint64_t queue, uint8_t from, uint64_t value, uint64_t *offset, uint64_t *ms);
 void reads_open(struct host *h);
 void reads_tick(struct host *h);
+uint64_t host_update_in_sync(struct host *h); /* query_reads.c: returns the leader's in_sync.nodes */
 void reads_close(struct host *h);
 
 /* meta_wait.c */

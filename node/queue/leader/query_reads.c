@@ -1,4 +1,4 @@
-/* Serves queries about many streams: their ends, long polls, reads and searches by time. */
+/* Serves queries about many streams: their ends and status, long polls, reads and searches by time. */
 #include "node/queue/leader/reads.h"
 #include "node/queue/machine/kafka_groups.h"
 #include "node/queue/machine/offset_gaps.h"
@@ -77,6 +77,27 @@ static void add_ends(struct query *q)
         if (is_in_coming_gap(q->base.host, &item, &result)) result.reached = result.next;
         if (q->head.kind != STREAM_QUERY_WATCH || result.status != STREAM_FOUND || result.next > item.offset)
             stream_mail_add_result(q->reply, &result);
+    }
+}
+
+uint64_t host_update_in_sync(struct host *h)
+{
+    struct group_status status;
+    group_status(h->group, &status);
+    in_sync_update(&h->in_sync, &status, h->broker->now_ms);
+    return h->in_sync.nodes;
+}
+
+static void add_status(struct query *q)
+{
+    uint64_t in_sync_nodes = host_update_in_sync(q->base.host);
+    for (size_t i = 0; i < q->base.request->effects.count; i++) {
+        struct stream_query_item item = stream_mail_item(q->base.request, i);
+        struct stream_result result = look_up(q->base.host, &item);
+        struct queue_stat stat;
+        result.size_bytes = queue_machine_stat(q->base.host->queues, item.stream, &stat) ? stat.log_bytes : 0;
+        result.in_sync_nodes = in_sync_nodes;
+        stream_mail_add_result(q->reply, &result);
     }
 }
 
@@ -215,7 +236,8 @@ static void serve(struct served_read *r)
 {
     struct query *q = (struct query *)r;
     if (q->head.kind != STREAM_QUERY_READ && q->head.kind != STREAM_QUERY_FIND_TIME) {
-        add_ends(q);
+        if (q->head.kind == STREAM_QUERY_STATUS) add_status(q);
+        else add_ends(q);
         finish(q);
     } else if (read_may_try(r)) {
         q->next_item = 0;

@@ -151,6 +151,7 @@ void host_tick(struct host *h)
     look_at_nodes(h);
     dead_letter_tick(h);
     if (!h->queues) return;
+    host_update_in_sync(h);
     host_set_aside(h);
     load_retry(h);
     forward_tick(h);

@@ -11,7 +11,8 @@
 
 enum kafka_group_op {
     /* `data` has pairs of a protocol and its metadata. The reply waits for the other members. Its text has the counted
-     * member ID, protocol and leader ID, and for the leader a struct kafka_group_member for each member. */
+     * member ID, protocol and leader ID, and for the leader a struct kafka_group_member for each member. An empty
+     * leader ID tells the member that it leads a group that has its assignments already. */
     KAFKA_GROUP_OP_JOIN = 1,
     /* The leader's `data` has pairs of a member ID and its assignment. The reply waits for that, and has the assignment. */
     KAFKA_GROUP_OP_SYNC,
@@ -39,6 +40,7 @@ enum kafka_group_op {
 enum {
     KAFKA_JOIN_IS_NEW = 1,      /* The client has no member ID, and `member` is a random one. */
     KAFKA_JOIN_CONFIRMS_ID = 2, /* A new dynamic member is only told its ID, and joins again with it. */
+    KAFKA_JOIN_CAN_SKIP = 4,    /* The client can lead without computing an assignment. From feature level 14 on. */
 };
 
 /* These have the values of Kafka's error codes. */

@@ -29,7 +29,7 @@ bool stream_mail_read_head(const struct mail *m, struct stream_mail_head *head)
     struct reader r = reader_of(part_slice(m->part));
     head->kind = reader_u8(&r);
     head->bytes = reader_le32(&r);
-    return !r.failed && head->kind >= STREAM_QUERY_ENDS && head->kind <= STREAM_QUERY_FIND_TIME;
+    return !r.failed && head->kind >= STREAM_QUERY_ENDS && head->kind <= STREAM_QUERY_STATUS;
 }
 
 struct stream_query_item stream_mail_item(const struct mail *m, size_t i)

@@ -1,7 +1,7 @@
 /* An auditor creates the topic, asks any node about it under load, and reads everything at the end. */
 #include "tests/sim/kafka/reads.h"
 
-enum { PROBE_GAP_MS = 80, DELETE_PERCENT = 5, ALL_PARTITIONS = (1 << SIM_PARTITIONS_MAX) - 1 };
+enum { PROBE_GAP_MS = 80, DELETE_PERCENT = 5, DESCRIBE_PERCENT = 8, ALL_PARTITIONS = (1 << SIM_PARTITIONS_MAX) - 1 };
 enum { AMBUSH_PERCENT = 3, FROZEN_MS = 1800, ISOLATED_MS = 400 };
 enum { STEP_LIST_ENDS = SIM_CONSUMER_GROUPS_MAX, STEP_LIST_STARTS, STEP_READ }; /* The first steps read the commits. */
 
@@ -24,11 +24,34 @@ static void create_topic(struct kafka_client *c)
     kafka_client_send(c, KAFKA_API_CREATE_TOPICS, 4, &request);
 }
 
-static void on_created(struct kafka_client *c, const struct kafka_create_topics_response *response)
+static void on_created(struct kafka_client *c, const struct kafka_topics_response *response)
 {
     CHECK(response->results.count == 1);
     int error = response->results.items->error;
     if (error == KAFKA_TOPIC_ALREADY_EXISTS || kafka_client_accept(c, error)) c->k->has_topic = true;
+}
+
+static void describe_topic(struct kafka_client *c)
+{
+    struct kafka_topic_reference topic = {.name = slice_str(SIM_TOPIC)};
+    kafka_client_send(c, KAFKA_API_METADATA, 0, &(struct kafka_metadata_request){.topics = {&topic, 1}});
+}
+
+static void on_described(struct kafka_client *c, const struct kafka_metadata_response *response)
+{
+    CHECK(response->topics.count == 1);
+    const struct kafka_metadata_topic *topic = response->topics.items;
+    struct kafka_topic_id *known = &c->k->topic_id;
+    if (!kafka_client_accept(c, topic->error)) return;
+    for (uint32_t i = 0; i < topic->partitions.count; i++) {
+        const struct kafka_metadata_partition *p = &topic->partitions.items[i];
+        kafka_client_expect(c, p->in_sync_replicas.count + p->offline_replicas.count <= p->replicas.count,
+                            "more replicas in sync and offline than the partition has");
+    }
+    if (!kafka_topic_id_is_set(&topic->id)) return;
+    kafka_client_expect(c, !kafka_topic_id_is_set(known) || memcmp(known, &topic->id, sizeof *known) == 0,
+                        "another ID for the same topic");
+    *known = topic->id;
 }
 
 static int64_t draw_offset(struct kafka_client *c, unsigned partition)
@@ -89,12 +112,14 @@ static void probe(struct auditor *a)
     c->resume_ms = swarm_soon_ms(c->s, PROBE_GAP_MS);
     if (c->k->deletes_records && random_percent(random, DELETE_PERCENT)) {
         delete_records(c, partition);
+    } else if (random_percent(random, DESCRIBE_PERCENT)) {
+        describe_topic(c);
     } else if (random_percent(random, 30)) {
         fetch_offsets(a, random_u64(random));
     } else if (random_percent(random, 50)) {
         int64_t timestamp = (int64_t)random_below(random, swarm_soon_ms(c->s, 1000));
         unsigned partitions = random_percent(random, 50) ? ALL_PARTITIONS : 1u << partition;
-        reads_list_offsets(c, partitions, DRAW(random, LIST_START, LIST_END, LIST_END, timestamp));
+        reads_list_offsets(c, partitions, DRAW(random, LIST_START, LIST_END, LIST_END, LIST_HIGHEST, timestamp));
     } else {
         for (unsigned i = 0; i < c->k->partition_count; i++) a->positions[i] = draw_offset(c, i);
         a->positions[partition] += DRAW(random, 0, 0, 0, 0, 20);
@@ -131,6 +156,7 @@ static void receive(struct kafka_client *c, const struct sent_request *request, 
     int key = request->header.key;
     bool ends_step = false;
     if (key == KAFKA_API_CREATE_TOPICS) on_created(c, &body->create_topics);
+    else if (key == KAFKA_API_METADATA) on_described(c, &body->metadata);
     else if (key == KAFKA_API_DELETE_RECORDS) on_deleted(c, request, &body->delete_records);
     else if (key == KAFKA_API_FETCH) reads_on_fetched(c, request, &body->fetch, a->positions);
     else if (key == KAFKA_API_LIST_OFFSETS) ends_step = reads_on_listed(c, request, &body->list_offsets, a->positions);

@@ -45,7 +45,9 @@ struct sent_request *kafka_client_send(struct kafka_client *c, enum kafka_api_ke
 {
     CHECK(c->pending_count < c->pending_max);
     const struct kafka_api *api = kafka_api_find((int16_t)key);
-    int version = min_version + (int)random_below(c->s->random, (unsigned)(api->max_version - min_version + 1));
+    bool lacks_id = key == KAFKA_API_FETCH && !kafka_topic_id_is_set(&c->k->topic_id);
+    int max_version = lacks_id ? KAFKA_FETCH_BY_ID - 1 : api->max_version;
+    int version = min_version + (int)random_below(c->s->random, (unsigned)(max_version - min_version + 1));
     struct sent_request *request = &c->pending[c->pending_count++];
     *request = (struct sent_request){.header = {api->key, (int16_t)version, c->next_correlation_id++, slice_str("sim")},
                                      .sent_ms = swarm_now_ms(c->s)};
@@ -68,6 +70,7 @@ bool kafka_client_accept(struct kafka_client *c, int error)
     case KAFKA_OK:
         return true;
     case KAFKA_UNKNOWN_TOPIC_OR_PARTITION:
+    case KAFKA_UNKNOWN_TOPIC_ID:
     case KAFKA_LEADER_NOT_AVAILABLE:
     case KAFKA_NOT_LEADER_OR_FOLLOWER:
     case KAFKA_REQUEST_TIMED_OUT:

@@ -17,10 +17,12 @@ enum workload_counter {
     COUNT_SEQUENCE_ERRORS,
     COUNT_PRODUCER_IDS,
     COUNT_FETCHED,
+    COUNT_FETCHES_BY_ID,
     COUNT_OUT_OF_RANGE,
     COUNT_LISTED,
     COUNT_DELETIONS,
     COUNT_JOINS,
+    COUNT_SKIPPED_ASSIGNMENTS,
     COUNT_COMMITS,
     COUNT_STALE_COMMITS,
     COUNT_OFFSET_READS,
@@ -32,6 +34,7 @@ struct workload {
     struct kafka_settings settings;
     unsigned partition_count, group_count, client_count;
     bool has_topic, deletes_records;
+    struct kafka_topic_id topic_id; /* It is not set until a client has asked for it since the last fork. */
     struct log_model log;
     struct group_model groups[SIM_CONSUMER_GROUPS_MAX];
     struct kafka_client *clients[WORKLOAD_CLIENTS_MAX];
@@ -70,7 +73,7 @@ struct kafka_client {
 void *kafka_client_add(struct workload *k, const struct client_role *role, size_t size);
 void kafka_client_tick(struct kafka_client *c);
 void kafka_client_disconnect(struct kafka_client *c);
-/* Sends a request in any version from `min_version` on. */
+/* Sends a request in any version from `min_version` on. A fetch names the topic by its ID only if that is known. */
 struct sent_request *kafka_client_send(struct kafka_client *c, enum kafka_api_key key, int min_version,
                                        const void *body);
 /* Returns true for KAFKA_OK. Backs off after an error that real clients retry, and fails the run after any other. */

@@ -90,6 +90,13 @@ static void on_joined(struct sim_member *m, uint64_t sent_ms, const struct kafka
                 m->id, response->members.count);
     m->identity = group_model_note_join(m->group, response->member_id, m->instance_id, response->generation, sent_ms);
     m->peer_count = response->members.count < SIM_PARTITIONS_MAX ? response->members.count : SIM_PARTITIONS_MAX;
+    if (response->skips_assignment) {
+        kafka_client_expect(&m->c,
+                            m->instance_id && m->peer_count && slice_equal(response->leader, response->member_id),
+                            "the order to skip an assignment, although it is no static leader");
+        m->peer_count = 0;
+        m->c.k->counters[COUNT_SKIPPED_ASSIGNMENTS]++;
+    }
     for (unsigned i = 0; i < m->peer_count; i++) copy_id(m->peers[i], response->members.items[i].member_id);
     m->step = SYNCING;
     m->c.k->counters[COUNT_JOINS]++;

@@ -20,7 +20,7 @@ static int32_t draw_byte_limit(struct swarm *s)
 void reads_fetch(struct kafka_client *c, unsigned partitions, const int64_t *positions)
 {
     struct kafka_fetch_partition items[SIM_PARTITIONS_MAX];
-    struct kafka_fetch_topic topic = {slice_str(SIM_TOPIC), {items}};
+    struct kafka_fetch_topic topic = {slice_str(SIM_TOPIC), {items}, c->k->topic_id};
     for (unsigned i = 0; i < c->k->partition_count; i++) {
         if (!(partitions >> i & 1)) continue;
         if (positions[i] == NONE) {
@@ -79,6 +79,7 @@ void reads_on_fetched(struct kafka_client *c, const struct sent_request *request
 {
     if (!kafka_client_accept(c, response->error)) return;
     CHECK(response->topics.count == 1);
+    c->k->counters[COUNT_FETCHES_BY_ID] += kafka_topic_id_is_set(&response->topics.items->id);
     for (uint32_t i = 0; i < response->topics.items->partitions.count; i++) {
         const struct kafka_fetch_partition_result *result = &response->topics.items->partitions.items[i];
         unsigned p = partition_of(c, result->index);
@@ -106,7 +107,16 @@ void reads_list_offsets(struct kafka_client *c, unsigned partitions, int64_t tim
         if (partitions >> i & 1)
             items[topic.partitions.count++] = (struct kafka_list_offsets_partition){(int32_t)i, NONE, timestamp};
     struct kafka_list_offsets_request request = {.replica_id = NONE, .topics = {&topic, 1}};
-    kafka_client_send(c, KAFKA_API_LIST_OFFSETS, 1, &request)->asked[0] = timestamp;
+    kafka_client_send(c, KAFKA_API_LIST_OFFSETS, timestamp == LIST_HIGHEST ? 7 : 1, &request)->asked[0] = timestamp;
+}
+
+/* The record has that timestamp, and none has a higher one. */
+static void note_highest(struct kafka_client *c, unsigned partition,
+                         const struct kafka_list_offsets_partition_result *result, uint64_t sent_ms)
+{
+    if (result->offset != NONE)
+        log_model_note_search(&c->k->log, partition, result->timestamp, result->offset, sent_ms);
+    log_model_note_search(&c->k->log, partition, result->timestamp + 1, NONE, sent_ms);
 }
 
 bool reads_on_listed(struct kafka_client *c, const struct sent_request *request,
@@ -121,6 +131,7 @@ bool reads_on_listed(struct kafka_client *c, const struct sent_request *request,
         KAFKA_TRACE(c, "has offset %" PRId64 " for time %" PRId64 " in partition %u", result->offset, timestamp, p);
         if (timestamp == LIST_START) log_model_note_start(&c->k->log, p, result->offset, request->sent_ms);
         else if (timestamp == LIST_END) log_model_note_end(&c->k->log, p, result->offset, request->sent_ms);
+        else if (timestamp == LIST_HIGHEST) note_highest(c, p, result, request->sent_ms);
         else log_model_note_search(&c->k->log, p, timestamp, result->offset, request->sent_ms);
         positions[p] = result->offset;
         c->k->counters[COUNT_LISTED]++;
@@ -133,13 +144,17 @@ void reads_fetch_offsets(struct kafka_client *c, const struct group_model *group
     int32_t indexes[SIM_PARTITIONS_MAX];
     for (int32_t i = 0; i < SIM_PARTITIONS_MAX; i++) indexes[i] = i;
     struct kafka_topic_partitions topic = {slice_str(SIM_TOPIC), {indexes, c->k->partition_count}};
-    struct kafka_offset_fetch_request request = {slice_str(group->name), {&topic, 1}};
+    struct kafka_offset_fetch_group batch[] = {{slice_str(c->k->groups[0].name), {.is_null = true}},
+                                               {slice_str(group->name), {&topic, 1}}};
+    struct kafka_offset_fetch_request request = {.group = batch[1], .groups = {batch, 2}};
     kafka_client_send(c, KAFKA_API_OFFSET_FETCH, 1, &request);
 }
 
 bool reads_on_offsets(struct kafka_client *c, const struct sent_request *request,
-                      const struct kafka_offset_fetch_response *response, struct group_model *group, int64_t *positions)
+                      const struct kafka_offset_fetch_response *batch, struct group_model *group, int64_t *positions)
 {
+    const struct kafka_offset_fetch_group_result *response =
+        batch->groups.count ? &batch->groups.items[1] : &batch->group;
     if (!kafka_client_accept(c, response->error)) return false;
     CHECK(response->topics.count == 1);
     CHECK(response->topics.items->partitions.count == c->k->partition_count);

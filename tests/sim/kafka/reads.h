@@ -6,7 +6,7 @@
 
 #include "tests/sim/kafka/client.h"
 
-enum { LIST_END = -1, LIST_START = -2 };
+enum { LIST_END = -1, LIST_START = -2, LIST_HIGHEST = -3 };
 
 /* Fetches records. If a position is NONE, asks for that partition's start instead. */
 void reads_fetch(struct kafka_client *c, unsigned partitions, const int64_t *positions);
@@ -19,11 +19,10 @@ void reads_list_offsets(struct kafka_client *c, unsigned partitions, int64_t tim
 bool reads_on_listed(struct kafka_client *c, const struct sent_request *request,
                      const struct kafka_list_offsets_response *response, int64_t *positions);
 
-/* Asks for the group's committed offsets in all partitions. */
+/* Asks for the group's committed offsets in all partitions. A batched request has another group first. */
 void reads_fetch_offsets(struct kafka_client *c, const struct group_model *group);
 /* Moves the positions to the committed offsets. Returns false after an error. */
 bool reads_on_offsets(struct kafka_client *c, const struct sent_request *request,
-                      const struct kafka_offset_fetch_response *response, struct group_model *group,
-                      int64_t *positions);
+                      const struct kafka_offset_fetch_response *batch, struct group_model *group, int64_t *positions);
 
 #endif

@@ -81,6 +81,7 @@ void workload_note_fork(struct workload *k, struct cut_time cut)
 {
     if (!k) return;
     k->has_topic = false;
+    k->topic_id = (struct kafka_topic_id){0};
     log_model_note_fork(&k->log, cut);
     for (unsigned i = 0; i < k->group_count; i++) group_model_note_fork(&k->groups[i], cut);
     for (unsigned i = 0; i < k->client_count; i++)
@@ -111,10 +112,12 @@ void workload_summarize(const struct workload *k, char *text, size_t text_size)
         [COUNT_SEQUENCE_ERRORS] = "sequence errors",
         [COUNT_PRODUCER_IDS] = "producer IDs",
         [COUNT_FETCHED] = "records fetched",
+        [COUNT_FETCHES_BY_ID] = "fetches by ID",
         [COUNT_OUT_OF_RANGE] = "out of range",
         [COUNT_LISTED] = "offsets listed",
         [COUNT_DELETIONS] = "deletions",
         [COUNT_JOINS] = "joins",
+        [COUNT_SKIPPED_ASSIGNMENTS] = "assignments skipped",
         [COUNT_COMMITS] = "commits",
         [COUNT_STALE_COMMITS] = "stale commits refused",
         [COUNT_OFFSET_READS] = "commits read",

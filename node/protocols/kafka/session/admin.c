@@ -145,6 +145,13 @@ static const struct kafka_route routes[] = {
     {KAFKA_API_DESCRIBE_CONFIGS, kafka_describe_configs},
     {KAFKA_API_ALTER_CONFIGS, kafka_alter_configs},
     {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, kafka_alter_configs},
+    {KAFKA_API_DESCRIBE_CLUSTER, kafka_describe_cluster},
+    {KAFKA_API_DESCRIBE_LOG_DIRS, kafka_describe_log_dirs},
+    {KAFKA_API_DESCRIBE_ACLS, kafka_describe_acls},
+    {KAFKA_API_CREATE_ACLS, kafka_change_acls},
+    {KAFKA_API_DELETE_ACLS, kafka_change_acls},
+    {KAFKA_API_DESCRIBE_QUOTAS, kafka_list_nothing},
+    {KAFKA_API_LIST_REASSIGNMENTS, kafka_list_nothing},
     {0},
 };
 

@@ -38,6 +38,7 @@ struct kafka_job {
     bool creates;     /* The topic's exchange is missing, and is to be declared. */
     bool has_created; /* This job's declaration has created it. */
     bool deletes;
+    kafka_described_configs *described; /* In the response. */
 
     int16_t error; /* If a stage refuses without setting it, it follows from the refusal's code. */
     struct refusal refusal;
@@ -122,7 +123,17 @@ void kafka_config_finish(struct kafka_job *job, json_t *config);
 /* Writes the name of a new partition's stream to `space`, and returns it (lookup.c). */
 struct slice kafka_partition_name(struct slice topic, uint32_t partition, char space[KAFKA_STREAM_NAME_SIZE]);
 
-kafka_handler kafka_metadata;                                                    /* metadata.c */
+/* Finds the next topic of the session's vhost, and checks no permission. Begin with *cursor = 0. Returns false after the
+ * last. The name is valid until the topology changes (lookup.c). */
+bool kafka_next_topic(const struct kafka_session *s, uint64_t *cursor, struct slice *name);
+
+/* Appends the configuration of the job's topic to `job->described`. A topic that does not exist has `job->config`
+ * (configs.c). */
+void kafka_job_describe_topic(struct kafka_session *s, struct kafka_job *job);
+
+kafka_handler kafka_metadata, kafka_describe_cluster;                            /* metadata.c */
+kafka_handler kafka_describe_log_dirs;                                           /* log_dirs.c */
+kafka_handler kafka_describe_acls, kafka_change_acls, kafka_list_nothing;        /* controls.c */
 kafka_handler kafka_create_topics, kafka_create_partitions, kafka_delete_topics; /* topics.c */
 kafka_handler kafka_describe_configs, kafka_alter_configs;                       /* configs.c */
 

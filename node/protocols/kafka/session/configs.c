@@ -13,10 +13,11 @@ enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
 enum { SOURCE_TOPIC = 1, SOURCE_BROKER_FILE = 4, SOURCE_DEFAULT = 5 };
 enum { ENTRIES_MAX = 40 /* of one resource */ };
 
-/* Returns a new object with the configuration of the job's topic, whose first partition must exist. */
+/* Returns a new object with the configuration of the job's topic, or with the job's own if that does not exist. */
 static json_t *read_config(const struct kafka_session *s, const struct kafka_job *job)
 {
-    struct slice text = kafka_topic_config(access_topology(&s->principal), kafka_job_partition(s, job, 0));
+    const struct queue_record *first = kafka_job_partition(s, job, 0);
+    struct slice text = first ? kafka_topic_config(access_topology(&s->principal), first) : job->config;
     json_t *config = text.size ? json_of(text, NULL) : NULL;
     if (json_is_object(config)) return config;
     json_decref(config);
@@ -33,23 +34,23 @@ static struct kafka_describe_configs_result *description_of(const struct kafka_j
 static void add_entry(struct kafka_job *job, const char *name, struct slice value, int8_t type, int8_t source)
 {
     const struct kafka_describe_configs_request *request = &job->request->body.describe_configs;
-    const kafka_slices *keys = &request->resources.items[job->item].keys;
-    struct kafka_describe_configs_result *result = description_of(job);
+    bool has_options = job->request->key == KAFKA_API_DESCRIBE_CONFIGS;
+    const kafka_slices *keys = has_options ? &request->resources.items[job->item].keys : &(kafka_slices){0};
+    kafka_described_configs *configs = job->described;
     struct kafka_arena *arena = &job->request->arena;
     bool is_wanted = !keys->count;
     for (uint32_t i = 0; i < keys->count; i++) is_wanted |= slice_is(keys->items[i], name);
     if (!is_wanted) return;
-    if (!result->configs.items)
-        result->configs.items = kafka_arena_alloc(arena, ENTRIES_MAX, sizeof *result->configs.items);
-    CHECK(result->configs.count < ENTRIES_MAX);
-    struct kafka_described_config *entry = &result->configs.items[result->configs.count++];
+    if (!configs->items) configs->items = kafka_arena_alloc(arena, ENTRIES_MAX, sizeof *configs->items);
+    CHECK(configs->count < ENTRIES_MAX);
+    struct kafka_described_config *entry = &configs->items[configs->count++];
     *entry = (struct kafka_described_config){.name = slice_str(name),
                                              .value = value,
                                              .is_read_only = source == SOURCE_BROKER_FILE,
                                              .is_default = source == SOURCE_DEFAULT,
                                              .source = source,
                                              .type = type};
-    if (!request->include_synonyms) return;
+    if (!has_options || !request->include_synonyms) return;
     KAFKA_ALLOC(arena, entry->synonyms, 1);
     entry->synonyms.items[0] = (struct kafka_config_synonym){entry->name, value, source};
 }
@@ -87,11 +88,11 @@ static struct slice inherited_value(const struct kafka_job *job, const struct qu
     return ms > 0 ? digits(job, ms) : (struct slice){0};
 }
 
-static void describe_topic(struct kafka_session *s, struct kafka_job *job)
+void kafka_job_describe_topic(struct kafka_session *s, struct kafka_job *job)
 {
     const struct queue_record *stream = kafka_job_partition(s, job, 0);
     struct queue_settings settings;
-    bool has_settings = policy_queue_arguments(access_topology(&s->principal), stream, &settings);
+    bool has_settings = stream && policy_queue_arguments(access_topology(&s->principal), stream, &settings);
     json_t *config = read_config(s, job);
     for (const struct kafka_config_row *row = kafka_config_table; row->name; row++) {
         struct slice own = json_text(config, row->name), value = slice_str(row->default_value);
@@ -121,6 +122,8 @@ static void describe_broker(const struct kafka_session *s, struct kafka_job *job
         {"default.replication.factor", digits(job, replicas < nodes ? replicas : nodes), KAFKA_CONFIG_INT},
         {"delete.topic.enable", slice_str("true"), KAFKA_CONFIG_BOOLEAN},
         {"group.initial.rebalance.delay.ms", digits(job, s->settings->initial_rebalance_delay_ms), KAFKA_CONFIG_INT},
+        /* Consoles choose their features by this. */
+        {"inter.broker.protocol.version", slice_str("3.2-IV0"), KAFKA_CONFIG_STRING},
         {"log.cleaner.enable", slice_str("true"), KAFKA_CONFIG_BOOLEAN},
         {"log.cleanup.policy", slice_str("delete"), KAFKA_CONFIG_LIST},
         {"log.message.timestamp.type", slice_str("CreateTime"), KAFKA_CONFIG_STRING},
@@ -140,10 +143,11 @@ static enum rule_result describe(struct kafka_session *s, struct kafka_job *job)
         &job->request->body.describe_configs.resources.items[job->item];
     struct kafka_topic topic;
     job->topic = resource->name;
+    job->described = &description_of(job)->configs;
     if (resource->type == RESOURCE_TOPIC) {
         enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_DESCRIBE, &topic);
         if (result != RULE_DONE) return result;
-        describe_topic(s, job);
+        kafka_job_describe_topic(s, job);
     } else if (resource->type != RESOURCE_BROKER) {
         return KAFKA_JOB_FAIL(job, KAFKA_INVALID_REQUEST, "only topics and brokers have a configuration");
     } else if (resource->name.size) { /* An empty name asks for the dynamic defaults, of which there are none. */

@@ -47,6 +47,7 @@ static struct fetch *create(struct kafka_session *s, struct kafka_request *r)
             const struct kafka_fetch_partition *wanted = &topic->partitions.items[j];
             f->plan.partitions[f->plan.count++] =
                 (struct read_partition){.topic = topic->name,
+                                        .topic_id = r->version >= KAFKA_FETCH_BY_ID ? &topic->id : NULL,
                                         .index = wanted->index,
                                         .offset = (uint64_t)wanted->fetch_offset, /* If negative, beyond any end. */
                                         .max_bytes = clamp(wanted->max_bytes, READ_BYTES_MAX)};
@@ -282,6 +283,7 @@ static enum kafka_progress respond(struct kafka_session *s, struct kafka_request
     for (uint32_t i = 0; i < response.topics.count; i++) {
         struct kafka_fetch_topic_result *topic = &response.topics.items[i];
         topic->name = r->body.fetch.topics.items[i].name;
+        topic->id = r->body.fetch.topics.items[i].id;
         KAFKA_ALLOC(&r->arena, topic->partitions, r->body.fetch.topics.items[i].partitions.count);
         for (uint32_t j = 0; j < topic->partitions.count; j++) topic->partitions.items[j] = deliver(f, p++);
     }

@@ -147,37 +147,59 @@ enum kafka_progress kafka_group_repeat(struct kafka_group_work *w)
     w->error = KAFKA_OK;
     w->raft_group = 0;
     w->reply = (struct reader){0};
+    w->resolved = 0;
+    w->check_until_ms = 0;
+    buf_clear(&w->data);
     w->request->step = STEP_BEGIN;
     return KAFKA_AGAIN;
 }
 
 /* --- FindCoordinator --- */
 
-/* Any node coordinates any group, but the leader of its Raft group saves a hop. */
+/* Any node coordinates any group, but the leader of its Raft group saves a hop. Returns false if a rule has to wait. */
+static bool find_one(struct kafka_session *s, struct kafka_request *r, struct slice key,
+                     struct kafka_coordinator *found)
+{
+    int8_t key_type = r->body.find_coordinator.key_type;
+    struct kafka_address address;
+    *found = (struct kafka_coordinator){.key = key, .node_id = -1, .port = -1};
+    if (key_type != KEY_OF_GROUP) {
+        bool is_transaction = key_type == KEY_OF_TRANSACTION;
+        found->error = is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
+        found->error_message =
+            slice_str(is_transaction ? "Warren does not support transactions; remove transactional.id"
+                                     : "Warren coordinates only consumer groups");
+        return true;
+    }
+    if (kafka_group_authorize(s, AUTH_READ, key, &found->error) == RULE_WAIT) return false;
+    if (found->error == KAFKA_NOT_COORDINATOR) found->error = KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (found->error == KAFKA_GROUP_AUTHORIZATION_FAILED)
+        found->error_message =
+            slice_str("Group authorization failed: the user's read permission must match the group ID");
+    if (found->error) return true;
+    kafka_broker_of_group(s, raft_group_of(s, key), &address);
+    found->node_id = address.node_id;
+    found->host = kafka_arena_copy(&r->arena, slice_str(address.host));
+    found->port = address.port;
+    return true;
+}
+
+/* Each call handles one key. */
 static enum kafka_progress find_coordinator(struct kafka_session *s, struct kafka_request *r)
 {
     const struct kafka_find_coordinator_request *request = &r->body.find_coordinator;
-    struct kafka_find_coordinator_response response = {.node_id = -1, .port = -1};
-    struct kafka_address address;
-    if (request->key_type != KEY_OF_GROUP) {
-        bool is_transaction = request->key_type == KEY_OF_TRANSACTION;
-        response.error = is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
-        response.error_message =
-            slice_str(is_transaction ? "Warren does not support transactions; remove transactional.id"
-                                     : "Warren coordinates only consumer groups");
-        return kafka_respond(s, r, &response);
-    }
-    if (kafka_group_authorize(s, AUTH_READ, request->key, &response.error) == RULE_WAIT) return kafka_wait_for_rule(s);
-    if (response.error == KAFKA_NOT_COORDINATOR) response.error = KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (response.error == KAFKA_GROUP_AUTHORIZATION_FAILED)
-        response.error_message =
-            slice_str("Group authorization failed: the user's read permission must match the group ID");
-    if (response.error) return kafka_respond(s, r, &response);
-    kafka_broker_of_group(s, raft_group_of(s, request->key), &address);
-    response.node_id = address.node_id;
-    response.host = slice_str(address.host);
-    response.port = address.port;
-    return kafka_respond(s, r, &response);
+    struct kafka_find_coordinator_response response = {0};
+    if (r->version < KAFKA_FIND_COORDINATOR_BATCHED)
+        return find_one(s, r, request->key, &response.coordinator) ? kafka_respond(s, r, &response)
+                                                                   : kafka_wait_for_rule(s);
+    if (!r->state) r->state = kafka_arena_alloc(&r->arena, request->keys.count, sizeof(struct kafka_coordinator));
+    response.coordinators.items = r->state;
+    response.coordinators.count = request->keys.count;
+    if (r->step == request->keys.count) return kafka_respond(s, r, &response);
+    if (!find_one(s, r, request->keys.items[r->step], &response.coordinators.items[r->step]))
+        return kafka_wait_for_rule(s);
+    r->step++;
+    return KAFKA_AGAIN;
 }
 
 /* --- Newer group protocols --- */

@@ -8,6 +8,8 @@
 #include "node/protocols/kafka/session/session_internal.h"
 #include "node/queue/machine/kafka_group_command.h"
 
+enum { KAFKA_GROUP_RESULTS_BYTES_MAX = 8 << 20 /* after which the client has to ask again for the remaining groups */ };
+
 /* A partition in a request about offsets. */
 struct kafka_offset_item {
     struct kafka_group_offset value;

@@ -10,8 +10,6 @@ enum { MAY_READ = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };
 
 enum { FILTER_ITEMS_MAX = 64 /* of ListGroups, which compares each with every group */ };
 
-enum { DESCRIBED_BYTES_MAX = 8 << 20 /* after which the client has to ask again for the remaining groups */ };
-
 static enum kafka_progress end_round(struct kafka_group_work *w, uint32_t rounds)
 {
     return w->round + 1 < rounds ? kafka_group_repeat(w) : kafka_group_respond(w);
@@ -26,7 +24,7 @@ static void begin_describe(struct kafka_group_work *w)
     w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_DESCRIBE, .name = names->items[w->round]};
     w->response.describe_groups.groups.items[w->round] =
         (struct kafka_described_group){.group_id = w->command.name, .authorized_operations = KAFKA_OPERATIONS_OMITTED};
-    if (w->round && w->request->arena.size > DESCRIBED_BYTES_MAX) w->error = KAFKA_NOT_COORDINATOR;
+    if (w->round && w->request->arena.size > KAFKA_GROUP_RESULTS_BYTES_MAX) w->error = KAFKA_NOT_COORDINATOR;
 }
 
 static enum kafka_progress find_operations(struct kafka_group_work *w)

@@ -1,11 +1,13 @@
 /* JoinGroup, SyncGroup, Heartbeat and LeaveGroup. */
 #include "node/protocols/kafka/session/group.h"
+#include "router/members.h"
 
 enum {
     SESSION_TIMEOUT_MIN_MS = 1000,
     SESSION_TIMEOUT_MAX_MS = 30 * 60 * 1000,
     MEMBER_PREFIX_MAX = 1024,
     JOIN_VERSION_WITH_CONFIRMED_ID = 4,
+    JOIN_VERSION_WITH_SKIP = 9,
     LEAVE_VERSION_WITH_LIST = 3,
 };
 
@@ -55,6 +57,9 @@ static void begin_join(struct kafka_group_work *w)
     if (c->member.size) return;
     c->member = new_member_id(w);
     c->flags = KAFKA_JOIN_IS_NEW | (w->request->version >= JOIN_VERSION_WITH_CONFIRMED_ID ? KAFKA_JOIN_CONFIRMS_ID : 0);
+    if (w->request->version >= JOIN_VERSION_WITH_SKIP &&
+        topology_level(access_topology(&w->session->principal)) >= LEVEL_OF_VERSION_1_1)
+        c->flags |= KAFKA_JOIN_CAN_SKIP;
 }
 
 static enum kafka_progress finish_join(struct kafka_group_work *w)
@@ -65,6 +70,9 @@ static enum kafka_progress finish_join(struct kafka_group_work *w)
     response->generation = w->error ? -1 : w->generation;
     response->member_id = reader_left(&w->reply) ? reader_counted(&w->reply) : w->request->body.join_group.member_id;
     kafka_group_pair_next(&w->reply, &response->protocol_name, &response->leader);
+    if (!w->error) response->protocol_type = w->command.protocol_type;
+    response->skips_assignment = !w->error && !response->leader.size;
+    if (response->skips_assignment) response->leader = response->member_id;
     KAFKA_ALLOC(&w->request->arena, response->members, kafka_group_count_members(w->reply));
     for (uint32_t i = 0; kafka_group_member_next(&w->reply, &member); i++)
         response->members.items[i] =
@@ -89,8 +97,13 @@ static void begin_sync(struct kafka_group_work *w)
                              request->assignments.items[i].assignment);
 }
 
+/* A member of the present generation was told the group's protocol when it joined. */
 static enum kafka_progress finish_sync(struct kafka_group_work *w)
 {
+    if (!w->error) {
+        w->response.sync_group.protocol_type = w->request->body.sync_group.protocol_type;
+        w->response.sync_group.protocol_name = w->request->body.sync_group.protocol_name;
+    }
     w->response.sync_group.error = w->error;
     w->response.sync_group.assignment = reader_bytes(&w->reply, reader_left(&w->reply));
     return kafka_group_respond(w);

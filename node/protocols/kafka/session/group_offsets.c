@@ -145,19 +145,38 @@ enum kafka_progress kafka_offset_delete(struct kafka_session *s, struct kafka_re
 
 /* --- OffsetFetch --- */
 
-static void begin_fetch(struct kafka_group_work *w)
+static bool is_batched(const struct kafka_request *r)
+{
+    return r->version >= KAFKA_OFFSET_FETCH_BATCHED;
+}
+
+/* Each group takes one round. */
+static const struct kafka_offset_fetch_group *fetched_group(const struct kafka_group_work *w)
 {
     const struct kafka_offset_fetch_request *request = &w->request->body.offset_fetch;
-    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_FETCH, .name = request->group_id};
+    return is_batched(w->request) ? &request->groups.items[w->round] : &request->group;
+}
+
+static void begin_fetch(struct kafka_group_work *w)
+{
+    const struct kafka_offset_fetch_group *group = fetched_group(w);
+    struct kafka_arena *arena = &w->request->arena;
+    if (!w->round) KAFKA_ALLOC(arena, w->response.offset_fetch.groups, w->request->body.offset_fetch.groups.count);
+    w->command = (struct command_kafka_group){.op = KAFKA_GROUP_OP_FETCH, .name = group->group_id};
     w->last_stream = topology_last_queue_id(access_topology(&w->session->principal));
-    list_partitions(w, request->topics.items, request->topics.count);
+    if (w->round && arena->size > KAFKA_GROUP_RESULTS_BYTES_MAX) w->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    list_partitions(w, group->topics.items, group->topics.count);
 }
 
 static enum kafka_progress respond_with_offsets(struct kafka_group_work *w)
 {
     struct kafka_offset_fetch_response *response = &w->response.offset_fetch;
-    struct kafka_offset_fetch_topic_result *topic = KAFKA_ALLOC(&w->request->arena, response->topics, count_topics(w));
-    response->error = w->error;
+    struct kafka_offset_fetch_group_result *group =
+        is_batched(w->request) ? &response->groups.items[w->round] : &response->group;
+    if (w->error && is_batched(w->request)) w->partitions.count = 0;
+    struct kafka_offset_fetch_topic_result *topic = KAFKA_ALLOC(&w->request->arena, group->topics, count_topics(w));
+    group->group_id = w->command.name;
+    group->error = w->error;
     for (uint32_t i = 0; i < w->partitions.count; topic++) {
         topic->name = w->partitions.items[i].value.topic;
         KAFKA_ALLOC(&w->request->arena, topic->partitions, topic_length(w, i));
@@ -171,7 +190,7 @@ static enum kafka_progress respond_with_offsets(struct kafka_group_work *w)
                 .error = error_of(w, item)};
         }
     }
-    return kafka_group_respond(w);
+    return w->round + 1 < response->groups.count ? kafka_group_repeat(w) : kafka_group_respond(w);
 }
 
 /* A partition without an offset makes a consumer reset its position. So if the offset is for a stream that this node
@@ -189,7 +208,7 @@ static void take_stored(struct kafka_group_work *w, struct kafka_offset_item *it
     item->needs_check = stored.stream == item->value.stream || item->is_outranked;
 }
 
-static enum kafka_progress finish_fetch(struct kafka_group_work *w)
+static enum kafka_progress finish_fetch_listed(struct kafka_group_work *w)
 {
     for (uint32_t i = 0; i < w->partitions.count && !w->check_until_ms; i++) {
         struct kafka_offset_item *item = &w->partitions.items[i];
@@ -225,9 +244,14 @@ static enum kafka_progress finish_fetch_all(struct kafka_group_work *w)
     return respond_with_offsets(w);
 }
 
+static enum kafka_progress finish_fetch(struct kafka_group_work *w)
+{
+    return fetched_group(w)->topics.is_null ? finish_fetch_all(w) : finish_fetch_listed(w);
+}
+
 enum kafka_progress kafka_offset_fetch(struct kafka_session *s, struct kafka_request *r)
 {
-    bool wants_all = r->body.offset_fetch.topics.is_null;
-    return kafka_group_serve(
-        s, r, &(struct kafka_group_steps){begin_fetch, prepare, wants_all ? finish_fetch_all : finish_fetch});
+    if (is_batched(r) && !r->body.offset_fetch.groups.count)
+        return kafka_respond(s, r, &(struct kafka_offset_fetch_response){0});
+    return kafka_group_serve(s, r, &(struct kafka_group_steps){begin_fetch, prepare, finish_fetch});
 }

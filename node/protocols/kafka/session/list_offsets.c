@@ -4,23 +4,71 @@
 #include "node/protocols/kafka/session/read_plan.h"
 #include "node/queue/content/kafka_convert.h"
 
-enum { LATEST = -1, EARLIEST = -2 };
+enum { LATEST = -1, EARLIEST = -2, HIGHEST = -3 };
+enum { FIRST_VERSION_WITH_HIGHEST = 7 };
 
-static struct read_plan *create(struct kafka_session *s, struct kafka_request *r)
+/* The record with the highest timestamp is found by bisection, with at most 64 searches by time. The bounds of the
+ * segments would not do, because they include deleted records. */
+struct bisection {
+    bool is_running;
+    int64_t found_ms; /* Of the best record so far, or -1. */
+    uint64_t offset;  /* Of that record. All earlier ones have lower timestamps. */
+    int64_t ceiling_ms;
+};
+
+struct offset_search {
+    struct read_plan plan;
+    struct bisection *bisections; /* One for each partition. */
+};
+
+static void begin_half(struct read_partition *p, const struct bisection *b)
+{
+    p->timestamp = b->found_ms + 1 + (b->ceiling_ms - (b->found_ms + 1)) / 2;
+    p->offset = b->offset > p->first ? b->offset : p->first;
+    p->is_finished = false;
+}
+
+/* Takes the outcome of the partition's search by time, and begins the next one or finishes the partition. */
+static void bisect(struct read_partition *p, struct bisection *b)
+{
+    while (b->is_running && (p->is_finished || p->offset >= p->next)) {
+        if (p->is_finished) {
+            b->found_ms = p->timestamp;
+            b->offset = p->offset;
+        } else {
+            b->ceiling_ms = p->timestamp - 1;
+        }
+        b->is_running = b->found_ms < b->ceiling_ms;
+        if (b->is_running) {
+            begin_half(p, b);
+            continue;
+        }
+        p->timestamp = b->found_ms;
+        p->offset = b->found_ms < 0 ? UINT64_MAX : b->offset;
+        p->is_finished = true;
+    }
+}
+
+static struct offset_search *create(struct kafka_session *s, struct kafka_request *r)
 {
     const struct kafka_list_offsets_request *request = &r->body.list_offsets;
     uint32_t count = 0;
     for (uint32_t i = 0; i < request->topics.count; i++) count += request->topics.items[i].partitions.count;
-    struct read_plan *plan = read_plan_create(s, r, sizeof *plan, count);
+    struct offset_search *search = read_plan_create(s, r, sizeof *search, count);
+    search->bisections = kafka_arena_alloc(&r->arena, count, sizeof *search->bisections);
     for (uint32_t i = 0; i < request->topics.count; i++) {
         const struct kafka_list_offsets_topic *topic = &request->topics.items[i];
         for (uint32_t j = 0; j < topic->partitions.count; j++) {
             const struct kafka_list_offsets_partition *wanted = &topic->partitions.items[j];
-            plan->partitions[plan->count++] =
-                (struct read_partition){.topic = topic->name, .index = wanted->index, .timestamp = wanted->timestamp};
+            struct bisection *b = &search->bisections[search->plan.count];
+            struct read_partition *p = &search->plan.partitions[search->plan.count++];
+            *p = (struct read_partition){.topic = topic->name, .index = wanted->index, .timestamp = wanted->timestamp};
+            if (p->timestamp != HIGHEST || r->version < FIRST_VERSION_WITH_HIGHEST) continue;
+            *b = (struct bisection){.is_running = true, .found_ms = KAFKA_NO_TIMESTAMP, .ceiling_ms = INT64_MAX};
+            begin_half(p, b);
         }
     }
-    return plan;
+    return search;
 }
 
 static void ask_for_ends(struct read_plan *plan)
@@ -59,12 +107,15 @@ static void search_line(struct read_partition *p, const struct run_piece *piece,
     buf_close(&batches);
 }
 
-static void search_on(struct read_plan *plan)
+static void search_on(struct offset_search *search)
 {
+    struct read_plan *plan = &search->plan;
     for (uint32_t i = 0; i < plan->count; i++) {
         struct read_partition *p = &plan->partitions[i];
-        if (p->error || p->is_finished || !p->is_current) continue;
-        if (p->offset < p->first) p->offset = p->first;
+        if (p->error || !p->is_current) continue;
+        if (!p->is_finished && p->offset < p->first) p->offset = p->first;
+        bisect(p, &search->bisections[i]);
+        if (p->is_finished) continue;
         if (p->timestamp >= 0 && p->offset < p->next) {
             if (read_plan_may_ask(plan, p)) read_plan_add(plan, p, 0);
             continue;
@@ -108,7 +159,8 @@ static enum kafka_progress respond(struct kafka_session *s, struct kafka_request
 enum kafka_progress kafka_list_offsets(struct kafka_session *s, struct kafka_request *r)
 {
     struct run_line line;
-    struct read_plan *plan = r->state ? r->state : create(s, r);
+    struct offset_search *search = r->state ? r->state : create(s, r);
+    struct read_plan *plan = &search->plan;
     enum kafka_progress progress = read_plan_resolve(plan, KAFKA_USE_DESCRIBE);
     if (progress != KAFKA_DONE) return progress;
     if (!r->step) ask_for_ends(plan);
@@ -119,7 +171,7 @@ enum kafka_progress kafka_list_offsets(struct kafka_session *s, struct kafka_req
         return KAFKA_AGAIN;
     }
     /* The searches go in rounds, so that all groups share one limit on their bytes. */
-    if (!read_plan_awaited_until_ms(plan, READ_TIMEOUT_MS)) search_on(plan);
+    if (!read_plan_awaited_until_ms(plan, READ_TIMEOUT_MS)) search_on(search);
     r->wake_at_ms = read_plan_awaited_until_ms(plan, READ_TIMEOUT_MS);
     return r->wake_at_ms ? KAFKA_WAITS : respond(s, r, plan);
 }

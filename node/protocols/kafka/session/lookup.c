@@ -11,6 +11,18 @@ struct slice kafka_partition_name(struct slice topic, uint32_t partition, char s
     return slice_str(space);
 }
 
+bool kafka_next_topic(const struct kafka_session *s, uint64_t *cursor, struct slice *name)
+{
+    const struct topology *t = access_topology(&s->principal);
+    int32_t partition;
+    for (const struct queue_record *queue; (queue = topology_next_queue(t, cursor));) {
+        if (!queue->is_log || !slice_equal(queue->vhost, access_vhost(&s->principal))) continue;
+        if (kafka_topic_of_stream(t, queue, name, &partition) && !partition && kafka_topic_name_is_valid(*name))
+            return true;
+    }
+    return false;
+}
+
 static enum rule_result check_use(struct principal *p, struct slice stream, enum kafka_use use, struct refusal *refusal)
 {
     if (use == KAFKA_USE_READ || use == KAFKA_USE_WRITE)

@@ -1,6 +1,7 @@
 #include "node/protocols/kafka/session/read_plan.h"
 
 #include "base/map.h"
+#include "node/protocols/kafka/session/topic_id.h"
 
 enum { LOOKUPS_PER_STEP = 256, REPEATS_MAX = 256 /* of partitions that a request has named already */ };
 
@@ -27,6 +28,7 @@ void *read_plan_create(struct kafka_session *s, struct kafka_request *r, size_t 
 {
     struct read_plan *plan = kafka_arena_alloc(&r->arena, 1, size);
     plan->session = s;
+    plan->arena = &r->arena;
     plan->partitions = kafka_arena_alloc(&r->arena, partitions, sizeof *plan->partitions);
     r->state = plan;
     r->destroy_state = destroy;
@@ -47,13 +49,28 @@ static void refuse_repeats(struct read_plan *plan)
     map_u64_close(&seen);
 }
 
+/* The topic may be replaced while a rule waits, so each attempt looks the ID up again. */
+static enum rule_result name_topic(struct read_plan *plan, struct read_partition *p)
+{
+    struct slice name;
+    enum rule_result result = kafka_topic_id_resolve(plan->session, p->topic_id, &name);
+    if (result == RULE_REFUSED)
+        p->error = plan->session->refresh_failed ? KAFKA_NOT_LEADER_OR_FOLLOWER : KAFKA_UNKNOWN_TOPIC_ID;
+    if (result != RULE_DONE) return result;
+    bool is_repeated = p > plan->partitions && slice_equal(p[-1].topic, name);
+    p->topic = is_repeated ? p[-1].topic : kafka_arena_copy(plan->arena, name);
+    return RULE_DONE;
+}
+
 enum kafka_progress read_plan_resolve(struct read_plan *plan, enum kafka_use use)
 {
     for (unsigned n = 0; plan->resolved < plan->count; plan->resolved++) {
         struct read_partition *p = &plan->partitions[plan->resolved];
         const struct queue_record *stream = NULL;
         if (n++ == LOOKUPS_PER_STEP) return KAFKA_AGAIN;
-        enum rule_result result = kafka_find_partition(plan->session, p->topic, p->index, use, &stream, &p->error);
+        enum rule_result result = p->topic_id ? name_topic(plan, p) : RULE_DONE;
+        if (result == RULE_DONE)
+            result = kafka_find_partition(plan->session, p->topic, p->index, use, &stream, &p->error);
         if (result == RULE_WAIT) return kafka_wait_for_rule(plan->session);
         if (result != RULE_DONE) continue;
         p->stream = stream->id;

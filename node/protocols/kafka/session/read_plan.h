@@ -15,6 +15,7 @@ enum {
 
 struct read_partition {
     struct slice topic;
+    const struct kafka_topic_id *topic_id; /* Unless it is NULL, read_plan_resolve() finds `topic` by it. */
     int32_t index;
     uint32_t group; /* 0: The partition was refused. */
     uint64_t stream;
@@ -38,6 +39,7 @@ struct read_group {
 
 struct read_plan {
     struct kafka_session *session;
+    struct kafka_arena *arena; /* The request's. */
     struct read_partition *partitions;
     uint32_t count, resolved;
     struct read_group *groups; /* By their numbers. */

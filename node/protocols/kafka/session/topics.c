@@ -1,36 +1,52 @@
 /* CreateTopics, CreatePartitions and DeleteTopics. Each responds when its work is done, whatever its timeout says. */
 #include "node/protocols/kafka/session/admin.h"
+#include "node/protocols/kafka/session/replicas.h"
+#include "node/protocols/kafka/session/topic_id.h"
 #include "node/protocols/rules/super_stream.h"
 #include "router/members.h"
 
 enum { UNSPECIFIED = -1 };
+enum { CREATE_VERSION_WITH_CONFIGS = 5 };
+
+static struct kafka_topic_result *result_of(const struct kafka_job *job)
+{
+    return (struct kafka_topic_result *)job->request->state + job->item;
+}
 
 static void record_result(struct kafka_session *s, struct kafka_job *job)
 {
-    struct kafka_named_result *result = (struct kafka_named_result *)job->request->state + job->item;
+    struct kafka_topic_result *result = result_of(job);
     (void)s;
-    if (job->request->key == KAFKA_API_CREATE_TOPICS && !job->error && !job->has_created)
-        KAFKA_JOB_FAIL(job, KAFKA_TOPIC_ALREADY_EXISTS, "Topic '%.*s' already exists.", SLICE_ARG(job->topic));
     result->error = job->error;
     result->error_message = kafka_job_message(job);
 }
 
-static struct slice name_of(const struct kafka_request *r, uint32_t item)
+static struct kafka_topic_reference reference_of(const struct kafka_request *r, uint32_t item)
 {
-    if (r->key == KAFKA_API_CREATE_TOPICS) return r->body.create_topics.topics.items[item].name;
-    if (r->key == KAFKA_API_CREATE_PARTITIONS) return r->body.create_partitions.topics.items[item].name;
-    return r->body.delete_topics.topics.items[item];
+    struct kafka_topic_reference reference = {0};
+    if (r->key == KAFKA_API_CREATE_TOPICS) reference.name = r->body.create_topics.topics.items[item].name;
+    else if (r->key == KAFKA_API_CREATE_PARTITIONS) reference.name = r->body.create_partitions.topics.items[item].name;
+    else if (r->body.delete_topics.topics.count) reference.name = r->body.delete_topics.topics.items[item];
+    else reference = r->body.delete_topics.references.items[item];
+    return reference;
 }
 
-/* The three responses have the same members. */
-static enum kafka_progress run(struct kafka_session *s, struct kafka_request *r, uint32_t count, kafka_stage *first)
+static enum kafka_progress run(struct kafka_session *s, struct kafka_request *r, uint32_t count, kafka_stage *first,
+                               void (*finish)(struct kafka_session *s, struct kafka_job *job))
 {
-    if (!r->state) r->state = kafka_arena_alloc(&r->arena, count, sizeof(struct kafka_named_result));
-    enum kafka_progress progress = kafka_run_jobs(s, r, count, first, record_result);
+    if (!r->state) {
+        struct kafka_topic_result *results = r->state = kafka_arena_alloc(&r->arena, count, sizeof *results);
+        for (uint32_t i = 0; i < count; i++) {
+            struct kafka_topic_reference reference = reference_of(r, i);
+            results[i] = (struct kafka_topic_result){.name = reference.name,
+                                                     .id = reference.id,
+                                                     .partition_count = UNSPECIFIED,
+                                                     .replication_factor = UNSPECIFIED};
+        }
+    }
+    enum kafka_progress progress = kafka_run_jobs(s, r, count, first, finish);
     if (progress != KAFKA_DONE) return progress;
-    union kafka_response_body response = {.create_topics.results = {.items = r->state, .count = count}};
-    for (uint32_t i = 0; i < count; i++) response.create_topics.results.items[i].name = name_of(r, i);
-    return kafka_respond(s, r, &response);
+    return kafka_respond(s, r, &(struct kafka_topics_response){.results = {.items = r->state, .count = count}});
 }
 
 /* --- CreateTopics --- */
@@ -84,9 +100,32 @@ static enum rule_result create_topic(struct kafka_session *s, struct kafka_job *
     return kafka_job_next(job, kafka_build_topic);
 }
 
+static int16_t count_replicas(const struct kafka_session *s, const struct queue_record *stream)
+{
+    const struct topology *t = access_topology(&s->principal);
+    uint64_t placed = stream ? kafka_replica_nodes(s, stream->group) : 0;
+    uint32_t usual = topology_usual_replicas(t), nodes = topology_member_count(t);
+    if (placed) return (int16_t)__builtin_popcountll(placed);
+    return (int16_t)(usual < nodes ? usual : nodes);
+}
+
+static void record_creation(struct kafka_session *s, struct kafka_job *job)
+{
+    struct kafka_topic_result *result = result_of(job);
+    if (!job->error && !job->has_created)
+        KAFKA_JOB_FAIL(job, KAFKA_TOPIC_ALREADY_EXISTS, "Topic '%.*s' already exists.", SLICE_ARG(job->topic));
+    record_result(s, job);
+    if (job->error || job->request->version < CREATE_VERSION_WITH_CONFIGS) return;
+    result->id = kafka_topic_id_of(s, job->topic);
+    result->partition_count = (int32_t)job->partitions;
+    result->replication_factor = count_replicas(s, kafka_job_partition(s, job, 0));
+    job->described = &result->configs;
+    kafka_job_describe_topic(s, job);
+}
+
 enum kafka_progress kafka_create_topics(struct kafka_session *s, struct kafka_request *r)
 {
-    return run(s, r, r->body.create_topics.topics.count, create_topic);
+    return run(s, r, r->body.create_topics.topics.count, create_topic, record_creation);
 }
 
 /* --- CreatePartitions --- */
@@ -119,7 +158,7 @@ static enum rule_result add_partitions(struct kafka_session *s, struct kafka_job
 
 enum kafka_progress kafka_create_partitions(struct kafka_session *s, struct kafka_request *r)
 {
-    return run(s, r, r->body.create_partitions.topics.count, add_partitions);
+    return run(s, r, r->body.create_partitions.topics.count, add_partitions, record_result);
 }
 
 /* --- DeleteTopics --- */
@@ -162,15 +201,30 @@ static enum rule_result delete_own_streams(struct kafka_session *s, struct kafka
     return kafka_job_next(job, delete_rest);
 }
 
+/* It runs in the same call as the checks that follow, so a new topic with the same name is not deleted instead. */
+static enum rule_result name_topic(struct kafka_session *s, struct kafka_job *job)
+{
+    struct kafka_topic_reference reference = reference_of(job->request, job->item);
+    job->topic = reference.name;
+    if (!kafka_topic_id_is_set(&reference.id)) return RULE_DONE;
+    if (reference.name.size)
+        return KAFKA_JOB_FAIL(job, KAFKA_INVALID_REQUEST, "give either a name or an ID, but not both");
+    enum rule_result result = kafka_topic_id_resolve(s, &reference.id, &reference.name);
+    if (result == RULE_REFUSED) return KAFKA_JOB_FAIL(job, KAFKA_UNKNOWN_TOPIC_ID, "no topic has this ID");
+    job->topic = kafka_arena_copy(&job->request->arena, reference.name);
+    return result;
+}
+
 static enum rule_result delete_topic(struct kafka_session *s, struct kafka_job *job)
 {
     struct principal *p = &s->principal;
     struct kafka_topic topic;
     struct declare_plan plan;
-    job->topic = name_of(job->request, job->item);
     job->deletes = true;
-    enum rule_result result = kafka_job_find_topic(s, job, KAFKA_USE_CONFIGURE, &topic);
+    enum rule_result result = name_topic(s, job);
+    if (result == RULE_DONE) result = kafka_job_find_topic(s, job, KAFKA_USE_CONFIGURE, &topic);
     if (result != RULE_DONE) return result;
+    result_of(job)->name = job->topic; /* An ID reveals the name only to a user who has the permission. */
     if (!topic.exchange) {
         result = delete_stream(s, job, job->topic);
         return result == RULE_DONE ? kafka_job_next(job, NULL) : result;
@@ -186,5 +240,6 @@ static enum rule_result delete_topic(struct kafka_session *s, struct kafka_job *
 
 enum kafka_progress kafka_delete_topics(struct kafka_session *s, struct kafka_request *r)
 {
-    return run(s, r, r->body.delete_topics.topics.count, delete_topic);
+    const struct kafka_delete_topics_request *request = &r->body.delete_topics;
+    return run(s, r, request->topics.count + request->references.count, delete_topic, record_result);
 }

@@ -117,13 +117,15 @@ static void rejoin(const struct kafka_call *call, struct kafka_member *member)
     kafka_member_welcome(call, member, g->leader->id);
 }
 
-/* A restarted static member inherits the assignment. If it leads, it is told its former ID as the leader's, so that it
- * does not compute an assignment that a stable group would ignore. */
+/* A restarted static member inherits the assignment. If it leads, it must not compute an assignment, which a stable
+ * group would ignore, but it has to watch the members' topics for new partitions (KIP-814). A client that cannot do only
+ * the second is told its former ID as the leader's. */
 static void replace_static(const struct kafka_call *call, struct kafka_member *member)
 {
     struct kafka_group *g = call->group;
     struct buf leader = {0};
-    if (g->leader) buf_set(&leader, g->leader->id);
+    bool skips = member == g->leader && (call->command->flags & KAFKA_JOIN_CAN_SKIP);
+    if (g->leader && !skips) buf_set(&leader, g->leader->id);
     kafka_member_release(call, member, CONSUMER_GROUP_FENCED, (struct slice){0});
     kafka_set_remove(&g->members, member->id);
     kafka_member_set(g, &member->id, call->command->member);

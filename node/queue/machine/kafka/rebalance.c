@@ -49,7 +49,7 @@ void kafka_member_welcome(const struct kafka_call *call, struct kafka_member *me
     struct buf text = {0};
     buf_put_counted(&text, member->id);
     kafka_group_pair_put(&text, g->protocol, leader);
-    if (slice_equal(member->id, leader)) {
+    if (!leader.size || slice_equal(member->id, leader)) {
         KAFKA_FOR(kafka_member, other, &g->members) {
             struct kafka_group_member item = {.id = other->id, .instance = other->instance};
             CHECK(kafka_member_supports(other, g->protocol, &item.metadata));

@@ -102,7 +102,8 @@ static void only_structs_and_headers_have_tagged_fields(void **state)
     struct buf out = {0};
     struct slice metadata_10 = LITERAL("\0\3\0\12\0\0\0\1\0\0\0\2sixteen bytes ID\2t\0\1\0\0\0");
     assert_int_equal(kafka_request_decode(metadata_10, &arena, &header, &request), KAFKA_DECODED);
-    assert_true(slice_is(request.metadata.topics.items[0], "t"));
+    assert_true(slice_is(request.metadata.topics.items[0].name, "t"));
+    assert_memory_equal(request.metadata.topics.items[0].id.bytes, "sixteen bytes ID", sizeof(struct kafka_topic_id));
     assert_true(request.metadata.allow_auto_create);
 
     struct slice delete_groups_2 = LITERAL("\0\52\0\2\0\0\0\1\0\0\0\4\1\1\2g\0");

@@ -218,6 +218,30 @@ static void a_static_member_replaces_and_fences_its_former_self(void **state)
     assert_int_equal(only_group(b)->state, KAFKA_STATE_EMPTY);
 }
 
+static void a_static_leader_that_can_skip_is_told_the_members(void **state)
+{
+    struct bench *b = *state;
+    struct command_kafka_group c = {.flags = KAFKA_JOIN_IS_NEW | KAFKA_JOIN_CAN_SKIP, .instance = slice_str("i")};
+    struct slice protocol, leader;
+    struct kafka_group_member member;
+    join_as(b, 1, c, "r");
+    assert_memory_equal(text_of(b, 0).data, "\0011\001r\0011", 6);
+    synchronise(b, 1, 1);
+    join_as(b, 2, c, "r");
+    hears(b, "2:ok 0 1");
+    struct reader r = reader_of(text_of(b, 0));
+    assert_true(slice_is(reader_counted(&r), "2"));
+    assert_true(kafka_group_pair_next(&r, &protocol, &leader));
+    assert_int_equal(leader.size, 0);
+    assert_true(kafka_group_member_next(&r, &member));
+    assert_true(slice_is(member.id, "2"));
+    synchronise(b, 2, 1);
+    assert_true(slice_is(text_of(b, 0), "one"));
+    c.flags = 0; /* It has noticed new partitions. */
+    join_as(b, 2, c, "r");
+    hears(b, "2:ok 0 2");
+}
+
 static void a_promotion_keeps_only_the_offsets(void **state)
 {
     struct bench *b = *state;
@@ -350,6 +374,7 @@ int main(void)
         BENCH_TEST(a_new_leader_keeps_members_and_replies),
         BENCH_TEST(silent_and_slow_members_are_removed),
         BENCH_TEST(a_static_member_replaces_and_fences_its_former_self),
+        BENCH_TEST(a_static_leader_that_can_skip_is_told_the_members),
         BENCH_TEST(a_promotion_keeps_only_the_offsets),
         BENCH_TEST(downtime_does_not_expire_offsets),
         BENCH_TEST(offsets_are_deleted_with_their_stream_or_vhost),

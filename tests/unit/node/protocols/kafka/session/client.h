@@ -39,8 +39,8 @@ static inline void client_send(struct fixture *f, int16_t key, const void *body)
 /* Asks for the metadata of the topic "t", which creates it if it is missing. */
 static inline void client_find_topic(struct fixture *f)
 {
-    struct slice name = slice_str("t");
-    client_send(f, KAFKA_API_METADATA, &(struct kafka_metadata_request){.topics = {&name, 1}});
+    struct kafka_topic_reference topic = {.name = slice_str("t")};
+    client_send(f, KAFKA_API_METADATA, &(struct kafka_metadata_request){.topics = {&topic, 1}});
 }
 
 #endif
