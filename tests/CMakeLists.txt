@@ -34,7 +34,7 @@ foreach(source ${unit_tests})
         target_compile_options(${target} PRIVATE -O0)
     endif()
     target_link_libraries(${target} ${library} PkgConfig::CMOCKA)
-    if(room MATCHES "^(replication/|node/(queue/machine|queue/leader|runtime/engine|sites/standby)$)") # they write files: the simulator's disk can crash
+    if(room MATCHES "^(replication/|node/(queue/machine|queue/cleaner|queue/leader|runtime/engine|sites/standby)$)") # they write files: the simulator's disk can crash
         target_link_libraries(${target} sim_disk)
     endif()
     if(room MATCHES "^node/(sites/links/|runtime/link_runner|protocols/(stomp|amqp10/session))") # They use the AMQP 0-9-1 session or its harness.

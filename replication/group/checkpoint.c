@@ -3,6 +3,7 @@
 #include "base/fiber.h"
 #include "replication/group/group_internal.h"
 #include "replication/store/damage.h"
+#include "replication/store/run.h"
 #include "replication/store/sharing.h"
 
 /* The last entry that another member has or gets with its checkpoint, if it is on its way back: the library sends what
@@ -241,6 +242,7 @@ static bool much_is_dead(struct group *g)
 {
     if (g->now_ms < g->dead_check_at_ms) return false;
     g->dead_check_at_ms = g->now_ms + GROUP_DEAD_CHECK_MS;
+    if (runs_have_replaced(g->params.store)) return true;
     bool has_waste = store_find_idle_waste(g->params.store) > GROUP_DEAD_BYTES_MIN / 2;
     if ((has_waste || (g->params.saves_room && *g->params.saves_room)) && store_gives_back(g->params.store))
         return true;

@@ -50,6 +50,7 @@ struct run *run_begin(struct store *store, uint64_t number, uint64_t queue, uint
     r->size = r->lines = r->written_size = r->written_lines = 0;
     r->entry = 0;
     r->live = true;
+    r->replaced = false;
     return r;
 }
 
@@ -58,6 +59,7 @@ struct run *run_restore(struct store *store, uint64_t number)
     struct run *r = map_u64_get(&store->runs.by_number, number);
     if (!r || !r->current || r->live) return NULL;
     r->live = true;
+    r->replaced = false;
     store->live_run_bytes += r->size;
     store->disk += r->size;
     return r;
@@ -93,7 +95,7 @@ void runs_next_entry(struct store *store)
 static bool may_join(const struct run *r, const struct run_line *last, const struct run_line *more)
 {
     return r->entry == r->store->runs.entry && last->ms == more->ms && !last->extra && !more->extra &&
-           !((last->flags | more->flags) & (RUN_PACKED | RUN_KAFKA)) &&
+           !((last->flags | more->flags) & (RUN_PACKED | RUN_KAFKA | RUN_COMPACTED)) &&
            last->size + (uint64_t)more->size <= RUN_LINE_BYTES && last->entries + more->entries <= RUN_ENTRIES_MAX;
 }
 
@@ -254,6 +256,7 @@ static void settle(struct run *r)
     forget_unwritten(r);
     run_close_files(r);
     bool names_stay = r->current || r->named;
+    if (r->replaced && (names_stay || r->sources)) return;
     if (names_stay && r->retired) return;
     depart(r, names_stay);
     r->retired = true;
@@ -275,6 +278,37 @@ void run_drop(struct run *r)
     store->live_run_bytes -= r->size;
     store->disk -= r->size;
     settle(r);
+}
+
+void run_drop_replaced(struct run *r)
+{
+    if (!r->live) return;
+    r->replaced = true;
+    r->store->runs.has_replaced |= r->current || r->named;
+    run_drop(r);
+}
+
+bool runs_have_replaced(const struct store *store)
+{
+    return store->runs.has_replaced;
+}
+
+void runs_add_source(struct store *store, const struct manifest *m)
+{
+    for (uint32_t i = 0; i < m->run_count; i++) {
+        struct run *r = map_u64_get(&store->runs.by_number, manifest_run(m, i).number);
+        CHECK(r);
+        r->sources++;
+    }
+}
+
+/* Runs that were dropped without a replacement may be gone by now. */
+void runs_remove_source(struct store *store, const struct manifest *m)
+{
+    for (uint32_t i = 0; i < m->run_count; i++) {
+        struct run *r = map_u64_get(&store->runs.by_number, manifest_run(m, i).number);
+        if (r && r->sources && !--r->sources && r->replaced) settle(r);
+    }
 }
 
 /* The map must not change during a walk. */
@@ -368,10 +402,12 @@ void runs_adopt(struct store *store, const struct manifest *m)
     size_t at = 0;
     struct run *r;
     while ((r = map_u64_next(&store->runs.by_number, &at, NULL))) r->current = false;
+    store->runs.has_replaced = false;
     for (uint32_t i = 0; i < m->run_count; i++) {
         struct manifest_run named = manifest_run(m, i);
         r = run_add(store, named.number);
         r->current = true;
+        store->runs.has_replaced |= r->replaced;
         r->stored_lines = named.lines;
         r->received[0] = r->received[1] = 0;
         if (r->live || r->writing.line_count) continue; /* the last: it was dropped while it is written */
@@ -516,4 +552,9 @@ int run_check_files(struct run *r, struct err *err)
 bool run_is_retired(const struct run *r)
 {
     return r->retired;
+}
+
+bool run_is_damaged(const struct run *r)
+{
+    return r->retired || r->damaged == FILE_DAMAGED;
 }

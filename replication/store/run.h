@@ -106,9 +106,13 @@ void run_append_message(struct run *r, const struct run_line *line, struct part 
 /* Like run_append(), for data that consists of `head`, which is copied, and `rest`. */
 void run_append_with_head(struct run *r, const struct run_line *line, struct slice head, struct part rest);
 void run_drop(struct run *r);           /* its bytes are freed at once, also while the manifest still names it */
+/* Drops a run whose messages are still needed, and are in another run now. Its files stay whole for as long as a manifest
+ * or a transfer names it, because whoever has only that checkpoint would otherwise lose those messages. */
+void run_drop_replaced(struct run *r);
 uint32_t run_size(const struct run *r); /* bytes of data */
 uint32_t run_lines(const struct run *r);
 bool run_is_retired(const struct run *r);  /* its bytes are gone */
+bool run_is_damaged(const struct run *r);  /* It needs a repair, or its bytes are gone. */
 uint64_t run_next(const struct run *r);    /* offset behind its last message */
 void runs_next_entry(struct store *store); /* of the log: lines begin anew */
 
@@ -116,6 +120,8 @@ void runs_next_entry(struct store *store); /* of the log: lines begin anew */
 void runs_turn(struct store *store, uint64_t now_ms); /* writes what was appended */
 bool runs_idle(const struct store *store);            /* nothing is being written, or waits for it */
 bool runs_behind(const struct store *store);          /* apply nothing now: the disk is slower than the log */
+/* Returns true if a checkpoint would free the files of a replaced run. */
+bool runs_have_replaced(const struct store *store);
 /* Notes that one entry appends far more than its own size, so the size of the log does not bound that memory. */
 void runs_note_burst(struct store *store);
 /* Returns true until the last such append of the store's shard has been written, or has found the disk full. */
@@ -136,5 +142,11 @@ struct run_want {
  * more); or with why not. */
 typedef void (*run_fetch_cb)(void *arg, struct part piece, const struct err *err);
 void run_fetch(struct run *r, const struct run_want *want, run_fetch_cb ready, void *arg);
+
+/* Reads the written lines from the one that has `offset` on, in the background, and leaves out discarded ones. `visit` runs
+ * on the store's executor, and returns whether it wants another line. Then `ready` runs as for run_fetch(), with the last
+ * piece if `visit` has ended the scan, and without one at the end of the run. */
+typedef bool (*run_visit_cb)(void *arg, const struct run_piece *piece, const struct run_line *line);
+void run_scan(struct run *run, uint64_t offset, run_visit_cb visit, run_fetch_cb ready, void *arg);
 
 #endif

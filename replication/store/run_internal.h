@@ -77,6 +77,8 @@ struct run {
     bool named;            /* the manifest that is being written does */
     bool pinned;           /* the running checkpoint is one of its users */
     bool retired;          /* its bytes are gone, or about to go */
+    bool replaced;         /* See run_drop_replaced(). */
+    uint32_t sources;      /* transfers that send a manifest which names it */
     uint32_t suspect_lines; /* The scrubber has found damage in so many first lines, which the page cache may hide. */
     enum file_damage damaged;
     uint32_t users;        /* jobs and transfers that are at its files */
@@ -97,6 +99,7 @@ struct runs {
     size_t departures; /* jobs that remove or empty files */
     struct job job;
     bool busy;
+    bool has_replaced; /* See runs_have_replaced(). */
     struct err err; /* of the job */
     uint64_t unwritten;
     uint64_t now_ms, again_ms;
@@ -113,6 +116,9 @@ void runs_close(struct store *store);
 void runs_forget_live(struct store *store);
 void runs_drop_unused(struct store *store);
 void run_release(struct run *r);                           /* one user less */
+/* These count a transfer that sends the manifest as a source of the runs that it names. */
+void runs_add_source(struct store *store, const struct manifest *m);
+void runs_remove_source(struct store *store, const struct manifest *m);
 struct run *run_add(struct store *store, uint64_t number); /* or the one that is there */
 void run_paths(const struct store *store, uint64_t number, char data[static RUN_PATH_MAX],
                char index[static RUN_PATH_MAX]);

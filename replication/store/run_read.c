@@ -5,6 +5,7 @@
 enum {
     PIECE_HEAD = 8,
     LINES_AT_ONCE = 64,
+    SCAN_BYTES = 256 << 10, /* are read together by run_scan() */
     LINES_SEARCHED = 4096 /* are read together when a time is looked up */
 };
 
@@ -20,6 +21,7 @@ struct run_reading {
     struct blob *piece;
     struct err err;         /* why there is no piece */
     struct err damage;      /* the last that was met, even if the piece does not need those bytes */
+    run_visit_cb visit; /* NULL unless it is a scan */
     run_fetch_cb ready;
     void *arg;
 };
@@ -162,6 +164,25 @@ static bool read_piece(struct run_reading *r, uint32_t at)
     return true;
 }
 
+static void scan(struct run_reading *r, uint32_t at)
+{
+    while (at < r->lines) {
+        struct run_piece piece;
+        if (!read_piece(r, at)) {
+            at++;
+            continue;
+        }
+        if (!r->piece) return;
+        CHECK(run_piece_open((struct part){r->piece, 0, r->piece->size}, &piece));
+        for (uint32_t i = 0; i < piece.lines; i++, at++) {
+            struct run_line line = run_piece_line(&piece, i);
+            if (!r->visit(r->arg, &piece, &line)) return;
+        }
+    }
+    blob_unref(r->piece);
+    r->piece = NULL;
+}
+
 static void run_reading(struct job *job)
 {
     struct run_reading *r = LIST_ITEM(job, struct run_reading, job);
@@ -171,6 +192,7 @@ static void run_reading(struct job *job)
     int code = fs->open(fs, r->data_path, FS_READ_ONLY, &r->data, &r->damage);
     if (!code) code = fs->open(fs, r->index_path, FS_READ_ONLY, &r->index, &r->damage);
     if (code) r->err = r->damage;
+    else if (r->visit) scan(r, find_line(r));
     else {
         uint32_t at = r->want.by_record_time ? find_line_by_record_time(r) : find_line(r);
         while (at < r->lines && !read_piece(r, at)) at++;
@@ -183,10 +205,10 @@ static void on_read(struct job *job)
 {
     struct run_reading *r = LIST_ITEM(job, struct run_reading, job);
     struct store *store = r->run->store;
-    bool failed = r->err.code != ERR_OK, wanted = r->run->live;
+    bool failed = r->err.code != ERR_OK, wanted = r->run->live || r->run->replaced;
     struct part piece = {.blob = failed ? NULL : r->piece, .size = r->piece && !failed ? r->piece->size : 0};
     store->reads--;
-    if (wanted && (failed || r->damage.code))
+    if (r->run->live && (failed || r->damage.code))
         damage_mark(store, &r->run->damaged, failed ? &r->err : &r->damage, failed);
     run_release(r->run);
     if (failed) blob_unref(r->piece);
@@ -200,17 +222,27 @@ void run_fetch(struct run *run, const struct run_want *want, run_fetch_cb ready,
     run_fetch_small(run, want, UINT64_MAX, ready, arg);
 }
 
+static void submit(struct run_reading request, struct executor *executor)
+{
+    struct run_reading *r = mem_alloc(sizeof *r);
+    *r = request;
+    r->job = (struct job){.run = run_reading, .done = on_read};
+    r->lines = r->run->written_lines;
+    r->run->users++;
+    r->run->store->reads++;
+    executor_submit(executor, &r->job);
+}
+
 void run_fetch_small(struct run *run, const struct run_want *want, uint64_t bytes_max, run_fetch_cb ready, void *arg)
 {
-    struct run_reading *r = mem_zalloc(sizeof *r);
-    *r = (struct run_reading){.job = {.run = run_reading, .done = on_read},
-                              .run = run,
-                              .want = *want,
-                              .bytes_max = bytes_max,
-                              .lines = run->written_lines,
-                              .ready = ready,
-                              .arg = arg};
-    run->users++;
-    run->store->reads++;
-    executor_submit(run->store->params.read_executor, &r->job);
+    submit((struct run_reading){.run = run, .want = *want, .bytes_max = bytes_max, .ready = ready, .arg = arg},
+           run->store->params.read_executor);
+}
+
+/* Consumers' reads must not wait for it. */
+void run_scan(struct run *run, uint64_t offset, run_visit_cb visit, run_fetch_cb ready, void *arg)
+{
+    struct run_reading scan = {.run = run, .bytes_max = UINT64_MAX, .visit = visit, .ready = ready, .arg = arg};
+    scan.want = (struct run_want){.offset = offset, .bytes = SCAN_BYTES};
+    submit(scan, run->store->params.executor);
 }

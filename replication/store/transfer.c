@@ -47,6 +47,7 @@ struct transfer_source *transfer_source_open(struct store *store)
         segment->users++;
         s->pinned[s->pinned_count++] = segment;
     }
+    runs_add_source(store, &s->head);
     return s;
 }
 
@@ -83,7 +84,7 @@ struct slice transfer_source_manifest(const struct transfer_source *s)
     return buf_slice(&s->manifest);
 }
 
-/* Runs are not pinned: a transfer may take hours, and what is dropped meanwhile must make room. */
+/* Only replaced runs are kept: a transfer may take hours, and what is dropped meanwhile must make room. */
 static void read_run(struct source_read *r)
 {
     struct fs *fs = r->source->store->params.fs;
@@ -201,6 +202,7 @@ void transfer_source_close(struct transfer_source *s)
         segment_drop_if_unused(s->store, s->pinned[i]);
     }
     for (uint32_t i = 0; s->keeps_runs && i < s->head.run_count; i++) run_release(named_run(s, i));
+    runs_remove_source(s->store, &s->head);
     mem_free(s->pinned);
     buf_close(&s->manifest);
     mem_free(s);

@@ -54,6 +54,7 @@ static void stop_leading(struct host *h)
     forward_stop(h);
     selector_reads_stop(h);
     dead_letter_stop(h);
+    cleaner_stop(h);
     doomed_abandon(h);
     committed_abandon(h);
     map_u64_close(&h->missed_refusals);
@@ -291,6 +292,7 @@ void host_wake(struct host *h)
 static bool rests(const struct host *h)
 {
     if (!h->leads) return true;
+    if (h->cleaner.has_work || h->cleaner.chunk) return false;
     bool empty = list_empty(&h->waiting) && list_empty(&h->doomed) && list_empty(&h->held_backlogs) &&
                  list_empty(&h->dead_letters) && chunk_writer_empty(&h->system) && !births_wait(h);
     return empty && !h->dead_letter_wake && list_empty(&h->committed) && forward_rests(h) &&
@@ -303,6 +305,7 @@ static void host_turn(struct host *h)
     if (h->queues) settings_turn(h);
     if (h->queues) forward_turn(h);
     if (h->queues) selector_reads_turn(h);
+    cleaner_turn(h);
     if (!chunk_writer_empty(&h->system) || births_are_due(h)) host_system_flush(h);
     if (h->queues) settings_release(h);
     offer_again(h);
@@ -330,7 +333,7 @@ void hosts_turn(struct broker *b)
 static bool has_work(const struct host *h)
 {
     if (!h->leads) return false;
-    if (selector_reads_deadline_ms(h) <= h->broker->now_ms) return true;
+    if (selector_reads_deadline_ms(h) <= h->broker->now_ms || h->cleaner.has_work) return true;
     return !chunk_writer_empty(&h->system) || doomed_has_work(h) || backpressure_has_work(h) ||
            h->forwarding.urgent || (h->queues && (dead_letter_has_work(h) || settings_has_work(h)));
 }
@@ -359,6 +362,7 @@ void host_applied(struct host *h)
 {
     if (h->leads) {
         if (selector_reads_deadline_ms(h) != UINT64_MAX) host_wake(h);
+        cleaner_applied(h);
         backpressure_look(h);
         carry_effects(h, h->effects);
     }

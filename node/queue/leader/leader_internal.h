@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "node/queue/leader/cleaner.h"
 #include "node/queue/leader/forward.h"
 #include "node/queue/leader/in_sync.h"
 #include "node/queue/leader/lag.h"
@@ -122,6 +123,7 @@ struct host {
     struct port **dead_letter_ports; /* per target group */
     struct map_u64 missed_refusals;  /* ports of groups to which a refusal could not be sent */
     struct reads reads;
+    struct cleaner cleaner;
     struct selector_reads *selector_reads; /* NULL: no scan is under way */
 };
 
@@ -173,8 +175,8 @@ void host_wake(struct host *h); /* it has turns again; by who puts something whe
 /* Returns true while a chunk that changes queue settings has not yet entered the group's log in full. */
 bool host_settings_are_queued(const struct host *h);
 void host_propose(struct host *h, struct blob *chunk, bool configures); /* of the system; moves */
-/* Proposes a replay's chunk, and takes over the reference. It can be very large, so the system's other chunks may pass it:
- * all clients of the group would have to wait behind new settings that waited for it. */
+/* Proposes a chunk of a replay or of the cleaner, and takes over the reference. It can be very large, so the system's other
+ * chunks may pass it: all clients of the group would have to wait behind new settings that waited for it. */
 void host_propose_copies(struct host *h, struct blob *chunk);
 
 /* backpressure.c */

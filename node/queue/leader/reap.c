@@ -154,6 +154,7 @@ void host_tick(struct host *h)
     host_update_in_sync(h);
     host_set_aside(h);
     load_retry(h);
+    cleaner_tick(h);
     forward_tick(h);
     settings_tick(h);
     look_for_late_queues(h);

@@ -80,7 +80,7 @@ bool chunk_known(struct slice bytes)
 
 bool command_known(uint8_t type)
 {
-    return (type >= COMMAND_ENQUEUE && type <= COMMAND_TRANSACTION) || type == COMMAND_TOPOLOGY ||
+    return (type >= COMMAND_ENQUEUE && type <= COMMAND_COMPACT) || type == COMMAND_TOPOLOGY ||
            type == COMMAND_NOTHING;
 }
 

@@ -80,6 +80,8 @@ enum command_type {
     /* from ports, from level 14 on */
     COMMAND_WINDOW = 44,      /* window.h */
     COMMAND_TRANSACTION = 45, /* transaction_command.h */
+    /* from the system, from level 14 on */
+    COMMAND_COMPACT = 46, /* compaction.h */
     /* meta group (node/queue/meta): payload is a router/topology_command */
     COMMAND_TOPOLOGY = 64, /* replied */
     COMMAND_NOTHING = 65,  /* a committed round trip ("refresh"); replied */

@@ -33,7 +33,8 @@ enum removal_reason {
     REMOVED_ROLLED_BACK,      /* a half message was rolled back, or none of its status checks was answered */
     REMOVED_EXCHANGE_DELETED, /* the exchange or vhost that held a delayed or half message was deleted */
     REMOVED_DAMAGED,          /* an operator gave it up (discard.h); from feature level 7 on */
-    /* This is no discard: a retained message, a will, or a copy for a history or a replay is no longer kept. */
+    /* This is no discard: a retained message, a will, or a copy for a history or a replay is no longer kept, or
+     * compaction has removed a stream's message. */
     REMOVED_SUPERSEDED,
     REMOVAL_REASONS
 };

@@ -10,7 +10,8 @@ enum {
     APPEND_PRODUCER = 4, /* a producer and the id of each entry follow: what is not above its last one is dropped */
     APPEND_STAMPED = 8,  /* From level 13 on: the entries were copied from another stream, and keep their timestamp. */
     APPEND_KAFKA = 16,   /* From level 13 on: `entries` is one validated Kafka record batch. Its producer is ignored. */
-    APPEND_FLAGS = 31
+    APPEND_SPARSE = 32,  /* From level 14 on, with KAFKA: The batch may have offsets without a record, even only such. */
+    APPEND_FLAGS = 63
 };
 
 /* A batch for one log: entries as readers get them (replication/store/run.h). */

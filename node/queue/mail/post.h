@@ -64,6 +64,7 @@ struct broker_params {
     const struct membership_params *membership;
     uint64_t pace_bytes; /* on their way to a node without an answer (node/queue/port/pace.h); 0: as many as usual */
     uint64_t bulk_bytes; /* a delivery above this is large (node/queue/leader/bulk.c); 0: as usual */
+    uint64_t cleaner_bytes; /* the memory of the cleaner (node/queue/leader/cleaner.h); 0: its share of the watermark */
     struct bulk_memory *bulk_memory; /* in which clients' large bodies are gathered; may be NULL */
 };
 
@@ -115,6 +116,8 @@ struct broker {
     struct membership *membership;            /* node/cluster/control; NULL: no controller runs */
     struct reading reading[BROKER_NODES_MAX]; /* node/queue/leader */
     uint64_t peer_bytes_max;                  /* of large deliveries, and of large reads, for one node; 0: no budget */
+    uint64_t cleaner_bytes;                   /* the cleaner's share of the watermark; 0: no budget */
+    uint32_t cleaning_group;                  /* node/queue/leader: the group that runs the cleaner; 0: none does */
     bool seeding;                             /* node/cluster/control: what a new cluster starts with is on its way */
     uint64_t
         topology_done[BROKER_SHARDS_MAX]; /* node/cluster/broker: index this shard has applied; shard 0: all of them */

@@ -32,6 +32,7 @@ void engine_set_memory_watermark(struct engine *e, uint64_t bytes)
     e->disk.read_cache.bytes_max = blocks > BLOCK_BYTES_MIN ? blocks : BLOCK_BYTES_MIN;
     uint64_t peer = memory_budget_bytes(bytes, MEMORY_PEER, e->broker->params.shard_count);
     e->broker->peer_bytes_max = peer < PEER_BYTES_MIN ? PEER_BYTES_MIN : peer < PEER_BYTES_MAX ? peer : PEER_BYTES_MAX;
+    e->broker->cleaner_bytes = memory_budget_bytes(bytes, MEMORY_CLEANER, e->broker->params.shard_count);
     unacked_budget_set_watermark(e->broker, bytes);
     fanout_set_watermark(e->broker, bytes);
     read_budget_set_watermark(e->broker, bytes);

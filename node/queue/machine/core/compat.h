@@ -117,6 +117,8 @@ enum machine_change {
     SINCE_COMPACT_PAGES = MACHINE_VERSION_1_1,
     /* A port can hold commands for a transaction, and groups have control lanes. */
     SINCE_TRANSACTIONS = MACHINE_VERSION_1_1,
+    /* The segments of a stream can have offsets without a message, and can be replaced. */
+    SINCE_COMPACTION = MACHINE_VERSION_1_1,
 };
 
 /* Converts the state to `version`, unless it is that new already. A command that needs a version calls this first. */

@@ -52,6 +52,7 @@ enum block_id {
     BLOCK_PAGED_KEYS,
     BLOCK_LARGEST,
     BLOCK_TRANSACTIONS,
+    BLOCK_COMPACTION,
     BLOCK_COUNT
 };
 
@@ -83,6 +84,7 @@ enum section {
     SECTION_PAGED_KEYS = 60,
     SECTION_LARGEST = 70,
     SECTION_TRANSACTIONS = 74,
+    SECTION_COMPACTION = 75,
 };
 
 struct state_block {

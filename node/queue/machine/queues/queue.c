@@ -53,6 +53,7 @@ void queue_set(struct queue_machine *m, struct queue *q, const struct queue_sett
 {
     struct queue_settings copy = queue_settings_copy(s);
     if (!copy.has_dead_letter_exchange) former_route_keep(m, q);
+    queue_stream_configure(m, q, &copy);
     queue_settings_free(&q->settings);
     q->settings = copy;
     if (!(copy.rules & RULE_TWO_PRIORITIES)) q->turns = (struct priority_turns){0};

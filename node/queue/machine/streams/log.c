@@ -4,7 +4,7 @@
 #include "node/queue/machine/log_command.h"
 #include "node/queue/machine/port_id.h"
 #include "node/queue/machine/replay.h"
-#include "node/queue/machine/streams/private.h"
+#include "node/queue/machine/streams/compaction_private.h"
 #include "node/queue/machine/trace.h"
 
 struct queue_stream *queue_stream_create(struct queue_machine *m)
@@ -26,6 +26,7 @@ void queue_stream_destroy(struct queue_machine *m, struct queue_stream *l)
     recall_close(&l->offsets);
     teams_drop(&l->teams);
     idempotence_forget_stream(m, l);
+    compaction_close(m, l);
     mem_free(l->segments.runs);
     mem_free(l->segments.gaps.items);
     mem_free(l);
@@ -36,12 +37,32 @@ void queue_stream_destroy(struct queue_machine *m, struct queue_stream *l)
 /* How much is kept; below 0: no matter. */
 static int64_t bytes_kept(const struct queue_settings *s)
 {
+    if (s->compaction.mode == COMPACTION_ONLY) return QUEUE_NO_LIMIT;
     return s->is_log ? s->max_length_bytes : s->log_bytes;
 }
 
-static uint64_t run_bytes_max(const struct queue_settings *s)
+int64_t stream_age_limit_ms(const struct queue_settings *s)
 {
-    uint64_t max = s->is_log && s->log_run_bytes >= 0 ? (uint64_t)s->log_run_bytes : LOG_RUN_BYTES;
+    return s->compaction.mode == COMPACTION_ONLY ? QUEUE_NO_LIMIT : s->log_age_ms;
+}
+
+uint64_t stream_segment_ms(const struct queue_settings *s)
+{
+    uint64_t ms = s->compaction.mode ? COMPACTION_SEGMENT_MS : UINT64_MAX;
+    if (s->log_run_ms > 0) ms = (uint64_t)s->log_run_ms;
+    if (s->compaction.max_lag_ms > 0) ms = u64_min(ms, (uint64_t)s->compaction.max_lag_ms);
+    return u64_max(ms, LOG_RUN_MS_MIN);
+}
+
+bool stream_has_closed(const struct queue_stream *stream, const struct log_run *r)
+{
+    return stream->compaction && r->first < stream->compaction->closed_end;
+}
+
+uint64_t stream_segment_bytes(const struct queue_settings *s)
+{
+    uint64_t usual = s->compaction.mode ? COMPACTION_SEGMENT_BYTES : LOG_RUN_BYTES;
+    uint64_t max = s->is_log && s->log_run_bytes >= 0 ? (uint64_t)s->log_run_bytes : usual;
     if (bytes_kept(s) >= 0 && (uint64_t)bytes_kept(s) / LOG_RUN_SHARE < max)
         max = (uint64_t)bytes_kept(s) / LOG_RUN_SHARE;
     if (max > RUN_SIZE_MAX) max = RUN_SIZE_MAX;
@@ -62,8 +83,10 @@ static uint64_t wall_ms(const struct queue_machine *m)
 static bool is_full(const struct queue_machine *m, const struct queue *q, const struct log_run *r, uint64_t more,
                     uint64_t at_ms)
 {
-    int64_t age = queue_current_settings(q)->log_age_ms;
-    return run_size(r->run) + more > run_bytes_max(queue_current_settings(q)) || run_lines(r->run) >= RUN_LINES_MAX ||
+    const struct queue_settings *settings = queue_current_settings(q);
+    int64_t age = stream_age_limit_ms(settings);
+    return run_size(r->run) + more > stream_segment_bytes(settings) || run_lines(r->run) >= RUN_LINES_MAX ||
+           at_ms - r->first_ms >= stream_segment_ms(settings) || stream_has_closed(stream_of(q), r) ||
            (age >= 0 && at_ms - r->first_ms > (uint64_t)age / LOG_RUN_SHARE) ||
            wall_ms(m) + ENTRY_CLOCK_STEP_MS < r->last_stamp_ms;
 }
@@ -92,6 +115,7 @@ static struct log_run *run_for(struct queue_machine *m, struct queue *q, uint64_
             .number = ++m->run_number, .first = l->segments.next, .first_ms = at_ms, .first_stamp_ms = stamp_ms};
         r->run = run_begin(m->store, r->number, queue_id_of(q), l->segments.next);
     }
+    if (queue_current_settings(q)->compaction.mode) m->streams->compaction_changes++;
     r->last_ms = at_ms;
     r->last_stamp_ms = later(stamp_ms, r->last_stamp_ms);
     CHECK(r->first_ms <= r->last_ms);
@@ -110,7 +134,7 @@ static bool is_too_large(const struct queue_machine *m, const struct segment_lis
 
 static bool is_too_old(const struct queue_machine *m, const struct queue *q)
 {
-    int64_t age = queue_current_settings(q)->log_age_ms;
+    int64_t age = stream_age_limit_ms(queue_current_settings(q));
     return stream_of(q)->segments.count && age >= 0 &&
            m->now_ms >= stream_of(q)->segments.runs[0].last_ms + (uint64_t)age;
 }
@@ -121,6 +145,7 @@ static void drop_oldest(struct queue_machine *m, struct queue *q, enum removal_r
     uint64_t messages = queue_stream_messages(q), copies = queue_stream_counted_copies(m, q);
     CHECK(!messages || !copies);
     segment_list_drop_oldest(&stream_of(q)->segments);
+    if (stream_of(q)->compaction) m->streams->compaction_changes++;
     ledger_remove(m, q, reason, messages - queue_stream_messages(q));
     ledger_remove(m, NULL, reason == REMOVED_RETENTION ? REMOVED_SUPERSEDED : reason,
                   copies - queue_stream_counted_copies(m, q));
@@ -135,7 +160,7 @@ void queue_stream_apply_retention(struct queue_machine *m, struct queue *q)
     while (l->segments.count && !log_is_kept(q)) drop_oldest(m, q, REMOVED_RETENTION);
     while (bytes >= 0 && is_too_large(m, &l->segments, (uint64_t)bytes)) drop_oldest(m, q, REMOVED_RETENTION);
     while (is_too_old(m, q)) drop_oldest(m, q, REMOVED_RETENTION);
-    if (queue_current_settings(q)->log_age_ms >= 0) queue_update_timer(m, q);
+    if (stream_age_limit_ms(queue_current_settings(q)) >= 0) queue_update_timer(m, q);
 }
 
 void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
@@ -144,9 +169,10 @@ void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset)
     CHECK(offset <= segments->next);
     if (offset <= queue_machine_start_offset(m, queue_id_of(q))) return;
     while (segments->count && run_next(segments->runs[0].run) <= offset) drop_oldest(m, q, REMOVED_PURGED);
-    uint64_t rest = offset_gaps_count_messages(&segments->gaps, segment_list_first(segments), offset);
-    segments->start = offset;
-    ledger_remove(m, q, REMOVED_PURGED, rest);
+    uint64_t length = segment_list_length(segments);
+    segment_list_set_start(segments, offset);
+    ledger_remove(m, q, REMOVED_PURGED, length - segment_list_length(segments));
+    if (stream_of(q)->compaction) m->streams->compaction_changes++;
     queue_update_timer(m, q);
     CHECK(segment_list_first(segments) == offset_gaps_skip(&segments->gaps, offset));
 }
@@ -158,14 +184,17 @@ uint64_t log_discard(struct queue_machine *m, const struct command_discard *c, s
     uint64_t end = c->range.first + c->range.count;
     (void)effects;
     if (c->range.owner & TRACE_OWNER || !discard_finds_prefix(m, &c->range, &prefix)) return 0;
+    uint64_t length = segment_list_length(&stream_of(q)->segments);
     while (segment_list_first(&stream_of(q)->segments) < end) drop_oldest(m, q, REMOVED_DAMAGED);
     const struct offset_gaps *gaps = &stream_of(q)->segments.gaps;
     CHECK(segment_list_first(&stream_of(q)->segments) == offset_gaps_skip(gaps, end));
-    return offset_gaps_count_messages(gaps, prefix.first, end);
+    /* Compaction may have left these segments empty, but 0 would mean that nothing has happened. */
+    return u64_max(length - segment_list_length(&stream_of(q)->segments), 1);
 }
 
 void streams_correct_ages(struct queue_machine *m)
 {
+    if (m->streams->compaction_changes) m->streams->compaction_changes++;
     for (size_t i = 0; m->streams->count && i < m->queue_count; i++) {
         struct queue_stream *l = stream_of(m->order[i]);
         for (size_t n = l ? l->segments.count : 0; n && l->segments.runs[n - 1].last_ms > m->now_ms; n--) {
@@ -173,14 +202,17 @@ void streams_correct_ages(struct queue_machine *m)
             r->last_ms = m->now_ms;
             if (r->first_ms > m->now_ms) r->first_ms = m->now_ms;
         }
+        struct stream_compaction *c = l ? l->compaction : NULL;
+        for (uint32_t n = 0; c && n < c->cleaning_count; n++)
+            c->cleanings[n].ms = u64_min(c->cleanings[n].ms, m->now_ms);
         if (l) queue_update_timer(m, m->order[i]);
     }
 }
 
 uint64_t queue_stream_deadline_ms(const struct queue *q)
 {
-    if (!stream_of(q) || !stream_of(q)->segments.count || queue_current_settings(q)->log_age_ms < 0) return UINT64_MAX;
-    return stream_of(q)->segments.runs[0].last_ms + (uint64_t)queue_current_settings(q)->log_age_ms;
+    if (!stream_of(q) || !stream_of(q)->segments.count || stream_age_limit_ms(queue_current_settings(q)) < 0) return UINT64_MAX;
+    return stream_of(q)->segments.runs[0].last_ms + (uint64_t)stream_age_limit_ms(queue_current_settings(q));
 }
 
 /* --- appending --- */
@@ -227,6 +259,12 @@ static void put(struct queue_machine *m, struct queue *q, const struct command_a
     *s = (struct stretch){0};
 }
 
+static bool read_kafka_header(const struct command_append *c, struct batch_header *header)
+{
+    return c->flags & APPEND_SPARSE ? batch_header_read_sparse(c->entries, header)
+                                    : batch_header_read(c->entries, header);
+}
+
 /* The batch's checksum covers neither its base offset nor its leader epoch. */
 static void place_kafka_header(uint8_t header[KAFKA_BATCH_HEADER_SIZE], uint64_t offset)
 {
@@ -250,7 +288,7 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
 {
     struct queue_stream *l = stream_of(q);
     struct batch_header header;
-    CHECK(batch_header_read(c->entries, &header));
+    CHECK(read_kafka_header(c, &header));
     uint32_t size = (uint32_t)c->entries.size;
     uint64_t record_ms = c->record_ms <= INT64_MAX ? c->record_ms : 0;
     uint64_t previous_ms = l->segments.count ? l->segments.runs[l->segments.count - 1].last_stamp_ms : 0;
@@ -261,9 +299,9 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
     struct run_line line = {.first = l->segments.next,
                             .ms = r->last_stamp_ms,
                             .size = size,
-                            .messages = header.records,
+                            .messages = header.span,
                             .entries = 1,
-                            .flags = RUN_KAFKA,
+                            .flags = header.records < header.span ? RUN_KAFKA | RUN_COMPACTED : RUN_KAFKA,
                             .filter = {record_ms, r->record_end_ms - 1}};
     uint8_t head[KAFKA_BATCH_HEADER_SIZE];
     if (uses_append_time) kafka_batch_stamp(c->entries, (int64_t)record_ms, true, head);
@@ -272,7 +310,12 @@ uint64_t log_put_kafka(struct queue_machine *m, struct queue *q, const struct co
     uint32_t rest = (uint32_t)(c->entries.data + sizeof head - chunk.blob->data);
     run_append_with_head(r->run, &line, slice_of(head, sizeof head),
                          (struct part){chunk.blob, rest, size - (uint32_t)sizeof head});
-    count(l, header.records, size);
+    count(l, header.span, size);
+    if (header.records < header.span) {
+        compaction_open(m, l);
+        segment_list_note_gap(&l->segments, header.span - header.records);
+        l->segments.newest = l->segments.next - 1;
+    }
     queue_count_enqueued(q, header.records);
     ledger_accept(m, q, header.records);
     if (m->arrival_watcher) report_kafka_arrival(m, q, slice_of(head, sizeof head), c->entries, &line);
@@ -329,7 +372,7 @@ static bool is_sound(const struct command_append *c)
     bool packed = false;
     if (c->flags & APPEND_KAFKA)
         return !(c->flags & APPEND_PRODUCER) && !c->originals.size &&
-               batch_header_read(c->entries, &(struct batch_header){0});
+               read_kafka_header(c, &(struct batch_header){0});
     while (run_entry_next(&r, &e)) {
         entries++;
         packed |= e.packed;
@@ -351,6 +394,7 @@ void log_append(struct queue_machine *m, struct machine_port *port, const struct
         machine_port_refuse(port, command, effects);
         return;
     }
+    if (c.flags & APPEND_SPARSE) machine_upgrade(m, MACHINE_VERSION_1_1);
     if (c.flags & APPEND_KAFKA) log_put_kafka(m, q, &c, chunk, false);
     else put_entries(m, q, &c, chunk);
     queue_stream_apply_retention(m, q);

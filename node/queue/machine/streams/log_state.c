@@ -1,5 +1,5 @@
 /* Logs in manifests, and what must always hold of them. */
-#include "node/queue/machine/streams/private.h"
+#include "node/queue/machine/streams/compaction_private.h"
 
 enum { LOGS_VERSION = 1, LOGS_VERSION_STAMPED = 2 /* from feature level 5 */, COST_LOG = 200, COST_RUN = 50 };
 enum { LOGS_VERSION_FORKED = 3 /* from feature level 14, and only after a fork */ };
@@ -98,6 +98,11 @@ void queue_stream_digest(const struct queue_stream *l, struct buf *b, struct fib
 
 bool log_check(const struct queue *q, struct err *err)
 {
+    if (stream_of(q) && !compaction_is_valid(stream_of(q))) {
+        err_set(err, ERR_INVALID, "queue %llu: the state of the stream's compaction is inconsistent",
+                (unsigned long long)queue_id_of(q));
+        return false;
+    }
     if (!stream_of(q) || segment_list_is_valid(&stream_of(q)->segments))
         return !stream_of(q) || teams_check(&stream_of(q)->teams, err);
     err_set(err, ERR_INVALID, "queue %llu: the stream's segments are not contiguous",

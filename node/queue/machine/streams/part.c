@@ -1,6 +1,6 @@
 /* The streams part, as the core sees it. */
 #include "node/queue/machine/replay.h"
-#include "node/queue/machine/streams/private.h"
+#include "node/queue/machine/streams/compaction_private.h"
 
 static void open_state(struct queue_machine *m)
 {
@@ -14,6 +14,7 @@ static void close_state(struct queue_machine *m)
 {
     CHECK(!m->streams->count);
     CHECK(!m->streams->producer_count);
+    CHECK(!m->streams->compaction_count);
     CHECK(!m->streams->results.count);
     map_u64_close(&m->streams->tenants);
     map_u64_close(&m->streams->results);
@@ -59,6 +60,7 @@ static bool apply(struct queue_machine *m, struct machine_port *port, const stru
 {
     if (command->type == COMMAND_STORE_OFFSET) log_store_offset(m, command);
     else if (command->type == COMMAND_REPLAY && !port) replay_messages(m, command, chunk, effects);
+    else if (command->type == COMMAND_COMPACT && !port) compaction_apply(m, command, chunk);
     else return port && apply_of_port(m, port, command, chunk, effects);
     return true;
 }
@@ -113,4 +115,5 @@ const struct machine_part streams_part = {
     .blocks[BLOCK_RESTART_POINTS] = {SECTION_RESTART_POINTS, restart_points_exist, NULL, restart_points_restore,
                                      restart_points_digest},
     .blocks[BLOCK_PARTITIONS] = {SECTION_PARTITIONS, partitions_exist, NULL, partitions_restore, partitions_digest},
+    .blocks[BLOCK_COMPACTION] = {SECTION_COMPACTION, compactions_exist, NULL, compactions_restore, compactions_digest},
 };

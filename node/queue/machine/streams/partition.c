@@ -4,11 +4,12 @@
 enum {
     PARTITIONS_VERSION = 1,
     BATCH_MAGIC = 2,
-    BATCH_UNUSED_FIELDS = 26, /* from the checksum to the highest timestamp */
+    BATCH_CHECKSUM_AND_ATTRIBUTES = 6,
+    BATCH_TIMESTAMPS = 16,
     COST_SEGMENT = 20,
 };
 
-bool batch_header_read(struct slice batch, struct batch_header *h)
+static bool read_header(struct slice batch, struct batch_header *h)
 {
     struct reader r = reader_of(batch);
     reader_be64(&r); /* base offset */
@@ -16,12 +17,26 @@ bool batch_header_read(struct slice batch, struct batch_header *h)
     if (length != reader_left(&r)) return false;
     reader_be32(&r); /* leader epoch */
     if (reader_u8(&r) != BATCH_MAGIC) return false;
-    reader_bytes(&r, BATCH_UNUSED_FIELDS);
+    reader_bytes(&r, BATCH_CHECKSUM_AND_ATTRIBUTES);
+    h->span = reader_be32(&r) + 1;
+    reader_bytes(&r, BATCH_TIMESTAMPS);
     h->producer = (int64_t)reader_be64(&r);
     h->epoch = reader_be16(&r);
     h->sequence = reader_be32(&r);
     h->records = reader_be32(&r);
-    return !r.failed && h->records && h->records <= INT32_MAX;
+    return !r.failed;
+}
+
+bool batch_header_read(struct slice batch, struct batch_header *h)
+{
+    if (!read_header(batch, h)) return false;
+    h->span = h->records;
+    return h->records && h->records <= INT32_MAX;
+}
+
+bool batch_header_read_sparse(struct slice batch, struct batch_header *h)
+{
+    return read_header(batch, h) && h->span && h->span <= INT32_MAX && h->records <= h->span;
 }
 
 static enum partition_outcome append(struct queue_machine *m, struct queue *q, const struct command_partition *c,

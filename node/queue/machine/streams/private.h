@@ -12,6 +12,7 @@
 enum {
     LOG_RUN_BYTES = 500000000, /* the default size of a segment */
     LOG_RUN_BYTES_MIN = 64 << 10,
+    LOG_RUN_MS_MIN = 100,
 };
 
 struct queue_stream {
@@ -21,6 +22,7 @@ struct queue_stream {
     struct list teams;        /* single-active-consumer groups (team.h) */
     uint64_t restart_offset;  /* the next offset after the last outage */
     struct map_u64 producers; /* Kafka's idempotent producers, by a key made from their ID */
+    struct stream_compaction *compaction; /* NULL until it is needed */
 };
 
 struct streams_state {
@@ -31,6 +33,8 @@ struct streams_state {
     size_t producer_count;
     struct map_u64 tenants; /* the size_t number of producers, by command_partition.tenant */
     struct map_u64 results; /* by port: those of partition_command.h that it may still need */
+    size_t compaction_count;     /* of the streams that have a struct stream_compaction */
+    uint64_t compaction_changes; /* See queue_machine_compaction_changes(). */
 };
 
 /* Returns NULL if the queue has no stream. */
@@ -44,6 +48,14 @@ static inline bool log_is_kept(const struct queue *q)
 {
     return stream_of(q) && (queue_current_settings(q)->is_log || queue_current_settings(q)->keeps);
 }
+
+/* These return the size and the age at which a segment ends. The age may be UINT64_MAX. */
+uint64_t stream_segment_bytes(const struct queue_settings *s);
+uint64_t stream_segment_ms(const struct queue_settings *s);
+/* Returns the age limit that applies, or a negative number. */
+int64_t stream_age_limit_ms(const struct queue_settings *s);
+/* Returns whether the cleaner has closed the segment. */
+bool stream_has_closed(const struct queue_stream *stream, const struct log_run *r);
 
 /* Stores a consumer's offset under its name. */
 void log_note_offset(struct queue_stream *l, struct slice name, uint64_t offset);
@@ -96,6 +108,7 @@ struct batch_header {
     int64_t producer; /* negative if it is not idempotent */
     uint16_t epoch;
     uint32_t sequence, records;
+    uint32_t span; /* the number of offsets */
 };
 
 /* log.c: Appends a Kafka batch, which lies in `chunk`. With `uses_append_time`, its records get the stream's time, which
@@ -107,6 +120,8 @@ void stream_trim(struct queue_machine *m, struct queue *q, uint64_t offset);
 
 /* partition.c: Returns false unless `batch` has the form of exactly one record batch. */
 bool batch_header_read(struct slice batch, struct batch_header *h);
+/* The same for a batch that may have offsets without a record. */
+bool batch_header_read_sparse(struct slice batch, struct batch_header *h);
 void partition_apply(struct queue_machine *m, struct machine_port *port, const struct command *command,
                      struct part chunk, struct effects *effects);
 bool partitions_exist(const struct queue_machine *m);

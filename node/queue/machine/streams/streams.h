@@ -30,6 +30,8 @@ bool queue_stream_append(struct queue_machine *m, struct queue *q, const struct 
                          struct blob *chunk);
 /* Appends a message that an ordinary queue has accepted, if the queue retains messages for replay. */
 void queue_stream_keep_for_replay(struct queue_machine *m, struct queue *q, const struct stored *content);
+/* Call it before the queue gets these settings. */
+void queue_stream_configure(struct queue_machine *m, struct queue *q, const struct queue_settings *settings);
 /* Deletes the segments that exceed the retention limits. */
 void queue_stream_apply_retention(struct queue_machine *m, struct queue *q);
 /* Returns when the oldest segment expires, or UINT64_MAX. */
