@@ -22,6 +22,7 @@ void capacity_block(struct queue_machine *m, struct queue *q, bool blocked)
     else q->free_ms = q->blocked_ms = q->counted_ms = 0; /* without consumers nothing is counted */
     q->blocked = blocked;
     q->is_blocked_by_clients = false;
+    if (blocked) queue_tell_ports_of_backlog(q);
 }
 
 double capacity_of(const struct queue_machine *m, const struct queue *q)

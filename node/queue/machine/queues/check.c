@@ -205,6 +205,8 @@ static bool check_consumers(struct machine_port *p, struct err *err)
         const struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
         if (list_empty(&c->queue_link))
             return err_set(err, ERR_INVALID, "consumer %u belongs to no queue", c->id), false;
+        if (!p->may_have_backlog && (c->queue->has_told_ports || (consumer_has_backlog(c) && !c->queue->is_changed)))
+            return err_set(err, ERR_INVALID, "the port of consumer %u would miss its backlog", c->id), false;
         uint32_t unacked = 0;
         const struct unacked_item *item;
         for (uint64_t dseq = 0; (item = unacked_next(p, &dseq));)

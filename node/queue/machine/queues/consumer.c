@@ -13,6 +13,7 @@ struct consumer *consumer_find(struct machine_port *port, uint32_t id)
 
 void consumer_join_port(struct machine_port *port, struct consumer *c)
 {
+    port->may_have_backlog = true;
     if (!list_empty(&port->consumers)) map_u64_set(&port->further_consumers, (uint64_t)c->id + 1, c);
     list_append(&port->consumers, &c->port_link);
 }

@@ -77,6 +77,7 @@ void credit_apply(struct queue_machine *m, struct machine_port *port, const stru
     if (!c || !(c->flags & ATTACH_CREDIT)) return; /* Its attach was refused, or it has been cancelled. */
     c->credit.limit = wanted.limit > c->credit.delivered ? wanted.limit : c->credit.delivered;
     c->credit.draining = wanted.drain ? wanted.request : 0;
+    port->may_have_backlog |= wanted.drain;
     queue_mark_changed(m, c->queue);
     queues_deliver_changed(m, effects);
     if (wanted.drain) {

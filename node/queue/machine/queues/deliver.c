@@ -215,7 +215,9 @@ static void continue_deliveries(struct queue_machine *m, struct queue *q, struct
     if (q->active_changed) credit_tell_active(q, effects);
     while (q->ready && queue_deliver_next(m, q, effects)) {
     }
-    if (q->ready) window_deliver_urgent(m, q, NULL, effects);
+    if (!q->ready) return;
+    queue_tell_ports_of_backlog(q);
+    window_deliver_urgent(m, q, NULL, effects);
 }
 
 void queue_deliver(struct queue_machine *m, struct queue *q, struct effects *effects)
@@ -263,13 +265,26 @@ void queues_deliver_changed(struct queue_machine *m, struct effects *effects)
     m->queueing->changed_count = 0;
 }
 
+void queue_tell_ports_of_backlog(struct queue *q)
+{
+    if (q->has_told_ports) return;
+    q->has_told_ports = true;
+    LIST_FOR(&q->consumers, link) LIST_ITEM(link, struct consumer, queue_link)->port->may_have_backlog = true;
+}
+
+/* A channel may consume from thousands of empty queues, and its acks must not visit them all. A changed queue has yet to
+ * tell its ports. */
 void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects)
 {
+    if (!port->may_have_backlog && !m->queueing->changed_count) return;
+    port->may_have_backlog = false;
     LIST_FOR(&port->consumers, link) {
         struct consumer *c = LIST_ITEM(link, struct consumer, port_link);
         struct queue *q = c->queue;
         capacity_block(m, q, false);
         if (q->ready) queue_deliver(m, q, effects);
         if (c->credit.draining) credit_continue_drain(c, effects);
+        if (consumer_has_backlog(c)) port->may_have_backlog = true;
+        else q->has_told_ports = false;
     }
 }

@@ -80,6 +80,7 @@ struct queue {
     struct consumer *exclusive;
     bool blocked;        /* no consumer can take more: set by a vain search, cleared when one can again */
     bool is_changed;     /* It is in the list `changed`. */
+    bool has_told_ports; /* The ports of all its consumers have `may_have_backlog`; not part of the state. */
     bool active_changed; /* Consumers with credit may have to be told; not part of the state. */
     bool had_consumers, unused_told;
     bool has_extras; /* One test for all rare features keeps them from costing other queues anything. */
@@ -157,6 +158,7 @@ struct machine_port {
     struct link_port link;
     struct buf client; /* port_client.h; empty if unknown */
     bool lost;         /* its consumers go because their client or node was lost; set within one command only */
+    bool may_have_backlog; /* If false, consumer_has_backlog() is false for all its consumers; not part of the state. */
     bool is_orphan;    /* It has no client, and stands in for a closed port until `transaction` ends. */
     struct port_transaction *transaction; /* NULL unless it is committing one (transaction.h) */
     uint64_t vetoed;                      /* the ID of a transaction that it may no longer commit, 0, or VETOED_ALL */
@@ -296,6 +298,13 @@ void queue_restart_search(struct queue *q);
 /* Makes one delivery, or removes what is in its way. Returns false if nothing more can be delivered. Call
  * queue_restart_search() before the first of a series. */
 bool queue_deliver_next(struct queue_machine *m, struct queue *q, struct effects *effects);
+/* Returns whether machine_port_deliver() has anything to do for this consumer. */
+static inline bool consumer_has_backlog(const struct consumer *c)
+{
+    return c->queue->ready || c->queue->blocked || c->credit.draining;
+}
+/* Call it when a queue becomes blocked, or has ready messages that no further delivery attempt will follow. */
+void queue_tell_ports_of_backlog(struct queue *q);
 void machine_port_deliver(struct queue_machine *m, struct machine_port *port, struct effects *effects);
 /* Schedules a delivery attempt, which queues_deliver_changed() makes at the end of the command. */
 void queue_mark_changed(struct queue_machine *m, struct queue *q);

@@ -120,6 +120,7 @@ void retry_all(struct queue_machine *m, struct queue *q)
 {
     for (size_t i = 0; i < q->delayed_count; i++) make_ready(m, q, &q->delayed[i]);
     q->delayed_count = 0;
+    queue_tell_ports_of_backlog(q);
 }
 
 void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint64_t first, uint64_t end)
@@ -132,4 +133,5 @@ void retry_between(struct queue_machine *m, struct queue *q, uint8_t level, uint
     }
     q->delayed_count = kept;
     heap_build(&retry_order, q->delayed, kept);
+    queue_tell_ports_of_backlog(q);
 }
