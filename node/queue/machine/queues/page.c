@@ -4,6 +4,8 @@
 #include "base/mem.h"
 #include "node/queue/machine/queues/page_blocks.h"
 
+enum { FIRST_SLOTS = 4 };
+
 void level_init(struct level *l)
 {
     *l = (struct level){0};
@@ -120,7 +122,7 @@ static inline struct slot *append_plain(struct page *p, uint16_t offset)
         p->count = 0;
     }
     if (p->count == p->capacity) {
-        uint16_t capacity = p->capacity ? (uint16_t)(p->capacity * 2) : 4;
+        uint16_t capacity = p->capacity ? (uint16_t)(p->capacity * 2) : FIRST_SLOTS;
         p->capacity = capacity > PAGE_SLOTS ? PAGE_SLOTS : capacity;
         p->slots = mem_realloc(p->slots, p->capacity * sizeof *p->slots);
     }
@@ -285,8 +287,10 @@ struct stored level_take(struct level *l, uint64_t number, struct slot *slot)
     if (slot->expires_ms && --p->expiring == 0) level_expiry_move(l, p, UINT64_MAX);
     if (p->blocks) page_block_remove(p, number % PAGE_SLOTS);
     if (--p->live || p->pending) return content;
-    page_free_slots(p);
     bool full = (number / PAGE_SLOTS + 1) * PAGE_SLOTS <= l->next;
+    /* A queue that is empty after each message keeps its first slots, or it would allocate them for each. */
+    if (!full && p->capacity == FIRST_SLOTS && !p->keys && !p->tags) p->count = 0;
+    else page_free_slots(p);
     if (full && !p->index.segment) { /* behind an old message that stays, a page that is done costs its place only */
         free_page(p);
         *at(l, number / PAGE_SLOTS - l->first_page) = NULL;
@@ -455,7 +459,7 @@ struct slot *page_restore_slot(struct page *p, uint16_t offset)
     if (!p->count) p->base = offset;
     uint16_t needed = (uint16_t)(offset - p->base + 1);
     if (needed > p->capacity) {
-        uint16_t capacity = p->capacity ? p->capacity : 4;
+        uint16_t capacity = p->capacity ? p->capacity : FIRST_SLOTS;
         while (capacity < needed) capacity = (uint16_t)(capacity * 2);
         p->slots = mem_realloc(p->slots, capacity * sizeof *p->slots);
         p->capacity = capacity;

@@ -58,7 +58,7 @@ struct page {
     bool tagged;           /* The same for `tags`. */
     uint32_t *tags;        /* by offset: lanes (fair.h); NULL: no message has one, or it is out */
     uint8_t *holes;        /* a bit for each offset that its index lacks; NULL: it has no index, or a full one */
-    struct slot *slots;    /* offsets base .. base + count - 1; NULL: nothing live, paged out, or in blocks */
+    struct slot *slots;    /* offsets base .. base + count - 1; NULL if paged out or in blocks, and maybe if empty */
     struct slot_block **blocks; /* page_blocks.h */
     uint16_t base, count, capacity;
     uint16_t ready, live;
