@@ -1,7 +1,6 @@
 /* Turns the pieces that are read from a stream into Deliver frames. A subscription keeps its piece until it has had
  * the credit for all of it: every chunk costs one credit. */
-#include <zlib.h>
-
+#include "base/crc32.h"
 #include "node/formats/amqp10/deaths.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/stream/message.h"
@@ -64,7 +63,7 @@ static void narrow(struct range *range, uint64_t first, uint64_t end, size_t siz
     }
     c->messages = c->entries;
     c->size = (uint32_t)range->entries.size;
-    c->crc = (uint32_t)crc32(0, range->entries.data, c->size);
+    c->crc = crc32_add(0, range->entries.data, c->size);
 }
 
 static bool join(struct range *range, const struct range *next, size_t size_max)
@@ -95,7 +94,7 @@ static struct range take_records(struct stream_subscription *u, const struct run
     }
     if (!chunk.entries) u->reader.offset = line->first + line->messages;
     chunk.size = (uint32_t)entries->size;
-    chunk.crc = (uint32_t)crc32(0, entries->data, chunk.size);
+    chunk.crc = crc32_add(0, entries->data, chunk.size);
     return (struct range){chunk, buf_slice(entries)};
 }
 
@@ -155,7 +154,7 @@ static void convert_deaths(struct range *range, struct buf *converted)
     }
     range->entries = buf_slice(converted);
     range->chunk.size = (uint32_t)converted->size;
-    range->chunk.crc = (uint32_t)crc32(0, converted->data, range->chunk.size);
+    range->chunk.crc = crc32_add(0, converted->data, range->chunk.size);
 }
 
 static void send_chunk(struct stream_session *s, uint8_t id, const struct range *range)
