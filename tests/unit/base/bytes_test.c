@@ -8,6 +8,7 @@
 
 #include "base/blob.h"
 #include "base/buf.h"
+#include "base/buf_to_blob.h"
 #include "base/err.h"
 #include "base/reader.h"
 
@@ -62,6 +63,18 @@ static void big_endian_is_the_network_order(void **state)
     buf_close(&b);
 }
 
+static void a_buffer_becomes_a_blob(void **state)
+{
+    (void)state;
+    struct buf b = {0};
+    buf_put_slice(&b, slice_str("potatoes and carrots"));
+    struct part rest = buf_to_blob(&b, 13);
+    assert_null(b.data);
+    assert_true(slice_is(part_slice(rest), "carrots"));
+    assert_int_equal(rest.offset + rest.size, rest.blob->size);
+    blob_unref(rest.blob);
+}
+
 static void a_blob_lives_until_its_last_reference_goes(void **state)
 {
     (void)state;
@@ -87,7 +100,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(integers_come_back_as_they_were_written), cmocka_unit_test(a_reader_fails_at_the_end_and_stays_failed),
-        cmocka_unit_test(big_endian_is_the_network_order),         cmocka_unit_test(a_blob_lives_until_its_last_reference_goes),
+        cmocka_unit_test(big_endian_is_the_network_order),         cmocka_unit_test(a_buffer_becomes_a_blob),
+        cmocka_unit_test(a_blob_lives_until_its_last_reference_goes),
         cmocka_unit_test(an_error_grows_words_in_front),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -81,13 +81,35 @@ static void ask_for_ends(struct fetch *f, const struct fetch_family *family)
 /* --- Collecting records --- */
 
 /* Returns the number of records in the batches from byte `at` on. */
-static uint32_t count_records(const struct buf *batches, size_t at)
+static uint32_t count_records(struct slice batches, size_t at)
 {
-    struct reader r = reader_of(buf_slice(batches));
+    struct reader r = reader_of(batches);
     uint32_t count = 0;
     reader_bytes(&r, at);
     for (struct kafka_batch batch; kafka_batch_next(&r, &batch);) count += batch.count;
     return count;
+}
+
+/* Kafka's own batches need no copy as long as they follow each other in one range. */
+static void add_records(struct read_partition *p, const struct run_piece *piece, const struct run_line *batch)
+{
+    struct slice stored = run_piece_entries(piece, batch);
+    bool is_ready = (batch->flags & (RUN_KAFKA | RUN_COMPACTED)) == RUN_KAFKA;
+    if (is_ready && !p->records.size && !p->range) {
+        p->range = blob_ref(piece->bytes.blob);
+        p->records.data = stored.data;
+    }
+    if (is_ready && p->range == piece->bytes.blob && p->records.data + p->records.size == stored.data) {
+        p->records.size += stored.size;
+        return;
+    }
+    if (!p->copy.size) buf_reserve(&p->copy, p->records.size + piece->bytes.size);
+    if (p->range) buf_put_slice(&p->copy, p->records);
+    blob_unref(p->range);
+    p->range = NULL;
+    p->copy.size = p->records.size;
+    kafka_put_line(&p->copy, piece, batch, p->offset);
+    p->records = buf_slice(&p->copy);
 }
 
 /* A partition's first batch is kept whatever its size, until fit_response() knows which partition comes first. Returns
@@ -101,8 +123,7 @@ static size_t take_batch(struct fetch *f, struct read_partition *p, const struct
         p->is_finished = true;
         return 0;
     }
-    if (!before) buf_reserve(&p->records, f->plan.piece.bytes.size);
-    kafka_put_line(&p->records, &f->plan.piece, batch, p->offset);
+    add_records(p, &f->plan.piece, batch);
     size_t size = p->records.size - before;
     p->is_finished = p->records.size > p->max_bytes || p->records.size > f->max_bytes;
     f->is_limited |= p->is_finished;
@@ -111,7 +132,7 @@ static size_t take_batch(struct fetch *f, struct read_partition *p, const struct
         return size;
     }
     uint64_t offsets = end - u64_max(batch->first, p->offset);
-    if (batch->flags & RUN_COMPACTED) offsets = size ? u64_min(offsets, count_records(&p->records, before)) : 0;
+    if (batch->flags & RUN_COMPACTED) offsets = size ? u64_min(offsets, count_records(p->records, before)) : 0;
     p->delivered += (uint32_t)offsets;
     p->offset = end;
     f->bytes += size;
@@ -218,7 +239,7 @@ static void check_again(struct fetch *f, struct read_partition *p)
 /* Cuts the partition's records to whole batches within `room` bytes. */
 static void shorten(struct read_partition *p, size_t room)
 {
-    struct reader r = reader_of(buf_slice(&p->records));
+    struct reader r = reader_of(p->records);
     struct kafka_batch batch;
     p->records.size = 0;
     for (size_t size = 0; kafka_batch_next(&r, &batch);) {
@@ -270,7 +291,7 @@ static struct kafka_fetch_partition_result deliver(const struct fetch *f, const 
                                                  .last_stable_offset = error ? -1 : (int64_t)p->next,
                                                  .log_start_offset = error ? -1 : (int64_t)p->first,
                                                  .preferred_read_replica = -1,
-                                                 .records = p->records.size ? buf_slice(&p->records) : slice_str("")};
+                                                 .records = p->records.size ? p->records : slice_str("")};
 }
 
 static enum kafka_progress respond(struct kafka_session *s, struct kafka_request *r, struct fetch *f)

@@ -19,7 +19,10 @@ static void destroy(void *state)
 {
     struct read_plan *plan = state;
     for (size_t i = plan->next_result; i < arrived_count(plan); i++) blob_unref(arrived_at(plan, i)->range.blob);
-    for (uint32_t i = 0; i < plan->count; i++) buf_close(&plan->partitions[i].records);
+    for (uint32_t i = 0; i < plan->count; i++) {
+        blob_unref(plan->partitions[i].range);
+        buf_close(&plan->partitions[i].copy);
+    }
     buf_close(&plan->arrived);
     mem_free(plan->groups);
 }

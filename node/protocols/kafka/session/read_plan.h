@@ -27,7 +27,9 @@ struct read_partition {
     uint64_t offset;   /* Where reading continues. */
     int64_t timestamp; /* ListOffsets: the one that is wanted, and then the one that was found. */
     uint32_t max_bytes, delivered;
-    struct buf records;
+    struct slice records; /* They lie in `range`, or else in `copy`. */
+    struct blob *range;
+    struct buf copy;
 };
 
 struct read_group {

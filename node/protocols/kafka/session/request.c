@@ -1,4 +1,5 @@
 /* The requests of a connection, whose responses keep their order. */
+#include "base/buf_to_blob.h"
 #include "node/protocols/kafka/session/core.h"
 
 struct kafka_request *kafka_request_create(struct kafka_session *s, size_t size)
@@ -43,9 +44,12 @@ static void share_records(struct conn *c, size_t start)
     enum { HEAD_BYTES = 512 };
     size_t size = c->output.size - start;
     if (size <= OUTPUT_COPIED_MAX || size <= 2 * conn_high_water(c)) return;
-    c->output.size = start + HEAD_BYTES;
-    struct slice records = slice_of(c->output.data + c->output.size, size - HEAD_BYTES);
-    conn_put_body(c, 0, output_hold_create(&c->session.account, OUTPUT_READ, records, NULL));
+    struct buf whole = c->output;
+    c->output = (struct buf){0};
+    buf_put(&c->output, whole.data, start + HEAD_BYTES);
+    struct part records = buf_to_blob(&whole, start + HEAD_BYTES);
+    conn_put_body(c, 0, output_hold_create(&c->session.account, OUTPUT_READ, part_slice(records), records.blob));
+    blob_unref(records.blob);
 }
 
 enum kafka_progress kafka_respond(struct kafka_session *s, struct kafka_request *r, const void *body)
