@@ -11,8 +11,8 @@
 {"max_message_size", KEY_INTEGER, AT(max_message_size), "134217728", 1, 536870912,
  "The maximum size of a message body, in bytes. A larger message closes the channel with reply code 406."},
 {"throttle_large_messages", KEY_BOOLEAN, AT(throttle_large_messages), "true", 0, 0,
- "Slow down messages larger than 1 MiB while small messages are being published, so that the latency of small "
- "messages stays low."},
+ "Slow down messages larger than 1 MiB, and consumers that catch up on a stream, while small messages are being "
+ "published, so that the latency of small messages stays low."},
 {"handshake_timeout", KEY_INTEGER, AT(handshake_timeout_ms), "10000", 100, 600000,
  "The time that a client has to complete the connection handshake, in milliseconds.", .infinite = true},
 {"publish_timeout_ms", KEY_INTEGER, AT(publish_timeout_ms), "10000", 100, 600000,

@@ -5,6 +5,7 @@
 #include "base/moments.h"
 #include "node/queue/port/disk_credit.h"
 #include "node/queue/port/quota.h"
+#include "node/queue/port/readers.h"
 #include "node/queue/port/unacked_budget.h"
 #include "router/members.h"
 
@@ -203,6 +204,7 @@ uint64_t broker_deadline_ms(const struct broker *b)
     uint64_t at = ports < b->tick_at_ms ? ports : b->tick_at_ms;
     uint64_t silence = meta_silence_deadline_ms(b);
     if (silence < at) at = silence;
+    if (readers_deadline_ms(b) < at) at = readers_deadline_ms(b);
     return hosts < at ? hosts : at;
 }
 

@@ -13,6 +13,7 @@
 #include "router/topology.h"
 
 struct bulk_memory;
+struct foreground;
 struct session_settings;
 struct membership_params;
 
@@ -66,6 +67,7 @@ struct broker_params {
     uint64_t bulk_bytes; /* a delivery above this is large (node/queue/leader/bulk.c); 0: as usual */
     uint64_t cleaner_bytes; /* the memory of the cleaner (node/queue/leader/cleaner.h); 0: its share of the watermark */
     struct bulk_memory *bulk_memory; /* in which clients' large bodies are gathered; may be NULL */
+    const struct foreground *foreground; /* Large reads are throttled while it is active. It may be NULL. */
 };
 
 /* Bytes that are being read from segments for deliveries to one node. */

@@ -178,6 +178,7 @@ struct broker_connection {
     bool may_free_keys;                 /* It has had a delivery with DELIVER_ACK_AT_ONCE. */
     bool is_over_quota;
     uint64_t quota_pause_ms;  /* See quota_charge(). */
+    uint64_t read_clock;      /* The time that its throttled reads have used, in bytes (readers.c). */
     struct list watcher_link; /* ports.deletion_watchers */
     uint64_t token;
     uint64_t unanswered_bytes;

@@ -1,18 +1,25 @@
 #include "node/queue/port/readers.h"
 
+#include "base/u64.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_counts.h"
+#include "replication/sys/throttle.h"
 
 enum {
     PAGES_AT_ONCE = 32, /* A crowd of new subscribers neither fills a peer connection nor makes a turn long. */
     PAGE_SLOW_MS = 250, /* A slow request stops counting, so a group that does not reply holds up no other. */
     PAGE_RETRY_MAX_MS = 8000,
+    THROTTLED_BYTES_MIN = 32 << 10,                          /* of a reply */
+    THROTTLED_BYTES_PER_MS = 4 * FOREGROUND_FULL_BYTES_A_MS, /* A reader still catches up with the publishers. */
+    THROTTLE_BURST_MS = 8,                                   /* A reader that keeps up need not wait after a large batch. */
+    THROTTLE_WAIT_MAX_MS = 100,
 };
 
 struct readers {
     struct map_u64 by_key;
     struct list all;
-    struct list committing, queued, queued_pages, posted; /* by request_link */
+    struct list committing, queued, queued_pages, posted, throttled; /* by request_link */
+    uint64_t resume_ms;                                              /* No throttled reader is due before. */
     unsigned counted_pages;
     uint64_t channels; /* that have readers */
     uint32_t counter;
@@ -44,7 +51,13 @@ static void move_to(struct list *list, struct client_reader *r)
 static void enqueue(void *arg)
 {
     struct client_reader *r = arg;
-    move_to(r->takes_turns ? &registry_of(r)->queued_pages : &registry_of(r)->queued, r);
+    struct readers *all = registry_of(r);
+    if (r->resume_ms <= r->channel->connection->broker->now_ms) {
+        move_to(r->takes_turns ? &all->queued_pages : &all->queued, r);
+        return;
+    }
+    all->resume_ms = u64_min(readers_deadline_ms(r->channel->connection->broker), r->resume_ms);
+    move_to(&all->throttled, r);
 }
 
 void *reader_open(struct backend_channel *c, const struct reader_kind *kind, uint64_t id, uint32_t group)
@@ -108,7 +121,8 @@ void readers_close_channel(struct backend_channel *c)
 void readers_open(struct broker *b)
 {
     struct readers *all = b->ports->readers = mem_zalloc(sizeof *all);
-    struct list *lists[] = {&all->all, &all->committing, &all->queued, &all->queued_pages, &all->posted, NULL};
+    struct list *lists[] = {&all->all,    &all->committing, &all->queued, &all->queued_pages,
+                            &all->posted, &all->throttled,  NULL};
     for (struct list **list = lists; *list; list++) list_init(*list);
 }
 
@@ -178,9 +192,22 @@ static void post(struct broker *b, struct client_reader *r)
     else broker_post_read(b, m);
 }
 
+/* The time counts from the request, so a reader that is slow anyway never waits. */
+static void throttle(struct client_reader *r, uint64_t bytes)
+{
+    struct broker_connection *c = r->channel->connection;
+    if (bytes < THROTTLED_BYTES_MIN || !foreground_is_active(c->broker->params.foreground)) return;
+    uint64_t from_ms = r->posted_ms - u64_min(r->posted_ms, THROTTLE_BURST_MS);
+    uint64_t clock = u64_max(c->read_clock, from_ms * THROTTLED_BYTES_PER_MS) + bytes;
+    c->read_clock = u64_min(clock, (c->broker->now_ms + THROTTLE_WAIT_MAX_MS) * THROTTLED_BYTES_PER_MS);
+    r->resume_ms = c->read_clock / THROTTLED_BYTES_PER_MS;
+}
+
 bool reader_admit(struct client_reader *r, uint64_t bytes)
 {
-    return read_claim_admit(&r->claim, r->channel->connection, bytes);
+    if (!read_claim_admit(&r->claim, r->channel->connection, bytes)) return false;
+    throttle(r, bytes);
+    return true;
 }
 
 void readers_mail(struct broker *b, struct mail *m)
@@ -260,12 +287,29 @@ bool readers_have_work(const struct broker *b)
     return !list_empty(&all->queued) || may_post_page(all) || b->ports->readers_look;
 }
 
+uint64_t readers_deadline_ms(const struct broker *b)
+{
+    return list_empty(&b->ports->readers->throttled) ? UINT64_MAX : b->ports->readers->resume_ms;
+}
+
+static void resume_throttled(struct broker *b)
+{
+    struct readers *all = b->ports->readers;
+    all->resume_ms = UINT64_MAX;
+    LIST_FOR_SAFE(&all->throttled, link) {
+        struct client_reader *r = reader_at(link);
+        if (r->resume_ms <= b->now_ms) enqueue(r);
+        else all->resume_ms = u64_min(all->resume_ms, r->resume_ms);
+    }
+}
+
 void readers_flush(struct broker *b)
 {
     struct readers *all = b->ports->readers;
     struct list due; /* Replies can arrive at once, and the requests that follow them wait for the next flush. */
     list_init(&due);
     if (b->ports->readers_look) look_for_deleted(b);
+    if (b->now_ms >= readers_deadline_ms(b)) resume_throttled(b);
     LIST_FOR_SAFE(&all->committing, link) {
         if (has_passed_barrier(reader_at(link))) move_to(&due, reader_at(link));
     }

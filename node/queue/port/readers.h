@@ -2,6 +2,7 @@
  *
  * Readers are no part of any group's state. Each has at most one request, which is repeated until its reply arrives, so
  * whoever serves it (node/queue/leader/reads.h) may fail at any time. Every reply has to fit the read budget.
+ * While small messages are being published, a connection's large reads are throttled, so that confirms stay fast.
  *
  * A kind of reader embeds struct client_reader as its first member. Thread: the channel's shard. */
 #ifndef WARREN_NODE_QUEUE_PORT_READERS_H
@@ -37,6 +38,7 @@ struct client_reader {
     uint64_t followed_queue; /* The consumer is cancelled when this queue is deleted; 0: none. */
     uint64_t barrier_port, barrier;
     uint64_t posted_ms;
+    uint64_t resume_ms; /* The throttle holds its requests back until then. */
     uint32_t retry_ms;
     bool was_posted; /* The current request has been sent before. */
     bool takes_turns; /* Only a few such requests are under way at once. */
@@ -69,6 +71,8 @@ void readers_open(struct broker *b);
 void readers_close(struct broker *b);
 void readers_close_channel(struct backend_channel *c);
 bool readers_have_work(const struct broker *b);
+/* Returns when a throttled request is due, or UINT64_MAX. */
+uint64_t readers_deadline_ms(const struct broker *b);
 void readers_flush(struct broker *b);
 void readers_tick(struct broker *b);
 void readers_leader_changed(struct broker *b, uint32_t group);

@@ -143,6 +143,7 @@ int engine_open(struct engine *e, struct err *err)
         .pace_bytes = e->params.pace_bytes,
         .bulk_bytes = e->params.bulk_bytes,
         .bulk_memory = &e->bulk_memory,
+        .foreground = e->params.foreground,
         .question_timeout_ms = e->params.session->publish_timeout_ms,
         .membership = e->params.membership,
     };

@@ -2,6 +2,9 @@
 #include "node/queue/machine/replay.h"
 #include "node/queue/machine/streams/compaction_private.h"
 
+/* A batch of small messages counts as small (replication/sys/throttle.h). Kafka's producers send up to this size. */
+enum { SMALL_BATCH_MAX = 1 << 20 };
+
 static void open_state(struct queue_machine *m)
 {
     CHECK(!m->streams);
@@ -31,6 +34,8 @@ static bool apply_of_port(struct queue_machine *m, struct machine_port *port, co
                           struct part chunk, struct effects *effects)
 {
     CHECK(port);
+    bool is_batch = command->type == COMMAND_APPEND || command->type == COMMAND_PARTITION;
+    if (is_batch && command->payload.size <= SMALL_BATCH_MAX) m->small_bytes += command->payload.size;
     switch (command->type) {
     case COMMAND_APPEND:
         log_append(m, port, command, chunk, effects);

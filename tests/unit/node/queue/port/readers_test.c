@@ -11,6 +11,8 @@
 #include "node/queue/mail/stream_mail.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/read_budget.h"
+#include "node/queue/port/readers.h"
+#include "replication/sys/throttle.h"
 #include "router/members.h"
 
 enum { GROUP = 1, QUEUE = 7, READER = 3, SELF = 1, OTHER = 2, SEEN_MAX = 8 };
@@ -278,12 +280,76 @@ static void fetches_share_the_read_budget(void **state)
     end(&b);
 }
 
+static uint64_t broker_now_ns(void *self)
+{
+    return ((struct broker *)self)->now_ms * 1000000;
+}
+
+/* Answers a read with so many bytes and asks again. Returns how long the new request has to wait, and passes that time. */
+static uint64_t wait_after_read(struct bench *b, uint32_t bytes)
+{
+    const struct backend *backend = broker_connection_backend(b->connection);
+    struct stream_query query = {.group = GROUP,
+                                 .kind = STREAM_QUERY_READ,
+                                 .bytes = bytes,
+                                 .items = &(struct stream_query_item){.stream = QUEUE},
+                                 .count = 1,
+                                 .done = count_results,
+                                 .arg = b};
+    backend->query_streams(b->connection, b->channel, &query);
+    ports_flush(&b->broker);
+    struct blob *range = blob_create(bytes);
+    memset(range->data, 0, bytes);
+    struct mail *reply = mail_create(MAIL_STREAM_RESULTS);
+    reply->port = b->port;
+    reply->serial = b->serial;
+    stream_mail_add_result(reply, &(struct stream_result){.range = {range, 0, bytes}});
+    blob_unref(range);
+    readers_mail(&b->broker, reply);
+
+    uint64_t began_ms = b->broker.now_ms;
+    b->posted_count = 0;
+    backend->query_streams(b->connection, b->channel, &query);
+    for (ports_flush(&b->broker); !b->posted_count; ports_flush(&b->broker)) {
+        assert_false(readers_have_work(&b->broker));
+        assert_in_range(readers_deadline_ms(&b->broker), b->broker.now_ms + 1, began_ms + 100);
+        b->broker.now_ms++;
+    }
+    assert_int_equal(readers_deadline_ms(&b->broker), UINT64_MAX);
+    return b->broker.now_ms - began_ms;
+}
+
+static void large_reads_are_throttled_beside_small_messages(void **state)
+{
+    enum { MIB = 1 << 20 };
+    (void)state;
+    struct bench b;
+    struct foreground foreground = {.now_ns = broker_now_ns, .self = &b.broker};
+    begin(&b, SELF);
+    read_budget_set_bounds(&b.broker, (uint64_t)64 * MIB, (uint64_t)64 * MIB);
+    b.broker.params.foreground = &foreground;
+    b.broker.now_ms = 1000;
+    for (unsigned i = 0; i < 3; i++) assert_int_equal(wait_after_read(&b, MIB), 0);
+
+    foreground_note(&foreground, b.broker.now_ms, 1);
+    assert_int_equal(wait_after_read(&b, MIB), 0);
+    assert_int_equal(wait_after_read(&b, MIB), 8);
+    assert_int_equal(wait_after_read(&b, MIB / 2), 4);
+    assert_int_equal(wait_after_read(&b, 1000), 0);
+    assert_int_equal(wait_after_read(&b, 16 * MIB), 100);
+
+    b.broker.now_ms += FOREGROUND_MS;
+    for (unsigned i = 0; i < 3; i++) assert_int_equal(wait_after_read(&b, MIB), 0);
+    end(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_says_where_a_reader_begins),
         cmocka_unit_test(a_no_is_for_the_group_to_say),
         cmocka_unit_test(fetches_share_the_read_budget),
+        cmocka_unit_test(large_reads_are_throttled_beside_small_messages),
         cmocka_unit_test(another_leader_is_asked_by_the_group),
         cmocka_unit_test(a_lost_answer_is_not_waited_for),
         cmocka_unit_test(a_leader_on_another_node_is_asked_by_mail),
