@@ -7,7 +7,7 @@ import statistics
 import tempfile
 import time
 
-from ratios import LARGE_SIZES, SPREADS, THROUGHPUTS, WORKERS
+from ratios import LARGE_SIZES, SPREAD_SHAPES, SPREADS, THROUGHPUTS, WORKERS
 
 DEPTHS = {"mirrored-depth": "each node", "scale-depth": "one node"}
 CONDITIONS = {"tls": "TLS, 8 queues, 1 KiB", "haproxy": "through HAProxy, 8 queues, 1 KiB",
@@ -23,8 +23,10 @@ ROWS = [
     ("throughput-8q-16384", "8 queues, 16 KiB", "msg/s", ("min", 4)),
     *((f"{figure}-{case}-to-baseline", f"{title}: {label} to the baseline", "times", None)
       for figure, label in (("throughput", "rate"), ("cpu", "CPU")) for case, title in THROUGHPUTS.items()),
-    *((f"spread-{queues}", f"one publisher, 512 B, queues: {queues:,}", "msg/s", None) for queues in SPREADS),
-    *((f"spread-{queues}-to-one", f"{queues:,} queues to one", "times", None) for queues in SPREADS[1:]),
+    *((f"{shape}-{queues}", f"{title}, 512 B, queues: {queues:,}", "msg/s", None)
+      for shape, (title, *_) in SPREAD_SHAPES.items() for queues in SPREADS),
+    *((f"{shape}-{queues}-to-one", f"{title}: {queues:,} queues to one", "times", None)
+      for shape, (title, *_) in SPREAD_SHAPES.items() for queues in SPREADS[1:]),
     ("latency-p50", "confirm p50 at 2,000/s", "ms", ("max", 1 / 3)),
     ("latency-p99", "confirm p99 at 2,000/s", "ms", ("max", 1 / 2)),
     ("latency-cpu", "CPU at 2,000/s", "s/million", None),
@@ -117,7 +119,7 @@ ROWS = [
 ]
 # What is wanted of Warren itself.
 OWN = {"stream-ratio": ("min", 3), "stream-readers-ratio": ("max", 10),
-       "spread-200-to-one": ("min", 0.75), "spread-5000-to-one": ("min", 0.6),
+       **{f"{shape}-{queues}-to-one": ("min", goal) for shape in SPREAD_SHAPES for queues, goal in ((200, 0.75), (5000, 0.6))},
        "shards-cpu": ("max", 1.25), "shards-one-client": ("min", 1), "shards-growth": ("min", 1.6),
        "queues-declare": ("max", 5), "queues-declare-channels": ("max", 5), "queues-declare-no-wait": ("max", 5),
        "queues-idle": ("max", 0.1), "alone-queues-idle": ("max", 0.1),

@@ -13,10 +13,12 @@ CHANNELS = 20
 IDLE_S = 10.0
 
 
-def spread(bench: typing.Any, seconds: float) -> dict[str, float]:
-    """One publisher sends to all queues in turn, and one consumer reads them all."""
-    return {f"spread-{queues}": min(measures.steady(measures.full_load(bench, bench.system.uris(), 1, 512, seconds, "--queues", queues)))
-            for queues in ratios.SPREADS}
+def spread(bench: typing.Any, shape: str, seconds: float) -> dict[str, float]:
+    """One publisher sends to all queues in turn. The consumers of one of ratios.SPREAD_SHAPES divide the queues among them."""
+    _, consumers, prefetch = ratios.SPREAD_SHAPES[shape]
+    return {f"{shape}-{queues}": min(measures.steady(measures.full_load(
+        bench, bench.system.uris(), 1, 512, seconds, "--queues", queues, "--consumers", consumers, "--prefetch", prefetch)))
+        for queues in ratios.SPREADS}
 
 
 def declare(system: typing.Any, prefix: str, channels: int) -> float:

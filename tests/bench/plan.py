@@ -149,8 +149,9 @@ class Plan:
 
     def of_spread(self, bench: typing.Any) -> Figures:
         """Measures only Warren, because RabbitMQ needs minutes to declare 5,000 quorum queues."""
-        if self.wants("spread"):
-            yield from self.speed(bench, many_queues.spread, bench, self.seconds)
+        for shape in ratios.SPREAD_SHAPES:
+            if self.wants(shape):
+                yield from self.speed(bench, many_queues.spread, bench, shape, self.seconds)
 
     def of_jetstream(self, bench: typing.Any) -> Figures:
         """Measures the throughput of NATS."""

@@ -78,9 +78,10 @@ def latency_rows(bench: Bench) -> list[list[str]]:
 
 def spread_rows(bench: Bench) -> list[list[str]]:
     """Returns the table of many queues, with its headings."""
-    return [["Queues", "Warren (messages/s)", "Relative to one queue"],
-            *([f"{queues:,}", median_and_range(bench, "warren", f"spread-{queues}"), median(bench, "warren", f"spread-{queues}-to-one")]
-              for queues in ratios.SPREADS)]
+    return [["Queues", "Consumers", "Warren (messages/s)", "Relative to one queue"],
+            *([f"{queues:,}", str(consumers), median_and_range(bench, "warren", f"{shape}-{queues}"),
+               median(bench, "warren", f"{shape}-{queues}-to-one")]
+              for shape, (_, consumers, _) in ratios.SPREAD_SHAPES.items() for queues in ratios.SPREADS)]
 
 
 def conditions_rows(bench: Bench) -> list[list[str]]:

@@ -32,12 +32,12 @@ def is_available(commit: str = COMMIT) -> bool:
     return is_cached(commit) or succeeds("git", "cat-file", "-e", commit)
 
 
-def build(commit: str, target: pathlib.Path) -> None:
-    """Writes the `warrend` of a commit to `target`."""
+def build(commit: str, target: pathlib.Path, options: list[str]) -> None:
+    """Writes the `warrend` of a commit to `target`. The options are for CMake."""
     with tempfile.TemporaryDirectory(dir=target.parent) as folder:
         source = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
         subprocess.run(["tar", "x"], cwd=folder, input=source, check=True)
-        subprocess.run(["cmake", "-B", "build", "-G", "Ninja", *OPTIONS], cwd=folder, check=True)
+        subprocess.run(["cmake", "-B", "build", "-G", "Ninja", *options], cwd=folder, check=True)
         subprocess.run(["cmake", "--build", "build", "--target", "warrend"], cwd=folder, check=True)
         pathlib.Path(folder, "build", "warrend").replace(target)
 
@@ -48,7 +48,7 @@ def binary(commit: str = COMMIT) -> pathlib.Path:
     with path_of(commit).with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not is_cached(commit):
-            build(commit, path_of(commit))
+            build(commit, path_of(commit), OPTIONS)
     return path_of(commit)
 
 

@@ -110,7 +110,7 @@ def test_arithmetic():
 def test_one_run_fills_the_manual():
     """One run fills every generated table and the README, and its command is named once"""
     figures_of_round = {**{key: 777 for key, *_ in figures.ROWS}, "throughput-1q-1048576": 777, "pauses": [777] * 2,
-                        "spread-1-to-one": 1, "version": "broker 9.8.7"}
+                        "spread-1-to-one": 1, "spread-four-1-to-one": 1, "version": "broker 9.8.7"}
     run = {"rounds": 6, "machine": "a machine", "command": "the-command", "stolen": [], "failed": [],
            "results": {system: [dict(figures_of_round) for _ in range(6)] for system in figures.TITLES}}
     page, front = speed.updated(run, (ROOT / "docs/reference/performance.md").read_text(), (ROOT / "README.md").read_text())

@@ -1,6 +1,7 @@
-"""The benchmarks of NATS JetStream and of many queues."""
+"""The benchmarks of NATS JetStream, of many queues, of catching up on a stream, and of the whole performance page."""
 
 import json
+import os
 import pathlib
 import subprocess
 
@@ -31,5 +32,27 @@ def test_jetstream(tmp_path: pathlib.Path) -> None:
 def test_spread(tmp_path: pathlib.Path) -> None:
     """Many queues are compared with one"""
     found = measure(tmp_path, "--systems", "warren", "--only", "spread", "--seconds", "2")["warren"]
-    for queues in (200, 5000):
-        assert 0 < found[f"spread-{queues}-to-one"] == pytest.approx(found[f"spread-{queues}"] / found["spread-1"]), found
+    for shape in ("spread", "spread-four"):
+        for queues in (200, 5000):
+            assert 0 < found[f"{shape}-{queues}-to-one"] == pytest.approx(found[f"{shape}-{queues}"] / found[f"{shape}-1"]), found
+
+
+def test_catch_up() -> None:
+    """A stream is read completely in each combination of protocols, beside a live publisher"""
+    output = subprocess.run([ROOT / "tests/bench/catch_up", "--megabytes", "20", "--seconds", "0.5", "--rounds", "1", "--nodes", "1"],
+                            env={**os.environ, "WARREN_BINARY": str(kit.binary())}, stdout=subprocess.PIPE, text=True, check=False).stdout
+    rows = [line.strip("| ").split(" | ") for line in output.splitlines()[2:]]
+    assert [row[:2] for row in rows] == [[written, read] for written in ("stream", "kafka") for read in ("stream", "kafka")], output
+    assert all(float(row[6]) > 0 for row in rows), output
+
+
+def test_page_comparison(tmp_path: pathlib.Path) -> None:
+    """The rows of the performance page are compared with a baseline, and a worse one fails the comparison"""
+    done = subprocess.run([ROOT / "tests/bench/page", "--build", pathlib.Path(kit.binary()).parent, "--baseline", kit.binary(), "--smoke",
+                           "--only", "tables", "fair", "--rounds", "1", "--out", tmp_path], stdout=subprocess.PIPE, text=True, check=False)
+    rows = {row[1]: row for row in (line.strip("| ").split(" | ") for line in done.stdout.splitlines()[2:])}
+    assert set(rows) == {"throughput-1q-128", "pauses", "flowing (messages/s)", "backlog (messages/s)"}, done.stdout
+    for title, (*_, change, verdict) in rows.items():
+        loss = float(change.rstrip(" %") or 0) * (1 if title == "pauses" else -1)
+        assert verdict in ("ok", "WORSE") and (not change or loss == 5 or (verdict == "WORSE") == (loss > 5)), done.stdout
+    assert done.returncode == ("WORSE" in done.stdout)
