@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "config/advertised.h"
 #include "config/config_internal.h"
 #include "config/leader_list.h"
 
@@ -246,6 +247,7 @@ int config_check(struct config *c, struct err *err)
     int code = config_check_ldap(c, &own);
     if (!code) code = config_secrets_read(c, &own);
     if (!code) code = check(c, &own);
+    if (!code) code = config_check_advertised(c, &own);
     if (!code) return 0;
     config_locate(c, &own);
     if (err) *err = own;

@@ -115,7 +115,13 @@ struct config_mqtt {
     int64_t keepalive_max_s, prefetch, topic_alias_max, session_max, retained_max, retained_bytes_max;
 };
 
+/* See advertised.h. */
+struct config_advertised {
+    char tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
+};
+
 struct config_kafka {
+    struct config_advertised advertised;
     char tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
     char host[CONFIG_TEXT_MAX], tls_host[CONFIG_TEXT_MAX], proxy_protocol[CONFIG_TEXT_MAX];
     char vhost[CONFIG_TEXT_MAX], default_user[CONFIG_TEXT_MAX], default_pass[CONFIG_TEXT_MAX];
@@ -212,6 +218,7 @@ struct config {
     char stream_tcp[CONFIG_LIST_MAX][CONFIG_TEXT_MAX], stream_ssl[CONFIG_LIST_MAX][CONFIG_TEXT_MAX];
     char stream_tcp_none[CONFIG_TEXT_MAX]; /* "none": rabbitmq_stream opens no port */
     char stream_host[CONFIG_TEXT_MAX], stream_tls_host[CONFIG_TEXT_MAX];
+    struct config_advertised stream_advertised;
     int64_t stream_port, stream_tls_port, stream_frame_max;
     struct config_listeners protocols[CONFIG_PROTOCOLS];
     struct config_stomp stomp;

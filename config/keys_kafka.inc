@@ -4,6 +4,13 @@
 {"kafka.listeners.ssl.", KEY_LIST, AT(kafka.ssl), "", 0, CONFIG_LIST_MAX - 1,
  "A Kafka listener with TLS: `host:port`, or only a port. It uses the certificates in ssl_options.*.",
  .example = "9093"},
+{"kafka.advertised_listeners.tcp.", KEY_LIST, AT(kafka.advertised.tcp), "", 0, CONFIG_LIST_MAX - 1,
+ "The `host:port` at which clients reach the Kafka listener with the same name or number. It takes precedence over "
+ "kafka.advertised_host and kafka.advertised_port.",
+ .example = "kafka1.example.com:9092"},
+{"kafka.advertised_listeners.ssl.", KEY_LIST, AT(kafka.advertised.ssl), "", 0, CONFIG_LIST_MAX - 1,
+ "The same for a Kafka listener with TLS. Use a name that the certificate covers.",
+ .example = "kafka1.example.com:9093"},
 {"kafka.advertised_host", KEY_TEXT, AT(kafka.host), "", 0, 0,
  "The host at which Kafka clients reach this node, or the load balancer. Default: the listener's address, or else "
  "the node's address in the cluster.",

@@ -77,6 +77,12 @@
 {"stream.listeners.ssl.", KEY_LIST, AT(stream_ssl), "", 0, CONFIG_LIST_MAX - 1,
  "A stream protocol listener with TLS: `host:port`, or only a port. It uses the certificates in ssl_options.*.",
  .example = "5551"},
+{"stream.advertised_listeners.tcp.", KEY_LIST, AT(stream_advertised.tcp), "", 0, CONFIG_LIST_MAX - 1,
+ "The `host:port` at which clients reach the stream listener with the same name or number. It takes precedence over "
+ "stream.advertised_host and stream.advertised_port.",
+ .example = "streams.example.com:5552"},
+{"stream.advertised_listeners.ssl.", KEY_LIST, AT(stream_advertised.ssl), "", 0, CONFIG_LIST_MAX - 1,
+ "The same for a stream listener with TLS.", .example = "streams.example.com:5551"},
 {"stream.advertised_host", KEY_TEXT, AT(stream_host), "", 0, 0,
  "The host that stream protocol clients are told to connect to. Every node serves every stream, so this can be a "
  "load balancer in front of all nodes. Default: the address that the client connected to.",
@@ -84,7 +90,8 @@
 {"stream.advertised_port", KEY_INTEGER, AT(stream_port), "0", 0, 65535,
  "The port that stream protocol clients are told to connect to. 0 means the port that the client connected to."},
 {"stream.advertised_tls_host", KEY_TEXT, AT(stream_tls_host), "", 0, 0,
- "The host that stream protocol clients with TLS are told to connect to. Use a name that the certificate covers.",
+ "The host that stream protocol clients with TLS are told to connect to. Default: the name that the client asked "
+ "for, if the certificate covers it.",
  .example = "streams.example.com"},
 {"stream.advertised_tls_port", KEY_INTEGER, AT(stream_tls_port), "0", 0, 65535,
  "The port that stream protocol clients with TLS are told to connect to. 0 means the port that the client "

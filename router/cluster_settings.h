@@ -20,7 +20,8 @@
 
 /* A key with this prefix describes one server, so the cluster has no value for it. */
 #define SETTING_OWN_PREFIX "own."
-/* "HOST:PORT" for Kafka clients. An empty host stands for that of the member's address. */
+/* "HOST:PORT" for the clients of the first Kafka listener. Each listener also has such a key that continues with a dot
+ * and its name. An empty host stands for that of the member's address. */
 #define SETTING_KAFKA_ADDRESS SETTING_OWN_PREFIX "kafka.tcp"
 #define SETTING_KAFKA_TLS_ADDRESS SETTING_OWN_PREFIX "kafka.ssl"
 

@@ -261,3 +261,15 @@ void tls_facts(const struct tls *t, struct tls_facts *f)
     if (SSL_CIPHER_is_aead(cipher)) set_word(f->hash, "aead");
     else set_word(f->hash, OBJ_nid2sn(SSL_CIPHER_get_digest_nid(cipher)));
 }
+
+const char *tls_requested_name(const struct tls *t)
+{
+    return SSL_get_servername(t->ssl, TLSEXT_NAMETYPE_host_name);
+}
+
+bool tls_certificate_covers(const struct tls *t, const char *host)
+{
+    X509 *own = SSL_get_certificate(t->ssl);
+    if (!own || !*host || *host == '.') return false; /* OpenSSL would take a leading dot for any subdomain. */
+    return X509_check_ip_asc(own, host, 0) == 1 || X509_check_host(own, host, 0, 0, NULL) == 1;
+}

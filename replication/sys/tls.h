@@ -100,6 +100,10 @@ struct tls_facts {
     char protocol[TLS_WORD_SIZE], key_exchange[TLS_WORD_SIZE], cipher[TLS_WORD_SIZE], hash[TLS_WORD_SIZE];
 };
 void tls_facts(const struct tls *t, struct tls_facts *facts); /* when it is open */
+/* Returns the host name that the client has asked for (SNI), or NULL. It is borrowed. */
+const char *tls_requested_name(const struct tls *t);
+/* Returns true if the certificate that this side has presented is valid for a host name or an IP address. */
+bool tls_certificate_covers(const struct tls *t, const char *host);
 /* The peer's certificate, borrowed; NULL: it has none. A server only has one that was verified. */
 const struct x509_st *tls_peer_certificate(const struct tls *t);
 

@@ -31,8 +31,8 @@ void access_init(struct principal *p, const struct session_settings *settings, c
 static void free_tls(struct session_tls *tls)
 {
     if (!tls) return;
-    const void *parts[] = {tls->protocol,    tls->key_exchange, tls->cipher,        tls->hash,   tls->subject.data,
-                           tls->issuer.data, tls->user.data,    tls->validity.data, tls->no_user};
+    const void *parts[] = {tls->protocol,    tls->key_exchange, tls->cipher,        tls->hash,    tls->subject.data,
+                           tls->issuer.data, tls->user.data,    tls->validity.data, tls->no_user, tls->server_name.data};
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) mem_free((void *)parts[i]);
     mem_free(tls);
 }
@@ -69,6 +69,7 @@ void access_set_tls(struct principal *p, const struct session_tls *tls)
         .issuer = copy(tls->issuer),
         .validity = copy(tls->validity),
         .user = copy(tls->user),
+        .server_name = copy(tls->server_name),
         .no_user = mem_strdup(tls->no_user ? tls->no_user : ""),
     };
 }

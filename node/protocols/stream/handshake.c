@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/formats/message/table.h"
+#include "node/protocols/common/advertised.h"
 #include "node/protocols/stream/session_internal.h"
 
 static void put_pair(struct buf *b, struct stream_list *pairs, const char *key, const char *value)
@@ -65,19 +66,24 @@ bool stream_tune(struct stream_session *s, const struct stream_frame *f)
     return true;
 }
 
+void stream_session_set_listener(struct session *session, const struct advertised_listener *listener)
+{
+    stream_of(session)->listener = listener;
+}
+
+static struct advertised_address advertised(const struct stream_session *s)
+{
+    return advertised_for_client(&s->principal, s->listener ? s->listener->configured : (struct advertised_address){0});
+}
+
 struct slice stream_advertised_host(const struct stream_session *s)
 {
-    const char *configured = s->principal.tls ? s->stream->advertised_tls_host : s->stream->advertised_host;
-    const char *local = strstr(s->principal.peer, " -> ");
-    if (configured && *configured) return slice_str(configured);
-    return local ? access_host_of(local + 4) : slice_str("localhost");
+    return advertised(s).host;
 }
 
 uint16_t stream_advertised_port(const struct stream_session *s)
 {
-    uint16_t configured = s->principal.tls ? s->stream->advertised_tls_port : s->stream->advertised_port;
-    const char *colon = strrchr(s->principal.peer, ':');
-    return configured ? configured : colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0;
+    return advertised(s).port;
 }
 
 static void send_open(struct stream_session *s, const struct stream_frame *f)

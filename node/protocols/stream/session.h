@@ -5,13 +5,7 @@
 
 #include "node/queue/client/session.h"
 
-/* What clients are told to connect to: for every stream this very node, as each node takes publishers and readers of each
- * stream. One address in front of the cluster is as good. */
 struct stream_settings {
-    const char *advertised_host;     /* NULL: the address that the client came to */
-    uint16_t advertised_port;        /* 0: the port that it came to */
-    const char *advertised_tls_host; /* the same for clients with TLS */
-    uint16_t advertised_tls_port;
     uint32_t frame_max; /* bytes; 0: STREAM_FRAME_MAX */
 };
 
@@ -19,5 +13,10 @@ struct stream_settings {
 struct session *stream_session_create(const struct session_settings *settings, const struct stream_settings *stream,
                                       const struct backend *backend, const char *peer, bool peer_is_loopback,
                                       uint64_t now_ms);
+
+struct advertised_listener;
+/* Before the first input: names the client's listener, which must outlive the session. Its address is advertised for
+ * every stream, because every node serves all of them. */
+void stream_session_set_listener(struct session *session, const struct advertised_listener *listener);
 
 #endif

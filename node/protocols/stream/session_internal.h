@@ -128,6 +128,7 @@ struct stream_session {
     struct conn conn; /* first: how others know it */
     const struct session_settings *settings;
     const struct stream_settings *stream;
+    const struct advertised_listener *listener; /* It may be NULL. */
     const struct backend *backend;
     struct principal principal;
     uint8_t handshake;   /* enum stream_handshake */

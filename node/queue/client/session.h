@@ -60,6 +60,7 @@ struct session_tls {
     struct slice subject, issuer, validity;              /* of its certificate; empty: it has none */
     struct slice user;      /* who it is by its certificate, for EXTERNAL; size 0: nobody */
     const char *no_user;    /* why, for the log */
+    struct slice server_name; /* The name that it asked for (SNI), if this node's certificate is valid for it. */
     struct slice client_id; /* what mqtt.ssl_cert_client_id_from selects; only in the call of session_set_tls() */
 };
 

@@ -17,12 +17,14 @@
 #include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/descriptors.h"
 #include "replication/sys/clock.h"
+#include "replication/sys/tls.h"
 
 struct connection {
     struct shard *shard;
     struct net_socket *socket;
     struct session *session; /* NULL: nothing was said yet */
     struct broker_connection *broker;
+    const struct advertised_listener *listener; /* NULL unless its protocol advertises addresses */
     struct client_memory memory;
     struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
     struct buf owner;           /* of the link whose local end this is */
@@ -343,17 +345,29 @@ static uint64_t acked_bytes(void *arg)
     return net_socket_bytes_acked(((const struct connection *)arg)->socket);
 }
 
+static bool certificate_covers(const void *tls, const char *host)
+{
+    return tls_certificate_covers(tls, host);
+}
+
 static struct session *create_session(const struct connection *c, const char *peer)
 {
     const struct node_settings *settings = c->shard->settings;
     const struct backend *backend = broker_connection_backend(c->broker);
     bool loopback = c->hidden || net_socket_is_loopback(c->socket);
-    if (c->speaks == SHARD_SPEAKS_STREAM)
-        return stream_session_create(&settings->session, &settings->stream, backend, peer, loopback, c->accepted_ms);
+    if (c->speaks == SHARD_SPEAKS_STREAM) {
+        struct session *session =
+            stream_session_create(&settings->session, &settings->stream, backend, peer, loopback, c->accepted_ms);
+        stream_session_set_listener(session, c->listener);
+        return session;
+    }
     if (c->speaks == SHARD_SPEAKS_KAFKA) {
         struct session *session =
             kafka_session_create(&settings->session, &settings->kafka, backend, peer, loopback, c->accepted_ms);
-        if (net_socket_is_proxied(c->socket)) kafka_session_set_proxied(session);
+        kafka_session_set_arrival(session, &(struct kafka_arrival){.listener = c->listener,
+                                                                   .is_proxied = net_socket_is_proxied(c->socket),
+                                                                   .certificate_covers = certificate_covers,
+                                                                   .tls = net_socket_tls(c->socket)});
         return session;
     }
     if (shard_speaks_stomp(c->speaks)) {
@@ -414,6 +428,7 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     }
     if (!hidden) net_buffer_budget_add(&s->sockets.budget, c->socket);
     c->speaks = entrance->speaks;
+    c->listener = entrance->context;
     c->hidden = hidden;
     c->accepted_ms = engine_look_at_clock(s->engine);
     c->connected_at_ms = shard_clock_ms();

@@ -31,6 +31,8 @@ void connection_secure(struct shard *s, struct session *session, const struct tl
                                 .cipher = agreed.cipher,
                                 .hash = agreed.hash,
                                 .no_user = "the client presented no certificate"};
+    const char *name = tls_requested_name(tls);
+    if (name && tls_certificate_covers(tls, name)) facts.server_name = slice_str(name);
     if (certificate) {
         facts.no_user = NULL;
         read_certificate(s, certificate, &facts, parts);

@@ -1,9 +1,10 @@
 #include "node/runtime/start/kafka.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "node/protocols/rules/access.h"
+#include "config/advertised.h"
+#include "node/protocols/rules/rule.h"
+#include "node/runtime/start/advertised.h"
 #include "router/cluster_settings.h"
 
 struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *connections)
@@ -23,9 +24,7 @@ struct kafka_settings kafka_settings_of(const struct config *c, atomic_uint *con
         .request_size_max = (uint32_t)kafka->request_size_max,
         .initial_rebalance_delay_ms = (uint32_t)kafka->initial_rebalance_delay_ms,
         .connection_max = (uint32_t)kafka->connection_max,
-        .connections = connections,
-        .plain = {kafka->host, (uint16_t)kafka->port},
-        .tls = {*kafka->tls_host ? kafka->tls_host : kafka->host, (uint16_t)kafka->tls_port}};
+        .connections = connections};
 }
 
 bool kafka_has_listener(const struct config *c)
@@ -35,24 +34,25 @@ bool kafka_has_listener(const struct config *c)
     return false;
 }
 
-static void put_address(struct buf *list, const char *key, const char (*listeners)[CONFIG_TEXT_MAX],
-                        const struct kafka_advertised *advertised)
+static void put_addresses(struct buf *out, const char *prefix, struct advertised_list list)
 {
-    const char *first = "";
-    char address[CONFIG_TEXT_MAX + sizeof ":65535"];
-    for (int i = 0; i < CONFIG_LIST_MAX && !*first; i++) first = listeners[i];
-    if (!*first) return;
-    const char *colon = strrchr(first, ':');
-    struct slice host = *advertised->host ? slice_str(advertised->host) : access_host_of(first);
-    if (slice_is(host, "0.0.0.0") || slice_is(host, "::") || slice_is(host, "[::]")) host.size = 0;
-    uint16_t port = advertised->port ? advertised->port : (uint16_t)strtoul(colon ? colon + 1 : first, NULL, 10);
-    snprintf(address, sizeof address, "%.*s:%u", SLICE_ARG(host), port);
-    cluster_settings_put(list, key, address);
+    char key[sizeof SETTING_KAFKA_TLS_ADDRESS + CONFIG_TEXT_MAX], text[CONFIG_TEXT_MAX + sizeof ":65535"];
+    struct advertised_listener listener;
+    for (int i = 0; i < CONFIG_LIST_MAX; i++) {
+        if (!*list.listeners[i]) continue;
+        advertised_list_describe(&list, i, &listener);
+        struct advertised_address address = listener.configured, bound = advertised_parse(list.listeners[i]);
+        if (!address.host.size) address.host = bound.host;
+        if (config_host_is_wildcard(address.host)) address.host.size = 0;
+        snprintf(text, sizeof text, "%.*s:%u", SLICE_ARG(address.host), address.port ? address.port : bound.port);
+        snprintf(key, sizeof key, "%s.%s", prefix, listener.name);
+        cluster_settings_put(out, key, text);
+        if (listener.is_first) cluster_settings_put(out, prefix, text);
+    }
 }
 
 void kafka_put_addresses(const struct config *c, struct buf *list)
 {
-    struct kafka_settings settings = kafka_settings_of(c, NULL);
-    put_address(list, SETTING_KAFKA_ADDRESS, c->kafka.tcp, &settings.plain);
-    put_address(list, SETTING_KAFKA_TLS_ADDRESS, c->kafka.ssl, &settings.tls);
+    put_addresses(list, SETTING_KAFKA_ADDRESS, advertised_list_of_kafka(c, false));
+    put_addresses(list, SETTING_KAFKA_TLS_ADDRESS, advertised_list_of_kafka(c, true));
 }

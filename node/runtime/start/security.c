@@ -89,6 +89,20 @@ static int add_listeners(struct security *s, const char (*addresses)[CONFIG_TEXT
     return code;
 }
 
+static int add_advertised(struct security *s, struct advertised_list list, struct net_entrance entrance,
+                          struct node_listeners *listeners, struct err *err)
+{
+    for (int i = 0; i < CONFIG_LIST_MAX; i++) {
+        size_t at = listeners->count;
+        if (!*list.listeners[i]) continue;
+        int code = add_listener(s, list.listeners[i], entrance, listeners, err);
+        if (code) return code;
+        advertised_list_describe(&list, i, &s->advertised[at]);
+        s->entrances[at].context = &s->advertised[at];
+    }
+    return 0;
+}
+
 static void fill_mechanisms(struct security *s, const struct config *c, struct node_settings *settings)
 {
     size_t used = 0;
@@ -150,10 +164,10 @@ static int add_kafka(struct security *s, const struct config *c, struct node_lis
     struct net_entrance entrance = s->plain_entrances[SHARD_SPEAKS_AMQP];
     entrance.speaks = SHARD_SPEAKS_KAFKA;
     entrance.proxy = proxy_mode(c->kafka.proxy_protocol);
-    int code = add_listeners(s, c->kafka.tcp, entrance, listeners, err);
+    int code = add_advertised(s, advertised_list_of_kafka(c, false), entrance, listeners, err);
     if (!code && !s->clients && config_list_is_set(c->kafka.ssl)) code = open_clients(s, c, err);
     entrance.tls = s->clients;
-    return code ? code : add_listeners(s, c->kafka.ssl, entrance, listeners, err);
+    return code ? code : add_advertised(s, advertised_list_of_kafka(c, true), entrance, listeners, err);
 }
 
 int security_open(struct security *s, const struct config *c, struct node_listeners *listeners,
@@ -170,12 +184,14 @@ int security_open(struct security *s, const struct config *c, struct node_listen
     streams.speaks = SHARD_SPEAKS_STREAM;
     s->plain_entrances[SHARD_SPEAKS_AMQP] = entrance;
     s->plain_entrances[SHARD_SPEAKS_STREAM] = streams;
-    if (!code) code = add_listeners(s, c->stream_tcp, streams, listeners, err);
+    s->added_stream_listener.configured = (struct advertised_address){slice_str(c->stream_host), (uint16_t)c->stream_port};
+    s->plain_entrances[SHARD_SPEAKS_STREAM].context = &s->added_stream_listener;
+    if (!code) code = add_advertised(s, advertised_list_of_streams(c, false), streams, listeners, err);
     if (!code && (config_list_is_set(c->listeners_ssl) || config_list_is_set(c->stream_ssl)))
         code = open_clients(s, c, err);
     entrance.tls = streams.tls = s->clients;
     if (!code) code = add_listeners(s, c->listeners_ssl, entrance, listeners, err);
-    if (!code) code = add_listeners(s, c->stream_ssl, streams, listeners, err);
+    if (!code) code = add_advertised(s, advertised_list_of_streams(c, true), streams, listeners, err);
     stomp_setup_init(&s->stomp, c, settings);
     if (!code) code = mqtt_setup_init(&s->mqtt, c, settings, err);
     for (enum config_protocol p = 0; p < CONFIG_PROTOCOLS && !code; p++) code = add_protocol(s, c, p, listeners, err);

@@ -7,6 +7,7 @@
 
 #include "config/config.h"
 #include "node/runtime/shard/node.h"
+#include "node/runtime/start/advertised.h"
 #include "node/runtime/start/amqp10.h"
 #include "node/runtime/start/mqtt.h"
 #include "node/runtime/start/stomp.h"
@@ -20,6 +21,8 @@ struct security {
     struct net_options socket_options[CONFIG_PROTOCOLS];
     struct net_range trusted[CONFIG_LIST_MAX];
     struct net_entrance entrances[NODE_LISTENERS_MAX], plain_entrances[SHARD_PROTOCOLS];
+    struct advertised_listener advertised[NODE_LISTENERS_MAX]; /* The contexts of Kafka's and the streams' entrances. */
+    struct advertised_listener added_stream_listener;          /* Enabling the plugin opens it later. */
     struct stomp_setup stomp;
     struct mqtt_setup mqtt;
     struct amqp10_setup amqp10;

@@ -43,6 +43,7 @@ struct net_entrance {
     size_t trusted_count;
     const struct net_options *options; /* NULL: the owner's defaults */
     int backlog;                       /* 0: the owner's default */
+    const void *context;               /* The owner's, and not used here. */
 };
 
 /* What the kernel does for a client's connection. */

@@ -1,7 +1,6 @@
 #include "node/protocols/kafka/session/brokers.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/split.h"
 #include "node/protocols/kafka/session/core.h"
@@ -13,30 +12,41 @@ enum {
     ROTATION_MS = 2000 /* A node that is cut off sends its clients to each of the others in turn. */
 };
 
-static struct slice without_brackets(struct slice host)
+static const struct advertised_listener *listener_of(const struct kafka_session *s)
 {
-    return host.size > 2 && host.data[0] == '[' ? slice_of(host.data + 1, host.size - 2) : host;
+    static const struct advertised_listener only = {.is_first = true};
+    return s->core->arrival.listener ? s->core->arrival.listener : &only;
 }
 
-static struct kafka_metadata_broker parse_address(const char *address)
-{
-    const char *colon = strrchr(address, ':');
-    return (struct kafka_metadata_broker){.node_id = ANY_NODE,
-                                          .host = without_brackets(access_host_of(address)),
-                                          .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
-}
-
-/* Returns false if the node has no listener of the client's kind. */
-static bool find_recorded(const struct kafka_session *s, uint8_t node, struct kafka_metadata_broker *broker)
+/* Returns the node's address for the listener with the name of the client's, or NULL. A first listener also matches the
+ * node's first, so nodes with one listener each need not agree on its name. */
+static const char *recorded_address(const struct kafka_session *s, uint8_t node)
 {
     const struct topology *t = access_topology(&s->principal);
-    const struct member *member = topology_member(t, node);
-    const char *key = s->principal.tls ? SETTING_KAFKA_TLS_ADDRESS : SETTING_KAFKA_ADDRESS;
-    const char *address = node ? cluster_setting_of_member(t, node, key) : NULL;
-    if (!address) return false;
-    *broker = parse_address(address);
-    broker->node_id = node;
-    if (!broker->host.size) broker->host = parse_address(member->address).host;
+    const struct advertised_listener *listener = listener_of(s);
+    const char *prefix = s->principal.tls ? SETTING_KAFKA_TLS_ADDRESS : SETTING_KAFKA_ADDRESS;
+    char key[sizeof SETTING_KAFKA_TLS_ADDRESS + sizeof listener->name];
+    snprintf(key, sizeof key, "%s.%s", prefix, listener->name);
+    const char *address = cluster_setting_of_member(t, node, key);
+    return !address && listener->is_first ? cluster_setting_of_member(t, node, prefix) : address;
+}
+
+static struct slice host_in_name(const char *node_name)
+{
+    const char *at = strchr(node_name, '@');
+    return slice_str(at ? at + 1 : "");
+}
+
+/* Returns false if the node lacks the client's listener. `by_name` takes the host from the node's name. */
+static bool find_recorded(const struct kafka_session *s, uint8_t node, bool by_name, struct kafka_metadata_broker *broker)
+{
+    const struct member *member = topology_member(access_topology(&s->principal), node);
+    const char *text = node ? recorded_address(s, node) : NULL;
+    if (!text) return false;
+    struct advertised_address address = advertised_parse(text);
+    if (by_name) address.host = host_in_name(member->name);
+    else if (!address.host.size) address.host = advertised_parse(member->address).host;
+    *broker = (struct kafka_metadata_broker){.node_id = node, .host = address.host, .port = address.port};
     if (*member->zone) broker->rack = slice_str(member->zone);
     return broker->host.size > 0;
 }
@@ -46,16 +56,40 @@ static bool is_loopback(struct slice host)
     return split_begins(host, "127.") || slice_is(host, "::1") || slice_is(host, "localhost");
 }
 
-/* Returns false if the client has to stay with `reached`. */
-static bool list_nodes(const struct kafka_session *s, uint8_t own, const struct kafka_metadata_broker *reached,
-                       struct kafka_brokers *brokers)
+static bool certificate_covers(const struct kafka_session *s, struct slice host)
+{
+    const struct kafka_arrival *arrival = &s->core->arrival;
+    char text[KAFKA_HOST_SIZE];
+    snprintf(text, sizeof text, "%.*s", SLICE_ARG(host));
+    return arrival->certificate_covers && kafka_is_open(s) && arrival->certificate_covers(arrival->tls, text);
+}
+
+/* Returns true if the client can use this node's recorded address, which suggests that it can use those of the others.
+ * If its TLS would refuse that address, the hosts in the nodes' names may do instead. */
+static bool find_self(const struct kafka_session *s, uint8_t own, bool *by_name, struct kafka_metadata_broker *self)
+{
+    const struct principal *p = &s->principal;
+    struct advertised_address configured = listener_of(s)->configured, reached = advertised_reached(p);
+    if (!find_recorded(s, own, false, self) || self->port != (configured.port ? configured.port : reached.port))
+        return false;
+    if (configured.host.size) return true;
+    if (s->core->arrival.is_proxied) return false;
+    *by_name = p->tls && p->tls->server_name.size && !certificate_covers(s, self->host);
+    if (!*by_name) return is_loopback(self->host) == is_loopback(reached.host);
+    return find_recorded(s, own, true, self) && self->host.size == p->tls->server_name.size &&
+           strncasecmp((const char *)self->host.data, (const char *)p->tls->server_name.data, self->host.size) == 0;
+}
+
+/* Returns false if the client has to stay with the address that it has. */
+static bool list_nodes(const struct kafka_session *s, uint8_t own, struct kafka_brokers *brokers)
 {
     const struct topology *t = access_topology(&s->principal);
     struct kafka_metadata_broker *self = &brokers->items[0], other;
-    if (!s->backend->leader || !find_recorded(s, own, self)) return false;
-    if (self->port != reached->port || is_loopback(self->host) != is_loopback(reached->host)) return false;
+    bool by_name = false;
+    if (!s->backend->leader || !find_self(s, own, &by_name, self)) return false;
+    brokers->count = 1;
     for (int node = 1; node < MEMBERS_MAX; node++) {
-        if (node == own || !find_recorded(s, (uint8_t)node, &other)) continue;
+        if (node == own || !find_recorded(s, (uint8_t)node, by_name, &other)) continue;
         if (other.port == self->port && slice_equal(other.host, self->host)) return false;
         bool is_running = s->backend->reaches(s->backend->self, (uint8_t)node) || kafka_is_cut_off(s);
         if (is_running && topology_member(t, (uint8_t)node)->state == MEMBER_IN)
@@ -67,17 +101,13 @@ static bool list_nodes(const struct kafka_session *s, uint8_t own, const struct 
 void kafka_brokers_list(const struct kafka_session *s, struct kafka_brokers *brokers)
 {
     const struct principal *p = &s->principal;
-    const struct kafka_advertised *advertised = p->tls ? &s->settings->tls : &s->settings->plain;
-    const char *local = strstr(p->peer, " -> "), *name = p->settings->node_name;
-    struct kafka_metadata_broker reached = parse_address(local ? local + strlen(" -> ") : "localhost:9092");
-    bool has_host = advertised->host && *advertised->host;
+    const char *name = p->settings->node_name;
     uint8_t own = name ? topology_member_by_name(access_topology(p), slice_str(name)) : 0;
-    if (has_host) reached.host = without_brackets(slice_str(advertised->host));
-    if (advertised->port) reached.port = advertised->port;
-    brokers->count = 1;
-    if (topology_member_count(access_topology(p)) == 1) reached.node_id = own;
-    else if ((has_host || !s->core->is_proxied) && list_nodes(s, own, &reached, brokers)) return;
-    brokers->items[0] = reached;
+    bool is_alone = topology_member_count(access_topology(p)) == 1;
+    if (!is_alone && list_nodes(s, own, brokers)) return;
+    struct advertised_address address = advertised_for_client(p, listener_of(s)->configured);
+    brokers->items[0] =
+        (struct kafka_metadata_broker){.node_id = is_alone ? own : ANY_NODE, .host = address.host, .port = address.port};
     brokers->count = 1;
 }
 

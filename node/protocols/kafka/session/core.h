@@ -21,10 +21,11 @@ struct kafka_core {
     uint64_t busy_since_ms; /* By the work clock, while the handler returns KAFKA_AGAIN; otherwise 0. */
     bool yields;            /* It has done so for too long. */
     struct map_u64 channels;
+    struct kafka_arrival arrival;
 
     uint8_t sasl;          /* enum kafka_sasl_state */
     const char *mechanism; /* NULL: the client has not chosen one. */
-    bool logs_in_without_sasl, is_authenticated, is_proxied;
+    bool logs_in_without_sasl, is_authenticated;
     struct buf vhost; /* The one that the login has chosen. */
     struct buf software_name, software_version, client_properties;
 };

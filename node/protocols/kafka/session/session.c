@@ -222,7 +222,7 @@ struct session *kafka_session_create(const struct session_settings *settings, co
     return &s->conn.session;
 }
 
-void kafka_session_set_proxied(struct session *session)
+void kafka_session_set_arrival(struct session *session, const struct kafka_arrival *arrival)
 {
-    kafka_of(session)->core->is_proxied = true;
+    kafka_of(session)->core->arrival = *arrival;
 }

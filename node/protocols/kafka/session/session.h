@@ -4,6 +4,7 @@
 
 #include <stdatomic.h>
 
+#include "node/protocols/common/advertised.h"
 #include "node/queue/client/session.h"
 
 /* docs/reference/configuration.md explains the keys `kafka.*` behind these settings. */
@@ -19,10 +20,6 @@ struct kafka_settings {
     uint32_t initial_rebalance_delay_ms;
     uint32_t connection_max;  /* 0: no limit. */
     atomic_uint *connections; /* Shared by all shards. Used only if there is a limit. */
-    struct kafka_advertised {
-        const char *host; /* NULL or empty: the address that the client connected to. */
-        uint16_t port;    /* 0: the port that it connected to. */
-    } plain, tls;
 };
 
 /* The settings and `backend` must outlive the session. `peer` is "HOST:PORT -> HOST:PORT", and is copied. */
@@ -30,7 +27,16 @@ struct session *kafka_session_create(const struct session_settings *settings, co
                                      const struct backend *backend, const char *peer, bool peer_is_loopback,
                                      uint64_t now_ms);
 
-/* Before the first input: the client came through a proxy, whose address is the second one in `peer`. */
-void kafka_session_set_proxied(struct session *session);
+/* How a client has reached the node, which decides what it is told about the brokers. */
+struct kafka_arrival {
+    const struct advertised_listener *listener; /* It must outlive the session. NULL: nothing is configured. */
+    bool is_proxied;                            /* The proxy's address is the second one in `peer`. */
+    /* With TLS, returns true if this node's certificate is valid for `host`. It is not called after the session's end. */
+    bool (*certificate_covers)(const void *tls, const char *host);
+    const void *tls;
+};
+
+/* Call it before the first input. Copies `arrival`. */
+void kafka_session_set_arrival(struct session *session, const struct kafka_arrival *arrival);
 
 #endif
