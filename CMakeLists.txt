@@ -162,7 +162,7 @@ warren_room(node/formats/mqtt LINK node_formats_message PkgConfig::CRYPTO)
 warren_room(node/formats/kafka LINK base PkgConfig::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 PkgConfig::SNAPPY PkgConfig::ISAL)
 warren_room(node/formats/json LINK node_formats_message router PkgConfig::CRYPTO)
 warren_room(node/access/audit LINK node_formats_message)
-warren_room(node/access/auth LINK config router PkgConfig::CRYPTO PkgConfig::CJOSE)
+warren_room(node/access/auth LINK config router node_formats_json PkgConfig::CRYPTO PkgConfig::CJOSE)
 warren_room(node/access/ldap LINK node_access_auth replication_sys PkgConfig::LDAP Threads::Threads)
 warren_room(node/queue/machine LINK base router replication_store node_formats_message node_formats_mqtt node_formats_kafka)
 file(GLOB machine_parts CONFIGURE_DEPENDS node/queue/machine/*/*.c) # They call each other, so they share one library.

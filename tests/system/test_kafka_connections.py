@@ -56,7 +56,7 @@ def test_logins() -> None:
             with Connection(cluster.kafka) as client:
                 assert client.log_in(*login) == LOGIN_FAILED
         with Connection(cluster.kafka) as client:
-            assert client.authenticate("SCRAM-SHA-256", "").error_code == UNSUPPORTED_MECHANISM
+            assert client.authenticate("GSSAPI", "").error_code == UNSUPPORTED_MECHANISM
         with Connection(cluster.kafka) as client:
             client.ask(SaslHandShakeRequest[0]("PLAIN"))
             assert client.exchange(b"\0shop:bob\0secret") == b""

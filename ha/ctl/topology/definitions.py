@@ -376,4 +376,4 @@ def difference_text(difference):
 
 
 def hidden(key, value):
-    return "(hidden)" if key == "password_hash" else json.dumps(value, ensure_ascii=False)
+    return "(hidden)" if key in ("password_hash", "password_scram") else json.dumps(value, ensure_ascii=False)

@@ -5,6 +5,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/split.h"
+#include "node/access/auth/scram.h"
 #include "router/json.h"
 #include "router/pattern.h"
 
@@ -108,6 +109,15 @@ bool auth_password_fits(const struct auth *a, struct slice user, struct slice pa
     bool fits = auth_hash_fits(json_text(value, "password_hash"), json_text(value, "hashing_algorithm"), password);
     json_decref(value);
     return fits;
+}
+
+bool auth_scram_verifier(const struct auth *a, struct slice user, unsigned mechanism, struct scram_verifier *verifier)
+{
+    const struct registry_item *item = user_item(a, user);
+    json_t *value = item ? json_of(item->value, NULL) : NULL;
+    bool found = scram_read(value, mechanism, verifier);
+    json_decref(value);
+    return found;
 }
 
 unsigned auth_tags(const struct auth *a, struct slice user)

@@ -9,6 +9,7 @@
 #include "router/registry.h"
 
 struct auth;
+struct scram_verifier;
 
 enum auth_permission { AUTH_CONFIGURE, AUTH_WRITE, AUTH_READ, AUTH_PERMISSION_COUNT };
 
@@ -32,6 +33,8 @@ bool auth_has_user(const struct auth *a, struct slice user);
 /* False: no such user, no password set, an empty one given, or another one. Takes as long whatever is wrong with the
  * password. */
 bool auth_password_fits(const struct auth *a, struct slice user, struct slice password);
+/* Fills in the user's verifier for an enum scram_mechanism. Returns false if there is none. */
+bool auth_scram_verifier(const struct auth *a, struct slice user, unsigned mechanism, struct scram_verifier *verifier);
 unsigned auth_tags(const struct auth *a, struct slice user);
 /* The user has permissions in the vhost, whichever. */
 bool auth_may_enter(const struct auth *a, struct slice user, struct slice vhost);
@@ -78,6 +81,7 @@ struct auth_seed {
     const char *tags;                     /* with commas between */
     const char *hashing;                  /* of the password */
     const struct auth_defaults *defaults; /* what a vhost begins with; NULL: nothing */
+    bool stores_scram;                    /* The feature level allows SCRAM credentials. */
     uint8_t salt[AUTH_SALT_SIZE];
     uint8_t cluster_id[16];
 };

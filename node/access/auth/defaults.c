@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "node/access/auth/scram.h"
 #include "router/json.h"
+#include "router/members.h"
 #include "router/pattern.h"
 #include "router/setting_table.h"
 #include "router/vhost_quota.h"
@@ -22,6 +24,7 @@ enum part { USERS, POLICIES, LIMITS, PARTS };
 struct auth_defaults {
     struct item *items[PARTS];
     size_t counts[PARTS], capacities[PARTS];
+    json_t *first_scram; /* for default_pass; NULL: that is empty */
 };
 
 /* A line while it is read. */
@@ -83,6 +86,13 @@ static json_t *words_json(const char *text)
 
 /* --- lines --- */
 
+static json_t *derive_scram(const struct line *l, const char *password)
+{
+    uint8_t salt[SCRAM_SALT_SIZE];
+    l->random(salt, sizeof salt);
+    return *password ? scram_derive(slice_str(password), slice_of(salt, sizeof salt)) : NULL;
+}
+
 static int set_user(struct line *l, struct err *err)
 {
     struct item *item = l->item;
@@ -94,6 +104,9 @@ static int set_user(struct line *l, struct err *err)
         auth_password_hash(l->hashing, salt, slice_str(l->value), &hash);
         json_object_set_new(item->value, "password_hash", json_stringn((const char *)hash.data, hash.size));
         json_object_set_new(item->value, "hashing_algorithm", json_string(l->hashing));
+        json_t *scram = derive_scram(l, l->value);
+        if (scram) scram_attach(item->value, scram);
+        json_decref(scram);
         buf_close(&hash);
         return 0;
     }
@@ -237,6 +250,7 @@ int auth_defaults_create(struct auth_defaults **out, const struct config *c, voi
     if (!code) code = read_part(d, POLICIES, "default_policies.operator.", c->default_policies, &line, err);
     if (!code) code = read_part(d, LIMITS, "default_limits.vhosts.", c->default_limits, &line, err);
     if (code) auth_defaults_destroy(d);
+    else d->first_scram = derive_scram(&line, c->default_pass);
     *out = code ? NULL : d;
     return code;
 }
@@ -253,6 +267,7 @@ void auth_defaults_destroy(struct auth_defaults *d)
         }
         mem_free(d->items[part]);
     }
+    if (d) json_decref(d->first_scram);
     mem_free(d);
 }
 
@@ -286,7 +301,17 @@ static void put_limits(const struct auth_defaults *d, struct slice vhost, struct
     }
 }
 
-void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
+static void put_user(const struct item *item, bool stores_scram, struct buf *items)
+{
+    json_t *value = json_deep_copy(item->value);
+    if (!stores_scram) json_object_del(value, SCRAM_MEMBER);
+    put(items, REGISTRY_USER, (struct slice){0}, slice_str(item->name), value);
+    json_decref(value);
+}
+
+/* Without a topology, there are no users yet. */
+static void put_all(const struct auth_defaults *d, const struct topology *t, bool stores_scram, struct slice vhost,
+                    struct buf *items)
 {
     struct slice none = {0};
     if (!d) return;
@@ -299,8 +324,23 @@ void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, 
         const struct item *item = &d->items[USERS][i];
         struct slice name = slice_str(item->name);
         if (!is_for(item, vhost)) continue;
-        if (!t || !registry_find(t, REGISTRY_USER, none, name, none))
-            put(items, REGISTRY_USER, none, name, item->value);
+        if (!t || !registry_find(t, REGISTRY_USER, none, name, none)) put_user(item, stores_scram, items);
         put(items, REGISTRY_PERMISSION, vhost, name, item->permission);
     }
+}
+
+void auth_defaults_put(const struct auth_defaults *d, const struct topology *t, struct slice vhost, struct buf *items)
+{
+    put_all(d, t, topology_level(t) >= LEVEL_OF_VERSION_1_1, vhost, items);
+}
+
+void auth_defaults_put_first(const struct auth_seed *seed, struct buf *items)
+{
+    put_all(seed->defaults, NULL, seed->stores_scram, slice_str(seed->vhost), items);
+}
+
+void auth_defaults_attach_scram(const struct auth_seed *seed, json_t *user)
+{
+    if (seed->stores_scram && seed->defaults && seed->defaults->first_scram)
+        scram_attach(user, seed->defaults->first_scram);
 }

@@ -55,13 +55,14 @@ void auth_seed_put(const struct auth_seed *seed, struct buf *items)
              json_pack("{s:s,s:[]}", "description", "Default virtual host", "tags"));
     if (strcmp(seed->vhost, "/") != 0) put(items, registry_clear_command(REGISTRY_VHOST, none, slice_str("/"), none));
     put_json(items, REGISTRY_GLOBAL_PARAMETER, none, slice_str("internal_cluster_id"), cluster_id(seed->cluster_id));
-    auth_defaults_put(seed->defaults, NULL, vhost, items);
+    auth_defaults_put_first(seed, items);
     if (!seed->user || !*seed->user) return;
     struct buf hash = {0};
     auth_password_hash(seed->hashing, seed->salt, slice_str(seed->password), &hash);
-    put_json(items, REGISTRY_USER, none, slice_str(seed->user),
-             json_pack("{s:s#,s:s,s:o}", "password_hash", (const char *)hash.data, (int)hash.size, "hashing_algorithm",
-                       seed->hashing, "tags", tags_of(seed->tags)));
+    json_t *user = json_pack("{s:s#,s:s,s:o}", "password_hash", (const char *)hash.data, (int)hash.size,
+                             "hashing_algorithm", seed->hashing, "tags", tags_of(seed->tags));
+    auth_defaults_attach_scram(seed, user);
+    put_json(items, REGISTRY_USER, none, slice_str(seed->user), user);
     put_json(items, REGISTRY_PERMISSION, vhost, slice_str(seed->user),
              json_pack("{s:s,s:s,s:s}", "configure", seed->configure, "write", seed->write, "read", seed->read));
     buf_close(&hash);

@@ -121,7 +121,7 @@ void users_each(struct http *h, struct sink sink);
 json_t *limits_grouped(struct http *h, enum registry_kind kind, struct slice owner);
 json_t *policy_value(const json_t *body);
 json_t *parameter_value(struct slice component, const json_t *value /* may be NULL */);
-json_t *user_value(struct http *h, const json_t *body);
+json_t *user_value(struct http *h, struct slice name, const json_t *body);
 /* False: ERR_REFUSED if the configuration does not want such a password; ERR_INVALID for a hash that is no base64, and
  * for one beside a password. */
 bool user_password_is_good(struct http *h, const json_t *body, struct err *why);

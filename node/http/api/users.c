@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "node/access/auth/auth.h"
+#include "node/access/auth/scram.h"
 #include "node/formats/json/base64.h"
 #include "node/formats/json/json_amqp.h"
 #include "node/http/api/families.h"
@@ -11,6 +12,8 @@
 #include "node/http/request/listing.h"
 #include "node/http/request/request.h"
 #include "node/http/state/items.h"
+#include "node/http/state/shards.h"
+#include "router/members.h"
 
 static struct item_name name_of(struct slice user)
 {
@@ -23,6 +26,7 @@ struct user_walk {
     json_t *limits;   /* by user */
     json_t *left_out; /* Its keys are the users to skip. It may be NULL. */
     struct sink next;
+    bool has_scram; /* Only definitions need the SCRAM credentials. */
 };
 
 static void index_limits(void *by_user, json_t *limits)
@@ -54,15 +58,16 @@ static void add_users(void *self, json_t *users)
         struct slice name = slice_json(json_object_get(user, "name"));
         json_t *limits = json_object_getn(w->limits, (const char *)name.data, name.size);
         json_put(user, "limits", limits ? json_incref(limits) : json_object());
+        if (!w->has_scram) json_object_del(user, SCRAM_MEMBER);
         if (json_object_getn(w->left_out, (const char *)name.data, name.size)) json_array_remove(users, i);
     }
     w->next.add(w->next.self, users);
 }
 
 /* A name without data selects all users. */
-static void walk_users(struct http *h, struct slice name, json_t *left_out, struct sink sink)
+static void walk_users(struct http *h, struct slice name, json_t *left_out, struct sink sink, bool has_scram)
 {
-    struct user_walk w = {json_object(), left_out, sink};
+    struct user_walk w = {json_object(), left_out, sink, has_scram};
     items_each(h, (struct item_name){.kind = REGISTRY_USER_LIMIT, .name = name}, (struct sink){index_limits, w.limits});
     items_each(h, name_of(name), (struct sink){add_users, &w});
     json_decref(w.limits);
@@ -70,7 +75,7 @@ static void walk_users(struct http *h, struct slice name, json_t *left_out, stru
 
 void users_each(struct http *h, struct sink sink)
 {
-    walk_users(h, (struct slice){0}, NULL, sink);
+    walk_users(h, (struct slice){0}, NULL, sink, true);
 }
 
 static void answer_users(struct request *r, json_t *left_out, struct answer *a)
@@ -78,7 +83,7 @@ static void answer_users(struct request *r, json_t *left_out, struct answer *a)
     struct listing listing;
     if (!listing_open(&listing, r, a)) return;
     listing_begin(&listing, "name");
-    walk_users(r->http, (struct slice){0}, left_out, listing_named_sink(&listing));
+    walk_users(r->http, (struct slice){0}, left_out, listing_named_sink(&listing), false);
     listing_finish(&listing, listing.count, listing.total, a);
 }
 
@@ -98,7 +103,7 @@ void api_users_without_permissions(struct request *r, struct answer *a)
 void api_user_get(struct request *r, struct answer *a)
 {
     json_t *users = json_array();
-    walk_users(r->http, r->captures[0], NULL, sink_of_array(users));
+    walk_users(r->http, r->captures[0], NULL, sink_of_array(users), false);
     json_t *found = json_array_get(users, 0);
     if (found) answer_json(a, columns_of(found, request_query(r, "columns")));
     else answer_not_found(a);
@@ -131,8 +136,26 @@ static json_t *tags_of(const json_t *body)
     return !tags && is_administrator ? json_pack("[s]", "administrator") : words_of(tags);
 }
 
+static void derive_scram(json_t *value, struct slice password)
+{
+    uint8_t salt[SCRAM_SALT_SIZE];
+    CHECK(getrandom(salt, sizeof salt, 0) == (ssize_t)sizeof salt);
+    json_t *credentials = scram_derive(password, slice_of(salt, sizeof salt));
+    scram_attach(value, credentials);
+    json_decref(credentials);
+}
+
+/* Tools change a user's tags by writing the whole user again with its hash, which must not end its SCRAM logins. */
+static void keep_scram(struct http *h, struct slice name, const json_t *body, json_t *value)
+{
+    if (scram_keep(value, body)) return;
+    json_t *stored = item_get(h, name_of(name));
+    scram_keep(value, stored);
+    json_decref(stored);
+}
+
 /* A user with neither password nor hash may not log in by password. */
-json_t *user_value(struct http *h, const json_t *body)
+json_t *user_value(struct http *h, struct slice name, const json_t *body)
 {
     const json_t *password = json_object_get(body, "password"), *hash = json_object_get(body, "password_hash"),
                  *algorithm = json_object_get(body, "hashing_algorithm");
@@ -146,6 +169,9 @@ json_t *user_value(struct http *h, const json_t *body)
              !hashed_here && json_is_string(algorithm) ? json_string(json_string_value(algorithm))
                                                        : json_string(rules_of(h)->hashing));
     json_put(value, "tags", tags_of(body));
+    if (cluster_level(h) < LEVEL_OF_VERSION_1_1) return value;
+    if (hashed_here) derive_scram(value, slice_json(password));
+    else keep_scram(h, name, body, value);
     return value;
 }
 
@@ -185,11 +211,14 @@ static bool is_hash(const struct http *h, const json_t *hash, const json_t *algo
 bool user_password_is_good(struct http *h, const json_t *body, struct err *why)
 {
     const json_t *password = json_object_get(body, "password"), *hash = json_object_get(body, "password_hash");
+    const json_t *scram = json_object_get(body, SCRAM_MEMBER);
     if (password && hash) err_set(why, ERR_INVALID, "both_password_and_password_hash_are_provided");
     else if (hash && !is_base64(hash))
         err_set(why, ERR_INVALID, "{not_base64,<<\"%s\">>}", json_is_string(hash) ? json_string_value(hash) : "");
     else if (password && !json_is_null(password) && !json_is_string(password))
         err_set(why, ERR_INVALID, "password must be a string");
+    else if (scram && !json_is_null(scram) && !scram_is_well_formed(scram))
+        err_set(why, ERR_INVALID, SCRAM_MEMBER " is malformed; specify it as Warren exports it, or leave it out");
     else if (hash && !is_hash(h, hash, json_object_get(body, "hashing_algorithm"), why)) return false;
     else return !json_string_length(password) || auth_password_is_good(rules_of(h), slice_json(password), why);
     return false;
@@ -215,7 +244,8 @@ void api_user_put(struct request *r, struct answer *a)
     const json_t *administrator = boolean_from_text(json_object_get(r->body, "administrator"));
     if (!json_object_get(r->body, "tags") && !json_is_boolean(administrator)) answer_bad(a, "tags_not_present");
     else if (!is_good(r, a)) return;
-    else if (name_fits(r->captures[0], a)) item_put(r, name_of(r->captures[0]), user_value(r->http, r->body), a);
+    else if (name_fits(r->captures[0], a))
+        item_put(r, name_of(r->captures[0]), user_value(r->http, r->captures[0], r->body), a);
 }
 
 void api_user_delete(struct request *r, struct answer *a)

@@ -248,7 +248,7 @@ static const struct head_list {
     const char *name;
     enum registry_kind kind;
     const char *members[7]; /* none: all */
-} head_lists[] = {{"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits"}},
+} head_lists[] = {{"users", REGISTRY_USER, {"name", "password_hash", "hashing_algorithm", "tags", "limits", "password_scram"}},
                   {"vhosts", REGISTRY_VHOST},
                   {"permissions", REGISTRY_PERMISSION, {"user", "vhost", "configure", "write", "read"}},
                   {"topic_permissions", REGISTRY_TOPIC_PERMISSION, {"user", "vhost", "exchange", "write", "read"}},

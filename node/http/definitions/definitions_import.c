@@ -135,7 +135,7 @@ static void import_user(struct import *i, const json_t *entry)
         json_decref(o);
         return;
     }
-    set(i, "user", (struct item_name){.kind = REGISTRY_USER, .name = name}, user_value(i->request->http, o));
+    set(i, "user", (struct item_name){.kind = REGISTRY_USER, .name = name}, user_value(i->request->http, name, o));
     json_object_foreach(json_object_get(o, "limits"), limit, value) set(
         i, "limit of user", (struct item_name){REGISTRY_USER_LIMIT, {0}, name, slice_str(limit)}, json_incref(value));
     json_decref(o);

@@ -160,11 +160,21 @@ enum rule_result access_when_current(struct principal *p, enum rule_result resul
 
 /* --- Logging in (access_login.c) --- */
 
+struct scram_proof;
+struct scram_verifier;
+
 struct credentials {
     struct slice user, password;
     bool certificate; /* The TLS certificate names the user, and there is no password. */
     bool bearer;      /* The password is an OAuth 2 token, which no other backend gets to see. */
+    const struct scram_proof *scram; /* Unless NULL, it replaces the password, and only the registry can check it. */
 };
+
+/* Finds the verifier for a SCRAM challenge, given an enum scram_mechanism. Returns RULE_DONE, or RULE_WAIT while the
+ * topology may be out of date. A user without one gets an invented one, so that the challenge reveals nothing, and
+ * *obstacle then says for the log why the login will fail. Otherwise that is NULL. */
+enum rule_result access_find_scram(struct principal *p, struct slice user, unsigned mechanism,
+                                   struct scram_verifier *verifier, const char **obstacle);
 
 /* Walks the SASL mechanisms that this client is offered, in the configured order. Start with *cursor = 0. Returns false
  * at the end. */

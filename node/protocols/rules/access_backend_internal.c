@@ -1,4 +1,5 @@
 /* The cluster's own users and permissions, from the registry. */
+#include "node/access/auth/scram.h"
 #include "node/protocols/rules/access_internal.h"
 
 static enum auth_word decide(bool allowed)
@@ -6,10 +7,20 @@ static enum auth_word decide(bool allowed)
     return allowed ? AUTH_YES : AUTH_NO;
 }
 
+/* The verifier is read again, because the password may have changed since the challenge. */
+static bool proof_fits(const struct principal *p, const struct credentials *c)
+{
+    struct scram_verifier verifier;
+    if (!auth_scram_verifier(access_auth(p), c->user, c->scram->mechanism, &verifier))
+        verifier = (struct scram_verifier){.mechanism = c->scram->mechanism}; /* It takes as long, and nothing fits. */
+    return scram_proof_fits(&verifier, c->scram);
+}
+
 static enum auth_word authenticate(struct principal *p, const struct credentials *c, struct access_identity *identity)
 {
     const struct backend *backend = p->backend;
     (void)identity;
+    if (c->scram) return decide(proof_fits(p, c) && backend->admit(backend->self, c->user, p->loopback));
     return decide(c->certificate ? backend->admit(backend->self, c->user, p->loopback)
                                  : backend->login(backend->self, c->user, c->password, p->loopback));
 }

@@ -2,6 +2,7 @@
 #include <strings.h>
 
 #include "node/access/auth/scopes.h"
+#include "node/access/auth/scram.h"
 #include "node/access/auth/token.h"
 #include "node/formats/message/table.h"
 #include "node/protocols/rules/access_internal.h"
@@ -161,6 +162,7 @@ static enum rule_result try_chain(struct principal *p, const struct credentials 
     if (!p->undecided_entries) buf_clear(&p->token_reason);
     for (size_t i = 0; i < count; i++) {
         if (credentials->bearer && chain[i].authn != AUTH_BACKEND_OAUTH2) continue;
+        if (credentials->scram && chain[i].authn != AUTH_BACKEND_INTERNAL) continue;
         if (p->undecided_entries >> i & 1) continue;
         enum auth_word reply = try_entry(p, &chain[i], credentials->user, credentials);
         if (reply == AUTH_UNKNOWN) return RULE_WAIT; /* A later backend must not overtake this one. */
@@ -188,6 +190,25 @@ enum rule_result access_authenticate(struct principal *p, const struct credentia
             p->undecided_entries || (p->identity.may_lack_tags && p->identity.authz == AUTH_BACKEND_HTTP);
     if (result != RULE_WAIT) p->undecided_entries = 0;
     return result;
+}
+
+enum rule_result access_find_scram(struct principal *p, struct slice user, unsigned mechanism,
+                                   struct scram_verifier *verifier, const char **obstacle)
+{
+    const struct auth_chain_entry *chain;
+    bool asks_registry = false;
+    p->needs_backend = false;
+    if (!auth_is_open(access_auth(p)) && !registry_is_seeded(access_topology(p))) return RULE_WAIT;
+    if (access_waits_after_start(p) || access_when_current(p, RULE_DONE) == RULE_WAIT) return RULE_WAIT;
+    for (size_t i = configured_chain(p, &chain); i-- > 0;) asks_registry |= chain[i].authn == AUTH_BACKEND_INTERNAL;
+    struct scram_verifier invented;
+    scram_invent(p->settings->salt_secret, user, mechanism, &invented); /* Always, so that the time says nothing. */
+    bool is_real = auth_scram_verifier(access_auth(p), user, mechanism, verifier);
+    if (!is_real) *verifier = invented;
+    if (!asks_registry || !auth_has_user(access_auth(p), user))
+        *obstacle = "SCRAM needs a user of the internal backend; users of LDAP or an HTTP backend have to use PLAIN";
+    else *obstacle = is_real ? NULL : "the user has no SCRAM credentials; run warrenctl change_password to create them";
+    return RULE_DONE;
 }
 
 static uint32_t count_attempt(const struct principal *p, struct slice user, bool succeeded)

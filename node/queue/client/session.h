@@ -40,6 +40,7 @@ struct session_settings {
     const struct token_verifier *tokens; /* node/access/auth/token.h; NULL unless the chain has OAuth 2 */
     bool topics_outside;                 /* the HTTP server is asked about routing keys, too */
     const char *mechanisms;              /* "PLAIN AMQPLAIN EXTERNAL"; NULL: the first two */
+    struct slice salt_secret;                       /* For scram_invent(). All nodes should have the same. */
     bool strict_permissions;             /* Topic permissions also apply to forwarded messages. */
     bool serves_kafka;                   /* The node has a Kafka listener. */
     bool compares_labels;           /* a queue declared again with another x-queue-type, mode or version is refused */

@@ -85,6 +85,8 @@ int node_open(struct node **out, struct node_settings *settings, const struct no
         mem_free(n);
         return code;
     }
+    n->settings.session.salt_secret = settings->secret_size ? slice_of(settings->secret, settings->secret_size)
+                                                            : slice_of(n->settings.data_id, sizeof n->settings.data_id);
     spread_log(&n->settings);
     foreground_init(&n->foreground);
     atomic_init(&n->epoch, epoch);

@@ -26,6 +26,7 @@ struct kafka_core {
     uint8_t sasl;          /* enum kafka_sasl_state */
     const char *mechanism; /* NULL: the client has not chosen one. */
     bool logs_in_without_sasl, is_authenticated;
+    struct kafka_scram *scram; /* NULL unless a SCRAM login is under way. */
     struct buf vhost; /* The one that the login has chosen. */
     struct buf software_name, software_version, client_properties;
 };
@@ -47,6 +48,8 @@ void kafka_requests_destroy(struct list *requests);
 kafka_handler kafka_sasl_handshake, kafka_sasl_authenticate;
 /* Logs the client in by its certificate or anonymously, or closes the connection. Returns as a handler does. */
 enum kafka_progress kafka_log_in_without_sasl(struct kafka_session *s);
+/* Frees what an unfinished login holds. */
+void kafka_login_close(struct kafka_session *s);
 
 /* --- session.c --- */
 

@@ -1,11 +1,18 @@
 /* Who the client is: SASL, certificates, anonymous clients and re-authentication. node/protocols/rules/access.h decides. */
 #include <strings.h>
 
+#include "node/access/auth/scram_exchange.h"
 #include "node/protocols/kafka/session/core.h"
 #include "node/protocols/rules/vhost_choice.h"
 #include "router/members.h"
 
 static const char plain[] = "PLAIN", bearer[] = "OAUTHBEARER";
+
+struct kafka_scram {
+    enum scram_mechanism mechanism;
+    struct scram_exchange exchange;
+    const char *obstacle; /* See access_find_scram(). */
+};
 
 struct attempt {
     struct credentials credentials;
@@ -19,10 +26,11 @@ struct attempt {
 
 static void choose_vhost(struct kafka_session *s, struct attempt *a)
 {
+    bool has_name = s->core->mechanism == plain || s->core->scram;
     struct vhost_choice choice = {.by_certificate = "kafka_default_vhosts",
                                   .by_port = "kafka_port_to_vhost_mapping",
                                   .otherwise = s->settings->vhost,
-                                  .ignores_colons = s->settings->ignores_colons || s->core->mechanism != plain};
+                                  .ignores_colons = s->settings->ignores_colons || !has_name};
     a->credentials.user = vhost_choose(&s->principal, &choice, a->credentials.user, &s->core->vhost);
     if (a->vhost.size) buf_set(&s->core->vhost, a->vhost);
 }
@@ -85,16 +93,26 @@ enum kafka_progress kafka_log_in_without_sasl(struct kafka_session *s)
     return KAFKA_DONE;
 }
 
+void kafka_login_close(struct kafka_session *s)
+{
+    if (s->core->scram) scram_exchange_close(&s->core->scram->exchange);
+    mem_free(s->core->scram);
+    s->core->scram = NULL;
+}
+
 /* --- SASL --- */
 
 enum kafka_progress kafka_sasl_handshake(struct kafka_session *s, struct kafka_request *r)
 {
     struct kafka_core *core = s->core;
-    struct slice offered[2];
+    struct slice offered[2 + SCRAM_MECHANISMS];
     struct kafka_sasl_handshake_response response = {.mechanisms.items = offered};
     const char *chosen = NULL;
-    if (access_accepts_mechanism(&s->principal, slice_str(plain)))
+    if (access_accepts_mechanism(&s->principal, slice_str(plain))) { /* Otherwise the operator wants no passwords. */
         offered[response.mechanisms.count++] = slice_str(plain);
+        for (enum scram_mechanism m = 0; m < SCRAM_MECHANISMS; m++)
+            offered[response.mechanisms.count++] = slice_str(scram_mechanism_name(m));
+    }
     if (s->principal.settings->tokens) offered[response.mechanisms.count++] = slice_str(bearer);
     for (uint32_t i = 0; i < response.mechanisms.count; i++)
         if (slice_equal(offered[i], r->body.sasl_handshake.mechanism)) chosen = (const char *)offered[i].data;
@@ -106,6 +124,11 @@ enum kafka_progress kafka_sasl_handshake(struct kafka_session *s, struct kafka_r
                                     : "login failed: the SASL mechanism is not supported");
     core->mechanism = chosen;
     core->is_authenticated = false;
+    for (enum scram_mechanism m = 0; m < SCRAM_MECHANISMS; m++) {
+        if (chosen != scram_mechanism_name(m)) continue;
+        core->scram = mem_zalloc(sizeof *core->scram);
+        core->scram->mechanism = m;
+    }
     core->sasl = r->version ? KAFKA_SASL_AWAITS_REQUEST : KAFKA_SASL_AWAITS_TOKEN;
     return KAFKA_DONE;
 }
@@ -146,29 +169,87 @@ static enum kafka_progress refuse_login(struct kafka_session *s, const struct ka
     return KAFKA_DONE;
 }
 
+static enum rule_result refuse_malformed(struct attempt *a)
+{
+    return rule_refuse(&a->refusal, REFUSED_ACCESS, "login failed: the SASL response is malformed");
+}
+
+static enum rule_result take_only_token(struct kafka_session *s, struct slice token, struct attempt *a)
+{
+    bool is_valid = s->core->mechanism == bearer
+                        ? parse_bearer(token, a)
+                        : access_parse_response(&s->principal, slice_str(plain), token, &a->credentials);
+    return is_valid ? log_in(s, a) : refuse_malformed(a);
+}
+
+/* Every well-formed name gets a challenge, so that only the proof can fail. */
+static enum rule_result take_first_scram_token(struct kafka_session *s, struct slice token, struct attempt *a,
+                                               struct buf *reply)
+{
+    struct kafka_scram *scram = s->core->scram;
+    struct scram_verifier verifier;
+    uint8_t random[SCRAM_RANDOM_SIZE];
+    if (!scram_exchange_read_first(&scram->exchange, token)) return refuse_malformed(a);
+    a->credentials.user = buf_slice(&scram->exchange.user);
+    choose_vhost(s, a);
+    enum rule_result result =
+        access_find_scram(&s->principal, a->credentials.user, scram->mechanism, &verifier, &scram->obstacle);
+    if (result != RULE_DONE) return result;
+    s->backend->random_bytes(s->backend->self, random, sizeof random);
+    scram_exchange_challenge(&scram->exchange, &verifier, random, reply);
+    return RULE_DONE;
+}
+
+static enum rule_result take_final_scram_token(struct kafka_session *s, struct slice token, struct attempt *a,
+                                               struct buf *reply)
+{
+    struct kafka_scram *scram = s->core->scram;
+    struct scram_proof proof;
+    if (!scram_exchange_read_final(&scram->exchange, token, &proof)) return refuse_malformed(a);
+    a->credentials = (struct credentials){.user = buf_slice(&scram->exchange.user), .scram = &proof};
+    enum rule_result result = log_in(s, a);
+    a->credentials.scram = NULL;
+    if (result == RULE_DONE) scram_exchange_confirm(&scram->exchange, reply);
+    if (result == RULE_REFUSED && a->refusal.code == REFUSED_ACCESS && !s->core->is_authenticated && scram->obstacle)
+        rule_refuse(&a->refusal, REFUSED_ACCESS, "%s: login of user '%.*s' failed", scram->obstacle,
+                    SLICE_ARG(a->credentials.user));
+    return result;
+}
+
+static void send_token(struct kafka_session *s, struct kafka_request *r, struct slice token, bool is_last)
+{
+    struct kafka_sasl_authenticate_response response = {.auth_bytes = token};
+    uint64_t expires_ms = s->principal.identity.expires_ms;
+    if (is_last && expires_ms)
+        response.session_lifetime_ms = expires_ms > s->conn.now_ms ? (int64_t)(expires_ms - s->conn.now_ms) : 1;
+    if (s->core->sasl == KAFKA_SASL_AWAITS_TOKEN) {
+        buf_put_be32(&s->conn.output, (uint32_t)token.size);
+        buf_put_slice(&s->conn.output, token);
+    } else {
+        kafka_respond(s, r, &response);
+    }
+    if (!is_last) return;
+    s->core->sasl = KAFKA_SASL_IDLE;
+    kafka_login_close(s);
+}
+
 enum kafka_progress kafka_sasl_authenticate(struct kafka_session *s, struct kafka_request *r)
 {
-    struct kafka_sasl_authenticate_response response = {0};
+    const struct kafka_scram *scram = s->core->scram;
     struct slice token = r->body.sasl_authenticate.auth_bytes;
     struct attempt a = {0};
+    struct buf reply = {0};
     if (!s->core->sasl) {
-        response.error = KAFKA_ILLEGAL_SASL_STATE;
-        kafka_respond(s, r, &response);
+        kafka_respond(s, r, &(struct kafka_sasl_authenticate_response){.error = KAFKA_ILLEGAL_SASL_STATE});
         return kafka_drop(s, "login failed: SaslAuthenticate without SaslHandshake");
     }
-    bool is_valid = s->core->mechanism == bearer
-                        ? parse_bearer(token, &a)
-                        : access_parse_response(&s->principal, slice_str(plain), token, &a.credentials);
-    enum rule_result result =
-        is_valid ? log_in(s, &a)
-                 : rule_refuse(&a.refusal, REFUSED_ACCESS, "login failed: the SASL response is malformed");
+    bool is_last = !scram || scram->exchange.challenged_size;
+    enum rule_result result = !scram    ? take_only_token(s, token, &a)
+                              : is_last ? take_final_scram_token(s, token, &a, &reply)
+                                        : take_first_scram_token(s, token, &a, &reply);
     if (result == RULE_WAIT) return kafka_wait_for_rule(s);
     if (result == RULE_REFUSED) return refuse_login(s, r, &a);
-    uint64_t expires_ms = s->principal.identity.expires_ms;
-    if (expires_ms)
-        response.session_lifetime_ms = expires_ms > s->conn.now_ms ? (int64_t)(expires_ms - s->conn.now_ms) : 1;
-    if (s->core->sasl == KAFKA_SASL_AWAITS_TOKEN) buf_put_be32(&s->conn.output, 0);
-    else kafka_respond(s, r, &response);
-    s->core->sasl = KAFKA_SASL_IDLE;
+    send_token(s, r, buf_slice(&reply), is_last);
+    buf_close(&reply);
     return KAFKA_DONE;
 }

@@ -179,6 +179,7 @@ static void destroy(struct conn *conn)
         mem_free(s->states[i]);
     }
     buf_close(&s->client_id);
+    kafka_login_close(s);
     buf_close(&core->vhost);
     buf_close(&core->software_name);
     buf_close(&core->software_version);

@@ -1,0 +1,173 @@
+"""Kafka's SCRAM logins, and the credentials behind them."""
+
+import base64
+import hashlib
+import hmac
+import json
+import os
+import pathlib
+import subprocess
+
+import kafka
+import pytest
+from kafka.protocol.admin import SaslAuthenticateRequest
+
+import kafka_kit
+import kit
+from backup_kit import ctl
+from http_api import Api
+from kafka_kit import kafka_cluster
+from kafka_requests import LOGIN_FAILED, Connection
+
+MECHANISMS = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
+EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
+USER, PASSWORD = "a=b,c", "pass wörd"
+
+
+def encode(data):
+    return base64.b64encode(data).decode()
+
+
+def begin(client, user, mechanism="SCRAM-SHA-256"):
+    """Returns the client's first message without its header, and the challenge."""
+    first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=nonce"
+    response = client.authenticate(mechanism, "n,," + first)
+    assert response.error_code == 0
+    return first, response.sasl_auth_bytes.decode()
+
+
+def finish(client, first, challenge, password, mechanism="SCRAM-SHA-256"):
+    """Returns the error code and the message."""
+    digest, fields = MECHANISMS[mechanism], dict(part.split("=", 1) for part in challenge.split(","))
+    salted = hashlib.pbkdf2_hmac(digest, password.encode(), base64.b64decode(fields["s"]), int(fields["i"]))
+    key, final = hmac.digest(salted, b"Client Key", digest), f"c=biws,r={fields['r']}"
+    signature = hmac.digest(hashlib.new(digest, key).digest(), f"{first},{challenge},{final}".encode(), digest)
+    proof = bytes(a ^ b for a, b in zip(key, signature))
+    response = client.ask(SaslAuthenticateRequest[1](f"{final},p={encode(proof)}".encode()))
+    return response.error_code, response.error_message
+
+
+def log_in(client, user, password):
+    return finish(client, *begin(client, user), password)[0]
+
+
+def works(address, user, password):
+    with Connection(address) as client:
+        return log_in(client, user, password) == 0
+
+
+def add_user(api, name=USER, password=PASSWORD, vhost="%2F"):
+    api.put(f"/users/{name}", {"password": password, "tags": ""})
+    api.put(f"/permissions/{vhost}/{name}", EVERYTHING)
+
+
+def rabbitmq_hash(password):
+    return encode(b"salt" + hashlib.sha256(b"salt" + password.encode()).digest())
+
+
+def test_clients() -> None:
+    """librdkafka and kafka-python log in with both mechanisms, and choose a vhost"""
+    with kafka_cluster() as cluster:
+        api = Api(cluster.nodes[0])
+        api.put("/vhosts/shop", {})
+        add_user(api, "bob", vhost="shop")
+        add_user(api)
+        for number, mechanism in enumerate(MECHANISMS):
+            login = {**kafka_kit.login(USER, PASSWORD), "sasl_mechanism": mechanism}
+            assert kafka_kit.produce(cluster.kafka, "orders", [b"1"], **login) == [number]
+            producer = kafka.KafkaProducer(bootstrap_servers=cluster.kafka, security_protocol="SASL_PLAINTEXT", api_version=(2, 0),
+                                           sasl_mechanism=mechanism, sasl_plain_username="shop:bob", sasl_plain_password=PASSWORD)
+            assert producer.send("orders", b"1").get().offset == number
+            assert ("bob", "shop", mechanism) in {(one["user"], one["vhost"], one["auth_mechanism"]) for one in api.get("/connections")}
+            producer.close()
+
+
+def test_java() -> None:
+    """Kafka's Java client logs in with both mechanisms, and reports a wrong password"""
+    if not os.environ.get("KAFKA_CLASSPATH"):
+        pytest.skip("KAFKA_CLASSPATH does not name Kafka's Java client")
+    with kafka_cluster() as cluster:
+        add_user(Api(cluster.nodes[0]), password="secret")
+        program = pathlib.Path(__file__).parent / "clients" / "KafkaScram.java"
+        done = subprocess.run(["java", "-cp", os.environ["KAFKA_CLASSPATH"], program, cluster.kafka, USER, "secret"],
+                              capture_output=True, text=True)
+        results = [line for line in done.stdout.splitlines() if line.startswith("result ")]
+        assert results == ["result 0", "result SaslAuthenticationException", "result 1", "result SaslAuthenticationException"], done.stderr
+
+
+def test_credentials() -> None:
+    """Every way of setting a password creates credentials, which last exactly as long as the password's hash"""
+    with kafka_cluster(settings={"default_users.boss.password": "chief"}) as cluster:
+        [node] = cluster.nodes
+        api = Api(node)
+        assert works(cluster.kafka, "guest", "guest") and works(cluster.kafka, "boss", "chief")
+        ctl(node, "add_user", "bob", "first")
+        api.put("/permissions/%2F/bob", EVERYTHING)
+        ctl(node, "set_user_tags", "bob", "monitoring")
+        assert works(cluster.kafka, "bob", "first")
+        assert "password_scram" not in json.dumps([api.get("/users"), api.get("/users/bob")])
+        [exported] = [user for user in api.get("/definitions")["users"] if user["name"] == "bob"]
+
+        def bring_in(user, expect=204):
+            api("POST", "/definitions", {"users": [user]}, expect=expect)
+        with Connection(cluster.kafka) as client:
+            begun = begin(client, "bob")
+            bring_in({"name": "bob", "password": "second", "tags": []})
+            assert finish(client, *begun, "first")[0] == LOGIN_FAILED
+        assert works(cluster.kafka, "bob", "second")
+        bring_in(exported)
+        assert works(cluster.kafka, "bob", "first")
+        bring_in({**exported, "password_scram": {"salt": "?"}}, 400)
+        bring_in({**exported, "password_hash": rabbitmq_hash("third")})
+        assert not works(cluster.kafka, "bob", "first")
+        kit.wait_for("the log says why", lambda: "has no SCRAM credentials" in kit.read_log(node))
+        ctl(node, "change_password", "bob", "third")
+        kit.terminate(node)
+        kit.start(cluster, node)
+        assert works(cluster.kafka, "bob", "third")
+        ctl(node, "clear_password", "bob")
+        assert not works(cluster.kafka, "bob", "third")
+
+
+def test_refusals() -> None:
+    """On all nodes, an unknown user and one without credentials look like a wrong password, and their logins are counted"""
+    with kafka_cluster(3) as cluster:
+        first, second, _ = cluster.nodes
+        api = Api(first)
+        add_user(api, "bob")
+        api.put("/users/imported", {"password_hash": rabbitmq_hash("secret"), "tags": ""})
+        replies, salts = set(), {}
+        for user in "bob", "imported", "nobody":
+            for node, mechanism in zip((first, second), MECHANISMS):
+                with Connection(node.kafka) as client:
+                    begun = begin(client, user, mechanism)
+                    salts.setdefault(user, set()).add(begun[1].partition(",")[2])
+                    if node is first:
+                        replies.add((len(begun[1]), *finish(client, *begun, "secret", mechanism)))
+        assert len(replies) == 1 and replies.pop()[1] == LOGIN_FAILED
+        assert all(len(own) == 1 for own in salts.values()) and len(set().union(*salts.values())) == 3
+        kit.wait_for("the log says why", lambda: "users of LDAP" in kit.read_log(first))
+        attempts = api.get(f"/auth/attempts/{first.name}")
+        assert sum(one["auth_attempts_failed"] for one in attempts) == 3
+        for token in "", "p=tls-unique,,n=bob,r=x", "n,a=guest,n=bob,r=x":
+            with Connection(first.kafka) as client:
+                assert client.authenticate("SCRAM-SHA-256", token).error_code == LOGIN_FAILED
+        with Connection(first.kafka) as client:
+            begin(client, "bob")
+            with pytest.raises(ConnectionError):
+                client.metadata()
+
+
+def test_open_connections() -> None:
+    """A client can authenticate again, but only as the same user, and the user's limits apply"""
+    with kafka_cluster() as cluster:
+        api = Api(cluster.nodes[0])
+        add_user(api, "bob")
+        api("PUT", "/user-limits/bob/max-connections", {"value": 1}, expect=204)
+        with Connection(cluster.kafka) as client:
+            assert log_in(client, "bob", PASSWORD) == 0
+            assert log_in(client, "bob", PASSWORD) == 0
+            assert client.find("orders", creates=True) == 0
+            with Connection(cluster.kafka) as other, pytest.raises(ConnectionError):
+                log_in(other, "bob", PASSWORD)
+            assert log_in(client, "guest", "guest") == LOGIN_FAILED
