@@ -303,6 +303,7 @@ struct config {
     int64_t standby_wal_size;
     int64_t scrub_interval_ms, scrub_rate, scrub_compare_interval_ms;
     int64_t heartbeat, frame_max, channel_max, max_message_size, handshake_timeout_ms, publish_timeout_ms;
+    int64_t graceful_close_timeout_ms;
     int64_t consumer_timeout_ms, consumer_disconnected_timeout_ms;
     char queue_leader_locator[CONFIG_TEXT_MAX];
     char default_queue_type[CONFIG_TEXT_MAX];

@@ -18,6 +18,9 @@
 {"publish_timeout_ms", KEY_INTEGER, AT(publish_timeout_ms), "10000", 100, 600000,
  "How long a publish or a declaration waits for a quorum, in milliseconds. After the timeout the client receives "
  "an error, but the operation may still take effect."},
+{"graceful_close_timeout_ms", KEY_INTEGER, AT(graceful_close_timeout_ms), "5000", 100, 600000,
+ "How long a planned stop, a drain or an operator's close of a connection waits for clients to receive their pending "
+ "confirms, in milliseconds. It applies to all protocols."},
 {"consumer_timeout", KEY_INTEGER, AT(consumer_timeout_ms), "0", 0, INT64_C(315360000000),
  "The delivery acknowledgement timeout, in milliseconds. A consumer that leaves a message unacknowledged for "
  "longer is cancelled. 0 disables the timeout."},

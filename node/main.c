@@ -40,7 +40,7 @@
 #include "replication/sys/fs.h"
 #include "router/members.h"
 
-enum { LOG_FLUSH_MS = 2000 };
+enum { LOG_FLUSH_MS = 2000, CLIENTS_POLL_MS = 5 };
 enum { READY_POLL_MS = 100, READY_POLL_FOR_MS = 30000 }; /* A node that takes longer is checked less often. */
 
 /* What serve() and run() may give beside an error. */
@@ -114,6 +114,19 @@ static bool wait_for_signal(struct node *node, sigset_t *signals, struct logger 
             announce_ready(node);
             was_ready = true;
         }
+    }
+}
+
+/* This comes before the HTTP service closes, because a failed health check makes HAProxy cut the connections. */
+static void answer_clients(struct node *node, struct http *http)
+{
+    const struct timespec pause = {.tv_nsec = CLIENTS_POLL_MS * 1000000};
+    if (http) http_refuse_changes(http);
+    node_close_clients(node);
+    uint64_t until_ms = node_uptime_ms(node) + node_settings(node)->graceful_close_timeout_ms;
+    while (node_awaits_clients(node) || (http && http_has_unanswered_changes(http))) {
+        if (node_uptime_ms(node) >= until_ms) return;
+        nanosleep(&pause, NULL);
     }
 }
 
@@ -216,6 +229,7 @@ static int serve(struct node_settings *settings, const struct node_listeners *li
         if (wait_for_signal(node, &signals, settings->logger, security, http, c->cluster_rejoin_after_removal))
             code = RESTART;
     }
+    answer_clients(node, http);
     if (http) http_close(http);
     if (runner) runner_drain(runner);
     if (runner) runner_close(runner);

@@ -70,6 +70,16 @@ void http_reload(struct http *h, bool all)
     if (h->metrics_https) https_reload(h->metrics_https, all);
 }
 
+void http_refuse_changes(struct http *h)
+{
+    atomic_store(&h->refuses_changes, true);
+}
+
+bool http_has_unanswered_changes(struct http *h)
+{
+    return atomic_load(&h->unanswered_changes) > 0;
+}
+
 void http_close(struct http *h)
 {
     pthread_mutex_lock(&h->plugins_lock); /* No request opens a port after this. */

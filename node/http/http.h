@@ -13,6 +13,10 @@
 int http_open(struct http **out, const struct http_params *params, struct err *err);
 /* Reads the certificates of HTTPS when their files have changed, or in any case; broken files change nothing. */
 void http_reload(struct http *h, bool all);
+/* The first step of a planned stop: publishes and other changes get 503 from now on. */
+void http_refuse_changes(struct http *h);
+/* Returns true while a change that was accepted has not had its response. */
+bool http_has_unanswered_changes(struct http *h);
 void http_close(struct http *h);
 
 /* Returns true if /health/member would succeed. Waits for every shard. */

@@ -96,6 +96,8 @@ void erlang_put(json_t *o);                /* about.c: tools ask for its version
 void about_put(json_t *o, struct http *h); /* about.c: ports, plugins, files of this node */
 json_t *exchange_types_json(void);
 void this_node_note_health_check(struct request *r); /* this_node.c */
+/* Returns true if a request for a health check comes from a load balancer. */
+bool this_node_is_checked_by_balancer(struct request *r);
 json_t *cluster_name_json(struct http *h);
 /* Of all nodes that are in touch. */
 json_t *connections_seen(struct request *r, const char *member, struct slice text); /* with this text in `member` */

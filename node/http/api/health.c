@@ -5,7 +5,9 @@
 #include "node/http/api/handlers.h"
 #include "node/http/http.h"
 #include "node/http/request/request.h"
+#include "node/http/state/audit.h"
 #include "node/http/state/shards.h"
+#include "node/runtime/shard/balancers.h"
 #include "node/http/stats/stats.h"
 #include "node/runtime/shard/copied_data.h"
 #include "node/runtime/shard/redundancy.h"
@@ -145,6 +147,40 @@ static void say_for_clients(struct answer *a, const struct health *health, const
     else check_failed_because(a, json_pack("{s:s}", "site_role", site_role_name(health->role)), health->site_refusal);
 }
 
+struct balancer_check {
+    const char *host;
+    bool is_released;
+};
+
+static void note_ready(struct shard *s, void *arg)
+{
+    balancers_note_ready(s, ((const struct balancer_check *)arg)->host);
+}
+
+static void release(struct shard *s, void *arg)
+{
+    struct balancer_check *check = arg;
+    check->is_released &= balancers_release(s, check->host);
+}
+
+/* Returns the reason, or NULL while a load balancer must not learn of a drain yet (node/runtime/shard/balancers.h). The
+ * wait is far shorter than the timeout of its check. */
+static const char *tell_balancer(struct request *r, const struct health *health, const char *reason)
+{
+    enum { POLLS = 20, POLL_NS = 10 * 1000 * 1000 };
+    if (!this_node_is_checked_by_balancer(r)) return reason;
+    struct balancer_check check = {.host = (const char *)request_actor(r).address.data};
+    if (!reason) each_shard(r->http, note_ready, &check);
+    if (!reason || !(health->drains || node_suspended_any(r->http->params.node))) return reason;
+    for (unsigned i = 0; i < POLLS; i++) {
+        check.is_released = true;
+        each_shard(r->http, release, &check);
+        if (check.is_released) return reason;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
+    return NULL;
+}
+
 void api_health_get(struct request *r, struct answer *a)
 {
     struct http *h = r->http;
@@ -163,7 +199,7 @@ void api_health_get(struct request *r, struct answer *a)
     each_shard(h, look, &health);
     a->has_timeline = true;
     a->timeline = health.timeline;
-    if (slice_is(check, "ready")) say_for_clients(a, &health, not_ready(h, &health, text));
+    if (slice_is(check, "ready")) say_for_clients(a, &health, tell_balancer(r, &health, not_ready(h, &health, text)));
     else if (slice_is(check, "serving")) say_for_clients(a, &health, not_serving(h, &health, text));
     else if (slice_is(check, "member")) say(a, not_ready(h, &health, text));
     else if (slice_is(check, "leader")) say(a, health.meta_leader ? NULL : "another node leads the meta group");

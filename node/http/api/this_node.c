@@ -28,9 +28,14 @@ static uint32_t address_hash(struct request *r)
 }
 
 /* HAProxy's checks have no Host header, unlike those of monitoring agents and of the command line tools. */
+bool this_node_is_checked_by_balancer(struct request *r)
+{
+    return !request_header(r, "Host");
+}
+
 void this_node_note_health_check(struct request *r)
 {
-    if (request_header(r, "Host")) return;
+    if (!this_node_is_checked_by_balancer(r)) return;
     uint32_t hash = address_hash(r);
     atomic_store(&r->http->health_checkers[hash % HTTP_HEALTH_CHECKERS], (uint64_t)hash << HASH_SHIFT | now_s());
 }

@@ -57,6 +57,7 @@ struct request {
     uint64_t body_allowance; /* bytes that the body may have beyond management.http.max_body_size */
     enum { PERMIT_NONE, PERMIT_HELD, PERMIT_REFUSED } permit; /* see budget.h */
     bool too_large;
+    bool is_counted;   /* in http.unanswered_changes */
     bool undecided;    /* an auth backend could not decide something that the answer depends on */
     bool trusted;      /* it is the node's own: nobody asks for rights */
     bool local;        /* it came by the socket of this machine */

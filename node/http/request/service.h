@@ -112,6 +112,8 @@ struct http {
     struct quota requests, changes, sign_ons, auth_backends[AUTH_BACKEND_COUNT];
     atomic_ullong fetched_bytes; /* api/get_reply.c: of the replies that have not been sent yet */
     atomic_bool closing;
+    atomic_bool refuses_changes;     /* See http_refuse_changes(). */
+    atomic_uint unanswered_changes;  /* Requests that may change something, until their responses are written. */
     _Atomic(struct MHD_Daemon *) daemon; /* NULL: no plain port */
     _Atomic(struct https *) https;       /* NULL: no port with TLS */
     char address[CONFIG_TEXT_MAX];

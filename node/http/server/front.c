@@ -176,10 +176,14 @@ int front_open(struct front **out, struct MHD_Daemon *daemon, struct tls_context
     return code;
 }
 
+static void close_listener(void *arg)
+{
+    net_listener_close(((struct front *)arg)->listener, NULL);
+}
+
 static void close_all(void *arg)
 {
     struct front *f = arg;
-    net_listener_close(f->listener, NULL);
     loop_timer_close(f->look, NULL, NULL);
     LIST_FOR(&f->relays, link) close_both(LIST_ITEM(link, struct relay, link));
     net_linger_close(&f->linger);
@@ -187,6 +191,8 @@ static void close_all(void *arg)
 
 void front_close(struct front *f)
 {
+    /* Between the two calls, the loop passes on the responses that the daemon has written. */
+    loop_thread_call(f->thread, close_listener, f);
     loop_thread_call(f->thread, close_all, f);
     loop_thread_close(f->thread);
     mem_free(f);

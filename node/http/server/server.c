@@ -60,11 +60,21 @@ static void let_wait(const struct request *r)
         if (poll(&hangup, 1, STEP_MS) > 0) return;
 }
 
+/* The request is counted before the flag is read, so a stopping node either waits for it or refuses it. */
+static bool admit(struct request *r, const char *method)
+{
+    if (!strcmp(method, "GET") || !strcmp(method, "HEAD") || !strcmp(method, "OPTIONS")) return true;
+    if (!r->is_counted) atomic_fetch_add(&r->http->unanswered_changes, 1);
+    r->is_counted = true;
+    return !atomic_load(&r->http->refuses_changes) || (r->pattern && strstr(r->pattern, "this-node/stop"));
+}
+
 static enum MHD_Result answer_request(struct request *r, const char *method)
 {
     struct answer a = {.status = 200, .content_type = "application/json"};
     be_served(r, true);
-    r->http->routes->answer(r, method, &a);
+    if (admit(r, method)) r->http->routes->answer(r, method, &a);
+    else answer_error(&a, 503, "service_unavailable", "this node is shutting down, and the request has had no effect");
     be_served(r, false);
     let_wait(r);
     enum MHD_Result result = send_answer(r, &a);
@@ -133,6 +143,7 @@ static void on_completed(void *self, struct MHD_Connection *connection, void **s
     (void)code;
     struct request *r = *state;
     if (!r) return;
+    if (r->is_counted) atomic_fetch_sub(&r->http->unanswered_changes, 1);
     request_free(r);
     *state = NULL;
 }

@@ -51,6 +51,11 @@ static void turn_end(struct conn *conn)
     if (s->channel) deliveries_flush(&s->deliveries);
 }
 
+static bool owes_replies(const struct conn *conn)
+{
+    return confirms_outstanding(&stomp_of(&conn->session)->publisher.confirms) > 0;
+}
+
 static void confirm(struct session *session, uint16_t channel, uint64_t tag, bool stored)
 {
     if (channel == STOMP_CHANNEL) confirms_reply(&stomp_of(session)->publisher.confirms, tag, stored);
@@ -85,6 +90,7 @@ static const struct conn_protocol protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = owes_replies,
     .step = stomp_step,
     .skim = stomp_skim,
     .unfinished_bytes = unfinished_bytes,

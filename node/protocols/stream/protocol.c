@@ -44,6 +44,12 @@ static void time_out(struct conn *conn, bool is_silent)
     stream_drop(stream_of(&conn->session), is_silent ? "missed heartbeats from client" : "handshake timeout");
 }
 
+static bool owes_replies(const struct conn *conn)
+{
+    const struct stream_session *s = stream_of(&conn->session);
+    return s->question.key || confirms_outstanding(&s->publisher.confirms);
+}
+
 static bool wants_deliveries(const struct session *s)
 {
     return stream_of(s)->conn.phase == CONN_RUNNING && conn_wants_deliveries(s);
@@ -188,6 +194,7 @@ const struct conn_protocol stream_protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = owes_replies,
     .step = stream_step,
     .release = stream_release,
     .written = written,

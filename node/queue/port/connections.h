@@ -35,6 +35,8 @@ void broker_bound_unanswered(struct broker *b, uint64_t bytes);
 /* The session's output is below its high water mark, and was not or broker_connection_behind(): receipts may go. */
 void broker_connection_drained(struct broker_connection *c);
 bool broker_connection_behind(const struct broker_connection *c); /* deliveries in hand were not receipted */
+/* Returns true while a closed channel has acknowledgements or stored offsets that have not been applied. */
+bool broker_has_closing_settlements(const struct broker *b);
 
 /* --- what others ask: the management port --- */
 struct broker_changed {

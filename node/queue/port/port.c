@@ -557,3 +557,12 @@ void port_effect(struct port *p, const struct effect *e)
         return;
     }
 }
+
+bool broker_has_closing_settlements(const struct broker *b)
+{
+    LIST_FOR(&b->ports->closing, link) {
+        const struct port *p = LIST_ITEM(link, struct port, closing_link);
+        if (p->last_settlement > p->applied) return true;
+    }
+    return false;
+}

@@ -16,6 +16,7 @@
 #include "node/queue/port/read_budget.h"
 #include "node/runtime/shard/client_memory.h"
 #include "node/runtime/shard/descriptors.h"
+#include "node/runtime/shard/graceful_close.h"
 #include "replication/sys/clock.h"
 #include "replication/sys/tls.h"
 
@@ -26,6 +27,9 @@ struct connection {
     struct broker_connection *broker;
     const struct advertised_listener *listener; /* NULL unless its protocol advertises addresses */
     struct client_memory memory;
+    struct graceful_close graceful;
+    uint64_t source;            /* of the socket's own peer, for balancers.h */
+    bool is_held;               /* not read because of balancers_hold() */
     struct audit_event *actor;  /* holds who acts through a connection of this process; NULL: a client */
     struct buf owner;           /* of the link whose local end this is */
     char *refused;              /* why it was sent away before it had a session; NULL: it was not */
@@ -90,6 +94,11 @@ static void watch_deadline(struct connection *c)
     if (list_empty(&c->timed_link)) list_append(&s->timed, &c->timed_link);
 }
 
+static void read_unless_backlogged(struct connection *c)
+{
+    net_socket_read(c->socket, !c->backlogged && !c->graceful.pauses_input);
+}
+
 static void stop_reading(struct connection *c, enum shard_wait why)
 {
     if (c->closing) return;
@@ -114,7 +123,7 @@ static void resume_bulk(struct shard *s)
     while (!list_empty(&s->paused) && shard_now_ms(s) >= s->resume_at_ms) {
         struct connection *c = LIST_ITEM(s->paused.next, struct connection, paused_link);
         list_remove(&c->paused_link);
-        if (list_empty(&c->congested_link)) net_socket_read(c->socket, !c->backlogged);
+        if (list_empty(&c->congested_link)) read_unless_backlogged(c);
         touch(c);
     }
 }
@@ -124,7 +133,7 @@ static void follow_backlog(struct connection *c)
 {
     bool before = c->backlogged;
     c->backlogged = session_has_backlog(c->session);
-    if (c->backlogged || (before && list_empty(&c->congested_link))) net_socket_read(c->socket, !c->backlogged);
+    if (c->backlogged || (before && list_empty(&c->congested_link))) read_unless_backlogged(c);
 }
 
 static void resume_backlog(struct connection *c)
@@ -320,6 +329,7 @@ static void on_closed(void *self)
     turn_soon(c->shard);
     audit_event_destroy(c->actor);
     buf_close(&c->owner);
+    graceful_close_end(&c->graceful);
     mem_free(c->refused);
     mem_free(c);
 }
@@ -421,8 +431,9 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     struct connection *c = mem_zalloc(sizeof *c);
     struct err err;
     c->shard = s;
-    if (s->phase != SHARD_RUNNING || net_socket_open(&c->socket, &s->loop, fd, entrance, &events, c, &err)) {
-        if (s->phase != SHARD_RUNNING) close(fd);
+    bool is_refused = s->phase != SHARD_RUNNING || (s->refuses_clients && !hidden);
+    if (is_refused || net_socket_open(&c->socket, &s->loop, fd, entrance, &events, c, &err)) {
+        if (is_refused) close(fd);
         mem_free(c);
         return NULL;
     }
@@ -432,6 +443,9 @@ static struct connection *open_connection(struct shard *s, int fd, const struct 
     c->hidden = hidden;
     c->accepted_ms = engine_look_at_clock(s->engine);
     c->connected_at_ms = shard_clock_ms();
+    c->source = balancers_source_of(net_socket_peer(c->socket));
+    c->is_held = !hidden && balancers_hold(s, c->source);
+    if (c->is_held) net_socket_read(c->socket, false);
     list_init(&c->dirty_link);
     list_init(&c->congested_link);
     list_init(&c->paused_link);
@@ -482,6 +496,7 @@ static void close_socket(struct connection *c)
     client_memory_close(&c->memory);
     note_end(c);
     if (awaits_client) net_socket_close_after_peer(c->socket, &c->shard->linger);
+    else if (c->graceful.is_awaited) net_socket_close_lingering(c->socket, &c->shard->awaited);
     else net_socket_close_lingering(c->socket, c->hidden ? NULL : &c->shard->linger);
 }
 
@@ -551,10 +566,37 @@ static void read_again(struct shard *s)
         if (!client_memory_may_read(&c->memory)) continue;
         if (broker_connection_congested(c->broker) || engine_is_congested(s->engine)) continue;
         list_remove(&c->congested_link);
-        net_socket_read(c->socket, !c->backlogged);
+        read_unless_backlogged(c);
         if (c->backlogged) touch(c);
         net_socket_poke(c->socket);
     }
+}
+
+static void continue_graceful_close(struct connection *c)
+{
+    if (c->closing || !c->graceful.reason) return;
+    bool was_paused = c->graceful.pauses_input;
+    uint64_t output_end = conn_output_end(conn_of(c->session));
+    enum graceful_close_result result =
+        graceful_close_continue(&c->graceful, c->socket, c->session, shard_now_ms(c->shard));
+    if (c->graceful.pauses_input != was_paused && list_empty(&c->congested_link)) read_unless_backlogged(c);
+    if (result != GRACEFUL_CLOSE_WAITS || conn_output_end(conn_of(c->session)) != output_end) touch(c);
+    if (result == GRACEFUL_CLOSE_TIMED_OUT)
+        logger_printf(c->shard->settings->logger, LOG_WARN, c->shard->id,
+                      "connection confirms_missed peer=\"%s\" action=\"the client may repeat messages that were stored; "
+                      "if the cluster or the client is only slow, raise graceful_close_timeout_ms\"",
+                      net_socket_peer(c->socket));
+}
+
+static void close_gracefully(struct connection *c, const char *why, uint64_t until_ms)
+{
+    if (!c->session) {
+        c->ended = true;
+    } else {
+        graceful_close_begin(&c->graceful, c->socket, c->session, why, shard_now_ms(c->shard), until_ms);
+        continue_graceful_close(c);
+    }
+    touch(c);
 }
 
 void connections_write(struct shard *s)
@@ -578,6 +620,7 @@ void connections_write(struct shard *s)
         write_one(c);
         if (!c->closing) resume_backlog(c);
         if (!c->closing) net_socket_poke(c->socket); /* a stalled session may take more now */
+        continue_graceful_close(c);
         watch_deadline(c);
     }
     read_again(s);
@@ -622,16 +665,22 @@ void connections_look(struct shard *s)
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;
+        if (c->is_held && !balancers_hold(s, c->source)) {
+            c->is_held = false;
+            c->accepted_ms = shard_now_ms(s);
+            net_socket_read(c->socket, true);
+        }
+        if (c->graceful.reason) touch(c);
         if (!c->session) {
             look_soon(s);
-            look_at_stranger(c);
+            if (!c->is_held) look_at_stranger(c);
             continue;
         }
         watch_deadline(c);
         uint64_t due_ms = c->linger_until_ms ? 0 : session_deadline_ms(c->session);
         if (due_ms < s->connections_at_ms) look_soon(s);
         if (due_ms > shard_now_ms(s)) continue;
-        if (!list_empty(&c->congested_link) || input_client_is_unheard(&c->memory.input))
+        if (!list_empty(&c->congested_link) || input_client_is_unheard(&c->memory.input) || c->graceful.pauses_input)
             session_resume(c->session, shard_now_ms(s));
         session_tick(c->session, shard_now_ms(s));
         touch(c);
@@ -696,10 +745,28 @@ void connections_close_all(struct shard *s, const char *why)
     LIST_FOR(&s->connections, link) {
         struct connection *c = LIST_ITEM(link, struct connection, link);
         if (c->closing) continue;
+        continue_graceful_close(c);
         if (why && c->session) session_close(c->session, 320, why, shard_now_ms(s));
         else c->ended = true;
         touch(c);
     }
+}
+
+void connections_close_gracefully(struct shard *s, uint64_t source, const char *why, uint64_t until_ms)
+{
+    LIST_FOR(&s->connections, link) {
+        struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (!c->closing && !c->hidden && (!source || c->source == source)) close_gracefully(c, why, until_ms);
+    }
+}
+
+bool connections_are_awaited(const struct shard *s, uint64_t source)
+{
+    LIST_FOR(&s->connections, link) {
+        const struct connection *c = LIST_ITEM(link, struct connection, link);
+        if (c->graceful.is_awaited && (!source || c->source == source)) return true;
+    }
+    return s->awaited.count > 0;
 }
 
 bool shard_next_connection(struct shard *s, uint64_t *cursor, struct shard_connection_info *info)
@@ -737,8 +804,7 @@ bool shard_close_connection(struct shard *s, struct slice name, struct slice rea
         if (c->hidden || c->closing || !c->session) continue;
         session_info(c->session, &info);
         if (!slice_is(name, info.peer)) continue;
-        session_close(c->session, 320, text, shard_now_ms(s));
-        touch(c);
+        close_gracefully(c, text, shard_now_ms(s) + s->settings->graceful_close_timeout_ms);
         return true;
     }
     return false;

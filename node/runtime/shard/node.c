@@ -265,6 +265,30 @@ static void close_link_listener(struct shard *s, void *arg)
     n->links = NULL;
 }
 
+static void close_clients(struct shard *s, void *node)
+{
+    if (shard_id(s) == 0) close_client_listeners(node);
+    shard_close_clients(s);
+}
+
+void node_close_clients(struct node *n)
+{
+    for (uint16_t i = 0; i < n->settings.shard_count; i++) shard_call_any(n->shards[i], close_clients, n);
+}
+
+static void ask_if_awaiting(struct shard *s, void *awaits)
+{
+    *(bool *)awaits = shard_awaits_clients(s);
+}
+
+bool node_awaits_clients(struct node *n)
+{
+    bool awaits = false;
+    for (uint16_t i = 0; i < n->settings.shard_count && !awaits; i++)
+        shard_call_any(n->shards[i], ask_if_awaiting, &awaits);
+    return awaits;
+}
+
 void node_stop(struct node *n)
 {
     atomic_store(&n->stopping, true);

@@ -121,6 +121,7 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
     *out = s;
     loop_setup(s);
     net_linger_init(&s->linger, &s->loop);
+    net_linger_init(&s->awaited, &s->loop);
     socket_memory_init(s);
     int code = open_engine(s, epoch, err);
     if (code) return (int)err_wrap(err, "shard %u", id);
@@ -128,6 +129,21 @@ int shard_open(struct shard **out, struct node *node, const struct node_settings
 }
 
 /* --- stopping --- */
+
+static const char shutdown_reason[] = "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'";
+
+void shard_close_clients(struct shard *s)
+{
+    s->refuses_clients = true;
+    s->awaited.count_max = SIZE_MAX; /* No new client needs their descriptors. */
+    connections_close_gracefully(s, 0, shutdown_reason,
+                                 engine_look_at_clock(s->engine) + s->settings->graceful_close_timeout_ms);
+}
+
+bool shard_awaits_clients(struct shard *s)
+{
+    return connections_are_awaited(s, 0) || broker_has_closing_settlements(shard_broker(s));
+}
 
 static void stop_now(struct shard *s, void *arg)
 {
@@ -190,14 +206,15 @@ void shard_phase_turn(struct shard *s)
         return;
     case SHARD_HANDING_OVER:
         if (engine_hands_over(s->engine) && !late) break;
-        connections_close_all(s, "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'");
+        connections_close_all(s, shutdown_reason);
         begin(s, SHARD_CLOSING_CLIENTS, SHARD_STOP_CLIENTS_MS);
         break;
     case SHARD_CLOSING_CLIENTS:
         if (s->sockets_open && late) connections_close_all(s, NULL);
         net_linger_end_waits(&s->linger);
-        if (s->sockets_open || (s->linger.count && !late)) break;
+        if (s->sockets_open || (s->linger.count + s->awaited.count && !late)) break;
         net_linger_close(&s->linger);
+        net_linger_close(&s->awaited);
         begin(s, SHARD_CLOSING, 0);
         membership_close_inquiries(s);
         shard_site_close(s);

@@ -146,6 +146,7 @@ struct node_settings {
     struct tls_context *link_listener_tls, *link_dialler_tls; /* NULL: links are plain */
     struct certificate_login certificate_login;
     uint32_t tls_handshake_timeout_ms;
+    uint32_t graceful_close_timeout_ms;
     uint64_t vhost_max; /* from so many on, none is made through this node; 0: no limit */
     /* What a new cluster starts with; empty user: none. */
     const char *default_vhost, *user, *password, *default_tags;
@@ -210,6 +211,10 @@ uint16_t shard_id(const struct shard *s);
 struct uv_loop_s *shard_loop(struct shard *s);
 uint64_t shard_now_ms(const struct shard *s);
 bool shard_stopping(const struct shard *s);
+/* Before a planned stop: refuses new clients, and closes the others when their requests have been answered. */
+void shard_close_clients(struct shard *s);
+/* Returns true until those clients have had their replies, and their acknowledgements have been applied. */
+bool shard_awaits_clients(struct shard *s);
 bool shard_peer_connected(const struct shard *s, uint8_t node);
 /* A member that does not take this node, and its words in `why`; 0: none says so. */
 uint8_t shard_refused_by(const struct shard *s, const char **why);

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "node/cluster/control/roster.h"
 #include "node/runtime/engine/engine.h"
+#include "node/runtime/shard/balancers.h"
 #include "node/runtime/shard/identity.h"
 #include "node/runtime/shard/node.h"
 #include "node/runtime/shard/shard.h"
@@ -107,6 +108,9 @@ struct shard {
     struct list timed;     /* connections with a near deadline that must be kept closely ... */
     uint64_t timed_at_ms;  /* ... none of which is before this */
     struct net_linger linger;
+    struct net_linger awaited;   /* the same for the clients that a graceful close waits for */
+    bool refuses_clients;        /* The node is about to stop. */
+    struct balancers balancers;
     struct socket_memory sockets;
     size_t connection_count, sockets_open; /* the latter: with those that are not listed */
     uint64_t connections_opened, connections_closed, connection_serial;
@@ -211,6 +215,10 @@ void connections_look(struct shard *s); /* heartbeats and deadlines */
 /* Runs the timers of the `timed` connections. */
 void connections_tick(struct shard *s);
 void connections_close_all(struct shard *s, const char *why);
+/* Closes the clients that come from a source of balancers.h, or all if that is 0, as graceful_close.h describes. */
+void connections_close_gracefully(struct shard *s, uint64_t source, const char *why, uint64_t until_ms);
+/* Returns true until those of them that had requests under way have closed their sockets too. */
+bool connections_are_awaited(const struct shard *s, uint64_t source);
 /* What all have done since the start, those that are gone, too. */
 void connections_sum(const struct shard *s, struct session_stats *stats, struct shard_traffic *traffic);
 

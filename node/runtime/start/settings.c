@@ -150,6 +150,7 @@ void settings_fill(struct node_settings *s, const struct config *c)
                     .output_high_water = 1 << 20,
                     .work_clock_ms = shard_work_clock_ms},
         .stream = {.frame_max = (uint32_t)c->stream_frame_max},
+        .graceful_close_timeout_ms = (uint32_t)c->graceful_close_timeout_ms,
         .witness = c->node_witness,
         .forbids_degraded = !c->cluster_allow_degraded,
         .zone = c->node_zone,

@@ -74,6 +74,16 @@ static void time_out(struct conn *conn, bool is_silent)
     conn_drop(conn, is_silent ? text : "handshake timeout");
 }
 
+static bool owes_replies(const struct conn *conn)
+{
+    const struct channel *ch;
+    for (uint64_t at = 0; (ch = session_walk_channels(amqp_of(&conn->session), &at));) {
+        bool is_waiting = ch->question.kind || ch->declares_ahead || confirms_outstanding(&ch->publisher.confirms);
+        if (ch->parting || (ch->state == CHANNEL_OPEN && is_waiting)) return true;
+    }
+    return false;
+}
+
 static bool reads_large(const struct session *s)
 {
     return amqp_of(s)->reads_large;
@@ -87,6 +97,7 @@ const struct conn_protocol amqp_protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = owes_replies,
     .step = amqp_session_step,
     .skim = amqp_session_skim,
     .unfinished_bytes = unfinished_bytes,

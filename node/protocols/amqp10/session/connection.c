@@ -129,6 +129,15 @@ static size_t frame_bytes(const struct conn *conn)
     return conn->phase == CONN_RUNNING ? reader_be32(&start) : 0;
 }
 
+static bool owes_replies(const struct conn *conn)
+{
+    LIST_FOR(&amqp10_connection_of(&conn->session)->turns, turn) {
+        const struct amqp10_session *s = amqp10_session_at(turn);
+        if (s->channel && confirms_outstanding(&s->publisher.confirms)) return true;
+    }
+    return false;
+}
+
 static bool is_holding(const struct session *session, uint16_t channel)
 {
     const struct amqp10_session *s = amqp10_session_of(session, channel);
@@ -156,6 +165,7 @@ const struct conn_protocol amqp10_protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = owes_replies,
     .step = amqp10_step,
     .skim = amqp10_skim,
     .unfinished_bytes = unfinished_bytes,

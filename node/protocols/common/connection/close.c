@@ -17,6 +17,11 @@ static void release(struct conn *c, uint32_t wait_ms)
     if (has_entered && !backend->leave(backend->self)) c->partings++;
 }
 
+bool conn_owes_replies(const struct conn *c)
+{
+    return c->phase == CONN_RUNNING && ((c->has_work && !c->blocked) || conn_protocol_of(c)->owes_replies(c));
+}
+
 void conn_note_end(struct conn *c, const char *reason)
 {
     if (!c->ended && *reason) c->ended = mem_strndup(reason, strcspn(reason, "\r\n"));

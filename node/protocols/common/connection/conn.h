@@ -73,6 +73,10 @@ struct conn_protocol {
     /* Ends a connection whose login took too long or, if `is_silent`, whose client has missed its heartbeats. */
     void (*time_out)(struct conn *c, bool is_silent);
 
+    /* Returns true if a request has been taken from the input, and its outcome has not been sent yet. That does not include
+     * requests that wait for other clients, such as a long poll. It is only called in CONN_RUNNING. */
+    bool (*owes_replies)(const struct conn *c);
+
     /* The remaining functions may be NULL. */
 
     /* Takes whole frames of a client that is gone without carrying them out. Returns true at the client's goodbye. */
@@ -284,6 +288,9 @@ void conn_withdraw_unsent(struct conn *c, bool is_orderly);
 
 /* --- Closing. Set `last_frame` and `linger_ms` first, if the protocol needs them. --- */
 
+/* Returns true if closing the connection now would leave a request unanswered that has arrived whole. Requests that an
+ * alarm blocks do not count, because they have had no effect. */
+bool conn_owes_replies(const struct conn *c);
 /* Keeps the first line of the first reason for the log. An orderly end has none. */
 void conn_note_end(struct conn *c, const char *reason);
 /* Ends an open connection. The last frame waits up to `timeout_ms` until unacknowledged messages are back in their

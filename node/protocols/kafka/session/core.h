@@ -33,8 +33,9 @@ struct kafka_core {
 
 /* --- input.c --- */
 
-/* Implements struct conn_protocol. */
+/* These implement struct conn_protocol. */
 enum conn_step kafka_step(struct conn *conn, struct fifo *input);
+bool kafka_owes_replies(const struct conn *conn);
 
 /* --- request.c --- */
 

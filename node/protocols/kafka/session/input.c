@@ -177,3 +177,11 @@ enum conn_step kafka_step(struct conn *conn, struct fifo *input)
     if (progress == KAFKA_DONE) finish_rules(s);
     return progress == KAFKA_WAITS ? CONN_WAITS : CONN_ADVANCED;
 }
+
+/* A long poll counts only if another request, such as a commit of offsets, waits behind it. */
+bool kafka_owes_replies(const struct conn *conn)
+{
+    const struct kafka_core *core = kafka_of(&conn->session)->core;
+    if (core->in_hand && may_be_abandoned(core->in_hand)) return fifo_rest(&conn->input).size > 0;
+    return core->request_count > 0;
+}

@@ -195,6 +195,7 @@ static const struct conn_protocol protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = kafka_owes_replies,
     .unfinished_bytes = unfinished_bytes,
     .trim_ms = TRIM_MS,
     .session = {.reply = on_reply,

@@ -78,6 +78,13 @@ static void confirm(struct session *session, uint16_t channel, uint64_t tag, boo
     if (!mqtt_flight_confirm(s, tag, stored)) confirms_reply(&s->publisher.confirms, tag, stored);
 }
 
+static bool owes_replies(const struct conn *conn)
+{
+    const struct mqtt_session *s = mqtt_of(&conn->session);
+    return s->request.batch || s->request.awaits_reply || confirms_outstanding(&s->publisher.confirms) ||
+           fifo_rest(&s->inbound.answers).size;
+}
+
 static void set_tls(struct conn *conn, const struct session_tls *tls)
 {
     if (tls->client_id.size) buf_set(&mqtt_of(&conn->session)->certified_id, tls->client_id);
@@ -111,6 +118,7 @@ static const struct conn_protocol protocol = {
     .deadline_ms = deadline_ms,
     .tick = tick,
     .time_out = time_out,
+    .owes_replies = owes_replies,
     .step = mqtt_step,
     .skim = mqtt_skim,
     .release = mqtt_release,

@@ -1,0 +1,59 @@
+#include "node/runtime/shard/graceful_close.h"
+
+#include "base/mem.h"
+#include "node/protocols/common/connection/conn.h"
+
+static bool has_unwritten_confirms(struct session *session)
+{
+    struct session_info info;
+    if (!conn_output_size(conn_of(session))) return false;
+    session_info(session, &info);
+    return info.stats.publish > 0;
+}
+
+void graceful_close_begin(struct graceful_close *g, struct net_socket *socket, struct session *session,
+                          const char *reason, uint64_t now_ms, uint64_t until_ms)
+{
+    const struct conn *conn = conn_of(session);
+    if (g->until_ms) return;
+    size_t unread = conn->phase == CONN_RUNNING && !conn->blocked ? net_socket_unread_bytes(socket) : 0;
+    /* What is read last needs time for its commit. */
+    uint64_t reading_ms = until_ms > now_ms ? (until_ms - now_ms) / 2 : 0;
+    *g = (struct graceful_close){.reason = mem_strdup(reason),
+                                 .input_end = net_socket_bytes_in(socket) + unread,
+                                 .reads_until_ms = now_ms + reading_ms,
+                                 .until_ms = until_ms,
+                                 .is_awaited = unread || conn_owes_replies(conn) || has_unwritten_confirms(session)};
+}
+
+/* A close discards the deliveries that have not been written, and the replies behind them. */
+static bool has_replied(struct graceful_close *g, const struct conn *conn)
+{
+    if (!g->pauses_input || conn_owes_replies(conn)) {
+        g->replies_end = 0;
+        return false;
+    }
+    if (!g->replies_end) g->replies_end = conn_output_end(conn);
+    return conn->front_end >= g->replies_end + conn->front.size;
+}
+
+enum graceful_close_result graceful_close_continue(struct graceful_close *g, struct net_socket *socket,
+                                                   struct session *session, uint64_t now_ms)
+{
+    const struct conn *conn = conn_of(session);
+    CHECK(g->reason);
+    g->pauses_input |= net_socket_bytes_in(socket) >= g->input_end || conn->blocked || now_ms >= g->reads_until_ms;
+    if (conn->phase == CONN_RUNNING) session_turn_end(session, now_ms); /* It may hold back confirms. */
+    bool is_done = conn->phase != CONN_RUNNING || !g->is_awaited || has_replied(g, conn);
+    if (!is_done && now_ms < g->until_ms) return GRACEFUL_CLOSE_WAITS;
+    session_close(session, 320, g->reason, now_ms);
+    graceful_close_end(g);
+    return is_done ? GRACEFUL_CLOSE_DONE : GRACEFUL_CLOSE_TIMED_OUT;
+}
+
+void graceful_close_end(struct graceful_close *g)
+{
+    mem_free(g->reason);
+    g->reason = NULL;
+    g->pauses_input = false;
+}
