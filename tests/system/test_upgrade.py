@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+import kafka_kit
 import kit
 import mqtt_kit
 import mqtt_state
@@ -16,7 +17,9 @@ from cluster_node import Node
 from drill_ledger import Ledger
 from drill_traffic import Traffic
 from http_api import Api
+from test_advertised import brokers
 from test_backup_tools import DATA, depth
+from test_kafka_scram import works as scram_works
 from test_salvage import fill, salvage, zero
 from test_standby import Site, pair, prepared_site, wait_caught_up
 from test_stream_protocol import settings as stream_settings
@@ -312,3 +315,26 @@ def test_an_upgrade_starts_no_retention() -> None:
         Api(node).put("/policies/%2F/own", own, expect=204)
         kit.wait_for("retention", lambda: kit.queue_facts(node, "events")["first_offset"] > 0)
         assert kit.queue_facts(node, "events")["policy"] == "own"
+
+
+@pytest.mark.limit(600)
+def test_kafka_logins_and_addresses() -> None:
+    """Beside version 1.0, all nodes are advertised and no SCRAM credentials are stored; afterwards, setting a password creates them"""
+    with places.prepared_cluster(binary=binary_of("d3352f2d"), settings={"cluster.groups": 1}) as cluster, kit.explained(cluster):
+        kafka_kit.serve(cluster)
+        kit.start(cluster, *cluster.nodes)
+        kit.wait_for("the feature level of 1.0", lambda: level_of(cluster) == 13)
+        cluster.binary = str(kit.binary())
+        first = cluster.nodes[0]
+        user = {"password": "guest", "tags": "administrator"}
+        for node in cluster.nodes:
+            kit.terminate(node)
+            kit.start(cluster, node)
+            for asked in cluster.nodes:
+                kit.wait_for("all nodes are advertised", lambda: brokers(asked.kafka) == {one.kafka for one in cluster.nodes})
+            if node is first:
+                Api(first).put("/users/guest", user, 204)
+        kit.wait_for("the new feature level", lambda: level_of(cluster) > 13)
+        assert not scram_works(first.kafka, "guest", "guest")
+        Api(first).put("/users/guest", user, 204)
+        assert scram_works(first.kafka, "guest", "guest")
