@@ -82,7 +82,7 @@ STEPS = (
     Step("protocols", "tests/bench/protocols --build {build} --only publish --warren-only --seconds 3", "--seconds 1",
          (Pattern("{} (messages/s)", rf"^Warren.*, (\S.*?) +{NUMBER} per second", HIGHER),)),
     Step("fair", "tests/bench/fair --build {build} --messages 500000", "--messages 5000 --pairs 1", FAIR, "--pairs 1"),
-    Step("selectors", "tests/bench/fair --build {build} --messages 500000 --selectors", "--messages 20000 --pairs 1", FAIR, "--pairs 1"),
+    Step("selectors", "tests/bench/fair --build {build} --messages 500000 --selectors", "--messages 100000 --pairs 1", FAIR, "--pairs 1"),
     Step("backup", "tests/bench/backup --build {build} --gigabytes 3", "--gigabytes 0.02",
          (Pattern("{} (MiB/s)", rf"^(\w+): .* s, +{NUMBER} MiB/s", HIGHER),)),
     Step("standby", "tests/bench/standby --only rpo pause --runs 2 --seconds 6", "--only rpo --runs 1 --seconds 1",
