@@ -1,13 +1,17 @@
 """A Kafka connection that sends single requests, which kafka-python encodes. Methods return Kafka's error codes."""
 
+import functools
 import socket
 import ssl
 import struct
+import threading
 from typing import Any
 
+from kafka.coordinator.protocol import ConsumerProtocolMemberAssignment
 from kafka.protocol import admin
 from kafka.protocol.commit import OffsetCommitRequest
 from kafka.protocol.fetch import FetchRequest
+from kafka.protocol.group import JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 from kafka.protocol.metadata import MetadataRequest
 from kafka.protocol.produce import ProduceRequest
 from kafka.record.default_records import DefaultRecordBatchBuilder
@@ -15,7 +19,16 @@ from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka_kit import TIMEOUT
 
 UNKNOWN_TOPIC, TOPIC_REFUSED, GROUP_REFUSED, TOPIC_EXISTS, LOGIN_FAILED = 3, 29, 30, 36, 58
+NOT_LEADER = 6
 TOPIC_RESOURCE = 2
+BUILDING = threading.Lock()     # Threads that send the same value wait for one batch.
+
+
+@functools.lru_cache(maxsize=4)     # Python takes a second for the checksum of a large batch.
+def batch_of(value: bytes, is_compressed: bool = False) -> bytes:
+    batch = DefaultRecordBatchBuilder(2, DefaultRecordBatchBuilder.CODEC_GZIP if is_compressed else 0, False, -1, -1, -1, 1 << 30)
+    batch.append(0, None, None, value, [])
+    return bytes(batch.build())
 
 
 class Connection:
@@ -33,19 +46,32 @@ class Connection:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
         self.file.close()
         self.socket.close()
 
     def exchange(self, frame: bytes) -> bytes:
         self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+        return self.read_frame()
+
+    def read_frame(self) -> bytes:
         size = self.file.read(4)
         if not size:
             raise ConnectionError("closed by the broker")
         return self.file.read(int.from_bytes(size, "big"))
 
+    def send(self, request: Any) -> None:
+        frame = struct.pack(">hhih4s", request.API_KEY, request.API_VERSION, 7, 4, b"test") + request.encode()
+        self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+
+    def receive(self, response_type: Any) -> Any:
+        return response_type.decode(self.read_frame()[4:])
+
     def ask(self, request: Any) -> Any:
-        header = struct.pack(">hhih4s", request.API_KEY, request.API_VERSION, 7, 4, b"test")
-        return request.RESPONSE_TYPE.decode(self.exchange(header + request.encode())[4:])
+        self.send(request)
+        return self.receive(request.RESPONSE_TYPE)
 
     def authenticate(self, mechanism: str, token: str) -> Any:
         """Returns the last response."""
@@ -76,12 +102,23 @@ class Connection:
         return self.ask(admin.AlterConfigsRequest[0]([(TOPIC_RESOURCE, topic, list((config or {}).items()))], False)).resources[0][0]
 
     def produce(self, topic: str, partition: int = 0, value: bytes = b"x") -> Any:
-        batch = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
-        batch.append(0, None, None, value, [])
-        return self.ask(ProduceRequest[3](None, -1, 100_000, [(topic, [(partition, bytes(batch.build()))])])).topics[0][1][0][1]
+        with BUILDING:
+            batch = batch_of(value)
+        return self.ask(ProduceRequest[3](None, -1, 100_000, [(topic, [(partition, batch)])])).topics[0][1][0][1]
 
     def fetch(self, topic: str, partition: int = 0, wait_ms: int = 0) -> Any:
         return self.ask(FetchRequest[4](-1, wait_ms, 1, 1000, 0, [(topic, [(partition, 0, 1000)])])).topics[0][1][0][1]
 
-    def commit(self, topic: str, group: str) -> Any:
-        return self.ask(OffsetCommitRequest[2](group, -1, "", -1, [(topic, [(0, 0, "")])])).topics[0][1][0][1]
+    def commit(self, topic: str, group: str, offset: int = 0) -> Any:
+        return self.ask(OffsetCommitRequest[2](group, -1, "", -1, [(topic, [(0, offset, "")])])).topics[0][1][0][1]
+
+    def join(self, group: str, topic: str, partitions: list[int]) -> Any:
+        """Becomes the only member of a group, with a session that outlasts any test. Returns the member ID."""
+        joined = self.ask(JoinGroupRequest[1](group, 1_800_000, 60_000, "", "consumer", [("range", b"")]))
+        assignment = ConsumerProtocolMemberAssignment(0, [(topic, partitions)], b"")
+        synced = self.ask(SyncGroupRequest[0](group, joined.generation_id, joined.member_id, [(joined.member_id, assignment.encode())]))
+        assert (joined.error_code, synced.error_code) == (0, 0)
+        return joined.member_id
+
+    def leave(self, group: str, member: str) -> Any:
+        return self.ask(LeaveGroupRequest[0](group, member)).error_code

@@ -10,10 +10,14 @@ close()                                     Closes the connection with the proto
 import collections
 import struct
 
+from kafka.protocol import commit, fetch, metadata, produce
+from kafka.record import MemoryRecords
+
 import kit
 import amqp
 import amqp10_client
 import amqp10_codec as amqp10
+import kafka_requests
 import mqtt_client
 import mqtt_codec as mqtt
 import stomp_client
@@ -281,4 +285,64 @@ class Stream(Client):
         super().close()
 
 
-PROTOCOLS = [Amqp091, Amqp10, Stomp, Mqtt, Stream]
+class Kafka(Client):
+    """A committed offset is the acknowledgement. Fetches that are sent in advance stand for the prefetch."""
+
+    queue_type, has_transactions = "stream", False
+    GROUP, FETCH_BYTES, WAIT_MS = "worker", 1 << 30, 500
+
+    def __init__(self, node):
+        self.address, self.connection, self.fetcher = node.kafka, kafka_requests.Connection(node.kafka), None
+        self.messages = collections.deque()
+        assert self.connection.find("target") == 0   # The first request logs the client in.
+
+    def subscribe(self, prefetch):
+        _, offset, _, error = self.connection.ask(commit.OffsetFetchRequest[1](self.GROUP, [(self.source, [0])])).topics[0][1][0]
+        assert not error
+        self.next, self.pipelined = max(offset, 0), prefetch // 10
+        self.fetcher = kafka_requests.Connection(self.address)
+        assert self.fetcher.find(self.source) == 0
+        for _ in range(self.pipelined):
+            self.fetcher.send(self.fetch_request())
+
+    def fetch_request(self):
+        return fetch.FetchRequest[4](-1, self.WAIT_MS, 1, self.FETCH_BYTES, 0, [(self.source, [(0, self.next, self.FETCH_BYTES)])])
+
+    def receive(self):
+        while not self.messages:
+            if not self.pipelined:
+                self.fetcher.send(self.fetch_request())
+            self.pipelined = max(self.pipelined - 1, 0)
+            _, error, *_, data = self.fetcher.receive(fetch.FetchResponse[4]).topics[0][1][0]
+            assert error in (0, kafka_requests.NOT_LEADER), error
+            batches = MemoryRecords(data or b"")
+            while batch := batches.next_batch():
+                self.messages.extend((record.offset, record.value) for record in batch if record.offset >= self.next)
+            self.next = self.messages[-1][0] + 1 if self.messages else self.next
+        return self.messages.popleft()
+
+    def ack(self, tag):
+        assert self.connection.commit(self.source, self.GROUP, tag + 1) == 0
+
+    def publish(self, body):
+        if error := self.connection.produce("target", value=body):
+            raise amqp.Closed(error, "the record was refused")
+
+    def move(self, deliveries):
+        for tag, body in deliveries:
+            self.publish(body)
+            self.ack(tag)
+
+    def send_costly_work(self):
+        batch = kafka_requests.batch_of(bytes(4 << 20), is_compressed=True)
+        self.connection.ask(produce.ProduceRequest[3](None, -1, 100_000, [("target", [(0, batch)] * 100)]))
+        self.connection.ask(metadata.MetadataRequest[4](["target"] * 20000, False))
+        self.connection.ask(fetch.FetchRequest[4](-1, 0, 1, self.FETCH_BYTES, 0, [("target", [(0, 0, self.FETCH_BYTES)] * 20000)]))
+        self.connection.ask(commit.OffsetCommitRequest[2](self.GROUP, -1, "", -1, [("target", [(0, 0, "")] * 20000)]))
+
+    def close(self):
+        for connection in filter(None, (self.connection, self.fetcher)):
+            connection.close()
+
+
+PROTOCOLS = [Amqp091, Amqp10, Stomp, Mqtt, Stream, Kafka]

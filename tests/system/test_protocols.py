@@ -30,9 +30,12 @@ def for_each(protocols):
 def serving(protocol, nodes=1, groups=2, **settings):
     """Yields a cluster with the protocol's source and target, and its first node."""
     listeners = {**mqtt_kit.listeners(), "stream.listeners.tcp.1": f"127.0.0.1:{free_base_port() // 10}{{node}}"}
+    listeners["kafka.listeners.tcp.1"] = f"127.0.0.1:{free_base_port() // 10}{{node}}"
     settings = {**listeners, "shards": 1, "stream.frame_max": 4 << 20, "cluster.groups": groups, **settings}
     with stomp_kit.stomp_cluster(nodes, settings) as cluster:
         mqtt_kit.add_addresses(cluster)
+        for node in cluster.nodes:
+            node.kafka = node.expand(settings["kafka.listeners.tcp.1"])
         protocol.create_source(cluster.nodes[0])
         protocol.declare(cluster.nodes[0], "target")
         yield cluster, cluster.nodes[0]

@@ -6,7 +6,7 @@ import time
 
 import kit
 from http_api import Api
-from protocol_clients import PROTOCOLS, Amqp091
+from protocol_clients import PROTOCOLS, Amqp091, Kafka
 from test_ctl import Tools
 from test_protocols import fill_source, serving, subscriber
 
@@ -26,6 +26,8 @@ def test_every_protocol():
     with serving(Amqp091, nodes=3, **{"cluster.replicas": 1}) as (cluster, first):
         started, clients, queues = time.monotonic(), [], []
         for protocol in PROTOCOLS:
+            if protocol is Kafka:   # It has no subscription, so a node forgets it when it stops fetching.
+                continue
             if protocol.source == "source":
                 protocol = type("Renamed", (protocol,), {"source": protocol.__name__})
                 protocol.create_source(first)
