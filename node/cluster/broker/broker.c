@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/moments.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/readers.h"
 #include "node/queue/port/unacked_budget.h"
@@ -103,6 +104,7 @@ void broker_node_up(struct broker *b, uint8_t node, uint32_t epoch)
     leaders_announce(b, node);
     census_node_up(b);
     quota_node_up(b);
+    kafka_consumers_node_up(b);
     disk_credit_node_up(b, node);
     if (b->params.shard == 0) b->topology_told = 0;
     look_at_nodes(b);
@@ -114,6 +116,7 @@ void broker_node_down(struct broker *b, uint8_t node, bool dead)
     if (!b->down_since_ms[node]) b->down_since_ms[node] = b->now_ms ? b->now_ms : 1;
     b->dead[node] |= dead;
     census_node_down(b, node);
+    if (dead) kafka_consumers_node_dead(b, node);
     for (uint32_t g = 0; g < b->params.group_count; g++) {
         bool mine = shard_of_group(b, g) == b->params.shard && b->leaders[g].node == node;
         bool reached = mine && b->io->reaches && b->io->reaches(b->io->self, node, g);
@@ -185,6 +188,7 @@ void broker_turn(struct broker *b, uint64_t now_ms)
     if (now_ms >= b->tick_at_ms) tick(b);
     census_turn(b);
     quota_turn(b, broker_queues);
+    kafka_consumers_turn(b, broker_queues);
     unacked_budget_turn(b, broker_queues);
     leaders_guard_leases(b);
     hosts_turn(b);

@@ -1,6 +1,7 @@
 /* Mail that came by ring or link, to the room that it is for. */
 #include "node/cluster/broker/broker_internal.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/quota.h"
 #include "replication/group/generation.h"
 
@@ -87,6 +88,9 @@ static void take(struct broker *b, struct mail *m, bool from_sibling)
     case MAIL_CENSUS:
         if (m->group) quota_heard(b, m, from_sibling);
         else census_heard(b, m, from_sibling);
+        break;
+    case MAIL_KAFKA_CONSUMERS:
+        kafka_consumers_heard(b, m, from_sibling);
         break;
     case MAIL_DISK_REQUEST:
     case MAIL_DISK_GRANT:

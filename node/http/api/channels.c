@@ -172,6 +172,7 @@ void consumers_here(struct http *h, struct sink sink)
 {
     walk(h, NULL, true, sink);
     stream_consumers_here(h, sink);
+    kafka_consumers_here(h, sink);
 }
 
 /* --- single active consumers: which one it is, the queue's replica here knows --- */

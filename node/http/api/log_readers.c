@@ -35,7 +35,8 @@ static void put_readers(json_t *queue, const json_t *row)
         if (next < lowest) lowest = next;
     }
     json_put(queue, "readers", readers ? json_incref(readers) : json_object());
-    json_put(queue, "consumers", json_number(count));
+    /* The number so far is that of Kafka's consumers, which includes the members of groups that are not fetching. */
+    if (count > json_get_u64(queue, "consumers")) json_put(queue, "consumers", json_number(count));
     json_put(queue, "max_offset_lag", json_number(log_lag(json_object_get(queue, "offset_gaps"), lowest, end)));
 }
 

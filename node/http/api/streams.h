@@ -34,4 +34,7 @@ void stream_publishers_here(struct http *h, struct sink sink);
 /* The same readers in the shape of /api/consumers. */
 void stream_consumers_here(struct http *h, struct sink sink);
 
+/* kafka_consumers.c: the same for the Kafka connections that are fetching. */
+void kafka_consumers_here(struct http *h, struct sink sink);
+
 #endif

@@ -200,7 +200,8 @@ bool scrape_globals(struct scrape *scrape, struct exposition *e)
     expose_head(e, "global_publishers", "gauge", "Publishers currently connected");
     expose_by_protocol(e, "global_publishers", false, t->publishers);
     expose_streams(e, "publishers", false, t->stream_publishers);
-    expose_labelled(e, "global_consumers", "gauge", "Consumers currently connected", protocol, t->consumers);
+    expose_labelled(e, "global_consumers", "gauge", "Consumers currently connected", protocol,
+                    t->consumers - t->kafka_consumers);
     expose_streams(e, "consumers", false, t->stream_readers);
     expose_dead_letters(e, &t->machines);
     return false;

@@ -6,6 +6,7 @@
 #include "node/http/stats/ledgers.h"
 #include "node/http/stats/stats.h"
 #include "node/http/stats/totals.h"
+#include "node/queue/port/kafka_consumers.h"
 
 enum { SLICE = HTTP_SLICE, VALUES_MAX = 2 };
 
@@ -193,6 +194,7 @@ static void look(struct shard *s, void *arg)
         if (!r->more || !(q = topology_queue_by_id(broker_topology(b), row->stat.id))) continue;
         row->timestamp = r->figure->special == SPECIAL_TIMESTAMP ? queue_head_timestamp(m, q->id) : 0;
         row->is_log = q->is_log;
+        row->stat.consumers += kafka_consumers_of_stream(b, q->id);
         row->vhost = r->texts.size;
         buf_put_slice(&r->texts, q->vhost);
         row->name = r->texts.size;

@@ -10,6 +10,8 @@
 #include "node/http/state/log_readers.h"
 #include "node/http/state/shards.h"
 #include "node/queue/machine/usage.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/port/kafka_consumers.h"
 #include "router/creator.h"
 #include "router/policy.h"
 
@@ -117,11 +119,14 @@ static void add(struct walk *w, struct shard *s, const struct queue_record *reco
     struct slice creator = creator_of_queue(record);
     if (creator.size) q->creator = mem_strndup((const char *)creator.data, creator.size);
     learn_replicas(q, s);
+    struct host *led = q->is_log ? host_of_led_group(shard_broker(s), q->group) : NULL;
+    q->in_sync = led ? host_update_in_sync(led) : q->synchronised;
     learn_policies(q, broker_topology(shard_broker(s)), record);
     q->quota = quota_usage_of(shard_broker(s), record->vhost);
     q->here = m != NULL;
     if (m) learn_messages(q, m);
     if (m) learn_consumers(q, m);
+    q->stat.consumers += kafka_consumers_of_stream(shard_broker(s), q->id);
     q->vhost_at = l->texts.size;
     buf_put_slice(&l->texts, record->vhost);
     q->name_at = l->texts.size;

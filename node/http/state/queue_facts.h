@@ -34,6 +34,7 @@ struct queue_facts {
     json_t *definition;                                 /* effective, owned; NULL: empty */
     uint8_t replicas[GROUP_MEMBERS_MAX], replica_count; /* members of the group's configuration, where it is known */
     uint64_t synchronised; /* bits of nodes: the leader knows who has (nearly) everything, others only who is voting */
+    uint64_t in_sync;      /* The same for a stream. On its leader, it is what Kafka's clients are told. */
     size_t vhost_at, name_at, arguments_at, end; /* in queue_list.texts, back to back */
 };
 

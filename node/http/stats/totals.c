@@ -4,6 +4,7 @@
 #include "node/http/state/shards.h"
 #include "node/http/stats/stats.h"
 #include "node/protocols/stream/listing.h"
+#include "node/queue/port/kafka_consumers.h"
 
 struct gathering {
     struct totals *totals;
@@ -66,6 +67,7 @@ static void gather(struct shard *s, void *arg)
         t->queues = topology_queue_count(broker_topology(b));
         t->exchanges = topology_exchange_count(broker_topology(b));
     }
+    t->kafka_consumers += kafka_consumers_of_led_streams(b);
     gather_groups(t, s);
 }
 
@@ -109,5 +111,6 @@ void totals_gather(struct http *h, struct totals *t)
     t->queues_led = t->queue.id;
     t->ready = t->queue.ready;
     t->unacked = t->queue.unacked;
+    t->queue.consumers += t->kafka_consumers;
     t->consumers = t->queue.consumers;
 }

@@ -11,6 +11,7 @@ struct totals {
     uint64_t logins_failed, logins_succeeded; /* by AMQP */
     uint64_t stream_refusals[BACKEND_CODES];  /* by code of the stream protocol */
     uint64_t queues, exchanges, connections, channels, consumers, ready, unacked;
+    uint64_t kafka_consumers; /* They are part of `consumers`. */
     uint64_t queues_led;
     struct queue_stat queue;    /* of all queues led together; id: how many */
     struct session_stats stats; /* of all connections since the node started */

@@ -46,6 +46,8 @@ struct queue_machine *host_queues(const struct host *h);
 struct store *host_store(const struct host *h);
 /* Returns NULL unless this shard leads the queue group and may propose commands. */
 struct host *host_of_led_group(const struct broker *b, uint32_t group);
+/* query_reads.c: returns a bit for each node whose replica of a led group is in sync (in_sync.h). */
+uint64_t host_update_in_sync(struct host *h);
 struct chunk_writer *host_system_writer(struct host *h); /* commands of the system, proposed with the next turn */
 void host_system_flush(struct host *h);                  /* proposes them now */
 

@@ -209,7 +209,6 @@ void host_seek(struct host *h, struct mail *question); /* MAIL_SEEK; moves */
 bool host_find_place(struct host *h, uint64_t queue, uint8_t from, uint64_t value, uint64_t *offset, uint64_t *ms);
 void reads_open(struct host *h);
 void reads_tick(struct host *h);
-uint64_t host_update_in_sync(struct host *h); /* query_reads.c: returns the leader's in_sync.nodes */
 void reads_close(struct host *h);
 
 /* meta_wait.c */

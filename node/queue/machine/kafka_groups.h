@@ -30,6 +30,9 @@ bool kafka_group_next_member(const struct kafka_group *g, struct sorted_cursor *
 bool kafka_group_next_offset(const struct kafka_group *g, struct sorted_cursor *cursor,
                              struct kafka_group_offset *offset);
 
+/* Returns the bytes that the members of all groups take, including their assignments. It is 0 without members. */
+uint64_t queue_machine_kafka_member_bytes(const struct queue_machine *m);
+
 /* Returns the ID of the next stream for which a group has an offset, in any order, or 0. `cursor` starts at 0. */
 uint64_t queue_machine_next_kafka_stream(const struct queue_machine *m, size_t *cursor);
 /* Returns the ID of the Raft group's last fork (fork_point.h), or 0. */

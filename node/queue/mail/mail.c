@@ -46,6 +46,7 @@ static const struct encoding {
     [MAIL_STREAM_RESULTS]   = {BY_PORT,  {NONE, F(port), NONE, F(serial)}},
     [MAIL_DISK_REQUEST]     = {BY_GROUP, {NONE, F(disk.to_shard)}},
     [MAIL_DISK_GRANT]       = {BY_GROUP, {NONE, F(disk.to_shard)}},
+    [MAIL_KAFKA_CONSUMERS]  = {BY_GROUP, {NONE, NONE, F(census.shard), F(census.node)}},
 };
 // clang-format on
 

@@ -58,6 +58,7 @@ enum mail_type {
     /* between any shard and shard 0 of every node (node/queue/port/disk_credit.c); version 1.0 ignores the request */
     MAIL_DISK_REQUEST = 61, /* disk; the amounts */
     MAIL_DISK_GRANT,        /* the same */
+    MAIL_KAFKA_CONSUMERS,   /* census; from any shard to all others (node/queue/port/kafka_consumers.h); the counts */
     MAIL_TYPES,
 };
 #define READER_GONE UINT64_MAX /* in place of an offset: the stream does not exist */

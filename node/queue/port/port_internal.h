@@ -423,6 +423,9 @@ struct ports {
     uint64_t logins[2]; /* refused, taken */
     uint64_t refusals[BACKEND_CODES];
     struct map_u64 read_counts; /* stream id -> struct backend_reads (read_counts.h) */
+    struct list fetchers;       /* struct fetched_streams */
+    uint64_t fetchers_version, fetchers_swept_ms;
+    struct kafka_consumers *kafka_consumers;
     struct login_sources login_sources;
     struct auth_outside *outside;
     struct list outside_waiting; /* channels */

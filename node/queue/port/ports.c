@@ -2,6 +2,8 @@
 #include "node/queue/port/commit_pace.h"
 #include "node/queue/port/delivery_budget.h"
 #include "node/queue/port/disk_credit.h"
+#include "node/queue/port/fetched_streams.h"
+#include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/port_internal.h"
 #include "node/queue/port/quota.h"
 #include "node/queue/port/read_budget.h"
@@ -35,6 +37,8 @@ void ports_open(struct broker *b)
     list_init(&ports->deletion_watchers);
     list_init(&ports->owners_asked);
     list_init(&ports->owner_waits);
+    list_init(&ports->fetchers);
+    kafka_consumers_open(b);
     readers_open(b);
     read_budget_open(b);
     delivery_budget_open(b);
@@ -49,6 +53,7 @@ void ports_close(struct broker *b)
     events_close(b);
     owners_close(b);
     readers_close(b);
+    kafka_consumers_close(b);
     read_budget_close(b);
     delivery_budget_close(b);
     read_counts_close(b);
@@ -78,6 +83,7 @@ void ports_tick(struct broker *b)
     read_budget_tick(b);
     delivery_budget_tick(b);
     readers_tick(b);
+    fetched_streams_tick(b);
     owners_look(b);
 }
 

@@ -4,17 +4,17 @@
 #include "node/queue/client/output_pool.h"
 #include "node/queue/content/range_limit.h"
 #include "node/queue/mail/stream_mail.h"
+#include "node/queue/port/fetched_streams.h"
 #include "node/queue/port/port_internal.h"
 
-enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000, LISTED_MS = 30000 /* after the last fetch */ };
+enum { RETRY_MS = 1000, WATCH_RETRY_MS = 3000 };
 enum { PLAIN_BYTES_MAX = 16 << 20 /* A request decompresses no further sub-batch after so many. */ };
 
 struct query_reader {
     struct client_reader base;
     struct stream_query query;
     struct buf items;
-    struct buf followed; /* the items of the last query that `is_consumer` */
-    uint64_t followed_ms;
+    struct fetched_streams fetched;
     bool is_reading; /* It counts in ports.reading_queries. */
 };
 
@@ -26,8 +26,9 @@ static void set_reading(struct query_reader *r, bool is_reading)
 
 static struct mail *request(struct client_reader *base)
 {
-    const struct query_reader *r = (const struct query_reader *)base;
+    struct query_reader *r = (struct query_reader *)base;
     const struct broker *b = base->channel->connection->broker;
+    if (r->query.kind == STREAM_QUERY_WATCH) r->fetched.active_ms = b->now_ms;
     struct stream_query query = r->query;
     if (r->is_reading) query.bytes = (uint32_t)u64_min(query.bytes, read_budget_share(b, b->ports->reading_queries));
     struct mail *m = stream_mail_create(&query);
@@ -59,17 +60,14 @@ static void reply(struct client_reader *base, const struct mail *m)
 
 static void list(struct client_reader *base, reader_visit visit, void *arg)
 {
-    const struct query_reader *r = (const struct query_reader *)base;
-    const struct stream_query_item *items = (const struct stream_query_item *)r->followed.data;
-    if (base->channel->connection->broker->now_ms > r->followed_ms + LISTED_MS) return;
-    for (size_t i = 0; i < r->followed.size / sizeof *items; i++) visit(arg, items[i].stream, items[i].offset);
+    fetched_streams_visit(&((const struct query_reader *)base)->fetched, visit, arg);
 }
 
 static void close_reader(struct client_reader *base)
 {
     set_reading((struct query_reader *)base, false);
     buf_close(&((struct query_reader *)base)->items);
-    buf_close(&((struct query_reader *)base)->followed);
+    fetched_streams_close(&((struct query_reader *)base)->fetched);
 }
 
 void backend_query_streams(void *self, struct backend_channel *c, const struct stream_query *query)
@@ -78,6 +76,7 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
                                             .is_part_of_request = true};
     uint64_t id = (uint64_t)query->group << 32; /* Sessions choose the smaller IDs. */
     struct query_reader *r = reader_find(c, &kind, id);
+    (void)self;
     CHECK(query->group > 0);
     if (!r) r = reader_open(c, &kind, id, query->group);
     if (!query->count || r->items.size) read_claim_release(&r->base.claim);
@@ -88,10 +87,7 @@ void backend_query_streams(void *self, struct backend_channel *c, const struct s
     buf_put(&r->items, query->items, query->count * sizeof *query->items);
     r->query = *query;
     r->query.items = (const struct stream_query_item *)r->items.data;
-    if (query->is_consumer) {
-        buf_set(&r->followed, buf_slice(&r->items));
-        r->followed_ms = ((struct broker_connection *)self)->broker->now_ms;
-    }
+    if (query->is_consumer) fetched_streams_note(&r->fetched, c->connection, query);
     r->base.takes_turns = query->kind == STREAM_QUERY_READ;
     reader_ask(&r->base, query->kind == STREAM_QUERY_WATCH ? WATCH_RETRY_MS : RETRY_MS);
     if (query->kind == STREAM_QUERY_CURRENT_ENDS) reader_await_commit(&r->base);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "node/queue/port/kafka_consumers.h"
 #include "node/queue/port/quota.h"
 #include "router/custody.h"
 #include "router/policy.h"
@@ -227,6 +228,10 @@ void question_change(struct broker *b, struct backend_channel *c, const struct t
     if (record) topology_examine(b->params.topology, command, &result);
     if (!record || result.reply_code) {
         send_change(q, b); /* the topology answers alone */
+        return;
+    }
+    if ((delete_flags & DELETE_IF_UNUSED) && kafka_consumers_of_stream(b, record->id)) {
+        touch_and_answer(q, &(struct backend_reply){.reply_code = 406, .code = REPLY_IN_USE});
         return;
     }
     q->queue_id = record->id;
@@ -530,6 +535,8 @@ void question_replied(struct question *q, const struct effect *e)
                                   .group = q->group,
                                   .created = q->created,
                                   .text = e->text};
+    if (e->code == REPLY_OK && (q->kind == QUESTION_CONFIGURE || q->kind == QUESTION_STAT))
+        reply.result.counts.consumers += kafka_consumers_of_stream(b, q->queue_id);
     touch_and_answer(q, &reply);
 }
 

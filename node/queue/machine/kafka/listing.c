@@ -35,6 +35,13 @@ bool kafka_group_next_offset(const struct kafka_group *g, struct sorted_cursor *
     return next;
 }
 
+uint64_t queue_machine_kafka_member_bytes(const struct queue_machine *m)
+{
+    uint64_t bytes = 0;
+    KAFKA_FOR(kafka_vhost, v, &m->kafka->vhosts) bytes += v->bytes[KAFKA_OF_MEMBERS];
+    return bytes;
+}
+
 uint64_t queue_machine_fork_id(const struct queue_machine *m)
 {
     return m->fork.id;
