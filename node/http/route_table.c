@@ -162,6 +162,14 @@ const struct route_entry route_table[] = {
      AUDITED(DELETE, "kafka.group.deleted", "vhost", "name")},
     {"/api/kafka/groups/{}/{}/offsets", TAG_MANAGEMENT, GUARD = guard_queue_read, USES_QUEUES(PUT),
      PUT = api_kafka_offsets_put, AUDITED(PUT, "kafka.offsets.set", "vhost", "name")},
+    {"/api/kafka/groups/{}/{}/reset", TAG_MANAGEMENT, GUARD = guard_queue_read,
+     .uses_queues = 1 << HTTP_GET | 1 << HTTP_POST, GET = api_kafka_offsets_reset, POST = api_kafka_offsets_reset,
+     AUDITED(POST, "kafka.offsets.reset", "vhost", "name", "to", "topic")},
+    {"/api/kafka/topics", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_topics_list},
+    {"/api/kafka/topics/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_topics_list},
+    {"/api/kafka/topics/{}/{}", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_topic_get},
+    {"/api/kafka/topics/{}/{}/partitions", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_partitions_list},
+    {"/api/kafka/topics/{}/{}/partitions/{}/records", TAG_MANAGEMENT, USES_QUEUES(GET), GET = api_kafka_records_list},
 
     /* --- Definitions, virtual hosts --- */
     {"/api/definitions", TAG_ADMINISTRATOR, GET = api_definitions_get, POST = api_definitions_post,

@@ -167,6 +167,13 @@ TABLE = [
     Row(READ | MONITORS, "GET /api/kafka/groups/{v}/team.none", succeeds=False),
     Row(CONFIGURE, "DELETE /api/kafka/groups/{v}/team.none", succeeds=False),
     Row(READ, "PUT /api/kafka/groups/{v}/team.group/offsets", {"offsets": [{"topic": "team.stream", "partition": 0, "offset": 0}]}),
+    Row(READ, "GET /api/kafka/groups/{v}/team.none/reset?to=earliest", succeeds=False),
+    Row(READ, "POST /api/kafka/groups/{v}/team.none/reset", {"to": "earliest"}, succeeds=False),
+    Row(EVERYBODY, "GET /api/kafka/topics"),
+    Row(MEMBERS, "GET /api/kafka/topics/{v}"),
+    Row(MEMBERS, "GET /api/kafka/topics/{v}/{s}"),
+    Row(MEMBERS, "GET /api/kafka/topics/{v}/{s}/partitions"),
+    Row(READ, "GET /api/kafka/topics/{v}/{s}/partitions/0/records"),
 
     # A tag and permissions are both needed.
     Row(POLICYMAKERS & CONFIGURE, ACTIONS, {"action": "pause"}),

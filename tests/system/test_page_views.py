@@ -11,10 +11,10 @@ from http_api import Api, name
 from pair import temporary_pair
 
 
-def browse(node, scenario, script="page_views.py"):
+def browse(node, scenario, script="page_views.py", *arguments):
     if not pathlib.Path("/usr/bin/chromedriver").exists():
         raise kit.Skip("needs the packages chromium, chromium-driver and python3-selenium")
-    command = ["/usr/bin/python3", kit.HERE / "clients" / script, f"http://{node.host}:{node.http_port}", scenario]
+    command = ["/usr/bin/python3", kit.HERE / "clients" / script, f"http://{node.host}:{node.http_port}", scenario, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr[-5000:]
 

@@ -21,6 +21,7 @@ OFFSET_DEFAULT = ["group", "topic", "partition", "offset", "end_offset", "lag", 
 OFFSET = {name: columns.field() for name in (*OFFSET_DEFAULT, "stream", "metadata")}
 MEMBER_DEFAULT = ["group", "member_id", "client_id", "host", "assignment"]
 MEMBER = {name: columns.field() for name in (*MEMBER_DEFAULT, "instance_id")} | {"assignment": partitions}
+RESET = {name: columns.field() for name in ("topic", "partition", "previous_offset", "offset", "end_offset", "lag")}
 PARTS_USAGE = "[--vhost <vhost>] [--group <group>] [--no-table-headers] [<column> ...]"
 GROUP_HELP = ("--group", "list only this consumer group")
 
@@ -76,3 +77,23 @@ def delete_kafka_group(call: Call) -> Report:
     if not name or not call.api.find_and_delete(path_of("kafka", "groups", call.vhost, name)):
         raise missing(call, name)
     return Report("The consumer group and its offsets were deleted.", {"result": "ok"})
+
+
+@command("reset_kafka_offsets", "[--vhost <vhost>] <group> <position> [--topic <topic>] [--dry-run]",
+         "Resets the offsets of a Kafka consumer group that has no members, and lists the old and the new ones", tools=OWN, words=(2, 2),
+         switches={"topic": str, "dry-run": bool},
+         banner=lambda call: "Previewing a reset; nothing is changed ..." if call.option("dry-run") else "Resetting the offsets ...",
+         details=[("<position>", "earliest, latest, a time such as 2026-08-31T12:00:00Z, or an age such as 2h"),
+                  ("--topic", "reset only this topic, instead of all in which the group has offsets"),
+                  ("--dry-run", "only show what would change")],
+         examples=[("reset_kafka_offsets billing 2h --dry-run", "show which records the group would read again")],
+         explains=True)
+def reset_kafka_offsets(call: Call) -> Rows:
+    name, position = call.words
+    place = path_of("kafka", "groups", call.vhost, name)
+    if not name or call.api.find(place) is None:
+        raise missing(call, name)
+    request = {"to": position} | ({} if call.option("topic") is None else {"topic": call.option("topic")})
+    query = "&".join(f"{key}={quote(value)}" for key, value in request.items())
+    reset = call.api.get(f"{place}/reset?{query}") if call.option("dry-run") else call.api.post(f"{place}/reset", request)
+    return Rows(list(RESET), [columns.row_of(RESET, list(RESET), row) for row in reset["offsets"]], listing=True)

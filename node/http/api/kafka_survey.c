@@ -2,6 +2,7 @@
 #include "node/http/api/kafka_survey.h"
 
 #include "node/formats/json/json_amqp.h"
+#include "node/formats/kafka/assignment.h"
 #include "node/http/api/queue_json.h"
 #include "node/http/api/streams.h"
 #include "node/http/state/log_readers.h"
@@ -18,7 +19,7 @@ enum { ANSWER_BYTES = 128 << 10 }; /* Beyond so many copied bytes, the other Raf
 
 struct survey {
     const json_t *vhosts;
-    struct slice name;
+    struct slice name, topic;
     bool has_details;
     const json_t *done;              /* See leaders_each(). NULL: all Raft groups are wanted at once. */
     const struct topology *topology; /* only during a call on a shard */
@@ -32,6 +33,22 @@ struct survey {
 
 /* --- on the shards --- */
 
+static bool reads_topic(const struct survey *v, const struct kafka_group *group, const struct kafka_group_stat *stat)
+{
+    struct kafka_group_member member;
+    struct kafka_group_offset offset;
+    size_t assigned = 0;
+    for (struct sorted_cursor at = {0}; kafka_group_next_offset(group, &at, &offset);)
+        if (slice_equal(offset.topic, v->topic) && topology_queue_by_id(v->topology, offset.stream)) return true;
+    if (!slice_is(stat->summary.protocol_type, "consumer")) return false;
+    for (struct sorted_cursor at = {0}; kafka_group_next_member(group, &at, &member);) {
+        struct kafka_assignment a = kafka_assignment_open(member.assignment);
+        while (assigned++ < ASSIGNED_PARTITIONS_MAX && kafka_assignment_next(&a))
+            if (slice_equal(a.topic, v->topic)) return true;
+    }
+    return false;
+}
+
 static void copy_group(void *arg, const struct kafka_group *group, const struct kafka_group_stat *stat)
 {
     struct survey *v = arg;
@@ -40,6 +57,7 @@ static void copy_group(void *arg, const struct kafka_group *group, const struct 
     if (v->name.data && !slice_equal(v->name, stat->summary.name)) return;
     if (v->vhosts && !json_object_getn(v->vhosts, (const char *)stat->vhost.data, stat->vhost.size)) return;
     if (stat->vhost_id != topology_vhost_id(v->topology, stat->vhost)) return;
+    if (v->topic.size && !reads_topic(v, group, stat)) return;
     buf_put_u8(&v->copy, COPIED_GROUP);
     kafka_group_summary_put(&v->copy, &stat->summary);
     buf_put_counted(&v->copy, stat->vhost);
@@ -131,23 +149,17 @@ static json_t *partition_json(struct slice topic, uint32_t partition)
     return json_pack("{s:o, s:o}", "topic", json_slice(topic), "partition", json_number(partition));
 }
 
-/* Reads the partitions with which every version of a consumer's assignment begins. A client has written these bytes. */
 static bool read_assignment(struct survey *v, struct slice bytes, json_t *member_id, json_t *partitions)
 {
-    struct reader r = reader_of(bytes);
-    reader_be16(&r); /* the version */
-    for (uint32_t topics = reader_be32(&r); topics && !r.failed; topics--) {
-        struct slice topic = reader_bytes(&r, reader_be16(&r));
-        uint32_t count = reader_be32(&r);
-        if (topic.size > KAFKA_GROUP_NAME_MAX || count > reader_left(&r) / sizeof(uint32_t)) return false;
-        if ((v->assigned += count) > ASSIGNED_PARTITIONS_MAX) return false;
-        for (; count; count--) {
-            uint32_t partition = reader_be32(&r);
-            json_array_append_new(partitions, partition_json(topic, partition));
-            json_object_set_nocheck(v->owners, owner_key(v, topic, partition), member_id);
-        }
+    struct kafka_assignment a = kafka_assignment_open(bytes);
+    size_t count = 0;
+    while (kafka_assignment_next(&a)) count++;
+    if (a.rest.failed || (v->assigned += count) > ASSIGNED_PARTITIONS_MAX) return false;
+    for (a = kafka_assignment_open(bytes); kafka_assignment_next(&a);) {
+        json_array_append_new(partitions, partition_json(a.topic, a.partition));
+        json_object_set_nocheck(v->owners, owner_key(v, a.topic, a.partition), member_id);
     }
-    return !r.failed;
+    return true;
 }
 
 static void describe_member(struct survey *v, struct reader *r)
@@ -194,8 +206,8 @@ static void describe_offset(struct survey *v, struct reader *r)
 json_t *kafka_survey_here(struct http *h, const json_t *task)
 {
     struct survey v = {json_object_get(task, "vhosts"), slice_json(json_object_get(task, "name")),
-                       json_is_true(json_object_get(task, "details")), json_object_get(task, "done"),
-                       .owners = json_object()};
+                       json_text(task, "topic"), json_is_true(json_object_get(task, "details")),
+                       json_object_get(task, "done"), .owners = json_object()};
     json_t *replies = json_array(), *items = NULL;
     each_shard(h, copy_groups, &v);
     for (struct reader r = reader_of(buf_slice(&v.stream_ids)); reader_left(&r);)

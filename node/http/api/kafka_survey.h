@@ -10,7 +10,8 @@
 #include "node/http/request/request.h"
 
 /* Returns a new list with a `group` number and the consumer groups as `items` for each Raft group that this node leads.
- * The borrowed task can choose `vhosts` as its keys and one `name`, and ask for `details`: the members and offsets. */
+ * The borrowed task can choose `vhosts` as its keys, one `name` and the readers of one `topic`. It can ask for
+ * `details`: the members and offsets. */
 json_t *kafka_survey_here(struct http *h, const json_t *task);
 
 /* Gives a list of such items the form of the API. A lag is null if no replica of one of its streams has replied. */

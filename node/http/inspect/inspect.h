@@ -13,6 +13,9 @@ void api_messages_trace(struct request *r, struct answer *a);
 request_handler api_mqtt_sessions_list, api_mqtt_session_import, api_mqtt_retained_list, api_mqtt_retained_delete;
 /* Kafka's consumer groups. */
 request_handler api_kafka_groups_list, api_kafka_group_get, api_kafka_group_delete, api_kafka_offsets_put;
+request_handler api_kafka_offsets_reset;
+/* Kafka's topics. */
+request_handler api_kafka_topics_list, api_kafka_topic_get, api_kafka_partitions_list, api_kafka_records_list;
 
 /* Does the work that another node has asked for. Returns a new reply, or NULL if it is not this node's work. */
 json_t *inspect_of_question(struct http *h, struct slice text);

@@ -1,4 +1,6 @@
 /* The routes under /api/kafka/groups. As in Kafka's protocol, a group has the permissions of a queue of its name. */
+#include "node/http/inspect/kafka_groups.h"
+
 #include "base/utf8.h"
 #include "node/http/api/guards.h"
 #include "node/http/api/kafka_survey.h"
@@ -40,19 +42,23 @@ static bool each_group(struct request *r, bool has_details, struct sink sink, st
     struct group_batch batch = {r->http, json_array(), sink};
     json_t *task = json_pack("{s:s, s:b}", "work", "kafka groups", "details", has_details);
     if (r->captures[1].data) json_put(task, "name", json_slice(r->captures[1]));
+    const char *topic = r->captures[1].data ? NULL : request_query(r, "topic");
+    if (topic) json_put(task, "topic", json_slice(slice_str(topic)));
     bool is_complete = leaders_each(r, task, add_reply, &batch, a);
     if (is_complete) pass_on(&batch);
     json_decref(batch.groups);
     return is_complete;
 }
 
-/* Returns those groups, or NULL if it has answered the request. */
-static json_t *find_groups(struct request *r, bool has_details, struct answer *a)
+json_t *kafka_group_of_request(struct request *r, struct answer *a)
 {
-    json_t *groups = json_array();
-    if (each_group(r, has_details, sink_of_array(groups), a)) return groups;
+    json_t *groups = json_array(), *group = NULL;
+    if (each_group(r, true, sink_of_array(groups), a)) {
+        group = json_incref(json_array_get(groups, 0));
+        if (!group) answer_not_found(a);
+    }
     json_decref(groups);
-    return NULL;
+    return group;
 }
 
 static bool may_see_details(struct request *r, const json_t *group)
@@ -83,10 +89,8 @@ void api_kafka_groups_list(struct request *r, struct answer *a)
 
 void api_kafka_group_get(struct request *r, struct answer *a)
 {
-    json_t *groups = caller_monitors(r) || guard_queue_read(r, a) ? find_groups(r, true, a) : NULL;
-    if (json_array_size(groups)) answer_json(a, json_incref(json_array_get(groups, 0)));
-    else if (groups) answer_not_found(a);
-    json_decref(groups);
+    json_t *group = caller_monitors(r) || guard_queue_read(r, a) ? kafka_group_of_request(r, a) : NULL;
+    if (group) answer_json(a, group);
 }
 
 /* --- changes --- */
@@ -151,23 +155,36 @@ static enum rule_result take_reply(struct api_client *c, void *arg, const struct
     return reply->reply_code ? rule_refuse_text(refusal, REFUSED_OUTCOME_UNKNOWN, reply->text) : RULE_DONE;
 }
 
-static void change_kafka_group(struct request *r, enum kafka_group_op op, const json_t *offsets, struct answer *a)
+void answer_kafka_group_has_members(struct answer *a)
+{
+    answer_error(a, 409, "conflict", "the consumer group has members; stop its consumers first");
+}
+
+/* Returns false if it has answered the request. */
+static bool change_kafka_group(struct request *r, enum kafka_group_op op, const json_t *offsets, struct answer *a)
 {
     static const struct api_operation operation = {start_change, take_reply};
     struct consumer_group_change change = {{.op = op, .generation = -1, .name = r->captures[1]}, offsets};
     struct refusal refusal;
-    if (!api_session_once(r, r->captures[0], &operation, &change, &refusal)) answer_refusal(a, &refusal);
-    else if (change.error == CONSUMER_GROUP_OK) answer_empty(a, 204);
+    bool has_reply = api_session_once(r, r->captures[0], &operation, &change, &refusal);
+    buf_close(&change.data);
+    if (!has_reply) answer_refusal(a, &refusal);
+    else if (change.error == CONSUMER_GROUP_OK) return true;
     else if (change.error == CONSUMER_GROUP_NOT_FOUND) answer_not_found(a);
     else if (change.error == CONSUMER_GROUP_NOT_EMPTY || change.error == CONSUMER_GROUP_UNKNOWN_MEMBER)
-        answer_error(a, 409, "conflict", "the consumer group has members; stop its consumers first");
+        answer_kafka_group_has_members(a);
     else answer_bad(a, "the request exceeds a limit of consumer groups (Kafka error %u)", (unsigned)change.error);
-    buf_close(&change.data);
+    return false;
+}
+
+bool kafka_group_commit(struct request *r, const json_t *offsets, struct answer *a)
+{
+    return change_kafka_group(r, KAFKA_GROUP_OP_COMMIT, offsets, a);
 }
 
 void api_kafka_group_delete(struct request *r, struct answer *a)
 {
-    change_kafka_group(r, KAFKA_GROUP_OP_DELETE, NULL, a);
+    if (change_kafka_group(r, KAFKA_GROUP_OP_DELETE, NULL, a)) answer_empty(a, 204);
 }
 
 static bool is_valid_offset(json_t *entry)
@@ -196,5 +213,5 @@ void api_kafka_offsets_put(struct request *r, struct answer *a)
                    "entry %zu needs a 'topic', a 'partition' and an 'offset' that are not negative, and at most %d "
                    "bytes of 'metadata'",
                    valid + 1, KAFKA_OFFSET_METADATA_MAX);
-    else change_kafka_group(r, KAFKA_GROUP_OP_COMMIT, offsets, a);
+    else if (kafka_group_commit(r, offsets, a)) answer_empty(a, 204);
 }

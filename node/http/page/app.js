@@ -14,12 +14,17 @@ import {node} from "./node.js";
 import {troubles} from "./troubles.js";
 import {find} from "./find.js";
 import {kafka} from "./kafka.js";
+import {records} from "./kafka_records.js";
+import {topic, topics} from "./kafka_topics.js";
 import {mqtt} from "./mqtt.js";
 import {resolve} from "./routes.js";
 import {beginSignOn, endSignOn, hasToken, loginSettings, takeFailure} from "./sign_on.js";
 import {vhostSelector} from "./vhost.js";
 
-const VIEWS = {overview, connections, connection, channels, channel, exchanges, exchange, queues, queue, find, mqtt, kafka, links, drills, drill, node, admin};
+const VIEWS = {
+    overview, connections, connection, channels, channel, exchanges, exchange, queues, queue, find, mqtt,
+    kafka, topics, topic, records, links, drills, drill, node, admin,
+};
 const TABS = [
     ["overview", "Overview"],
     ["connections", "Connections"],
@@ -33,7 +38,10 @@ const TABS = [
     ["drills", "Drills"],
     ["admin", "Admin"],
 ];
-const PARENT = {connection: "connections", channel: "channels", exchange: "exchanges", queue: "queues", node: "overview", drill: "drills"};
+const PARENT = {
+    connection: "connections", channel: "channels", exchange: "exchanges", queue: "queues", node: "overview", drill: "drills",
+    topics: "kafka", topic: "kafka", records: "kafka",
+};
 const REFRESH_MS = 5000;
 
 const place = id => document.getElementById(id);

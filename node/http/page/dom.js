@@ -18,6 +18,23 @@ export function h(tag, properties = {}, ...children) {
 
 export const put = (place, ...children) => place.replaceChildren(...children.flat(Infinity).filter(child => child));
 
+const loading = new Set();
+
+/** Returns a part of a view that `build` fills later, so that the rest need not wait. A refresh shows the old contents until then. */
+export function inBackground(key, build) {
+    const part = h("div", {className: "later", "data-live": key}, h("p", {className: "quiet"}, "Loading…"));
+    const shown = () => [...document.querySelectorAll("[data-live]")].find(one => one.dataset.live === key) ?? part;
+    if (loading.has(key)) return part;
+    loading.add(key);
+    build()
+        .catch(error => h("p", {className: "warn"}, `Not available: ${error.message}`))
+        .then(contents => {
+            loading.delete(key);
+            put(shown(), contents);
+        });
+    return part;
+}
+
 // --- words and numbers ---
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];

@@ -1,27 +1,34 @@
-// The Kafka tab: consumer groups with their members, offsets and lag.
-import {unavailable} from "./access.js";
+// Kafka's consumer groups with their members, offsets and lag.
 import {call, get, path} from "./api.js";
-import {button, card, count, facts, h, table} from "./dom.js";
-import {paged} from "./paging.js";
+import {button, card, count, facts, h, inBackground, table} from "./dom.js";
+import {groupLink, groupState, kafkaDetails, kafkaList, topicLink} from "./kafka_common.js";
+import {resetForm} from "./kafka_reset.js";
+import {behind} from "./log.js";
+import {paged, pagedRows} from "./paging.js";
+import {listPath} from "./vhost.js";
 
-const STATE_CLASSES = {Stable: "good", Empty: "quiet"};
+const OVERVIEW_GROUPS = 6;
+const TOPIC_GROUPS = 100;
 
-const state = group => h("span", {className: STATE_CLASSES[group.state] ?? "warn"}, group.state);
+const lag = value => (value === null ? h("span", {className: "warn"}, "unknown") : behind(value));
+const topics = group => Object.keys(group.topics).map((name, at) => [at ? ", " : "", topicLink(group.vhost, name)]);
 
 const GROUP_COLUMNS = [
-    {title: "Name", sort: "name", name: true, cell: g => h("a", {href: `#/kafka/${path(g.vhost, g.name)}`}, g.name || "(no name)")},
+    {title: "Name", sort: "name", name: true, cell: groupLink},
     {title: "Virtual host", sort: "vhost", cell: g => g.vhost},
-    {title: "State", sort: "state", cell: state},
+    {title: "State", sort: "state", cell: groupState},
     {title: "Members", sort: "member_count", number: true, cell: g => count(g.member_count)},
     {title: "Lag", sort: "lag", number: true, cell: g => count(g.lag)},
-    {title: "Topics", wide: true, cell: g => Object.keys(g.topics).join(", ")},
+    {title: "Topics", wide: true, cell: g => h("span", {}, topics(g))},
 ];
+
+// --- one group ---
 
 function assignment(member) {
     if (!member.assignment) return h("span", {className: "quiet"}, "unknown format");
-    const topics = new Map(member.assignment.map(one => [one.topic, []]));
-    for (const one of member.assignment) topics.get(one.topic).push(one.partition);
-    return [...topics].map(([topic, partitions]) => h("div", {}, `${topic}: ${partitions.join(", ")}`));
+    const byTopic = new Map(member.assignment.map(one => [one.topic, []]));
+    for (const one of member.assignment) byTopic.get(one.topic).push(one.partition);
+    return [...byTopic].map(([topic, partitions]) => h("div", {}, `${topic}: ${partitions.join(", ")}`));
 }
 
 const MEMBER_COLUMNS = [
@@ -33,32 +40,62 @@ const MEMBER_COLUMNS = [
 ];
 
 const offsetColumns = vhost => [
-    {title: "Topic", name: true, cell: o => h("a", {href: `#/queue/${path(vhost, o.stream)}`}, o.topic)},
-    {title: "Partition", number: true, cell: o => String(o.partition)},
+    {title: "Topic", sort: "topic", name: true, cell: o => topicLink(vhost, o.topic)},
+    {title: "Partition", sort: "partition", number: true, cell: o => String(o.partition)},
     {title: "Committed offset", number: true, cell: o => count(o.offset)},
     {title: "End offset", number: true, cell: o => count(o.end_offset)},
-    {title: "Lag", number: true, cell: o => count(o.lag)},
+    {title: "Lag", sort: "lag", number: true, cell: o => count(o.lag)},
     {title: "Member ID", wide: true, cell: o => o.member_id},
 ];
 
-async function details(vhost, name, {may}) {
+async function details(vhost, name, context) {
     const place = path("kafka", "groups", vhost, name);
     const group = await get(place);
     const remove = () => call("DELETE", place).then(() => location.assign("#/kafka"));
     const question = `Delete the consumer group ${name}? Its consumers will start where auto.offset.reset says.`;
+    const mayReset = context.may.onSomeName("read", vhost);
     return [
         h("div", {className: "cards"}, card("Lag", count(group.lag), "records"), card("Members", count(group.member_count))),
-        facts({"Virtual host": vhost, State: state(group), Assignor: group.protocol, Generation: group.generation, Node: group.node}),
+        facts({"Virtual host": vhost, State: groupState(group), Assignor: group.protocol, Generation: group.generation, Node: group.node}),
         h("h2", {}, "Members"),
-        table(group.members, MEMBER_COLUMNS, undefined, "No members."),
+        await pagedRows(`${place}/members`, group.members, "client_id", MEMBER_COLUMNS, context, "No members."),
         h("h2", {}, "Offsets"),
-        table(group.offsets, offsetColumns(vhost), undefined, "No committed offsets."),
-        !group.member_count && may.onSomeName("configure", vhost) && h("p", {}, button("Delete group", remove, true, question)),
+        await pagedRows(`${place}/offsets`, group.offsets, "topic", offsetColumns(vhost), context, "No committed offsets."),
+        mayReset && group.member_count > 0 && h("p", {className: "quiet"}, "Stop the group's consumers before you reset its offsets."),
+        mayReset && resetForm(place, group),
+        !group.member_count && context.may.onSomeName("configure", vhost) && h("p", {}, button("Delete group", remove, true, question)),
     ];
 }
 
-export async function kafka([vhost, name], context) {
-    const title = h("h1", {}, name ? `Kafka consumer group ${name}` : "Kafka consumer groups");
-    if (!context.may.useQueues) return [title, unavailable(context.may.queueRefusal)];
-    return [title, await (name ? details(vhost, name, context) : paged("kafka", "kafka/groups", GROUP_COLUMNS, context))];
+export function kafka([vhost, name], context) {
+    if (name) return kafkaDetails(`Kafka consumer group ${name}`, context, () => details(vhost, name, context));
+    return kafkaList("kafka", "Kafka consumer groups", context, () => paged("kafka", "kafka/groups", GROUP_COLUMNS, context));
+}
+
+// --- in other views, which must not wait for a Raft group that has no leader ---
+
+async function mostBehind(place, filter, size, lagOf, none) {
+    const query = new URLSearchParams({...filter, page: 1, page_size: size, sort: "lag", sort_reverse: true});
+    const {items, filtered_count: total} = await get(`${place}?${query}`);
+    const columns = [
+        {title: "Group", name: true, cell: g => [groupLink(g), g.vhost !== "/" && h("div", {className: "quiet"}, g.vhost)]},
+        {title: "State", cell: groupState},
+        {title: "Members", number: true, cell: g => count(g.member_count)},
+        {title: "Lag", number: true, cell: lagOf},
+    ];
+    return [table(items, columns, undefined, none), total > size && h("p", {}, h("a", {href: "#/kafka"}, `${count(total - size)} more groups`))];
+}
+
+/** Returns the overview's panel with the groups that are furthest behind, if a node serves Kafka's clients. */
+export function lagPanel({overview, may}) {
+    if (!may.useQueues || !overview.listeners?.some(one => one.protocol.startsWith("kafka"))) return "";
+    const groups = () => mostBehind(listPath("kafka/groups"), {}, OVERVIEW_GROUPS, g => lag(g.lag), "No consumer groups.");
+    return h("section", {}, h("h2", {}, "Kafka consumer lag"), inBackground("kafka-lag", groups));
+}
+
+/** Returns the groups that read a topic, with their lag in it. */
+export function groupsOfTopic(vhost, topic) {
+    const lagOf = group => (Object.hasOwn(group.topics, topic) ? lag(group.topics[topic]) : h("span", {className: "quiet"}, "no commits"));
+    const groups = () => mostBehind(path("kafka", "groups", vhost), {topic}, TOPIC_GROUPS, lagOf, "No group reads this topic.");
+    return inBackground(`groups/${path(vhost, topic)}`, groups);
 }

@@ -7,6 +7,7 @@ import {timeChart} from "./chart.js";
 import {bytes, card, count, duration, form, h, rate, table} from "./dom.js";
 import {events, gapOf, happenings, history, perSecond, rangePicker, steadied, sum} from "./history.js";
 import {integrityCell} from "./integrity.js";
+import {lagPanel} from "./kafka.js";
 import {removals} from "./ledger.js";
 import {nodeLink} from "./node.js";
 import {sitePanel, siteStatus} from "./standby.js";
@@ -187,6 +188,7 @@ export async function overview(parts, context) {
             {className: "panels"},
             h("section", {}, h("h2", {}, "Recent events"), happenings(marks)),
             h("section", {}, h("h2", {}, "Queues with a backlog"), queues),
+            lagPanel(context),
             h("section", {}, h("h2", {}, "Busiest connections"), connections),
         ),
         h("h2", {}, "Nodes"),

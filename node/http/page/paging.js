@@ -1,12 +1,38 @@
 // A list that the broker filters, sorts and cuts into pages (20,000 queues never travel at once).
-import {tryGet} from "./api.js";
-import {count, h, table} from "./dom.js";
+import {Refused, tryGet} from "./api.js";
+import {count, h, sorted, table} from "./dom.js";
 import {listPath} from "./vhost.js";
 
 const SIZE = 100;
 const kept = new Map(); // list -> how it is looked at; survives a refresh and a visit elsewhere
 
-export async function paged(list, place, columns, context) {
+export const paged = (list, place, columns, context) => pagedBy(list, query => tryGet(`${listPath(place)}?${query}`, []), columns, context);
+
+/** The same for rows that have arrived whole, if they are many. The filter looks at their member `nameKey`. */
+export function pagedRows(list, rows, nameKey, columns, context, none) {
+    return rows.length <= SIZE ? table(rows, columns, undefined, none) : pagedBy(list, query => pageOf(rows, nameKey, query), columns, context);
+}
+
+function nameTest(text, isPattern) {
+    if (!isPattern) return name => name.toLowerCase().includes(text.toLowerCase());
+    try {
+        const pattern = new RegExp(text, "i");
+        return name => pattern.test(name);
+    } catch (error) {
+        throw new Refused(400, error.message);
+    }
+}
+
+function pageOf(rows, nameKey, query) {
+    const isWanted = nameTest(query.get("name"), query.get("use_regex") === "true");
+    const wanted = sorted(rows.filter(row => isWanted(row[nameKey])), {sort: query.get("sort"), reverse: query.get("sort_reverse") === "true"});
+    const [page, pages] = [Number(query.get("page")), Math.max(1, Math.ceil(wanted.length / SIZE))];
+    if (page > pages) throw new Refused(400, "The page does not exist.");
+    return {items: wanted.slice((page - 1) * SIZE, page * SIZE), page, page_count: pages, total_count: rows.length, filtered_count: wanted.length};
+}
+
+/** The same for any source. `load` takes the API's query for a list, and returns that page. */
+export async function pagedBy(list, load, columns, context) {
     const look = kept.get(list) ?? {page: 1, name: "", regex: false, sort: "", reverse: false};
     kept.set(list, look);
     const change = what => {
@@ -24,12 +50,12 @@ export async function paged(list, place, columns, context) {
     let answer,
         refusal = "";
     try {
-        answer = await tryGet(`${listPath(place)}?${query}`, []);
+        answer = await load(query);
     } catch (error) {
         if (error.status !== 400) throw error;
         if (look.page > 1) {
             look.page = 1;
-            return paged(list, place, columns, context);
+            return pagedBy(list, load, columns, context);
         }
         answer = [];
         refusal = error.message;

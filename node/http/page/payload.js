@@ -5,14 +5,14 @@ const JSON_DEPTH_MAX = 64; // Deeper JSON is shown as it is, because its indenta
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 const CONTROL_CHARACTER = /[^\P{Cc}\t\n\r]/u;
 
-/** Returns {format, text, size} for a message of the API. `size` is below `payload_bytes` if the API cut the body. */
+/** Returns {format, text, size, data} for a message of the API. `size` is below `payload_bytes` if the API cut the body. */
 export function formatPayload({payload, payload_encoding: encoding, payload_bytes: fullSize}) {
     const data = encoding === "base64" ? Uint8Array.from(atob(payload), c => c.charCodeAt(0)) : new TextEncoder().encode(payload);
     const size = data.length;
     const text = decodeText(data, size < fullSize);
-    if (text === null) return {format: "binary", text: hexDump(data), size};
+    if (text === null) return {format: "binary", text: hexDump(data), size, data};
     const json = indentJson(text);
-    return {format: json === null ? "text" : "JSON", text: json ?? text, size};
+    return {format: json === null ? "text" : "JSON", text: json ?? text, size, data};
 }
 
 /** Returns null for binary data. A body that was cut may end in the middle of a character. */

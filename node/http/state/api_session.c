@@ -145,6 +145,12 @@ void api_client_exempt(struct api_client *c, unsigned exemptions)
     broker_connection_exempt(LIST_ITEM(c, struct api_session, client)->connection, exemptions);
 }
 
+void api_client_finish(struct api_client *c)
+{
+    struct api_session *s = LIST_ITEM(c, struct api_session, client);
+    if (s->running) finish(s, RULE_DONE);
+}
+
 static void on_reply(struct session *session, uint16_t channel, const struct backend_reply *reply)
 {
     struct api_session *s = own(session);

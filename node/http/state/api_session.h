@@ -26,6 +26,9 @@ struct api_client {
 /* Exempts the session's publishes from rules. `exemptions` has bits of enum publish_exemption. On the shard. */
 void api_client_exempt(struct api_client *c, unsigned exemptions);
 
+/* Ends a submitted operation whose result has arrived through a callback of its own. On the shard. */
+void api_client_finish(struct api_client *c);
+
 /* `arg` is that of api_session_start(). All functions but `start` may be NULL. */
 struct api_operation {
     /* Applies the rules. It is called again after RULE_WAIT. */

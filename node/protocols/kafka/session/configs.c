@@ -1,13 +1,11 @@
 /* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has a copy of its topic's configuration. */
 #include <inttypes.h>
 
-#include "base/u64.h"
 #include "node/protocols/kafka/session/admin.h"
+#include "node/protocols/kafka/session/topic_settings.h"
 #include "router/json.h"
 #include "router/kafka_config.h"
-#include "router/kafka_settings.h"
 #include "router/members.h"
-#include "router/policy.h"
 
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
 enum { SOURCE_TOPIC = 1, SOURCE_BROKER_FILE = 4, SOURCE_DEFAULT = 5 };
@@ -60,50 +58,19 @@ static struct slice digits(const struct kafka_job *job, int64_t number)
     return kafka_arena_printf(&job->request->arena, "%" PRId64, number);
 }
 
-/* Arguments and policies can also set these limits. Returns a negative number for other keys, and for no limit. */
-static int64_t limit_in_force(const struct kafka_session *s, const struct queue_record *stream,
-                              const struct queue_settings *settings, struct slice key)
+/* Kafka has no source for the values of arguments and policies. */
+static void add_setting(void *arg, const struct kafka_topic_setting *setting)
 {
-    if (slice_is(key, "retention.ms")) return settings->log_age_ms;
-    if (slice_is(key, "retention.bytes")) return settings->max_length_bytes;
-    if (slice_is(key, "segment.bytes")) return settings->log_run_bytes;
-    if (!slice_is(key, "max.message.bytes")) return -1;
-    return (int64_t)u64_min(kafka_record_rules(access_topology(&s->principal), stream).batch_size_max,
-                            s->principal.settings->message_size_max);
-}
-
-/* Returns the value that arguments and policies give a key of compaction, or a null slice. */
-static struct slice inherited_value(const struct kafka_job *job, const struct queue_settings *settings, struct slice key)
-{
-    const struct compaction_settings *c = &settings->compaction;
-    int64_t ms = -1;
-    if (slice_is(key, KAFKA_CLEANUP_KEY) && c->mode)
-        return slice_str(kafka_cleanup_text((struct kafka_cleanup){true, c->mode == COMPACTION_AND_RETENTION}));
-    if (slice_is(key, "min.cleanable.dirty.ratio") && c->dirty_ratio >= 0)
-        return kafka_arena_printf(&job->request->arena, "%g", (double)c->dirty_ratio / FACTOR_ONE);
-    if (slice_is(key, "segment.ms")) ms = settings->log_run_ms;
-    if (slice_is(key, "delete.retention.ms")) ms = c->tombstone_ms;
-    if (slice_is(key, "min.compaction.lag.ms")) ms = c->min_lag_ms;
-    if (slice_is(key, "max.compaction.lag.ms")) ms = c->max_lag_ms;
-    return ms > 0 ? digits(job, ms) : (struct slice){0};
+    struct kafka_job *job = arg;
+    add_entry(job, setting->name, kafka_arena_copy(&job->request->arena, setting->value), setting->type,
+              setting->source == KAFKA_SETTING_OF_TOPIC ? SOURCE_TOPIC : SOURCE_DEFAULT);
 }
 
 void kafka_job_describe_topic(struct kafka_session *s, struct kafka_job *job)
 {
-    const struct queue_record *stream = kafka_job_partition(s, job, 0);
-    struct queue_settings settings;
-    bool has_settings = stream && policy_queue_arguments(access_topology(&s->principal), stream, &settings);
     json_t *config = read_config(s, job);
-    for (const struct kafka_config_row *row = kafka_config_table; row->name; row++) {
-        struct slice own = json_text(config, row->name), value = slice_str(row->default_value);
-        int64_t limit = has_settings ? limit_in_force(s, stream, &settings, slice_str(row->name)) : -1;
-        struct slice inherited = has_settings ? inherited_value(job, &settings, slice_str(row->name)) : (struct slice){0};
-        if (own.size >= KAFKA_CONFIG_VALUE_SIZE) own = (struct slice){0}; /* Another protocol has declared it. */
-        if (limit >= 0 && !slice_is(own, "0")) value = digits(job, limit);
-        else if (own.data) value = kafka_arena_copy(&job->request->arena, own);
-        else if (inherited.data) value = inherited;
-        add_entry(job, row->name, value, row->type, own.data ? SOURCE_TOPIC : SOURCE_DEFAULT);
-    }
+    kafka_topic_settings_visit(access_topology(&s->principal), kafka_job_partition(s, job, 0), config,
+                               s->principal.settings->message_size_max, add_setting, job);
     json_decref(config);
 }
 
