@@ -127,6 +127,29 @@ def test_records():
         assert (len(large["headers"]), large["header_count"], shown(foreign["value"])) == (32, 40, b"from AMQP")
 
 
+def test_gaps():
+    """Pages are full in both directions, and a reset to a time finds the next record, although compaction has left gaps"""
+    kept = [*range(40), 1500, 1501, 1700, 2990, 2999]
+    with kafka_cluster() as cluster:
+        api, place = Api(cluster.nodes[0]), f"{TOPICS}/prices/partitions/0/records?count=7"
+        create_topic(cluster.kafka, "prices", 1, {"cleanup.policy": "compact", "segment.ms": "1000", "max.compaction.lag.ms": "1000"})
+        produce(cluster.kafka, "prices", [
+            {"key": str(at if at in kept else kept[-1]), "value": b"1", "timestamp": START_MS + at * MINUTE_MS} for at in range(3000)],
+            batch_num_messages=100)
+        kit.wait_for("the compaction", lambda: api.get(f"{TOPICS}/prices")["records"] == len(kept))
+        backward, forward = [api.get(place)], [api.get(f"{place}&from=earliest")]
+        while backward[0]["start"] > 0:
+            backward.insert(0, api.get(f"{place}&before={backward[0]['start']}"))
+        while forward[-1]["end"] < 3000:
+            forward.append(api.get(f"{place}&from={forward[-1]['end']}"))
+        for pages, sizes in (backward, [3] + [7] * 6), (forward, [7] * 6 + [3]):
+            assert [record["offset"] for page in pages for record in page["records"]] == kept
+            assert [len(page["records"]) for page in pages] == sizes
+        assert offsets(api, "from=700&count=1", "prices") == [1500] and offsets(api, "before=700&count=1", "prices") == [39]
+        commit(cluster.kafka, "billing", "prices", {0: 0})
+        assert api.post(f"{GROUPS}/billing/reset", {"to": minute(1600)}).json["offsets"][0]["offset"] == 1700
+
+
 def test_reset():
     """A preview changes nothing; the reset does what it shows, is audited, and is refused once a member has joined"""
     with kafka_cluster() as cluster:
