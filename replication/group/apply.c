@@ -1,6 +1,7 @@
 /* Committed entries go to the machine, in order; the leader's effects go out after each. */
 #include "base/check.h"
 #include "replication/group/group_internal.h"
+#include "replication/store/loans.h"
 
 static void apply_change(struct group *g, const struct entry *e)
 {
@@ -54,6 +55,7 @@ static void apply_command(struct group *g, const struct entry *e)
 static void apply_entry(struct group *g, struct entry *e)
 {
     struct entry *whole = pieces_join(g, e);
+    if (e->type == ENTRY_COMMAND) store_note_entry(g->params.store, e, whole);
     if (e->type == ENTRY_CHANGE) apply_change(g, e);
     if (e->type == ENTRY_COMMAND && whole) apply_command(g, whole);
     if (e->type > ENTRY_CHANGE) stop_at_unknown(g, e, "an entry of an unknown type");

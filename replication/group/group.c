@@ -1,5 +1,6 @@
 /* A group replica's life and its turn. */
 #include "replication/group/group_internal.h"
+#include "replication/store/loans.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -194,6 +195,7 @@ void group_turn(struct group *g, uint64_t now_ms, uint64_t clock_ms)
 
 void group_durable(struct group *g, uint64_t now_ms)
 {
+    store_note_durable(g->params.store);
     if (!g->write_count && !g->held_count) return;
     if (now_ms > g->now_ms) g->now_ms = now_ms;
     group_wake(g);

@@ -120,18 +120,25 @@ static void on_removed(struct job *job)
     mem_free(r);
 }
 
-/* As file_remove_free(), but away from the loop. Room that is short does not wait behind a checkpoint, which may need it. */
-static void remove_free_soon(struct log *l)
+static void remove_soon(struct log *l, const char *path)
 {
     if (!l->params.remover || l->tight) {
-        file_remove_free(l);
+        l->params.fs->unlink(l->params.fs, path, NULL);
         return;
     }
     struct removal *r = mem_alloc(sizeof *r);
     *r = (struct removal){.job = {.run = run_removal, .done = on_removed}, .log = l};
-    file_path(l, l->free_files[--l->free_count], true, r->path, sizeof r->path);
+    snprintf(r->path, sizeof r->path, "%s", path);
     l->removals++;
     executor_submit(l->params.remover, &r->job);
+}
+
+/* As file_remove_free(), but away from the loop. Room that is short does not wait behind a checkpoint, which may need it. */
+static void remove_free_soon(struct log *l)
+{
+    char path[LOG_PATH_SIZE];
+    file_path(l, l->free_files[--l->free_count], true, path, sizeof path);
+    remove_soon(l, path);
 }
 
 void log_shrink(struct log *l)
@@ -141,22 +148,25 @@ void log_shrink(struct log *l)
     for (unsigned i = 0; i < 2 && !l->writing && !l->waiting; i++) buf_close(&l->flushes[i].bytes);
 }
 
-/* Gives a file that is no longer needed the name of a free one. */
+/* Gives a file that is no longer needed the name of a free one. A lent file replaces its marker instead, so that no crash
+ * leaves it free for recycling. */
 struct recycling {
     struct job job;
     struct log *log;
     uint64_t sequence;
-    bool recyclable, renamed;
+    bool recyclable, is_lent, renamed;
+    char kept[LOG_PATH_SIZE];
 };
 
 static void run_recycling(struct job *job)
 {
     struct recycling *r = (struct recycling *)job;
     struct fs *fs = r->log->params.fs;
-    char path[LOG_PATH_SIZE], kept[LOG_PATH_SIZE];
+    char path[LOG_PATH_SIZE];
     file_path(r->log, r->sequence, false, path, sizeof path);
-    file_path(r->log, r->sequence, true, kept, sizeof kept);
-    r->renamed = !fs->rename(fs, path, kept, NULL);
+    if (r->is_lent) lend_marker_path(r->log->directory, r->sequence, r->kept);
+    else file_path(r->log, r->sequence, true, r->kept, sizeof r->kept);
+    r->renamed = !fs->rename(fs, path, r->kept, NULL);
     if (!r->renamed) fs->unlink(fs, path, NULL); /* left behind, it is dropped by the next recovery */
 }
 
@@ -166,8 +176,8 @@ static void on_recycled(struct job *job)
     struct log *l = r->log;
     bool wanted = r->recyclable && wants_free(l);
     l->recyclings--;
-    if (r->renamed) file_keep_free(l, r->sequence);
-    if (r->renamed && !wanted) remove_free_soon(l);
+    if (r->renamed && !r->is_lent && wanted) file_keep_free(l, r->sequence);
+    else if (r->renamed) remove_soon(l, r->kept);
     mem_free(r);
 }
 
@@ -177,6 +187,7 @@ static void recycle_or_remove(struct log *l, const struct log_file *f)
     struct recycling *r = mem_alloc(sizeof *r);
     *r = (struct recycling){
         .job = {.run = run_recycling, .done = on_recycled}, .log = l, .sequence = f->sequence, .recyclable = f->recyclable};
+    r->is_lent = f->is_lent;
     l->recyclings++;
     if (l->params.remover) {
         executor_submit(l->params.executor, &r->job);

@@ -73,6 +73,8 @@ struct log_file {
     uint64_t recycled;   /* the free file that becomes this one; 0: a new one */
     struct file *file;   /* NULL until the writer opened it */
     bool recyclable;
+    bool is_damaged; /* The scrubber has found damage, which the page cache may hide. */
+    bool is_lent; /* The store may have a hard link to it, so its bytes must never be overwritten. */
     bool grows; /* There was no space to allocate it, so it is only as long as what has been written. */
     bool is_makeshift; /* It was begun on a short disk, for lack of a free file. */
     bool ended; /* recovered: only read */
@@ -203,6 +205,11 @@ void file_header_payload(const struct log *l, struct buf *b, uint64_t sequence, 
 /* recover.c */
 int log_recover(struct log *l, struct err *err);
 int torn_end_remove(struct log *l, struct err *err); /* on the writer's thread, before the first record is written */
+
+/* lend.c */
+void lend_marker_path(const char *directory, uint64_t sequence, char path[static LOG_PATH_SIZE]);
+/* Takes the sequence numbers of the markers that recovery found, as le64. Deletes those whose file has been dropped. */
+void lend_recover(struct log *log, struct slice markers);
 
 /* mark.c */
 void mark_take_name(struct log *l, const char *name); /* of a file in the log's folder; other names are ignored */

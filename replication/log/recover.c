@@ -13,6 +13,7 @@ enum { REWRITE_SIZE = 1 << 20 /* bytes at a time */ };
 struct found {
     uint64_t *sequences;
     size_t count, capacity;
+    struct buf markers; /* le64 sequence numbers of lent files */
     struct log *log;
 };
 
@@ -27,6 +28,7 @@ static void on_name(void *arg, const char *name)
         found->sequences = mem_grow(found->sequences, &found->capacity, found->count + 1, sizeof *found->sequences);
         found->sequences[found->count++] = sequence;
     }
+    if (!strcmp(end, "lent")) buf_put_le64(&found->markers, sequence);
     if (!strcmp(end, "free")) file_keep_free(found->log, sequence);
     if (sequence >= found->log->next_sequence) found->log->next_sequence = sequence + 1;
 }
@@ -310,6 +312,8 @@ int log_recover(struct log *l, struct err *err)
     if (!code) code = scan_all(&scan, &found, err);
     if (!code) resume_if_space_is_short(l, &scan);
     if (!code) code = settle_files(l, &scan, err);
+    if (!code) lend_recover(l, buf_slice(&found.markers));
+    buf_close(&found.markers);
     mem_free(found.sequences);
     replay_destroy(scan.replays);
     if (code) return code;

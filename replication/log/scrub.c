@@ -77,6 +77,7 @@ bool log_group_holds_file(const struct log *l, uint32_t group, uint64_t sequence
 void log_leave_file(struct log *l, uint64_t sequence)
 {
     struct log_file *last = l->file_count ? l->files[l->file_count - 1] : NULL;
+    for (size_t i = 0; i < l->file_count; i++) l->files[i]->is_damaged |= l->files[i]->sequence == sequence;
     if (!last || last->sequence != sequence || !has_durable_header(l, last)) return;
     last->ended = true;
     /* Any record begins the next file. This one repeats what the log knows already. */

@@ -22,7 +22,8 @@ bool log_holds_file(const struct log *log, uint64_t sequence);
 /* Returns whether the group has entries in that file or an older one, which keep the file from being deleted. */
 bool log_group_holds_file(const struct log *log, uint32_t group, uint64_t sequence);
 
-/* If that file is the newest, begins another one, so that it can be deleted when its entries have been trimmed. */
+/* Stops lending that file. If it is the newest, begins another one, so that it can be deleted when its entries have been
+ * trimmed. */
 void log_leave_file(struct log *log, uint64_t sequence);
 
 /* Returns how many bytes the checks of all files read. */

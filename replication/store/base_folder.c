@@ -268,16 +268,32 @@ static int remove_unclaimed_files(struct preparation *p, struct err *err)
     return code;
 }
 
+static int copy_file(struct fs *fs, const char *from, const char *to, struct err *err);
+
+/* A link would lack what the donor has borrowed from the log. */
+static int take_donor(const struct preparation *p, const char *donor, uint32_t place, const char *path)
+{
+    char part[STORE_PATH_MAX];
+    struct mapped_fs mapped;
+    struct fs *fs = p->folder->fs;
+    if (!side_files_exist(fs, donor)) return fs->link(fs, donor, path, NULL);
+    mapped_fs_init(&mapped, fs);
+    part_path(p->folder, p->manifest, place, part);
+    int code = copy_file(&mapped.fs, donor, part, NULL);
+    if (!code) code = fs->rename(fs, part, path, NULL);
+    if (code) fs->unlink(fs, part, NULL);
+    return code;
+}
+
 /* A segment that cannot be linked is fetched. */
 static void link_donors(struct preparation *p, struct slice donors)
 {
-    struct fs *fs = p->folder->fs;
     for (struct reader r = reader_of(donors); reader_left(&r);) {
         char path[STORE_PATH_MAX];
         uint32_t place = (uint32_t)reader_varint(&r);
         const char *donor = (const char *)reader_counted(&r).data;
         complete_path(p->folder, p->timeline, p->manifest, place, path);
-        if (!p->present[place] && !fs->link(fs, donor, path, NULL))
+        if (!p->present[place] && !take_donor(p, donor, place, path))
             p->present[place] = base_file_at(p->manifest, place).size;
     }
 }
@@ -397,12 +413,10 @@ static int copy_contents(struct fs *fs, struct file *in, struct file *out, struc
     return code ? code : fs->sync(out, err);
 }
 
-static int link_or_copy(struct fs *fs, const char *from, const char *to, struct err *err)
+static int copy_file(struct fs *fs, const char *from, const char *to, struct err *err)
 {
     struct file *in, *out;
-    int code = fs->link(fs, from, to, err);
-    if (code != ERR_REFUSED) return code;
-    code = fs->open(fs, from, FS_READ_ONLY, &in, err);
+    int code = fs->open(fs, from, FS_READ_ONLY, &in, err);
     if (code) return code;
     code = fs->open(fs, to, FS_CREATE | FS_TRUNCATE | FS_BULK, &out, err);
     if (!code) {
@@ -411,6 +425,12 @@ static int link_or_copy(struct fs *fs, const char *from, const char *to, struct 
     }
     fs->close(in);
     return code;
+}
+
+static int link_or_copy(struct fs *fs, const char *from, const char *to, struct err *err)
+{
+    int code = fs->link(fs, from, to, err);
+    return code == ERR_REFUSED ? copy_file(fs, from, to, err) : code;
 }
 
 int base_folder_adopt(const struct base_folder *f, uint32_t timeline, const struct manifest *m, const char *directory,

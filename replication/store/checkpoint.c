@@ -14,13 +14,13 @@ enum {
     MANIFEST_LARGE = 256 << 10 /* among small blocks it would leave a hole when it goes, and a new one comes each second */
 };
 
-enum item_kind { ITEM_HELD, ITEM_MOVE };
+enum item_kind { ITEM_HELD, ITEM_MOVE, ITEM_BORROWED };
 
 struct item { /* one for each message: it is kept small */
     struct location where;
-    uint32_t kind : 1, references : 31;
+    uint32_t kind : 2, references : 30;
     union {
-        const uint8_t *data;  /* held: borrowed from a blob in `held` */
+        const uint8_t *data;  /* held or borrowed: it lies in a blob of `held` */
         struct location from; /* move */
     };
 };
@@ -31,6 +31,8 @@ struct output {
     struct pile items;    /* struct item */
     struct segment *open; /* NULL: the next record begins a new one */
     bool stays_cached;
+    uint64_t queue; /* that has the open segment for itself, or 0 */
+    struct range_list borrowed;
 };
 
 struct checkpoint {
@@ -58,6 +60,8 @@ struct checkpoint {
     struct file *out;
     struct buf pending;
     uint32_t written;
+    struct borrowed_range *ranges; /* from the first one of the open file on */
+    size_t range_count;            /* that the open file has */
     bool in_doubt;         /* failed, but the new manifest may be the one that a restart finds */
     bool run_lost;         /* see run_sync() */
     uint32_t from_segment; /* what from_file is open on */
@@ -185,7 +189,14 @@ void checkpoint_new_segment(struct checkpoint *c)
 {
     c->separate.open = NULL;
     c->separate.stays_cached = false;
+    c->separate.queue = 0;
     c->unshared = &c->separate;
+}
+
+void checkpoint_new_queue_segment(struct checkpoint *c, uint64_t queue)
+{
+    checkpoint_new_segment(c);
+    c->separate.queue = queue;
 }
 
 void checkpoint_new_cached_segment(struct checkpoint *c)
@@ -261,6 +272,20 @@ static struct item *place_held(struct checkpoint *c, struct output *out, struct 
     return item;
 }
 
+/* The writer fills in the record's header. */
+static struct item *place_content(struct checkpoint *c, struct output *out, struct part content)
+{
+    static const uint8_t header[RECORD_HEADER_SIZE];
+    struct item *item = place_held(c, out, content);
+    struct loan_request request = {{out->open->id, out->open->identity, true},
+                                   out->queue,
+                                   item->where.offset - RECORD_HEADER_SIZE,
+                                   slice_of(header, sizeof header),
+                                   content};
+    if (loans_choose(c->store, &request, &out->borrowed)) item->kind = ITEM_BORROWED;
+    return item;
+}
+
 /* Adds a reference to the record with this key. Returns NULL if there is none yet. */
 static struct item *share(struct checkpoint *c, const struct map_u64 *records, uint64_t key, uint32_t size)
 {
@@ -273,7 +298,7 @@ static struct item *share(struct checkpoint *c, const struct map_u64 *records, u
 
 struct location checkpoint_add(struct checkpoint *c, struct part content)
 {
-    struct location where = place_held(c, c->unshared, content)->where;
+    struct location where = place_content(c, c->unshared, content)->where;
     store_retain(c->store, where);
     c->store->figures.writes++;
     return where;
@@ -285,7 +310,7 @@ struct location checkpoint_add_shared(struct checkpoint *c, struct part content)
     uint64_t address = (uintptr_t)(content.blob->data + content.offset); /* The blob is held, so it is not reused. */
     struct item *item = share(c, &c->by_address, address, content.size);
     if (!item) {
-        item = place_held(c, &c->common, content);
+        item = place_content(c, &c->common, content);
         map_u64_set(&c->by_address, address, item);
         c->store->figures.writes++;
     }
@@ -351,6 +376,9 @@ static int finish_segment(struct checkpoint *c)
 {
     if (!c->out) return 0;
     int code = write_pending(c);
+    if (!code) code = loans_write(c->store, c->out, c->ranges, c->range_count, &c->err);
+    if (c->range_count) c->ranges += c->range_count;
+    c->range_count = 0;
     if (!code) code = c->store->params.fs->sync(c->out, &c->err);
     c->store->params.fs->close(c->out);
     c->out = NULL;
@@ -409,8 +437,23 @@ static int read_moved(struct checkpoint *c, const struct item *item, struct buf 
     return 0;
 }
 
+/* Leaves a hole for the record, and counts its ranges for finish_segment(). */
+static int skip_borrowed(struct checkpoint *c, const struct item *item)
+{
+    int code = write_pending(c);
+    struct mapped_extent *first = &c->ranges[c->range_count].extent;
+    CHECK(first->at == c->written);
+    CHECK(first->at + RECORD_HEADER_SIZE == item->where.offset);
+    segment_put_record_header(&c->pending, item->where, slice_of(item->data, item->where.size));
+    memcpy(first->head, c->pending.data, RECORD_HEADER_SIZE);
+    buf_clear(&c->pending);
+    while (c->written < item->where.offset + item->where.size) c->written += c->ranges[c->range_count++].extent.size;
+    return code;
+}
+
 static int write_item(struct checkpoint *c, const struct item *item, struct buf *scratch)
 {
+    if (item->kind == ITEM_BORROWED) return skip_borrowed(c, item);
     struct slice content = {.size = item->where.size};
     if (item->kind == ITEM_HELD) {
         content.data = item->data;
@@ -429,8 +472,10 @@ static int write_item(struct checkpoint *c, const struct item *item, struct buf 
     return c->pending.size >= WRITE_SIZE ? write_pending(c) : 0;
 }
 
-static int write_items(struct checkpoint *c, const struct pile *items)
+static int write_items(struct checkpoint *c, const struct output *out)
 {
+    const struct pile *items = &out->items;
+    c->ranges = out->borrowed.items;
     struct buf scratch = {0};
     uint32_t segment = 0;
     size_t next = 0;
@@ -460,8 +505,8 @@ static void run_checkpoint(struct job *job)
     reserve_manifest(&c->manifest, c->machine.size);
     manifest_encode(&c->head, &c->manifest); /* it may be long: not on the loop */
     buf_close(&c->machine);                  /* a deep queue's is some megabytes */
-    int code = write_items(c, &c->common.items);
-    if (!code) code = write_items(c, &c->separate.items);
+    int code = write_items(c, &c->common);
+    if (!code) code = write_items(c, &c->separate);
     struct reader unsynced = reader_of(buf_slice(&c->unsynced));
     while (!code && reader_left(&unsynced)) code = run_sync(c->store, reader_le64(&unsynced), &c->run_lost, &c->err);
     if (!code && (c->segment_count || c->unsynced.size)) code = fs->sync_dir(fs, c->store->directory, &c->err);
@@ -516,6 +561,8 @@ static void checkpoint_free(struct checkpoint *c)
     pile_close(&c->held);
     pile_close(&c->common.items);
     pile_close(&c->separate.items);
+    mem_free(c->common.borrowed.items);
+    mem_free(c->separate.borrowed.items);
     pile_close(&c->sources);
     mem_free(c->segments);
     buf_close(&c->machine);
@@ -594,6 +641,9 @@ void store_checkpoint_run(struct store *store, struct checkpoint *c, store_check
     c->arg = arg;
     map_u64_close(&c->by_address);
     map_u64_close(&c->by_source);
+    loans_forget_origins(&store->loans);
+    loans_require_durable(store, &c->common.borrowed);
+    loans_require_durable(store, &c->separate.borrowed);
     bool is_short_of_space = store->cramped || (store->params.disk && store->params.disk->spare_bytes);
     c->writes_copy = store_is_only_replica(store) && !is_short_of_space;
     c->deletes_copy =

@@ -146,9 +146,17 @@ static void add(struct run *r, const struct run_line *line)
     if (list_empty(&r->dirty_link)) list_append(&runs->dirty, &r->dirty_link);
 }
 
+/* Call this before add(). */
+static void try_borrowing(struct run *r, struct slice head, struct part body)
+{
+    struct loan_request request = {{.number = r->number}, r->queue, r->size, head, body};
+    if (head.size <= EXTENT_HEAD_MAX) loans_choose(r->store, &request, &r->filling.borrowed);
+}
+
 void run_append(struct run *r, const struct run_line *line, struct part data)
 {
     CHECK(data.size == (uint64_t)line->size + line->extra);
+    try_borrowing(r, (struct slice){0}, data);
     add(r, line);
     add_part(&r->filling, (struct part){blob_ref(data.blob), data.offset, data.size});
 }
@@ -157,6 +165,7 @@ void run_append_with_head(struct run *r, const struct run_line *line, struct sli
 {
     struct run_buffer *b = &r->filling;
     CHECK(line->size == head.size + rest.size && !line->extra);
+    try_borrowing(r, head, rest);
     add(r, line);
     add_part(b, (struct part){NULL, (uint32_t)b->heads.size, (uint32_t)head.size});
     buf_put_slice(&b->heads, head);

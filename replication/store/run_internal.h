@@ -4,6 +4,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "replication/store/loans_internal.h"
 #include "replication/store/run.h"
 #include "replication/sys/executor.h"
 #include "replication/sys/fs.h"
@@ -54,6 +55,7 @@ struct run_buffer {
     size_t line_count, line_capacity, line_parts_capacity;
     uint64_t bytes;
     struct buf heads; /* sizes of messages that came without */
+    struct range_list borrowed; /* Each of the parts is covered by these either wholly or not at all. */
 };
 
 static inline struct slice run_buffer_part(const struct run_buffer *b, size_t i)
@@ -100,6 +102,7 @@ struct runs {
     struct job job;
     bool busy;
     bool has_replaced; /* See runs_have_replaced(). */
+    bool waits_for_log; /* The job has its batches, but the log has yet to sync what they borrow. */
     struct err err; /* of the job */
     uint64_t unwritten;
     uint64_t now_ms, again_ms;

@@ -49,22 +49,29 @@ static void seal_line(struct run_line *line, const struct run_buffer *b, size_t 
     line->check = crc32_add(0, (const uint8_t *)line, sizeof *line);
 }
 
+/* `*range` is the first borrowed range that may lie at or behind `at`. */
+static bool is_borrowed(const struct range_list *borrowed, size_t *range, uint64_t at)
+{
+    while (*range < borrowed->count && extent_end(&borrowed->items[*range].extent) <= at) ++*range;
+    return *range < borrowed->count && borrowed->items[*range].extent.at <= at;
+}
+
 static int write_parts(struct run *r, struct err *err)
 {
     const struct run_buffer *b = &r->writing;
     struct iovec parts[IOV_MAX];
     uint64_t at = r->written_size;
-    int code = 0;
-    for (size_t i = 0; i < b->part_count && !code;) {
+    int code = loans_write(r->store, r->data, b->borrowed.items, b->borrowed.count, err);
+    for (size_t i = 0, range = 0; i < b->part_count && !code;) {
         int count = 0;
         uint64_t size = 0;
-        for (; count < IOV_MAX && i < b->part_count; i++, count++) {
+        for (; count < IOV_MAX && i < b->part_count && !is_borrowed(&b->borrowed, &range, at + size); i++, count++) {
             struct slice bytes = run_buffer_part(b, i);
             parts[count] = (struct iovec){(void *)bytes.data, bytes.size};
             size += bytes.size;
         }
-        code = r->store->params.fs->pwritev(r->data, parts, count, at, err);
-        at += size;
+        if (count) code = r->store->params.fs->pwritev(r->data, parts, count, at, err);
+        at += count ? size : b->parts[i++].size;
     }
     return code;
 }
@@ -103,6 +110,7 @@ static void buffer_clear(struct run_buffer *b)
     buf_clear(&b->heads);
     b->part_count = b->line_count = 0;
     b->bytes = 0;
+    b->borrowed.count = b->borrowed.end_position = 0;
 }
 
 void run_buffer_close(struct run_buffer *b)
@@ -112,6 +120,7 @@ void run_buffer_close(struct run_buffer *b)
     mem_free(b->parts);
     mem_free(b->lines);
     mem_free(b->line_parts);
+    mem_free(b->borrowed.items);
     *b = (struct run_buffer){0};
 }
 
@@ -146,14 +155,31 @@ static void take_written(struct run *r)
     buffer_clear(b);
 }
 
+/* An entry can be applied before this replica's log has synced it. */
+static bool waits_for_log(struct store *store)
+{
+    LIST_FOR(&store->runs.writing, link)
+    if (loans_wait_for_log(store, &LIST_ITEM(link, struct run, dirty_link)->writing.borrowed)) return true;
+    return false;
+}
+
+/* If the job has to wait, store_note_durable() or runs_turn() submits it. */
 static void submit(struct store *store)
 {
     struct runs *runs = &store->runs;
+    runs->waits_for_log = waits_for_log(store);
+    if (runs->waits_for_log) return;
+    LIST_FOR(&runs->writing, link) loans_require_durable(store, &LIST_ITEM(link, struct run, dirty_link)->writing.borrowed);
     runs->busy = true;
     runs->job.bytes = runs->unwritten;
     runs->err.code = ERR_OK;
     store->reads++;
     executor_submit(store->params.run_executor, &runs->job);
+}
+
+void store_note_durable(struct store *store)
+{
+    if (store->runs.waits_for_log) submit(store);
 }
 
 static void begin_writing(struct store *store);

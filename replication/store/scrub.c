@@ -12,6 +12,7 @@ enum {
 
 struct store_check {
     struct file_check base;
+    struct mapped_fs mapped; /* A check can outlive its store. */
     uint64_t key;
     uint64_t identity; /* tells the file from another one with the same name */
 };
@@ -19,7 +20,8 @@ struct store_check {
 static void *check_create(const struct store *store, size_t size, uint64_t key, uint64_t identity)
 {
     struct store_check *check = mem_zalloc(size);
-    check->base.fs = store->params.fs;
+    mapped_fs_init(&check->mapped, store->params.fs);
+    check->base.fs = &check->mapped.fs;
     check->key = key;
     check->identity = identity;
     return check;

@@ -102,6 +102,8 @@ void manifest_find_short_files(struct fs *fs, const char *directory, const struc
     struct store view = {.prefix = ""};
     char path[STORE_PATH_MAX];
     char index_path[RUN_PATH_MAX];
+    mapped_fs_init(&view.mapped, fs);
+    fs = &view.mapped.fs;
     snprintf(view.directory, sizeof view.directory, "%s", directory);
     for (uint32_t i = 0; i < m->segment_count; i++) {
         struct manifest_segment s = manifest_segment(m, i);
@@ -120,6 +122,8 @@ void manifest_find_wrong_segments(struct fs *fs, const char *directory, const st
 {
     struct store view = {.prefix = ""};
     char path[STORE_PATH_MAX];
+    mapped_fs_init(&view.mapped, fs);
+    fs = &view.mapped.fs;
     snprintf(view.directory, sizeof view.directory, "%s", directory);
     for (uint32_t i = 0; i < m->segment_count; i++) {
         struct manifest_segment s = manifest_segment(m, i);

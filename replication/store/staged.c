@@ -47,6 +47,24 @@ static int remove_file(const struct folder *f, const char *name, struct err *err
     return fs_unlink_bulk(f->fs, path, err);
 }
 
+static bool is_side_file(const char *name)
+{
+    return side_name_parse(name, &(struct side_name){0});
+}
+
+/* An old extent map must not describe a new file with the same name. Staged files have no side files. */
+static int remove_side_files(const struct folder *f, struct err *err)
+{
+    struct err failure;
+    bool has_removed = false;
+    for (const char *name = NULL; (name = next_name(f, name));) {
+        int code = is_side_file(name) ? remove_file(f, name, &failure) : ERR_NOT_FOUND;
+        if (code && code != ERR_NOT_FOUND) return (int)err_set(err, failure.code, "%s", failure.text);
+        has_removed |= !code;
+    }
+    return has_removed ? f->fs->sync_dir(f->fs, f->directory, err) : 0;
+}
+
 static int remove_durably(const struct folder *f, const char *name, struct err *err)
 {
     int code = remove_file(f, name, err);
@@ -72,7 +90,7 @@ static int discard(const struct folder *f, struct err *err)
 
 static int move_into_place(const struct folder *f, struct err *err)
 {
-    int code = 0;
+    int code = remove_side_files(f, err);
     for (const char *name = NULL; !code && (name = next_name(f, name));)
         if (is_staged(name)) code = drop_prefix(f, name, err);
     if (!code) code = f->fs->sync_dir(f->fs, f->directory, err);
@@ -82,6 +100,7 @@ static int move_into_place(const struct folder *f, struct err *err)
 
 static bool is_old_file(const char *name)
 {
+    if (is_side_file(name)) return false;
     return !strncmp(name, "seg-", 4) || !strncmp(name, "run-", 4) || !strcmp(name, MANIFEST_COPY_NAME);
 }
 
@@ -91,7 +110,7 @@ static int remove_old_files(const struct folder *f, struct err *err)
     int code = f->has_manifest ? remove_durably(f, manifest, err) : 0;
     for (const char *name = NULL; !code && (name = next_name(f, name));)
         if (is_old_file(name)) code = remove_file(f, name, err);
-    return code;
+    return code ? code : remove_side_files(f, err);
 }
 
 int staged_adopt(struct fs *fs, const char *directory, bool *replaced, struct err *err)
@@ -119,7 +138,9 @@ static uint64_t size_of(const struct folder *f, const char *name)
 
 uint64_t staged_old_bytes(struct fs *fs, const char *directory)
 {
-    struct folder f = {.fs = fs, .directory = directory};
+    struct mapped_fs mapped;
+    mapped_fs_init(&mapped, fs);
+    struct folder f = {.fs = &mapped.fs, .directory = directory};
     int code = fs->list(fs, directory, on_name, &f, NULL);
     uint64_t bytes = f.has_manifest ? size_of(&f, manifest) : 0;
     for (const char *name = NULL; (name = next_name(&f, name));)

@@ -378,7 +378,8 @@ int store_remove_orphans(struct store *store, struct err *err)
     struct fs *fs = store->params.fs;
     struct orphans o = {.store = store};
     CHECK(!store->params.staged);
-    int code = fs->list(fs, store->directory, on_name, &o, err);
+    int code = loans_recover(store, err);
+    if (!code) code = fs->list(fs, store->directory, on_name, &o, err);
     for (size_t at = 0; !code && at < o.names.size; at += strlen((char *)o.names.data + at) + 1) {
         char path[STORE_PATH_MAX + 256];
         snprintf(path, sizeof path, "%s/%s", store->directory, (char *)o.names.data + at);
@@ -395,6 +396,7 @@ static void free_store(struct store *store)
     blocks_close(store);
     tiles_forget(store, NULL);
     runs_close(store);
+    loans_close(&store->loans);
     while ((s = map_u64_next(&store->segments, &at, NULL))) {
         if (s->file) store->params.fs->close(s->file);
         mem_free(s);
@@ -409,6 +411,8 @@ int store_open(struct store **out, const struct store_params *params, struct err
 {
     struct store *store = mem_zalloc(sizeof *store);
     store->params = *params;
+    mapped_fs_init(&store->mapped, params->fs);
+    store->params.fs = &store->mapped.fs;
     store->prefix = params->staged ? STAGED_PREFIX : "";
     if (!params->run_executor) store->params.run_executor = params->read_executor;
     store->lineage = store->next_segment = 1;

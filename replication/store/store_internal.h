@@ -126,6 +126,8 @@ struct store {
     size_t reads;                 /* jobs under way */
     struct store_figures figures; /* what is counted; the rest is looked up */
     struct runs runs;
+    struct mapped_fs mapped; /* is `params.fs` */
+    struct loans loans;
     struct damage damage;
     struct buf installing; /* a manifest that is durable already and waits for store_install() */
 };

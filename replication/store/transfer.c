@@ -116,6 +116,9 @@ static void on_read(struct job *job)
     struct store *store = r->source->store;
     r->source->reads--;
     store->reads--;
+    /* A file that is losing its side files reads as zeros. */
+    if (r->of_run && run_file_is_gone(store, &r->source->head, r->range.segment))
+        err_set(&r->err, ERR_NOT_FOUND, "the stream segment was deleted during the transfer");
     r->done(r->arg, r->range, r->err.code ? NULL : r->bytes, r->err.code ? &r->err : NULL);
     if (r->err.code) blob_unref(r->bytes);
     mem_free(r);

@@ -208,7 +208,7 @@ static int posix_link(struct fs *fs, const char *from, const char *to, struct er
     (void)fs;
     if (!link(from, to)) return 0;
     if (errno == EEXIST) return (int)err_set(err, ERR_EXISTS, "%s already exists", to);
-    if (errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == ENOSYS)
+    if (errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == EXDEV || errno == ENOSYS)
         return (int)err_set(err, ERR_REFUSED, "cannot create a hard link to %s", from);
     return (int)err_set_errno(err, errno, "link %s to %s", from, to);
 }

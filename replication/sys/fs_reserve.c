@@ -157,7 +157,8 @@ static enum urgency urgency_of(const char *path)
     const char *suffix = strrchr(path, '.');
     if (!suffix) return FOR_METADATA;
     if (!strcmp(suffix, ".wal") || !strcmp(suffix, ".free")) return FOR_LOG;
-    bool holds_messages = !strcmp(suffix, ".seg") || !strcmp(suffix, ".data") || !strcmp(suffix, ".index");
+    bool holds_messages = !strcmp(suffix, ".seg") || !strcmp(suffix, ".data") || !strcmp(suffix, ".index") ||
+                          !strcmp(suffix, ".map");
     return holds_messages ? FOR_MESSAGES : FOR_METADATA;
 }
 

@@ -17,6 +17,7 @@ enum { SECTOR = 512, NAME_SIZE = 200 };
 struct inode {
     unsigned references;
     bool folder;
+    bool is_linked;  /* Its names stay one file after a crash. The two names of an interrupted rename do not. */
     bool is_counted; /* by used_bytes(), because a file with several names takes its space once */
     struct buf bytes, synced;
     uint8_t *dirty; /* per sector of `bytes` */
@@ -416,6 +417,7 @@ static int do_link(struct fs *fs, const char *from, const char *to, struct err *
     struct inode *i = lookup(&disk_of(fs)->now, from);
     if (!i) return (int)err_set_errno(err, ENOENT, "link %s", from);
     if (lookup(&disk_of(fs)->now, to)) return (int)err_set(err, ERR_EXISTS, "%s is there", to);
+    i->is_linked = true;
     change_name(disk_of(fs), to, i);
     return 0;
 }
@@ -528,10 +530,14 @@ struct disk *disk_after_crash(const struct disk *d, uint64_t seed)
     for (size_t i = 0; i < kept; i++) set_name(&names, d->changes[i].path, d->changes[i].inode);
     for (size_t i = 0; i < names.count; i++) {
         if (!has_folders(d, &names, names.items[i].path)) continue;
-        struct inode *left = survivor(names.items[i].inode, &r);
+        struct inode *inode = names.items[i].inode;
+        struct inode *left = inode->copy ? inode->copy : survivor(inode, &r);
+        left->is_linked = inode->is_linked;
+        if (inode->is_linked) inode->copy = left;
         set_name(&after->now, names.items[i].path, left);
         set_name(&after->durable, names.items[i].path, left);
     }
+    for (size_t i = 0; i < names.count; i++) names.items[i].inode->copy = NULL;
     close_names(&names);
     return after;
 }
@@ -540,6 +546,7 @@ static struct inode *copy_inode(struct inode *i)
 {
     if (!i || i->copy) return i ? i->copy : NULL;
     i->copy = inode_create(i->folder);
+    i->copy->is_linked = i->is_linked;
     buf_put_slice(&i->copy->bytes, buf_slice(&i->bytes));
     buf_put_slice(&i->copy->synced, buf_slice(&i->synced));
     count_heap_bytes(i->copy);
@@ -653,6 +660,14 @@ bool disk_flip(struct disk *d, const char *path, uint64_t offset)
     i->bytes.data[offset] ^= 1;
     if (offset < i->synced.size) i->synced.data[offset] ^= 1;
     return true;
+}
+
+bool disk_file_has_name(const struct disk *d, const char *path, const char *part)
+{
+    const struct inode *inode = lookup(&d->now, path);
+    for (size_t i = 0; i < d->now.count; i++)
+        if (d->now.items[i].inode == inode && strstr(d->now.items[i].path, part)) return true;
+    return false;
 }
 
 uint64_t disk_file_size(const struct disk *d, const char *path)

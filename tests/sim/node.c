@@ -10,6 +10,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
+#include "tests/sim/swarm/loans.h"
 
 enum {
     SYNC_MS = 6,
@@ -265,6 +266,7 @@ static void io_opens(void *self, struct group_params *params)
     params->faults.repair_off[15] = n->w->options.trap == TRAP_OLD_TERM;
     if (bugs->repair_off) params->faults.repair_off[bugs->repair_off] = true;
     store_name_identities(params->store); /* also without a controller that raises the level */
+    sim_loans_set_bounds(n->w, params->store);
     watch_machine(&n->groups[params->id], &params->machine);
 }
 

@@ -10,6 +10,7 @@
 #include "node/sites/standby/recovery.h"
 #include "replication/group/generation.h"
 #include "replication/store/damage.h"
+#include "replication/store/loans.h"
 #include "replication/store/sole.h"
 #include "replication/store/staged.h"
 #include "replication/store/stamp.h"
@@ -107,16 +108,19 @@ static int forget_rests(struct engine *e, uint32_t id, struct err *err)
     return replica_remove_files(e->params.fs, directory, err);
 }
 
-static void stamp_segments(const struct engine *e, struct store *store)
+static void allow_store_formats(const struct engine *e, uint32_t id)
 {
-    if (store && topology_level(e->topology) >= LEVEL_OF_VERSION_1_1) store_stamp_segments(store);
+    struct store *store = e->groups[id].store;
+    if (!store || topology_level(e->topology) < LEVEL_OF_VERSION_1_1) return;
+    store_stamp_segments(store);
+    if (id) store_borrow_from(store, e->log, id);
 }
 
 static void open_machine(struct engine *e, uint32_t id)
 {
     struct engine_group *g = &e->groups[id];
     effects_init(&g->effects);
-    stamp_segments(e, g->store);
+    allow_store_formats(e, id);
     if (id) g->queues = queue_machine_create(id, g->store);
     else g->meta = meta_machine_create(e->topology, replicas_topology_applied, e);
     if (!id) meta_machine_watch_entries(g->meta, topology_entry_applied);
@@ -494,7 +498,7 @@ void replicas_ask(struct engine *e)
     bool is_upgraded = topology_level(e->topology) >= LEVEL_BEFORE_VERSION_1;
     for (uint32_t id = 0; is_upgraded && id < e->params.placement->group_count; id++) {
         if (e->groups[id].store) store_name_identities(e->groups[id].store);
-        stamp_segments(e, e->groups[id].store);
+        allow_store_formats(e, id);
         if (e->groups[id].queues) queue_machine_allow_spans(e->groups[id].queues);
     }
     for (uint32_t id = 0; id < e->params.placement->group_count; id++)

@@ -49,6 +49,7 @@ static const struct backup_file *find(const struct group_fs *g, const char *path
     uint64_t run;
     if (!strcmp(name, "manifest")) return backup_group_file(g->group, BACKUP_MANIFEST_FILE);
     if (run_number_of(name, &run)) return map_u64_get(strstr(name, ".data") ? &g->run_data : &g->run_indexes, run);
+    if (!side_files_are_possible(name)) return NULL; /* A backup has no side files. */
     if (sscanf(name, "seg-%8" SCNx32 "-%8" SCNx32, &lineage, &segment) != 2) return NULL;
     return backup_group_file(g->group, segment);
 }

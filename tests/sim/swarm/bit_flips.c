@@ -52,6 +52,7 @@ static void damage_file(struct swarm *s, struct sim_node *n, const char *path)
     uint64_t size = disk_file_size(n->disk, path), offset = random_below(s->random, size + 1);
     unsigned flips = (unsigned)DRAW(s->random, 1, 1, 1, 1, 1, 20, 0);
     if (!random_percent(s->random, has_suffix(path, "manifest") ? MANIFEST_PERCENT : FILE_PERCENT)) return;
+    if (disk_file_has_name(n->disk, path, ".wal")) return; /* A node with a damaged log rejoins, which wipes.c covers. */
     if (!flips) {
         truncate_file(disk_fs(n->disk), path, offset);
         world_say(s->w, "node %u: %s is cut off at offset %" PRIu64, n->id, path, offset);

@@ -1,5 +1,7 @@
 #include "tests/sim/swarm/discards.h"
 
+#include <sys/uio.h>
+
 #include "node/queue/leader/discard.h"
 #include "node/queue/machine/walk.h"
 #include "replication/store/store_internal.h"
@@ -121,13 +123,28 @@ static const struct message *read_message(struct discards *d, uint8_t node, stru
     return message;
 }
 
+/* A borrowed byte may still belong to the log too, so the store's file system puts the wrong byte into the segment. */
+static void flip_borrowed_bit(struct fs *fs, const char *path, uint64_t offset)
+{
+    struct file *file;
+    uint8_t byte = 0;
+    size_t got = 0;
+    if (fs->open(fs, path, 0, &file, NULL)) return;
+    fs->pread(file, &byte, 1, offset, &got, NULL);
+    byte ^= 1;
+    if (got && !fs->pwritev(file, &(struct iovec){&byte, 1}, 1, offset, NULL)) fs->sync(file, NULL);
+    fs->close(file);
+}
+
 static void damage_copy(struct discards *d, uint8_t node, struct location where)
 {
     char path[STORE_PATH_MAX];
     struct store *store = engine_store(engine_of(d, node), d->group);
     CHECK(where.size);
     segment_path(store, segment_find(store, where.segment), path);
-    disk_flip(d->s->w->nodes[node]->disk, path, where.offset + random_below(d->s->random, where.size));
+    uint64_t offset = where.offset + random_below(d->s->random, where.size);
+    if (side_files_exist(store->mapped.inner, path)) flip_borrowed_bit(store->params.fs, path, offset);
+    else disk_flip(d->s->w->nodes[node]->disk, path, offset);
     if (read_message(d, node, where)) world_fail(d->s->w, "node %u reads a damaged message", node);
 }
 

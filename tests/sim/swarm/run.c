@@ -6,6 +6,7 @@
 #include "tests/sim/mqtt/fleet.h"
 #include "tests/sim/swarm/copies.h"
 #include "tests/sim/swarm/hooks.h"
+#include "tests/sim/swarm/loans.h"
 #include "tests/sim/swarm/model.h"
 #include "tests/sim/swarm/jms.h"
 #include "tests/sim/swarm/overload.h"
@@ -71,6 +72,7 @@ static void destroy(struct swarm *s)
     for (uint8_t node = 1; node <= w->node_count; node++) node_destroy(w->nodes[node]);
     clients_destroy(s);
     cluster_close(s);
+    mem_free(s->loans);
     mem_free(s);
 }
 
@@ -89,6 +91,7 @@ static void tick(struct swarm *s)
     for (uint8_t node = 1; node <= w->node_count && !w->failed; node++) node_tick(w->nodes[node]);
     if (w->now_ms % HEALTH_CHECK_MS) return;
     health_check(s);
+    sim_loans_count(s->loans, w);
     wipes_check_floors(s->wipes);
 }
 
@@ -187,6 +190,7 @@ static struct swarm *create(const struct sim_options *options)
 {
     struct swarm *s = mem_zalloc(sizeof *s);
     draw_plan(&s->plan, options);
+    s->loans = mem_zalloc(sizeof *s->loans);
     cluster_open(s, options);
     clients_create(s);
     s->faults = faults_create(s);
@@ -234,6 +238,7 @@ bool swarm_run(const struct sim_options *options, char *text, size_t text_size)
         snprintf(text + strlen(text), text_size - strlen(text),
                  "; %u address changes, %u snapshot restores (%u late), %u lost nodes returned", s->address_changes,
                  s->snapshot_restores, s->late_snapshots, s->returned_nodes);
+    if (passed) sim_loans_summarize(s->loans, text, text_size);
     if (passed) transfers_summarize(s->transfers, text, text_size);
     if (passed) fleet_summarize(s->fleet, text, text_size);
     if (passed) workload_summarize(s->kafka, text, text_size);

@@ -7,6 +7,7 @@
 #include "node/queue/machine/queues/private.h"
 #include "node/queue/machine/queues/slot_codec.h"
 #include "node/queue/machine/queues/unacked_chunks.h"
+#include "replication/store/loans.h"
 
 /* Nanoseconds, by estimate, that one of them takes: what the fiber is told (base/fiber.h). */
 enum { COST_SLOT = 30, COST_CONTENT = 250, COST_PAGE = 100, COST_QUEUE = 1500, COST_PORT = 1000, COST_ITEM = 100 };
@@ -184,7 +185,7 @@ static void encode_levels(struct queue_machine *m, struct checkpoint *c, struct 
     CHECK(q->level_count || !q->ready);
     struct buf *b = checkpoint_manifest(c);
     bool deep = q->ready_bytes > DEEP_QUEUE_BYTES;
-    if (deep) checkpoint_new_segment(c);
+    if (deep) checkpoint_new_queue_segment(c, q->id);
     buf_put_varint(b, q->level_count);
     for (unsigned i = 0; i < q->level_count; i++) {
         buf_put_u8(b, q->levels[i] != NULL);

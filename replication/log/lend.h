@@ -1,0 +1,34 @@
+/* Lends files of the write-ahead log to the store, which keeps them as hard links instead of copying their bytes
+ * (docs/internals/decisions/0061-write-once.md). A lent file is never recycled, and the log otherwise treats it as usual.
+ *
+ * Thread: the log's, except for log_link_file(). */
+#ifndef WARREN_REPLICATION_LOG_LEND_H
+#define WARREN_REPLICATION_LOG_LEND_H
+
+#include "replication/log/log.h"
+
+/* A byte in a file of the log. */
+struct log_place {
+    uint64_t sequence;
+    uint32_t offset;
+    uint32_t file_size;
+};
+
+/* Returns the position of the first byte of an entry, or 0 if the log does not have the entry. */
+uint64_t log_payload_position(const struct log *log, uint32_t group, uint64_t index);
+
+/* Finds the byte at `position`, and promises not to recycle its file. The byte need not be durable yet. Returns false if
+ * the file is gone or damaged, or if the disk is so short that the log needs its files back. */
+bool log_lend(struct log *log, uint64_t position, struct log_place *place);
+
+/* Returns the size of an ordinary file of the log. */
+uint64_t log_file_size(const struct log *log);
+
+/* Returns the log's folder. The text is valid until log_close(). */
+const char *log_directory(const struct log *log);
+
+/* Gives a lent file the further name `to`, after it has made the promise of log_lend() durable. Fails with ERR_NOT_FOUND
+ * if the log has dropped the file meanwhile. Blocks, and runs on any thread. */
+int log_link_file(struct fs *fs, const char *directory, uint64_t sequence, const char *to, struct err *err);
+
+#endif

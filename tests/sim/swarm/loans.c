@@ -1,0 +1,58 @@
+#include "tests/sim/swarm/loans.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/swarm/swarm.h"
+
+enum { EAGER_EVERY = 3 /* seeds */, BODY_BYTES_MIN = 16, CREDIT_BYTES = 2048 };
+
+bool sim_loans_are_eager(const struct world *w)
+{
+    if (w->options.seed % EAGER_EVERY != 1 || w->options.trap) return false;
+    return w->swarm ? !w->swarm->plan.disk_spare_bytes : !w->options.full_disks;
+}
+
+/* Half of the eager seeds keep nearly all loans, and the others copy nearly all back. */
+void sim_loans_set_bounds(const struct world *w, struct store *store)
+{
+    struct loan_bounds bounds = {.body_bytes_min = BODY_BYTES_MIN, .credit_bytes = CREDIT_BYTES, .review_seconds = 1};
+    bounds.borrows_all = sim_loans_are_eager(w);
+    if (bounds.borrows_all && w->options.seed % 2) bounds.kept_percent = 1;
+    store_set_loan_bounds(store, bounds);
+}
+
+/* A count that has fallen belongs to a store that was opened again. */
+static void add(uint64_t *total, uint64_t before, uint64_t now)
+{
+    *total += now >= before ? now - before : now;
+}
+
+void sim_loans_count(struct loan_counts *counts, const struct world *w)
+{
+    for (uint8_t node = 1; node <= w->node_count; node++) {
+        const struct sim_node *n = w->nodes[node];
+        for (uint32_t group = 1; group < w->placement.group_count; group++) {
+            struct store *store = node_alive(n) ? engine_store(n->shards[group % n->shard_count].engine, group) : NULL;
+            struct loan_figures now = store ? store_loan_figures(store) : (struct loan_figures){0};
+            struct loan_figures *before = &counts->seen[node][group];
+            add(&counts->total.stream_bodies, before->stream_bodies, now.stream_bodies);
+            add(&counts->total.queue_bodies, before->queue_bodies, now.queue_bodies);
+            add(&counts->total.recovered_links, before->recovered_links, now.recovered_links);
+            add(&counts->total.copied_links, before->copied_links, now.copied_links);
+            add(&counts->total.overwritten_extents, before->overwritten_extents, now.overwritten_extents);
+            *before = now;
+        }
+    }
+}
+
+void sim_loans_summarize(const struct loan_counts *counts, char *text, size_t text_size)
+{
+    const struct loan_figures *total = &counts->total;
+    if (!total->stream_bodies && !total->queue_bodies) return;
+    snprintf(text + strlen(text), text_size - strlen(text),
+             "; borrowed %" PRIu64 " bodies of streams and %" PRIu64 " of queues, %" PRIu64 " links recovered, %" PRIu64
+             " copied back, %" PRIu64 " extents overwritten",
+             total->stream_bodies, total->queue_bodies, total->recovered_links, total->copied_links,
+             total->overwritten_extents);
+}

@@ -1,0 +1,571 @@
+/* A store borrows large bodies from the write-ahead log, and keeps them through crashes, recycling and repairs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <sys/uio.h>
+
+#include <cmocka.h>
+
+#include "replication/log/lend.h"
+#include "replication/log/scrub.h"
+#include "replication/store/store_internal.h"
+#include "replication/store/verify.h"
+#include "tests/sim/disk.h"
+
+#define DATA "/g/run-0000000000000001.data"
+
+enum {
+    GROUP = 1,
+    FILE_SIZE = 64 << 10,
+    BODY = 2000,
+    PER_FILE = 29, /* bodies */
+    OWN_START = 2 * BODY,
+};
+
+struct node {
+    struct disk *disk;
+    struct fs fs;
+    struct executor *jobs, *log_jobs;
+    struct log *log;
+    struct store *store;
+    struct run *run;
+    uint64_t applied;
+    bool has_failed;
+};
+
+static void on_failed(void *arg, const struct err *err)
+{
+    (void)err;
+    ((struct node *)arg)->has_failed = true;
+}
+
+static void settle(struct node *n)
+{
+    do {
+        log_flush(n->log);
+        while (jobs_pending(n->log_jobs)) jobs_step(n->log_jobs);
+        runs_turn(n->store, 0);
+        while (jobs_pending(n->jobs)) jobs_step(n->jobs);
+    } while (!log_idle(n->log));
+}
+
+static struct entry *entry_for(uint64_t index)
+{
+    struct part part = {blob_create(ENTRY_HEADER_SIZE + BODY), 0, ENTRY_HEADER_SIZE + BODY};
+    for (uint32_t i = 0; i < part.size; i++) part.blob->data[i] = (uint8_t)(index * 31 + i * 7 + i / 256);
+    part.blob->data[0] = ENTRY_VERSION;
+    return entry_create(ENTRY_COMMAND, index, 1, &part, 1);
+}
+
+static struct part body_of(const struct entry *e)
+{
+    return (struct part){e->parts[0].blob, e->parts[0].offset + ENTRY_HEADER_SIZE, BODY};
+}
+
+static void apply_to(struct node *n, struct run *run, const struct entry *e)
+{
+    struct run_line line = {.first = run_next(run), .size = RUN_ENTRY_HEAD + BODY, .messages = 1, .entries = 1};
+    store_note_entry(n->store, e, e);
+    runs_next_entry(n->store);
+    run_append_message(run, &line, body_of(e));
+    n->applied++;
+}
+
+static void publish_to(struct node *n, struct run *run)
+{
+    struct entry *e = entry_for(n->applied + 1);
+    log_append_entry(n->log, GROUP, e);
+    apply_to(n, run, e);
+    entry_unref(e);
+}
+
+static void publish(struct node *n, unsigned count)
+{
+    for (unsigned i = 1; i <= count; i++) {
+        publish_to(n, n->run);
+        if (i % 8 == 0) settle(n);
+    }
+    settle(n);
+}
+
+/* Starts as a replica does: from the manifest, and then from the log. */
+static void start(struct node *n, struct disk *disk)
+{
+    struct err err = {0};
+    struct store_manifest manifest;
+    struct log_group_state state;
+    *n = (struct node){.disk = disk, .fs = *disk_fs(disk), .jobs = jobs_create(), .log_jobs = jobs_create()};
+    struct log_params log = {&n->fs, n->log_jobs, NULL, "/log", 2, FILE_SIZE, .failed = on_failed, .arg = n};
+    struct store_params store = {&n->fs, n->jobs, n->jobs, n->jobs, "/g", .failed = on_failed, .arg = n};
+    if (log_open(&n->log, &log, &err) || store_open(&n->store, &store, &err) || store_remove_orphans(n->store, &err))
+        fail_msg("%s", err.text);
+    store_stamp_segments(n->store);
+    store_borrow_from(n->store, n->log, GROUP);
+    store_set_loan_bounds(n->store, (struct loan_bounds){.body_bytes_min = BODY, .credit_bytes = BODY + 1, .review_seconds = 1});
+    store_manifest(n->store, &manifest);
+    n->applied = manifest.index;
+    n->run = manifest.index ? run_restore(n->store, 1) : run_begin(n->store, 1, 5, 0);
+    log_group_state(n->log, GROUP, &state);
+    while (n->applied < state.last_index) {
+        struct entry *e = log_entry(n->log, GROUP, n->applied + 1, NULL);
+        assert_non_null(e);
+        apply_to(n, n->run, e);
+        entry_unref(e);
+    }
+}
+
+static void stop(struct node *n)
+{
+    settle(n);
+    store_close(n->store);
+    log_close(n->log);
+    jobs_destroy(n->jobs);
+    jobs_destroy(n->log_jobs);
+    disk_destroy(n->disk);
+}
+
+static void restart_on(struct node *n, struct disk *disk)
+{
+    stop(n);
+    start(n, disk);
+}
+
+static void on_checkpoint(void *arg, const struct err *err)
+{
+    struct node *n = arg;
+    if (!err) log_trim(n->log, GROUP, n->applied, 1, n->applied + 1);
+}
+
+static struct checkpoint *begin_checkpoint(struct node *n)
+{
+    settle(n);
+    return store_checkpoint_begin(n->store, n->applied, 1, 1, slice_str("members"));
+}
+
+static void end_checkpoint(struct node *n, struct checkpoint *c)
+{
+    store_checkpoint_run(n->store, c, on_checkpoint, n);
+    settle(n);
+}
+
+static void checkpoint(struct node *n)
+{
+    end_checkpoint(n, begin_checkpoint(n));
+}
+
+/* Other traffic makes the log drop its files, and overwrite those that it may recycle. */
+static void churn_log(struct node *n)
+{
+    struct log_group_state state;
+    log_group_state(n->log, 0, &state);
+    for (uint64_t index = state.last_index + 1; index <= state.last_index + 5 * (uint64_t)PER_FILE; index++) {
+        struct entry *e = entry_for(index);
+        log_append_entry(n->log, 0, e);
+        log_trim(n->log, 0, index, 1, index + 1);
+        entry_unref(e);
+        if (index % 8 == 0) settle(n);
+    }
+    settle(n);
+}
+
+static void review(struct node *n)
+{
+    for (int i = 0; i < 6; i++) {
+        store_review_loans(n->store);
+        settle(n);
+    }
+}
+
+static unsigned count_names(const struct node *n, const char *prefix)
+{
+    unsigned count = 0;
+    while (disk_name(n->disk, prefix, count)) count++;
+    return count;
+}
+
+static unsigned count_links(const struct node *n)
+{
+    return count_names(n, DATA ".0");
+}
+
+static bool stream_is_intact(const struct node *n)
+{
+    const struct run *r = n->run;
+    return r->written_size == r->size &&
+           !run_verify(n->store, &(struct manifest_run){1, r->queue, 0, r->next, r->size, r->lines}, NULL);
+}
+
+static void assert_stream(const struct node *n)
+{
+    uint8_t *bytes;
+    size_t size;
+    assert_true(stream_is_intact(n));
+    assert_int_equal(fs_read_file(n->store->params.fs, DATA, &bytes, &size, NULL), 0);
+    assert_true(size >= n->applied * (RUN_ENTRY_HEAD + BODY));
+    for (uint64_t index = 1; index <= n->applied; index++) {
+        struct entry *e = entry_for(index);
+        assert_memory_equal(bytes + index * (RUN_ENTRY_HEAD + BODY) - BODY, part_slice(body_of(e)).data, BODY);
+        entry_unref(e);
+    }
+    mem_free(bytes);
+}
+
+static void a_dense_stream_is_written_once_and_outlives_the_log(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, 3 * PER_FILE - 2);
+    assert_in_range(disk_file_size(n.disk, DATA), 1, OWN_START);
+    checkpoint(&n);
+    churn_log(&n);
+    review(&n);
+    assert_stream(&n);
+    assert_int_equal(count_links(&n), 3);
+    restart_on(&n, disk_after_crash(n.disk, 1));
+    review(&n);
+    assert_stream(&n);
+    assert_int_equal(count_links(&n), 3);
+    stop(&n);
+}
+
+static void a_batch_waits_until_the_log_has_synced_it(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, 4);
+    publish_to(&n, n.run);
+    runs_turn(n.store, 0);
+    assert_false(jobs_pending(n.jobs));
+    log_flush(n.log);
+    jobs_step(n.log_jobs);
+    store_note_durable(n.store);
+    jobs_step(n.jobs);
+    assert_stream(&n);
+    assert_in_range(disk_file_size(n.disk, DATA), 1, OWN_START);
+    stop(&n);
+}
+
+static void streams_that_share_the_log_are_copied(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    struct run *other = run_begin(n.store, 2, 6, 0);
+    for (int i = 0; i < PER_FILE; i++) {
+        publish_to(&n, n.run);
+        publish_to(&n, other);
+    }
+    settle(&n);
+    assert_true(stream_is_intact(&n));
+    assert_int_equal(count_names(&n, "/g/run-"), 4);
+    stop(&n);
+}
+
+/* The last link is thin, and is copied back. */
+static void work(struct node *n)
+{
+    publish(n, PER_FILE);
+    checkpoint(n);
+    publish(n, 8);
+    checkpoint(n);
+    churn_log(n);
+    review(n);
+}
+
+static void nothing_is_lost_wherever_the_node_crashes(void **state)
+{
+    (void)state;
+    struct node n;
+    bool has_crashed = true;
+    for (uint64_t round = 0; has_crashed; round++) {
+        start(&n, disk_create());
+        if (round % 3) disk_crash_at(n.disk, round / 3, round);
+        else disk_kill_at(n.disk, round / 3);
+        work(&n);
+        assert_int_equal(store_loan_figures(n.store).copied_links, 1);
+        struct disk *crashed = disk_take_crashed(n.disk);
+        has_crashed = crashed != NULL;
+        if (crashed) restart_on(&n, crashed);
+        publish(&n, 4);
+        checkpoint(&n);
+        churn_log(&n);
+        assert_stream(&n);
+        restart_on(&n, disk_after_crash(n.disk, round));
+        review(&n);
+        assert_stream(&n);
+        stop(&n);
+    }
+}
+
+/* After the restart, only the marker tells the log that the file is lent, because nothing is borrowed again. */
+static void a_restart_does_not_free_a_lent_file_for_recycling(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, PER_FILE - 2);
+    checkpoint(&n);
+    restart_on(&n, disk_after_crash(n.disk, 1));
+    churn_log(&n);
+    assert_stream(&n);
+    for (size_t i = 0; disk_name(n.disk, "/log/", i); i++) assert_null(strstr(disk_name(n.disk, "/log/", i), ".lent"));
+    stop(&n);
+}
+
+static void deleting_a_stream_leaves_the_log_intact(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, PER_FILE + 4);
+    run_drop(n.run);
+    settle(&n);
+    assert_int_equal(count_names(&n, "/g/run-"), 0);
+    restart_on(&n, disk_after_crash(n.disk, 1));
+    settle(&n);
+    assert_int_equal(n.applied, PER_FILE + 4);
+    assert_stream(&n);
+    stop(&n);
+}
+
+static void overwrite(struct node *n, uint64_t offset, struct slice bytes)
+{
+    struct fs *fs = n->store->params.fs;
+    struct file *file;
+    assert_int_equal(fs->open(fs, DATA, 0, &file, NULL), 0);
+    assert_int_equal(fs->pwritev(file, &(struct iovec){(void *)bytes.data, bytes.size}, 1, offset, NULL), 0);
+    assert_int_equal(fs->sync(file, NULL), 0);
+    fs->close(file);
+}
+
+static void a_write_changes_its_own_bytes_and_never_the_log(void **state)
+{
+    (void)state;
+    static const uint8_t zeros[2 * BODY];
+    struct node n;
+    uint8_t *before;
+    uint8_t *after;
+    size_t size;
+    start(&n, disk_create());
+    publish(&n, 10);
+    assert_int_equal(fs_read_file(n.store->params.fs, DATA, &before, &size, NULL), 0);
+    overwrite(&n, 9000, slice_of(zeros, sizeof zeros));
+    memset(before + 9000, 0, sizeof zeros);
+    assert_int_equal(fs_read_file(n.store->params.fs, DATA, &after, &size, NULL), 0);
+    assert_memory_equal(before, after, size);
+    assert_int_equal(store_loan_figures(n.store).overwritten_extents, 3);
+    mem_free(before);
+    mem_free(after);
+    restart_on(&n, disk_after_crash(n.disk, 1));
+    settle(&n);
+    assert_int_equal(n.applied, 10);
+    assert_stream(&n);
+    stop(&n);
+}
+
+static void a_repair_of_a_link_survives_the_copy_back(void **state)
+{
+    (void)state;
+    struct node n;
+    uint8_t *good;
+    size_t size;
+    start(&n, disk_create());
+    publish(&n, 10);
+    checkpoint(&n);
+    churn_log(&n);
+    assert_int_equal(fs_read_file(n.store->params.fs, DATA, &good, &size, NULL), 0);
+    disk_flip(n.disk, disk_name(n.disk, DATA ".0", 0), 4096 + 5 * BODY);
+    assert_false(stream_is_intact(&n));
+    overwrite(&n, 4 * (uint64_t)BODY, slice_of(good + 4 * (size_t)BODY, 2 * (size_t)BODY));
+    review(&n);
+    assert_int_equal(count_links(&n), 0);
+    assert_stream(&n);
+    mem_free(good);
+    stop(&n);
+}
+
+static void a_flipped_bit_in_the_map_is_corrected_and_worse_damage_costs_one_batch(void **state)
+{
+    (void)state;
+    struct node n;
+    struct run_position behind = {6, 6 * (RUN_ENTRY_HEAD + BODY)};
+    start(&n, disk_create());
+    publish(&n, 10);
+    checkpoint(&n);
+    disk_flip(n.disk, DATA ".map", 4 * EXTENT_SIZE + 1);
+    assert_stream(&n);
+    disk_flip(n.disk, DATA ".map", 4 * EXTENT_SIZE + 9);
+    assert_false(stream_is_intact(&n));
+    struct manifest_run run = manifest_run(&n.store->manifest, 0);
+    assert_int_equal(run_verify_from(n.store, &run, behind, NULL), 0);
+    stop(&n);
+}
+
+static void bytes_that_differ_from_the_log_are_copied(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, 4);
+    struct entry *e = entry_for(5);
+    struct entry *other = entry_for(99);
+    other->index = 5;
+    log_append_entry(n.log, GROUP, other);
+    apply_to(&n, n.run, e);
+    publish(&n, 4);
+    assert_stream(&n);
+    entry_unref(e);
+    entry_unref(other);
+    stop(&n);
+}
+
+static void a_file_in_which_the_scrubber_has_found_damage_is_not_lent(void **state)
+{
+    (void)state;
+    struct node n;
+    struct log_place place;
+    start(&n, disk_create());
+    publish(&n, 1);
+    uint64_t position = log_payload_position(n.log, GROUP, 1);
+    assert_true(log_lend(n.log, position, &place));
+    log_leave_file(n.log, place.sequence);
+    assert_false(log_lend(n.log, position, &place));
+    stop(&n);
+}
+
+static int refuse_link(struct fs *fs, const char *from, const char *to, struct err *err)
+{
+    (void)fs, (void)to;
+    return (int)err_set(err, ERR_REFUSED, "cannot create a hard link to %s", from);
+}
+
+static void without_hard_links_everything_is_copied(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    n.fs.link = refuse_link;
+    publish(&n, 2 * PER_FILE);
+    assert_stream(&n);
+    assert_in_range(store_loan_figures(n.store).stream_bodies, 1, 8);
+    stop(&n);
+}
+
+static void a_full_disk_delays_the_write_and_the_copy_back(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, 4);
+    disk_refuse_growth_of(n.disk, ".index");
+    publish(&n, 4);
+    assert_false(stream_is_intact(&n));
+    disk_refuse_growth_of(n.disk, NULL);
+    runs_turn(n.store, RUN_AGAIN_MS);
+    settle(&n);
+    checkpoint(&n);
+    assert_int_equal(disk_file_size(n.disk, DATA ".map"), 7 * EXTENT_SIZE);
+    churn_log(&n);
+    disk_leave_room(n.disk, BODY);
+    review(&n);
+    assert_int_equal(count_links(&n), 1);
+    disk_leave_room(n.disk, UINT64_MAX);
+    review(&n);
+    assert_int_equal(count_links(&n), 0);
+    assert_stream(&n);
+    stop(&n);
+}
+
+static void a_failed_sync_of_a_copy_keeps_the_link_and_fails_the_next_checkpoint(void **state)
+{
+    (void)state;
+    struct node n;
+    start(&n, disk_create());
+    publish(&n, 8);
+    checkpoint(&n);
+    churn_log(&n);
+    publish(&n, 4);
+    disk_fail_next_sync_of(n.disk, ".data");
+    store_review_loans(n.store);
+    store_review_loans(n.store);
+    settle(&n);
+    assert_int_equal(store_loan_figures(n.store).copied_links, 0);
+    checkpoint(&n);
+    assert_true(n.has_failed);
+    restart_on(&n, disk_after_crash(n.disk, 1));
+    settle(&n);
+    assert_stream(&n);
+    stop(&n);
+}
+
+/* One body arrives in two fragments, which lie in different entries. */
+static struct entry *log_in_fragments(struct node *n, struct entry *whole)
+{
+    struct part chunk = whole->parts[0];
+    for (uint32_t i = 0; i < 2; i++) {
+        struct entry_piece piece = {.first = !i, .chunk_size = chunk.size};
+        struct part parts[] = {entry_piece_header(&piece), {blob_ref(chunk.blob), i * chunk.size / 2, chunk.size / 2}};
+        struct entry *e = entry_create(ENTRY_COMMAND, ++n->applied, 1, parts, 2);
+        log_append_entry(n->log, GROUP, e);
+        store_note_entry(n->store, e, i ? whole : NULL);
+        entry_unref(e);
+    }
+    return whole;
+}
+
+static void a_deep_queue_borrows_and_its_segment_can_get_another_name(void **state)
+{
+    (void)state;
+    enum { COUNT = PER_FILE - 4 };
+    struct node n;
+    struct entry *entries[COUNT];
+    struct location places[COUNT];
+    char path[STORE_PATH_MAX];
+    uint8_t body[BODY];
+    start(&n, disk_create());
+    run_drop(n.run);
+    for (uint64_t i = 0; i < COUNT; i++) entries[i] = log_in_fragments(&n, entry_for(i));
+    struct checkpoint *c = begin_checkpoint(&n);
+    checkpoint_new_queue_segment(c, 9);
+    for (int i = 0; i < COUNT; i++) places[i] = checkpoint_add(c, body_of(entries[i]));
+    end_checkpoint(&n, c);
+    churn_log(&n);
+    struct segment *segment = segment_find(n.store, places[0].segment);
+    segment_path(n.store, segment, path);
+    assert_in_range(disk_file_size(n.disk, path), 1, OWN_START);
+    for (int i = 0; i < COUNT; i++) {
+        assert_int_equal(store_read_now(n.store, places[i].segment, places[i].offset, body, BODY, NULL), 0);
+        assert_memory_equal(body, part_slice(body_of(entries[i])).data, BODY);
+        entry_unref(entries[i]);
+    }
+    struct fs *fs = n.store->params.fs;
+    struct segment renamed = {.key = (uint64_t)2 << 32 | segment->id, segment->id, segment->size};
+    assert_int_equal(fs->link(fs, path, "/g/seg-00000002-00000001.seg", NULL), 0);
+    assert_int_equal(fs->unlink(fs, path, NULL), 0);
+    assert_int_equal(count_names(&n, "/g/seg-00000001"), 0);
+    assert_int_equal(segment_verify(n.store, &renamed, NULL), 0);
+    stop(&n);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_dense_stream_is_written_once_and_outlives_the_log),
+        cmocka_unit_test(a_batch_waits_until_the_log_has_synced_it),
+        cmocka_unit_test(streams_that_share_the_log_are_copied),
+        cmocka_unit_test(nothing_is_lost_wherever_the_node_crashes),
+        cmocka_unit_test(a_restart_does_not_free_a_lent_file_for_recycling),
+        cmocka_unit_test(deleting_a_stream_leaves_the_log_intact),
+        cmocka_unit_test(a_write_changes_its_own_bytes_and_never_the_log),
+        cmocka_unit_test(a_repair_of_a_link_survives_the_copy_back),
+        cmocka_unit_test(a_flipped_bit_in_the_map_is_corrected_and_worse_damage_costs_one_batch),
+        cmocka_unit_test(bytes_that_differ_from_the_log_are_copied),
+        cmocka_unit_test(a_file_in_which_the_scrubber_has_found_damage_is_not_lent),
+        cmocka_unit_test(without_hard_links_everything_is_copied),
+        cmocka_unit_test(a_full_disk_delays_the_write_and_the_copy_back),
+        cmocka_unit_test(a_failed_sync_of_a_copy_keeps_the_link_and_fails_the_next_checkpoint),
+        cmocka_unit_test(a_deep_queue_borrows_and_its_segment_can_get_another_name),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
