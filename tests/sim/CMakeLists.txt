@@ -15,7 +15,7 @@ add_library(sim_swarm OBJECT swarm/clients.c swarm/connection.c swarm/wire.c swa
     mqtt/model_order.c mqtt/model_retained.c mqtt/model_sessions.c mqtt/packets.c mqtt/socket.c mqtt/traffic.c mqtt/transcript.c
     swarm/jms.c swarm/retry_loop.c swarm/socket.c swarm/transfers.c swarm/wide.c
     kafka/auditor.c kafka/client.c kafka/member.c kafka/model_groups.c kafka/model_log.c kafka/producer.c
-    kafka/reads.c kafka/workload.c)
+    kafka/amqp_publisher.c kafka/model_compaction.c kafka/reads.c kafka/records.c kafka/topic.c kafka/workload.c)
 target_link_libraries(sim_swarm sim_cluster node_protocols_stomp node_protocols_amqp10_session node_protocols_mqtt_session
     node_protocols_kafka_session)
 

@@ -1,7 +1,10 @@
-/* An auditor creates the topic, asks any node about it under load, and reads everything at the end. */
+/* An auditor creates the topic, asks any node about it under load, and reads everything at the end. It repeats that
+ * scan until compaction has nothing left to do. */
 #include "tests/sim/kafka/reads.h"
+#include "tests/sim/kafka/topic.h"
 
 enum { PROBE_GAP_MS = 80, DELETE_PERCENT = 5, DESCRIBE_PERCENT = 8, ALL_PARTITIONS = (1 << SIM_PARTITIONS_MAX) - 1 };
+enum { SCAN_GAP_MS = 400 };
 enum { AMBUSH_PERCENT = 3, FROZEN_MS = 1800, ISOLATED_MS = 400 };
 enum { STEP_LIST_ENDS = SIM_CONSUMER_GROUPS_MAX, STEP_LIST_STARTS, STEP_READ }; /* The first steps read the commits. */
 
@@ -11,18 +14,10 @@ struct auditor {
     struct group_model *group; /* of the last OffsetFetch */
     bool is_in_final_audit;
     unsigned step;
+    uint64_t scan_ms; /* when the present scan began */
+    bool has_finished;
+    const char *undone; /* What compaction had yet to do after the last scan. */
 };
-
-static void create_topic(struct kafka_client *c)
-{
-    struct kafka_config_value segment = {slice_str("segment.bytes"), slice_str("8000")};
-    struct kafka_new_topic topic = {.name = slice_str(SIM_TOPIC),
-                                    .partition_count = (int32_t)c->k->partition_count,
-                                    .replication_factor = NONE,
-                                    .configs = {&segment, c->s->plan.seed % 5 < 3}};
-    struct kafka_create_topics_request request = {.topics = {&topic, 1}, .timeout_ms = SIM_REQUEST_TIMEOUT_MS};
-    kafka_client_send(c, KAFKA_API_CREATE_TOPICS, 4, &request);
-}
 
 static void on_created(struct kafka_client *c, const struct kafka_topics_response *response)
 {
@@ -134,18 +129,30 @@ static bool has_read_all(const struct auditor *a)
     return a->step == STEP_READ;
 }
 
+static void end_scan(struct auditor *a)
+{
+    a->undone = compaction_model_judge(&a->c.k->log, a->scan_ms);
+    a->has_finished = !a->undone;
+    a->c.k->counters[COUNT_SCANS]++;
+    if (a->has_finished) return;
+    a->step = STEP_LIST_STARTS;
+    a->c.resume_ms = swarm_now_ms(a->c.s) + SCAN_GAP_MS;
+}
+
 static void audit(struct auditor *a)
 {
     a->is_in_final_audit = true;
+    if (a->step == STEP_LIST_STARTS) a->scan_ms = swarm_now_ms(a->c.s);
     if (a->step < STEP_LIST_ENDS) fetch_offsets(a, a->step);
     else if (a->step < STEP_READ)
         reads_list_offsets(&a->c, ALL_PARTITIONS, a->step == STEP_LIST_ENDS ? LIST_END : LIST_START);
     else if (!has_read_all(a)) reads_fetch(&a->c, ALL_PARTITIONS, a->positions);
+    else if (!a->has_finished) end_scan(a);
 }
 
 static void act(struct kafka_client *c)
 {
-    if (!c->k->has_topic) create_topic(c);
+    if (!c->k->has_topic) topic_create(c);
     else if (c->s->phase == PHASE_LOAD && !starts_ambush(c)) probe((struct auditor *)c);
     else if (c->s->phase == PHASE_READ) audit((struct auditor *)c);
 }
@@ -166,8 +173,10 @@ static void receive(struct kafka_client *c, const struct sent_request *request, 
 
 static const char *unfinished(const struct kafka_client *c)
 {
+    const struct auditor *a = (const struct auditor *)c;
     if (!c->k->has_topic) return "the Kafka topic cannot be created";
-    if (c->s->phase == PHASE_READ && !has_read_all((const struct auditor *)c)) return "the Kafka topic cannot be read";
+    if (c->s->phase == PHASE_READ && a->undone) return a->undone;
+    if (c->s->phase == PHASE_READ && !(a->has_finished && has_read_all(a))) return "the Kafka topic cannot be read";
     return c->pending_count ? "a Kafka request gets no response" : NULL;
 }
 

@@ -13,6 +13,7 @@ enum { WORKLOAD_CLIENTS_MAX = 10, REQUESTS_IN_FLIGHT_MAX = 5, SIM_REQUEST_TIMEOU
 
 enum workload_counter {
     COUNT_ACKNOWLEDGED,
+    COUNT_CONFIRMED,
     COUNT_DEDUPLICATED,
     COUNT_SEQUENCE_ERRORS,
     COUNT_PRODUCER_IDS,
@@ -26,6 +27,7 @@ enum workload_counter {
     COUNT_COMMITS,
     COUNT_STALE_COMMITS,
     COUNT_OFFSET_READS,
+    COUNT_SCANS,
     WORKLOAD_COUNTERS
 };
 
@@ -35,6 +37,12 @@ struct workload {
     unsigned partition_count, group_count, client_count;
     bool has_topic, deletes_records;
     struct kafka_topic_id topic_id; /* It is not set until a client has asked for it since the last fork. */
+    /* The settings of the topic that the model does not need (topic.c). A size of 0 means the default. */
+    uint64_t segment_bytes, segment_ms;
+    unsigned hot_keys, dirty_permille;
+    bool has_max_lag;
+    const struct world *first_world;  /* The cluster in which the run has begun. */
+    struct amqp_publisher *publisher; /* may be NULL */
     struct log_model log;
     struct group_model groups[SIM_CONSUMER_GROUPS_MAX];
     struct kafka_client *clients[WORKLOAD_CLIENTS_MAX];
@@ -86,7 +94,5 @@ bool kafka_client_expect(const struct kafka_client *c, bool condition, const cha
 void workload_add_producer(struct workload *k, bool is_idempotent);
 void workload_add_member(struct workload *k, struct group_model *group);
 void workload_add_auditor(struct workload *k);
-/* Appends the value of a record. */
-void workload_put_value(struct buf *out, const struct sent_record *record);
 
 #endif

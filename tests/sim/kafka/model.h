@@ -10,6 +10,15 @@
 
 enum { SIM_PARTITIONS_MAX = 4, SIM_CONSUMER_GROUPS_MAX = 2 };
 
+/* What the topic's configuration and policies allow the broker to remove. */
+struct cleanup_rules {
+    bool compacts;
+    bool by_header; /* The stream is an ordinary one, which a policy compacts by a header. */
+    bool is_eager;  /* Every outdated record must be removed soon, however few there are. */
+    uint64_t min_lag_ms, tombstone_ms;
+    uint64_t retention_ms; /* 0: none */
+};
+
 /* --- model_log.c --- */
 
 struct sent_record {
@@ -19,6 +28,13 @@ struct sent_record {
     int64_t timestamp;
     unsigned attempts; /* without those that were certainly refused */
     unsigned copies;   /* the offsets at which it has been seen */
+    uint64_t created_ms;
+    uint32_t key; /* 0: none */
+    bool is_tombstone;
+    /* A record that is published over AMQP has the timestamp NONE until it is fetched, and its confirm has no offset. */
+    bool is_foreign;
+    int64_t lowest_offset;
+    uint64_t confirmed_ms; /* 0: never, or a fork may have lost it */
 };
 
 /* The history of an offset that only rises. */
@@ -34,8 +50,10 @@ struct partition_model {
     struct offset_slot {
         int64_t offset;
         struct sent_record *record;
-        uint64_t seen_ms; /* NEVER if a fork may have lost the record */
-    } * slots;            /* that clients have seen, sorted by offset */
+        uint64_t seen_ms;    /* NEVER if a fork may have lost the record */
+        uint64_t fetched_ms; /* most recently, or 0 */
+        bool was_missing;    /* in a fetch, because of compaction */
+    } * slots;               /* that clients have seen, sorted by offset */
     size_t count, capacity;
     struct skipped_range {
         int64_t first, end;
@@ -50,6 +68,9 @@ struct partition_model {
 
 struct log_model {
     struct swarm *s;
+    struct cleanup_rules cleanup;
+    bool has_wrong_times; /* The broker's clock may have jumped, so any record may look old. */
+    unsigned removed_values, removed_tombstones;
     struct partition_model partitions[SIM_PARTITIONS_MAX];
     struct sent_record **records; /* by ID */
     size_t record_count, record_capacity;
@@ -66,7 +87,9 @@ int64_t log_model_end(const struct log_model *m, unsigned partition);
 void log_model_note_producer_id(struct log_model *m, int64_t id);
 /* The broker has acknowledged or returned the record at this offset. */
 void log_model_note_record(struct log_model *m, struct sent_record *record, int64_t offset);
-/* A fetch at `first` has returned a batch that begins at `end`. */
+/* Call this after log_model_note_record() if a fetch has returned the record. */
+void log_model_note_fetched(struct log_model *m, unsigned partition, int64_t offset);
+/* A fetch has passed from `first` to `end` without a record. */
 void log_model_note_skip(struct log_model *m, unsigned partition, int64_t first, int64_t end);
 void log_model_note_refusal(struct log_model *m, struct sent_record *record);
 void log_model_note_deletion(struct log_model *m, unsigned partition, int64_t offset);
@@ -78,6 +101,27 @@ void log_model_note_out_of_range(struct log_model *m, unsigned partition, int64_
 void log_model_note_search(struct log_model *m, unsigned partition, int64_t timestamp, int64_t offset,
                            uint64_t sent_ms);
 void log_model_note_fork(struct log_model *m, struct cut_time cut);
+
+/* Returns the index of the first slot at or after the offset. */
+size_t log_model_find_slot(const struct partition_model *p, int64_t offset);
+/* Returns NULL if a fork may have lost the slot's record. */
+const struct sent_record *log_model_record_in(const struct partition_model *p, size_t at);
+/* Returns the highest start of the partition that any client knows. */
+int64_t log_model_start(const struct log_model *m, unsigned partition);
+/* Returns whether the broker may take the record for at least `age_ms` old. */
+bool log_model_may_be_aged(const struct log_model *m, const struct sent_record *record, uint64_t age_ms);
+/* Fails the run. */
+void log_model_report(const struct log_model *m, unsigned partition, int64_t offset, const char *problem);
+
+/* --- model_compaction.c --- */
+
+/* Returns whether compaction may have removed the slot's record by now. */
+bool compaction_model_may_remove(const struct log_model *m, const struct partition_model *p, size_t at);
+/* Checks the records that a fetch has not returned between `first` and `end`. */
+void compaction_model_note_gap(struct log_model *m, unsigned partition, int64_t first, int64_t end);
+/* Call this when nobody writes any more, and a client has fetched every partition from its start to its end since
+ * `since_ms`. Fails the run if a key has lost its last value. Returns what compaction has yet to do, or NULL. */
+const char *compaction_model_judge(const struct log_model *m, uint64_t since_ms);
 
 /* --- model_groups.c --- */
 

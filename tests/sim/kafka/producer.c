@@ -1,8 +1,7 @@
 /* A producer. It repeats each batch until that is acknowledged, or until it starts over with a new epoch or ID. */
 #include <inttypes.h>
 
-#include "node/formats/kafka/batch.h"
-#include "tests/sim/kafka/client.h"
+#include "tests/sim/kafka/records.h"
 
 enum { RESTART_GAP_MS = 6000, TIMESTAMP_JITTER_MS = 500, SEQUENCE_BACKOFF_MS = 20, SKIP_PERCENT = 5 };
 
@@ -32,13 +31,6 @@ struct kafka_producer {
     struct batch_window windows[SIM_PARTITIONS_MAX];
 };
 
-void workload_put_value(struct buf *out, const struct sent_record *record)
-{
-    buf_put_be32(out, record->id);
-    memset(buf_reserve(out, record->size), (uint8_t)record->id, record->size);
-    out->size += record->size;
-}
-
 /* Gives up all open batches, which may still be on their way. */
 static void start_over(struct kafka_producer *p)
 {
@@ -60,10 +52,8 @@ static void add_batch(struct kafka_producer *p, unsigned partition)
         (struct open_batch){.first_id = (uint32_t)log->record_count, .count = count, .sequence = window->next_sequence};
     window->next_sequence += (int32_t)count;
     while (count--) {
-        struct sent_record *record = log_model_add_record(log);
-        record->partition = partition;
+        struct sent_record *record = records_draw(p->c.k, partition, p->value_bytes, false);
         record->producer_id = p->id;
-        record->size = (uint32_t)random_below(s->random, p->value_bytes);
         record->timestamp = (int64_t)swarm_soon_ms(s, TIMESTAMP_JITTER_MS);
     }
 }
@@ -86,16 +76,12 @@ static void put_attempt(struct kafka_producer *p, struct open_batch *batch, stru
 {
     struct sent_record **records = p->c.k->log.records + batch->first_id;
     struct kafka_batch_builder builder;
-    struct buf value = {0};
     batch->correlation_id = p->c.next_correlation_id;
     batch->was_stored = records[0]->copies > 0;
     kafka_batch_begin(&builder, out, 0);
     for (uint32_t i = 0; i < batch->count; i++) {
         records[i]->attempts++;
-        buf_clear(&value);
-        workload_put_value(&value, records[i]);
-        kafka_batch_add(&builder,
-                        &(struct kafka_record){.timestamp = records[i]->timestamp, .value = buf_slice(&value)});
+        records_add_to_batch(p->c.k, records[i], &builder);
     }
     if (p->is_idempotent) {
         builder.batch.producer_id = p->id;
@@ -104,7 +90,6 @@ static void put_attempt(struct kafka_producer *p, struct open_batch *batch, stru
     }
     if (batch->count > 2) builder.batch.attributes = (uint16_t)(batch->first_id % (KAFKA_ZSTD + 1));
     kafka_batch_end(&builder);
-    buf_close(&value);
     KAFKA_TRACE(&p->c, "writes %u records from %u to partition %u with epoch %d and sequence %d", batch->count,
                 batch->first_id, records[0]->partition, p->epoch, batch->sequence);
 }

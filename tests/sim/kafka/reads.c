@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "node/formats/kafka/batch.h"
+#include "tests/sim/kafka/records.h"
 
 enum { FETCH_BYTES = 1 << 20, FETCH_WAIT_MS = 200 };
 
@@ -38,20 +38,30 @@ void reads_fetch(struct kafka_client *c, unsigned partitions, const int64_t *pos
     memcpy(sent->asked, positions, sizeof sent->asked);
 }
 
-static void check_record(struct kafka_client *c, unsigned partition, const struct kafka_record *record)
+/* A compacted batch would be refused from a producer, so its checksum is computed again by changing it back and forth. */
+static bool is_intact(const struct kafka_client *c, const struct kafka_batch *batch, struct buf *scratch)
 {
-    struct log_model *log = &c->k->log;
-    struct reader value = reader_of(record->value);
-    uint32_t id = reader_be32(&value);
-    if (!kafka_client_expect(c, id < log->record_count, "a record that nobody has sent")) return;
-    struct sent_record *sent = log->records[id];
-    struct buf expected = {0};
-    workload_put_value(&expected, sent);
-    bool is_same = sent->partition == partition && sent->timestamp == record->timestamp &&
-                   slice_equal(buf_slice(&expected), record->value);
-    if (kafka_client_expect(c, is_same, "a changed record")) log_model_note_record(log, sent, record->offset);
-    c->k->counters[COUNT_FETCHED]++;
-    buf_close(&expected);
+    const char *reason;
+    if (!c->k->log.cleanup.compacts)
+        return !kafka_batch_validate(batch->bytes, FETCH_BYTES, scratch, &(struct kafka_batch){0}, &reason);
+    buf_set(scratch, batch->bytes);
+    kafka_batch_stamp(buf_slice(scratch), batch->max_timestamp ^ 1, false, scratch->data);
+    kafka_batch_stamp(buf_slice(scratch), batch->max_timestamp, false, scratch->data);
+    return slice_equal(buf_slice(scratch), batch->bytes);
+}
+
+static void check_records(struct kafka_client *c, unsigned partition, struct kafka_records *records, int64_t position)
+{
+    int64_t end = records->batch.base_offset + records->batch.span;
+    for (struct kafka_record record; kafka_records_next(records, &record);) {
+        if (record.offset > position) log_model_note_skip(&c->k->log, partition, position, record.offset);
+        if (record.offset >= position) position = record.offset + 1;
+        kafka_client_expect(c, record.timestamp <= records->batch.max_timestamp,
+                            "a batch with a wrong highest timestamp");
+        records_check(c, partition, &record);
+    }
+    kafka_client_expect(c, !records->rest.failed && position <= end, "a malformed record");
+    if (position < end) log_model_note_skip(&c->k->log, partition, position, end);
 }
 
 /* Returns the position after the batches. */
@@ -59,15 +69,12 @@ static int64_t check_batches(struct kafka_client *c, unsigned partition, struct 
 {
     struct reader r = reader_of(bytes);
     struct buf scratch = {0};
-    for (struct kafka_batch batch; kafka_batch_next(&r, &batch); position = batch.base_offset + batch.count) {
-        struct kafka_records records;
-        const char *reason;
-        bool is_valid = !kafka_batch_validate(batch.bytes, FETCH_BYTES, &scratch, &(struct kafka_batch){0}, &reason) &&
-                        kafka_records_open(&records, &batch, &scratch);
+    for (struct kafka_batch batch; kafka_batch_next(&r, &batch); position = batch.base_offset + batch.span) {
+        struct kafka_records records = {0};
+        bool is_valid = is_intact(c, &batch, &scratch) && kafka_records_open(&records, &batch, &scratch);
         if (!kafka_client_expect(c, is_valid, "a damaged batch")) break;
-        kafka_client_expect(c, position < batch.base_offset + batch.count, "a batch before the next offset");
-        if (batch.base_offset > position) log_model_note_skip(&c->k->log, partition, position, batch.base_offset);
-        for (struct kafka_record record; kafka_records_next(&records, &record);) check_record(c, partition, &record);
+        kafka_client_expect(c, position < batch.base_offset + batch.span, "a batch before the next offset");
+        check_records(c, partition, &records, position);
     }
     kafka_client_expect(c, !r.failed, "an incomplete batch");
     buf_close(&scratch);

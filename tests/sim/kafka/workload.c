@@ -2,7 +2,8 @@
 
 #include "node/protocols/kafka/session/admin.h"
 #include "tests/sim/exceptions.h"
-#include "tests/sim/kafka/client.h"
+#include "tests/sim/kafka/amqp_publisher.h"
+#include "tests/sim/kafka/topic.h"
 #include "tests/sim/swarm/admin.h"
 
 enum { AUDITORS = 2 };
@@ -20,6 +21,10 @@ struct workload *workload_create(struct swarm *s)
     k->partition_count = 1 + (unsigned)random_below(s->random, SIM_PARTITIONS_MAX);
     k->group_count = 1 + (unsigned)random_below(s->random, SIM_CONSUMER_GROUPS_MAX);
     k->deletes_records = random_percent(s->random, 35);
+    k->first_world = s->w;
+    topic_draw(k);
+    if (k->log.cleanup.compacts && random_percent(s->random, k->log.cleanup.by_header ? 80 : 35))
+        k->publisher = amqp_publisher_create(k);
     for (unsigned i = 0; i < k->group_count; i++) k->groups[i] = (struct group_model){.s = s, .name = i ? "g1" : "g0"};
     for (unsigned i = 0; i < AUDITORS; i++) workload_add_auditor(k);
     for (int64_t i = DRAW(s->random, 1, 2, 3); i; i--)
@@ -35,6 +40,7 @@ void workload_destroy(struct workload *k)
         kafka_client_disconnect(k->clients[i]);
         mem_free(k->clients[i]);
     }
+    amqp_publisher_destroy(k->publisher);
     for (unsigned i = 0; i < k->group_count; i++) group_model_close(&k->groups[i]);
     log_model_close(&k->log);
     mem_free(k);
@@ -52,26 +58,42 @@ static void locate_partitions(struct workload *k)
     }
 }
 
+/* The clocks of another site may differ from those of the first. */
+static void watch_clocks(struct workload *k)
+{
+    if (k->log.has_wrong_times || !k->log.cleanup.compacts) return;
+    bool is_wrong = faults_clock_was_wrong(k->s->faults) || k->s->w != k->first_world;
+    k->log.has_wrong_times = exception_if("compaction-times", is_wrong);
+}
+
 void workload_tick(struct workload *k)
 {
-    if (k && k->s->plan.snapshots) locate_partitions(k);
-    for (unsigned i = 0; k && k->s->phase != PHASE_SETUP && i < k->client_count; i++) kafka_client_tick(k->clients[i]);
+    if (!k) return;
+    if (k->s->plan.snapshots) locate_partitions(k);
+    if (k->s->phase == PHASE_SETUP) return;
+    watch_clocks(k);
+    topic_tick(k);
+    amqp_publisher_tick(k->publisher);
+    for (unsigned i = 0; i < k->client_count; i++) kafka_client_tick(k->clients[i]);
 }
 
 void workload_turn_end(struct workload *k, const struct sim_shard *shard)
 {
     for (unsigned i = 0; k && i < k->client_count; i++) client_socket_turn_end(&k->clients[i]->socket, shard);
+    if (k) amqp_publisher_turn_end(k->publisher, shard);
 }
 
 void workload_node_gone(struct workload *k, uint8_t node)
 {
     for (unsigned i = 0; k && i < k->client_count; i++)
         if (k->clients[i]->socket.node == node) kafka_client_disconnect(k->clients[i]);
+    if (k) amqp_publisher_node_gone(k->publisher, node);
 }
 
 const char *workload_unfinished(const struct workload *k)
 {
-    const char *reason = NULL;
+    const char *reason =
+        k && amqp_publisher_awaits_confirms(k->publisher) ? "a publish to a Kafka partition gets no confirm" : NULL;
     for (unsigned i = 0; k && !reason && i < k->client_count; i++)
         reason = k->clients[i]->role->unfinished(k->clients[i]);
     return reason;
@@ -108,6 +130,7 @@ void workload_summarize(const struct workload *k, char *text, size_t text_size)
 {
     static const char *const names[WORKLOAD_COUNTERS] = {
         [COUNT_ACKNOWLEDGED] = "records acknowledged",
+        [COUNT_CONFIRMED] = "confirmed over AMQP",
         [COUNT_DEDUPLICATED] = "batches deduplicated",
         [COUNT_SEQUENCE_ERRORS] = "sequence errors",
         [COUNT_PRODUCER_IDS] = "producer IDs",
@@ -121,9 +144,13 @@ void workload_summarize(const struct workload *k, char *text, size_t text_size)
         [COUNT_COMMITS] = "commits",
         [COUNT_STALE_COMMITS] = "stale commits refused",
         [COUNT_OFFSET_READS] = "commits read",
+        [COUNT_SCANS] = "final scans",
     };
     for (unsigned i = 0; k && i < WORKLOAD_COUNTERS; i++) {
         size_t size = strlen(text);
         snprintf(text + size, text_size - size, "%s %u %s", i ? "," : "; Kafka:", k->counters[i], names[i]);
     }
+    if (!k || !k->log.cleanup.compacts) return;
+    snprintf(text + strlen(text), text_size - strlen(text), "; compaction (%s): %u records and %u tombstones removed",
+             topic_cleanup_name(k), k->log.removed_values, k->log.removed_tombstones);
 }
